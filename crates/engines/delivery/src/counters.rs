@@ -82,37 +82,6 @@ impl<T: Copy + Default + AddAssign + SubAssign> Counters<T> {
     }
 }
 
-#[cfg(test)]
-impl Counters<usize> {
-    /// Returns handles that belong to no registry.
-    pub(crate) fn unregistered() -> Self {
-        let counter = || IntCounter::new("test", "test").unwrap();
-        Self {
-            pending: Pending::new(drop),
-            rejected_payloads: counter(),
-            rejected: counter(),
-            spilled: counter(),
-            replayed: counter(),
-            disk_full: counter(),
-            corrupt: counter(),
-            corrupt_records: counter(),
-            disk_errors: counter(),
-            pauses_expired: counter(),
-            adopted: counter(),
-            unconfirmed: counter(),
-            isolated: counter(),
-            partitions: GaugeShare::default(),
-            queue_bytes: GaugeShare::default(),
-            paused: GaugeShare::default(),
-            disk_bytes: GaugeShare::default(),
-            disk_max_bytes: GaugeShare::default(),
-            disk_rows: GaugeShare::default(),
-            shards: GaugeShare::default(),
-            shards_desired: GaugeShare::default(),
-        }
-    }
-}
-
 /// One queue's part of a gauge that sums several queues. Dropping it removes that part.
 #[derive(Default)]
 pub struct GaugeShare {

@@ -114,7 +114,7 @@ pub trait Codec: Default + Send + 'static {
         Self::default()
     }
 
-    /// Returns a codec for records from another node, which validates them more strictly than those of a
+    /// Returns a codec for records between nodes, which validates them more strictly than those of a
     /// file.
     fn for_peer() -> Self {
         Self::default()

@@ -12,11 +12,10 @@ use attribution::spawn_blocking;
 use tokio::sync::oneshot;
 use tokio::task::JoinError;
 use tokio::time::{Instant, sleep, sleep_until};
-use tracing::info;
 
-use crate::endpoint::Endpoint;
+use crate::endpoint::{Endpoint, log};
 use crate::payload::Payload;
-use crate::queue::{Parked, PendingWrite, Queue, Wake};
+use crate::queue::{Parked, PendingWrite, Wake};
 use crate::spool::{DamageCause, Log, Losses};
 
 /// The maximum size of a write, unless a single batch is larger. It bounds the memory used for encoding.
@@ -64,10 +63,9 @@ struct RoundWork<P: Payload> {
 
 /// The result of a round.
 struct RoundResult<P: Payload> {
-    write: Vec<PendingWrite<P>>,
-    /// The first record that was written.
-    written: io::Result<u64>,
-    saved: io::Result<()>,
+    /// The batches that were written, with their records.
+    written: Vec<(PendingWrite<P>, u64)>,
+    write_error: Option<io::Error>,
     read: Vec<(u64, P)>,
     reread: Vec<(Parked, Option<P>)>,
     read_error: Option<io::Error>,
@@ -157,10 +155,9 @@ impl<P: Payload> Spool<P> {
                 let Some(log) = &self.log else { return false };
                 let (behind, samples) = (log.is_behind(), log.unread_samples());
                 if behind {
-                    info!(
-                        parent: &self.endpoint.span,
-                        remote_name = &*self.endpoint.name,
-                        url = &*self.endpoint.url,
+                    log!(
+                        info,
+                        self.endpoint,
                         at_most = samples,
                         unit = P::ROW_NAME,
                         "replaying the backlog from disk"
@@ -229,10 +226,12 @@ impl<P: Payload> Spool<P> {
         if !(has_data || unsaved || evict || verify) {
             return false;
         }
-        match self.with_log_blocking(move |log| work.run(log)).await {
-            Some(result) => self.apply(result, save, unsaved),
-            None => false,
+
+        let Some(result) = self.with_log_blocking(move |log| work.run(log)).await else { return false };
+        if save {
+            self.saved_at = Instant::now();
         }
+        self.apply(result, unsaved)
     }
 
     /// Returns the parked payloads whose segments were dropped since the last call, so that their loss is
@@ -260,67 +259,51 @@ impl<P: Payload> Spool<P> {
         }
     }
 
-    /// Applies the result of a round to the queue. Returns whether anything was written or read. `saved`
-    /// indicates that a save was due, and `was_unsaved` that there was state to save.
-    fn apply(&mut self, result: RoundResult<P>, saved: bool, was_unsaved: bool) -> bool {
-        let RoundResult {
-            write,
-            written,
-            saved: save_result,
-            read,
-            reread,
-            read_error,
-            postponed,
-            losses,
-            behind,
-        } = result;
+    /// Applies the result of a round to the queue. Returns whether anything was written or read.
+    fn apply(&mut self, result: RoundResult<P>, was_unsaved: bool) -> bool {
+        let RoundResult { written, read, reread, losses, behind, .. } = result;
         let now = Instant::now();
+
         let counters = &self.endpoint.counters;
-        let rows =
-            |payloads: &mut dyn Iterator<Item = &P>| payloads.map(|payload| payload.rows() as u64).sum();
-        counters.replayed.inc_by(rows(&mut read.iter().map(|(_, payload)| payload)));
+        counters.replayed.inc_by(read.iter().map(|(_, payload)| payload.rows() as u64).sum());
+        counters.spilled.inc_by(written.iter().map(|(write, _)| write.payload.rows() as u64).sum());
         counters.disk_full.inc_by(losses.dropped);
         self.report_damage(&losses);
-        let wrote = written.is_ok() && !write.is_empty();
-        // Batches in memory are older than unread records, so they can only be written again if there are
-        // none.
-        let rewrite = !behind && losses.damage.iter().any(|damage| damage.cause == DamageCause::Deleted);
-        let progress = wrote || !read.is_empty() || !reread.is_empty() || postponed || rewrite;
-        if wrote {
-            counters.spilled.inc_by(rows(&mut write.iter().map(|pending| &pending.payload)));
-        }
-        let (written, failure) = match written {
-            Ok(first) => (Some(first), save_result.err()),
-            Err(error) => (None, Some(error)),
-        };
+
+        let has_written = !written.is_empty();
+        let has_read = !read.is_empty() || !reread.is_empty();
         self.endpoint.update_queue(|queue| {
             queue.unpark(reread, now);
-            apply_to_queue(queue, write, written, read, behind, now)
+            queue.mark_written(written);
+            let replayed = queue.push_replayed(read, now);
+            let finished = queue.finish_write(behind, now);
+            Wake { all_lanes: replayed.all_lanes || finished.all_lanes, ..finished }
         });
-        if rewrite {
+
+        // Batches in memory are older than unread records, so they can only be written again if there are
+        // none.
+        let must_rewrite = !behind && losses.damage.iter().any(|damage| damage.cause == DamageCause::Deleted);
+        if must_rewrite {
             self.mark_missing_records_unwritten();
         }
+
         self.update_metrics();
-        if saved {
-            self.saved_at = now;
-        }
-        if losses.dropped > 0
-            && let Some(log) = &self.log
-        {
+        if let Some(log) = self.log.as_ref().filter(|_| losses.dropped > 0) {
             self.endpoint.report_overflow(losses.dropped, Some(log.quota().limit()));
         }
-        if let Some(error) = read_error {
+        if let Some(error) = result.read_error {
             self.read_retry_at = Some(now + RETRY_DELAY);
             self.endpoint.report_disk_error(&error);
         }
-        if let Some(error) = failure {
+        if let Some(error) = result.write_error {
             self.retry_at = Some(now + RETRY_DELAY);
             self.endpoint.report_disk_error(&error);
-        } else if wrote || was_unsaved {
+        } else if has_written || was_unsaved {
             self.retry_at = None;
             self.record_write_success();
         }
-        progress
+
+        has_written || has_read || result.postponed || must_rewrite
     }
 
     /// Handles a successful write. The disk counts as recovered only after all due writes are done, because
@@ -373,32 +356,12 @@ pub async fn with_log_blocking<P: Payload, T: Send + 'static>(
     work: impl FnOnce(&mut Log<P>) -> T + Send + 'static,
 ) -> Option<Result<T, JoinError>> {
     let mut log = slot.take()?;
-    let task = spawn_blocking(move || {
-        let result = work(&mut log);
-        (log, result)
-    });
-    let (log, result) = match task.await {
-        Ok(task) => task,
-        Err(error) => return Some(Err(error)),
-    };
-    *slot = Some(log);
-    Some(Ok(result))
-}
+    let joined = spawn_blocking(move || (work(&mut log), log)).await;
 
-fn apply_to_queue<P: Payload>(
-    queue: &mut Queue<P>,
-    write: Vec<PendingWrite<P>>,
-    written: Option<u64>,
-    read: Vec<(u64, P)>,
-    behind: bool,
-    now: Instant,
-) -> Wake {
-    if let Some(first) = written {
-        queue.mark_written(write.into_iter().zip(first..));
-    }
-    let feed_wake = queue.push_replayed(read, now);
-    let finish_wake = queue.finish_write(behind, now);
-    Wake { all_lanes: feed_wake.all_lanes || finish_wake.all_lanes, ..finish_wake }
+    Some(joined.map(|(result, log)| {
+        *slot = Some(log);
+        result
+    }))
 }
 
 impl<P: Payload> RoundWork<P> {
@@ -420,24 +383,16 @@ impl<P: Payload> RoundWork<P> {
         if payloads.is_empty() && self.may_write {
             log.cancel_reservation();
         }
-        let written = appended.map(|(first, count)| {
-            self.write.truncate(count);
-            first
-        });
+        let records = appended.as_ref().map_or(0..0, |&(first, count)| first..first + count as u64);
+        let written = self.write.into_iter().zip(records).collect();
+
         let read = log.read(self.read, &mut losses);
         let reread = log.reread(&self.parked, &mut losses);
+        let read_error = log.take_read_error();
+
         let saved = if self.save { log.save().and_then(|()| log.sync()) } else { Ok(()) };
-        let (saved, read_error) = (saved.and(evicted), log.take_read_error());
-        RoundResult {
-            written,
-            saved,
-            read,
-            reread,
-            read_error,
-            postponed,
-            losses,
-            behind: log.is_behind(),
-            write: self.write,
-        }
+        let write_error = appended.and(saved).and(evicted).err();
+        let behind = log.is_behind();
+        RoundResult { written, write_error, read, reread, read_error, postponed, losses, behind }
     }
 }

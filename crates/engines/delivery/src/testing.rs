@@ -1,5 +1,8 @@
 //! The simplest payload, for tests of the queue.
 
+use prometheus::IntCounter;
+
+use crate::counters::{Counters, GaugeShare, Pending};
 use crate::payload::{Codec, MalformedRecord, Payload, RecordHeader};
 use crate::records::Records;
 
@@ -69,5 +72,35 @@ impl Codec for PlainCodec {
     fn decode(&self, content: &[u8]) -> Result<Rows, MalformedRecord> {
         let header = PlainCodec.read(content)?.ok_or(MalformedRecord)?;
         Ok(Rows { source: header.source, time: header.time, rows: header.rows as usize })
+    }
+}
+
+impl Counters<usize> {
+    /// Returns handles that belong to no registry.
+    pub(crate) fn unregistered() -> Self {
+        let counter = || IntCounter::new("test", "test").unwrap();
+        Self {
+            pending: Pending::new(drop),
+            rejected_payloads: counter(),
+            rejected: counter(),
+            spilled: counter(),
+            replayed: counter(),
+            disk_full: counter(),
+            corrupt: counter(),
+            corrupt_records: counter(),
+            disk_errors: counter(),
+            pauses_expired: counter(),
+            adopted: counter(),
+            unconfirmed: counter(),
+            isolated: counter(),
+            partitions: GaugeShare::default(),
+            queue_bytes: GaugeShare::default(),
+            paused: GaugeShare::default(),
+            disk_bytes: GaugeShare::default(),
+            disk_max_bytes: GaugeShare::default(),
+            disk_rows: GaugeShare::default(),
+            shards: GaugeShare::default(),
+            shards_desired: GaugeShare::default(),
+        }
     }
 }

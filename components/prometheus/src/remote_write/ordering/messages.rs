@@ -1,12 +1,15 @@
 //! The peer requests of kind `remote_write.ordering <component>`, and their responses, as JSON. Unknown
 //! fields are ignored, so that later versions can add some.
 
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use bytes::Bytes;
 use remote_write::{Activity, BacklogReport};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+
+/// A node that keeps up has no older samples. It covers the default scrape timeout and batch deadline.
+const RECENT: Duration = Duration::from_secs(15);
 
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(rename_all = "snake_case")]
@@ -16,12 +19,21 @@ pub(super) enum Request {
         #[serde(flatten)]
         address: Address,
         sources: Vec<u64>,
+        /// Whether to include [`Response::backlog_sources`].
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        list_backlog: bool,
+        /// Requests the backlogs of all absent nodes except these.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        known_absent: Option<Vec<String>>,
     },
     /// `node` leaves with undelivered samples on its disk. The response is empty.
     KeepsBacklog {
         #[serde(flatten)]
         address: Address,
         node: String,
+        /// The sources of those samples, if they are known.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        sources: Option<Vec<u64>>,
     },
 }
 
@@ -49,18 +61,45 @@ pub(super) struct Response {
     absent: Vec<(String, u64)>,
     /// The hash of the endpoint's destination. Release 1.0.0 omits it.
     pub destination: Option<u64>,
+    /// All sources of the node's backlog, if they were requested and are known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backlog_sources: Option<Vec<u64>>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub absent_backlogs: Vec<AbsentBacklog>,
+}
+
+/// What a witness knows about the backlog of an absent node.
+#[derive(Debug, Deserialize, Serialize)]
+pub(super) struct AbsentBacklog {
+    pub node: String,
+    /// The time since the node disappeared.
+    pub ago_ms: u64,
+    pub sources: Vec<u64>,
 }
 
 impl Response {
     pub(super) fn new(report: BacklogReport, absent: Vec<(String, Duration)>, destination: u64) -> Self {
         Self {
             destination: Some(destination),
+            backlog_sources: None,
+            absent_backlogs: Vec::new(),
             delivering: report.activity == Activity::Delivering,
             failing: report.activity == Activity::Failing,
             stuck: report.activity == Activity::Stuck,
             oldest: report.oldest,
             absent: absent.into_iter().map(|(name, ago)| (name, ago.as_millis() as u64)).collect(),
         }
+    }
+
+    /// Returns whether the node runs release 1.0.0.
+    pub(super) fn is_from_earlier_release(&self) -> bool {
+        self.destination.is_none()
+    }
+
+    /// Returns whether the node cannot deliver, or has more than the samples of its last seconds.
+    pub(super) fn shows_backlog(&self) -> bool {
+        let recent = UNIX_EPOCH.elapsed().unwrap_or_default().saturating_sub(RECENT).as_millis() as i64;
+        self.failing || self.stuck || self.oldest.iter().any(|(_, time)| *time < recent)
     }
 
     /// Returns the peer's backlog, and the nodes that it knows to be absent.
@@ -92,7 +131,8 @@ mod tests {
     #[test]
     fn wire_format_is_stable_and_extensible() {
         let address = Address { endpoint: "e".to_owned(), keys: Vec::new() };
-        let request = Request::Oldest { address, sources: vec![u64::MAX] };
+        let request =
+            Request::Oldest { address, sources: vec![u64::MAX], list_backlog: false, known_absent: None };
         assert!(decode::<Request>(&encode(&request)).is_ok());
         assert_eq!(encode(&request), r#"{"oldest":{"endpoint":"e","sources":[18446744073709551615]}}"#);
         let body = r#"{"delivering":false,"failing":true,"oldest":[[7,-1]],"absent":[["a",1500]],"later":1}"#;

@@ -6,6 +6,7 @@ mod messages;
 mod rounds;
 #[cfg(test)]
 mod tests;
+mod witness;
 
 use std::collections::HashMap;
 use std::path::Path;
@@ -13,7 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cluster::{Backlogs, Cluster, QueueId, RequestError, State};
+use cluster::{Backlogs, Cluster, Peer, QueueId, RequestError, State};
 use futures_util::future::join_all;
 use model::flow::QueueControl as _;
 use parking_lot::Mutex;
@@ -28,6 +29,7 @@ use super::destination::Destination;
 use absent::AbsentNodes;
 use messages::{Address, Request, Response};
 use rounds::OrderingTask;
+use witness::{FETCH_INTERVAL, Witness, witnessed};
 
 /// A stopped endpoint reports its backlog for this long: until its replacement has started, or its node has
 /// transferred the backlog and left.
@@ -111,6 +113,7 @@ struct BacklogReporter {
     destination: Destination,
     backlog: Mutex<BacklogSource>,
     absent: Mutex<AbsentNodes>,
+    witness: Arc<Mutex<Witness>>,
     /// The sources that were held when the endpoint stopped for its replacement.
     held_sources: Mutex<Vec<u64>>,
 }
@@ -161,6 +164,7 @@ impl SampleOrdering {
             destination,
             backlog: Mutex::new(BacklogSource::Live(queue.clone())),
             absent: Mutex::new(absent),
+            witness: endpoints.get(name).map(|replaced| replaced.witness.clone()).unwrap_or_default(),
             held_sources: Mutex::default(),
         });
         endpoints.insert(name.to_owned(), reporter.clone());
@@ -176,15 +180,16 @@ impl SampleOrdering {
         };
         let rounds = OrderingTask::new(peers.clone(), delivery, reporter.clone(), directory, self.wait);
 
-        let publisher = peers.clone();
-        let task = async move { tokio::join!(rounds.run(), publish_backlog(&publisher, &queue)) };
+        let publishing = publish_backlog(peers.clone(), queue);
+        let fetching = fetch_backlogs(peers.clone(), reporter.witness.clone());
+        let task = async move { tokio::join!(rounds.run(), publishing, fetching) };
         let task = attribution::spawn(task.in_current_span()).abort_handle();
         OrderingRegistration { peers, reporter, task }
     }
 }
 
 /// Keeps the peers informed whether the queue is behind, so that they wait for this node if it is lost.
-async fn publish_backlog(peers: &PeerClient, queue: &EndpointQueue) {
+async fn publish_backlog(peers: PeerClient, queue: Arc<EndpointQueue>) {
     let mut behind_at = None;
     loop {
         if queue.is_behind() {
@@ -195,6 +200,41 @@ async fn publish_backlog(peers: &PeerClient, queue: &EndpointQueue) {
         peers.cluster.set_backlog(peers.queue_id, is_behind);
         sleep(BACKLOG_CHECK_INTERVAL).await;
     }
+}
+
+/// Keeps the witness informed about the peers that may be behind.
+async fn fetch_backlogs(peers: PeerClient, witness: Arc<Mutex<Witness>>) {
+    loop {
+        let members = peers.cluster.peers();
+        let behind = witnessed(&members).into_iter().filter(|peer| peers.may_be_behind(&peer.backlogs));
+        let fetches = join_all(behind.map(|peer| fetch_backlog(&peers, peer, &witness)));
+
+        // The list of a peer that does not respond in time becomes too old by itself.
+        let _ = tokio::join!(timeout(FETCH_INTERVAL, fetches), sleep(FETCH_INTERVAL));
+    }
+}
+
+async fn fetch_backlog(peers: &PeerClient, peer: &Peer, witness: &Mutex<Witness>) {
+    let requested_at = Instant::now();
+    let request = Request::Oldest {
+        address: peers.address(),
+        sources: Vec::new(),
+        list_backlog: true,
+        known_absent: None,
+    };
+    let Ok(body) = peers.request(&peer.name, messages::encode(&request)).await else { return };
+    let Ok(response) = messages::decode::<Response>(&body) else { return };
+
+    if response.is_from_earlier_release() {
+        witness.lock().record_earlier_release(peer, response.shows_backlog(), requested_at);
+    } else {
+        witness.lock().record_list(peer, response.backlog_sources.filter(is_within_limit), requested_at);
+    }
+}
+
+/// Returns whether a list of sources is short enough to be sent and kept.
+fn is_within_limit(sources: &impl AsRef<[u64]>) -> bool {
+    sources.as_ref().len() <= MAX_ROUND_SOURCES
 }
 
 impl Endpoints {
@@ -235,11 +275,23 @@ impl Endpoints {
             Request::Oldest { sources, .. } if sources.len() > MAX_ROUND_SOURCES => {
                 Err("the request has too many sources".to_owned())
             }
-            Request::Oldest { address, sources } => {
-                Ok(messages::encode(&self.find(&address)?.report(sources)))
+            Request::Oldest { address, sources, list_backlog, known_absent } => {
+                let reporter = self.find(&address)?;
+                let mut response = reporter.report(sources);
+                if list_backlog {
+                    response.backlog_sources = reporter.backlog_sources();
+                }
+                if let Some(known) = known_absent {
+                    response.absent_backlogs = reporter.witness.lock().share(&known, Instant::now());
+                }
+                Ok(messages::encode(&response))
             }
-            Request::KeepsBacklog { address, node } => {
-                self.find(&address)?.absent.lock().expect_return(node, Instant::now());
+            Request::KeepsBacklog { address, node, sources } => {
+                let reporter = self.find(&address)?;
+                if let Some(sources) = sources {
+                    reporter.witness.lock().record_absent(node.clone(), sources, Instant::now());
+                }
+                reporter.absent.lock().expect_return(node, Instant::now());
                 Ok(Bytes::new())
             }
         }
@@ -270,6 +322,11 @@ impl BacklogReporter {
         };
         Response::new(report, self.absent.lock().list(Instant::now()), self.destination.hash)
     }
+
+    fn backlog_sources(&self) -> Option<Vec<u64>> {
+        let BacklogSource::Live(queue) = self.backlog.lock().clone() else { return None };
+        queue.backlog_sources().filter(is_within_limit)
+    }
 }
 
 /// An endpoint's registration for sample ordering. Dropping it stops the ordering task.
@@ -294,7 +351,9 @@ impl OrderingRegistration {
         let Some(node) = members.iter().find(|peer| peer.is_self).map(|peer| peer.name.clone()) else {
             return;
         };
-        let body = messages::encode(&Request::KeepsBacklog { address: self.peers.address(), node });
+        let sources = self.reporter.backlog_sources();
+        let body = messages::encode(&Request::KeepsBacklog { address: self.peers.address(), node, sources });
+
         let others = members.iter().filter(|peer| !peer.is_self);
         let requests = join_all(others.map(|peer| self.peers.request(&peer.name, body.clone())));
         if timeout(ANNOUNCE_TIMEOUT, requests).await.is_err() {
@@ -310,7 +369,8 @@ impl Drop for OrderingRegistration {
 
         let mut backlog = self.reporter.backlog.lock();
         if let BacklogSource::Live(queue) = &*backlog {
-            *backlog = BacklogSource::Stopped { report: Arc::new(queue.report_all()), at: Instant::now() };
+            let report = queue.report(&queue.backlog_sources().unwrap_or_default());
+            *backlog = BacklogSource::Stopped { report: Arc::new(report), at: Instant::now() };
         }
     }
 }

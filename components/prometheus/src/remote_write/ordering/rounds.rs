@@ -134,6 +134,10 @@ impl OrderingTask {
         let before: BTreeSet<String> = lost.iter().map(|node| node.name.clone()).collect();
         lost.extend(cluster.lost_nodes().into_iter().filter(|node| !before.contains(&node.name)));
 
+        let was_behind = |backlogs: &_| self.peers.may_be_behind(backlogs);
+        self.reporter.witness.lock().update(&members, &lost, was_behind, Instant::now());
+        self.reporter.witness.lock().expire(self.wait, Instant::now());
+
         // A node that was not behind takes only the samples of its last seconds with it.
         lost.retain(|node| self.peers.may_be_behind(&node.backlogs));
 
@@ -153,6 +157,8 @@ impl OrderingTask {
         let body = messages::encode(&Request::Oldest {
             address: self.peers.address(),
             sources: round.sources.clone(),
+            list_backlog: false,
+            known_absent: Some(self.reporter.witness.lock().listed_nodes()),
         });
         let others = || members.iter().filter(|member| !member.is_self);
         let responses =
@@ -164,7 +170,9 @@ impl OrderingTask {
         self.is_own_destination_failing = false;
         for (peer, response) in others().zip(responses) {
             let state = match response.map(|body| messages::decode::<Response>(&body)) {
-                Ok(Ok(response)) => {
+                Ok(Ok(mut response)) => {
+                    self.inform_witness(peer, &mut response);
+
                     let is_own_destination =
                         response.destination.is_none_or(|hash| hash == self.reporter.destination.hash);
                     let (report, reported_absent) = response.into_parts();
@@ -208,10 +216,21 @@ impl OrderingTask {
         absent.sort_unstable_by_key(|(_, ago)| *ago);
         for (name, ago) in absent {
             if members.iter().all(|member| member.name != name) {
-                states.entry(name).or_insert(PeerState::Missing(ago));
+                let sources = self.reporter.witness.lock().select(&name, ago, &round.sources, Instant::now());
+                states.entry(name).or_insert(PeerState::Missing(ago, sources));
             }
         }
         states
+    }
+
+    fn inform_witness(&self, peer: &Peer, response: &mut Response) {
+        let mut witness = self.reporter.witness.lock();
+        witness.inherit(std::mem::take(&mut response.absent_backlogs), Instant::now());
+
+        // A round asks about specific targets, so it can reveal a backlog that a fetch does not.
+        if response.is_from_earlier_release() && response.shows_backlog() {
+            witness.record_earlier_release(peer, true, Instant::now());
+        }
     }
 
     /// Sends a request, and stops waiting for the response when the node is lost.

@@ -128,10 +128,14 @@ impl TestCluster {
 impl Node {
     /// Acquires the target and scrapes it.
     fn scrape(&self, times: &[i64]) {
+        self.scrape_target(TARGET, times);
+    }
+
+    fn scrape_target(&self, target: u64, times: &[i64]) {
         let consumer = self.delivery.consumer();
-        consumer.for_each_queue((), |queue| queue.pause(TARGET));
-        consumer.for_each_queue((), |queue| queue.resume(TARGET));
-        times.iter().for_each(|time| consumer.consume(testkit::samples(TARGET, *time, &[1.0])));
+        consumer.for_each_queue((), |queue| queue.pause(target));
+        consumer.for_each_queue((), |queue| queue.resume(target));
+        times.iter().for_each(|time| consumer.consume(testkit::samples(target, *time, &[1.0])));
     }
 
     async fn wait_until_failing(&self) {
@@ -141,9 +145,8 @@ impl Node {
     /// Returns when this node knows whether `peer` is behind.
     async fn wait_until_peer_is_behind(&self, peer: &str, is_behind: bool) {
         let queue = QueueId::new("x", "e");
-        let matches = |member: &cluster::Peer| {
-            member.name == peer && member.backlogs.may_include(queue, &[]) == is_behind
-        };
+        let matches =
+            |member: &Peer| member.name == peer && member.backlogs.may_include(queue, &[]) == is_behind;
         wait_until(|| self.cluster.peers().iter().any(matches)).await;
     }
 
@@ -283,8 +286,11 @@ async fn node_leaving_with_disk_backlog_is_awaited() {
     wait_until(|| b.cluster.peers().len() == 1).await;
     b.scrape(&[2]);
     wait_until_awaited(&nodes, 2, "n1").await;
+    b.scrape_target(TARGET + 1, &[100]);
+    nodes.assert_received(&[100]).await;
+
     let _a = nodes.start(1, &[2], true).await;
-    nodes.assert_received(&[1, 2]).await;
+    nodes.assert_received(&[100, 1, 2]).await;
 }
 
 #[tokio::test]
@@ -337,4 +343,31 @@ async fn viewer_delivers_the_backlog_that_its_peers_wait_for() {
 
     nodes.assert_received(&[1, 2]).await;
     assert_eq!(viewer.registration.peers.own_state(), State::Viewer);
+}
+
+#[tokio::test]
+async fn only_the_targets_of_its_backlog_wait_for_a_lost_node() {
+    let nodes = TestCluster::new(FOREVER);
+    let a = nodes.start(1, &[], false).await;
+    let b = nodes.start(2, &[1], true).await;
+    a.scrape(&[1]);
+    a.wait_until_failing().await;
+    wait_until(|| b.registration.reporter.witness.lock().lists("n1", TARGET)).await;
+    a.crash().await;
+    wait_until(|| !b.cluster.lost_nodes().is_empty()).await;
+
+    // The replacement has never seen the lost node.
+    let c = nodes.start(3, &[2], true).await;
+    c.scrape(&[2]);
+    c.scrape_target(TARGET + 1, &[100]);
+    nodes.assert_received(&[100]).await;
+
+    // It still knows the backlog when the witness is gone.
+    b.cluster.leave(Duration::from_secs(10)).await;
+    wait_until(|| c.cluster.peers().len() == 1).await;
+    c.scrape_target(TARGET + 2, &[200]);
+    nodes.assert_received(&[100, 200]).await;
+
+    let _a = nodes.start(1, &[3], true).await;
+    nodes.assert_received(&[100, 200, 1, 2]).await;
 }

@@ -22,6 +22,7 @@ use crate::sizing::Observation;
 use crate::status::Status;
 use partition_set::PartitionSet;
 use reports::HealthState;
+pub(crate) use reports::log;
 
 /// The shared state of one queue.
 pub struct Endpoint<P: Payload> {
@@ -219,7 +220,7 @@ impl<P: Payload> Endpoint<P> {
 
     /// Returns the activity since the last call, for shard sizing.
     pub(crate) fn observe(&self, max_samples: usize) -> Observation {
-        let (usage, lanes) = self.with_queue(|queue| (queue.usage(), queue.lanes()));
+        let (usage, lanes) = self.with_queue(|queue| (queue.usage(), queue.lanes.len()));
         let waiting = usage.rows as f64 + self.counters.disk_rows.get() as f64;
         Observation {
             rows_in: self.progress.rows_in.swap(0, Relaxed) as f64,
@@ -265,7 +266,7 @@ impl<P: Payload> Endpoint<P> {
 
     /// Returns the status of this queue alone.
     pub(crate) fn own_status(&self) -> Status {
-        let (shards, usage) = self.with_queue(|queue| (queue.lanes(), queue.usage()));
+        let (shards, usage) = self.with_queue(|queue| (queue.lanes.len(), queue.usage()));
         let parked_rows = self.parked_rows.get().unsigned_abs();
         let disk_samples = self.counters.disk_rows.get().unsigned_abs() + parked_rows;
         let disk_bytes = self.counters.disk_bytes.get().unsigned_abs();

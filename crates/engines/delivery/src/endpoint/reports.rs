@@ -5,7 +5,6 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, SystemTime};
 
 use tokio::time::Instant;
-use tracing::{error, info, warn};
 
 use super::Endpoint;
 use crate::payload::Payload;
@@ -17,6 +16,16 @@ use crate::status::{Failure, INCIDENT_WINDOW, LogRateLimiter, RejectionTracker, 
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
 /// Rejected requests are logged this often.
 const REJECTION_LOG_INTERVAL: Duration = Duration::from_secs(10);
+
+/// Logs an event of an endpoint with its name and URL. The span is that of its component, because the caller
+/// may run in the task of another one.
+macro_rules! log {
+    ($level:ident, $endpoint:expr, $($event:tt)+) => {{
+        let Endpoint { span, name, url, .. } = &*$endpoint;
+        tracing::$level!(parent: span, remote_name = &**name, url = &**url, $($event)+)
+    }};
+}
+pub(crate) use log;
 
 /// The health state of an endpoint.
 #[derive(Default)]
@@ -97,7 +106,7 @@ impl<P: Payload> Endpoint<P> {
     /// Notes that a request succeeded, and logs the recovery if requests were failing.
     pub(crate) fn report_recovery(&self) {
         if self.clear_retrying() && self.health.lock().retry_log.mark_recovered() {
-            info!(parent: &self.span, remote_name = &*self.name, url = &*self.url, "sending has recovered");
+            log!(info, self, "sending has recovered");
         }
     }
 
@@ -121,15 +130,7 @@ impl<P: Payload> Endpoint<P> {
     pub(crate) fn report_retry(&self, attempt: u32, message: &str) {
         self.record_failure(message);
         if let Some(suppressed) = self.health.lock().retry_log.check(Instant::now(), LOG_INTERVAL) {
-            warn!(
-                parent: &self.span,
-                remote_name = &*self.name,
-                url = &*self.url,
-                error = message,
-                attempt,
-                suppressed,
-                "sending failed; will retry"
-            );
+            log!(warn, self, error = message, attempt, suppressed, "sending failed; will retry");
         }
     }
 
@@ -158,10 +159,9 @@ impl<P: Payload> Endpoint<P> {
         health.suppressed_losses.1 += unconfirmed;
         if let Some(suppressed) = health.reject_log.check(Instant::now(), REJECTION_LOG_INTERVAL) {
             let (lost, unconfirmed) = std::mem::take(&mut health.suppressed_losses);
-            error!(
-                parent: &self.span,
-                remote_name = &*self.name,
-                url = &*self.url,
+            log!(
+                error,
+                self,
                 error = message,
                 lost,
                 unconfirmed = Some(unconfirmed).filter(|rows| *rows > 0),
@@ -176,10 +176,9 @@ impl<P: Payload> Endpoint<P> {
     pub(crate) fn log_suppressed_losses(&self) {
         let (lost, unconfirmed) = std::mem::take(&mut self.health.lock().suppressed_losses);
         if lost + unconfirmed > 0 {
-            error!(
-                parent: &self.span,
-                remote_name = &*self.name,
-                url = &*self.url,
+            log!(
+                error,
+                self,
                 lost,
                 unconfirmed = Some(unconfirmed).filter(|rows| *rows > 0),
                 unit = P::ROW_NAME,
@@ -191,25 +190,22 @@ impl<P: Payload> Endpoint<P> {
     /// Reports a warning that came with a successful response.
     pub(crate) fn report_warning(&self, warning: &str) {
         if let Some(suppressed) = self.health.lock().warning_log.check(Instant::now(), LOG_INTERVAL) {
-            let (remote_name, url) = (&*self.name, &*self.url);
-            warn!(parent: &self.span, remote_name, url, warning, suppressed, "the receiver accepted a request with a warning");
+            log!(warn, self, warning, suppressed, "the receiver accepted a request with a warning");
         }
     }
 
     /// Reports the first request that exceeded the receiver's size limit.
     pub(crate) fn report_too_large(&self, bytes: usize, error: &str) {
-        let (remote_name, url) = (&*self.name, &*self.url);
-        warn!(parent: &self.span, remote_name, url, error, bytes, "request is too large for the receiver; sending smaller requests");
+        log!(warn, self, error, bytes, "request is too large for the receiver; sending smaller requests");
     }
 
     /// Reports rows that were moved to the isolation queue.
     pub(crate) fn report_isolated(&self, rows: usize, message: &str) {
         self.counters.isolated.inc_by(rows as u64);
         if let Some(suppressed) = self.health.lock().isolate_log.check(Instant::now(), LOG_INTERVAL) {
-            warn!(
-                parent: &self.span,
-                remote_name = &*self.name,
-                url = &*self.url,
+            log!(
+                warn,
+                self,
                 error = message,
                 isolated = rows,
                 unit = P::ROW_NAME,
@@ -223,14 +219,8 @@ impl<P: Payload> Endpoint<P> {
     pub(crate) fn report_partition_error(&self, error: &io::Error) {
         self.counters.disk_errors.inc();
         if let Some(suppressed) = self.health.lock().partition_log.check(Instant::now(), LOG_INTERVAL) {
-            warn!(
-                parent: &self.span,
-                remote_name = &*self.name,
-                url = &*self.url,
-                %error,
-                suppressed,
-                "failed to create a queue partition; the failing request delays other data"
-            );
+            let event = "failed to create a queue partition; the failing request delays other data";
+            log!(warn, self, %error, suppressed, "{event}");
         }
     }
 
@@ -262,10 +252,9 @@ impl<P: Payload> Endpoint<P> {
             return; // the drop message includes the cause
         }
         if let Some(suppressed) = health.disk_log.check(Instant::now(), LOG_INTERVAL) {
-            error!(
-                parent: &self.span,
-                remote_name = &*self.name,
-                url = &*self.url,
+            log!(
+                error,
+                self,
                 suppressed,
                 error = message.as_str(),
                 unit = P::ROW_NAME,
@@ -292,7 +281,7 @@ impl<P: Payload> Endpoint<P> {
         self.with_queue(|queue| queue.set_disk_failing(false));
         let mut health = self.health.lock();
         if health.status.disk.take().is_some() && health.disk_log.mark_recovered() {
-            info!(parent: &self.span, remote_name = &*self.name, url = &*self.url, "disk queue recovered");
+            log!(info, self, "disk queue recovered");
         }
     }
 
@@ -320,7 +309,7 @@ impl<P: Payload> Endpoint<P> {
             is_eviction: limit.is_some(),
         };
         if health.drop_log.check(Instant::now(), LOG_INTERVAL).is_some() {
-            error!(parent: &self.span, remote_name = &*self.name, url = &*self.url, "{}", dropping.message());
+            log!(error, self, "{}", dropping.message());
         }
         health.dropping = Some(dropping);
     }
@@ -329,10 +318,9 @@ impl<P: Payload> Endpoint<P> {
     pub(crate) fn report_capacity_restored(&self) {
         let mut health = self.health.lock();
         if let Some(OngoingLoss { rows, .. }) = health.dropping.take() {
-            warn!(
-                parent: &self.span,
-                remote_name = &*self.name,
-                url = &*self.url,
+            log!(
+                warn,
+                self,
                 dropped = rows,
                 unit = P::ROW_NAME,
                 "queue has capacity again; no longer dropping data"

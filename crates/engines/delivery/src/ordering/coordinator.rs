@@ -26,15 +26,27 @@ pub enum PeerState {
     Unresponsive,
     /// The node is a member that was not behind, but it has not reported.
     UnresponsiveWithoutBacklog,
-    /// The node disappeared this long ago, and it may have a backlog on its disk.
-    Missing(Duration),
+    /// The node disappeared this long ago, and it may have a backlog on its disk: of these sources of the
+    /// round, if that is known.
+    Missing(Duration, Option<Vec<u64>>),
 }
 
 impl PeerState {
     fn report(&self) -> Option<&BacklogReport> {
         match self {
             Self::Reported(report) | Self::Leaving(report) => Some(report),
-            Self::Unresponsive | Self::UnresponsiveWithoutBacklog | Self::Missing(_) => None,
+            Self::Unresponsive | Self::UnresponsiveWithoutBacklog | Self::Missing(..) => None,
+        }
+    }
+
+    /// Returns the time of the node's oldest data of each source, or `None` if it may have any data.
+    fn backlog(&self, is_outage: bool) -> Option<Vec<(u64, i64)>> {
+        match self {
+            // The list may lack the sources of the node's last second. In an outage, waiting costs nothing.
+            Self::Missing(_, Some(sources)) if !is_outage => {
+                Some(sources.iter().map(|source| (*source, i64::MIN)).collect())
+            }
+            _ => self.report().map(|report| report.oldest.clone()),
         }
     }
 
@@ -49,7 +61,7 @@ impl PeerState {
         match self {
             Self::Reported(report) => matches!(report.activity, Activity::Failing | Activity::Stuck),
             Self::Leaving(_) => false,
-            Self::Unresponsive | Self::UnresponsiveWithoutBacklog | Self::Missing(_) => true,
+            Self::Unresponsive | Self::UnresponsiveWithoutBacklog | Self::Missing(..) => true,
         }
     }
 }
@@ -82,14 +94,11 @@ struct Constraints<'a> {
 }
 
 impl<'a> Constraints<'a> {
-    fn add(&mut self, name: &'a String, state: &PeerState) {
+    fn add(&mut self, name: &'a String, backlog: Option<Vec<(u64, i64)>>) {
         self.nodes.push(name);
-        let Some(report) = state.report() else {
-            self.is_unknown = true;
-            return;
-        };
+        self.is_unknown |= backlog.is_none();
 
-        for &(source, time) in &report.oldest {
+        for (source, time) in backlog.into_iter().flatten() {
             self.oldest.entry(source).and_modify(|oldest| *oldest = time.min(*oldest)).or_insert(time);
         }
     }
@@ -158,14 +167,15 @@ impl Coordinator {
         let mut available = Constraints::default();
         let mut unavailable = Constraints::default();
         for (name, state) in peers {
-            if state.report().is_some_and(|report| report.oldest.is_empty()) {
+            let backlog = state.backlog(is_outage);
+            if backlog.as_ref().is_some_and(Vec::is_empty) {
                 continue;
             }
 
             if !state.is_unavailable() {
-                available.add(name, state);
+                available.add(name, backlog);
             } else if is_outage || !self.has_timed_out(name, state) {
-                unavailable.add(name, state);
+                unavailable.add(name, backlog);
             } else if self.previous.awaited.contains(name) {
                 decision.abandoned.insert(name.clone());
                 decision.expired_sources = round.sources.len();
@@ -212,7 +222,7 @@ impl Coordinator {
     ) {
         let mut previous_times = std::mem::take(&mut self.unavailable_for);
         for (name, state) in peers {
-            if !state.is_unavailable() || matches!(state, PeerState::Missing(_)) {
+            if !state.is_unavailable() || matches!(state, PeerState::Missing(..)) {
                 continue;
             }
 
@@ -227,7 +237,7 @@ impl Coordinator {
     fn has_timed_out(&self, name: &str, state: &PeerState) -> bool {
         let unavailable_for = self.unavailable_for.get(name).copied().unwrap_or_default();
         match state {
-            PeerState::Missing(missing_for) => *missing_for >= self.timeout,
+            PeerState::Missing(missing_for, _) => *missing_for >= self.timeout,
             PeerState::UnresponsiveWithoutBacklog => {
                 unavailable_for >= self.timeout.min(MAX_WAIT_WITHOUT_BACKLOG)
             }

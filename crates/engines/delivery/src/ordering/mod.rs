@@ -27,6 +27,7 @@ pub use coordinator::{Coordinator, Decision, PeerState};
 
 use crate::endpoint::Endpoint;
 use crate::payload::Payload;
+use crate::queue::Epoch;
 
 /// The maximum number of sources per round. The remaining sources follow as holds end.
 pub const MAX_ROUND_SOURCES: usize = 100_000;
@@ -69,7 +70,7 @@ pub struct Round {
     pub is_full: bool,
     /// Whether the unread part of the log may have older data than what is held.
     pub waits_for_own_log: bool,
-    epoch: u64,
+    epoch: Epoch,
 }
 
 impl<P: Payload> Endpoint<P> {
@@ -124,13 +125,18 @@ impl<P: Payload> Endpoint<P> {
         BacklogReport { activity, oldest: oldest.into_iter().collect() }
     }
 
-    /// Reports the undelivered data of all sources.
-    pub fn report_all(&self) -> BacklogReport {
-        let mut sources = self.with_queue(|queue| queue.sources());
+    /// Returns the sources with undelivered data, or `None` while they are unknown. Sources that only wait
+    /// for their request to fill do not count until the queue closes.
+    pub fn backlog_sources(&self) -> Option<Vec<u64>> {
+        let mut sources = self.with_queue(|queue| {
+            let keeps_up = queue.is_open() && !queue.is_behind(Instant::now());
+            if keeps_up { Some(HashSet::new()) } else { queue.sources() }
+        })?;
+
         for partition in self.partitions.tenants() {
-            sources.extend(partition.with_queue(|queue| queue.sources()));
+            sources.extend(partition.with_queue(|queue| queue.sources())?);
         }
-        self.report(&Vec::from_iter(sources))
+        Some(Vec::from_iter(sources))
     }
 
     /// Notes a successful request of this queue or one of its partitions.

@@ -168,7 +168,8 @@ impl Simulation {
     fn coordinate(&mut self, node: usize) {
         let remaining: Vec<usize> = self.running().into_iter().filter(|other| *other != node).collect();
         let crashed = (0..NODES).filter(|other| self.nodes[*other].has_crashed);
-        let peers = crashed.map(|other| (other.to_string(), PeerState::Missing(Duration::ZERO))).collect();
+        let peers =
+            crashed.map(|other| (other.to_string(), PeerState::Missing(Duration::ZERO, None))).collect();
         let Some(process) = &mut self.nodes[node].process else { return };
         let Some(mut open) = process.round.take() else {
             let (epoch, sources) = process.queue.awaiting_peers(usize::MAX);

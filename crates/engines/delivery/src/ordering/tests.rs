@@ -32,7 +32,7 @@ impl Node {
             activity,
             is_full: self.is_full,
             waits_for_own_log: self.waits_for_own_log,
-            epoch: 0,
+            epoch: Epoch::default(),
         };
         let decide = |_| {
             self.now += Duration::from_secs(1);
@@ -100,7 +100,7 @@ fn timeout_restarts_after_long_suspension() {
 
 #[test]
 fn missing_peer_is_awaited_until_timeout_and_outage_end() {
-    let missing = |seconds| [("a", PeerState::Missing(Duration::from_secs(seconds)))];
+    let missing = |seconds| [("a", PeerState::Missing(Duration::from_secs(seconds), None))];
     let mut node = Node::new();
     assert_eq!(node.run(1, Delivering, &missing(29)).limits, []);
     assert_eq!(node.run(1, Failing, &missing(600)).limits, []);
@@ -118,7 +118,7 @@ fn node_blocked_on_own_log_stops_waiting_for_busy_peer() {
 #[test]
 fn zero_timeout_never_waits_for_missing_peer() {
     let mut node = Node { coordinator: Coordinator::new(Duration::ZERO), ..Node::new() };
-    assert_eq!(node.run(1, Failing, &[("a", PeerState::Missing(Duration::ZERO))]).limits, [(7, All)]);
+    assert_eq!(node.run(1, Failing, &[("a", PeerState::Missing(Duration::ZERO, None))]).limits, [(7, All)]);
 }
 
 #[test]
@@ -133,7 +133,7 @@ fn out_of_memory_node_stops_waiting_for_idle_peer() {
 #[test]
 fn waits_for_successive_losses_do_not_add_up() {
     let mut node = Node::new();
-    let lost = |name, seconds| (name, PeerState::Missing(Duration::from_secs(seconds)));
+    let lost = |name, seconds| (name, PeerState::Missing(Duration::from_secs(seconds), None));
 
     assert_eq!(node.run(20, Delivering, &[lost("a", 0)]).limits, []);
     assert_eq!(node.run(10, Delivering, &[lost("a", 20), lost("b", 0)]).limits, []);
@@ -145,7 +145,7 @@ fn waits_for_successive_losses_do_not_add_up() {
 #[test]
 fn expired_source_still_waits_for_a_delivering_peer() {
     let mut node = Node::new();
-    let peers = [("a", PeerState::Missing(Duration::ZERO)), ("b", reported(10, Delivering))];
+    let peers = [("a", PeerState::Missing(Duration::ZERO, None)), ("b", reported(10, Delivering))];
 
     assert_eq!(node.run(100, Delivering, &peers).limits, [(7, UpTo(10))]);
 }
@@ -179,4 +179,13 @@ fn failing_peer_times_out_once_the_receiver_is_known_to_be_reachable() {
         decision = node.run(5, Idle, &peers);
     }
     assert_eq!(decision.limits, [(7, All)]);
+}
+
+#[test]
+fn lost_node_delays_other_sources_only_in_an_outage() {
+    let lost_with = |sources: &[u64]| [("a", PeerState::Missing(Duration::ZERO, Some(sources.to_vec())))];
+
+    assert_eq!(Node::new().run(1, Delivering, &lost_with(&[7])).limits, [(7, UpTo(i64::MIN))]);
+    assert_eq!(Node::new().run(1, Delivering, &lost_with(&[8])).limits, [(7, All)]);
+    assert_eq!(Node::new().run(1, Failing, &lost_with(&[8])).limits, []);
 }

@@ -2,7 +2,7 @@
 
 use tokio::time::Instant;
 
-use super::{DiskBacklog, Item, Lane, MAX_GRACE, Queue, SpoolState, Wake};
+use super::{Disk, DiskBacklog, Item, Queue, SpoolState, Wake};
 use crate::payload::Payload;
 
 /// A batch to be written to disk.
@@ -20,7 +20,7 @@ impl<P: Payload> Queue<P> {
         let all = all || !self.back.is_empty();
         let mut writes = Vec::new();
         let mut bytes = 0;
-        let due = |item: &&Item<P>| all || self.spill_time(item) <= now;
+        let due = |item: &&Item<P>| all || self.schedule.spill_time(item, &self.limits) <= now;
         let lanes = self.lanes.iter().flat_map(|lane| lane.unwritten().take_while(due));
         let front = lanes.chain(self.holds.unwritten().filter(due));
         let front = front.map(|item| (item, Some(item.order)));
@@ -54,8 +54,8 @@ impl<P: Payload> Queue<P> {
             };
             let source = write.payload.source();
             let order = self.holds.current_order(order);
-            let lane = self.lane_of(source);
-            if !self.lanes[lane].set_record(order, record) && !self.holds.set_record(source, order, record) {
+            if !self.lanes.set_record(source, order, record) && !self.holds.set_record(source, order, record)
+            {
                 self.acknowledged.push(record); // acknowledged while it was being written
             }
         }
@@ -71,7 +71,7 @@ impl<P: Payload> Queue<P> {
     /// so that reads are large.
     pub(super) fn refill_capacity(&self) -> usize {
         let limit = self.backlog_limit();
-        if self.front_bytes <= limit / 2 { (limit - self.front_bytes).max(1) } else { 0 }
+        if self.lanes.bytes() <= limit / 2 { (limit - self.lanes.bytes()).max(1) } else { 0 }
     }
 
     /// Adds batches that were read from disk, with their record numbers.
@@ -122,7 +122,7 @@ impl<P: Payload> Queue<P> {
         let mut moved = false;
         while !self.backlog.has_records() && self.spool != SpoolState::Writing {
             let fits = |item: &Item<P>| {
-                self.front_bytes == 0 || self.front_bytes + item.bytes <= self.backlog_limit()
+                self.lanes.bytes() == 0 || self.lanes.bytes() + item.bytes <= self.backlog_limit()
             };
             if !self.back.front().is_some_and(fits) {
                 break;
@@ -140,8 +140,7 @@ impl<P: Payload> Queue<P> {
 
     /// Marks the batches in memory whose record `is_missing` as unwritten.
     pub fn mark_unwritten(&mut self, is_missing: impl Fn(u64) -> bool) {
-        let lanes = self.lanes.iter_mut().flat_map(Lane::items_mut);
-        for item in lanes.chain(self.holds.items_mut()) {
+        for item in self.lanes.items_mut().chain(self.holds.items_mut()) {
             item.record = item.record.filter(|record| !is_missing(*record));
         }
     }
@@ -163,32 +162,27 @@ impl<P: Payload> Queue<P> {
         self.write_due(now).is_none_or(|at| at > now)
     }
 
-    /// Returns when an item of the front is due to be written.
-    fn spill_time(&self, item: &Item<P>) -> Instant {
-        let grace = self.limits.deadline;
-        let has_grace =
-            grace <= MAX_GRACE && item.order >= self.no_grace_below && item.payload.is_retained_by_sources();
-        if has_grace { item.spill_at + grace } else { item.spill_at }
-    }
-
     fn write_due(&self, now: Instant) -> Option<Instant> {
         let lanes = self.lanes.iter().filter_map(|lane| lane.unwritten().next());
-        let front = lanes.chain(self.holds.unwritten()).map(|item| self.spill_time(item)).min();
+        let front = lanes
+            .chain(self.holds.unwritten())
+            .map(|item| self.schedule.spill_time(item, &self.limits))
+            .min();
         if self.back.is_empty() { front } else { Some(now) }
     }
 
     /// Returns the payloads that exist only in memory. `first` is the first record on disk, and earlier
     /// records were evicted.
     pub fn missing_from_log(&self, first: u64) -> Vec<P> {
-        let in_lanes = self.lanes.iter().flat_map(|lane| lane.items());
-        let items = in_lanes.chain(self.holds.items()).chain(&self.back);
+        let items = self.lanes.items().chain(self.holds.items()).chain(&self.back);
         let missing = items.filter(|item| item.record.is_none_or(|record| record < first));
         missing.map(|item| item.payload.clone()).collect()
     }
 
     /// Switches to memory-only operation, because the disk is unusable.
     pub fn disable_disk(&mut self, now: Instant) -> Wake {
-        self.limits = super::Limits { front: self.limits.total, disk: false, ..self.limits };
+        self.disk = Disk::Absent;
+        self.limits.front = self.limits.total;
 
         // Like unread records, they stay on disk for the next start.
         self.unpark(self.holds.parked().map(|parked| (parked, None)).collect(), now);

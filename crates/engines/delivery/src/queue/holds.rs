@@ -1,5 +1,5 @@
 //! The payloads that wait outside the lanes because older data of their source may exist elsewhere: on
-//! another node, or later in this node's log. `ordering` explains the rule, and `holding` applies it.
+//! another node, or later in this node's log. `ordering` explains the rule, and `release` applies it.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -8,6 +8,14 @@ use hashbrown::HashMap;
 
 use super::{Item, Release};
 use crate::payload::Payload;
+
+/// The longest explicit pause, not counting the time in which requests fail. It prevents a deadlock between
+/// two nodes that pause for each other.
+pub(crate) const MAX_PAUSE: Duration = Duration::from_secs(60);
+
+/// Counts the holds that have begun or restarted.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Epoch(u64);
 
 /// The held payloads of one source, and the conditions for their release.
 pub(super) struct Hold<P: Payload> {
@@ -20,7 +28,7 @@ pub(super) struct Hold<P: Payload> {
     /// What the undelivered data of other nodes allows.
     pub limit: Release,
     /// Peer reports that were requested before this epoch do not apply to the hold.
-    pub epoch: u64,
+    pub epoch: Epoch,
     /// The newest timestamp that has entered the queue since the hold began.
     pub newest: Option<i64>,
     /// Whether this node has acquired the source and has yet to produce data for it.
@@ -73,6 +81,7 @@ impl<P: Payload> Hold<P> {
 /// The holds of a queue.
 pub(super) struct Holds<P: Payload> {
     sources: HashMap<u64, Hold<P>>,
+    epoch: Epoch,
     rows: usize,
     bytes: usize,
     item_count: usize,
@@ -86,6 +95,7 @@ impl<P: Payload> Default for Holds<P> {
     fn default() -> Self {
         Self {
             sources: HashMap::new(),
+            epoch: Epoch::default(),
             rows: 0,
             bytes: 0,
             item_count: 0,
@@ -98,18 +108,21 @@ impl<P: Payload> Default for Holds<P> {
 
 impl<P: Payload> Holds<P> {
     /// Begins or restarts the hold of `source`.
-    pub fn begin(&mut self, source: u64, limit: Release, epoch: u64) -> &mut Hold<P> {
+    pub fn begin(&mut self, source: u64, limit: Release) -> &mut Hold<P> {
+        self.epoch.0 += 1;
         let hold = self.sources.entry(source).or_insert_with(|| Hold {
             items: VecDeque::new(),
             parked: VecDeque::new(),
             released: Release::Nothing,
             limit,
-            epoch,
+            epoch: self.epoch,
             newest: None,
             awaits_data: false,
             pause: None,
         });
-        (hold.limit, hold.epoch) = (limit, epoch);
+
+        hold.limit = limit;
+        hold.epoch = self.epoch;
         hold
     }
 
@@ -129,8 +142,29 @@ impl<P: Payload> Holds<P> {
         self.sources.iter().map(|(source, hold)| (*source, hold))
     }
 
-    pub fn iter_mut(&mut self) -> impl Iterator<Item = &mut Hold<P>> {
-        self.sources.values_mut()
+    pub fn epoch(&self) -> Epoch {
+        self.epoch
+    }
+
+    /// Ends all pauses and all waits for other nodes.
+    pub fn stop_waiting(&mut self) {
+        self.epoch.0 += 1;
+        for hold in self.sources.values_mut() {
+            hold.limit = Release::All;
+            hold.epoch = self.epoch;
+            hold.pause = None;
+        }
+    }
+
+    /// Ends the pauses that exceed [`MAX_PAUSE`], and returns their number.
+    pub fn age_pauses(&mut self, elapsed: Duration) -> usize {
+        let mut expired = 0;
+        for hold in self.sources.values_mut() {
+            let Some(pause) = &mut hold.pause else { continue };
+            pause.age += elapsed;
+            expired += usize::from(hold.pause.take_if(|pause| pause.age > MAX_PAUSE).is_some());
+        }
+        expired
     }
 
     /// Keeps an item if its source is held, and returns it otherwise.

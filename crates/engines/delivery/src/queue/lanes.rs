@@ -1,17 +1,23 @@
 //! Lanes: the ordered batches of each shard. A source always uses the same lane for a given lane count.
 
 use std::collections::VecDeque;
+use std::ops::Deref;
 
-use super::Item;
+use super::item::{Item, Position, Resolution, Slice};
 use crate::payload::Payload;
 
+/// Weight of the newest request in [`Lanes::record_kept_rows`].
+const KEPT_FRACTION_EWMA_WEIGHT: f64 = 0.1;
+/// The lower bound of the kept fraction, which limits how many rows a lane waits for.
+const MIN_KEPT_FRACTION: f64 = 1.0 / 16.0;
+
 /// The batches of one shard, in order.
-pub(super) struct Lane<P: Payload> {
-    pub items: VecDeque<Item<P>>,
+pub(crate) struct Lane<P: Payload> {
+    pub(super) items: VecDeque<Item<P>>,
     /// The unacknowledged weight, which is usually rows; see [`Payload::weight`].
     pub rows: usize,
     /// Whether its shard is working on a request.
-    pub is_sending: bool,
+    is_sending: bool,
     /// A lower bound of the number of leading items that have records.
     written: usize,
 }
@@ -25,7 +31,7 @@ impl<P: Payload> Default for Lane<P> {
 impl<P: Payload> Lane<P> {
     /// Appends an item. Returns whether the shard must be woken, because the lane is due earlier or now fills
     /// a request.
-    pub fn push(&mut self, item: Item<P>, ready_rows: usize) -> bool {
+    fn push(&mut self, item: Item<P>, ready_rows: usize) -> bool {
         // The first item carries the deadline of the lane.
         let is_due_earlier = self.items.front().is_none_or(|first| item.due < first.due);
         if let Some(first) = self.items.front_mut() {
@@ -38,36 +44,161 @@ impl<P: Payload> Lane<P> {
         is_due_earlier || rows_before < ready_rows && self.rows >= ready_rows
     }
 
-    /// Removes the item at `index`, which is usually the first.
-    pub fn remove(&mut self, index: usize) -> Option<Item<P>> {
-        let item = self.items.remove(index)?;
-        self.rows -= item.payload.weight() - item.sent_rows;
-        self.written -= usize::from(index < self.written);
-        Some(item)
+    /// Items without a record, in order.
+    pub(super) fn unwritten(&self) -> impl Iterator<Item = &Item<P>> {
+        self.items.range(self.written.min(self.items.len())..).filter(|item| item.record.is_none())
+    }
+}
+
+/// The lanes of a queue.
+pub(crate) struct Lanes<P: Payload> {
+    lanes: Vec<Lane<P>>,
+    /// The lane count to switch to once no request is in flight, so that the batches of a source stay in
+    /// order.
+    pub(super) target_count: Option<usize>,
+    bytes: usize,
+    /// Samples that fill a request.
+    max_samples: usize,
+    /// The moving average of the fraction of rows that write relabeling keeps.
+    kept_fraction: f64,
+}
+
+impl<P: Payload> Deref for Lanes<P> {
+    type Target = [Lane<P>];
+
+    fn deref(&self) -> &[Lane<P>] {
+        &self.lanes
+    }
+}
+
+impl<P: Payload> Lanes<P> {
+    pub fn new(count: usize, max_samples: usize) -> Self {
+        let lanes = (0..count).map(|_| Lane::default()).collect();
+        Self { lanes, target_count: None, bytes: 0, max_samples, kept_fraction: 1.0 }
     }
 
-    /// All items, in order.
-    pub fn items(&self) -> impl Iterator<Item = &Item<P>> {
-        self.items.iter()
+    /// Returns what the items count against the memory limits.
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Returns the number of rows at which a lane is sent without waiting.
+    pub fn ready_rows(&self) -> usize {
+        (self.max_samples as f64 / self.kept_fraction.max(MIN_KEPT_FRACTION)) as usize
+    }
+
+    /// Notes that write relabeling has kept `samples` of `rows` rows.
+    pub fn record_kept_rows(&mut self, samples: usize, rows: usize) {
+        if rows > 0 {
+            let fraction = samples as f64 / rows as f64;
+            self.kept_fraction += KEPT_FRACTION_EWMA_WEIGHT * (fraction - self.kept_fraction);
+        }
+    }
+
+    pub fn index_of(&self, source: u64) -> usize {
+        // Source IDs are hashes, but some have sequential low bits. Fibonacci hashing spreads them.
+        let spread = source.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32;
+        (spread as usize) % self.lanes.len()
+    }
+
+    pub(super) fn items(&self) -> impl Iterator<Item = &Item<P>> {
+        self.lanes.iter().flat_map(|lane| &lane.items)
     }
 
     /// Returns all items, so that their records can be changed.
-    pub fn items_mut(&mut self) -> impl Iterator<Item = &mut Item<P>> {
-        self.written = 0;
-        self.items.iter_mut()
+    pub(super) fn items_mut(&mut self) -> impl Iterator<Item = &mut Item<P>> {
+        self.lanes.iter_mut().for_each(|lane| lane.written = 0);
+        self.lanes.iter_mut().flat_map(|lane| &mut lane.items)
     }
 
-    /// Items without a record, in order.
-    pub fn unwritten(&self) -> impl Iterator<Item = &Item<P>> {
-        self.items.range(self.written.min(self.items.len())..).filter(|item| item.record.is_none())
+    /// Appends an item to its lane. Returns the lane if its shard must be woken.
+    pub(super) fn push(&mut self, item: Item<P>) -> Option<usize> {
+        let index = self.index_of(item.payload.source());
+        let ready_rows = self.ready_rows();
+
+        self.bytes += item.bytes;
+        self.lanes[index].push(item, ready_rows).then_some(index)
     }
 
-    /// Sets the record of the item with this order. Returns false if the item is not in the lane.
-    pub fn set_record(&mut self, order: u64, record: u64) -> bool {
-        let Ok(index) = self.items.binary_search_by_key(&order, |item| item.order) else { return false };
-        self.items[index].record = Some(record);
-        while self.items.get(self.written).is_some_and(|item| item.record.is_some()) {
-            self.written += 1;
+    /// Sets the record of the item with this order. Returns false if the item is in no lane.
+    pub(super) fn set_record(&mut self, source: u64, order: u64, record: u64) -> bool {
+        let lane = self.index_of(source);
+        let lane = &mut self.lanes[lane];
+        let Ok(index) = lane.items.binary_search_by_key(&order, |item| item.order) else { return false };
+
+        lane.items[index].record = Some(record);
+        while lane.items.get(lane.written).is_some_and(|item| item.record.is_some()) {
+            lane.written += 1;
+        }
+        true
+    }
+
+    /// Returns the first unresolved rows of a lane from `from` and before `end`. The lane counts as sending
+    /// until [`Lanes::release`], and keeps its payloads meanwhile.
+    pub fn next_slice(&mut self, lane: usize, from: Position, end: Position) -> Option<Slice<P>> {
+        let lane = self.lanes.get_mut(lane)?;
+        let first = lane.items.partition_point(|item| item.order < from.order);
+        let (item, mut rows) = lane.items.range(first..).find_map(|item| {
+            let first_row = if item.order == from.order { from.row } else { 0 };
+            item.unresolved(first_row).map(|rows| (item, rows))
+        })?;
+
+        if (Position { order: item.order, row: rows.start }) >= end {
+            return None;
+        }
+        if item.order == end.order {
+            rows.end = rows.end.min(end.row);
+        }
+
+        lane.is_sending = true;
+        let is_on_disk = item.record.is_some();
+        Some(Slice { order: item.order, payload: item.payload.clone(), rows, is_on_disk })
+    }
+
+    /// Marks rows as resolved. Removes and returns their item if they were its last ones.
+    pub(super) fn resolve(
+        &mut self,
+        lane: usize,
+        slice: &Slice<P>,
+        resolution: Resolution,
+    ) -> Option<Item<P>> {
+        let lane = self.lanes.get_mut(lane)?;
+        let index = lane.items.binary_search_by_key(&slice.order, |item| item.order).ok()?;
+
+        let item = &mut lane.items[index];
+        item.gaps.has_moved_rows |= resolution == Resolution::Moved;
+        lane.rows -= item.resolve(slice.rows.clone());
+        if item.sent_rows < item.payload.rows() {
+            return None;
+        }
+
+        lane.rows -= item.payload.weight() - item.sent_rows;
+        lane.written -= usize::from(index < lane.written);
+        self.bytes -= item.bytes;
+        lane.items.remove(index)
+    }
+
+    /// Ends what [`Lanes::next_slice`] began. Unresolved rows will be sent again.
+    pub(super) fn release(&mut self, lane: usize) {
+        if let Some(lane) = self.lanes.get_mut(lane) {
+            lane.is_sending = false;
+        }
+    }
+
+    pub fn is_sending(&self) -> bool {
+        self.lanes.iter().any(|lane| lane.is_sending)
+    }
+
+    /// Switches to the target count, unless a request is in flight. Returns whether it did.
+    pub(super) fn try_reshard(&mut self) -> bool {
+        let Some(count) = self.target_count.filter(|_| !self.is_sending()) else { return false };
+
+        let mut items: Vec<Item<P>> = self.lanes.drain(..).flat_map(|lane| lane.items).collect();
+        items.sort_unstable_by_key(|item| item.order);
+
+        *self = Self { kept_fraction: self.kept_fraction, ..Self::new(count, self.max_samples) };
+        for item in items {
+            self.push(item);
         }
         true
     }

@@ -18,7 +18,7 @@ const PARKING_DIVISOR: usize = 16;
 
 impl<P: Payload> Queue<P> {
     pub(super) fn can_park(&self) -> bool {
-        self.coordination == Coordination::Holds && self.limits.disk
+        self.coordination == Coordination::Holds && self.has_disk()
     }
 
     /// Returns the held rows that are only in the log.

@@ -10,13 +10,12 @@ use hashbrown::{HashMap, HashSet};
 use tokio::time::Instant;
 
 use super::holds::Pause;
-use super::{DiskBacklog, DiskIndex, EnqueueError, Intake, Item, Queue, Release, SpoolState, Wake};
+use super::{
+    Disk, DiskBacklog, DiskIndex, EnqueueError, Epoch, Intake, Item, Queue, Release, SpoolState, Wake,
+};
 use crate::config::SendOrder;
 use crate::payload::Payload;
 
-/// The longest explicit pause, not counting the time in which requests fail. It prevents a deadlock between
-/// two nodes that pause for each other.
-pub(crate) const MAX_PAUSE: Duration = Duration::from_secs(60);
 /// Bounds the acquired sources that never produce data for this queue, as when relabeling drops it all.
 const MAX_ACQUIRED: usize = 50_000;
 
@@ -72,9 +71,8 @@ impl<P: Payload> Queue<P> {
 
     /// Begins or restarts a hold for data up to the time `newest`.
     fn hold(&mut self, source: u64, newest: Option<i64>) {
-        self.epoch += 1;
         let limit = if self.coordination == Coordination::Holds { Release::Nothing } else { Release::All };
-        let hold = self.holds.begin(source, limit, self.epoch);
+        let hold = self.holds.begin(source, limit);
         hold.newest = hold.newest.max(newest);
     }
 
@@ -146,15 +144,15 @@ impl<P: Payload> Queue<P> {
     }
 
     /// Returns the current epoch, and up to `max` held sources that wait for other nodes.
-    pub fn awaiting_peers(&self, max: usize) -> (u64, Vec<u64>) {
+    pub fn awaiting_peers(&self, max: usize) -> (Epoch, Vec<u64>) {
         let waiting = self.holds.iter().filter(|(_, hold)| hold.limit < Release::All);
-        (self.epoch, waiting.map(|(source, _)| source).take(max).collect())
+        (self.holds.epoch(), waiting.map(|(source, _)| source).take(max).collect())
     }
 
     /// Applies, for each source, what the reports of other nodes since `epoch` allow.
     pub fn apply_peer_limits(
         &mut self,
-        epoch: u64,
+        epoch: Epoch,
         limits: impl IntoIterator<Item = (u64, Release)>,
     ) -> Wake {
         for (source, limit) in limits {
@@ -172,7 +170,7 @@ impl<P: Payload> Queue<P> {
         let mut lower = |source, time: i64| {
             oldest.entry(source).and_modify(|oldest| *oldest = time.min(*oldest)).or_insert(time);
         };
-        let in_memory = self.lanes.iter().flat_map(|lane| lane.items()).chain(&self.back);
+        let in_memory = self.lanes.items().chain(&self.back);
         for payload in
             in_memory.map(|item| &item.payload).filter(|candidate| sources.contains(&candidate.source()))
         {
@@ -186,17 +184,18 @@ impl<P: Payload> Queue<P> {
         }
     }
 
-    /// Returns every source with undelivered data, as far as the log has been indexed.
-    pub fn sources(&self) -> HashSet<u64> {
-        let in_memory = self.lanes.iter().flat_map(|lane| lane.items()).chain(&self.back);
+    /// Returns every source with undelivered data, or `None` until the log has been indexed.
+    pub fn sources(&self) -> Option<HashSet<u64>> {
+        let in_memory = self.lanes.items().chain(&self.back);
         let held = self.holds.iter().filter_map(|(source, hold)| hold.range().and(Some(source)));
-        in_memory.map(|item| item.payload.source()).chain(held).chain(self.index.sources()).collect()
+        let all = in_memory.map(|item| item.payload.source()).chain(held).chain(self.index.sources());
+        (self.backlog != DiskBacklog::Unindexed).then(|| all.collect())
     }
 
     /// Returns whether held payloads take so much memory that the log is no longer read.
     pub fn is_full_of_holds(&self) -> bool {
         // A payload that cannot be written cannot be parked.
-        let will_park = self.can_park() && !self.is_disk_failing;
+        let will_park = self.can_park() && self.disk == Disk::Working;
         let bytes = if will_park { self.holds.bytes_if_parked() } else { self.holds.total_bytes() };
         bytes > self.limits.total / 2
     }
@@ -214,20 +213,13 @@ impl<P: Payload> Queue<P> {
         std::mem::take(&mut self.overtaken)
     }
 
-    /// Ages the explicit pauses, unless requests fail. Returns how many exceeded [`MAX_PAUSE`] and ended.
+    /// Ages the explicit pauses, unless requests fail. Returns how many timed out.
     pub fn age_pauses(&mut self, elapsed: Duration) -> (usize, Wake) {
         if self.is_failing() {
             return (0, Wake::default());
         }
-        let mut expired = 0;
-        for hold in self.holds.iter_mut() {
-            let Some(pause) = &mut hold.pause else { continue };
-            pause.age += elapsed;
-            if pause.age > MAX_PAUSE {
-                hold.pause = None;
-                expired += 1;
-            }
-        }
+
+        let expired = self.holds.age_pauses(elapsed);
         let released = self.release_ready();
         (expired, self.wake_after(released))
     }
@@ -237,7 +229,8 @@ impl<P: Payload> Queue<P> {
         let hold = self.holds.get(source);
         let awaited = hold.and_then(|hold| hold.pause).map_or(Release::All, |pause| pause.awaited);
         let waiting = union(hold.and_then(|hold| hold.range()), self.time_range_outside_front(source));
-        let in_lane = self.lanes[self.lane_of(source)].items().any(|item| item.payload.source() == source);
+        let in_lane =
+            self.lanes[self.lanes.index_of(source)].items.iter().any(|item| item.payload.source() == source);
         // A local queue indexes held sources only.
         let is_unknown = !self.is_coordinated() && self.backlog.has_records();
         !in_lane && !is_unknown && waiting.is_none_or(|(oldest, _)| !awaited.allows(oldest))
@@ -311,33 +304,21 @@ impl<P: Payload> Queue<P> {
         self.push_released(items)
     }
 
-    /// Stops waiting for other nodes. The payloads of this queue are still released in time order.
-    pub(super) fn stop_waiting(&mut self) {
-        self.epoch += 1;
-        for hold in self.holds.iter_mut() {
-            hold.limit = Release::All;
-            hold.epoch = self.epoch;
-            hold.pause = None;
-        }
-
-        self.release_ready();
-    }
-
     fn push_released(&mut self, items: Vec<Item<P>>) -> bool {
         let has_items = !items.is_empty();
         for mut item in items {
             let old_order = item.order;
-            self.assign_order(&mut item);
+            self.schedule.assign_order(&mut item);
             if self.spool == SpoolState::Writing {
                 self.holds.renumber(old_order, item.order);
             }
-            self.push_to_lane(item);
+            self.lanes.push(item);
         }
         has_items
     }
 
     fn wake_after(&mut self, released: bool) -> Wake {
-        let spool = (released || self.holds.has_parked()) && self.limits.disk && self.wake_spool().spool;
+        let spool = (released || self.holds.has_parked()) && self.has_disk() && self.wake_spool().spool;
         Wake { all_lanes: released, spool, ..Wake::default() }
     }
 }

@@ -6,7 +6,9 @@ use crate::payload::Payload;
 impl<P: Payload> Queue<P> {
     /// Rejects further payloads, makes everything due and releases all holds.
     pub fn close(&mut self) -> Wake {
-        self.stop_waiting();
+        // The payloads of this queue are still released in time order.
+        self.holds.stop_waiting();
+        self.release_ready();
         self.close_holding()
     }
 
@@ -31,7 +33,7 @@ impl<P: Payload> Queue<P> {
 
     /// Returns whether the queue is empty, or halted with no request in flight.
     pub fn is_quiescent(&self) -> bool {
-        self.is_empty() || self.intake == Intake::Halted && self.lanes.iter().all(|lane| !lane.is_sending)
+        self.is_empty() || self.intake == Intake::Halted && !self.lanes.is_sending()
     }
 
     /// Returns whether nothing is queued in memory or on disk. A closed queue ignores held data.

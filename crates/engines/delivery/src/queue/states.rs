@@ -28,6 +28,16 @@ pub(super) enum ReceiverState {
     Failing,
 }
 
+/// Whether batches can leave memory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Disk {
+    /// None is configured, or it has become unusable for good.
+    Absent,
+    Working,
+    /// Its operations fail, and are retried.
+    Failing,
+}
+
 /// The records on disk that are not in memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum DiskBacklog {

@@ -2,7 +2,9 @@
 
 mod live_first;
 mod pausing;
+mod shorthands;
 
+use super::schedule::MAX_GRACE;
 use super::*;
 use crate::testing::{OVERHEAD, RETAINING_SOURCE, Rows};
 
@@ -50,7 +52,7 @@ fn disk_queue(front_batches: usize, now: Instant) -> Queue<Rows> {
 /// Returns the times of a lane's payloads, in order.
 fn lane(queue: &mut Queue<Rows>, lane: usize) -> Vec<i64> {
     let all = (0..).map_while(|nth| queue.peek(lane, nth)).map(|(batch, _)| batch.time).collect();
-    queue.lanes[lane].is_sending = false;
+    queue.lanes.release(lane);
     all
 }
 
@@ -159,7 +161,7 @@ fn resharding_waits_for_requests_and_keeps_source_order() {
     assert!(!queue.set_lanes(4).all_lanes, "a request is in flight");
     assert_eq!(queue.step(0, now + DEADLINE), Step::Wait(None), "no new request starts during resharding");
     assert!(queue.complete(0, 1, 0, now).all_lanes);
-    assert_eq!(queue.lanes(), 4);
+    assert_eq!(queue.lanes.len(), 4);
     queue.enqueue(source.batch(3, 63), now).unwrap();
 
     let mut lanes: Vec<Vec<i64>> = (0..4).map(|at| lane(&mut queue, at)).collect();
@@ -187,9 +189,9 @@ fn pending_reshard_can_be_canceled() {
     queue.enqueue(source.batch(1, 1), now).unwrap();
     queue.peek(0, 0);
     queue.set_lanes(2);
-    assert!(queue.cancel_reshard());
+    assert!(queue.cancel_reshard().all_lanes);
     queue.complete(0, 1, 0, now);
-    assert_eq!(queue.lanes(), 1);
+    assert_eq!(queue.lanes.len(), 1);
 }
 
 #[test]
@@ -399,13 +401,13 @@ fn failing_lane_does_not_block_other_lanes() {
     let small = limits(1, 100, true).front;
     let mut queue = Queue::new(Limits { front_while_failing: small, ..limits(10, 100, true) }, 2, 100);
     queue.finish_write(false, now);
-    let other = (2..).find(|other| queue.lane_of(*other) != queue.lane_of(1)).unwrap();
+    let other = (2..).find(|other| queue.lanes.index_of(*other) != queue.lanes.index_of(1)).unwrap();
     for at in 1..=3 {
         queue.enqueue(source.batch(1, at), now).unwrap();
     }
     queue.mark_failing();
     queue.enqueue(source.batch(other, 4), now).unwrap();
-    let other_lane = queue.lane_of(other);
+    let other_lane = queue.lanes.index_of(other);
     assert_eq!(lane(&mut queue, other_lane), [4]);
 }
 
@@ -476,13 +478,13 @@ fn lane_waits_for_more_rows_when_relabeling_drops_rows() {
     let mut queue = in_memory_queue(1000);
     let source = BatchFactory::new(10);
     let now = Instant::now();
-    (0..100).for_each(|_| queue.record_kept_rows(50, 100));
+    (0..100).for_each(|_| queue.lanes.record_kept_rows(50, 100));
     (0..19).for_each(|at| drop(queue.enqueue(source.batch(1, at), now)));
     assert_eq!(queue.step(0, now), Step::Wait(Some(now + DEADLINE)));
     (0..3).for_each(|at| drop(queue.enqueue(source.batch(1, at), now)));
     assert_eq!(queue.step(0, now), Step::Send);
-    (0..100).for_each(|_| queue.record_kept_rows(0, 100));
-    assert_eq!(queue.ready_rows, 1600, "the row threshold is capped");
+    (0..100).for_each(|_| queue.lanes.record_kept_rows(0, 100));
+    assert_eq!(queue.lanes.ready_rows(), 1600, "the row threshold is capped");
 }
 
 #[test]

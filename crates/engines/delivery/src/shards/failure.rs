@@ -7,7 +7,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use super::attempts::RetryState;
 use super::request::Request;
-use super::splits::SplitCost;
+use super::splits::SplitCause;
 use super::{AttemptResult, SLOW_RESPONSE, Shard, ShardContext, describe, probe};
 use crate::partition_key::{PartitionKey, QueueRole};
 use crate::partitions::requeue;
@@ -210,11 +210,11 @@ impl<R: Protocol> Shard<R> {
         // Under a rate limit, small requests succeed where large ones fail. The halves are then ordinary
         // requests with their own backoff.
         let is_split = match (response.is_throttled(), retry_state.is_confirmed_cause()) {
-            (true, true) => self.splits.split(&request.slices, SplitCost::Free, false, Instant::now()),
+            (true, true) => self.splits.split(&request.slices, SplitCause::Limit, Instant::now()),
             (true, false) => false,
             (false, is_confirmed) => {
                 (is_confirmed || retry_state.is_suspect)
-                    && self.splits.split(&request.slices, SplitCost::Budgeted, true, Instant::now())
+                    && self.splits.split(&request.slices, SplitCause::Failure, Instant::now())
             }
         };
         let is_handled =

@@ -4,14 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep};
-use tracing::{info, warn};
 
 use super::ShardContext;
-use crate::endpoint::Endpoint;
+use crate::endpoint::{Endpoint, log};
 use crate::partition_key::QueueRole;
 use crate::payload::Payload;
 use crate::protocol::Protocol;
-use crate::queue::{MAX_PAUSE, Queue, Wake};
+use crate::queue::{MAX_PAUSE, Queue};
 use crate::sizing::{self, ShardSizer};
 
 /// How long a change of the shard count waits for requests in flight. Without a limit, one slow request would
@@ -34,25 +33,17 @@ pub(super) async fn maintain<R: Protocol>(context: Arc<ShardContext<R>>) {
             endpoint.log_suppressed_losses();
             partitions.remove_drained().await;
         }
-        let lanes = endpoint.with_queue(|queue| queue.lanes());
+        let lanes = endpoint.with_queue(|queue| queue.lanes.len());
         let recommendation = sizer.evaluate(lanes, endpoint.observe(config.max_samples_per_send));
         endpoint.counters.shards_desired.set(recommendation.desired as i64);
         if let Some(wanted) = recommendation.change {
             endpoint.update_queue(|queue| queue.set_lanes(wanted));
             sleep(RESHARD_TIMEOUT).await;
-            let was_canceled = endpoint.with_queue(Queue::cancel_reshard);
-            let current = endpoint.with_queue(|queue| queue.lanes());
+            endpoint.update_queue(Queue::cancel_reshard);
+
+            let current = endpoint.with_queue(|queue| queue.lanes.len());
             endpoint.counters.shards.set(current as i64);
-            endpoint.update_queue(|_| Wake { all_lanes: was_canceled, ..Default::default() });
-            info!(
-                parent: &endpoint.span,
-                remote_name = &*endpoint.name,
-                url = &*endpoint.url,
-                from = lanes,
-                to = current,
-                wanted,
-                "changed the number of shards"
-            );
+            log!(info, *endpoint, from = lanes, to = current, wanted, "changed the number of shards");
         }
     }
 }
@@ -62,10 +53,9 @@ fn expire_pauses<P: Payload>(endpoint: &Endpoint<P>) {
     let overtaken = endpoint.with_queue(Queue::take_overtaken);
     if overtaken > 0 {
         endpoint.counters.pauses_expired.inc_by(overtaken as u64);
-        warn!(
-            parent: &endpoint.span,
-            remote_name = &*endpoint.name,
-            url = &*endpoint.url,
+        log!(
+            warn,
+            endpoint,
             sources = overtaken,
             "held data filled the memory and was sent before older data, which the receiver may reject"
         );
@@ -78,14 +68,7 @@ fn expire_pauses<P: Payload>(endpoint: &Endpoint<P>) {
     });
     if expired > 0 {
         endpoint.counters.pauses_expired.inc_by(expired as u64);
-        warn!(
-            parent: &endpoint.span,
-            remote_name = &*endpoint.name,
-            url = &*endpoint.url,
-            sources = expired,
-            within = ?MAX_PAUSE,
-            unit = P::ROW_NAME,
-            "timed out waiting for another node to deliver older data; the receiver may reject it as out of order"
-        );
+        let event = "timed out waiting for another node to deliver older data; the receiver may reject it";
+        log!(warn, endpoint, sources = expired, within = ?MAX_PAUSE, unit = P::ROW_NAME, "{event}");
     }
 }

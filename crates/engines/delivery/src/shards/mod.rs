@@ -7,11 +7,11 @@
 //! | Outcome | Action | Module |
 //! |---|---|---|
 //! | accepted, or stored in part | The rows leave the queue. | this one |
-//! | rejected as a whole | Split between payloads, then between rows. Only rejected rows are dropped. |
-//! `splits` | | too large | Split, and build smaller requests for a while. | `splits`, `size_limit` | |
-//! failed, with a tenant | Move the tenant to a partition with its own backoff. | `partitions` | | failed |
-//! Retry with backoff, and probe with single rows. | `failure`, `attempts`, `probe` | | failed while probes
-//! succeed | Split, and move the failing rows to the isolation queue. | `failure` |
+//! | rejected as a whole | Split between payloads, then rows. Only rejected rows are dropped. | `splits` |
+//! | too large | Split, and build smaller requests for a while. | `splits`, `size_limit` |
+//! | failed, with a tenant | Move the tenant to a partition with its own backoff. | `partitions` |
+//! | failed | Retry with backoff, and probe with single rows. | `failure`, `attempts`, `probe` |
+//! | failed while probes succeed | Split, and move the failing rows to the isolation queue. | `failure` |
 
 mod attempts;
 mod failure;
@@ -43,7 +43,7 @@ use crate::spool::Log;
 use crate::worker::Worker;
 use attempts::RetryState;
 use request::Request;
-use splits::{SplitCost, SplitStack};
+use splits::{SplitCause, SplitStack};
 
 /// A receiver that takes longer than this to respond counts as failing for the purpose of memory limits.
 const SLOW_RESPONSE: Duration = Duration::from_secs(2);
@@ -152,8 +152,9 @@ impl<R: Protocol> Shard<R> {
         let request = self.build(first, end);
         self.context
             .queue
-            .with_queue(|queue| queue.record_kept_rows(request.built.kept_rows, request.built.rows));
-        let is_suspect = part.is_some_and(|part| part.is_suspect) || self.has_isolated_recently();
+            .with_queue(|queue| queue.lanes.record_kept_rows(request.built.kept_rows, request.built.rows));
+        let is_suspect =
+            part.is_some_and(|part| part.cause == SplitCause::Failure) || self.has_isolated_recently();
         let retry_state = self.inherited_retry_state.take();
         let retry_state = retry_state
             .unwrap_or_else(|| RetryState::new(&self.context.config, 0, is_suspect, Instant::now()));
@@ -161,7 +162,7 @@ impl<R: Protocol> Shard<R> {
     }
 
     fn next_slice(&self, from: Position, end: Position) -> Option<Slice<R::Payload>> {
-        self.context.queue.with_queue(|queue| queue.next_slice(self.lane, from, end))
+        self.context.queue.with_queue(|queue| queue.lanes.next_slice(self.lane, from, end))
     }
 
     /// Returns every unresolved slice of the lane.
@@ -175,7 +176,7 @@ impl<R: Protocol> Shard<R> {
         let ShardContext { protocol, queue, size_limit, role, .. } = &*self.context;
         // Isolated payloads fail for reasons of their own, so they do not share requests.
         let end = if *role == QueueRole::Isolation { first.end() } else { end };
-        let next_slice_from = |from| queue.with_queue(|queue| queue.next_slice(self.lane, from, end));
+        let next_slice_from = |from| queue.with_queue(|queue| queue.lanes.next_slice(self.lane, from, end));
         Request::build(&**protocol, first, next_slice_from, size_limit.limit(Instant::now()), &mut self.state)
     }
 
@@ -209,8 +210,8 @@ impl<R: Protocol> Shard<R> {
             }
             Outcome::Failed => return AttemptResult::Failed(response),
             Outcome::Renegotiated => true,
-            Outcome::Rejected => self.splits.split(slices, SplitCost::Budgeted, false, now),
-            Outcome::TooLarge if self.splits.split(slices, SplitCost::Free, false, now) => {
+            Outcome::Rejected => self.splits.split(slices, SplitCause::Rejection, now),
+            Outcome::TooLarge if self.splits.split(slices, SplitCause::Limit, now) => {
                 if context.size_limit.lower(built.bytes, request.max_bytes, now) {
                     context.main.report_too_large(built.bytes, &response.message);
                 }

@@ -17,17 +17,18 @@ const REFILL_INTERVAL: Duration = Duration::from_millis(250);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Part {
     pub end: Position,
-    /// Whether the request failed while others succeeded, so that this part may hold the cause.
-    pub is_suspect: bool,
+    pub cause: SplitCause,
 }
 
-/// Whether a split inside a payload needs budget.
+/// Why a request is split. Inside a payload, the search for invalid rows needs budget.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum SplitCost {
-    /// The split searches for invalid rows.
-    Budgeted,
-    /// The split adapts to a limit on size or rate.
-    Free,
+pub(super) enum SplitCause {
+    /// It exceeds a limit on size or rate.
+    Limit,
+    /// The receiver has rejected it for its content.
+    Rejection,
+    /// It failed while others succeeded, so each part may hold the cause.
+    Failure,
 }
 
 /// The parts that a shard has yet to send. Parts are sent in order, so splitting never reorders data.
@@ -62,17 +63,11 @@ impl SplitStack {
 
     /// Halves a request: between its payloads if it has several, otherwise between its rows. Returns false if
     /// it has one row, or if the budget is exhausted.
-    pub fn split<P: Payload>(
-        &mut self,
-        request: &[Slice<P>],
-        cost: SplitCost,
-        is_suspect: bool,
-        now: Instant,
-    ) -> bool {
+    pub fn split<P: Payload>(&mut self, request: &[Slice<P>], cause: SplitCause, now: Instant) -> bool {
         let (middle, last) = match request {
             [] => return false,
             [only] => {
-                if only.rows.len() < 2 || cost == SplitCost::Budgeted && !self.try_spend_budget(now) {
+                if only.rows.len() < 2 || cause != SplitCause::Limit && !self.try_spend_budget(now) {
                     return false;
                 }
                 (only.position(only.rows.start + only.rows.len() / 2), only)
@@ -80,7 +75,7 @@ impl SplitStack {
             [.., last] => (request[request.len() / 2 - 1].end(), last),
         };
         self.parts.pop_if(|part| part.end == last.end());
-        self.parts.extend([last.end(), middle].map(|end| Part { end, is_suspect }));
+        self.parts.extend([last.end(), middle].map(|end| Part { end, cause }));
         true
     }
 

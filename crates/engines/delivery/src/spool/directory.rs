@@ -52,15 +52,6 @@ impl LockedDirectory {
         Ok(true)
     }
 
-    /// Returns the segments in the directory, oldest first.
-    pub fn segments<P: Payload>(&self) -> io::Result<Vec<Segment<P>>> {
-        let files = files::list(&self.path)?.into_iter();
-        let mut segments: Vec<_> =
-            files.filter_map(|(path, bytes)| Segment::<P>::from_path(path, bytes)).collect();
-        segments.sort_unstable_by_key(|segment| segment.first);
-        Ok(segments)
-    }
-
     /// Restricts the directory and the queue's files to their owner. A failure is only logged, because the
     /// queue still works on a volume that has no permissions or belongs to another user.
     pub fn make_private<P: Payload>(&self, segments: &[Segment<P>]) {

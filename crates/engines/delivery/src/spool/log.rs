@@ -97,7 +97,7 @@ impl<P: Payload> Log<P> {
     /// [`Log::recover`] must follow.
     pub fn open_shared(directory: &Path, quota: &Quota, fsync: bool) -> io::Result<Self> {
         let directory = LockedDirectory::lock(directory)?;
-        let segments = directory.segments::<P>()?;
+        let segments = Segment::<P>::list(directory.path())?;
         directory.make_private(&segments);
         Ok(Self {
             account: quota.open_account(directory.path(), segments.iter().map(|segment| segment.bytes).sum()),
@@ -125,7 +125,7 @@ impl<P: Payload> Log<P> {
     /// called again after an error.
     pub fn recover(&mut self, losses: &mut Losses) -> io::Result<()> {
         self.restore_directory()?;
-        self.segments = self.directory.segments()?.into();
+        self.segments = Segment::list(self.directory.path())?.into();
         self.account.set_stored(self.bytes());
         self.acknowledged = AckSet::load(self.directory.path()).or_else(|error| match error.kind() {
             io::ErrorKind::InvalidData => {

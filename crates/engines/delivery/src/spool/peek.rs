@@ -1,12 +1,13 @@
 //! Read-only checks of a queue directory that do not open the queue.
 
-use std::fs::{self, File, TryLockError};
+use std::fs::{File, TryLockError};
 use std::io;
 use std::path::Path;
 
 use super::acknowledged::AckSet;
 use super::log::LOCK;
 use super::segment::{Reader, Segment, SegmentEntry};
+use crate::files;
 use crate::partition_key;
 use crate::payload::Payload;
 
@@ -37,17 +38,7 @@ fn count_pending<P: Payload>(directory: &Path) -> io::Result<(u64, usize)> {
 }
 
 fn count_pending_in_log<P: Payload>(directory: &Path) -> io::Result<(u64, usize)> {
-    let entries = match fs::read_dir(directory) {
-        Ok(entries) => entries,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok((0, 0)),
-        Err(error) => return Err(error),
-    };
-    let mut segments: Vec<Segment<P>> = Vec::new();
-    for entry in entries {
-        let entry = entry?;
-        segments.extend(Segment::from_path(entry.path(), entry.metadata()?.len()));
-    }
-    segments.sort_unstable_by_key(|segment| segment.first);
+    let segments = files::if_found(Segment::<P>::list(directory))?.unwrap_or_default();
     let (Some(first), Some(last)) = (segments.first(), segments.last()) else { return Ok((0, 0)) };
     let acknowledged = AckSet::load(directory).unwrap_or_default(); // a corrupt file counts as empty
     let mut samples = last.rows_before - first.rows_before;

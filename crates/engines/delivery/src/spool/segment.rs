@@ -7,7 +7,7 @@ use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
 use super::record::NextRecord;
-use crate::files::File;
+use crate::files::{self, File};
 use crate::payload::{Codec as _, Payload, RecordHeader};
 use crate::records::Records;
 
@@ -71,6 +71,14 @@ impl<P: Payload> Segment<P> {
             reported: Corruption::default(),
             codec: P::Codec::default(),
         }
+    }
+
+    /// Returns the segments in a directory, oldest first.
+    pub fn list(directory: &Path) -> io::Result<Vec<Self>> {
+        let files = files::list(directory)?.into_iter();
+        let mut segments: Vec<_> = files.filter_map(|(path, bytes)| Self::from_path(path, bytes)).collect();
+        segments.sort_unstable_by_key(|segment| segment.first);
+        Ok(segments)
     }
 
     /// Parses `path` as a segment, or returns `None` if the name does not match.

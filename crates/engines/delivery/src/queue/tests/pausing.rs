@@ -289,7 +289,7 @@ fn parked_payloads_are_released_when_even_their_references_fill_memory() {
     queue.finish_write(true, now);
     assert_eq!((queue.read_capacity(), queue.select_parked(0)), (0, vec![]));
 
-    queue.apply_peer_limits(queue.epoch, [(7, Release::All)]);
+    queue.apply_peer_limits(queue.holds.epoch(), [(7, Release::All)]);
     let oldest = queue.select_parked(0)[0];
     queue.unpark(vec![(oldest, Some(source.batch(7, 10)))], now);
     queue.finish_write(true, now);

@@ -37,7 +37,9 @@ async fn holding(disk: &FaultyDisk, disk_bytes: u64, times: Range<i64>) -> Proce
 
 /// Ends the wait for other nodes, and returns the times in the order of delivery.
 async fn release_and_deliver(process: &Process) -> Vec<i64> {
-    process.endpoint.update_queue(|queue| queue.apply_peer_limits(u64::MAX, [(SOURCE, Release::All)]));
+    process
+        .endpoint
+        .update_queue(|queue| queue.apply_peer_limits(queue.awaiting_peers(0).0, [(SOURCE, Release::All)]));
 
     let mut delivered = Vec::new();
     for _ in 0..10_000 {
@@ -75,7 +77,8 @@ async fn hold_that_exceeds_memory_delays_no_other_source() {
     sleep(Duration::from_secs(1)).await;
 
     assert_eq!(process.deliver(), Some(1_000));
-    assert_eq!(process.endpoint.report_all().oldest, [(SOURCE, 0)]);
+    assert_eq!(process.endpoint.backlog_sources(), Some(vec![SOURCE]));
+    assert_eq!(process.endpoint.report(&[SOURCE]).oldest, [(SOURCE, 0)]);
     assert_eq!(process.stop().await.on_disk, 300 * ROWS as u64);
 }
 

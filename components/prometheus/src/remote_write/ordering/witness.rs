@@ -1,0 +1,210 @@
+//! Remembers which targets a peer has a backlog of, so that only those wait if it is lost.
+//!
+//! The list is too long for the membership record, and for every node to fetch. A few *witnesses* fetch it
+//! while the peer is behind, and pass it on in their responses once the peer is absent. Without a list, every
+//! target waits.
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, SystemTime};
+
+use cluster::{Backlogs, LostNode, Peer, State};
+use remote_write::MAX_ROUND_SOURCES;
+use tokio::time::Instant;
+
+use super::messages::AbsentBacklog;
+
+/// How often a witness fetches a list.
+pub(super) const FETCH_INTERVAL: Duration = Duration::from_secs(1);
+/// The number of witnesses of a node.
+const WITNESSES: usize = 3;
+/// A list is valid if it was requested at most this long before its node's last sign of life.
+const MAX_LIST_AGE: Duration = Duration::from_secs(3);
+/// A node of 1.0.0 does not report the end of a backlog, so it counts as behind for this long.
+const ASSUMED_REPLAY_TIME: Duration = Duration::from_secs(600);
+/// Nodes disagree by up to this much about the time of one loss.
+const SAME_LOSS_WITHIN: Duration = Duration::from_secs(15);
+/// The maximum number of absent nodes whose lists are kept. The latest are.
+const MAX_ABSENT: usize = 64;
+
+/// The sources of a node's backlog at some time.
+struct SourceList {
+    at: Instant,
+    sources: BTreeSet<u64>,
+}
+
+impl SourceList {
+    fn is_of_loss_within(&self, period: Duration, now: Instant) -> bool {
+        now - self.at <= period.saturating_add(SAME_LOSS_WITHIN)
+    }
+}
+
+/// What is known about the process of a member.
+struct Member {
+    started: SystemTime,
+    list: Option<SourceList>,
+    /// When this member, which runs release 1.0.0, last showed a backlog.
+    behind_at: Option<Instant>,
+}
+
+/// The backlogs of other nodes, for one endpoint.
+#[derive(Default)]
+pub(super) struct Witness {
+    members: BTreeMap<String, Member>,
+    absent: BTreeMap<String, SourceList>,
+    /// When a node was last seen leaving. It may have transferred its backlog to any member.
+    transfer_at: Option<Instant>,
+}
+
+impl Witness {
+    /// Follows the membership. `was_behind` judges what a lost node had published.
+    pub(super) fn update(
+        &mut self,
+        members: &[Peer],
+        lost: &[LostNode],
+        was_behind: impl Fn(&Backlogs) -> bool,
+        now: Instant,
+    ) {
+        let mut departed = std::mem::take(&mut self.members);
+        for peer in members {
+            let is_known = departed.get(&peer.name).is_some_and(|known| known.started == peer.started);
+            let known = if is_known { departed.remove(&peer.name) } else { None };
+            let member = known.unwrap_or(Member { started: peer.started, list: None, behind_at: None });
+            self.members.insert(peer.name.clone(), member);
+
+            if peer.state == State::Terminating {
+                self.transfer_at = Some(now);
+            } else {
+                self.absent.remove(&peer.name);
+            }
+        }
+
+        if departed.keys().any(|name| lost.iter().all(|node| node.name != *name)) {
+            self.transfer_at = Some(now);
+        }
+
+        for node in lost {
+            let Some(member) = departed.remove(&node.name) else { continue };
+            let Some(last_heard) = now.checked_sub(node.silent_for) else { continue };
+
+            if !was_behind(&node.backlogs) {
+                // Nodes of 1.0.0 report it as absent nevertheless.
+                self.record_absent(node.name.clone(), [], last_heard);
+            } else if let Some(list) = member.list.filter(|list| self.is_current(list, last_heard)) {
+                self.record_absent(node.name.clone(), list.sources, last_heard);
+            }
+        }
+    }
+
+    fn is_current(&self, list: &SourceList, last_heard: Instant) -> bool {
+        list.at + MAX_LIST_AGE >= last_heard && Some(list.at) > self.transfer_at
+    }
+
+    /// Records the list that `peer` returned for a request at the time `at`.
+    pub(super) fn record_list(&mut self, peer: &Peer, sources: Option<Vec<u64>>, at: Instant) {
+        if let Some(member) = self.member_mut(peer) {
+            member.list = sources.map(|sources| SourceList { at, sources: BTreeSet::from_iter(sources) });
+        }
+    }
+
+    /// Records a response of a node of 1.0.0, which returns no list. Its list is empty unless it was behind.
+    pub(super) fn record_earlier_release(&mut self, peer: &Peer, is_behind: bool, at: Instant) {
+        let Some(member) = self.member_mut(peer) else { return };
+        if is_behind {
+            member.behind_at = Some(at);
+        }
+
+        let keeps_up = member.behind_at.is_none_or(|behind_at| behind_at + ASSUMED_REPLAY_TIME < at);
+        self.record_list(peer, keeps_up.then(Vec::new), at);
+    }
+
+    fn member_mut(&mut self, peer: &Peer) -> Option<&mut Member> {
+        self.members.get_mut(&peer.name).filter(|member| member.started == peer.started)
+    }
+
+    /// Adds sources to the backlog with which `node` disappeared at the time `at`.
+    pub(super) fn record_absent(
+        &mut self,
+        node: String,
+        sources: impl IntoIterator<Item = u64>,
+        at: Instant,
+    ) {
+        let list = self.absent.entry(node).or_insert(SourceList { at, sources: BTreeSet::new() });
+        list.at = list.at.max(at);
+        list.sources.extend(sources);
+
+        self.absent.retain(|_, list| list.sources.len() <= MAX_ROUND_SOURCES);
+        if self.absent.len() > MAX_ABSENT {
+            let oldest = self.absent.values().map(|list| list.at).min();
+            self.absent.retain(|_, list| Some(list.at) > oldest);
+        }
+    }
+
+    /// Forgets the lists of nodes that have been absent for longer than anything waits for them.
+    pub(super) fn expire(&mut self, wait: Duration, now: Instant) {
+        self.absent.retain(|_, list| list.is_of_loss_within(wait, now));
+    }
+
+    /// Returns the absent nodes that have a list.
+    pub(super) fn listed_nodes(&self) -> Vec<String> {
+        self.absent.keys().cloned().collect()
+    }
+
+    /// Returns the lists of absent nodes that a peer lacks, as far as they fit into one response.
+    pub(super) fn share(&self, known: &[String], now: Instant) -> Vec<AbsentBacklog> {
+        let mut capacity = MAX_ROUND_SOURCES;
+        let mut backlogs = Vec::new();
+
+        for (node, list) in self.absent.iter().filter(|(node, _)| !known.contains(node)) {
+            let Some(rest) = capacity.checked_sub(list.sources.len()) else { continue };
+            capacity = rest;
+
+            let ago_ms = (now - list.at).as_millis() as u64;
+            let sources = list.sources.iter().copied().collect();
+            backlogs.push(AbsentBacklog { node: node.clone(), ago_ms, sources });
+        }
+        backlogs
+    }
+
+    /// Keeps the lists that a peer has shared, so that they outlive their witnesses in a rollout.
+    pub(super) fn inherit(&mut self, backlogs: Vec<AbsentBacklog>, now: Instant) {
+        for AbsentBacklog { node, ago_ms, sources } in backlogs {
+            let Some(at) = now.checked_sub(Duration::from_millis(ago_ms)) else { continue };
+            if !self.members.contains_key(&node) {
+                self.record_absent(node, sources, at);
+            }
+        }
+    }
+
+    /// Returns those of `sources` that `node` had a backlog of when it disappeared `ago`, if that is known.
+    pub(super) fn select(
+        &self,
+        node: &str,
+        ago: Duration,
+        sources: &[u64],
+        now: Instant,
+    ) -> Option<Vec<u64>> {
+        let list = self.absent.get(node).filter(|list| list.is_of_loss_within(ago, now))?;
+        Some(sources.iter().copied().filter(|source| list.sources.contains(source)).collect())
+    }
+}
+
+/// Returns the members that this node is a witness of: those that precede it by name. Nodes of 1.0.0 cannot
+/// be witnesses, so they do not count towards the limit.
+pub(super) fn witnessed(members: &[Peer]) -> Vec<&Peer> {
+    let own_index = members.iter().position(|member| member.is_self).unwrap_or(0);
+    let (before, after) = members.split_at(own_index);
+
+    let mut closer_witnesses = 0;
+    let mut witnessed = Vec::new();
+    for peer in after.iter().skip(1).chain(before).rev() {
+        if closer_witnesses == WITNESSES {
+            break;
+        }
+        witnessed.push(peer);
+        closer_witnesses += usize::from(peer.backlogs != Backlogs::Unknown);
+    }
+    witnessed
+}

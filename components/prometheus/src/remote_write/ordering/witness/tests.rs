@@ -1,0 +1,99 @@
+//! When the list of a lost node counts, and who keeps it.
+
+use super::*;
+
+const SECOND: Duration = Duration::from_secs(1);
+
+impl Witness {
+    /// Returns whether the list of a member includes `source`.
+    pub(in super::super) fn lists(&self, member: &str, source: u64) -> bool {
+        let list = self.members.get(member).and_then(|member| member.list.as_ref());
+        list.is_some_and(|list| list.sources.contains(&source))
+    }
+}
+
+fn peer(name: &str) -> Peer {
+    Peer {
+        name: name.to_owned(),
+        addr: "10.0.0.1:1".parse().unwrap(),
+        is_self: false,
+        state: State::Participant,
+        version: String::new(),
+        config_hash: String::new(),
+        ready: true,
+        started: SystemTime::UNIX_EPOCH,
+        placement: <_>::default(),
+        load: 0,
+        zone: String::new(),
+        keys: None,
+        target_keys: None,
+        keys_differ: false,
+        clock_ahead_ms: None,
+        backlogs: Backlogs::default(),
+    }
+}
+
+/// Returns a witness that has fetched the list of `a` at the time `now`, and also knows `b`.
+fn witness(now: Instant) -> Witness {
+    let mut witness = Witness::default();
+    witness.update(&[peer("a"), peer("b")], &[], |_| true, now);
+    witness.record_list(&peer("a"), Some(vec![1, 2]), now);
+    witness
+}
+
+/// Loses `a`, and returns which of the sources 2 and 3 wait for it, if that is known.
+fn lose(witness: &mut Witness, remaining: &[Peer], now: Instant) -> Option<Vec<u64>> {
+    let Peer { name, addr, backlogs, .. } = peer("a");
+    let lost = LostNode { name, addr, backlogs, ago: Duration::ZERO, silent_for: Duration::ZERO };
+
+    witness.update(remaining, &[lost], |_| true, now);
+    witness.select("a", Duration::ZERO, &[2, 3], now)
+}
+
+#[test]
+fn list_counts_only_if_it_is_recent() {
+    let now = Instant::now();
+    assert_eq!(lose(&mut witness(now), &[peer("b")], now + SECOND), Some(vec![2]));
+    assert_eq!(lose(&mut witness(now), &[peer("b")], now + MAX_LIST_AGE + SECOND), None);
+}
+
+#[test]
+fn list_does_not_count_after_a_possible_transfer() {
+    let now = Instant::now();
+    let leaving = Peer { state: State::Terminating, ..peer("b") };
+    assert_eq!(lose(&mut witness(now), &[leaving], now + SECOND), None);
+    assert_eq!(lose(&mut witness(now), &[], now + SECOND), None);
+}
+
+#[test]
+fn list_of_a_previous_process_does_not_count() {
+    let now = Instant::now();
+    let mut witness = witness(now);
+    lose(&mut witness, &[peer("b")], now);
+
+    let restarted = Peer { started: SystemTime::now(), ..peer("a") };
+    witness.update(&[restarted, peer("b")], &[], |_| true, now);
+    assert_eq!(lose(&mut witness, &[peer("b")], now + SECOND), None);
+}
+
+#[test]
+fn node_of_the_earlier_release_is_awaited_only_if_it_has_shown_a_backlog() {
+    for (was_behind, expected) in [(false, Some(Vec::new())), (true, None)] {
+        let now = Instant::now();
+        let mut witness = witness(now);
+        witness.record_earlier_release(&peer("a"), was_behind, now);
+        witness.record_earlier_release(&peer("a"), false, now + SECOND);
+
+        assert_eq!(lose(&mut witness, &[peer("b")], now + SECOND), expected);
+    }
+}
+
+#[test]
+fn node_witnesses_its_predecessors_and_the_earlier_releases_among_them() {
+    let mut members = ["a", "b", "c", "d", "e", "f"].map(peer);
+    members[1].is_self = true;
+    members[5].backlogs = Backlogs::Unknown;
+
+    let names: Vec<&str> = witnessed(&members).iter().map(|peer| peer.name.as_str()).collect();
+    assert_eq!(names, ["a", "f", "e", "d"]);
+}

@@ -1,0 +1,27 @@
+//! Shorthands for tests, which address payloads by their index in a lane.
+
+use super::*;
+
+impl<P: Payload> Queue<P> {
+    /// Returns the `nth` payload of a lane and its first unresolved row.
+    pub fn peek(&mut self, lane: usize, nth: usize) -> Option<(P, usize)> {
+        let order = self.lanes.get(lane)?.items.get(nth)?.order;
+        let slice = self.lanes.next_slice(lane, Position { order, row: 0 }, Position::END)?;
+        Some((slice.payload, slice.rows.start))
+    }
+
+    /// Resolves the first `whole` payloads of a lane and the next one up to row `part`, then releases it.
+    pub fn complete(&mut self, lane: usize, whole: usize, part: usize, now: Instant) -> Wake {
+        let slice = |(nth, item): (usize, &Item<P>)| Slice {
+            order: item.order,
+            payload: item.payload.clone(),
+            rows: 0..if nth < whole { item.payload.rows() } else { part },
+            is_on_disk: false,
+        };
+        let items = self.lanes[lane].items.iter().enumerate().take(whole + usize::from(part > 0));
+        let slices: Vec<_> = items.map(slice).collect();
+        let resolved = self.resolve(lane, &slices, Resolution::Final, now);
+        let released = self.release(lane);
+        Wake { all_lanes: resolved.all_lanes || released.all_lanes, idle: released.idle, ..resolved }
+    }
+}
