@@ -71,7 +71,14 @@ async fn profiles_are_scraped_and_failures_are_reported() {
         (profiles[0].labels.get("__name__"), profiles[0].labels.get("app")),
         (Some("good"), Some("web"))
     );
-    assert!(profiles[1].time >= profiles[0].time + 900, "the second scrape must be one interval later");
+
+    // The first scrape may start late, so measure the interval from the start of its slot.
+    let spec = scrape.specs_by_target.values().flatten().next().unwrap();
+    let slots = scrape.ownership.schedule(key_spec(spec)).unwrap().slots;
+    let first_slot = slots.slot_at(profiles[0].time.cast_unsigned());
+    let first_due_ms = slots.instant(first_slot).cast_signed();
+    assert!(profiles[1].time >= first_due_ms + 900, "the second scrape must be one interval later");
+
     scrape.report_health(&setup);
     let health = setup.health().get().message;
     assert!(health.contains("1 of 2 profiles") && health.contains("/bad: status 404"), "{health}");
