@@ -385,7 +385,13 @@ mod tests {
 
     #[tokio::test(flavor = "multi_thread")]
     async fn empty_file_is_loaded_only_if_it_stays_empty() {
-        let mut fixture = Fixture::start(EVENTS_ONLY, plain_file).await;
+        let mut fixture = Fixture::start(EVENTS_ONLY, |dir| {
+            // Creating the staging directory later would be a second event, which can cause a second check.
+            fs::create_dir(dir.join("data")).unwrap();
+            plain_file(dir)
+        })
+        .await;
+
         fixture.replace_config("");
         sleep(EVENTS_ONLY.max_debounce * 2).await;
         assert_eq!(fixture.loads.borrow().attempts, 1);
