@@ -169,8 +169,10 @@ async fn requests_only_metadata_of_namespaces() {
 
 #[tokio::test]
 async fn deletion_during_initial_list_is_applied() {
+    const LIST_DURATION: Duration = Duration::from_secs(10);
+
     let server = ApiServer::start().await;
-    server.faults(|faults| faults.initial_events_end_delay = Duration::from_millis(300));
+    server.faults(|faults| faults.initial_events_end_delay = LIST_DURATION);
     server.apply(pod("p", "1"));
     server.apply(pod("q", "1"));
     let view = view::<Pod>(&server);
@@ -178,6 +180,13 @@ async fn deletion_during_initial_list_is_applied() {
     tokio::time::sleep(Duration::from_millis(50)).await;
     server.delete("pods", "a", "p");
     server.apply(pod("q", "2"));
+
+    // Let the server send both changes, then skip to the end of the initial list.
+    tokio::task::yield_now().await;
+    tokio::time::pause();
+    tokio::time::advance(LIST_DURATION).await;
+    tokio::time::resume();
+
     until("the initial list", || view.is_complete()).await;
     assert_eq!(pods_in(&view), pod_set(&[("q", "2")]));
 }
