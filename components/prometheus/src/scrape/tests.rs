@@ -60,6 +60,15 @@ fn arguments_with(address: &str, to: &MetricsReceiver, extra: &str) -> Arguments
     syntax::decode_str(&format!("{source}{extra}"), &scope).unwrap()
 }
 
+/// The scrape interval and timeout of tests in which every scrape must succeed. A scrape that times out marks
+/// its series stale, and the timeout cannot exceed the interval.
+const LONG_INTERVAL: Duration = Duration::from_secs(2);
+
+/// Sets the scrape interval and timeout to [`LONG_INTERVAL`].
+fn with_long_interval(arguments: Arguments) -> Arguments {
+    Arguments { scrape_interval: LONG_INTERVAL, scrape_timeout: LONG_INTERVAL, ..arguments }
+}
+
 async fn wait_until(mut condition: impl FnMut() -> bool) {
     let waiting = async {
         while !condition() {

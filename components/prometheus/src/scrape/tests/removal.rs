@@ -36,8 +36,8 @@ impl Node {
             Path::new("/nowhere"),
             Services::default().with(cluster.clone()),
         );
-        let (mut scrape, _) =
-            Scrape::build(arguments_with(address, &receiver(queue.clone()), extra), &setup).unwrap();
+        let arguments = with_long_interval(arguments_with(address, &receiver(queue.clone()), extra));
+        let (mut scrape, _) = Scrape::build(arguments, &setup).unwrap();
         let (updates, mut update_rx) = mpsc::unbounded_channel();
         let running = tokio::spawn(async move {
             loop {
@@ -129,11 +129,17 @@ async fn replica_removed_on_one_node_continues_on_others() {
     nodes.sort_by_key(newest);
     let first = nodes.pop().unwrap();
 
-    first.updates.send(arguments_with(&address, &receiver(first.queue.clone()), &clustering(1))).unwrap();
+    let one_replica = arguments_with(&address, &receiver(first.queue.clone()), &clustering(1));
+    first.updates.send(with_long_interval(one_replica)).unwrap();
     let last_before_update = newest(&first);
     wait_until(|| nodes.iter().any(|node| newest(node) > last_before_update)).await;
-    tokio::time::sleep(Duration::from_secs(1)).await;
+
     let all: Vec<&MockQueue> = nodes.iter().chain([&first]).map(|node| &node.queue).collect();
+    let sample_count = || replica_timestamps(&all, Some("r1")).0.len();
+    let count_after_handover = sample_count();
+    // A late marker or a second writer would appear during the next slots.
+    wait_until(|| sample_count() >= count_after_handover + 3).await;
+
     let (samples, markers) = replica_timestamps(&all, Some("r1"));
     assert_eq!(markers, [0; 0], "no stale markers while a node has the replica");
     assert!(samples.windows(2).all(|pair| pair[0] < pair[1]), "each slot is scraped once: {samples:?}");
