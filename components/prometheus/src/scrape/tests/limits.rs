@@ -56,7 +56,7 @@ fn start_pipeline(cluster: &Cluster, address: &str) -> MockQueue {
         Target(labels.into_iter().collect())
     };
     let targets: Vec<Target> = (0..TARGETS).map(make_target).collect();
-    let arguments = arguments_with(address, &exports.receiver, "series_limit = 3");
+    let arguments = with_long_interval(arguments_with(address, &exports.receiver, "series_limit = 3"));
     drop(spawn_component(cluster, Arguments { targets: targets.into(), ..arguments }, |_| {}));
     queue
 }
@@ -88,7 +88,7 @@ async fn budget_holds_across_nodes_and_a_move_changes_no_admitted_series() {
     // The new series come first, so a node without the previous owner's state would prefer them.
     *body.lock() = "m{id=\"x\"} 1\nm{id=\"y\"} 1\nm{id=\"a\"} 1\nm{id=\"b\"} 1\n";
     wait_until(|| forwarded(&both).len() >= BUDGET).await;
-    tokio::time::sleep(Duration::from_secs(2)).await; // two more rounds
+    tokio::time::sleep(Duration::from_secs(2) + LONG_INTERVAL).await; // two more rounds, then a scrape
     let admitted = forwarded(&both);
     assert_eq!(admitted.len(), BUDGET);
     assert!(admitted.iter().all(|series| !series.contains("id=\"y\"")), "{admitted:?}");
@@ -97,7 +97,7 @@ async fn budget_holds_across_nodes_and_a_move_changes_no_admitted_series() {
     assert!(leaving.leave(Duration::from_secs(10)).await.drained);
     drop(staying.take());
     wait_until(|| forwarded(&[staying]).len() >= BUDGET).await;
-    tokio::time::sleep(Duration::from_secs(3)).await; // the remaining node runs rounds alone
+    tokio::time::sleep(Duration::from_secs(3) + LONG_INTERVAL).await; // the remaining node runs rounds alone
     assert_eq!(forwarded(&[staying]), admitted);
     assert_eq!(staying.value("scrape_series_limit"), Some(3.0));
 }
