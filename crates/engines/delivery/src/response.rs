@@ -98,6 +98,12 @@ impl Response {
 const WRONG_URL_MESSAGES: [&str; 3] =
     ["unsupported path requested", "missing route for", "Client sent an HTTP request to an HTTPS server"];
 
+/// How the query API and the remote read API of Prometheus begin their response to a write.
+const WRONG_API_MESSAGES: [&str; 2] = [
+    r#"{"status":"error","errorType":"bad_data","error":"invalid parameter"#,
+    "proto: wrong wireType = 2 for field StartTimestampMs",
+];
+
 /// Texts with which a 400 is about the credentials or the connection: vmauth, nginx, and Go servers that fail
 /// to read a request body.
 const TRANSPORT_ERRORS: [&str; 6] = [
@@ -183,7 +189,9 @@ pub fn is_web_page(text: &str) -> bool {
 /// Whether a 400 is about the URL. Errors about the data quote label sets, which may contain any text.
 #[must_use]
 pub fn is_wrong_url(status: u16, text: &str) -> bool {
-    status == 400 && !text.contains('{') && WRONG_URL_MESSAGES.iter().any(|marker| text.contains(marker))
+    let is_unknown_path =
+        !text.contains('{') && WRONG_URL_MESSAGES.iter().any(|marker| text.contains(marker));
+    status == 400 && (is_unknown_path || WRONG_API_MESSAGES.iter().any(|start| text.starts_with(start)))
 }
 
 #[cfg(test)]
@@ -207,6 +215,9 @@ mod tests {
         }
         assert_eq!(classify(400, "unsupported path requested: \"/push\""), Outcome::Failed);
         assert_eq!(classify(400, "cannot find the provided auth token \"x\" in config"), Outcome::Failed);
+        let query_api = r#"{"status":"error","errorType":"bad_data","error":"invalid parameter \"query\""}"#;
+        assert_eq!(classify(400, query_api), Outcome::Failed);
+        assert_eq!(classify(400, "proto: wrong wireType = 2 for field StartTimestampMs\n"), Outcome::Failed);
         assert!(!is_wrong_url(400, "stream '{a=\"missing route for\"}' is too old"));
     }
 

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cluster::{Backlogs, DiscoveryStatus, Peer, RequestError, State};
-use delivery::{Payload, Response};
+use delivery::{Outcome, Payload, Response};
 use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, join_all};
 use tokio::time::{Instant, sleep, timeout};
@@ -44,6 +44,8 @@ impl From<Response> for Reachability {
         match response.status {
             401 | 403 | 407 => Self::Denied(response.message),
             0 | 300..=399 | 404 | 405 | 410 | 415 | 500.. => Self::Unreachable(response.message),
+            // The response is a web page, or is about the URL.
+            200..=400 if response.outcome == Outcome::Failed => Self::Unreachable(response.message),
             _ => Self::Reached,
         }
     }
@@ -204,5 +206,22 @@ impl<P: Payload> Transfers<P> {
         let is_used =
             endpoint.has_complete_probe() || endpoint.queue.upgrade()?.status().delivered_at.is_some();
         Some(is_used && endpoint.reachability().await == Reachability::Reached)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn is_reached(status: u16, text: &str) -> bool {
+        let response = Response::new(delivery::classify(status, text), status, text.to_owned());
+        Reachability::from(response) == Reachability::Reached
+    }
+
+    #[test]
+    fn only_a_response_from_a_receiver_counts_as_reached() {
+        assert!(is_reached(204, "") && is_reached(400, "empty request") && is_reached(429, ""));
+        assert!(!is_reached(400, "Client sent an HTTP request to an HTTPS server."));
+        assert!(!is_reached(200, "<html>Sign in</html>"));
     }
 }
