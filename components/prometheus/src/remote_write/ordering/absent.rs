@@ -43,6 +43,10 @@ pub(super) struct AbsentNodes {
     previous_members: Option<(BTreeSet<String>, SystemTime)>,
     /// The cluster's lost nodes at the last update.
     lost: Vec<(String, Absence)>,
+    /// The participants that were behind at the last update, with the start of their process.
+    behind: BTreeMap<String, SystemTime>,
+    /// Since when the list is complete, because it is inherited from processes that have run since then.
+    pub complete_since: Option<SystemTime>,
 }
 
 impl AbsentNodes {
@@ -77,8 +81,7 @@ impl AbsentNodes {
     /// gone.
     pub(super) fn inherit(&mut self, absent: &[(String, Duration)], members: &[Peer], now: Instant) {
         for (name, ago) in absent {
-            let is_member = members.iter().any(|member| member.name == *name);
-            if is_member || self.expected.len() >= MAX_EXPECTED {
+            if has_returned(name, members) || self.expected.len() >= MAX_EXPECTED {
                 continue;
             }
 
@@ -89,18 +92,39 @@ impl AbsentNodes {
         }
     }
 
+    /// Notes that the list includes what a peer has known since the time `since`.
+    pub(super) fn extend_history(&mut self, since: SystemTime) {
+        self.complete_since = Some(self.complete_since.map_or(since, |own| own.min(since)));
+    }
+
+    /// Expects the nodes that have restarted with a backlog, given the members that are `behind` now.
+    /// Call this before [`Self::update`].
+    pub(super) fn note_restarts(&mut self, members: &[Peer], behind: &[&Peer], now: Instant) {
+        for member in members {
+            let lost = self.lost.iter().find(|(name, _)| *name == member.name).map(|(_, absence)| *absence);
+            let is_replaced = self.behind.get(&member.name).is_some_and(|started| *started != member.started);
+            let replaced = is_replaced.then_some(Absence { observed_at: now, ago: Duration::ZERO });
+            if let Some(absence) = lost.or(replaced).filter(|_| self.expected.len() < MAX_EXPECTED) {
+                self.expected.insert(member.name.clone(), absence);
+            }
+        }
+
+        let participants = behind.iter().filter(|member| member.state == State::Participant);
+        self.behind = participants.map(|member| (member.name.clone(), member.started)).collect();
+    }
+
     /// Forgets the nodes that have returned, and adds those that were lost.
     pub(super) fn update(&mut self, members: &[Peer], lost: Vec<LostNode>, now: Instant) {
-        // A peer that started before the file was written reports which previous members may have a backlog.
-        let has_older_peer = |(_, modified_at): &mut (_, SystemTime)| {
-            members.iter().any(|member| !member.is_self && member.started < *modified_at)
-        };
-        if let Some((previous, _)) = self.previous_members.take_if(has_older_peer) {
+        // Peers that know the time before the file was written report which previous members have a backlog.
+        let starts = members.iter().filter(|member| !member.is_self).map(|member| member.started);
+        let known_since = starts.chain(self.complete_since).min();
+        let is_covered =
+            |(_, written_at): &mut (_, SystemTime)| known_since.is_some_and(|since| since < *written_at);
+        if let Some((previous, _)) = self.previous_members.take_if(is_covered) {
             self.expected.retain(|name, _| !previous.contains(name));
         }
-        for member in members.iter().filter(|member| member.state != State::Terminating) {
-            self.expected.remove(&member.name);
-        }
+
+        self.expected.retain(|name, _| !has_returned(name, members));
         self.expected.retain(|_, since| since.ago(now) < RETENTION);
 
         // Samples have already waited for the node while its loss was being detected.
@@ -115,6 +139,11 @@ impl AbsentNodes {
         let all = self.expected.iter().chain(self.lost.iter().map(|(name, since)| (name, since)));
         all.map(|(name, since)| (name.clone(), since.ago(now))).collect()
     }
+}
+
+/// Returns whether a node has opened its queues. A viewer may still be waiting for a secret or a module.
+pub(super) fn has_returned(name: &str, members: &[Peer]) -> bool {
+    members.iter().any(|member| member.name == name && (member.is_self || member.state == State::Participant))
 }
 
 /// Replaces the file, or deletes it if there are no `nodes`. An absent node has the time since it
@@ -159,6 +188,24 @@ mod tests {
         let mut absent = AbsentNodes::default();
         absent.update(&[], vec![lost], now);
         assert_eq!(absent.list(now), [("a".to_owned(), silent_for)]);
+    }
+
+    #[test]
+    fn previous_members_are_not_awaited_if_the_inherited_list_is_older_than_the_file() {
+        let directory = tempfile::tempdir().unwrap();
+        let now = Instant::now();
+        save(directory.path(), &[("crashed".to_owned(), None), ("left".to_owned(), None)].into()).unwrap();
+
+        let mut absent = AbsentNodes::load(directory.path(), now);
+        let inherited = [("crashed".to_owned(), Duration::from_secs(5))];
+        absent.inherit(&inherited, &[], now);
+        absent.extend_history(SystemTime::now() + RETENTION);
+        absent.update(&[], Vec::new(), now);
+        assert_eq!(absent.list(now).len(), 2);
+
+        absent.extend_history(SystemTime::now() - RETENTION);
+        absent.update(&[], Vec::new(), now);
+        assert_eq!(absent.list(now), inherited);
     }
 
     #[test]

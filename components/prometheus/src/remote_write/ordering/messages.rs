@@ -1,15 +1,15 @@
 //! The peer requests of kind `remote_write.ordering <component>`, and their responses, as JSON. Unknown
 //! fields are ignored, so that later versions can add some.
 
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use remote_write::{Activity, BacklogReport};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-/// A node that keeps up has no older samples. It covers the default scrape timeout and batch deadline.
-const RECENT: Duration = Duration::from_secs(15);
+/// A node that keeps up has no older samples. It exceeds the default batch deadline.
+const RECENT: Duration = Duration::from_secs(8);
 
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(rename_all = "snake_case")]
@@ -59,6 +59,9 @@ pub(super) struct Response {
     /// Nodes that may return with a backlog, with the milliseconds since they disappeared. A node that has
     /// joined since then cannot know them otherwise.
     absent: Vec<(String, u64)>,
+    /// Since when `absent` is complete, if that is before the start of the node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub absent_since: Option<SystemTime>,
     /// The hash of the endpoint's destination. Release 1.0.0 omits it.
     pub destination: Option<u64>,
     /// All sources of the node's backlog, if they were requested and are known.
@@ -82,6 +85,7 @@ impl Response {
         Self {
             destination: Some(destination),
             backlog_sources: None,
+            absent_since: None,
             absent_backlogs: Vec::new(),
             delivering: report.activity == Activity::Delivering,
             failing: report.activity == Activity::Failing,

@@ -2,6 +2,7 @@
 //! reports between the corresponding endpoints of a component on each node.
 
 mod absent;
+mod fetch;
 mod messages;
 mod rounds;
 #[cfg(test)]
@@ -14,7 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cluster::{Backlogs, Cluster, Peer, QueueId, RequestError, State};
+use cluster::{Backlogs, Cluster, QueueId, RequestError, State};
 use futures_util::future::join_all;
 use model::flow::QueueControl as _;
 use parking_lot::Mutex;
@@ -29,7 +30,7 @@ use super::destination::Destination;
 use absent::AbsentNodes;
 use messages::{Address, Request, Response};
 use rounds::OrderingTask;
-use witness::{FETCH_INTERVAL, Witness, witnessed};
+use witness::Witness;
 
 /// A stopped endpoint reports its backlog for this long: until its replacement has started, or its node has
 /// transferred the backlog and left.
@@ -181,7 +182,7 @@ impl SampleOrdering {
         let rounds = OrderingTask::new(peers.clone(), delivery, reporter.clone(), directory, self.wait);
 
         let publishing = publish_backlog(peers.clone(), queue);
-        let fetching = fetch_backlogs(peers.clone(), reporter.witness.clone());
+        let fetching = fetch::fetch_backlogs(peers.clone(), reporter.witness.clone());
         let task = async move { tokio::join!(rounds.run(), publishing, fetching) };
         let task = attribution::spawn(task.in_current_span()).abort_handle();
         OrderingRegistration { peers, reporter, task }
@@ -199,36 +200,6 @@ async fn publish_backlog(peers: PeerClient, queue: Arc<EndpointQueue>) {
         let is_behind = behind_at.is_some_and(|at| at.elapsed() < BACKLOG_LINGER);
         peers.cluster.set_backlog(peers.queue_id, is_behind);
         sleep(BACKLOG_CHECK_INTERVAL).await;
-    }
-}
-
-/// Keeps the witness informed about the peers that may be behind.
-async fn fetch_backlogs(peers: PeerClient, witness: Arc<Mutex<Witness>>) {
-    loop {
-        let members = peers.cluster.peers();
-        let behind = witnessed(&members).into_iter().filter(|peer| peers.may_be_behind(&peer.backlogs));
-        let fetches = join_all(behind.map(|peer| fetch_backlog(&peers, peer, &witness)));
-
-        // The list of a peer that does not respond in time becomes too old by itself.
-        let _ = tokio::join!(timeout(FETCH_INTERVAL, fetches), sleep(FETCH_INTERVAL));
-    }
-}
-
-async fn fetch_backlog(peers: &PeerClient, peer: &Peer, witness: &Mutex<Witness>) {
-    let requested_at = Instant::now();
-    let request = Request::Oldest {
-        address: peers.address(),
-        sources: Vec::new(),
-        list_backlog: true,
-        known_absent: None,
-    };
-    let Ok(body) = peers.request(&peer.name, messages::encode(&request)).await else { return };
-    let Ok(response) = messages::decode::<Response>(&body) else { return };
-
-    if response.is_from_earlier_release() {
-        witness.lock().record_earlier_release(peer, response.shows_backlog(), requested_at);
-    } else {
-        witness.lock().record_list(peer, response.backlog_sources.filter(is_within_limit), requested_at);
     }
 }
 
@@ -320,7 +291,11 @@ impl BacklogReporter {
                 BacklogReport { activity: report.activity, oldest: oldest.copied().collect() }
             }
         };
-        Response::new(report, self.absent.lock().list(Instant::now()), self.destination.hash)
+
+        let absent = self.absent.lock();
+        let mut response = Response::new(report, absent.list(Instant::now()), self.destination.hash);
+        response.absent_since = absent.complete_since;
+        response
     }
 
     fn backlog_sources(&self) -> Option<Vec<u64>> {

@@ -141,7 +141,11 @@ impl OrderingTask {
         // A node that was not behind takes only the samples of its last seconds with it.
         lost.retain(|node| self.peers.may_be_behind(&node.backlogs));
 
-        let (mut absent, now) = (self.reporter.absent.lock(), Instant::now());
+        let behind: Vec<&Peer> = members.iter().filter(|member| was_behind(&member.backlogs)).collect();
+
+        let now = Instant::now();
+        let mut absent = self.reporter.absent.lock();
+        absent.note_restarts(&members, &behind, now);
         absent.update(&members, lost, now);
         (members, absent.list(now))
     }
@@ -175,13 +179,16 @@ impl OrderingTask {
 
                     let is_own_destination =
                         response.destination.is_none_or(|hash| hash == self.reporter.destination.hash);
+                    let complete_since = response.absent_since.unwrap_or(peer.started);
                     let (report, reported_absent) = response.into_parts();
                     self.is_own_destination_failing |=
                         is_own_destination && report.activity == Activity::Failing;
 
                     // The list passes only from older to newer processes, so that an entry cannot circulate.
                     if Some(peer.started) < own_start {
-                        self.reporter.absent.lock().inherit(&reported_absent, members, Instant::now());
+                        let mut own = self.reporter.absent.lock();
+                        own.inherit(&reported_absent, members, Instant::now());
+                        own.extend_history(complete_since);
                     }
                     absent.extend(reported_absent);
 
@@ -215,7 +222,7 @@ impl OrderingTask {
         // The most recent disappearance of each node comes first, and counts.
         absent.sort_unstable_by_key(|(_, ago)| *ago);
         for (name, ago) in absent {
-            if members.iter().all(|member| member.name != name) {
+            if !absent::has_returned(&name, members) {
                 let sources = self.reporter.witness.lock().select(&name, ago, &round.sources, Instant::now());
                 states.entry(name).or_insert(PeerState::Missing(ago, sources));
             }

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
-use cluster::{Clock, Config, memory::Network};
+use cluster::{Clock, Config, Peer, memory::Network};
 use model::flow::Downstream as _;
 use prost::Message as _;
 use proto::prometheus::WriteRequest;
@@ -71,17 +71,18 @@ impl TestCluster {
         self.storage.path().join(number.to_string())
     }
 
-    /// Starts a node that joins those with the numbers `peers`, and can reach the receiver if `is_up`.
-    async fn start(&self, number: u8, peers: &[u8], is_up: bool) -> Node {
+    fn start_cluster(&self, number: u8, peers: &[u8]) -> Cluster {
         let address = |number: &u8| format!("10.0.0.{number}:1");
         let addresses: Vec<String> = peers.iter().map(address).collect();
         let cluster_config = Config::new(format!("n{number}").as_str(), address(&number).parse().unwrap());
         let cluster_config = cluster_config.joining(addresses.iter().map(String::as_str)).unwrap();
         let (registry, handle) = (prometheus::Registry::new(), Handle::current());
-        let cluster =
-            Cluster::start_in_memory(cluster_config, &self.network, Clock::system(), &registry, &handle)
-                .unwrap();
+        Cluster::start_in_memory(cluster_config, &self.network, Clock::system(), &registry, &handle).unwrap()
+    }
 
+    /// Starts a node that joins those with the numbers `peers`, and can reach the receiver if `is_up`.
+    async fn start(&self, number: u8, peers: &[u8], is_up: bool) -> Node {
+        let cluster = self.start_cluster(number, peers);
         let link = MockLink { is_up: Arc::new(AtomicBool::new(is_up)), received: self.received.clone() };
         let ordering = SampleOrdering::new(cluster.clone(), "x", BacklogWait(self.wait));
         let (delivery, registration) = self.endpoint(number, &ordering, &link);
@@ -369,5 +370,32 @@ async fn only_the_targets_of_its_backlog_wait_for_a_lost_node() {
     nodes.assert_received(&[100, 200]).await;
 
     let _a = nodes.start(1, &[3], true).await;
+    nodes.assert_received(&[100, 200, 1, 2]).await;
+}
+
+#[tokio::test]
+async fn node_that_returns_without_opening_its_queue_is_still_awaited() {
+    let nodes = TestCluster::new(FOREVER);
+    let a = nodes.start(1, &[], false).await;
+    let b = nodes.start(2, &[1], true).await;
+    a.scrape(&[1]);
+    wait_until(|| b.registration.reporter.witness.lock().lists("n1", TARGET)).await;
+    a.crash().await;
+    b.scrape(&[2]);
+    b.scrape_target(TARGET + 1, &[100]);
+    nodes.assert_received(&[100]).await;
+
+    // This process waits for a secret, and leaves again.
+    let viewer = nodes.start_cluster(1, &[2]);
+    viewer.set_discovering(true);
+    viewer.participate();
+    wait_until(|| b.cluster.peers().len() == 2).await;
+    sleep(Duration::from_secs(2)).await;
+    viewer.leave(Duration::from_secs(10)).await;
+    wait_until(|| b.cluster.peers().len() == 1).await;
+
+    b.scrape_target(TARGET + 2, &[200]);
+    nodes.assert_received(&[100, 200]).await;
+    let _a = nodes.start(1, &[2], true).await;
     nodes.assert_received(&[100, 200, 1, 2]).await;
 }

@@ -16,13 +16,13 @@ use tokio::time::Instant;
 
 use super::messages::AbsentBacklog;
 
-/// How often a witness fetches a list.
-pub(super) const FETCH_INTERVAL: Duration = Duration::from_secs(1);
 /// The number of witnesses of a node.
 const WITNESSES: usize = 3;
 /// A list is valid if it was requested at most this long before its node's last sign of life.
 const MAX_LIST_AGE: Duration = Duration::from_secs(3);
-/// A node of 1.0.0 does not report the end of a backlog, so it counts as behind for this long.
+/// A node may have worked for this long after its last sign of life.
+const MAX_SILENT_WORK: Duration = Duration::from_secs(1);
+/// A node of 1.0.0 reports only a part of its backlog, so it counts as behind for this long after it was.
 const ASSUMED_REPLAY_TIME: Duration = Duration::from_secs(600);
 /// Nodes disagree by up to this much about the time of one loss.
 const SAME_LOSS_WITHIN: Duration = Duration::from_secs(15);
@@ -47,6 +47,21 @@ struct Member {
     list: Option<SourceList>,
     /// When this member, which runs release 1.0.0, last showed a backlog.
     behind_at: Option<Instant>,
+    /// The earliest time at which a transfer may have added sources that the list lacks.
+    transfer_after: Option<Instant>,
+    /// Until then, it may have a queue of its previous process that it has not opened.
+    has_participated: bool,
+}
+
+impl Member {
+    fn new(started: SystemTime) -> Self {
+        Self { started, list: None, behind_at: None, transfer_after: None, has_participated: false }
+    }
+
+    fn into_current_list(self, last_heard: Instant) -> Option<SourceList> {
+        let is_complete = self.transfer_after.is_none_or(|after| last_heard + MAX_SILENT_WORK < after);
+        self.list.filter(|list| is_complete && list.at + MAX_LIST_AGE >= last_heard)
+    }
 }
 
 /// The backlogs of other nodes, for one endpoint.
@@ -54,6 +69,7 @@ struct Member {
 pub(super) struct Witness {
     members: BTreeMap<String, Member>,
     absent: BTreeMap<String, SourceList>,
+    updated_at: Option<Instant>,
     /// When a node was last seen leaving. It may have transferred its backlog to any member.
     transfer_at: Option<Instant>,
 }
@@ -71,41 +87,47 @@ impl Witness {
         for peer in members {
             let is_known = departed.get(&peer.name).is_some_and(|known| known.started == peer.started);
             let known = if is_known { departed.remove(&peer.name) } else { None };
-            let member = known.unwrap_or(Member { started: peer.started, list: None, behind_at: None });
-            self.members.insert(peer.name.clone(), member);
+            let mut member = known.unwrap_or_else(|| Member::new(peer.started));
 
-            if peer.state == State::Terminating {
-                self.transfer_at = Some(now);
-            } else {
+            if peer.state == State::Participant {
+                member.has_participated = true;
                 self.absent.remove(&peer.name);
             }
+            self.members.insert(peer.name.clone(), member);
         }
 
-        if departed.keys().any(|name| lost.iter().all(|node| node.name != *name)) {
+        let previous_update = self.updated_at.replace(now).unwrap_or(now);
+        let has_left = departed.keys().any(|name| lost.iter().all(|node| node.name != *name));
+        if has_left || members.iter().any(|peer| peer.state == State::Terminating) {
             self.transfer_at = Some(now);
+            for member in self.members.values_mut().chain(departed.values_mut()) {
+                member.transfer_after.get_or_insert(previous_update);
+            }
         }
 
         for node in lost {
             let Some(member) = departed.remove(&node.name) else { continue };
             let Some(last_heard) = now.checked_sub(node.silent_for) else { continue };
 
-            if !was_behind(&node.backlogs) {
+            if was_behind(&node.backlogs) {
+                self.absent.remove(&node.name);
+                if let Some(list) = member.into_current_list(last_heard) {
+                    self.record_absent(node.name.clone(), list.sources, last_heard);
+                }
+            } else if member.has_participated {
                 // Nodes of 1.0.0 report it as absent nevertheless.
                 self.record_absent(node.name.clone(), [], last_heard);
-            } else if let Some(list) = member.list.filter(|list| self.is_current(list, last_heard)) {
-                self.record_absent(node.name.clone(), list.sources, last_heard);
             }
         }
     }
 
-    fn is_current(&self, list: &SourceList, last_heard: Instant) -> bool {
-        list.at + MAX_LIST_AGE >= last_heard && Some(list.at) > self.transfer_at
-    }
-
     /// Records the list that `peer` returned for a request at the time `at`.
     pub(super) fn record_list(&mut self, peer: &Peer, sources: Option<Vec<u64>>, at: Instant) {
+        let sources = sources.filter(|_| Some(at) > self.transfer_at);
+
         if let Some(member) = self.member_mut(peer) {
             member.list = sources.map(|sources| SourceList { at, sources: BTreeSet::from_iter(sources) });
+            member.transfer_after = None;
         }
     }
 
@@ -172,7 +194,7 @@ impl Witness {
     pub(super) fn inherit(&mut self, backlogs: Vec<AbsentBacklog>, now: Instant) {
         for AbsentBacklog { node, ago_ms, sources } in backlogs {
             let Some(at) = now.checked_sub(Duration::from_millis(ago_ms)) else { continue };
-            if !self.members.contains_key(&node) {
+            if self.members.get(&node).is_none_or(|member| !member.has_participated) {
                 self.record_absent(node, sources, at);
             }
         }

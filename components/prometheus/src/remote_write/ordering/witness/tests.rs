@@ -97,3 +97,17 @@ fn node_witnesses_its_predecessors_and_the_earlier_releases_among_them() {
     let names: Vec<&str> = witnessed(&members).iter().map(|peer| peer.name.as_str()).collect();
     assert_eq!(names, ["a", "f", "e", "d"]);
 }
+
+#[test]
+fn leave_that_begins_after_the_last_sign_of_life_does_not_matter() {
+    let start = Instant::now();
+    let mut witness = witness(start);
+    witness.update(&[peer("a"), peer("b")], &[], |_| true, start + 2 * SECOND);
+
+    let Peer { name, addr, backlogs, .. } = peer("a");
+    let silent_for = 8 * SECOND;
+    let lost = LostNode { name, addr, backlogs, ago: Duration::ZERO, silent_for };
+    witness.update(&[], &[lost], |_| true, start + silent_for);
+
+    assert_eq!(witness.select("a", silent_for, &[2, 3], start + silent_for), Some(vec![2]));
+}
