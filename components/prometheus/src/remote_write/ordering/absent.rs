@@ -97,15 +97,12 @@ impl AbsentNodes {
         self.complete_since = Some(self.complete_since.map_or(since, |own| own.min(since)));
     }
 
-    /// Expects the nodes that have restarted with a backlog, given the members that are `behind` now.
-    /// Call this before [`Self::update`].
+    /// Expects the nodes that were behind and restarted between two updates, given the members that are
+    /// `behind` now. Call this before [`Self::update`].
     pub(super) fn note_restarts(&mut self, members: &[Peer], behind: &[&Peer], now: Instant) {
         for member in members {
-            let lost = self.lost.iter().find(|(name, _)| *name == member.name).map(|(_, absence)| *absence);
-            let is_replaced = self.behind.get(&member.name).is_some_and(|started| *started != member.started);
-            let replaced = is_replaced.then_some(Absence { observed_at: now, ago: Duration::ZERO });
-            if let Some(absence) = lost.or(replaced).filter(|_| self.expected.len() < MAX_EXPECTED) {
-                self.expected.insert(member.name.clone(), absence);
+            if self.behind.get(&member.name).is_some_and(|started| *started != member.started) {
+                self.expect_return(member.name.clone(), now);
             }
         }
 
@@ -122,6 +119,13 @@ impl AbsentNodes {
             |(_, written_at): &mut (_, SystemTime)| known_since.is_some_and(|since| since < *written_at);
         if let Some((previous, _)) = self.previous_members.take_if(is_covered) {
             self.expected.retain(|name, _| !previous.contains(name));
+        }
+
+        // The cluster stops listing a node as lost when it joins, which is before the members include it.
+        for (name, absence) in std::mem::take(&mut self.lost) {
+            if lost.iter().all(|node| node.name != name) && self.expected.len() < MAX_EXPECTED {
+                self.expected.insert(name, absence);
+            }
         }
 
         self.expected.retain(|name, _| !has_returned(name, members));
@@ -188,6 +192,9 @@ mod tests {
         let mut absent = AbsentNodes::default();
         absent.update(&[], vec![lost], now);
         assert_eq!(absent.list(now), [("a".to_owned(), silent_for)]);
+
+        absent.update(&[], Vec::new(), now);
+        assert_eq!(absent.list(now), [("a".to_owned(), silent_for)], "it has joined, but is not listed yet");
     }
 
     #[test]

@@ -9,13 +9,13 @@ mod rounds;
 mod tests;
 mod witness;
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cluster::{Backlogs, Cluster, QueueId, RequestError, State};
+use cluster::{Backlogs, Cluster, Peer, QueueId, RequestError, State};
 use futures_util::future::join_all;
 use model::flow::QueueControl as _;
 use parking_lot::Mutex;
@@ -121,7 +121,7 @@ struct BacklogReporter {
 
 #[derive(Clone)]
 enum BacklogSource {
-    Live(Arc<EndpointQueue>),
+    Live(Arc<EndpointQueue>, PeerClient),
     Stopped { report: Arc<BacklogReport>, at: Instant },
 }
 
@@ -161,14 +161,6 @@ impl SampleOrdering {
             }
             None => AbsentNodes::load(directory, Instant::now()),
         };
-        let reporter = Arc::new(BacklogReporter {
-            destination,
-            backlog: Mutex::new(BacklogSource::Live(queue.clone())),
-            absent: Mutex::new(absent),
-            witness: endpoints.get(name).map(|replaced| replaced.witness.clone()).unwrap_or_default(),
-            held_sources: Mutex::default(),
-        });
-        endpoints.insert(name.to_owned(), reporter.clone());
 
         let peers = PeerClient {
             cluster: self.cluster.clone(),
@@ -179,6 +171,15 @@ impl SampleOrdering {
             queue_id: QueueId::new(&self.component, name),
             endpoints: self.endpoints.clone(),
         };
+        let reporter = Arc::new(BacklogReporter {
+            destination,
+            backlog: Mutex::new(BacklogSource::Live(queue.clone(), peers.clone())),
+            absent: Mutex::new(absent),
+            witness: endpoints.get(name).map(|replaced| replaced.witness.clone()).unwrap_or_default(),
+            held_sources: Mutex::default(),
+        });
+        endpoints.insert(name.to_owned(), reporter.clone());
+
         let rounds = OrderingTask::new(peers.clone(), delivery, reporter.clone(), directory, self.wait);
 
         let publishing = publish_backlog(peers.clone(), queue);
@@ -271,20 +272,49 @@ impl Endpoints {
 
 impl BacklogReporter {
     fn is_running(&self) -> bool {
-        matches!(*self.backlog.lock(), BacklogSource::Live(_))
+        matches!(*self.backlog.lock(), BacklogSource::Live(..))
     }
 
     fn is_reporting(&self) -> bool {
         match &*self.backlog.lock() {
-            BacklogSource::Live(_) => true,
+            BacklogSource::Live(..) => true,
             BacklogSource::Stopped { at, .. } => at.elapsed() <= STOPPED_REPORT_RETENTION,
         }
+    }
+
+    /// Returns the members and the absent nodes. A node that is lost or returns meanwhile is in one of them.
+    fn update_membership(&self, peers: &PeerClient) -> (Arc<Vec<Peer>>, Vec<(String, Duration)>) {
+        // The lock comes first, so that concurrent updates apply in the order in which they read the cluster.
+        let mut witness = self.witness.lock();
+
+        let mut lost = peers.cluster.lost_nodes();
+        let members = peers.cluster.peers();
+        let before: BTreeSet<String> = lost.iter().map(|node| node.name.clone()).collect();
+        lost.extend(peers.cluster.lost_nodes().into_iter().filter(|node| !before.contains(&node.name)));
+
+        let now = Instant::now();
+        witness.update(&members, &lost, |backlogs| peers.may_be_behind(backlogs), now);
+
+        // A node that was not behind takes only the samples of its last seconds with it.
+        lost.retain(|node| peers.may_be_behind(&node.backlogs));
+        let behind: Vec<&Peer> = members.iter().filter(|peer| peers.may_be_behind(&peer.backlogs)).collect();
+
+        let mut absent = self.absent.lock();
+        absent.note_restarts(&members, &behind, now);
+        absent.update(&members, lost, now);
+        (members, absent.list(now))
     }
 
     fn report(&self, mut sources: Vec<u64>) -> Response {
         let backlog = self.backlog.lock().clone();
         let report = match backlog {
-            BacklogSource::Live(queue) => queue.report(&sources),
+            BacklogSource::Live(queue, peers) => {
+                // A node that has joined since a loss learns of it only from this response.
+                if !peers.cluster.lost_nodes().is_empty() {
+                    self.update_membership(&peers);
+                }
+                queue.report(&sources)
+            }
             BacklogSource::Stopped { report, .. } => {
                 sources.sort_unstable();
                 let oldest = report.oldest.iter().filter(|(source, _)| sources.binary_search(source).is_ok());
@@ -299,7 +329,7 @@ impl BacklogReporter {
     }
 
     fn backlog_sources(&self) -> Option<Vec<u64>> {
-        let BacklogSource::Live(queue) = self.backlog.lock().clone() else { return None };
+        let BacklogSource::Live(queue, _) = self.backlog.lock().clone() else { return None };
         queue.backlog_sources().filter(is_within_limit)
     }
 }
@@ -343,7 +373,7 @@ impl Drop for OrderingRegistration {
         self.peers.cluster.set_backlog(self.peers.queue_id, false);
 
         let mut backlog = self.reporter.backlog.lock();
-        if let BacklogSource::Live(queue) = &*backlog {
+        if let BacklogSource::Live(queue, _) = &*backlog {
             let report = queue.report(&queue.backlog_sources().unwrap_or_default());
             *backlog = BacklogSource::Stopped { report: Arc::new(report), at: Instant::now() };
         }

@@ -79,7 +79,8 @@ impl OrderingTask {
         let mut interval = MIN_INTERVAL;
         loop {
             let round = self.queue.begin_round();
-            let (members, absent) = self.membership();
+            let (members, absent) = self.reporter.update_membership(&self.peers);
+            self.reporter.witness.lock().expire(self.wait, Instant::now());
             if members.iter().any(|member| member.state == State::Participant) {
                 self.found_cluster_at.get_or_insert_with(Instant::now);
             }
@@ -124,30 +125,6 @@ impl OrderingTask {
             self.coordinator.record_reachable(Instant::now());
         }
         self.next_probe = Instant::now() + PROBE_INTERVAL;
-    }
-
-    /// Returns the members and the absent nodes. A node that is lost or returns meanwhile is in one of them.
-    fn membership(&self) -> (Arc<Vec<Peer>>, Vec<(String, Duration)>) {
-        let cluster = &self.peers.cluster;
-        let mut lost = cluster.lost_nodes();
-        let members = cluster.peers();
-        let before: BTreeSet<String> = lost.iter().map(|node| node.name.clone()).collect();
-        lost.extend(cluster.lost_nodes().into_iter().filter(|node| !before.contains(&node.name)));
-
-        let was_behind = |backlogs: &_| self.peers.may_be_behind(backlogs);
-        self.reporter.witness.lock().update(&members, &lost, was_behind, Instant::now());
-        self.reporter.witness.lock().expire(self.wait, Instant::now());
-
-        // A node that was not behind takes only the samples of its last seconds with it.
-        lost.retain(|node| self.peers.may_be_behind(&node.backlogs));
-
-        let behind: Vec<&Peer> = members.iter().filter(|member| was_behind(&member.backlogs)).collect();
-
-        let now = Instant::now();
-        let mut absent = self.reporter.absent.lock();
-        absent.note_restarts(&members, &behind, now);
-        absent.update(&members, lost, now);
-        (members, absent.list(now))
     }
 
     /// Returns the state of every node that may have samples for this endpoint.

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
-use cluster::{Clock, Config, Peer, memory::Network};
+use cluster::{Clock, Config, memory::Network};
 use model::flow::Downstream as _;
 use prost::Message as _;
 use proto::prometheus::WriteRequest;
