@@ -72,7 +72,7 @@ struct Shipment<'a, P: Payload, T: Peers> {
     links: BTreeMap<NodeName, Link<P, T>>,
     /// Nodes that are tried again only when no other is left.
     busy: BTreeSet<NodeName>,
-    /// Nodes that are not tried again.
+    /// Nodes that are not tried again, unless they leave and return, as the pods of a rollout do.
     rejecting: BTreeSet<NodeName>,
     /// The rows that were accepted.
     rows: u64,
@@ -149,6 +149,7 @@ impl<P: Payload, T: Peers> Shipment<'_, P, T> {
     /// Returns the nodes to send to. There are none once the transfer must end.
     async fn recipients(&mut self) -> Vec<NodeName> {
         let mut nodes = self.peers.nodes();
+        self.rejecting.retain(|node| nodes.contains(node));
         nodes.retain(|node| !self.rejecting.contains(node));
 
         if !nodes.is_empty() && nodes.iter().all(|node| self.busy.contains(node)) {

@@ -97,11 +97,13 @@ struct MockPeers {
     nodes: BTreeMap<&'static str, Option<Node>>,
     format: Format,
     seen_frames: Mutex<Vec<Bytes>>,
+    /// A node that restarts when it is first contacted, and when it is back.
+    restart: Option<(&'static str, OnceLock<Instant>)>,
 }
 
 impl MockPeers {
     fn new<const N: usize>(nodes: [(&'static str, Option<Node>); N]) -> Self {
-        Self { nodes: nodes.into(), format: Format::Stream, seen_frames: Mutex::default() }
+        Self { nodes: nodes.into(), format: Format::Stream, seen_frames: Mutex::default(), restart: None }
     }
 
     fn rows(&self) -> usize {
@@ -130,7 +132,9 @@ impl Peers for MockPeers {
     type Route = Arc<Receiver<Row>>;
 
     fn nodes(&self) -> Vec<NodeName> {
-        self.nodes.keys().map(|name| (*name).into()).collect()
+        let restart = self.restart.as_ref().filter(|(_, back_at)| back_at.get() > Some(&Instant::now()));
+        let running = self.nodes.keys().filter(|name| restart.is_none_or(|(node, _)| node != *name));
+        running.map(|name| (*name).into()).collect()
     }
 
     fn next_owners(&self, _: u64) -> Vec<NodeName> {
@@ -138,6 +142,12 @@ impl Peers for MockPeers {
     }
 
     async fn connect(&self, name: &str) -> Result<(Self::Route, Format), SendError> {
+        if let Some((_, back_at)) = self.restart.as_ref().filter(|(node, _)| *node == name)
+            && back_at.set(Instant::now() + Duration::from_secs(1)).is_ok()
+        {
+            return Err(SendError::Permanent("the endpoint has stopped".to_owned()));
+        }
+
         let node = self.nodes[name].as_ref().ok_or(SendError::Permanent("no such endpoint".to_owned()))?;
         Ok((node.receiver.clone(), self.format))
     }
@@ -170,6 +180,13 @@ async fn full_nodes_are_skipped_and_the_rest_stays_on_disk() {
     let mock = MockPeers::new([("a", Some(Node::new(5))), ("b", Some(Node::new(5)))]);
     assert_eq!((mock.transfer().await, mock.rows()), ((8, 4), 8));
     assert_eq!(MockPeers::new([("other", None)]).transfer().await, (0, 12));
+}
+
+#[tokio::test(start_paused = true)]
+async fn node_that_stops_during_a_transfer_is_used_again_after_its_restart() {
+    let nodes = [("full", Some(Node::new(5))), ("restarting", Some(Node::new(100)))];
+    let mock = MockPeers { restart: Some(("restarting", OnceLock::new())), ..MockPeers::new(nodes) };
+    assert_eq!(mock.transfer().await, (12, 0));
 }
 
 #[tokio::test]
