@@ -82,7 +82,7 @@ async fn misbehaving_targets_fail_in_isolation_with_bounded_memory() {
     sleep_secs(6).await;
     let growth = peak_rss(&pipeline).saturating_sub(before);
     assert!(growth <= 2 * BODY_LIMIT * TARGETS_AT_LIMIT + MEMORY_SLACK, "grew by {} MiB", growth >> 20);
-    let report = pipeline.finish().await;
+    let report = pipeline.finish_after_running_scrapes().await;
     assert_scraping_continued(&report);
     })
     .await;
@@ -120,7 +120,7 @@ async fn misbehaving_receivers_are_reported_and_block_no_other_endpoint() {
             assert!(pipeline.log().contains(&server.address.to_string()), "{}", pipeline.log());
         }
         sleep_secs(3).await;
-        assert_scraping_continued(&pipeline.finish().await);
+        assert_scraping_continued(&pipeline.finish_after_running_scrapes().await);
     })
     .await;
 }

@@ -214,7 +214,20 @@ impl TestPipeline {
     pub async fn finish(&mut self) -> Report {
         // A slow machine can delay a scrape.
         let last_slot_ms = now_ms() - INTERVAL.as_millis() as i64;
+        self.stop_and_report(last_slot_ms).await
+    }
+
+    /// Like [`Self::finish`], for a busy collector whose receiver works. A stop cancels the running scrapes,
+    /// so those of the reported slots must end first.
+    pub async fn finish_after_running_scrapes(&mut self) -> Report {
+        let last_slot_ms = now_ms();
+        self.wait_for_samples().await;
+        self.stop_and_report(last_slot_ms).await
+    }
+
+    async fn stop_and_report(&mut self, last_slot_ms: i64) -> Report {
         self.stop().await;
+
         let to_ms = match &self.environment {
             Environment::Clock(_) => last_slot_ms + 60_000,
             _ => last_slot_ms,
