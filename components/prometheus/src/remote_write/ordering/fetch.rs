@@ -16,7 +16,7 @@ use super::{PeerClient, is_within_limit};
 const FETCH_INTERVAL: Duration = Duration::from_secs(1);
 /// A node of 1.0.0 reports only the targets that a request names. This many of its own reveal a lag.
 const SAMPLED_TARGETS: usize = 1000;
-/// How often they are chosen anew, which visits all targets of the cluster.
+/// How often they are chosen again, which visits all targets of the cluster.
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(5);
 
 pub(super) async fn fetch_backlogs(peers: PeerClient, witness: Arc<Mutex<Witness>>) {

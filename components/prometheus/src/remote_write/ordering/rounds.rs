@@ -211,7 +211,7 @@ impl OrderingTask {
         let mut witness = self.reporter.witness.lock();
         witness.inherit(std::mem::take(&mut response.absent_backlogs), Instant::now());
 
-        // A round asks about specific targets, so it can reveal a backlog that a fetch does not.
+        // A round queries specific targets, so it can reveal a backlog that a fetch does not.
         if response.is_from_earlier_release() && response.shows_backlog() {
             witness.record_earlier_release(peer, true, Instant::now());
         }
