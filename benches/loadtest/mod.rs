@@ -1,4 +1,4 @@
-//! Runs a measurement of the crate `loadtest` on the collector that was built for this benchmark, or on
+//! Runs a measurement of the crate `benchmarks` on the collector that was built for this benchmark, or on
 //! the one that `--collector` names.
 
 use std::path::Path;
@@ -8,7 +8,7 @@ use std::process::{Command, ExitCode};
 pub fn run(measurement: &str) -> ExitCode {
     let mut command = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     command.current_dir(Path::new(env!("CARGO_MANIFEST_DIR")));
-    command.args(["run", "--quiet", "--release", "--package", "loadtest", "--bin", measurement, "--"]);
+    command.args(["run", "--quiet", "--release", "--package", "benchmarks", "--bin", measurement, "--"]);
     if std::env::args_os().all(|argument| argument != "--collector") {
         command.arg("--collector").arg(env!("CARGO_BIN_EXE_collector"));
     }

@@ -19,6 +19,7 @@ use hyper::service::service_fn;
 use hyper_util::client::legacy::{Client as PooledClient, connect::HttpConnector};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::server::conn::auto;
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::task::{JoinHandle, JoinSet};
 
@@ -30,13 +31,13 @@ const BACKLOG: u32 = 1024;
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 
 /// An ephemeral loopback port.
-pub(crate) const LOOPBACK: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
+pub const LOOPBACK: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
 
 /// The response type of a handler.
-pub(crate) type HttpResponse = Response<ChunkedBody>;
+pub type HttpResponse = Response<ChunkedBody>;
 
 /// Handles the requests of one listener.
-pub(crate) trait Handler: Send + Sync + 'static {
+pub trait Handler: Send + Sync + 'static {
     /// Handles one request. Errors are returned as responses.
     fn handle(&self, request: Request<Incoming>) -> impl Future<Output = HttpResponse> + Send;
 }
@@ -45,32 +46,35 @@ pub(crate) trait Handler: Send + Sync + 'static {
 type BoxHandler = Arc<dyn Fn(Request<Incoming>) -> ResponseFuture + Send + Sync>;
 type ResponseFuture = Pin<Box<dyn Future<Output = Result<HttpResponse, Infallible>> + Send>>;
 
+fn boxed<H: Handler>(handler: Arc<H>) -> BoxHandler {
+    Arc::new(move |request| {
+        let handler = Arc::clone(&handler);
+        Box::pin(async move { Ok(handler.handle(request).await) })
+    })
+}
+
 /// An HTTP server. Dropping it closes the listener and its connections.
 #[derive(Debug)]
-pub(crate) struct Server {
+pub struct Server {
     address: SocketAddr,
     accept_task: JoinHandle<()>,
 }
 
 impl Server {
     /// Binds an address and serves HTTP/1.1 and HTTP/2 without TLS. Use [`LOOPBACK`] for an ephemeral port.
-    pub(crate) async fn bind<H: Handler>(address: SocketAddr, handler: Arc<H>) -> io::Result<Self> {
+    pub async fn bind<H: Handler>(address: SocketAddr, handler: Arc<H>) -> io::Result<Self> {
         Self::serve(TcpListener::bind(address).await?, handler)
     }
 
     fn serve<H: Handler>(listener: TcpListener, handler: Arc<H>) -> io::Result<Self> {
-        let boxed_handler: BoxHandler = Arc::new(move |request| {
-            let handler = Arc::clone(&handler);
-            Box::pin(async move { Ok(handler.handle(request).await) })
-        });
         Ok(Self {
             address: listener.local_addr()?,
-            accept_task: tokio::spawn(accept(listener, boxed_handler)),
+            accept_task: tokio::spawn(accept(listener, boxed(handler))),
         })
     }
 
     /// Closes the listener and its connections but keeps the port bound, so that new connections are refused.
-    pub(crate) async fn suspend(mut self) -> io::Result<ReservedPort> {
+    pub async fn suspend(mut self) -> io::Result<ReservedPort> {
         self.accept_task.abort();
         // The task owns the listener and drops it only when the abort takes effect.
         let _ = (&mut self.accept_task).await;
@@ -81,18 +85,18 @@ impl Server {
     }
 
     /// Returns the listen address.
-    pub(crate) fn address(&self) -> SocketAddr {
+    pub fn address(&self) -> SocketAddr {
         self.address
     }
 }
 
 /// The reserved port of a stopped server.
 #[derive(Debug)]
-pub(crate) struct ReservedPort(TcpSocket);
+pub struct ReservedPort(TcpSocket);
 
 impl ReservedPort {
     /// Resumes serving on the port.
-    pub(crate) fn open<H: Handler>(self, handler: Arc<H>) -> io::Result<Server> {
+    pub fn open<H: Handler>(self, handler: Arc<H>) -> io::Result<Server> {
         Server::serve(self.0.listen(BACKLOG)?, handler)
     }
 }
@@ -121,13 +125,22 @@ async fn accept(listener: TcpListener, boxed_handler: BoxHandler) {
 async fn serve(stream: TcpStream, boxed_handler: BoxHandler) {
     // Responses are small, and Nagle's algorithm would delay some by up to 40 ms.
     let _ = stream.set_nodelay(true);
+    serve_boxed(stream, boxed_handler).await;
+}
+
+/// Serves one connection of another transport, such as TLS. Client errors are ignored.
+pub async fn serve_stream(stream: impl AsyncRead + AsyncWrite + Unpin + 'static, handler: Arc<impl Handler>) {
+    serve_boxed(stream, boxed(handler)).await;
+}
+
+async fn serve_boxed(stream: impl AsyncRead + AsyncWrite + Unpin + 'static, boxed_handler: BoxHandler) {
     let service = service_fn(|request| boxed_handler(request));
     let _ = auto::Builder::new(TokioExecutor::new()).serve_connection(TokioIo::new(stream), service).await;
 }
 
 /// A body of prepared chunks, sent without concatenating them.
 #[derive(Debug)]
-pub(crate) struct ChunkedBody {
+pub struct ChunkedBody {
     chunks: std::vec::IntoIter<Bytes>,
     remaining: u64,
 }
@@ -162,17 +175,13 @@ impl Body for ChunkedBody {
 }
 
 /// Builds a plain-text response of one line, or an empty one.
-pub(crate) fn text(status: StatusCode, message: &str) -> HttpResponse {
+pub fn text(status: StatusCode, message: &str) -> HttpResponse {
     let body = if message.is_empty() { Vec::new() } else { vec![Bytes::from(format!("{message}\n"))] };
     with_content_type(status, HeaderValue::from_static("text/plain; charset=utf-8"), body)
 }
 
 /// Builds a response with a content type.
-pub(crate) fn with_content_type(
-    status: StatusCode,
-    content_type: HeaderValue,
-    body: Vec<Bytes>,
-) -> HttpResponse {
+pub fn with_content_type(status: StatusCode, content_type: HeaderValue, body: Vec<Bytes>) -> HttpResponse {
     let mut response = Response::new(ChunkedBody::from(body));
     *response.status_mut() = status;
     response.headers_mut().insert(header::CONTENT_TYPE, content_type);
@@ -228,7 +237,7 @@ pub enum FetchError {
 
 /// An HTTP client. Clones share its connection pool.
 #[derive(Clone, Debug)]
-pub(crate) struct Client {
+pub struct Client {
     pool: PooledClient<HttpConnector, Empty<Bytes>>,
     timeout: Duration,
 }
@@ -238,12 +247,12 @@ const MAX_RESPONSE_BYTES: usize = 64 << 20;
 
 impl Client {
     /// Creates a client with a total timeout per request.
-    pub(crate) fn new(timeout: Duration) -> Self {
+    pub fn new(timeout: Duration) -> Self {
         Self { pool: PooledClient::builder(TokioExecutor::new()).build_http(), timeout }
     }
 
     /// Sends a GET request and returns the status and body.
-    pub(crate) async fn get(&self, url: &str) -> Result<(StatusCode, Bytes), FetchError> {
+    pub async fn get(&self, url: &str) -> Result<(StatusCode, Bytes), FetchError> {
         let uri = url
             .parse::<http::Uri>()
             .map_err(|e| FetchError::Address { url: url.to_owned(), reason: e.to_string() })?;
@@ -261,7 +270,7 @@ impl Client {
     }
 
     /// Sends a GET request and fails unless the status is 200.
-    pub(crate) async fn get_ok(&self, url: &str) -> Result<Bytes, FetchError> {
+    pub async fn get_ok(&self, url: &str) -> Result<Bytes, FetchError> {
         let (status, body) = self.get(url).await?;
         if status == StatusCode::OK {
             return Ok(body);
@@ -271,7 +280,7 @@ impl Client {
     }
 
     /// Sends a GET request and parses the response as JSON.
-    pub(crate) async fn get_json<T: serde::de::DeserializeOwned>(&self, url: &str) -> Result<T, FetchError> {
+    pub async fn get_json<T: serde::de::DeserializeOwned>(&self, url: &str) -> Result<T, FetchError> {
         let body = self.get_ok(url).await?;
         serde_json::from_slice(&body)
             .map_err(|e| FetchError::Content { url: url.to_owned(), reason: e.to_string() })

@@ -1,5 +1,5 @@
 //! Load testing for clusters: synthetic scrape targets, a remote-write receiver with a verifier that detects
-//! gaps and duplicates, clusters of real collector processes, a scenario engine and agent comparisons.
+//! gaps and duplicates, clusters of real collector processes and a scenario engine.
 //!
 //! `collector loadtest`, `collector demo`, the end-to-end tests and the benchmarks use this crate. It drives
 //! the collector only through flags and the HTTP API, never as a library.
@@ -9,10 +9,10 @@ pub mod alloy;
 pub mod chaos;
 pub mod clock;
 pub mod engine;
+pub mod http;
 pub mod load;
 pub mod local_cluster;
 pub mod logs;
-pub mod measure;
 pub mod otlp;
 pub mod process;
 pub mod receiver;
@@ -23,5 +23,3 @@ pub mod standalone;
 pub mod stats;
 pub mod targets;
 pub mod verifier;
-
-mod http;

@@ -304,21 +304,21 @@ pub async fn interrupted() {
 
 /// A reserved loopback port. Drop it immediately before a process binds the port.
 #[derive(Debug)]
-pub(crate) struct PortReservation {
+pub struct PortReservation {
     _listener: TcpListener,
     number: u16,
 }
 
 impl PortReservation {
     /// Reserves an ephemeral port.
-    pub(crate) fn reserve() -> std::io::Result<Self> {
+    pub fn reserve() -> std::io::Result<Self> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
         let number = listener.local_addr()?.port();
         Ok(Self { _listener: listener, number })
     }
 
     /// Its number.
-    pub(crate) fn number(&self) -> u16 {
+    pub fn number(&self) -> u16 {
         self.number
     }
 }

@@ -15,6 +15,9 @@ use http_body_util::{BodyExt as _, Full};
 use hyper::body::Incoming;
 use hyper_util::client::legacy::Client as PooledClient;
 use hyper_util::rt::TokioExecutor;
+use loadtest::http::{Handler, HttpResponse, LOOPBACK, Server, text};
+use loadtest::process::{PortReservation, Process, Signal};
+use loadtest::stats::ProcessStats;
 use proto::wire::{Reader, Value};
 use proto::write;
 use serde::Serialize;
@@ -23,9 +26,6 @@ use tokio::process::Command;
 use tokio::time::{MissedTickBehavior, interval, sleep};
 
 use super::report::{MIB, Report, ReportOptions};
-use crate::http::{Handler, HttpResponse, LOOPBACK, Server, text};
-use crate::process::{PortReservation, Process, Signal};
-use crate::stats::ProcessStats;
 
 /// Items per request: the default batch size of the SDKs.
 const ITEMS_PER_REQUEST: u64 = 512;

@@ -6,8 +6,8 @@ use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
 use std::time::{Duration, Instant};
 
+use benchmarks::Agent;
 use http::Uri;
-use loadtest::measure::Agent;
 use prost::Message as _;
 use proto::prometheus::{Label, Sample, TimeSeries, WriteRequest};
 

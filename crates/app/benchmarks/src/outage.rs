@@ -3,15 +3,15 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use loadtest::receiver::{FaultDuration, InjectedFailure, Receiver, Sink};
+use loadtest::stats::dir_size;
+use loadtest::targets::Targets;
 use serde::Serialize;
 
 use super::agent::Agent;
 use super::compare::{
     CompareError, CompareOptions, READY_TIMEOUT, REPORT_SAMPLES, STOP_TIMEOUT, start, stats, system_error,
 };
-use crate::receiver::{FaultDuration, InjectedFailure, Receiver, Sink};
-use crate::stats::dir_size;
-use crate::targets::Targets;
 
 /// The poll interval while waiting for delivery to complete.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -33,6 +33,10 @@ pub struct OutageMeasurement {
     pub disk_bytes_per_sample: f64,
     /// Seconds from the end of the outage until the backlog was delivered.
     pub recovery_seconds: f64,
+    /// CPU time during the outage, in seconds.
+    pub outage_cpu_seconds: f64,
+    /// CPU time during the recovery, in seconds.
+    pub recovery_cpu_seconds: f64,
     /// Samples that were scraped but not delivered when the agent exited, including scrapes aborted by the
     /// shutdown. Staleness markers count as delivered samples, so churn lowers this number.
     pub missing: i64,
@@ -57,7 +61,7 @@ pub async fn measure_outage(
     let receiver = Receiver::start(Arc::new(Sink))
         .await
         .map_err(|source| system_error("failed to start the sink", source))?;
-    let process = start(agent, dir.path().to_owned(), &targets, &receiver, options).await?;
+    let process = start(agent, dir.path().to_owned(), targets.sd_url(), &receiver, options).await?;
     progress(&format!("ready, warming up for {:?}", options.warmup));
     tokio::time::sleep(options.warmup).await;
     let per_scrape: Vec<u64> =
@@ -89,6 +93,7 @@ pub async fn measure_outage(
         tokio::time::sleep(POLL_INTERVAL).await;
     }
     let recovery_seconds = recovery_start.elapsed().as_secs_f64();
+    let recovered = stats(&process)?;
     process.stop(STOP_TIMEOUT).await?;
     Ok(OutageMeasurement {
         outage_seconds: outage.as_secs_f64(),
@@ -98,6 +103,8 @@ pub async fn measure_outage(
         disk_bytes,
         disk_bytes_per_sample: disk_bytes as f64 / samples.max(1) as f64,
         recovery_seconds,
+        outage_cpu_seconds: after.cpu_seconds - before.cpu_seconds,
+        recovery_cpu_seconds: recovered.cpu_seconds - after.cpu_seconds,
         missing: scraped() as i64 - receiver.received().samples as i64,
     })
 }

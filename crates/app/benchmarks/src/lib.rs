@@ -5,11 +5,13 @@ mod aggregation;
 mod cases;
 mod compare;
 mod discovery;
+mod kubernetes;
 mod logs;
 mod otlp;
 mod outage;
 mod pods;
 mod report;
+mod scrape_targets;
 mod workload;
 
 pub use agent::{Agent, Job};
@@ -19,8 +21,9 @@ pub use compare::{CompareError, CompareOptions, Measurement, measure_scraping};
 pub use discovery::{
     DiscoveryAgent, DiscoveryLoad, DiscoveryMeasurement, DiscoverySource, measure_discovery,
 };
+pub use kubernetes::{Behavior, Kind};
 pub use logs::{LogAgent, LogLoad, compare_logs};
 pub use otlp::{OtlpAgent, OtlpLoad, compare_otlp};
 pub use outage::{OutageMeasurement, measure_outage};
 pub use report::{Report, ReportOptions};
-pub use workload::Workload;
+pub use workload::{ScrapeRun, Workload};

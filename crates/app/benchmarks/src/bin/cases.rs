@@ -6,12 +6,12 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
+use benchmarks::{
+    Agent, CASES, Case, CaseResult, CompareError, CompareOptions, cases_table, measure_scraping,
+};
 use clap::Parser;
 use loadtest::clock::parse_duration;
 use loadtest::load::{Load, LoadDefaults};
-use loadtest::measure::{
-    Agent, CASES, Case, CaseResult, CompareError, CompareOptions, cases_table, measure_scraping,
-};
 use loadtest::process::interrupted;
 
 /// The default load.

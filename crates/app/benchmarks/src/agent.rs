@@ -4,7 +4,9 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::alloy::Pipeline;
+use loadtest::alloy::Pipeline;
+
+use crate::kubernetes::Kind;
 
 /// The discovery refresh interval of all agents.
 const DISCOVERY_REFRESH: Duration = Duration::from_secs(5);
@@ -20,6 +22,8 @@ pub struct Job {
     pub port: u16,
     /// The HTTP service discovery URL.
     pub sd_url: String,
+    /// The Kubernetes jobs. Without any, there is one job of synthetic targets.
+    pub kinds: Vec<Kind>,
     /// The remote write URL.
     pub write_url: String,
     /// How often each target is scraped.
@@ -57,18 +61,7 @@ impl Agent {
             name: "collector".to_owned(),
             binary: binary.to_owned(),
             config_file: "config.alloy",
-            config: |job| {
-                let (sd_url, write_url) = (job.sd_url.clone(), job.write_url.clone());
-                let pipeline = Pipeline::new(sd_url, write_url, job.interval);
-                Pipeline {
-                    clustering: false,
-                    refresh: DISCOVERY_REFRESH,
-                    endpoints: job.endpoints,
-                    relabel_rules: job.relabel_rules,
-                    ..pipeline
-                }
-                .to_string()
-            },
+            config: alloy_config,
             arguments: |job| {
                 vec![
                     "run".to_owned(),
@@ -97,11 +90,12 @@ impl Agent {
             name: "vmagent".to_owned(),
             binary: binary.to_owned(),
             config_file: "scrape.yml",
-            config: scrape_yaml,
+            config: |job| scrape_yaml(job, None),
             arguments: |job| {
                 vec![
                     format!("-promscrape.config={}", job.config.display()),
                     format!("-promscrape.httpSDCheckInterval={}s", DISCOVERY_REFRESH.as_secs()),
+                    "-promscrape.maxScrapeSize=64MB".to_owned(),
                     format!("-remoteWrite.url={}", job.write_url),
                     // The default is VictoriaMetrics' own protocol, which uses zstd.
                     "-remoteWrite.forcePromProto".to_owned(),
@@ -122,8 +116,8 @@ impl Agent {
             binary: binary.to_owned(),
             config_file: "prometheus.yml",
             config: |job| {
-                let (scrape, refresh) = (scrape_yaml(job), DISCOVERY_REFRESH.as_secs());
-                format!("{scrape}    refresh_interval: {refresh}s\nremote_write:\n- url: {}\n", job.write_url)
+                let scrape = scrape_yaml(job, Some(DISCOVERY_REFRESH));
+                format!("{scrape}remote_write:\n- url: {}\n", job.write_url)
             },
             arguments: |job| {
                 vec![
@@ -139,13 +133,41 @@ impl Agent {
     }
 }
 
-/// Returns the scrape configuration in Prometheus' format. It ends inside the `http_sd_configs` entry.
-fn scrape_yaml(job: &Job) -> String {
-    let (interval, timeout) =
-        (job.interval.as_millis(), job.interval.min(Duration::from_secs(10)).as_millis());
-    format!(
-        "global:\n  scrape_interval: {interval}ms\n  scrape_timeout: {timeout}ms\n\
-         scrape_configs:\n- job_name: probe\n  http_sd_configs:\n  - url: {}\n",
-        job.sd_url
-    )
+/// Returns the configuration in Alloy's format.
+fn alloy_config(job: &Job) -> String {
+    if !job.kinds.is_empty() {
+        let jobs: String = job
+            .kinds
+            .iter()
+            .map(|kind| kind.alloy_job(&job.sd_url, job.interval, DISCOVERY_REFRESH))
+            .collect();
+        return format!(
+            "{jobs}prometheus.remote_write \"out\" {{\nendpoint {{\nurl = {:?}\n}}\n}}\n",
+            job.write_url
+        );
+    }
+
+    let pipeline = Pipeline {
+        clustering: false,
+        refresh: DISCOVERY_REFRESH,
+        endpoints: job.endpoints,
+        relabel_rules: job.relabel_rules,
+        ..Pipeline::new(job.sd_url.clone(), job.write_url.clone(), job.interval)
+    };
+    pipeline.to_string()
+}
+
+/// Returns the scrape configuration in Prometheus' format. vmagent has a flag instead of `refresh`.
+fn scrape_yaml(job: &Job, refresh: Option<Duration>) -> String {
+    let interval = job.interval.as_millis();
+    let timeout = job.interval.min(Duration::from_secs(10)).as_millis();
+    let mut text =
+        format!("global:\n  scrape_interval: {interval}ms\n  scrape_timeout: {timeout}ms\nscrape_configs:\n");
+
+    if job.kinds.is_empty() {
+        text += &format!("- job_name: probe\n  http_sd_configs:\n  - url: {}\n", job.sd_url);
+        text.extend(refresh.map(|refresh| format!("    refresh_interval: {refresh:?}\n")));
+    }
+    text.extend(job.kinds.iter().map(|kind| format!("- {}\n", kind.prometheus_job(&job.sd_url, refresh))));
+    text
 }

@@ -4,13 +4,13 @@ use std::path::Path;
 use std::time::Duration;
 
 use clap::Args;
+use loadtest::alloy::Pipeline;
+use loadtest::targets::TargetOptions;
 use serde::Serialize;
 use serde_json::json;
 
 use super::agent::{Agent, Job};
 use super::compare::{CompareOptions, Measurement, measure_scraping};
-use crate::alloy::Pipeline;
-use crate::targets::TargetOptions;
 
 const SCRAPE_INTERVAL: Duration = Duration::from_secs(5);
 const WINDOW: &str = "10s";

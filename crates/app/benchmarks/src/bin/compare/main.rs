@@ -7,14 +7,14 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
+use benchmarks::{Agent, CompareOptions, Measurement, ReportOptions, ScrapeRun, Workload, measure_scraping};
 use clap::Parser;
 use futures_util::future::join_all;
 use loadtest::clock::parse_duration;
 use loadtest::load::Load;
-use loadtest::measure::{Agent, CompareOptions, Measurement, ReportOptions, Workload, measure_scraping};
 use loadtest::process::until_interrupted;
 
-/// Measures the collector and each agent whose path is given, with identical synthetic targets.
+/// Measures the collector and each agent whose path is given, with identical targets.
 #[derive(Debug, Parser)]
 struct Options {
     /// The collector's binary.
@@ -37,7 +37,7 @@ struct Options {
     #[arg(long)]
     floor: bool,
     /// The workloads to run, one after the other. The load options override their settings.
-    #[arg(long, value_enum, value_delimiter = ',', default_value = "steady")]
+    #[arg(long, value_enum, value_delimiter = ',', default_value = "kubernetes")]
     workload: Vec<Workload>,
     #[command(flatten)]
     load: Load,
@@ -75,19 +75,26 @@ async fn run(options: &Options) -> Result<(), String> {
     let mut problems = Vec::new();
     for &workload in &options.workload {
         let agents = agents(options, workload)?;
-        let labels = agents.iter().map(|agent| options.report.label(&agent.name, &agent.binary)).collect();
-        let mut load = workload.options(&options.load);
-        load.warmup = options.warmup.unwrap_or(load.warmup);
-        load.measure = options.measure.unwrap_or(load.measure);
-        let mut results = Vec::new();
-        for group in agents.chunks(if options.sequential { 1 } else { agents.len() }) {
-            results.extend(join_all(group.iter().map(|agent| measure_agent(agent, &load))).await);
-        }
-        let report = workload.report(&load, labels, &results);
-        options.report.publish(&format!("scrape-{}", workload.name()), &report)?;
-        problems.extend(report.check().err());
+        let runs = workload.runs(&options.load).into_iter();
+        let outcomes = join_all(runs.map(|run| compare(options, &agents, run))).await;
+        problems.extend(outcomes.into_iter().filter_map(Result::err));
     }
     if problems.is_empty() { Ok(()) } else { Err(problems.join("\n")) }
+}
+
+async fn compare(options: &Options, agents: &[Agent], mut run: ScrapeRun) -> Result<(), String> {
+    let labels = agents.iter().map(|agent| options.report.label(&agent.name, &agent.binary)).collect();
+    run.options.warmup = options.warmup.unwrap_or(run.options.warmup);
+    run.options.measure = options.measure.unwrap_or(run.options.measure);
+
+    let mut results = Vec::new();
+    for group in agents.chunks(if options.sequential { 1 } else { agents.len() }) {
+        results.extend(join_all(group.iter().map(|agent| measure_agent(agent, &run.options))).await);
+    }
+
+    let report = run.report(labels, &results);
+    options.report.publish(&format!("scrape-{}", run.name), &report)?;
+    report.check()
 }
 
 async fn measure_agent(agent: &Agent, load: &CompareOptions) -> Result<Measurement, String> {
@@ -106,6 +113,9 @@ fn agents(options: &Options, workload: Workload) -> Result<Vec<Agent>, String> {
         eprintln!("large: skipping Prometheus and Alloy to save memory; pass --sequential to include them");
     }
     if options.floor {
+        if matches!(workload, Workload::Kubernetes | Workload::Kinds | Workload::WorstCases) {
+            return Err("--floor supports only synthetic targets; add --workload steady".to_owned());
+        }
         let floor = floor::agent();
         agents.push(floor.map_err(|error| format!("failed to locate the baseline program: {error}"))?);
     }

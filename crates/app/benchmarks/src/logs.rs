@@ -12,6 +12,10 @@ use futures_util::future::join_all;
 use http::{Request, StatusCode};
 use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
+use loadtest::http::{Client, Handler, HttpResponse, LOOPBACK, Server, text};
+use loadtest::local_cluster::metric_sum;
+use loadtest::process::{PortReservation, Process};
+use loadtest::stats::ProcessStats;
 use parking_lot::Mutex;
 use serde::Serialize;
 use tempfile::TempDir;
@@ -19,10 +23,6 @@ use tokio::process::Command;
 use tokio::time::sleep;
 
 use super::report::{MIB, Report, ReportOptions};
-use crate::http::{Client, Handler, HttpResponse, LOOPBACK, Server, text};
-use crate::local_cluster::metric_sum;
-use crate::process::{PortReservation, Process};
-use crate::stats::ProcessStats;
 
 /// The timeout for an agent to read the existing lines.
 const READ_TIMEOUT: Duration = Duration::from_secs(120);

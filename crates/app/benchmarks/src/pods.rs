@@ -8,10 +8,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::{HeaderValue, Request, StatusCode};
 use hyper::body::Incoming;
+use loadtest::http::{Handler, HttpResponse, text, with_content_type};
 use parking_lot::Mutex;
 use serde_json::{Map, Value, json};
-
-use crate::http::{Handler, HttpResponse, text, with_content_type};
 
 /// The number of teams. Each scrape job selects the pods of one team.
 pub(super) const TEAMS: usize = 20;

@@ -1,14 +1,16 @@
 //! Measures the cost of a receiver outage to the collector: `cargo bench --bench outage`. Prints the results
 //! as JSON, with progress on standard error.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
+use benchmarks::{Agent, CompareOptions, measure_outage};
 use clap::Parser;
+use futures_util::future::try_join_all;
 use loadtest::clock::parse_duration;
 use loadtest::load::{Load, LoadDefaults};
-use loadtest::measure::{Agent, CompareOptions, measure_outage};
 use loadtest::process::until_interrupted;
 
 /// The default load.
@@ -22,6 +24,9 @@ struct Options {
     /// The collector's binary.
     #[arg(long)]
     collector: PathBuf,
+    /// The binary of vmagent, which runs concurrently.
+    #[arg(long)]
+    vmagent: Option<PathBuf>,
     #[command(flatten)]
     load: Load,
     /// Time from the start to the outage.
@@ -45,9 +50,13 @@ async fn run(options: &Options) -> Result<(), String> {
         warmup,
         Duration::ZERO,
     );
-    let agent = Agent::collector(&options.collector);
-    let results = measure_outage(&agent, &load, outage, |line| eprintln!("{line}")).await;
-    let results = results.map_err(|error| error.to_string())?;
+    let mut agents = vec![Agent::collector(&options.collector)];
+    agents.extend(options.vmagent.as_deref().map(Agent::vmagent));
+
+    let runs = agents.iter().map(|agent| measure_outage(agent, &load, outage, |line| eprintln!("{line}")));
+    let measurements = try_join_all(runs).await.map_err(|error| error.to_string())?;
+
+    let results: BTreeMap<_, _> = agents.iter().map(|agent| &agent.name).zip(measurements).collect();
     println!("{}", serde_json::to_string_pretty(&results).map_err(|error| error.to_string())?);
     Ok(())
 }

@@ -4,8 +4,8 @@
 use std::path::PathBuf;
 use std::process::ExitCode;
 
+use benchmarks::{AggregationLoad, measure_aggregation};
 use clap::Parser;
-use loadtest::measure::{AggregationLoad, measure_aggregation};
 use loadtest::process::until_interrupted;
 
 /// Runs the collector with and without aggregation, and then vmagent with the same rules, for 45 s each.

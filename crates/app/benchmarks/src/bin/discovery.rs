@@ -4,8 +4,8 @@
 use std::path::PathBuf;
 use std::process::ExitCode;
 
+use benchmarks::{DiscoveryAgent, DiscoveryLoad, measure_discovery};
 use clap::Parser;
-use loadtest::measure::{DiscoveryAgent, DiscoveryLoad, measure_discovery};
 use loadtest::process::until_interrupted;
 
 /// Runs each agent in turn to discover changing pods through a Kubernetes watch and over HTTP.

@@ -7,15 +7,15 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 use clap::{Args, ValueEnum};
+use loadtest::http::{Client, LOOPBACK, Server};
+use loadtest::local_cluster::metric_sum;
+use loadtest::process::{PortReservation, Process};
+use loadtest::stats::ProcessStats;
 use serde::Serialize;
 use tokio::process::Command;
 use tokio::time::sleep;
 
 use super::pods::{PodServer, TEAMS};
-use crate::http::{Client, LOOPBACK, Server};
-use crate::local_cluster::metric_sum;
-use crate::process::{PortReservation, Process};
-use crate::stats::ProcessStats;
 
 /// The timeout for an agent to discover the targets, or to fetch a change.
 const TIMEOUT: Duration = Duration::from_secs(300);

@@ -1,8 +1,9 @@
 //! Benchmark cases that each differ from the plain load in one respect, with cost bounds relative to it. They
 //! run on the collector only, one at a time.
 
+use loadtest::targets::Churn;
+
 use super::compare::{CompareOptions, Measurement};
-use crate::targets::Churn;
 
 /// One respect in which a load differs from the plain one.
 pub struct Case {
@@ -139,7 +140,7 @@ pub fn cases_table(outcomes: &[CaseResult]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::targets::TargetOptions;
+    use loadtest::targets::TargetOptions;
 
     #[test]
     fn cases_have_unique_names_and_differ_from_plain() {
@@ -161,6 +162,9 @@ mod tests {
     #[test]
     fn cost_is_per_scraped_sample() {
         let measurement = Measurement {
+            series: 1,
+            targets: 1,
+            wire_bytes: 1,
             agent: "collector".to_owned(),
             seconds: 10.0,
             scrapes: 100,

@@ -4,14 +4,16 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use loadtest::process::{PortReservation, Process, ProcessError};
+use loadtest::receiver::{Receiver, ReceiverTotals, Sink};
+use loadtest::stats::ProcessStats;
+use loadtest::targets::{TargetOptions, TargetsError};
 use serde::Serialize;
 use tokio::process::Command;
 
 use super::agent::{Agent, Job};
-use crate::process::{PortReservation, Process, ProcessError};
-use crate::receiver::{Receiver, ReceiverTotals, Sink};
-use crate::stats::ProcessStats;
-use crate::targets::{TargetOptions, Targets, TargetsError};
+use super::kubernetes::{Behavior, Kind, SeriesCounts};
+use super::scrape_targets::ScrapeTargets;
 
 /// The timeout for an agent to become ready.
 pub(super) const READY_TIMEOUT: Duration = Duration::from_secs(60);
@@ -23,8 +25,12 @@ pub(super) const REPORT_SAMPLES: u64 = 5;
 /// The load and timing of a comparison.
 #[derive(Clone, Debug)]
 pub struct CompareOptions {
-    /// The targets.
+    /// The synthetic targets.
     pub targets: TargetOptions,
+    /// The Kubernetes targets. If there are any, they replace the synthetic ones.
+    pub kinds: Vec<Kind>,
+    /// How their pages change.
+    pub behavior: Behavior,
     /// How often each is scraped.
     pub interval: Duration,
     /// From the start of an agent to the measurement.
@@ -43,11 +49,21 @@ impl CompareOptions {
     /// One endpoint, no relabeling.
     #[must_use]
     pub fn new(targets: TargetOptions, interval: Duration, warmup: Duration, measure: Duration) -> Self {
-        Self { targets, interval, warmup, measure, target_churn: 0.0, endpoints: 1, relabel_rules: 0 }
+        Self {
+            targets,
+            kinds: Vec::new(),
+            behavior: Behavior::Usual,
+            interval,
+            warmup,
+            measure,
+            target_churn: 0.0,
+            endpoints: 1,
+            relabel_rules: 0,
+        }
     }
 
     /// Returns the number of targets that have been replaced after `elapsed`.
-    fn replaced_targets(&self, elapsed: Duration) -> usize {
+    pub(super) fn replaced_targets(&self, elapsed: Duration) -> usize {
         let minutes = elapsed.min(self.warmup + self.measure).as_secs_f64() / 60.0;
         (self.targets.targets as f64 * self.target_churn * minutes) as usize
     }
@@ -79,6 +95,12 @@ pub struct Measurement {
     pub agent: String,
     /// Length of the measurement in seconds.
     pub seconds: f64,
+    /// The number of targets.
+    pub targets: u64,
+    /// The number of series that they expose.
+    pub series: u64,
+    /// The bytes of all request bodies to the sink.
+    pub wire_bytes: u64,
     /// Scrapes served by the targets.
     pub scrapes: u64,
     /// The expected number of scrapes.
@@ -116,21 +138,15 @@ pub async fn measure_scraping(
     options: &CompareOptions,
     progress: fn(&str),
 ) -> Result<Measurement, CompareError> {
-    let listed = options.targets.targets;
-    let total = listed + options.replaced_targets(Duration::MAX);
-    let targets = Targets::start(TargetOptions { targets: total, ..options.targets.clone() }).await?;
-    targets.list_first(listed);
+    let targets = ScrapeTargets::start(options).await?;
     let dir = tempfile::tempdir()
         .map_err(|source| system_error("failed to create a temporary directory", source))?;
     let receiver = Receiver::start(Arc::new(Sink))
         .await
         .map_err(|source| system_error("failed to start the sink", source))?;
-    let process = start(agent, dir.path().to_owned(), &targets, &receiver, options).await?;
+    let process = start(agent, dir.path().to_owned(), targets.discovery_url(), &receiver, options).await?;
     let started = Instant::now();
-    let replace_targets = || {
-        let first = options.replaced_targets(started.elapsed());
-        targets.list(first..first + listed);
-    };
+    let replace_targets = || targets.replace(options, started.elapsed());
     progress(&format!("{}: ready, warming up for {:?}", agent.name, options.warmup));
     observe(&process, options.warmup, &replace_targets).await?;
     progress(&format!("{}: measuring for {:?}", agent.name, options.measure));
@@ -147,7 +163,7 @@ pub(super) fn system_error(operation: &str, source: std::io::Error) -> CompareEr
 pub(super) async fn start(
     agent: &Agent,
     dir: PathBuf,
-    targets: &Targets,
+    sd_url: String,
     receiver: &Receiver,
     options: &CompareOptions,
 ) -> Result<Process, CompareError> {
@@ -159,7 +175,8 @@ pub(super) async fn start(
         dir,
         config,
         port: port.number(),
-        sd_url: targets.sd_url(),
+        sd_url,
+        kinds: options.kinds.clone(),
         write_url: receiver.url(),
         interval: options.interval,
         endpoints: options.endpoints,
@@ -210,19 +227,19 @@ struct Counters {
     stats: ProcessStats,
     received: ReceiverTotals,
     served: u64,
-    /// The total number of series of the listed targets.
-    series: u64,
+    targets: u64,
+    series: SeriesCounts,
 }
 
 impl Counters {
-    fn take(process: &Process, receiver: &Receiver, targets: &Targets) -> Result<Self, CompareError> {
-        let series = targets.listed().map(|t| targets.series(t) as u64).sum();
+    fn take(process: &Process, receiver: &Receiver, targets: &ScrapeTargets) -> Result<Self, CompareError> {
         Ok(Self {
             at: Instant::now(),
             stats: stats(process)?,
             received: receiver.received(),
-            served: targets.served_total(),
-            series,
+            served: targets.scrapes(),
+            targets: targets.len() as u64,
+            series: targets.series(),
         })
     }
 
@@ -230,13 +247,17 @@ impl Counters {
         let seconds = (self.at - before.at).as_secs_f64();
         let samples = self.received.samples - before.received.samples;
         let scrapes = self.served - before.served;
-        let (targets, rounds) = (options.targets.targets as u64, seconds / options.interval.as_secs_f64());
-        let samples_per_round = (self.series + REPORT_SAMPLES * targets) * options.endpoints as u64;
+        let targets = self.targets;
+        let rounds = seconds / options.interval.as_secs_f64();
+        let samples_per_round = (self.series.kept + REPORT_SAMPLES * targets) * options.endpoints as u64;
         let cpu_seconds = self.stats.cpu_seconds - before.stats.cpu_seconds;
         let ratio = |value: f64, count: u64| if count == 0 { f64::NAN } else { value / count as f64 };
         Measurement {
             agent: agent.to_owned(),
             seconds,
+            targets,
+            series: self.series.exposed,
+            wire_bytes: self.received.wire_bytes - before.received.wire_bytes,
             scrapes,
             expected_scrapes: (targets as f64 * rounds).round() as u64,
             samples,
@@ -245,7 +266,7 @@ impl Counters {
             cpu_seconds,
             cpu_us_per_sample: ratio(cpu_seconds * 1e6, samples),
             rss_bytes,
-            rss_bytes_per_series: ratio(rss_bytes as f64, self.series),
+            rss_bytes_per_series: ratio(rss_bytes as f64, self.series.exposed),
             peak_rss_bytes: self.stats.peak_rss_bytes,
             wire_bytes_per_sample: ratio(
                 (self.received.wire_bytes - before.received.wire_bytes) as f64,
