@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use std::collections::HashSet;
 use std::sync::{Arc, OnceLock};
 
-use crate::chunk::{Chunk, ChunkBuilder, ChunkFull, SeriesRef};
+use crate::chunk::{Chunk, ChunkBuilder, ChunkFull, RowSet, SeriesRef};
 use crate::duplicates;
 use crate::metadata::Metadata;
 
@@ -14,6 +14,8 @@ use crate::metadata::Metadata;
 pub struct Layout {
     chunks: Box<[Arc<Chunk>]>,
     len: usize,
+    /// See [`Layout::with_ranks`].
+    ranks: Option<Arc<[u32]>>,
     duplicates: OnceLock<Option<DuplicateRows>>,
 }
 
@@ -22,8 +24,8 @@ pub struct Layout {
 pub struct DuplicateRows {
     /// The duplicate rows, in ascending order.
     pub rows: Box<[u32]>,
-    /// For each duplicate row, the first row with the same labels.
-    first: Box<[u32]>,
+    /// Each duplicate row with the first row of the same labels, in the order of the source.
+    pairs: Box<[(u32, u32)]>,
     /// The layout without the duplicate rows.
     pub unique: Arc<Layout>,
 }
@@ -36,19 +38,25 @@ impl DuplicateRows {
         let Some(timestamps) = timestamps else { return Cow::Borrowed(&self.rows) };
         let timestamp_of = |row: u32| timestamps[row as usize];
         let mut seen: HashSet<(u32, i64)> =
-            self.first.iter().map(|first| (*first, timestamp_of(*first))).collect();
-        let is_redundant = |(row, first): &(&u32, &u32)| !seen.insert((**first, timestamp_of(**row)));
-        Cow::Owned(self.rows.iter().zip(&self.first).filter(is_redundant).map(|(row, _)| *row).collect())
+            self.pairs.iter().map(|(_, first)| (*first, timestamp_of(*first))).collect();
+
+        let is_redundant = |(row, first): &&(u32, u32)| !seen.insert((*first, timestamp_of(*row)));
+        Cow::Owned(sorted_rows(self.pairs.iter().filter(is_redundant)))
     }
 
     /// Iterates over the duplicate rows whose value differs from that of the first row. Receivers accept a
     /// repeated sample, but not two values for one timestamp.
     pub fn conflicts(&self, values: &[f64]) -> impl Iterator<Item = u32> {
-        let has_different_value = |(row, first): &(&u32, &u32)| {
-            values[**row as usize].to_bits() != values[**first as usize].to_bits()
-        };
-        self.rows.iter().zip(&self.first).filter(has_different_value).map(|(row, _)| *row)
+        let has_different_value =
+            |(row, first): &&(u32, u32)| values[*row as usize].to_bits() != values[*first as usize].to_bits();
+        self.pairs.iter().filter(has_different_value).map(|(row, _)| *row)
     }
+}
+
+fn sorted_rows<'a>(pairs: impl Iterator<Item = &'a (u32, u32)>) -> Vec<u32> {
+    let mut rows: Vec<u32> = pairs.map(|(row, _)| *row).collect();
+    rows.sort_unstable();
+    rows
 }
 
 impl Layout {
@@ -56,7 +64,21 @@ impl Layout {
     #[must_use]
     pub fn new(chunks: Vec<Arc<Chunk>>) -> Self {
         let len = chunks.iter().map(|chunk| chunk.len()).sum();
-        Self { chunks: chunks.into_boxed_slice(), len, duplicates: OnceLock::new() }
+        Self { chunks: chunks.into_boxed_slice(), len, ranks: None, duplicates: OnceLock::new() }
+    }
+
+    /// Sets the position of each row in the source, if that had another order than the layout. Of duplicate
+    /// series, the one with the lowest rank counts as the first.
+    #[must_use]
+    pub fn with_ranks(self, ranks: Option<Arc<[u32]>>) -> Self {
+        debug_assert!(ranks.as_ref().is_none_or(|ranks| ranks.len() == self.len));
+        Self { ranks, duplicates: OnceLock::new(), ..self }
+    }
+
+    /// Returns the argument of [`Layout::with_ranks`].
+    #[must_use]
+    pub fn ranks(&self) -> Option<&Arc<[u32]>> {
+        self.ranks.as_ref()
     }
 
     /// Returns the number of series.
@@ -83,35 +105,44 @@ impl Layout {
         if rows.is_empty() {
             return self.clone();
         }
-        let mut builder = LayoutBuilder::default();
+
+        let mut removed = rows.iter().peekable();
+        Arc::new(self.filter(|row| {
+            while removed.next_if(|removed| (**removed as usize) < row).is_some() {}
+            removed.peek().is_none_or(|removed| **removed as usize != row)
+        }))
+    }
+
+    /// Returns the layout with the rows that pass `keep`, which is called in row order. Unaffected chunks are
+    /// shared.
+    #[must_use]
+    pub fn filter(&self, mut keep: impl FnMut(usize) -> bool) -> Self {
+        let mut chunks = Vec::with_capacity(self.chunks.len());
+        let mut kept_ranks = Vec::new();
         let mut start = 0;
-        let mut rest = rows;
+
         for chunk in self.chunks() {
-            let end = start + chunk.len();
-            let (removed, after) = rest.split_at(rest.partition_point(|row| (*row as usize) < end));
-            rest = after;
-            if removed.is_empty() {
-                builder.push_chunk(chunk.clone());
-            } else {
-                let keep = (0..chunk.len())
-                    .filter(|index| removed.binary_search(&((start + index) as u32)).is_err());
-                keep.for_each(|index| builder.push_existing(chunk.series(index)));
-                builder.finish_chunk();
+            let kept: RowSet = (0..chunk.len()).filter(|row| keep(start + row)).collect();
+            chunks.extend(select_shared(chunk, kept));
+            if let Some(ranks) = &self.ranks {
+                kept_ranks.extend(kept.iter().map(|row| ranks[start + row]));
             }
-            start = end;
+            start += chunk.len();
         }
-        Arc::new(builder.finish())
+        Self::new(chunks).with_ranks(self.ranks.is_some().then(|| kept_ranks.into()))
     }
 
     /// Returns the duplicate rows, or `None` if all series are distinct. The result is cached.
     #[must_use]
     pub fn duplicates(self: &Arc<Self>) -> Option<&DuplicateRows> {
         let find = || {
-            let (rows, first): (Vec<u32>, Vec<u32>) = duplicates::duplicate_rows(self).into_iter().unzip();
-            if rows.is_empty() {
+            let pairs = duplicates::duplicate_rows(self);
+            if pairs.is_empty() {
                 return None;
             }
-            Some(DuplicateRows { unique: self.without_rows(&rows), rows: rows.into(), first: first.into() })
+
+            let rows = sorted_rows(pairs.iter());
+            Some(DuplicateRows { unique: self.without_rows(&rows), rows: rows.into(), pairs: pairs.into() })
         };
         self.duplicates.get_or_init(find).as_ref()
     }
@@ -119,6 +150,43 @@ impl Layout {
     /// All series in order.
     pub fn iter(&self) -> impl Iterator<Item = SeriesRef<'_>> {
         self.chunks.iter().flat_map(|chunk| chunk.iter())
+    }
+}
+
+/// Returns the `rows` of a chunk, without a copy if they are all its rows. Returns `None` for no rows.
+pub(crate) fn select_shared(chunk: &Arc<Chunk>, rows: RowSet) -> Option<Arc<Chunk>> {
+    match rows.len() {
+        0 => None,
+        len if len == chunk.len() => Some(chunk.clone()),
+        _ => Some(Arc::new(chunk.select(rows))),
+    }
+}
+
+/// Finds the series of a layout by their row.
+pub struct RowFinder<'a> {
+    layout: &'a Layout,
+    /// The first row of each chunk.
+    starts: Vec<usize>,
+}
+
+impl<'a> RowFinder<'a> {
+    /// Indexes the chunks of `layout`.
+    #[must_use]
+    pub fn new(layout: &'a Layout) -> Self {
+        let mut starts = Vec::with_capacity(layout.chunks().len());
+        let mut start = 0;
+        for chunk in layout.chunks() {
+            starts.push(start);
+            start += chunk.len();
+        }
+        Self { layout, starts }
+    }
+
+    /// Returns the series in `row`. Panics if the row is out of bounds.
+    #[must_use]
+    pub fn series(&self, row: usize) -> SeriesRef<'a> {
+        let chunk = self.starts.partition_point(|start| *start <= row) - 1;
+        self.layout.chunks()[chunk].series(row - self.starts[chunk])
     }
 }
 

@@ -7,10 +7,11 @@
 mod batch;
 mod chunk;
 mod details;
-mod duplicates;
+pub mod duplicates;
 pub mod duration;
 pub mod flow;
 mod histogram;
+mod intern;
 mod item;
 mod json;
 pub mod key_index;
@@ -30,16 +31,17 @@ mod truncated;
 pub mod wildcard;
 
 pub use batch::{Batch, ScrapedTarget, Slot};
-pub use chunk::{Chunk, ChunkBuilder, ChunkFull, MAX_CHUNK_SERIES, SeriesRef, Symbol};
+pub use chunk::{Chunk, ChunkBuilder, ChunkFull, MAX_CHUNK_SERIES, RowSet, SeriesRef, Symbol};
 pub use details::{Details, Exemplar};
 pub use histogram::{
     BucketLimitError, CUSTOM_BUCKETS_SCHEMA, Counts, EXPONENTIAL_SCHEMAS, Histogram, InvalidHistogram,
     ResetHint, Span, max_schema,
 };
+pub use intern::intern;
 pub use item::{Content, Item, ItemRef};
 pub use json::repair_json;
 pub use labels::{Labels, LabelsBuilder, LabelsList, ListCache};
-pub use layout::{DuplicateRows, Layout, LayoutBuilder};
+pub use layout::{DuplicateRows, Layout, LayoutBuilder, RowFinder};
 pub use metadata::{Metadata, MetricType};
 pub use receipt::{Receipt, Rejection};
 pub use throttle::{PauseGuard, Throttle};

@@ -1,6 +1,7 @@
 //! The remote write protocol for the queue: builds requests from batches, sends them, and classifies the
 //! responses.
 
+use std::cell::RefCell;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::SystemTime;
@@ -58,10 +59,14 @@ impl Encoders {
     }
 }
 
+thread_local! {
+    /// The encoding buffers. One set per shard would take up to 100 MiB while the receiver is slow.
+    static SCRATCH: RefCell<Scratch> = RefCell::default();
+}
+
 /// The state that a shard keeps between requests.
 #[derive(Default)]
 pub(crate) struct ShardState {
-    scratch: Box<Scratch>,
     /// The size of the last request, used to preallocate the next one.
     last_bytes: usize,
 }
@@ -87,46 +92,7 @@ impl Protocol for Sender {
         max_bytes: usize,
         shard: &mut ShardState,
     ) -> BuiltRequest<EncodedRequest> {
-        let (encoding, _) = self.negotiation.current(Instant::now());
-        let mut payloads = payloads.peekable();
-        let tenant = payloads.peek().and_then(|(queued, _)| queued.1.tenant.clone());
-        let encoder = self.encoders_for(tenant.as_deref()).for_message(encoding.message);
-        let now = now_millis();
-        let mut request = encoder.new_request(shard.last_bytes + shard.last_bytes / 8, &mut shard.scratch);
-        request.limit(max_bytes);
-        let (mut rows, mut first) = (0, None);
-        for (QueuedBatch(batch, envelope), from) in payloads {
-            let min_timestamp = self.min_timestamp(envelope.arrival_time, now);
-            let to = encoder.add(&mut request, &batch, from, min_timestamp, &mut shard.scratch);
-            rows += to - from;
-            let is_full = to < batch.len();
-            first.get_or_insert((batch.layout, from));
-            if is_full {
-                break;
-            }
-        }
-        let series = match first {
-            Some((layout, row)) if rows == 1 => {
-                layout.iter().nth(row).map(|series| series.to_labels().to_string().into())
-            }
-            _ => None,
-        };
-        let (counts, uncompressed_len) = (request.counts, request.uncompressed_len());
-        let body = request.finish(&mut shard.scratch);
-        shard.last_bytes = body.len();
-        // If zstd cannot allocate, the snappy body is sent. The receiver rejects it, which triggers the
-        // fallback to snappy.
-        let body = match encoding.compression {
-            Compression::Snappy => body,
-            Compression::Zstd => shard.scratch.to_zstd(&body).unwrap_or(body),
-        };
-        BuiltRequest {
-            request: EncodedRequest { body, counts, encoding, tenant, series },
-            rows,
-            kept_rows: rows.saturating_sub(counts.dropped.samples + counts.dropped.histograms),
-            is_empty: counts.sent.total() == 0,
-            bytes: uncompressed_len,
-        }
+        SCRATCH.with_borrow_mut(|scratch| self.encode(payloads, max_bytes, shard, scratch))
     }
 
     fn slice(&self, batch: &QueuedBatch, rows: Range<usize>) -> QueuedBatch {
@@ -197,6 +163,55 @@ impl Protocol for Sender {
 }
 
 impl Sender {
+    fn encode(
+        &self,
+        payloads: &mut dyn Iterator<Item = (QueuedBatch, usize)>,
+        max_bytes: usize,
+        shard: &mut ShardState,
+        scratch: &mut Scratch,
+    ) -> BuiltRequest<EncodedRequest> {
+        let (encoding, _) = self.negotiation.current(Instant::now());
+        let mut payloads = payloads.peekable();
+        let tenant = payloads.peek().and_then(|(queued, _)| queued.1.tenant.clone());
+        let encoder = self.encoders_for(tenant.as_deref()).for_message(encoding.message);
+        let now = now_millis();
+        let mut request = encoder.new_request(shard.last_bytes + shard.last_bytes / 8, scratch);
+        request.limit(max_bytes);
+        let (mut rows, mut first) = (0, None);
+        for (QueuedBatch(batch, envelope), from) in payloads {
+            let min_timestamp = self.min_timestamp(envelope.arrival_time, now);
+            let to = encoder.add(&mut request, &batch, from, min_timestamp, scratch);
+            rows += to - from;
+            let is_full = to < batch.len();
+            first.get_or_insert((batch.layout, from));
+            if is_full {
+                break;
+            }
+        }
+        let series = match first {
+            Some((layout, row)) if rows == 1 => {
+                layout.iter().nth(row).map(|series| series.to_labels().to_string().into())
+            }
+            _ => None,
+        };
+        let (counts, uncompressed_len) = (request.counts, request.uncompressed_len());
+        let body = request.finish(scratch);
+        shard.last_bytes = body.len();
+        // If zstd cannot allocate, the snappy body is sent. The receiver rejects it, which triggers the
+        // fallback to snappy.
+        let body = match encoding.compression {
+            Compression::Snappy => body,
+            Compression::Zstd => scratch.to_zstd(&body).unwrap_or(body),
+        };
+        BuiltRequest {
+            request: EncodedRequest { body, counts, encoding, tenant, series },
+            rows,
+            kept_rows: rows.saturating_sub(counts.dropped.samples + counts.dropped.histograms),
+            is_empty: counts.sent.total() == 0,
+            bytes: uncompressed_len,
+        }
+    }
+
     /// The oldest timestamp that is sent of a batch with this stored arrival time, in milliseconds.
     fn min_timestamp(&self, arrival_time: Option<i64>, now: i64) -> i64 {
         let Config { queue, retention, .. } = &self.config;

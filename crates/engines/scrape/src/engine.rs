@@ -11,6 +11,7 @@ mod ids;
 mod inbox;
 mod job;
 mod leaving;
+mod new_targets;
 mod owned;
 mod release;
 mod schedule;
@@ -46,10 +47,6 @@ use inbox::{Command, Inbox, ReleaseRequest as ReleasedReply};
 use job::Job;
 use set::SetBuilder;
 use statuses::StatusCache;
-
-/// The number of idle buffer sets that a job keeps, which matches the usual number of concurrent reads. Slow
-/// targets temporarily need more.
-const MAX_IDLE_BUFFERS: usize = 4;
 
 /// The dependencies of an engine.
 #[derive(Clone)]
@@ -165,7 +162,7 @@ pub struct JobOverview {
 /// The state that the engine's handle shares with its tasks.
 struct Shared {
     deps: Dependencies,
-    pool: BufferPool,
+    pool: &'static BufferPool,
     inbox: Inbox,
     deferred: DeferredFailures,
     /// Cancels the running scrapes.
@@ -218,7 +215,7 @@ impl Engine {
         };
         let shared = Arc::new(Shared {
             deps,
-            pool: BufferPool::new(MAX_IDLE_BUFFERS),
+            pool: BufferPool::shared(),
             inbox: Inbox::default(),
             deferred: DeferredFailures::default(),
             cancel: CancellationToken::new(),

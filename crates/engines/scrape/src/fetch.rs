@@ -7,7 +7,7 @@ mod transport;
 
 use std::time::Duration;
 
-use bytes::{Buf, Bytes};
+use bytes::Bytes;
 use http::{Response, StatusCode, header};
 use http_body::Body;
 use http_body_util::BodyExt;
@@ -22,7 +22,7 @@ use crate::pool::{BufferPool, Inflaters, WorkBuffers};
 use crate::protocol::{ContentTypeError, ScrapeProtocol, check_content_type};
 use crate::series::{Format, SampleCounts, ScrapeOutput, SeriesError, Session, TargetSeries};
 use model::duration;
-use one_shot::MAX_COMPRESSED;
+use one_shot::CompressedBody;
 
 /// The size of an output buffer. Most bodies fit in one step, which matters because each further step copies
 /// 32 KiB of history.
@@ -286,14 +286,19 @@ impl ResponseReader<'_> {
         B: Body<Data = Bytes> + Unpin,
         B::Error: std::fmt::Display,
     {
-        while let Some(mut data) = next_chunk(body).await? {
-            while data.has_remaining() {
-                let chunk = data.split_to(data.len().min(YIELD_AFTER_BYTES as usize));
-                self.process(&chunk)?;
-                if data.has_remaining() {
-                    tokio::task::yield_now().await;
-                }
+        while let Some(data) = next_chunk(body).await? {
+            self.process_in_steps(&data).await?;
+        }
+        Ok(())
+    }
+
+    /// Processes decoded bytes, and lets other tasks run if there are many.
+    async fn process_in_steps(&mut self, bytes: &[u8]) -> Result<(), ScrapeError> {
+        for (index, step) in bytes.chunks(YIELD_AFTER_BYTES as usize).enumerate() {
+            if index > 0 {
+                tokio::task::yield_now().await;
             }
+            self.process(step)?;
         }
         Ok(())
     }
@@ -303,24 +308,27 @@ impl ResponseReader<'_> {
         B: Body<Data = Bytes> + Unpin,
         B::Error: std::fmt::Display,
     {
-        let Inflaters { one_shot, gunzip, collected: compressed } = inflaters;
-        compressed.clear();
+        let Inflaters { one_shot, gunzip } = inflaters;
+        let mut compressed = CompressedBody::new();
         let mut next_data = next_chunk(body).await?;
         while let Some(data) = &next_data
-            && compressed.len() + data.len() <= MAX_COMPRESSED
+            && compressed.try_append(data)
         {
-            compressed.extend_from_slice(data);
             next_data = next_chunk(body).await?;
         }
+
         if next_data.is_none()
-            && self.inflate_one_shot(compressed, one_shot.get_or_insert_with(OneShotInflater::new))?
+            && self.inflate_one_shot(&compressed, one_shot.get_or_insert_with(OneShotInflater::new)).await?
         {
             return Ok(());
         }
+
         let gunzip = gunzip.get_or_insert_with(|| Box::new(Decoder::new(Encoding::Gzip)));
         gunzip.reset();
-        let mut compressed_size = compressed.len() as u64;
-        self.inflate(compressed, gunzip).await?;
+        let mut compressed_size = compressed.bytes.len() as u64;
+        self.inflate(&compressed.bytes, gunzip).await?;
+        drop(compressed);
+
         while let Some(data) = next_data {
             compressed_size += data.len() as u64;
             // Corrupt data may never produce output, so the compressed size is limited too.
@@ -335,9 +343,20 @@ impl ResponseReader<'_> {
 
     /// Processes a complete body if it can be inflated in one step. Otherwise returns false and consumes
     /// nothing.
-    fn inflate_one_shot(&mut self, body: &[u8], one_shot: &mut OneShotInflater) -> Result<bool, ScrapeError> {
+    async fn inflate_one_shot(
+        &mut self,
+        body: &CompressedBody,
+        one_shot: &mut OneShotInflater,
+    ) -> Result<bool, ScrapeError> {
+        let Some(len) = body.content_len() else { return Ok(false) };
+        if len > OUTPUT_BUFFER_SIZE {
+            let Some(mut output) = self.pool.lock_large_output(len) else { return Ok(false) };
+            let Some(text) = one_shot.inflate(&body.bytes, &mut output) else { return Ok(false) };
+            return self.process_in_steps(text).await.map(|()| true);
+        }
+
         let mut output = self.pool.take_output();
-        let processed = match one_shot.inflate(body, &mut output) {
+        let processed = match one_shot.inflate(&body.bytes, &mut output) {
             Some(text) => self.process(text).map(|()| true),
             None => Ok(false),
         };

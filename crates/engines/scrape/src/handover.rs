@@ -204,8 +204,8 @@ fn encode_chunk(chunk: &Chunk, out: &mut BytesMut) {
     for series in chunk.iter() {
         put_varint(out, series.symbols().len() as u64);
         for (name, value) in series.symbols() {
-            put_varint(out, u64::from(*name));
-            put_varint(out, u64::from(*value));
+            put_varint(out, u64::from(name));
+            put_varint(out, u64::from(value));
         }
     }
 }

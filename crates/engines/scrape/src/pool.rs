@@ -1,11 +1,18 @@
 //! Buffers that scrapes reuse, so that memory use scales with concurrent reads and not with the number of
 //! targets.
 
+use std::sync::LazyLock;
+
 use net::Decoder;
 use parking_lot::Mutex;
 
 use crate::fetch::{OUTPUT_BUFFER_SIZE, OneShotInflater};
 use crate::series::Scratch;
+
+/// The number of idle buffer sets that the process keeps.
+const MAX_IDLE_BUFFERS: usize = 8;
+/// The number of large bodies that can be inflated in one step at a time. Further ones are streamed.
+const LARGE_OUTPUTS: usize = 2;
 
 /// The buffers for reading one body. A scrape takes them when the response head arrives.
 #[derive(Default)]
@@ -19,8 +26,6 @@ pub(crate) struct WorkBuffers {
 pub(crate) struct Inflaters {
     pub(crate) one_shot: Option<OneShotInflater>,
     pub(crate) gunzip: Option<Box<Decoder>>,
-    /// Buffers a compressed body of up to 64 KiB.
-    pub(crate) collected: Vec<u8>,
 }
 
 /// A pool of idle buffers. It never blocks: if slow targets hold all of them, it allocates more.
@@ -31,13 +36,35 @@ pub(crate) struct BufferPool {
     /// Decompression output buffers. A scrape holds one only while it decompresses, not while it waits for
     /// data.
     outputs: Mutex<Vec<Box<[u8]>>>,
+    /// Buffers for whole bodies. Each has the size of the largest body that it has held.
+    large_outputs: [tokio::sync::Mutex<Vec<u8>>; LARGE_OUTPUTS],
     max_idle: usize,
 }
 
 impl BufferPool {
-    /// Creates a pool that keeps at most `max_idle` idle buffer sets, each of up to about 2 MiB.
+    /// Creates a pool that keeps at most `max_idle` idle buffer sets, each of up to about 1 MiB.
     pub(crate) fn new(max_idle: usize) -> Self {
-        Self { idle: Mutex::default(), outputs: Mutex::default(), max_idle }
+        Self {
+            idle: Mutex::default(),
+            outputs: Mutex::default(),
+            large_outputs: Default::default(),
+            max_idle,
+        }
+    }
+
+    /// Returns the pool of the process. All jobs share it, so its size does not depend on their number.
+    pub(crate) fn shared() -> &'static Self {
+        static SHARED: LazyLock<BufferPool> = LazyLock::new(|| BufferPool::new(MAX_IDLE_BUFFERS));
+        &SHARED
+    }
+
+    /// Returns a buffer of at least `len` bytes, unless all are in use.
+    pub(crate) fn lock_large_output(&self, len: usize) -> Option<tokio::sync::MutexGuard<'_, Vec<u8>>> {
+        let mut output = self.large_outputs.iter().find_map(|output| output.try_lock().ok())?;
+        if output.len() < len {
+            *output = vec![0; len.next_multiple_of(OUTPUT_BUFFER_SIZE)];
+        }
+        Some(output)
     }
 
     pub(crate) fn take(&self) -> Box<WorkBuffers> {
@@ -55,7 +82,9 @@ impl BufferPool {
         }
     }
 
-    pub(crate) fn release(&self, buffers: Box<WorkBuffers>) {
+    pub(crate) fn release(&self, mut buffers: Box<WorkBuffers>) {
+        buffers.scratch.shrink();
+
         let mut idle = self.idle.lock();
         if idle.len() < self.max_idle {
             idle.push(buffers);

@@ -7,6 +7,7 @@
 
 mod admission;
 mod appender;
+mod body_order;
 mod columns;
 mod comments;
 mod commit;

@@ -8,7 +8,7 @@ use http::Uri;
 use model::flow::Capacity;
 use model::relabel::{NameScheme, is_valid_label_name};
 use model::{Batch, Labels, ScrapedTarget};
-use parking_lot::Mutex;
+use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
 use syntax::Secret;
 
 use crate::address::{redact_value, redacted_url, url};
@@ -163,6 +163,21 @@ impl TargetStatus {
     }
 }
 
+/// The status of a target. It is allocated on its first change, because other nodes scrape most targets.
+#[derive(Debug, Default)]
+pub(crate) struct StatusCell(Mutex<Option<Box<TargetStatus>>>);
+
+impl StatusCell {
+    /// Locks the status for a change.
+    pub(crate) fn lock(&self) -> MappedMutexGuard<'_, TargetStatus> {
+        MutexGuard::map(self.0.lock(), |status| &mut **status.get_or_insert_default())
+    }
+
+    pub(crate) fn read<R>(&self, read: impl FnOnce(&TargetStatus) -> R) -> R {
+        read(self.0.lock().as_deref().unwrap_or(&TargetStatus::default()))
+    }
+}
+
 /// A target that can be scraped.
 #[derive(Debug, Clone)]
 pub struct Target {
@@ -196,7 +211,7 @@ pub struct Target {
     /// The maximum number of series; 0 is no limit.
     pub series_limit: usize,
     /// Shared by the versions of a target.
-    pub(crate) status: Arc<Mutex<TargetStatus>>,
+    pub(crate) status: Arc<StatusCell>,
 }
 
 impl Target {
@@ -247,7 +262,8 @@ impl Target {
         };
         let key = parts.key(&config.key_labels);
         let id = labels.stable_hash();
-        let url = url.into();
+        // A copy has the exact size, whereas an allocator may not shrink a buffer.
+        let url = url.as_str().into();
         let status = Arc::default();
         Ok(Self {
             key,
@@ -290,13 +306,13 @@ impl Target {
     /// Replaces the status, for tests of code that displays targets.
     #[must_use]
     pub fn with_status(self, status: TargetStatus) -> Self {
-        Self { status: Arc::new(Mutex::new(status)), ..self }
+        Self { status: Arc::new(StatusCell(Mutex::new(Some(Box::new(status))))), ..self }
     }
 
     /// Returns the scrape status.
     #[must_use]
     pub fn status(&self) -> TargetStatus {
-        self.status.lock().clone()
+        self.status.read(TargetStatus::clone)
     }
 
     /// Returns the scrape interval in milliseconds.

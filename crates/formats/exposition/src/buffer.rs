@@ -27,6 +27,7 @@ impl LabelBuffer {
     }
 
     /// Appends a label without checking for duplicates.
+    #[inline]
     pub fn push(&mut self, name: &str, value: &str) {
         let name = self.append(name);
         let value = self.append(value);
@@ -64,6 +65,7 @@ impl LabelBuffer {
     }
 
     /// Iterates over the (name, value) pairs, which are sorted after [`LabelBuffer::sort`].
+    #[inline]
     pub fn iter(&self) -> impl ExactSizeIterator<Item = (&str, &str)> + Clone {
         self.pairs.iter().map(|(name, value)| (self.slice(name), self.slice(value)))
     }
@@ -71,11 +73,14 @@ impl LabelBuffer {
     /// Returns the value of `name`, which may be empty. The search is linear because label sets are small.
     #[must_use]
     pub fn get(&self, name: &str) -> Option<&str> {
-        self.iter().find(|(n, _)| *n == name).map(|(_, value)| value)
+        let has_name =
+            |(other, _): &&(Range<u32>, Range<u32>)| other.len() == name.len() && self.slice(other) == name;
+        self.pairs.iter().find(has_name).map(|(_, value)| self.slice(value))
     }
 
     /// Returns the number of labels.
     #[must_use]
+    #[inline]
     pub fn len(&self) -> usize {
         self.pairs.len()
     }
@@ -86,10 +91,12 @@ impl LabelBuffer {
         self.pairs.is_empty()
     }
 
+    #[inline]
     fn slice(&self, range: &Range<u32>) -> &str {
         &self.text[range.start as usize..range.end as usize]
     }
 
+    #[inline]
     fn append(&mut self, text: &str) -> Range<u32> {
         let start = self.text.len() as u32; // lines are bounded far below 4 GiB
         self.text.push_str(text);

@@ -93,14 +93,23 @@ impl<'a> Series<'a> {
     /// Returns [`DuplicateLabel`] if a name occurs twice.
     pub fn labels(&self, into: &mut LabelBuffer) -> Result<(), DuplicateLabel> {
         into.clear();
+
+        // One pass over the whole text is faster than one for each of its short strings.
+        let source = simdutf8::basic::from_utf8(self.source).unwrap_or_default();
+        let text = |span: &Span| {
+            source.get(span.start as usize..span.end as usize).unwrap_or_else(|| self.slice(span))
+        };
+        let has_escapes = memchr::memchr(b'\\', self.source).is_some();
+
         if let Some(metric) = &self.spans.metric {
-            into.push_escaped(METRIC_NAME, self.slice(metric));
+            into.push_escaped(METRIC_NAME, text(metric));
         }
         for (name, value) in &self.spans.labels {
-            let (name, value) = (self.slice(name), self.slice(value));
+            let (name, value) = (text(name), text(value));
             match self.float_label(name, value) {
                 Some(float) => into.push(name, &float),
-                None => into.push_escaped(name, value),
+                None if has_escapes => into.push_escaped(name, value),
+                None => into.push(name, value),
             }
         }
         into.sort()
@@ -300,6 +309,9 @@ pub(crate) fn quoted_end(text: &[u8], start: usize) -> Result<usize, LexError> {
 }
 
 pub(crate) fn check_utf8(text: &[u8], reason: Reason) -> Result<(), LexError> {
+    if text.is_ascii() {
+        return Ok(());
+    }
     simdutf8::basic::from_utf8(text).map(drop).map_err(|_| reason.into())
 }
 

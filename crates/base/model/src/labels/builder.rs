@@ -12,7 +12,7 @@ pub struct LabelsBuilder {
     base: Option<Arc<LabelStorage>>,
     /// The differences from the base. Empty values only hide labels of the base, and no label is identical to
     /// one in the base.
-    own: Vec<(Box<str>, Box<str>)>,
+    own: Vec<(String, String)>,
 }
 
 impl LabelsBuilder {
@@ -86,6 +86,40 @@ impl LabelsBuilder {
         self.iter().next().is_none()
     }
 
+    /// Replaces all labels with `pairs`. For the labels of similar series, this rarely allocates.
+    pub fn assign<'a>(&mut self, pairs: impl Iterator<Item = (&'a str, &'a str)>) {
+        self.base = None;
+        let mut len = 0;
+        let mut is_normalized = true;
+
+        for (name, value) in pairs {
+            match self.own.get_mut(len) {
+                Some((old_name, old_value)) => {
+                    is_normalized &= old_name == name;
+                    name.clone_into(old_name);
+                    value.clone_into(old_value);
+                }
+                None => {
+                    is_normalized = false;
+                    self.own.push((name.into(), value.into()));
+                }
+            }
+            is_normalized &= !value.is_empty();
+            len += 1;
+        }
+        self.own.truncate(len);
+
+        let has_values = || self.own.iter().all(|(_, value)| !value.is_empty());
+        if !(is_normalized || self.own.is_sorted_by(|a, b| a.0 < b.0) && has_values()) {
+            self.normalize();
+        }
+    }
+
+    /// Returns whether the labels are exactly `pairs`, in that order.
+    pub(crate) fn equals<'a>(&'a self, pairs: impl Iterator<Item = (&'a str, &'a str)>) -> bool {
+        if self.base.is_none() { self.own().eq(pairs) } else { self.iter().eq(pairs) }
+    }
+
     /// Empties the builder and keeps its allocation.
     pub fn clear(&mut self) {
         self.base = None;
@@ -130,7 +164,7 @@ impl LabelsBuilder {
     }
 }
 
-fn to_owned_pairs<'a>(pairs: impl Iterator<Item = (&'a str, &'a str)>) -> Vec<(Box<str>, Box<str>)> {
+fn to_owned_pairs<'a>(pairs: impl Iterator<Item = (&'a str, &'a str)>) -> Vec<(String, String)> {
     pairs.map(|(name, value)| (name.into(), value.into())).collect()
 }
 
@@ -144,7 +178,10 @@ impl Eq for LabelsBuilder {}
 
 impl<N: Into<Box<str>>, V: Into<Box<str>>> FromIterator<(N, V)> for LabelsBuilder {
     fn from_iter<T: IntoIterator<Item = (N, V)>>(pairs: T) -> Self {
-        let own = pairs.into_iter().map(|(name, value)| (name.into(), value.into())).collect();
+        let own = pairs
+            .into_iter()
+            .map(|(name, value)| (name.into().into_string(), value.into().into_string()))
+            .collect();
         let mut builder = Self { base: None, own };
         builder.normalize();
         builder

@@ -10,8 +10,8 @@ use super::Labels;
 
 /// The average number of label sets per chunk. An update visits every chunk, and every member of a changed
 /// chunk, so this balances the two for about 100 changes among 100,000 targets.
-const AVERAGE_CHUNK_LEN: u64 = 32;
-/// The maximum number of label sets per chunk.
+const AVERAGE_CHUNK_LEN: u64 = 64;
+/// The maximum number of label sets per chunk. A position fits into a byte.
 const MAX_CHUNK_LEN: usize = 256;
 
 type LabelsChunk = Arc<[Labels]>;
@@ -41,8 +41,14 @@ impl LabelsList {
     pub fn concat(lists: &[Self]) -> Self {
         match lists {
             [only] => only.clone(),
-            _ => Self::from_chunks(lists.iter().flat_map(|list| list.chunks.iter())),
+            _ => Self::join(lists.iter()),
         }
+    }
+
+    /// Like [`Self::concat`], for lists that are not in a slice.
+    #[must_use]
+    pub fn join<'a>(lists: impl Iterator<Item = &'a Self>) -> Self {
+        Self::from_chunks(lists.flat_map(|list| list.chunks.iter()))
     }
 
     /// Returns a list of `items` that shares all equal chunks and label sets with this list.
@@ -122,13 +128,33 @@ impl fmt::Debug for LabelsList {
 struct MappedChunk<T> {
     input: LabelsChunk,
     /// The position in `input` of each output. Dropped members cost no memory.
-    positions: Box<[u16]>,
+    positions: Box<[u8]>,
     outputs: Arc<[T]>,
+}
+
+impl<T> MappedChunk<T> {
+    fn new(input: &LabelsChunk, mut map: impl FnMut(&Labels) -> Option<T>) -> Self {
+        let results =
+            (0..=u8::MAX).zip(input.iter()).filter_map(|(position, labels)| Some((position, map(labels)?)));
+        let (positions, outputs): (Vec<u8>, Vec<T>) = results.unzip();
+
+        // Most jobs keep no member of most chunks, and the empty default needs no allocation.
+        let outputs = if outputs.is_empty() { Arc::default() } else { outputs.into() };
+        Self { input: input.clone(), positions: positions.into(), outputs }
+    }
+
+    /// Iterates over the members with their results.
+    fn results(&self) -> impl Iterator<Item = (&Labels, Option<&T>)> {
+        let mut outputs = self.positions.iter().zip(self.outputs.iter()).peekable();
+        (0..=u8::MAX).zip(self.input.iter()).map(move |(position, labels)| {
+            (labels, outputs.next_if(|(other, _)| **other == position).map(|(_, output)| output))
+        })
+    }
 }
 
 /// The results of a function for the members of a [`LabelsList`]. It holds only those of the latest list.
 pub struct ListCache<T> {
-    chunks: Vec<Arc<MappedChunk<T>>>,
+    chunks: Vec<MappedChunk<T>>,
 }
 
 impl<T> Default for ListCache<T> {
@@ -141,38 +167,22 @@ impl<T: Clone> ListCache<T> {
     /// Replaces the results with those for `list`. `map` is called only for label sets that the previous
     /// list lacked, and for duplicates. Call [`Self::clear`] first if `map` has changed.
     pub fn update(&mut self, list: &LabelsList, mut map: impl FnMut(&Labels) -> Option<T>) {
-        let previous = std::mem::take(&mut self.chunks);
-        let by_identity: HashMap<usize, &Arc<MappedChunk<T>>> =
-            previous.iter().map(|mapped| (identity(&mapped.input), mapped)).collect();
-        let current: HashSet<usize> = list.chunks.iter().map(identity).collect();
+        let mut previous: HashMap<usize, MappedChunk<T>> =
+            self.chunks.drain(..).map(|mapped| (identity(&mapped.input), mapped)).collect();
+        let reused: Vec<_> = list.chunks.iter().map(|chunk| previous.remove(&identity(chunk))).collect();
+
         // Most members of a replaced chunk reappear in its successor.
-        let mut known: HashMap<&Labels, Option<&T>> = HashMap::new();
-        for mapped in previous.iter().filter(|mapped| !current.contains(&identity(&mapped.input))) {
-            known.extend(mapped.input.iter().map(|labels| (labels, None)));
-            for (position, output) in mapped.positions.iter().zip(mapped.outputs.iter()) {
-                known.insert(&mapped.input[usize::from(*position)], Some(output));
-            }
-        }
-        self.chunks.reserve(list.chunks.len());
-        for chunk in list.chunks.iter() {
-            if let Some(&mapped) = by_identity.get(&identity(chunk)) {
-                self.chunks.push(Arc::clone(mapped));
-                continue;
-            }
-            let (mut positions, mut outputs) = (Vec::new(), Vec::new());
-            for (position, labels) in (0_u16..).zip(chunk.iter()) {
-                let output = match known.get(&labels) {
-                    Some(&cached) => cached.cloned(),
-                    None => map(labels),
-                };
-                if let Some(output) = output {
-                    positions.push(position);
-                    outputs.push(output);
-                }
-            }
-            let (positions, outputs) = (positions.into_boxed_slice(), Arc::from(outputs));
-            self.chunks.push(Arc::new(MappedChunk { input: chunk.clone(), positions, outputs }));
-        }
+        let mut known = HashMap::with_capacity(previous.values().map(|mapped| mapped.input.len()).sum());
+        known.extend(previous.values().flat_map(MappedChunk::results));
+        let mut result = |labels: &Labels| match known.get(&labels) {
+            Some(&cached) => cached.cloned(),
+            None => map(labels),
+        };
+
+        let chunks = list.chunks.iter().zip(reused);
+        self.chunks = chunks
+            .map(|(chunk, reused)| reused.unwrap_or_else(|| MappedChunk::new(chunk, &mut result)))
+            .collect();
     }
 
     /// Discards all results.

@@ -2,23 +2,30 @@
 //! and annotations of external objects.
 
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use super::string_list::StringList;
 
 /// An immutable list of name-value pairs, sorted by unique name. Lists with the same names share the storage
 /// of the names.
-#[derive(Default)]
+#[derive(PartialEq, Eq, Hash)]
 pub struct Pairs {
     names: Arc<StringList>,
     values: StringList,
 }
 
+impl Default for Pairs {
+    fn default() -> Self {
+        static NO_NAMES: LazyLock<Arc<StringList>> = LazyLock::new(Arc::default);
+        Self { names: NO_NAMES.clone(), values: StringList::default() }
+    }
+}
+
 impl Pairs {
     /// Creates a list from pairs that are already sorted by unique name.
     pub(super) fn from_sorted<'a>(pairs: impl Iterator<Item = (&'a str, &'a str)> + Clone) -> Self {
-        let names = pairs.clone().map(|(name, _)| name).collect::<StringList>().intern();
-        Self { names, values: pairs.map(|(_, value)| value).collect() }
+        let names = StringList::new(pairs.clone().map(|(name, _)| name)).intern();
+        Self { names, values: StringList::new(pairs.map(|(_, value)| value)) }
     }
 
     /// Returns the value of `name`, if present.
@@ -49,14 +56,6 @@ impl<N: AsRef<str>, V: AsRef<str>> FromIterator<(N, V)> for Pairs {
         Self::from_sorted(pairs.iter().map(|(name, value)| (name.as_ref(), value.as_ref())))
     }
 }
-
-impl PartialEq for Pairs {
-    fn eq(&self, other: &Self) -> bool {
-        (Arc::ptr_eq(&self.names, &other.names) || self.names == other.names) && self.values == other.values
-    }
-}
-
-impl Eq for Pairs {}
 
 impl fmt::Debug for Pairs {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

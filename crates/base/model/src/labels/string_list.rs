@@ -1,39 +1,85 @@
 //! Lists of strings in a single allocation. Lists of label names are interned process-wide, because the pods
 //! of one template share the same forty or so names.
 
-use std::collections::HashMap;
-use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::Arc;
 
-use xxhash_rust::xxh3::xxh3_64;
+/// An immutable list of strings. Body size limits keep it far below the 4 GiB that it can address.
+///
+/// Every discovered target has several lists, so the offsets share the allocation of the text. The content is
+/// the width of an offset, the offset of each string and of the end, and the strings. Offsets are written in
+/// base 128, which keeps the content valid UTF-8. An empty list has no content.
+#[derive(Debug, Default, PartialEq, Eq, Hash)]
+pub(super) struct StringList(Box<str>);
 
-/// An immutable list of strings. Body size limits keep it far below the 4 GiB that `ends` can address.
-#[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct StringList {
-    text: Box<str>,
-    ends: Box<[u32]>,
-}
+const DIGIT_BITS: usize = 7;
+/// The number of digits of an offset in a list below 16 KiB.
+const NARROW: usize = 2;
+/// The number of digits of an offset in a larger list.
+const WIDE: usize = 5;
 
 impl StringList {
+    pub fn new<'a>(texts: impl Iterator<Item = &'a str> + Clone) -> Self {
+        let (count, text_len) =
+            texts.clone().fold((0, 0), |(count, len), text| (count + 1, len + text.len()));
+        if count == 0 {
+            return Self::default();
+        }
+
+        let header_len = |width: usize| 1 + width * (count + 1);
+        let width = if header_len(NARROW) + text_len < 1 << (NARROW * DIGIT_BITS) { NARROW } else { WIDE };
+        let mut content = String::with_capacity(header_len(width) + text_len);
+        content.push(char::from(width as u8));
+
+        let mut offset = header_len(width);
+        for len in texts.clone().map(str::len).chain([0]) {
+            content.extend((0..width).map(|digit| char::from((offset >> (digit * DIGIT_BITS)) as u8 & 0x7f)));
+            offset += len;
+        }
+        content.extend(texts);
+        Self(content.into())
+    }
+
+    #[inline]
+    fn is_narrow(&self) -> bool {
+        self.0.as_bytes().first() == Some(&(NARROW as u8))
+    }
+
+    #[inline]
+    fn offset<const WIDTH: usize>(&self, index: usize) -> usize {
+        let digits = &self.0.as_bytes()[1 + WIDTH * index..][..WIDTH];
+        digits.iter().rev().fold(0, |offset, digit| offset << DIGIT_BITS | usize::from(*digit))
+    }
+
+    #[inline]
     pub fn get(&self, index: usize) -> &str {
-        let start = if index == 0 { 0 } else { self.ends[index - 1] };
-        &self.text[start as usize..self.ends[index] as usize]
+        if self.is_narrow() {
+            &self.0[self.offset::<NARROW>(index)..self.offset::<NARROW>(index + 1)]
+        } else {
+            self.get_wide(index)
+        }
+    }
+
+    #[cold]
+    fn get_wide(&self, index: usize) -> &str {
+        &self.0[self.offset::<WIDE>(index)..self.offset::<WIDE>(index + 1)]
     }
 
     pub fn iter(&self) -> impl Iterator<Item = &str> + Clone {
-        let mut start = 0;
-        self.ends.iter().map(move |end| {
-            let item = &self.text[start as usize..*end as usize];
-            start = *end;
-            item
-        })
+        (0..self.len()).map(|index| self.get(index))
     }
 
     pub fn len(&self) -> usize {
-        self.ends.len()
+        if self.is_empty() {
+            0
+        } else if self.is_narrow() {
+            self.offset::<NARROW>(0) / NARROW - 1
+        } else {
+            self.offset::<WIDE>(0) / WIDE - 1
+        }
     }
 
     pub fn is_empty(&self) -> bool {
-        self.ends.is_empty()
+        self.0.is_empty()
     }
 
     /// Binary-searches a sorted list. The error is the insertion index.
@@ -52,54 +98,7 @@ impl StringList {
 
     /// Interns the list. The shared copy lives as long as it is in use.
     pub fn intern(self) -> Arc<Self> {
-        let hash = xxh3_64(self.text.as_bytes()).wrapping_add(self.ends.len() as u64);
-        let mut shard = InternShard::lock(hash);
-        if let Some(existing) = shard.lists.get(&hash).and_then(Weak::upgrade).filter(|list| **list == self) {
-            return existing;
-        }
-        shard.sweep_unused();
-        let list = Arc::new(self);
-        shard.lists.insert(hash, Arc::downgrade(&list));
-        list
-    }
-}
-
-impl<'a> FromIterator<&'a str> for StringList {
-    fn from_iter<T: IntoIterator<Item = &'a str>>(texts: T) -> Self {
-        let mut text = String::new();
-        let ends = texts.into_iter().map(|item| {
-            text.push_str(item);
-            text.len() as u32
-        });
-        let ends = ends.collect();
-        Self { text: text.into(), ends }
-    }
-}
-
-/// One shard of the interned lists, keyed by the hash of their text.
-struct InternShard {
-    lists: HashMap<u64, Weak<StringList>>,
-    /// The number of entries at which unused lists are swept.
-    sweep_at: usize,
-}
-
-/// The table is sharded so that threads that build sets with different names rarely contend.
-const SHARDS: usize = 16;
-const MIN_SWEEP: usize = 64;
-
-impl InternShard {
-    fn lock(hash: u64) -> MutexGuard<'static, Self> {
-        static INTERNED: LazyLock<[Mutex<InternShard>; SHARDS]> = LazyLock::new(|| {
-            std::array::from_fn(|_| Mutex::new(InternShard { lists: HashMap::new(), sweep_at: MIN_SWEEP }))
-        });
-        INTERNED[hash as usize % SHARDS].lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn sweep_unused(&mut self) {
-        if self.lists.len() >= self.sweep_at {
-            self.lists.retain(|_, list| list.strong_count() > 0);
-            self.sweep_at = (2 * self.lists.len()).max(MIN_SWEEP);
-        }
+        crate::intern(self)
     }
 }
 
@@ -108,7 +107,7 @@ mod tests {
     use super::*;
 
     fn list(texts: &[&str]) -> StringList {
-        texts.iter().copied().collect()
+        StringList::new(texts.iter().copied())
     }
 
     #[test]
@@ -123,18 +122,18 @@ mod tests {
     }
 
     #[test]
+    fn list_of_any_size_keeps_its_strings() {
+        for len in (16_360..16_390).chain([0, 127, 128, 3 << 20]) {
+            let texts = ["ö", &"x".repeat(len), ""];
+            assert!(list(&texts).iter().eq(texts), "{len}");
+        }
+        assert_eq!(list(&[]).len(), 0);
+    }
+
+    #[test]
     fn equal_lists_are_interned_once() {
         let item = list(&["shared", "list"]).intern();
         assert!(Arc::ptr_eq(&item, &list(&["shared", "list"]).intern()));
         assert_ne!(item, list(&["share", "dlist"]).intern());
-    }
-
-    #[test]
-    fn unused_lists_are_swept() {
-        for number in 0..100_000 {
-            list(&[&format!("unused {number}")]).intern();
-        }
-        let lists: usize = (0..SHARDS as u64).map(|shard| InternShard::lock(shard).lists.len()).sum();
-        assert!(lists < 10_000, "{lists}");
     }
 }

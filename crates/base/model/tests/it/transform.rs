@@ -404,3 +404,24 @@ fn details_follow_their_series_across_chunks() {
     let only_b = batch(&layout).with_details(Details { created: Box::new([(1, 10)]), ..Details::default() });
     assert!(mapper.map(only_b, &mut drop_b).unwrap().details.is_none(), "empty details become None");
 }
+
+proptest! {
+    #[test]
+    fn removing_series_edits_no_others_again(rounds in prop::collection::vec(any::<u8>(), 1..4), adds_label: bool) {
+        let mut edit = |labels: &mut LabelsBuilder| drop_b(labels) && (!adds_label || add_label(labels));
+        let samples = |batch: Option<Batch>| {
+            Vec::from_iter(batch.iter().flat_map(Batch::iter).map(|(series, _, value)| (series.to_labels(), value)))
+        };
+        let mapper = LayoutMapper::new(usize::MAX);
+        let mut layout = layout(&[&["a", "b", "c", "d", "e"], &["f", "g", "h"]]);
+        mapper.map(batch(&layout), &mut edit);
+
+        for kept in rounds {
+            layout = Arc::new(layout.filter(|row| kept >> row & 1 == 1));
+
+            let expected = LayoutMapper::new(0).map(batch(&layout), &mut edit);
+            prop_assert_eq!(samples(mapper.map(batch(&layout), &mut edit)), samples(expected));
+            prop_assert_eq!(mapper.stats().misses, 8);
+        }
+    }
+}

@@ -134,16 +134,15 @@ impl Codec for ColumnCodec {
 /// this.
 fn has_valid_labels(chunk: &Chunk) -> bool {
     let empty = (0..chunk.symbol_count() as u16).find(|symbol| chunk.symbol(*symbol).is_empty());
-    let mut previous: &[(u16, u16)] = &[];
+    let mut previous = None;
 
     chunk.iter().all(|series| {
         // Most series have the names of the previous one, whose order is already checked.
-        let labels = series.symbols();
-        let has_same_names = labels.iter().map(|(name, _)| name).eq(previous.iter().map(|(name, _)| name));
-        previous = labels;
+        let names = series.symbols().map(|(name, _)| name);
+        let has_same_names = previous.replace(names.clone()).is_some_and(|previous| previous.eq(names));
 
         let is_sorted = has_same_names || series.iter().is_sorted_by(|a, b| a.0 < b.0);
-        is_sorted && labels.iter().all(|(_, value)| Some(*value) != empty)
+        is_sorted && series.symbols().all(|(_, value)| Some(value) != empty)
     })
 }
 

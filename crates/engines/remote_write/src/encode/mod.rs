@@ -234,7 +234,8 @@ impl Encoder {
 
     /// Selects a template for the part, if one is suitable.
     fn select_template(&self, part: &ChunkView<'_>) -> Option<SelectedTemplate> {
-        if part.exemplars_only {
+        // Series that end would not use a template again.
+        if part.exemplars_only || part.values.iter().all(|value| stale::is_stale(*value)) {
             return None;
         }
         let timestamp_mode = part.timestamp_mode()?;

@@ -65,7 +65,7 @@ impl AddAssign for RowCounts {
     }
 }
 
-/// Reusable encoding buffers. Each shard has one set.
+/// Reusable encoding buffers.
 pub struct Scratch {
     /// Labels of a series, encoded.
     pub(super) labels: Vec<u8>,

@@ -12,9 +12,11 @@ use super::template::TimestampMode;
 use super::value::Hole;
 use super::wire::{self, TIMESTAMP_LEN, v2};
 
-/// The maximum text size for a template, which allows 2 KiB for each of 512 series. Compression needs sixteen
+/// The maximum text size for a template, which allows 2 KiB for each of 512 series. Compression needs eight
 /// times the text's size. Longer labels are rare, and a template would barely shrink them.
 const MAX_TEXT: usize = 1 << 20;
+/// The capacity per series with which a text starts. It suffices for the labels of most Kubernetes targets.
+const TYPICAL_SERIES_LEN: usize = 512;
 
 /// The value of a row, with its open and fixed bytes.
 #[derive(Clone, Copy, Debug)]
@@ -81,7 +83,12 @@ impl<'a> TemplateText<'a> {
             Message::V1 => LabelEncoding::Labels(Vec::new()),
             Message::V2 => LabelEncoding::StringRefs(StringRefs::new(chunk)),
         };
-        Self { outgoing, timestamp_mode, symbols: Vec::new(), label_encoding }
+        Self {
+            outgoing,
+            timestamp_mode,
+            symbols: Vec::with_capacity(TYPICAL_SERIES_LEN * chunk.len()),
+            label_encoding,
+        }
     }
 
     /// Appends a series. Returns the offset of its value, or `None` if the series is dropped.
@@ -264,10 +271,13 @@ fn put_sample(
 }
 
 /// Appends a key and a length, or another varint.
-fn put_field_header(text: &mut Vec<Symbol>, key: u8, number: usize) {
-    let mut head = vec![key];
-    wire::put_varint(&mut head, number as u64);
-    put_bytes(text, &head);
+fn put_field_header(text: &mut Vec<Symbol>, key: u8, mut number: usize) {
+    text.push(Symbol::byte(key));
+    while number >= 0x80 {
+        text.push(Symbol::byte(number as u8 | 0x80));
+        number >>= 7;
+    }
+    text.push(Symbol::byte(number as u8));
 }
 
 fn put_bytes(text: &mut Vec<Symbol>, bytes: &[u8]) {

@@ -15,6 +15,7 @@ use crate::engine::ids::{ClaimKey, Generation, TargetId};
 use crate::engine::inbox::{Command, PendingCommands, ReleaseRequest};
 use crate::engine::job::Job;
 use crate::engine::leaving::LeavingTargets;
+use crate::engine::new_targets::NewTargets;
 use crate::engine::owned::OwnedTargets;
 use crate::engine::release::{PendingRelease, PendingReleases};
 use crate::engine::schedule::Schedule;
@@ -42,10 +43,6 @@ const MAX_LEAVING_MS: i64 = 60_000;
 /// which keeps its series in order. Timestamps further ahead came from a wrong clock and are disregarded.
 const MAX_AHEAD_MS: i64 = 60_000;
 
-/// The time allowed for discovery to deliver a job's initial targets, and for a cluster to assign a new
-/// target. It separates new targets, which count as churn, from those that are only new to this node.
-const DISCOVERY_DELAY_MS: i64 = 60_000;
-
 /// How often the driver tries to resolve deferred failures.
 const RESOLVE_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -54,7 +51,7 @@ pub(super) struct Driver {
     job: Arc<Job>,
     /// The target set, sorted by key. It excludes leaving targets.
     targets: Arc<[Arc<Target>]>,
-    /// The entries by target ID.
+    /// The entries by target ID. A target has none until this node first owns it.
     entries: HashMap<TargetId, ScheduleEntry>,
     /// The keys that this node owns, even those without targets in the set, each with its first unscraped
     /// slot.
@@ -67,8 +64,7 @@ pub(super) struct Driver {
     /// The IDs and keys of the targets that are being scraped.
     tasks: HashMap<Id, (TargetId, ClaimKey)>,
     syncs: u64,
-    /// When the first target set was applied, in milliseconds since the epoch.
-    first_sync_at: Option<i64>,
+    new_targets: NewTargets,
     /// The last generation assigned. Generations are unique, although a target ID can recur.
     generations: Generation,
     stopping: Option<StopReason>,
@@ -94,7 +90,7 @@ impl Driver {
             running: JoinSet::new(),
             tasks: HashMap::new(),
             syncs: 0,
-            first_sync_at: None,
+            new_targets: NewTargets::default(),
             generations: Generation::default(),
             stopping: None,
             latest_ms: Cell::new(i64::MIN),
@@ -215,11 +211,9 @@ impl Driver {
 
     fn apply_targets(&mut self, job: Arc<Job>, targets: Arc<[Arc<Target>]>) {
         self.syncs += 1;
-        let now = self.now();
-        let first_sync_at = *self.first_sync_at.get_or_insert(now);
-        let discovered_at = (now - first_sync_at >= DISCOVERY_DELAY_MS).then_some(now);
         let previous = std::mem::replace(&mut self.targets, targets.clone());
         let (mut changed, mut removed) = difference(&previous, &targets);
+        self.new_targets.update(&changed, &removed, |id| self.entries.contains_key(&id), self.now());
         if !Arc::ptr_eq(&self.job, &job) {
             // The new job may change the ownership of every target.
             changed = targets.iter().collect();
@@ -227,7 +221,7 @@ impl Driver {
         self.job = job;
         let mut stopped_count = 0;
         for target in changed {
-            stopped_count += usize::from(self.add_target(target, discovered_at));
+            stopped_count += usize::from(self.add_target(target));
         }
         self.flush_if_stopped(stopped_count);
         for key in self.leaving.orphaned_keys() {
@@ -252,13 +246,16 @@ impl Driver {
     }
 
     /// Adds or updates a target. Returns whether this node stopped scraping it as a result.
-    fn add_target(&mut self, target: &Arc<Target>, discovered_at: Option<i64>) -> bool {
+    fn add_target(&mut self, target: &Arc<Target>) -> bool {
         let id = TargetId::of(target);
         let slots = &*self.shared.deps.slots;
-        let entry = self
-            .entries
-            .entry(id)
-            .or_insert_with(|| ScheduleEntry { discovered_at, ..ScheduleEntry::new(target.clone(), slots) });
+        let first_slot = self.first_unscraped_slot.get(&ClaimKey::of(target)).copied();
+        let should_own = self.job.config.ownership == Ownership::All || first_slot.is_some();
+        if !should_own && !self.entries.contains_key(&id) {
+            return false;
+        }
+
+        let entry = self.entries.entry(id).or_insert_with(|| ScheduleEntry::new(target.clone(), slots));
         entry.last_sync = self.syncs;
         let key = ClaimKey::of(&entry.target);
         let slots_changed = entry.update(target.clone(), slots);
@@ -266,8 +263,6 @@ impl Driver {
         if returned {
             self.leaving.remove(key, id);
         }
-        let first_slot = self.first_unscraped_slot.get(&ClaimKey::of(target)).copied();
-        let should_own = self.job.config.ownership == Ownership::All || first_slot.is_some();
         match (entry.owned, should_own) {
             (true, true) if slots_changed || returned => self.start_scraping(id, None),
             (true, true) => {
@@ -362,6 +357,11 @@ impl Driver {
         let targets = targets_of_key(&targets, key.0);
         if targets.is_empty() {
             return self.leaving.add_orphans(key, handovers);
+        }
+
+        for target in targets {
+            let new_entry = || ScheduleEntry::new(target.clone(), &*self.shared.deps.slots);
+            self.entries.entry(TargetId::of(target)).or_insert_with(new_entry);
         }
         apply_handovers(handovers, targets, &mut self.entries, self.job.config.extra_metrics);
         targets.iter().for_each(|target| self.start_scraping(TargetId::of(target), Some(first_slot)));
@@ -507,9 +507,7 @@ impl Driver {
         let mut scrape_state = entry.scrape_state.take().unwrap_or_else(|| {
             Box::new(ScrapeState::new(entry.target.clone(), self.job.clone(), entry.take_handover()))
         });
-        if let Some(discovered_at) = entry.discovered_at.take() {
-            scrape_state.is_new = now - discovered_at <= entry.timetable.interval_ms() + DISCOVERY_DELAY_MS;
-        }
+        scrape_state.is_new |= self.new_targets.take(id, now);
         let nominal = entry.timetable.slot_start_ms(slot);
         let tolerance = TOLERANCE_MS.min(entry.timetable.interval_ms() / TOLERANCE_DIVISOR);
         let timestamp = if now - nominal <= tolerance { nominal } else { now };

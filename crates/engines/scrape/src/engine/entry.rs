@@ -19,7 +19,8 @@ use crate::series::{ReportSeries, Rules, TargetSeries};
 use crate::slots::{SlotNumber, Slots, Timetable};
 use crate::target::Target;
 
-/// A target of the set, or one that has left it and still has to end its series.
+/// A target of the set that this node has owned, or one that has left the set and still has to end its
+/// series.
 pub(super) struct ScheduleEntry {
     pub(super) target: Arc<Target>,
     pub(super) timetable: Timetable,
@@ -43,8 +44,6 @@ pub(super) struct ScheduleEntry {
     pub(super) handover: Option<Box<Handover>>,
     /// The last sync that added or changed the target.
     pub(super) last_sync: u64,
-    /// When the target joined a running job, until its first scrape. `None` for the initial targets.
-    pub(super) discovered_at: Option<i64>,
 }
 
 /// The timing of a removed target's staleness markers, in milliseconds since the epoch.
@@ -71,7 +70,6 @@ impl ScheduleEntry {
             delayed_slot: None,
             handover: None,
             last_sync: 0,
-            discovered_at: None,
         }
     }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use hashbrown::HashSet;
 use parking_lot::{Mutex, MutexGuard};
 
-use crate::target::{Health, Target};
+use crate::target::{Health, Target, TargetStatus};
 
 /// The part of a target's status that periodic checks read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -23,7 +23,10 @@ pub(super) struct StatusSummary {
 
 impl StatusSummary {
     fn read(target: &Target) -> Self {
-        let status = target.status.lock();
+        target.status.read(|status| Self::new(target, status))
+    }
+
+    fn new(target: &Target, status: &TargetStatus) -> Self {
         let has_problem = status.health == Health::Down
             || !status.warning.is_empty()
             || status.backpressure.is_some()

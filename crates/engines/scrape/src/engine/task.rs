@@ -62,7 +62,7 @@ impl ScrapeTask {
             request,
             job.fetch_options(target),
             (series, self.timestamp),
-            &self.shared.pool,
+            self.shared.pool,
         )
         .await
     }

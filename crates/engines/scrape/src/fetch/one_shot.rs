@@ -1,7 +1,8 @@
-//! Inflates a short body in one step, at half the cost of streaming. Unusual bodies (several members,
+//! Inflates a body in one step, at half the cost of streaming. Unusual bodies (several members,
 //! corruption, a wrong length) fall back to [`net::Decoder`], which reports the error.
 
 use libdeflater::Decompressor;
+use memory::Reservation;
 
 /// The gzip magic number and its only compression method.
 const MAGIC: [u8; 3] = [0x1f, 0x8b, 8];
@@ -9,11 +10,56 @@ const FLAG_HEADER_CRC: u8 = 2;
 const FLAG_EXTRA: u8 = 4;
 const FLAG_NAME: u8 = 8;
 const FLAG_COMMENT: u8 = 16;
-/// The maximum compressed size to buffer. Larger bodies are streamed.
-pub(super) const MAX_COMPRESSED: usize = 64 * 1024;
-
+/// The largest content to inflate in one step. cAdvisor's page for a full node has about 6 MiB.
+const MAX_CONTENT: usize = 8 << 20;
+/// The content may also take at most the memory limit divided by this.
+const CONTENT_DIVISOR: usize = 64;
+/// Bodies rarely compress less than this, so a larger compressed body would exceed the maximum content.
+const MIN_RATIO: usize = 6;
+/// A compressed body up to this size is buffered without a reservation.
+const UNRESERVED_BYTES: usize = 64 << 10;
 const FIXED_HEADER_LEN: usize = 10;
 const TRAILER_LEN: usize = 8;
+
+fn max_content() -> usize {
+    memory::budget().share(CONTENT_DIVISOR).min(MAX_CONTENT)
+}
+
+/// The start of a compressed body, which is buffered in case it can be inflated in one step.
+pub(super) struct CompressedBody {
+    pub(super) bytes: Vec<u8>,
+    reservation: Reservation,
+}
+
+impl CompressedBody {
+    pub(super) fn new() -> Self {
+        Self { bytes: Vec::new(), reservation: memory::budget().empty_reservation() }
+    }
+
+    /// Appends `data`. Returns false instead if the body must be streamed.
+    pub(super) fn try_append(&mut self, data: &[u8]) -> bool {
+        let len = self.bytes.len() + data.len();
+        let capacity = len.next_power_of_two();
+
+        // Streaming needs no memory, so these buffers leave most of the budget to work that does.
+        let budget = memory::budget();
+        let is_affordable = budget.admits_state() && budget.reserved() < budget.max_reservation() / 8;
+        let fits = len <= UNRESERVED_BYTES
+            || len <= max_content() / MIN_RATIO && is_affordable && self.reservation.resize(capacity).is_ok();
+
+        if fits {
+            self.bytes.reserve_exact(capacity - self.bytes.len());
+            self.bytes.extend_from_slice(data);
+        }
+        fits
+    }
+
+    /// Returns the content size that a complete body declares, unless it is too large for one step.
+    pub(super) fn content_len(&self) -> Option<usize> {
+        let len = u32::from_le_bytes(*self.bytes.last_chunk()?) as usize;
+        (len <= max_content()).then_some(len)
+    }
+}
 
 /// The state of the inflater: about 12 KiB, for any number of bodies.
 pub(crate) struct OneShotInflater(Decompressor);
@@ -25,7 +71,7 @@ impl OneShotInflater {
 
     /// Inflates a body that is a single gzip member and fits into `output`. The decompressor does not report
     /// where the member ends, so a body that contains another gzip header returns `None`. That occurs by
-    /// chance in one of a thousand bodies.
+    /// chance once in 16 MB.
     pub(super) fn inflate<'a>(&mut self, body: &[u8], output: &'a mut [u8]) -> Option<&'a [u8]> {
         let (rest, trailer) = body.split_last_chunk::<TRAILER_LEN>()?;
         let [c0, c1, c2, c3, l0, l1, l2, l3] = *trailer;

@@ -119,6 +119,24 @@ async fn compressed_bodies_are_streamed() {
 }
 
 #[tokio::test]
+async fn large_body_is_read_in_one_member_or_several() {
+    let body: String = (0..6_000).map(|n| format!("metric{{id=\"{n:0>300}\"}} {n}\n")).collect();
+
+    for member_len in [body.len(), body.len() / 2] {
+        let members: Vec<Bytes> = body.as_bytes().chunks(member_len).map(gzip).collect();
+        let server = Server::start(move |_| gzipped(ChunkedBody::new(members.clone(), BodyEnd::End))).await;
+        let mut scraper = Scraper::new();
+        scraper.options.limit = BodyLimit::new(0, 4 << 20);
+        scraper.options.max_memory = usize::MAX;
+
+        let outcome = scraper.scrape(&server).await;
+
+        assert_eq!(values(&outcome), Vec::from_iter((0..6_000).map(f64::from)));
+        assert_eq!(outcome.body_size, body.len() as i64);
+    }
+}
+
+#[tokio::test]
 async fn corrupt_gzip_fails_only_that_scrape() {
     let compressed = gzip(&b"a 1\n".repeat(1000));
     let truncated = compressed.slice(..compressed.len() - 3);

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use exposition::{Comments, Entry, Series, Visitor};
 use model::labels::METRIC_NAME;
 use model::stale::NORMAL_NAN_BITS;
-use model::{BucketLimitError, Exemplar, Histogram, InvalidHistogram};
+use model::{BucketLimitError, Exemplar, Histogram, InvalidHistogram, RowFinder};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::admission::Admission;
@@ -15,8 +15,8 @@ use super::error::{SeriesError, truncate};
 use super::exemplars;
 use super::format::Format;
 use super::labels::{self, TypeAndUnit};
-use super::layouts::RowFinder;
 use super::limit::Overflow;
+use super::new_series::ObjectId;
 use super::rules::Rules;
 use super::session::{DroppedCounts, SampleCounts};
 use super::state::TargetSeries;
@@ -69,11 +69,11 @@ impl<'a> Appender<'a> {
         let (rows, wants_families) = (target.rows.texts.len(), target.rules.wants_families());
         columns.reset(rows, target.rules.honor_metadata, target.format);
         Self {
+            next: target.rows.body_order.first(),
             target,
             columns,
             timestamp,
             rows,
-            next: 0,
             next_run: 0,
             wants_families,
             last_metadata_at: usize::MAX,
@@ -86,11 +86,6 @@ impl<'a> Appender<'a> {
             bucket_limit_error: None,
             first_dropped: None,
         }
-    }
-
-    /// Handles the end of the body.
-    pub(super) fn end(&mut self) {
-        self.columns.families.compare(&self.target.layout, self.next);
     }
 }
 
@@ -116,16 +111,13 @@ impl Visitor for Appender<'_> {
 
     fn find(&mut self, text: &[u8]) -> Option<u32> {
         let hash = xxh3_64(text);
-        let texts = &self.target.rows.texts;
-        let ahead = &texts[self.next.min(self.rows)..self.rows.min(self.next + LOOK_AHEAD)];
-        if let Some(position) = ahead.iter().position(|text| *text == hash) {
-            return Some(self.jump_to_row((self.next + position) as u32));
-        }
         if let Some(row) = self.target.aliases.as_ref().and_then(|aliases| aliases.get(&hash)).copied() {
             return Some(if row >= RELABEL_DROPPED { row } else { self.jump_to_row(row) });
         }
+
         if self.rows > 0
-            && let Some(row) = self.target.index.find(hash, texts)
+            && let Some(row) =
+                self.look_ahead(hash).or_else(|| self.target.index.find(hash, &self.target.rows.texts))
         {
             return Some(self.jump_to_row(row));
         }
@@ -200,7 +192,7 @@ impl Visitor for Appender<'_> {
     fn metadata(&mut self, entry: Entry<'_>) {
         let last_metadata_at = std::mem::replace(&mut self.last_metadata_at, self.counts.scraped);
         let is_first = last_metadata_at != self.counts.scraped;
-        self.columns.families.record(entry, &self.target.layout, self.next, is_first);
+        self.columns.families.record(entry, &self.target.layout, is_first);
     }
 
     #[inline]
@@ -217,14 +209,14 @@ impl Visitor for Appender<'_> {
         if self.columns.families.continues_family(&self.target.layout, self.next) {
             return None;
         }
-        self.columns.families.record_cached_run(&self.target.layout, self.next);
+        self.columns.families.record_cached_run(self.next);
         Some(cached)
     }
 
     fn learn_comments(&mut self, text: &[u8], comments: Comments) {
         // If lines are being reordered, comments have no stable position either.
         let index = &self.target.index;
-        if self.rows == 0 || (index.is_indexed() && !index.is_mostly_ordered(self.rows, 0)) {
+        if self.rows == 0 || (index.is_indexed() && !index.is_mostly_ordered(self.rows)) {
             return;
         }
         let is_cacheable = !self.wants_families
@@ -260,23 +252,39 @@ impl Appender<'_> {
             return self.put_repeated_sample(row, value, bits, timestamp);
         }
         *slot = value;
+        self.columns.body_rows.push(row);
         self.counts.accepted += 1;
         if position < self.rows {
             self.seen += 1;
-            self.next = position + 1;
+            self.next = self.target.rows.body_order.after(position);
+            self.columns.families.record_sample(&self.target.layout, position);
         }
         if let Some(timestamp) = timestamp {
             self.check_timestamp(row, bits, timestamp);
         }
     }
 
+    /// Searches the rows that are expected next, unless an index makes any search cheap.
+    fn look_ahead(&self, text: u64) -> Option<u32> {
+        if self.target.index.is_indexed() {
+            return None;
+        }
+
+        let rows = &self.target.rows;
+        let mut row = self.next;
+        for _ in 0..LOOK_AHEAD {
+            if *rows.texts.get(row)? == text {
+                return Some(row as u32);
+            }
+            row = rows.body_order.after(row);
+        }
+        None
+    }
+
     /// Moves to a row of the layout that may differ from the expected one.
     fn jump_to_row(&mut self, row: u32) -> u32 {
         if row as usize != self.next {
             self.target.index.record_jump();
-            if self.wants_families {
-                self.columns.families.record_jump(&self.target.layout, self.next, row as usize);
-            }
         }
         row
     }
@@ -352,7 +360,7 @@ impl Appender<'_> {
 
     fn add_series(&mut self, series: Series<'_>) -> Result<u32, SeriesError> {
         self.check_memory()?;
-        let Columns { exposed, merged, new_series, values, families, .. } = &mut *self.columns;
+        let Columns { exposed, merged, relabeled, new_series, values, families, .. } = &mut *self.columns;
         let row = u32::try_from(values.len())
             .ok()
             .filter(|row| *row < RELABEL_DROPPED)
@@ -369,7 +377,7 @@ impl Appender<'_> {
             series: truncate(&String::from_utf8_lossy(series.display_text())),
             name: error.name,
         })?;
-        if !rules.relabeling.is_empty() && !labels::relabel(merged, &rules.relabeling) {
+        if !rules.relabeling.is_empty() && !labels::relabel(merged, &rules.relabeling, relabeled) {
             let aliases = self.target.aliases.get_or_insert_default();
             aliases.insert(xxh3_64(series.text()), RELABEL_DROPPED);
             return Ok(RELABEL_DROPPED);
@@ -394,7 +402,7 @@ impl Appender<'_> {
         // Line-based parsers cannot match an expected text that spans several lines.
         let is_matchable = self.target.format == Format::Protobuf || !text.contains(&b'\n');
         let len = if is_matchable { u16::try_from(text.len()).unwrap_or(0) } else { 0 };
-        new_series.push((text, len), merged, self.next as u32, metadata.as_ref())?;
+        new_series.push((text, len), merged, ObjectId::of(exposed), metadata.as_ref())?;
         values.push(UNSEEN);
         Ok(row)
     }

@@ -3,7 +3,7 @@
 
 use exposition::LabelBuffer;
 use hashbrown::HashMap;
-use model::Histogram;
+use model::{Histogram, LabelsBuilder};
 
 use super::comments::CommentRun;
 use super::details::DetailColumns;
@@ -19,7 +19,7 @@ pub(super) const UNSEEN: f64 = f64::from_bits(UNSEEN_BITS);
 
 /// Columns with a larger capacity are freed before reuse, so that one large target does not inflate every
 /// scratch buffer.
-const MAX_RETAINED_ROWS: usize = 1 << 16;
+const MAX_RETAINED_ROWS: usize = 1 << 14;
 
 /// An additional sample of a row, with an explicit timestamp.
 #[derive(Debug)]
@@ -34,6 +34,8 @@ pub(super) struct ExtraSample {
 #[derive(Default)]
 pub(super) struct Columns {
     pub(super) values: Vec<f64>,
+    /// The rows that have a value, in the order of the body.
+    pub(super) body_rows: Vec<u32>,
     /// The explicit timestamps, with [`SampleStamp::NONE`] for rows without one. Empty if no row has one.
     pub(super) stamps: Vec<SampleStamp>,
     pub(super) new_series: NewSeries,
@@ -47,25 +49,42 @@ pub(super) struct Columns {
     pub(super) comment_runs: Vec<CommentRun>,
     pub(super) exposed: LabelBuffer,
     pub(super) merged: LabelBuffer,
+    pub(super) relabeled: LabelsBuilder,
 }
 
 impl Columns {
     /// Prepares the columns for a body in `format` and a layout of `rows` rows. `keep_families` selects
     /// whether series keep their metadata.
     pub(super) fn reset(&mut self, rows: usize, keep_families: bool, format: Format) {
-        if self.values.capacity() > MAX_RETAINED_ROWS {
-            *self = Self::default();
-        }
+        self.shrink();
         self.values.clear();
         self.values.resize(rows, UNSEEN);
+        self.body_rows.clear();
         self.stamps.clear();
-        self.new_series.clear();
         self.details.clear();
         self.families.reset(keep_families, format);
         self.omitted.clear();
         self.extra_samples.clear();
         self.last_extra_stamps.clear();
         self.comment_runs.clear();
+    }
+
+    /// Frees the new series of the last scrape, and all columns if they are large.
+    pub(super) fn shrink(&mut self) {
+        if self.values.capacity() > MAX_RETAINED_ROWS {
+            *self = Self::default();
+        }
+        self.new_series.clear();
+    }
+
+    /// Updates the lists that refer to rows, and removes the items whose row has no new number.
+    pub(super) fn renumber(&mut self, new_row: impl Fn(u32) -> Option<u32> + Copy) {
+        let renumber = |row: &mut u32| new_row(*row).map(|new| *row = new).is_some();
+
+        self.details.renumber(new_row);
+        self.body_rows.retain_mut(renumber);
+        self.omitted.retain_mut(renumber);
+        self.extra_samples.retain_mut(|extra| renumber(&mut extra.row));
     }
 
     pub(super) fn is_seen(&self, row: usize) -> bool {

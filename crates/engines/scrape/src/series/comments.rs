@@ -50,25 +50,14 @@ impl CommentCache {
         // The sort is stable, so a new run replaces a known run of the same row.
         self.runs.sort_by_key(|run| run.row);
         self.runs.dedup_by_key(|run| run.row);
-        self.runs.shrink_to_fit();
+        // A clone has the exact size, whereas an allocator may not shrink a buffer.
+        self.runs = self.runs.clone();
     }
 
-    /// Renumbers the runs for a new layout of `rows` rows. `old_row` maps each new row to its old row, or to
-    /// the old row before which it was found. It is non-decreasing, except for new rows at the end. A run
-    /// moves to the first row that may follow it. If that guess is wrong, the run is simply parsed again.
-    pub(super) fn renumber(&mut self, rows: usize, old_row: impl Fn(usize) -> u32) {
-        let mut new_row = 0;
-        self.runs.retain_mut(|run| {
-            while new_row < rows && old_row(new_row) < run.row {
-                new_row += 1;
-            }
-            run.row = new_row as u32;
-            new_row < rows
-        });
-        // Keep the last run of each row. Earlier ones belonged to removed series.
-        self.runs.reverse();
-        self.runs.dedup_by_key(|run| run.row);
-        self.runs.reverse();
+    /// Renumbers the runs for a new layout, and forgets those whose row has vanished.
+    pub(super) fn renumber(&mut self, new_row: impl Fn(u32) -> Option<u32>) {
+        self.runs.retain_mut(|run| new_row(run.row).map(|row| run.row = row).is_some());
+        self.runs.sort_unstable_by_key(|run| run.row);
     }
 
     pub(super) fn clear(&mut self) {
@@ -125,9 +114,8 @@ mod tests {
             run(4, "# d\n"),
             run(5, "# e\n"),
         ]);
-        // Row 1 is replaced, a new row precedes row 2, and rows 3 and 5 are removed.
-        let old_rows = [0, 1, 2, 2, 4];
-        runs.renumber(old_rows.len(), |row| old_rows[row]);
+        let new_rows = [Some(0), Some(1), Some(3), None, Some(4), None];
+        runs.renumber(|row| new_rows[row as usize]);
         let mut next = 0;
         for (row, text, is_cached) in [
             (0, "# a\n", true),

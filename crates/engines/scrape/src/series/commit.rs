@@ -3,16 +3,15 @@
 
 use std::sync::Arc;
 
-use hashbrown::HashMap;
-use model::{Batch, Details, LayoutBuilder, SeriesRef};
+use model::{Batch, Details, LayoutBuilder, RowFinder, SeriesRef, duplicates};
 
 use super::appender::{Appender, RELABEL_DROPPED};
-use super::columns::{Columns, ExtraSample};
+use super::body_order::{self, BodyOrder};
+use super::columns::{Columns, ExtraSample, UNSEEN};
 use super::details;
 use super::exemplars::{self, ExemplarCache, InheritedExemplars};
 use super::index::SeriesIndex;
-use super::layouts::{self, RowFinder};
-use super::new_series;
+use super::layouts;
 use super::plan::LayoutPlan;
 use super::session::ScrapeOutput;
 use super::state::Rows;
@@ -40,7 +39,9 @@ pub(super) fn commit(mut appender: Appender<'_>) -> ScrapeOutput {
         appender.columns.values.truncate(appender.rows);
         appender.columns.stamps.truncate(appender.rows);
         appender.target.index.end();
-        appender.target.rows.record_unchanged_scrape();
+        if appender.target.index.has_jumps() {
+            appender.target.rows.body_order = BodyOrder::new(&appender.columns.body_rows, appender.rows);
+        }
         appender.target.comment_runs.learn(&mut appender.columns.comment_runs);
     } else {
         appender.mark_vanished(&mut stale);
@@ -64,6 +65,12 @@ pub(super) fn commit(mut appender: Appender<'_>) -> ScrapeOutput {
     (output.counts, output.dropped) = (appender.counts, appender.dropped);
     output.counts.added = added;
     output
+}
+
+/// Returns the items of `column` in `order`. `beyond` supplies those after its end, numbered from zero.
+fn gather<T: Copy>(order: &[u32], column: &[T], beyond: impl Fn(usize) -> T) -> Vec<T> {
+    let item = |row: usize| column.get(row).copied().unwrap_or_else(|| beyond(row - column.len()));
+    order.iter().map(|row| item(*row as usize)).collect()
 }
 
 impl Appender<'_> {
@@ -92,83 +99,47 @@ impl Appender<'_> {
 
     /// Adds a staleness marker for each missing series, unless it already has one or is not tracked.
     fn mark_vanished(&self, stale: &mut LayoutBuilder) {
-        if !self.target.alive {
+        if !self.target.alive || self.seen == self.rows {
             return;
         }
-        let mut row = 0;
+
+        let has_ended = |row: usize| !self.columns.is_seen(row) && self.target.is_tracked(row);
+        let mut start = 0;
         for chunk in self.target.layout.chunks() {
-            for at in 0..chunk.len() {
-                if !self.columns.is_seen(row) && self.target.is_tracked(row) {
-                    stale.push_existing(chunk.series(at));
-                }
-                row += 1;
+            let ended = (0..chunk.len()).filter(|row| has_ended(start + row));
+            if (start..start + chunk.len()).all(has_ended) {
+                // Downstream caches already know this chunk.
+                stale.push_chunk(chunk.clone());
+            } else {
+                ended.for_each(|row| stale.push_existing(chunk.series(row)));
             }
+            start += chunk.len();
         }
     }
 
     /// Installs the planned layout, and reorders the columns to match it.
-    fn apply_plan(&mut self, plan: LayoutPlan) {
-        let (old_rows, new_series) = (&self.target.rows, &self.columns.new_series);
-        let mut rows = Rows::with_capacity(plan.order.len());
-        for old_row in &plan.order {
-            match (*old_row as usize).checked_sub(self.rows) {
-                Some(number) => rows.push(new_series.texts[number], new_series.lens[number]),
-                None => rows.push(old_rows.texts[*old_row as usize], old_rows.lens[*old_row as usize]),
-            }
-        }
-        if let Some(ids) = &old_rows.ids {
-            let id = |old_row: &u32| match (*old_row as usize).checked_sub(self.rows) {
-                Some(number) => new_series.ids[number],
-                None => ids[*old_row as usize],
-            };
-            rows.ids = Some(plan.order.iter().map(id).collect());
-        }
-        let columns = &mut *self.columns;
-        columns.values = plan.order.iter().map(|old_row| columns.values[*old_row as usize]).collect();
+    fn apply_plan(&mut self, LayoutPlan { layout, order }: LayoutPlan) {
+        self.renumber_rows(&order);
+
+        let Self { target, columns, .. } = self;
+        target.rows = Rows {
+            texts: gather(&order, &target.rows.texts, |number| columns.new_series.texts[number]),
+            lens: gather(&order, &target.rows.lens, |number| columns.new_series.lens[number]),
+            body_order: BodyOrder::new(&columns.body_rows, order.len()),
+        };
+        columns.values = gather(&order, &columns.values, |_| UNSEEN);
         if !columns.stamps.is_empty() {
-            columns.stamps = plan
-                .order
-                .iter()
-                .map(|old_row| columns.stamps.get(*old_row as usize).copied().unwrap_or(SampleStamp::NONE))
-                .collect();
+            columns.stamps = gather(&order, &columns.stamps, |_| SampleStamp::NONE);
         }
-        if let Some(last) = &mut self.target.stamps {
-            *last = plan
-                .order
-                .iter()
-                .map(|old_row| last.get(*old_row as usize).copied().unwrap_or(SampleStamp::NONE))
-                .collect();
+        if let Some(last) = &mut target.stamps {
+            *last = gather(&order, last, |_| SampleStamp::NONE).into();
         }
-        let exemplar_cache = &mut self.target.exemplars;
-        if !(columns.omitted.is_empty()
-            && columns.extra_samples.is_empty()
-            && columns.details.is_empty()
-            && exemplar_cache.is_none())
-        {
-            let new_rows: HashMap<u32, u32> =
-                plan.order.iter().enumerate().map(|(row, old_row)| (*old_row, row as u32)).collect();
-            columns.omitted =
-                columns.omitted.iter().filter_map(|old_row| new_rows.get(old_row).copied()).collect();
-            columns.extra_samples.retain_mut(|extra| {
-                let Some(row) = new_rows.get(&extra.row) else { return false };
-                extra.row = *row;
-                true
-            });
-            columns.details.renumber(|row| new_rows.get(&row).copied());
-            // Forget the exemplars of vanished series.
-            let kept = exemplar_cache.take().map(|exemplar_cache| {
-                exemplar_cache
-                    .iter()
-                    .filter_map(|(row, latest)| Some((*new_rows.get(row)?, *latest)))
-                    .collect()
-            });
-            *exemplar_cache = kept.filter(|kept: &ExemplarCache| !kept.is_empty()).map(Box::new);
-        }
-        self.renumber_runs(&plan.order);
-        self.rows = plan.order.len();
-        self.target.layout = Arc::new(plan.layout);
-        self.target.rows = rows;
+
+        self.rows = order.len();
+        self.target.layout =
+            Arc::new(layout.with_ranks(body_order::ranks(&self.columns.body_rows, self.rows)));
         self.target.index = SeriesIndex::default();
+
         // Relabelling results are independent of the layout, but the entries of vanished series must not
         // accumulate.
         let max_aliases = 2 * self.counts.relabel_dropped + 1000;
@@ -178,36 +149,39 @@ impl Appender<'_> {
         }
     }
 
-    /// Renumbers the comment runs for the new row order.
-    fn renumber_runs(&mut self, order: &[u32]) {
-        let Self { target, columns, rows, .. } = self;
-        if target.rules.wants_families() {
-            // A run that implies a row's metadata must precede exactly that row, so it cannot be moved by
-            // guessing.
-            target.comment_runs.clear();
-            return;
+    /// Updates the references to rows for a new `order`, and removes those to vanished rows.
+    fn renumber_rows(&mut self, order: &[u32]) {
+        const VANISHED: u32 = u32::MAX;
+        let Self { target, columns, .. } = self;
+
+        let mut new_rows = vec![VANISHED; columns.values.len()];
+        for (row, old_row) in (0..).zip(order) {
+            new_rows[*old_row as usize] = row;
         }
-        target.comment_runs.learn(&mut columns.comment_runs);
-        let old_row = |row: usize| match (order[row] as usize).checked_sub(*rows) {
-            Some(number) => columns.new_series.insert_before[number],
-            None => order[row],
-        };
-        target.comment_runs.renumber(order.len(), old_row);
+        let new_row = |row: u32| new_rows.get(row as usize).copied().filter(|row| *row != VANISHED);
+
+        columns.renumber(new_row);
+        if let Some(cache) = target.exemplars.take() {
+            let kept: ExemplarCache =
+                cache.iter().filter_map(|(row, latest)| Some((new_row(*row)?, *latest))).collect();
+            target.exemplars = (!kept.is_empty()).then(|| Box::new(kept));
+        }
+
+        if target.rules.wants_families() {
+            // A run implies the metadata of the row after it, which may now be a new series.
+            target.comment_runs.clear();
+        } else {
+            target.comment_runs.learn(&mut columns.comment_runs);
+            target.comment_runs.renumber(new_row);
+        }
     }
 
     /// Marks the inherited series that the scrape did not contain as stale.
     fn mark_inherited_stale(&mut self, stale: &mut LayoutBuilder) {
         let Some(inherited) = self.target.inherited.take() else { return };
-        let mut by_id: HashMap<u32, Vec<SeriesRef<'_>>> = HashMap::with_capacity(self.rows);
-        for series in self.target.layout.iter() {
-            by_id.entry(new_series::id(series.iter())).or_default().push(series);
-        }
-        for series in inherited.iter() {
-            let same_id = by_id.get(&new_series::id(series.iter()));
-            if !same_id.is_some_and(|all| all.iter().any(|other| other.iter().eq(series.iter()))) {
-                stale.push_existing(series);
-            }
-        }
+
+        let continued = duplicates::shared_rows(&inherited, std::slice::from_ref(&self.target.layout));
+        inherited.without_rows(&continued).iter().for_each(|series| stale.push_existing(series));
     }
 
     /// Applies inherited exemplars to the new layout. Returns the time up to which exemplars count as

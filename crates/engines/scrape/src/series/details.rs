@@ -3,9 +3,7 @@
 
 use std::sync::Arc;
 
-use model::{Batch, Counts, Details, Exemplar, Histogram, Layout, LayoutBuilder, ResetHint};
-
-use super::layouts::RowFinder;
+use model::{Batch, Counts, Details, Exemplar, Histogram, Layout, LayoutBuilder, ResetHint, RowFinder};
 
 /// The overhead of a label in addition to its strings.
 const LABEL_BYTES: usize = 16;

@@ -4,12 +4,12 @@
 use std::borrow::Cow;
 use std::fmt;
 
+use model::RowFinder;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::appender::{Appender, REJECTED};
 use super::error::SeriesError;
 use super::labels;
-use super::layouts::RowFinder;
 
 /// The maximum number of rejected series texts that are recognized without parsing them again.
 const MAX_CACHED_REJECTIONS: usize = 4096;

@@ -5,7 +5,6 @@
 //! (`isSeriesPartOfFamily` in `scrape/scrape.go`). Cached comment runs are skipped, because they imply
 //! unchanged metadata. A stable target therefore costs nothing here.
 
-use std::ops::Range;
 use std::sync::Arc;
 
 use exposition::Entry;
@@ -41,8 +40,6 @@ pub(super) struct MetadataTracker {
     unit: String,
     /// The current metadata as a shared value, created on demand.
     shared: Option<Arc<Metadata>>,
-    /// The first row that has not been compared with the current metadata.
-    first_uncompared_row: usize,
     cursor: RowCursor,
     /// The known series whose metadata has changed.
     pub(super) changed: Vec<(u32, Arc<Metadata>)>,
@@ -54,17 +51,16 @@ impl MetadataTracker {
     /// Prepares for a body in `format`. `keep_metadata` selects whether series keep their metadata.
     pub(super) fn reset(&mut self, keep_metadata: bool, format: Format) {
         (self.keep_metadata, self.format) = (keep_metadata, format);
-        (self.source, self.interrupted, self.shared, self.first_uncompared_row) =
-            (MetadataSource::Unset, false, None, 0);
+        self.source = MetadataSource::Unset;
+        self.interrupted = false;
+        self.shared = None;
         self.cursor.reset();
         self.changed.clear();
         self.new_bytes = 0;
     }
 
-    /// Processes a metadata line. `next` is the row expected after it, and `is_first` indicates that it is
-    /// the first such line since the last series.
-    pub(super) fn record(&mut self, entry: Entry<'_>, layout: &Layout, next: usize, is_first: bool) {
-        self.compare(layout, next);
+    /// Processes a metadata line. `is_first` indicates that it is the first such line since the last series.
+    pub(super) fn record(&mut self, entry: Entry<'_>, layout: &Layout, is_first: bool) {
         let (Entry::Help { family, .. } | Entry::Type { family, .. } | Entry::Unit { family, .. }) = entry;
         let continues = self.begin_family(family, layout);
         self.interrupted = continues && (is_first || self.interrupted);
@@ -118,38 +114,27 @@ impl MetadataTracker {
     }
 
     /// Records that a cached run matched before `row`, so the known metadata of that row applies.
-    pub(super) fn record_cached_run(&mut self, layout: &Layout, row: usize) {
-        self.compare(layout, row);
+    pub(super) fn record_cached_run(&mut self, row: usize) {
         self.source = MetadataSource::Row(row as u32);
     }
 
-    /// Records that the next series is at `row` instead of `next`.
-    pub(super) fn record_jump(&mut self, layout: &Layout, next: usize, row: usize) {
-        self.compare(layout, next);
-        self.first_uncompared_row = row;
-    }
-
-    /// Records a series that does not advance the expected row, `next`.
-    pub(super) fn record_repeated_series(&mut self, next: usize) {
-        self.first_uncompared_row = self.first_uncompared_row.min(next);
-    }
-
-    /// Compares the rows up to `next` with the metadata that preceded them.
-    pub(super) fn compare(&mut self, layout: &Layout, next: usize) {
-        let rows = std::mem::replace(&mut self.first_uncompared_row, next)..next;
-        if self.keep_metadata && self.source == MetadataSource::Parsed {
-            self.compare_rows(layout, rows);
+    /// Records the first sample of a known series.
+    #[inline]
+    pub(super) fn record_sample(&mut self, layout: &Layout, row: usize) {
+        if self.source == MetadataSource::Parsed && self.keep_metadata {
+            self.compare(layout, row);
         }
     }
 
-    fn compare_rows(&mut self, layout: &Layout, rows: Range<usize>) {
-        for row in rows {
-            let Some(series) = self.cursor.series(layout, row) else { return };
-            let is_changed = !series.metadata().is_some_and(|existing| self.matches_and_share(existing));
-            if is_changed && belongs_to_family(series.metric_name(), &self.family, self.kind) {
-                let metadata = self.shared();
-                self.changed.push((row as u32, metadata));
-            }
+    /// Compares the metadata of a row with the metadata that preceded it in this body.
+    #[inline(never)]
+    fn compare(&mut self, layout: &Layout, row: usize) {
+        let Some(series) = self.cursor.series(layout, row) else { return };
+
+        let is_changed = !series.metadata().is_some_and(|existing| self.matches_and_share(existing));
+        if is_changed && belongs_to_family(series.metric_name(), &self.family, self.kind) {
+            let metadata = self.shared();
+            self.changed.push((row as u32, metadata));
         }
     }
 

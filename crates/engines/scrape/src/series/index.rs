@@ -45,10 +45,14 @@ impl SeriesIndex {
         self.jumps = self.jumps.saturating_add(1);
     }
 
-    /// Returns whether a body of `rows` rows is in layout order, apart from a few rows, even with
-    /// `extra_jumps` more rows out of order.
-    pub(super) fn is_mostly_ordered(&self, rows: usize, extra_jumps: usize) -> bool {
-        self.jumps.max(self.previous_jumps) as usize + extra_jumps <= rows / ROWS_PER_JUMP
+    /// Returns whether any row of this scrape was not at its expected position.
+    pub(super) fn has_jumps(&self) -> bool {
+        self.jumps > 0
+    }
+
+    /// Returns whether the last two bodies of `rows` rows had the expected order, apart from a few rows.
+    pub(super) fn is_mostly_ordered(&self, rows: usize) -> bool {
+        self.jumps.max(self.previous_jumps) as usize <= rows / ROWS_PER_JUMP
     }
 
     /// Records the start of a scrape.

@@ -2,7 +2,7 @@
 //! validates the result.
 
 use exposition::LabelBuffer;
-use model::{Labels, MetricType, labels::METRIC_NAME, relabel};
+use model::{Labels, LabelsBuilder, MetricType, labels::METRIC_NAME, relabel};
 
 use super::error::{SeriesError, truncate};
 use super::rules::{NameValidation, Rules};
@@ -36,7 +36,7 @@ impl<'a> TypeAndUnit<'a> {
 }
 
 /// Merges `exposed`, the schema and the target's labels, in name order and without empty values. The schema
-/// overrides exposed labels of the same names.
+/// overrides exposed labels of the same names. `exposed` must be sorted.
 pub(super) fn merge(
     exposed: &LabelBuffer,
     schema: TypeAndUnit<'_>,
@@ -47,25 +47,35 @@ pub(super) fn merge(
     into.clear();
     let is_overridden =
         |name: &str| (name == TYPE && !schema.kind.is_empty()) || (name == UNIT && !schema.unit.is_empty());
-    let exposed_labels = || exposed.iter().filter(|(name, value)| !value.is_empty() && !is_overridden(name));
+    let mut target_labels = target.iter().peekable();
+    let mut has_conflict = false;
+
+    for (name, value) in exposed.iter() {
+        while let Some((name, value)) = target_labels.next_if(|(other, _)| *other < name) {
+            into.push(name, value);
+        }
+
+        // With `honor_labels`, an empty exposed label also takes precedence, and suppresses the target's.
+        match target_labels.next_if(|(other, _)| *other == name) {
+            Some((_, target_value)) if !honor_labels => {
+                into.push(name, target_value);
+                has_conflict |= !value.is_empty();
+            }
+            _ if value.is_empty() || is_overridden(name) => {}
+            _ => into.push(name, value),
+        }
+    }
+    target_labels.for_each(|(name, value)| into.push(name, value));
+
+    let sorted_len = into.len();
     schema.labels().for_each(|(name, value)| into.push(name, value));
-    if honor_labels {
-        // An empty exposed label also takes precedence, which lets a target suppress a label.
-        target
-            .iter()
-            .filter(|(name, _)| exposed.get(name).is_none())
-            .for_each(|(name, value)| into.push(name, value));
-        exposed_labels().for_each(|(name, value)| into.push(name, value));
-    } else {
-        target.iter().for_each(|(name, value)| into.push(name, value));
-        let has_no_conflict = |name: &str| target.get(name).is_none();
-        exposed_labels()
-            .filter(|(name, _)| has_no_conflict(name))
-            .for_each(|(name, value)| into.push(name, value));
+    if has_conflict {
         export_conflicts(exposed, target, into);
     }
-    // Names are unique by now.
-    let _ = into.sort();
+    if into.len() > sorted_len {
+        // Names are unique by now.
+        let _ = into.sort();
+    }
 }
 
 /// Renames and adds the exposed labels that conflict with target labels. Shorter names go first, so that
@@ -83,13 +93,16 @@ fn export_conflicts(exposed: &LabelBuffer, target: &Labels, into: &mut LabelBuff
     }
 }
 
-/// Relabels a series. Returns false if the rules drop it.
-pub(super) fn relabel(labels: &mut LabelBuffer, rules: &relabel::Rules) -> bool {
-    let mut edited = labels.iter().collect::<Labels>().to_builder();
-    let keep = rules.apply(&mut edited);
+/// Relabels a series, with `edited` as a buffer. Returns false if the rules drop it.
+pub(super) fn relabel(labels: &mut LabelBuffer, rules: &relabel::Rules, edited: &mut LabelsBuilder) -> bool {
+    edited.assign(labels.iter());
+    if !rules.apply(edited) {
+        return false;
+    }
+
     labels.clear();
-    edited.build().iter().for_each(|(name, value)| labels.push(name, value));
-    keep
+    edited.iter().for_each(|(name, value)| labels.push(name, value));
+    true
 }
 
 /// Validates the labels of a series, which must be in name order.
@@ -116,6 +129,10 @@ fn check_limits(labels: &LabelBuffer, metric: &str, rules: &Rules) -> Result<(),
             limit: rules.label_limit,
         });
     }
+    if rules.label_name_length_limit == 0 && rules.label_value_length_limit == 0 {
+        return Ok(());
+    }
+
     for (name, value) in labels.iter() {
         let metric = || truncate(metric);
         let limit = rules.label_name_length_limit;

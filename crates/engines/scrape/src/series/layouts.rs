@@ -2,32 +2,7 @@
 
 use std::sync::Arc;
 
-use model::{Chunk, Layout, LayoutBuilder, MAX_CHUNK_SERIES, Metadata, SeriesRef};
-
-/// Finds series by their row.
-pub(super) struct RowFinder<'a> {
-    layout: &'a Layout,
-    /// The first row of each chunk.
-    starts: Vec<usize>,
-}
-
-impl<'a> RowFinder<'a> {
-    pub(super) fn new(layout: &'a Layout) -> Self {
-        let mut starts = Vec::with_capacity(layout.chunks().len());
-        let mut start = 0;
-        for chunk in layout.chunks() {
-            starts.push(start);
-            start += chunk.len();
-        }
-        Self { layout, starts }
-    }
-
-    /// The series of a row of the layout. Panics if there is none, like indexing.
-    pub(super) fn series(&self, row: usize) -> SeriesRef<'a> {
-        let chunk = self.starts.partition_point(|start| *start <= row) - 1;
-        self.layout.chunks()[chunk].series(row - self.starts[chunk])
-    }
-}
+use model::{Layout, LayoutBuilder, Metadata, SeriesRef};
 
 /// Finds series by row, optimized for ascending access. Its state is valid for only one layout.
 #[derive(Debug, Default)]
@@ -92,44 +67,7 @@ pub(super) fn with_metadata(layout: &Layout, changed: &[(u32, Arc<Metadata>)]) -
         }
         start = end;
     }
-    builder.finish()
-}
-
-/// Adjacent chunks are merged up to this number of series.
-const MERGED_SERIES: usize = 256;
-
-/// Merges small adjacent chunks if the layout has too many. That more than halves their number, so repacking
-/// is rare.
-pub(super) fn compact(layout: Layout) -> Layout {
-    let needed = layout.len().div_ceil(MAX_CHUNK_SERIES);
-    if layout.chunks().len() <= 8 * needed + 8 {
-        return layout;
-    }
-    let mut builder = LayoutBuilder::default();
-    let mut group = Vec::<&Arc<Chunk>>::new();
-    let mut series = 0;
-    for chunk in layout.chunks() {
-        if series + chunk.len() > MERGED_SERIES {
-            merge(&mut builder, &mut group);
-            series = 0;
-        }
-        group.push(chunk);
-        series += chunk.len();
-    }
-    merge(&mut builder, &mut group);
-    builder.finish()
-}
-
-/// Merges a group of chunks into one. A single chunk is shared.
-fn merge(builder: &mut LayoutBuilder, group: &mut Vec<&Arc<Chunk>>) {
-    match group.as_slice() {
-        [chunk] => builder.push_chunk((*chunk).clone()),
-        chunks => {
-            chunks.iter().flat_map(|chunk| chunk.iter()).for_each(|series| builder.push_existing(series))
-        }
-    }
-    builder.finish_chunk();
-    group.clear();
+    builder.finish().with_ranks(layout.ranks().cloned())
 }
 
 #[cfg(test)]
@@ -152,7 +90,7 @@ mod tests {
     #[test]
     fn rows_are_found_across_chunks() {
         let layout = layout(&[&["a", "b"], &["c"]]);
-        let finder = RowFinder::new(&layout);
+        let finder = model::RowFinder::new(&layout);
         assert_eq!([0, 1, 2].map(|row| finder.series(row).metric_name()), ["a", "b", "c"]);
         let mut cursor = RowCursor::default();
         let mut named = |row| cursor.series(&layout, row).map(|series| series.metric_name());
@@ -178,23 +116,5 @@ mod tests {
             Some("b".to_owned()),
             "the metadata of other rows is kept"
         );
-    }
-
-    #[test]
-    fn small_adjacent_chunks_are_merged_when_too_many() {
-        let names: Vec<String> = (0..600).map(|n| format!("m{n}")).collect();
-        let names: Vec<&str> = names.iter().map(String::as_str).collect();
-        let mut chunks: Vec<&[&str]> = names[..300].chunks(10).collect();
-        chunks.push(&names[300..]);
-        let fragmented = layout(&chunks);
-        let after = compact(Layout::clone(&fragmented));
-        assert_eq!(
-            after.chunks().iter().map(|chunk| chunk.len()).collect::<Vec<_>>(),
-            [250, 50, 300],
-            "25 small chunks, 5 small chunks, and one large chunk"
-        );
-        assert!(after.iter().map(|series| series.metric_name()).eq(names.iter().copied()));
-        let few = compact(Layout::clone(&layout(&chunks[..16])));
-        assert_eq!(few.chunks().len(), 16, "few chunks are not merged");
     }
 }

@@ -4,14 +4,32 @@ use std::sync::Arc;
 
 use exposition::LabelBuffer;
 use hashbrown::HashTable;
-use model::{Chunk, ChunkBuilder, Metadata, SeriesRef, labels::hash_pairs};
-use xxhash_rust::xxh3::xxh3_64;
+use model::{Chunk, ChunkBuilder, Layout, Metadata, SeriesRef};
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::error::SeriesError;
 
 /// The memory per series in addition to its labels: 18 bytes in columns and 5 in a table, plus spare
 /// capacity.
 const SERIES_BYTES: usize = 40;
+
+/// The exposed labels that name an object, in order of preference: a pod, and a cgroup of cAdvisor.
+const OBJECT_LABELS: [&str; 2] = ["pod", "id"];
+
+/// Identifies the object that a series describes. The series of an object tend to vanish together.
+#[derive(Clone, Copy, Default, PartialEq, Eq, Hash)]
+pub(super) struct ObjectId(u32);
+
+impl ObjectId {
+    /// Returns the default if the series names no object.
+    pub(super) fn of(exposed: &LabelBuffer) -> Self {
+        let mut values = OBJECT_LABELS.into_iter().filter_map(|label| exposed.get(label));
+        let Some(name) = values.find(|value| !value.is_empty()) else { return Self::default() };
+
+        let namespace = exposed.get("namespace").unwrap_or_default();
+        Self(xxh3_64_with_seed(name.as_bytes(), xxh3_64(namespace.as_bytes())) as u32)
+    }
+}
 
 /// New series, stored in chunks so that the first scrape of a target can use those chunks directly.
 #[derive(Default)]
@@ -28,9 +46,7 @@ pub(super) struct NewSeries {
     open_bytes: usize,
     pub(super) texts: Vec<u64>,
     pub(super) lens: Vec<u16>,
-    pub(super) ids: Vec<u32>,
-    /// The row of the target's layout before which the series was found.
-    pub(super) insert_before: Vec<u32>,
+    pub(super) objects: Vec<ObjectId>,
 }
 
 impl NewSeries {
@@ -46,13 +62,13 @@ impl NewSeries {
         self.by_text.find(text, |number| self.texts[*number as usize] == text).copied()
     }
 
-    /// Adds a series that was found before row `insert_before`, with its family's metadata. `len` is the text
-    /// length for matching at the expected position, or 0 to disable that.
+    /// Adds a series with its family's metadata. `len` is the text length for matching at the expected
+    /// position, or 0 to disable that.
     pub(super) fn push(
         &mut self,
         (text, len): (&[u8], u16),
         labels: &LabelBuffer,
-        insert_before: u32,
+        object: ObjectId,
         family: Option<&Arc<Metadata>>,
     ) -> Result<(), SeriesError> {
         let number = self.len() as u32;
@@ -69,8 +85,7 @@ impl NewSeries {
         let texts = &self.texts;
         self.by_text.insert_unique(hash, number, |number| texts[*number as usize]);
         self.lens.push(len);
-        self.ids.push(id(labels.iter()));
-        self.insert_before.push(insert_before);
+        self.objects.push(object);
         Ok(())
     }
 
@@ -82,6 +97,11 @@ impl NewSeries {
     /// The chunks; only after [`NewSeries::finish`].
     pub(super) fn chunks(&self) -> &[Arc<Chunk>] {
         &self.chunks
+    }
+
+    /// Returns the series as a layout whose rows are their numbers; only after [`NewSeries::finish`].
+    pub(super) fn to_layout(&self) -> Layout {
+        Layout::new(self.chunks.clone())
     }
 
     /// A series by its number; only after [`NewSeries::finish`].
@@ -98,8 +118,7 @@ impl NewSeries {
         self.by_text.clear();
         self.texts.clear();
         self.lens.clear();
-        self.ids.clear();
-        self.insert_before.clear();
+        self.objects.clear();
     }
 
     fn finish_chunk(&mut self) {
@@ -122,9 +141,4 @@ impl NewSeries {
     pub(super) fn bytes(&self) -> usize {
         self.chunk_bytes + SERIES_BYTES * self.len()
     }
-}
-
-/// Returns a short hash of a series' labels. Callers resolve collisions by comparing the labels.
-pub(super) fn id<'a>(labels: impl Iterator<Item = (&'a str, &'a str)>) -> u32 {
-    hash_pairs(labels) as u32
 }

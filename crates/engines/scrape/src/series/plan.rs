@@ -1,31 +1,23 @@
-//! Plans the layout after a change, so that unchanged series stay in their own chunks.
+//! Plans the layout after a change, so that series with the same lifetime share chunks.
 //!
-//! Label-dependent work is done once per chunk, so the goal is to put few series into new chunks. Targets
-//! tend to change at the same positions repeatedly, such as the pods of one deployment. A changed chunk is
-//! therefore split at the change, so that the next change affects only a small chunk.
-//!
-//! Remote write compresses each chunk separately, so splitting at many positions increases the bytes sent.
-//! New series that are scattered over the body are therefore collected at the end of the layout, and the
-//! other series stay in large chunks. Each such position costs two row lookups per scrape.
+//! Label-dependent work is done once per chunk, so a change should touch few chunks. Body order is the worst
+//! choice for that, because a pod appears in every metric family. Instead, new series go to the end of the
+//! layout, grouped by the object that they describe. A chunk then also stores, and remote write sends, the
+//! long labels of a pod only once.
 
-use std::ops::Range;
 use std::sync::Arc;
 
-use model::{Chunk, Layout, LayoutBuilder, MAX_CHUNK_SERIES};
+use hashbrown::HashMap;
+use model::{Chunk, Layout, LayoutBuilder, MAX_CHUNK_SERIES, RowFinder};
 
 use super::appender::Appender;
-use super::layouts::{self, RowFinder};
+use super::new_series::{NewSeries, ObjectId};
 
-/// The minimum run of unchanged series that forms its own chunk. Shorter runs join the adjacent change,
-/// because a chunk costs as much as thirty samples per scrape and duplicates symbols.
-const MIN_STABLE: usize = 64;
-
-/// The minimum number of positions at which new series count as scattered.
-const MIN_SCATTERED_POSITIONS: usize = 4;
-
-/// New series count as scattered only with at least one position for this many rows. Sparser changes leave
-/// chunks that compress well.
-const MAX_SCATTERED_DISTANCE: usize = 256;
+/// Up to this many series always share a chunk, because a chunk costs as much as thirty samples per scrape.
+const SMALL_CHUNK_SERIES: usize = 128;
+/// Larger chunks are merged only if neither exceeds this multiple of the other. A series is therefore copied
+/// at most a few times, and short-lived series do not make a large chunk change.
+const MAX_MERGE_RATIO: usize = 2;
 
 /// The new layout, and where its rows come from.
 pub(super) struct LayoutPlan {
@@ -35,172 +27,118 @@ pub(super) struct LayoutPlan {
 }
 
 impl LayoutPlan {
-    /// Plans a layout without the vanished series, and with each new series at the position where it was
-    /// found, or at the end if they are scattered. `is_known` marks the new series that turned out to be
-    /// known.
-    pub(super) fn new(appender: &Appender<'_>, is_known: &[bool]) -> Self {
-        let new_series = &appender.columns.new_series;
-        let mut inserted: Vec<u32> =
-            (0..is_known.len() as u32).filter(|number| !is_known[*number as usize]).collect();
-        if appender.rows == 0 && inserted.len() == is_known.len() {
-            return Self { layout: Layout::new(new_series.chunks().to_vec()), order: inserted };
+    /// Plans a layout without the vanished series, and with the new series that `is_excluded` does not mark.
+    pub(super) fn new(appender: &Appender<'_>, is_excluded: &[bool]) -> Self {
+        let columns = &*appender.columns;
+        let added: Vec<u32> =
+            (0..is_excluded.len() as u32).filter(|number| !is_excluded[*number as usize]).collect();
+        let new_row = |number: &u32| appender.rows as u32 + number;
+
+        let mut order = Vec::with_capacity(appender.seen + added.len());
+        order.extend((0..appender.rows as u32).filter(|row| columns.is_seen(*row as usize)));
+
+        let is_small = order.len() + added.len() <= SMALL_CHUNK_SERIES;
+        if is_small && !order.is_empty() && !added.is_empty() {
+            order.extend(added.iter().map(new_row));
+            return Self::in_body_order(appender, order);
         }
-        // The sort is stable, so series found before the same row keep their body order.
-        inserted.sort_by_key(|number| new_series.insert_before[*number as usize]);
-        let appends_new_series = should_append(appender, &inserted);
-        let mut builder = PlanBuilder::new(appender, &inserted);
-        let mut start = 0;
-        for chunk in appender.target.layout.chunks() {
-            let end = start + chunk.len();
-            if appends_new_series {
-                builder.add_remaining_rows(chunk, start..end);
-            } else {
-                builder.add_chunk(chunk, start..end);
-            }
-            start = end;
+
+        let groups = if is_small { vec![added] } else { group_by_object(&columns.new_series, &added) };
+        order.extend(groups.iter().flatten().map(new_row));
+
+        let remaining = appender.target.layout.filter(|row| columns.is_seen(row));
+        let chunks = [remaining.chunks(), build_chunks(&columns.new_series, &groups).chunks()].concat();
+        Self { layout: merge_small_chunks(&chunks), order }
+    }
+
+    /// Plans one chunk with `rows`, which needs no [`BodyOrder`](super::body_order::BodyOrder).
+    fn in_body_order(appender: &Appender<'_>, mut rows: Vec<u32>) -> Self {
+        let positions: HashMap<u32, usize> = appender.columns.body_rows.iter().copied().zip(0..).collect();
+        rows.sort_by_key(|row| positions.get(row));
+
+        let finder = RowFinder::new(&appender.target.layout);
+        let mut builder = LayoutBuilder::default();
+        for row in &rows {
+            builder.push_existing(appender.series(&finder, *row));
         }
-        builder.finish()
+        Self { layout: builder.finish(), order: rows }
     }
 }
 
-/// Returns whether the `inserted` series, which are sorted by position, go to the end of the layout.
-fn should_append(appender: &Appender<'_>, inserted: &[u32]) -> bool {
-    let insert_before = &appender.columns.new_series.insert_before;
-    let positions = inserted
-        .chunk_by(|one, other| insert_before[*one as usize] == insert_before[*other as usize])
-        .count();
-    // Cached family metadata relies on rows in body order.
-    !appender.target.rules.wants_families()
-        && positions >= MIN_SCATTERED_POSITIONS.max(appender.rows / MAX_SCATTERED_DISTANCE)
-        && appender.target.index.is_mostly_ordered(appender.rows, 2 * positions)
+/// Groups new series by object. The groups and their members keep the order of the body.
+fn group_by_object(new_series: &NewSeries, numbers: &[u32]) -> Vec<Vec<u32>> {
+    let mut positions: HashMap<ObjectId, usize> = HashMap::new();
+    let mut groups: Vec<Vec<u32>> = Vec::new();
+
+    for &number in numbers {
+        let position = *positions.entry(new_series.objects[number as usize]).or_insert(groups.len());
+        if position == groups.len() {
+            groups.push(Vec::new());
+        }
+        groups[position].push(number);
+    }
+    groups
 }
 
-/// A plan under construction.
-struct PlanBuilder<'a, 'b> {
-    appender: &'a Appender<'b>,
-    finder: RowFinder<'a>,
-    builder: LayoutBuilder,
-    order: Vec<u32>,
-    /// The new series that are not yet placed, in order.
-    inserted: &'a [u32],
-    /// The rows since the last stable run.
-    pending: Vec<u32>,
-    /// The original chunks of those rows, which are reused if nothing changed.
-    chunks: Vec<Arc<Chunk>>,
-    changed: bool,
+/// Stores groups of new series in chunks. Only a large group is divided.
+fn build_chunks(new_series: &NewSeries, groups: &[Vec<u32>]) -> Layout {
+    if groups.iter().flatten().copied().eq(0..new_series.len() as u32) {
+        return new_series.to_layout();
+    }
+
+    let mut builder = LayoutBuilder::default();
+    let mut open_series = 0;
+    for group in groups {
+        if open_series >= MAX_CHUNK_SERIES / 2 && open_series + group.len() > MAX_CHUNK_SERIES {
+            builder.finish_chunk();
+            open_series = 0;
+        }
+
+        for number in group {
+            builder.push_existing(new_series.series(*number));
+        }
+        open_series = (open_series + group.len()) % MAX_CHUNK_SERIES;
+    }
+    builder.finish()
 }
 
-impl<'a, 'b> PlanBuilder<'a, 'b> {
-    fn new(appender: &'a Appender<'b>, inserted: &'a [u32]) -> Self {
-        Self {
-            appender,
-            finder: RowFinder::new(&appender.target.layout),
-            builder: LayoutBuilder::default(),
-            order: Vec::with_capacity(appender.seen + inserted.len()),
-            inserted,
-            pending: Vec::new(),
-            chunks: Vec::new(),
-            changed: false,
+/// Adjacent chunks that become one.
+struct Run {
+    chunks: usize,
+    series: usize,
+}
+
+impl Run {
+    fn can_merge(&self, other: &Self) -> bool {
+        let total = self.series + other.series;
+        let is_similar = self.series.max(other.series) <= MAX_MERGE_RATIO * self.series.min(other.series);
+        total <= SMALL_CHUNK_SERIES || total <= MAX_CHUNK_SERIES && is_similar
+    }
+}
+
+/// Merges adjacent chunks that are small or of similar size. The order of the series is unchanged.
+fn merge_small_chunks(chunks: &[Arc<Chunk>]) -> Layout {
+    let mut runs: Vec<Run> = Vec::with_capacity(chunks.len());
+    for chunk in chunks {
+        let mut run = Run { chunks: 1, series: chunk.len() };
+        while let Some(previous) = runs.pop_if(|previous| previous.can_merge(&run)) {
+            run.chunks += previous.chunks;
+            run.series += previous.series;
         }
+        runs.push(run);
     }
 
-    /// Processes the unchanged runs of a chunk, and the new series before each of its rows.
-    fn add_chunk(&mut self, chunk: &Arc<Chunk>, rows: Range<usize>) {
-        self.insert_before(rows.start);
-        let mut from = rows.start;
-        while from < rows.end {
-            let to = self.run_end(from, rows.end);
-            match from..to {
-                whole if whole == rows => self.add_whole_chunk(chunk, whole),
-                part => self.add_partial_chunk(part.start as u32..part.end as u32),
+    let mut builder = LayoutBuilder::default();
+    let mut start = 0;
+    for run in runs {
+        match &chunks[start..start + run.chunks] {
+            [only] => builder.push_chunk(only.clone()),
+            parts => {
+                parts.iter().flat_map(|part| part.iter()).for_each(|series| builder.push_existing(series))
             }
-            from = to;
-            while from < rows.end && !self.appender.columns.is_seen(from) {
-                self.changed = true;
-                from += 1;
-            }
-            if from < rows.end {
-                self.insert_before(from);
-            }
         }
+        builder.finish_chunk();
+        start += run.chunks;
     }
-
-    /// Processes the rows of a chunk that have not vanished, without splitting it or adding new series.
-    fn add_remaining_rows(&mut self, chunk: &Arc<Chunk>, rows: Range<usize>) {
-        let remaining: Vec<u32> =
-            rows.clone().filter(|row| self.appender.columns.is_seen(*row)).map(|row| row as u32).collect();
-        if remaining.len() == rows.len() {
-            self.add_whole_chunk(chunk, rows);
-        } else {
-            self.add_partial_chunk(remaining.into_iter());
-        }
-    }
-
-    /// Returns the end of the run of unchanged rows that starts at `from`.
-    fn run_end(&self, from: usize, end: usize) -> usize {
-        let next = self.inserted.first().map_or(usize::MAX, |number| self.insert_position(*number));
-        (from..end.min(next)).find(|row| !self.appender.columns.is_seen(*row)).unwrap_or(end.min(next))
-    }
-
-    /// The row before which a new series was found.
-    fn insert_position(&self, number: u32) -> usize {
-        self.appender.columns.new_series.insert_before[number as usize] as usize
-    }
-
-    fn insert_before(&mut self, row: usize) {
-        while let Some((number, rest)) =
-            self.inserted.split_first().filter(|(number, _)| self.insert_position(**number) <= row)
-        {
-            self.pending.push(self.appender.rows as u32 + number);
-            (self.changed, self.inserted) = (true, rest);
-        }
-    }
-
-    fn add_whole_chunk(&mut self, chunk: &Arc<Chunk>, rows: Range<usize>) {
-        if rows.len() < MIN_STABLE {
-            self.chunks.push(chunk.clone());
-            self.pending.extend(rows.start as u32..rows.end as u32);
-            return;
-        }
-        self.flush();
-        self.builder.push_chunk(chunk.clone());
-        self.order.extend(rows.start as u32..rows.end as u32);
-    }
-
-    fn add_partial_chunk(&mut self, rows: impl ExactSizeIterator<Item = u32>) {
-        let long = rows.len() >= MIN_STABLE;
-        if long {
-            self.flush();
-        }
-        self.pending.extend(rows);
-        self.changed = true;
-        if long {
-            self.flush();
-        }
-    }
-
-    /// Emits the series since the last stable run: their original chunks if unchanged, otherwise new chunks
-    /// of similar size.
-    fn flush(&mut self) {
-        if std::mem::take(&mut self.changed) {
-            let total = self.pending.len();
-            let size = total.div_ceil(total.div_ceil(MAX_CHUNK_SERIES).max(1)).max(1);
-            self.builder.finish_chunk();
-            for part in self.pending.chunks(size) {
-                part.iter()
-                    .for_each(|row| self.builder.push_existing(self.appender.series(&self.finder, *row)));
-                self.builder.finish_chunk();
-            }
-        } else {
-            self.chunks.iter().for_each(|chunk| self.builder.push_chunk(chunk.clone()));
-        }
-        self.chunks.clear();
-        self.order.append(&mut self.pending);
-    }
-
-    fn finish(mut self) -> LayoutPlan {
-        self.insert_before(usize::MAX);
-        self.flush();
-        LayoutPlan { layout: layouts::compact(self.builder.finish()), order: self.order }
-    }
+    builder.finish()
 }

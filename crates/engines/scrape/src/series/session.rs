@@ -71,6 +71,13 @@ pub struct Scratch {
     pub(super) columns: Columns,
 }
 
+impl Scratch {
+    /// Frees what the next scrape cannot reuse.
+    pub fn shrink(&mut self) {
+        self.columns.shrink();
+    }
+}
+
 /// A running scrape. Dropping it leaves the target's state unchanged.
 pub struct Session<'a> {
     parsers: &'a mut Parsers,
@@ -120,7 +127,6 @@ impl<'a> Session<'a> {
     /// must end its series with [`TargetSeries::end`].
     pub fn finish(mut self) -> Result<ScrapeOutput, (SeriesError, SampleCounts)> {
         let finished = self.parsers.finish(&mut self.appender);
-        self.appender.end();
         let (counts, limit) = (self.appender.counts, self.appender.target.rules.sample_limit);
         if let Err(error) = finished.and_then(|()| self.appender.check_memory()) {
             return Err((error, counts));

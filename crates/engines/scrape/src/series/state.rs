@@ -6,12 +6,12 @@ use exposition::ClassicHistograms;
 use hashbrown::HashMap;
 use model::{Batch, Labels, Layout, stale::STALE_NAN_BITS};
 
+use super::body_order::BodyOrder;
 use super::comments::CommentCache;
 use super::exemplars::{self, ExemplarCache, InheritedExemplars, SentExemplar};
 use super::format::Format;
 use super::index::SeriesIndex;
 use super::limit::Limiter;
-use super::new_series;
 use super::report::GeneratedSeries;
 use super::rules::Rules;
 use super::session::{Scratch, Session};
@@ -24,43 +24,7 @@ pub(super) struct Rows {
     pub(super) texts: Vec<u64>,
     /// Lengths of the texts; 0 if longer than 65 535 bytes or of several lines.
     pub(super) lens: Vec<u16>,
-    /// Hashes of the labels; see [`super::new_series::id`]. They are kept only while series change, because
-    /// most targets need them just once.
-    pub(super) ids: Option<Vec<u32>>,
-    /// The number of consecutive scrapes that did not need `ids`.
-    idle_scrapes: u8,
-}
-
-/// The number of unchanged scrapes after which the label hashes are freed.
-const MAX_IDLE_SCRAPES: u8 = 8;
-
-impl Rows {
-    pub(super) fn with_capacity(rows: usize) -> Self {
-        Self { texts: Vec::with_capacity(rows), lens: Vec::with_capacity(rows), ids: None, idle_scrapes: 0 }
-    }
-
-    pub(super) fn push(&mut self, text: u64, len: u16) {
-        self.texts.push(text);
-        self.lens.push(len);
-    }
-
-    /// Computes the label hashes if they are missing. `layout` must be the layout of these rows.
-    pub(super) fn ensure_ids(&mut self, layout: &Layout) {
-        self.idle_scrapes = 0;
-        if self.ids.is_none() && !self.texts.is_empty() {
-            let mut ids = Vec::with_capacity(self.texts.len());
-            ids.extend(layout.iter().map(|series| new_series::id(series.iter())));
-            self.ids = Some(ids);
-        }
-    }
-
-    /// Records a scrape without changes.
-    pub(super) fn record_unchanged_scrape(&mut self) {
-        self.idle_scrapes = self.idle_scrapes.saturating_add(1);
-        if self.idle_scrapes > MAX_IDLE_SCRAPES {
-            self.ids = None;
-        }
-    }
+    pub(super) body_order: BodyOrder,
 }
 
 /// A layout without some of its rows.
@@ -290,7 +254,7 @@ impl TargetSeries {
         let rows = &self.rows;
         8 * rows.texts.capacity()
             + 2 * rows.lens.capacity()
-            + rows.ids.as_ref().map_or(0, |ids| 4 * ids.capacity())
+            + rows.body_order.heap_bytes()
             + self.stamps.as_ref().map_or(0, |stamps| size_of_val(&**stamps))
             + self.index.heap_bytes()
             + self.aliases.as_ref().map_or(0, |aliases| aliases.allocation_size())

@@ -71,7 +71,7 @@ pub(super) fn fingerprint(histogram: &Histogram) -> u64 {
 
 impl Appender<'_> {
     /// Handles the first sample of a series in this scrape, if it has an explicit timestamp.
-    #[cold]
+    #[inline(never)]
     pub(super) fn check_timestamp(&mut self, row: u32, bits: u64, timestamp: i64) {
         let index = row as usize;
         let last = self.last_stamp(index);
@@ -121,7 +121,6 @@ impl Appender<'_> {
     /// timestamp.
     #[cold]
     pub(super) fn put_repeated_sample(&mut self, row: u32, value: f64, bits: u64, timestamp: Option<i64>) {
-        self.columns.families.record_repeated_series(self.next);
         let Some(timestamp) = timestamp else {
             self.counts.duplicates += 1;
             return self.record_dropped(row, "exposed more than once by the target");

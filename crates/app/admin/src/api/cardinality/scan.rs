@@ -271,7 +271,7 @@ impl<'a> Scan<'a> {
         self.summary.has_quantiles |= is_quantile;
         let (mut all, mut kept) = (0_u64, 0_u64);
         self.pair_hashes.clear();
-        for &(name, value) in series.symbols() {
+        for (name, value) in series.symbols() {
             let name = self.symbols[usize::from(name)];
             let pair = hash_pair(name.hash, self.symbols[usize::from(value)].hash);
             self.pair_hashes.push(pair);
@@ -281,7 +281,7 @@ impl<'a> Scan<'a> {
             }
         }
         self.summary.remaining.insert(mix(kept));
-        for (position, &(name, value)) in series.symbols().iter().enumerate() {
+        for (position, (name, value)) in series.symbols().enumerate() {
             if Some(name) == names.metric {
                 continue;
             }
@@ -330,5 +330,5 @@ impl<'a> Scan<'a> {
 #[inline]
 fn value_of(series: SeriesRef<'_>, name: Option<u16>) -> Option<u16> {
     let name = name?;
-    series.symbols().iter().find(|pair| pair.0 == name).map(|pair| pair.1)
+    series.symbols().find(|pair| pair.0 == name).map(|pair| pair.1)
 }

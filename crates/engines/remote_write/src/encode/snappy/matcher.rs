@@ -1,5 +1,7 @@
 //! Finds repetitions in a text, using hash chains over four symbols.
 
+use std::ops::Range;
+
 use super::{MIN_MATCH, Match, NUMBER_BYTES, Symbol, WINDOW};
 
 /// The maximum number of candidates to compare. Similar series are adjacent, so the best match is close. More
@@ -9,20 +11,29 @@ const MAX_STEPS: usize = 12;
 const GOOD_MATCH: usize = 48;
 /// The minimum saving of a copy. A copy splits a literal, which costs a byte.
 const MIN_GAIN: isize = 2;
+/// The number of positions at each end of a copy that later matches can start at.
+const INDEXED_COPY_END: usize = 4;
 const HASH_BITS: u32 = 14;
 
 /// The hash chains over one text.
 pub(super) struct Matcher<'a> {
     text: &'a [Symbol],
-    /// The last position of each hash plus one, or zero if there is none.
+    /// For each hash, the index of its last link plus one, or zero if there is none.
     heads: Vec<u32>,
-    /// For each position, the previous position with the same hash plus one.
-    chain: Vec<u32>,
+    links: Vec<Link>,
+}
+
+/// A position in a hash chain.
+#[derive(Clone, Copy)]
+struct Link {
+    position: u32,
+    /// The previous link with the same hash, encoded like [`Matcher::heads`].
+    previous: u32,
 }
 
 impl<'a> Matcher<'a> {
     pub fn new(text: &'a [Symbol]) -> Self {
-        Self { text, heads: vec![0; 1 << HASH_BITS], chain: vec![0; text.len()] }
+        Self { text, heads: vec![0; 1 << HASH_BITS], links: Vec::with_capacity(text.len() / 8) }
     }
 
     /// Returns the hash slot of the four symbols at `at`. Returns `None` at the end of the text, if they
@@ -41,9 +52,17 @@ impl<'a> Matcher<'a> {
     /// Adds a position to the hash chains.
     pub fn insert(&mut self, at: usize) {
         if let Some(slot) = self.slot(at) {
-            self.chain[at] = self.heads[slot];
-            self.heads[slot] = at as u32 + 1;
+            self.links.push(Link { position: at as u32, previous: self.heads[slot] });
+            self.heads[slot] = self.links.len() as u32;
         }
+    }
+
+    /// Adds the ends of a copied range. Later series differ where this one did, so their matches start there.
+    pub fn insert_copy(&mut self, range: Range<usize>) {
+        let head_end = range.end.min(range.start + INDEXED_COPY_END);
+        let tail_start = range.end.saturating_sub(INDEXED_COPY_END).max(head_end);
+        (range.start..head_end).for_each(|at| self.insert(at));
+        (tail_start..range.end).for_each(|at| self.insert(at));
     }
 
     /// Returns the match with the largest saving, if that saving is sufficient.
@@ -51,10 +70,12 @@ impl<'a> Matcher<'a> {
         let mut next = self.heads[self.slot(at)?];
         let mut best = Match { offset: WINDOW, len: 0 };
         for _ in 0..MAX_STEPS {
-            let Some(position) = (next as usize).checked_sub(1).filter(|position| at - position <= WINDOW)
-            else {
+            let Some(link) = next.checked_sub(1).map(|index| self.links[index as usize]) else { break };
+            let position = link.position as usize;
+            if at - position > WINDOW {
                 break;
-            };
+            }
+
             let candidate =
                 Match { offset: at - position, len: self.common_prefix_len(position, at, best.len) };
             if candidate.len > 0 && candidate.gain() > best.gain() {
@@ -63,7 +84,7 @@ impl<'a> Matcher<'a> {
             if best.len >= GOOD_MATCH {
                 break;
             }
-            next = self.chain[position];
+            next = link.previous;
         }
         (best.len >= MIN_MATCH && best.gain() >= MIN_GAIN).then_some(best)
     }
@@ -74,9 +95,22 @@ impl<'a> Matcher<'a> {
         if self.text.get(later + best_len) != self.text.get(earlier + best_len) {
             return 0;
         }
-        let pairs = self.text[earlier..].iter().zip(&self.text[later..]);
-        let len = pairs.take_while(|(a, b)| a == b && **b != Symbol::HOLE).count();
+        let len = equal_symbols(&self.text[earlier..], &self.text[later..]);
         let split_number = len.checked_sub(1).and_then(|last| self.text[later + last].number_byte());
         len - split_number.map_or(0, |(_, byte)| NUMBER_BYTES - 1 - usize::from(byte)).min(len)
     }
+}
+
+/// Returns the length of the common prefix without holes.
+fn equal_symbols(left: &[Symbol], right: &[Symbol]) -> usize {
+    const BLOCK: usize = 16;
+    let is_equal = |(left, right): (&Symbol, &Symbol)| (left == right) & (*right != Symbol::HOLE);
+
+    // Blocks are compared without branches, so that the compiler can vectorize the loop.
+    let blocks = left.as_chunks::<BLOCK>().0.iter().zip(right.as_chunks::<BLOCK>().0);
+    let equal_blocks = blocks
+        .take_while(|(left, right)| left.iter().zip(*right).fold(true, |all, pair| all & is_equal(pair)));
+    let start = BLOCK * equal_blocks.count();
+
+    start + left[start..].iter().zip(&right[start..]).take_while(|pair| is_equal(*pair)).count()
 }

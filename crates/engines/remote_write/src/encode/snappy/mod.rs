@@ -95,7 +95,7 @@ pub(super) fn compress(text: &[Symbol]) -> Block {
         };
         block.put_literal(&text[literal..at]);
         block.put_copy(matched);
-        (at..at + matched.len).for_each(|inside| matcher.insert(inside));
+        matcher.insert_copy(at..at + matched.len);
         at += matched.len;
         literal = at;
     }

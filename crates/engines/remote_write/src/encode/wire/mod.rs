@@ -61,7 +61,21 @@ pub(super) fn varint_len(value: u64) -> usize {
 }
 
 /// Appends a `TimeSeries.labels` field of 1.0.
+#[inline]
 pub(super) fn put_label(out: &mut Vec<u8>, name: &str, value: &str) {
+    // In most labels, all three lengths are single bytes.
+    let len = 4 + name.len() + value.len();
+    if len >= 0x80 {
+        return put_long_label(out, name, value);
+    }
+
+    out.extend_from_slice(&[LABEL, len as u8, LABEL_NAME, name.len() as u8]);
+    out.extend_from_slice(name.as_bytes());
+    out.extend_from_slice(&[LABEL_VALUE, value.len() as u8]);
+    out.extend_from_slice(value.as_bytes());
+}
+
+fn put_long_label(out: &mut Vec<u8>, name: &str, value: &str) {
     out.push(LABEL);
     put_varint(out, (field_len(name) + field_len(value)) as u64);
     put_text(out, LABEL_NAME, name);

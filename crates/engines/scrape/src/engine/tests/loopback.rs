@@ -104,7 +104,7 @@ async fn reordered_series_share_one_layout() {
 }
 
 #[tokio::test]
-async fn adding_or_removing_series_replaces_one_chunk() {
+async fn short_lived_series_replaces_no_chunk() {
     let request_count = AtomicUsize::new(0);
     let server = Server::start(move |_| {
         let extra = request_count.fetch_add(1, Ordering::Relaxed) == 1;
@@ -126,12 +126,8 @@ async fn adding_or_removing_series_replaces_one_chunk() {
             .filter(|chunk| other.layout.chunks().iter().any(|c| Arc::ptr_eq(chunk, c)))
             .count()
     };
-    assert_eq!(shared(&batches[0], &batches[1]), 2, "two of three chunks are shared");
-    assert_eq!(
-        shared(&batches[1], &batches[2]),
-        4,
-        "four of five chunks are shared; the extra series had its own chunk"
-    );
+    assert_eq!(shared(&batches[0], &batches[1]), 3);
+    assert_eq!(shared(&batches[1], &batches[2]), 3, "the extra series had its own chunk");
     job.engine.stop(StopReason::Continued).await;
 }
 

@@ -32,28 +32,26 @@ fn shared_chunks(before: &Batch, after: &Batch) -> Vec<bool> {
         .collect()
 }
 
+fn chunk_lens(batch: &Batch) -> Vec<usize> {
+    batch.layout.chunks().iter().map(|chunk| chunk.len()).collect()
+}
+
 #[test]
-fn added_series_replaces_one_chunk() {
+fn added_series_replaces_no_chunk() {
     let mut target = Target::new(Rules::default());
     let mut body = plain("m", 2000);
     let first = target.scrape(&body.concat()).batches.remove(0);
-    assert_eq!(
-        first.layout.chunks().iter().map(|chunk| chunk.len()).collect::<Vec<_>>(),
-        [512, 512, 512, 464]
-    );
+
     body.insert(700, "new 7\n".to_owned());
     let scraped = target.scrape(&body.concat());
-    assert_eq!(shared_chunks(&first, &scraped.batches[0]), [true, false, true, true]);
-    let names: Vec<_> =
-        scraped.batches[0].iter().map(|(series, ..)| series.metric_name().to_owned()).collect();
-    assert_eq!(names[699..702], ["m_699", "new", "m_700"], "series keep the body order");
-    assert_eq!(
-        scraped.batches[0].layout.chunks().iter().map(|chunk| chunk.len()).collect::<Vec<_>>(),
-        [512, 188, 1, 324, 512, 464]
-    );
+
+    assert_eq!(shared_chunks(&first, &scraped.batches[0]), [true; 4]);
+    assert_eq!(chunk_lens(&scraped.batches[0]), [512, 512, 512, 464, 1]);
     assert_eq!((scraped.counts.added, scraped.batches.len()), (1, 1));
+
     let next = target.scrape(&body.concat()).batches.remove(0);
     assert!(Arc::ptr_eq(&next.layout, &scraped.batches[0].layout));
+    assert!(!target.series.index.has_jumps(), "the new series is expected at its line");
 }
 
 #[test]
@@ -62,16 +60,78 @@ fn repeated_change_keeps_neighboring_chunks() {
     let body = plain("m", 1000);
     let with = |name: &str| [&body[..300], &[format!("{name} 1\n")], &body[300..]].concat().concat();
     target.scrape(&with("new_1"));
+
     let second = target.scrape(&with("new_2")).batches.remove(0);
-    assert_eq!(
-        second.layout.chunks().iter().map(|chunk| chunk.len()).collect::<Vec<_>>(),
-        [300, 1, 211, 489]
-    );
     let third = target.scrape(&with("new_3")).batches;
-    assert_eq!(shared_chunks(&second, &third[0]), [true, false, true, true]);
+
+    assert_eq!(chunk_lens(&second), [511, 489, 1]);
+    assert_eq!(shared_chunks(&second, &third[0]), [true, true, false]);
     assert_eq!(lines(&third[1..]), ["new_2 @3000 stale"]);
-    let names: Vec<_> = third[0].iter().map(|(series, ..)| series.metric_name().to_owned()).collect();
-    assert_eq!(names[299..302], ["m_299", "new_3", "m_300"]);
+}
+
+/// Returns 40 families with one series for each pod. A value identifies its family and its pod.
+fn pod_page(pods: &[usize]) -> String {
+    let family = |family: usize| {
+        let lines = pods.iter().map(|pod| format!("m{family}{{pod=\"{pod}\"}} {}\n", 100 * pod + family));
+        format!("# TYPE m{family} gauge\n{}", String::from_iter(lines))
+    };
+    (0..40).map(family).collect()
+}
+
+#[test]
+fn replaced_pod_changes_few_chunks_in_any_order() {
+    for honor_metadata in [false, true] {
+        let mut target = Target::new(Rules { honor_metadata, ..Rules::default() });
+        let mut pods: Vec<usize> = (0..200).collect();
+        let mut before = target.scrape(&pod_page(&pods)).batches.remove(0);
+
+        for round in 1..20 {
+            pods[round * 37 % 200] = 200 + round;
+            pods.sort_by_key(|pod| pod * round % 223);
+            let [after, markers] = target.scrape(&pod_page(&pods)).batches.try_into().unwrap();
+
+            let chunks = chunk_lens(&after).into_iter().zip(shared_chunks(&after, &before));
+            let rebuilt: usize = chunks.filter(|(_, is_shared)| !is_shared).map(|(len, _)| len).sum();
+            assert!(rebuilt <= 2 * model::MAX_CHUNK_SERIES, "{rebuilt} of 8000 series");
+            assert_eq!((after.len(), markers.len()), (8000, 40));
+
+            for (series, _, value) in after.iter() {
+                assert_eq!(series.get("pod").unwrap().parse(), Ok(value as usize / 100));
+                assert_eq!(series.metric_name()[1..].parse(), Ok(value as usize % 100));
+                let family = series.metadata().map(|metadata| &*metadata.family);
+                assert_eq!(family, honor_metadata.then(|| series.metric_name()));
+            }
+            before = after;
+        }
+    }
+}
+
+#[test]
+fn first_line_wins_if_relabeling_makes_series_equal() {
+    let mut target = Target::new(Rules::default());
+    let [dropping, merging] = [(); 2].map(|()| model::transform::LayoutMapper::new(usize::MAX));
+    let mut merged_values = |lines: &str| {
+        let batch = target.scrape(&(plain("m", 200).concat() + lines)).batches.remove(0);
+        let batch = dropping.map(batch, &mut |labels| labels.get("__name__") == Some("y")).unwrap();
+        merging.map(batch, &mut |labels| !labels.remove("id").is_empty()).unwrap().values.to_vec()
+    };
+
+    assert_eq!(merged_values("x{id=\"c\"} 0\ny{id=\"b\"} 2\ny{id=\"c\"} 3\n"), [2.0]);
+    assert_eq!(merged_values("y{id=\"a\"} 1\ny{id=\"b\"} 2\ny{id=\"c\"} 3\n"), [1.0]);
+}
+
+#[test]
+fn changed_type_reaches_the_series_of_all_pods() {
+    let mut target = Target::new(Rules { honor_metadata: true, ..Rules::default() });
+    let page = pod_page(&Vec::from_iter(0..30));
+    (0..3).for_each(|_| drop(target.scrape(&page)));
+
+    let batch = target.scrape(&page.replace("m7 gauge", "m7 counter")).batches.remove(0);
+
+    for series in batch.layout.iter() {
+        let is_counter = series.metadata().unwrap().kind == model::MetricType::Counter;
+        assert_eq!(is_counter, series.metric_name() == "m7");
+    }
 }
 
 /// Returns 1,000 series whose values are their positions. Every hundredth has the generation in its name.
@@ -99,22 +159,6 @@ fn scattered_changes_share_one_chunk() {
 }
 
 #[test]
-fn few_series_leave_the_body_order() {
-    let mut target = Target::new(Rules::default());
-    let mut body = plain("m", 1000);
-    target.scrape(&body.concat());
-    for round in 0..20 {
-        for n in 0..10 {
-            body[n * 100 + round * 4 + 1] = format!("new_{round}_{n} 1\n");
-        }
-        target.scrape(&body.concat());
-    }
-    let names: Vec<&str> = target.series.layout().iter().map(|series| series.metric_name()).collect();
-    let at_end = names.iter().rev().take_while(|name| name.starts_with("new")).count();
-    assert!((10..=40).contains(&at_end), "{at_end}");
-}
-
-#[test]
 fn consecutively_added_series_share_a_chunk() {
     let mut target = Target::new(Rules::default());
     let mut body = plain("m", 600);
@@ -123,7 +167,7 @@ fn consecutively_added_series_share_a_chunk() {
         target.scrape(&body.concat());
     }
     let batch = target.scrape(&body.concat()).batches.remove(0);
-    assert_eq!(batch.layout.chunks().iter().map(|chunk| chunk.len()).collect::<Vec<_>>(), [301, 4, 211, 89]);
+    assert_eq!(batch.layout.chunks().iter().map(|chunk| chunk.len()).collect::<Vec<_>>(), [512, 93]);
 }
 
 #[test]

@@ -50,6 +50,8 @@ fn actual_result(scraped: &ScrapeOutput) -> ScrapeSummary {
 /// Formats a series in one of three spellings.
 fn line(name: u16, value: i32, spelling: u8) -> String {
     match spelling % 16 {
+        0 if name >= 80 => format!("s{name}{{pod=\"{}\",x=\"\"}} {value}\n", name % 7),
+        _ if name >= 80 => format!("s{name}{{pod=\"{}\"}} {value}\n", name % 7),
         0 => format!("s{name}{{}} {value}\n"),
         1 => format!("s{name}{{x=\"\"}} {value}\n"),
         _ => format!("s{name} {value}\n"),
@@ -58,9 +60,11 @@ fn line(name: u16, value: i32, spelling: u8) -> String {
 
 fn body() -> impl Strategy<Value = Body> {
     // Shuffled runs of consecutive series keep some lines in position and move others.
-    let run = (0_u16..60, 0_u16..20, any::<i16>()).prop_map(|(start, len, value)| {
-        (start..start + len).map(|name| (name, i32::from(value) + i32::from(name))).collect::<Vec<_>>()
-    });
+    let run = (prop_oneof![(0_u16..60, 0_u16..20), (0_u16..600, 0_u16..200)], any::<i16>()).prop_map(
+        |((start, len), value)| {
+            (start..start + len).map(|name| (name, i32::from(value) + i32::from(name))).collect::<Vec<_>>()
+        },
+    );
     prop::collection::vec(run, 0..5).prop_map(|runs| runs.concat())
 }
 

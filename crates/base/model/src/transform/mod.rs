@@ -8,89 +8,17 @@
 //! for one timestamp. So, as in Prometheus scrapes, the first sample of a timestamp wins, and staleness
 //! markers of series that are still live are dropped.
 
-use std::collections::HashMap;
+mod chunk;
+
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 
-use crate::chunk::{Chunk, ChunkBuilder, ChunkFull};
+use hashbrown::HashMap;
+
+pub use chunk::{Edit, MappedChunk, map_chunk};
+
+use crate::chunk::Chunk;
 use crate::layout::DuplicateRows;
-use crate::{Batch, Details, Labels, LabelsBuilder, Layout, Metadata, duplicates};
-
-/// An edit of one label set; `false` drops the series.
-pub type Edit<'e> = dyn FnMut(&mut LabelsBuilder) -> bool + 'e;
-
-/// The result of editing a chunk.
-#[derive(Clone, Debug)]
-pub struct MappedChunk {
-    /// The edited series. Empty if all were dropped. There are several chunks only if the edit created more
-    /// strings than one chunk can hold.
-    pub chunks: Box<[Arc<Chunk>]>,
-    /// The remaining rows of the original in order, or `None` if all remain.
-    pub rows: Option<Box<[u16]>>,
-    /// Whether the edit changed nothing, in which case `chunks` holds the original.
-    pub unchanged: bool,
-    /// The number of series that were dropped because they have more than 32,767 labels after the edit.
-    pub too_wide: u32,
-}
-
-/// Applies `edit` to every series of `chunk`.
-#[must_use]
-pub fn map_chunk(chunk: &Arc<Chunk>, edit: &mut Edit<'_>) -> MappedChunk {
-    let mut output = ChunkOutput::default();
-    let mut labels = LabelsBuilder::default();
-    let mut unchanged = true;
-    for (row, series) in chunk.iter().enumerate() {
-        labels.clear();
-        for (name, value) in series.iter() {
-            labels.set(name, value);
-        }
-        if edit(&mut labels) {
-            unchanged &= labels.iter().eq(series.iter());
-            output.push(row as u16, &labels, series.metadata()); // a chunk has at most 512 rows
-        }
-    }
-    if unchanged && output.rows.len() == chunk.len() {
-        return MappedChunk { chunks: Box::new([chunk.clone()]), rows: None, unchanged: true, too_wide: 0 };
-    }
-    output.finish(chunk.len())
-}
-
-#[derive(Default)]
-struct ChunkOutput {
-    finished: Vec<Arc<Chunk>>,
-    open: ChunkBuilder,
-    rows: Vec<u16>,
-    too_wide: u32,
-}
-
-impl ChunkOutput {
-    fn push(&mut self, row: u16, labels: &LabelsBuilder, metadata: Option<&Arc<Metadata>>) {
-        let added = self.open.push_with_metadata(labels.iter(), metadata).or_else(|ChunkFull| {
-            self.finish_chunk();
-            self.open.push_with_metadata(labels.iter(), metadata)
-        });
-        match added {
-            Ok(()) => self.rows.push(row),
-            Err(ChunkFull) => self.too_wide += 1,
-        }
-    }
-
-    fn finish_chunk(&mut self) {
-        if !self.open.is_empty() {
-            self.finished.push(Arc::new(self.open.finish()));
-        }
-    }
-
-    fn finish(mut self, len: usize) -> MappedChunk {
-        self.finish_chunk();
-        let rows = (self.rows.len() < len).then(|| self.rows.into_boxed_slice());
-        MappedChunk {
-            chunks: self.finished.into_boxed_slice(),
-            rows,
-            unchanged: false,
-            too_wide: self.too_wide,
-        }
-    }
-}
+use crate::{Batch, Details, Labels, Layout, duplicates};
 
 /// The statistics of a [`LayoutMapper`]. `size` is a gauge, and the other fields are counters.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -113,7 +41,7 @@ pub struct MapperStats {
 /// Applies one edit to batches and caches the results per chunk and per layout, so that an unchanged input
 /// layout yields the same output layout.
 ///
-/// An entry lives as long as its chunk. Dead entries are swept whenever the number of entries has doubled.
+/// An entry lives as long as its chunk. Dead entries are swept whenever the cache has grown by an eighth.
 /// The mapper can be shared between threads, which contend only during lookups.
 ///
 /// When the cache is full, existing entries stay and uncached chunks are edited again for each batch. Scrapes
@@ -379,11 +307,28 @@ impl LayoutMapper {
         mapped
     }
 
+    /// Derives the result for a chunk from that for the chunk from which it was selected, if that is cached.
+    fn derive_from_origin(&self, chunk: &Chunk) -> Option<ChunkEdit> {
+        let origin = chunk.origin()?;
+        let edited = self.state().chunks.get(&origin.chunk)?.edited.clone();
+
+        Some(match edited {
+            ChunkEdit::Unchanged => ChunkEdit::Unchanged,
+            ChunkEdit::Changed(mapped) => ChunkEdit::Changed(Arc::new(mapped.select(origin.rows))),
+        })
+    }
+
     /// Returns the result for a chunk, and whether it is cached.
     fn edited(&self, chunk: &Arc<Chunk>, edit: &mut Edit<'_>) -> (ChunkEdit, bool) {
         if let Some(edited) = self.state().cached_chunk(chunk) {
             return (edited, true);
         }
+        if let Some(edited) = self.derive_from_origin(chunk) {
+            let mut state = self.state();
+            state.stats.hits += chunk.len() as u64;
+            return state.cache_chunk(chunk, edited, self.max_series);
+        }
+
         let mapped = map_chunk(chunk, edit);
         let mut state = self.state();
         state.stats.misses += chunk.len() as u64;
@@ -406,9 +351,6 @@ impl State {
             return (cached.edited.clone(), true); // another thread was first; share its chunks
         }
         let has_capacity = |state: &Self| state.stats.size + chunk.len() <= max_series;
-        if self.chunks.len() >= self.sweep_chunks_at {
-            self.sweep();
-        }
         if !has_capacity(self) {
             self.rejections_until_sweep = self.rejections_until_sweep.saturating_sub(1);
             if self.rejections_until_sweep == 0 {
@@ -428,7 +370,8 @@ impl State {
     }
 
     fn cache_layout(&mut self, layout: &Arc<Layout>, mapped: &Arc<MappedLayout>) {
-        if self.layouts.len() >= self.sweep_layouts_at {
+        // An earlier sweep would evict the dropped chunks from which those of this layout are derived.
+        if self.layouts.len() >= self.sweep_layouts_at || self.chunks.len() >= self.sweep_chunks_at {
             self.sweep();
         }
         self.layouts
@@ -446,9 +389,14 @@ impl State {
             }
             is_alive
         });
-        self.sweep_chunks_at = (2 * self.chunks.len()).max(MIN_SWEEP);
-        self.sweep_layouts_at = (2 * self.layouts.len()).max(MIN_SWEEP);
+        self.sweep_chunks_at = next_sweep(self.chunks.len());
+        self.sweep_layouts_at = next_sweep(self.layouts.len());
     }
+}
+
+/// Returns the number of entries that triggers the next sweep.
+fn next_sweep(entries: usize) -> usize {
+    (entries + entries / 8).max(MIN_SWEEP)
 }
 
 fn address(layout: &Arc<Layout>) -> usize {
@@ -473,8 +421,14 @@ fn assemble_layout(layout: &Layout, parts: Vec<(usize, ChunkEdit)>) -> MappedLay
     }
     let all_rows_remain = parts.iter().all(|(_, edited)| edited.rows().is_none());
     let gather = (!all_rows_remain).then(|| parts.into_boxed_slice());
+
+    let edited = Layout::new(chunks);
+    let ranks = layout.ranks().map(|ranks| match &gather {
+        Some(gather) => gather_rows(ranks, gather, edited.len()),
+        None => ranks.clone(),
+    });
     MappedLayout {
-        layout: Arc::new(Layout::new(chunks)),
+        layout: Arc::new(edited.with_ranks(ranks)),
         gather,
         unchanged: false,
         distinct: OnceLock::new(),
