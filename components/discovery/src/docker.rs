@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
 use component::Target;
-use component::discovery::{Discovery, RefreshResult, check_interval};
+use component::discovery::{DiscoveredTargets, Discovery, RefreshResult, check_interval};
 use docker::{Container, Engine, Network, Networks};
 use model::LabelsBuilder;
 use model::labels::sanitized;
@@ -97,7 +97,10 @@ impl Discovery for Docker {
         match listing.await {
             Ok((containers, networks)) => {
                 let targets = self.targets(&containers, &networks).into_iter().map(Target).collect();
-                RefreshResult { targets: Some(targets), ..RefreshResult::default() }
+                RefreshResult {
+                    targets: Some(DiscoveredTargets::Listed(targets)),
+                    ..RefreshResult::default()
+                }
             }
             Err::<_, String>(error) => RefreshResult::failed(error),
         }

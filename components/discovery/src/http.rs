@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use component::discovery::{Discovery, RefreshResult, check_interval, counter};
+use component::discovery::{DiscoveredTargets, Discovery, RefreshResult, check_interval, counter};
 use net::{HttpClientConfig, HttpUrl};
 use prometheus::{IntCounter, Registry};
 use syntax::Block;
@@ -63,7 +63,10 @@ impl Discovery for Http {
 
     async fn refresh(&mut self, failures: &IntCounter) -> RefreshResult {
         match self.list.fetch().await {
-            Ok(targets) => RefreshResult { targets: Some(targets), ..RefreshResult::default() },
+            Ok(targets) => RefreshResult {
+                targets: Some(DiscoveredTargets::Listed(targets)),
+                ..RefreshResult::default()
+            },
             Err(error) => {
                 failures.inc();
                 RefreshResult::failed(error)

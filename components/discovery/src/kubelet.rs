@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use component::discovery::{Discovery, RefreshResult, check_interval};
+use component::discovery::{DiscoveredTargets, Discovery, RefreshResult, check_interval};
 use component::{Permission, PermissionScope, Target};
 use http::{Request, StatusCode};
 use http_body_util::Full;
@@ -90,7 +90,10 @@ impl Discovery for Kubelet {
                     namespaces.is_empty() || namespaces.iter().any(|name| **name == *pod.metadata.namespace)
                 };
                 let targets = pod_targets(pods.iter().filter(is_selected)).into_iter().map(Target).collect();
-                RefreshResult { targets: Some(targets), ..RefreshResult::default() }
+                RefreshResult {
+                    targets: Some(DiscoveredTargets::Listed(targets)),
+                    ..RefreshResult::default()
+                }
             }
             Err(error) => RefreshResult::failed(format!("{}: {error}", self.arguments.url)),
         }

@@ -7,7 +7,7 @@ use std::error::Error;
 use std::time::Duration;
 
 use component::Target;
-use component::discovery::{Discovery, RefreshResult, counter};
+use component::discovery::{DiscoveredTargets, Discovery, RefreshResult, counter};
 use net::{Api, Client, ClientOptions, CloudAuthConfig, HttpClientConfig, HttpUrl};
 use prometheus::{IntCounter, Registry};
 use serde_json::Value;
@@ -73,7 +73,10 @@ impl<P: Polled> Discovery for PollingDiscovery<P> {
 
     async fn refresh(&mut self, failures: &Self::Metrics) -> RefreshResult {
         match self.0.find().await {
-            Ok(targets) => RefreshResult { targets: Some(targets), ..RefreshResult::default() },
+            Ok(targets) => RefreshResult {
+                targets: Some(DiscoveredTargets::Listed(targets)),
+                ..RefreshResult::default()
+            },
             Err(error) => {
                 if let Some(failures) = failures {
                     failures.inc();

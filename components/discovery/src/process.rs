@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use component::Target;
-use component::discovery::{Discovery, RefreshResult, check_interval};
+use component::discovery::{DiscoveredTargets, Discovery, RefreshResult, check_interval};
 use model::{Labels, LabelsBuilder};
 use prometheus::Registry;
 use syntax::Block;
@@ -95,7 +95,7 @@ impl Discovery for Processes {
         let (proc, config) = (self.proc.clone(), self.arguments.discover_config.clone());
         match attribution::spawn_blocking(move || processes(&proc, &config)).await {
             Ok(Ok((processes, inaccessible))) => RefreshResult {
-                targets: Some(join_containers(processes, &self.arguments.join)),
+                targets: Some(DiscoveredTargets::Listed(join_containers(processes, &self.arguments.join))),
                 warning: match inaccessible {
                     0 => String::new(),
                     count => format!("no permission to inspect {count} processes of other users"),
@@ -228,7 +228,7 @@ mod tests {
     async fn discovers_current_process() {
         let config = "discover_config {\nuid = true\nusername = true\ncgroup_path = true\n}";
         let arguments = syntax::decode_str(config, &syntax::Scope::new()).unwrap();
-        let discovered = Processes::new(arguments).unwrap().refresh(&()).await.targets.unwrap();
+        let discovered = Processes::new(arguments).unwrap().refresh(&()).await.targets.unwrap().to_vec();
         let pid = std::process::id().to_string();
         let current = discovered.iter().find(|target| target.0.get("__process_pid__") == Some(&pid)).unwrap();
         let program = std::env::current_exe().unwrap().display().to_string();

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use attribution::spawn_blocking;
 use component::Target;
-use component::discovery::{Discovery, RefreshResult};
+use component::discovery::{DiscoveredTargets, Discovery, RefreshResult};
 use prometheus::Registry;
 use syntax::Block;
 use tail::FileSearch;
@@ -94,7 +94,7 @@ fn find(arguments: &Arguments) -> RefreshResult {
         [pattern] => format!("no files match {pattern}"),
         [first, others @ ..] => format!("no files match {first} or {} other patterns", others.len()),
     };
-    RefreshResult { targets: Some(targets), failures, warning }
+    RefreshResult { targets: Some(DiscoveredTargets::Listed(targets)), failures, warning }
 }
 
 #[cfg(test)]
@@ -122,7 +122,7 @@ mod tests {
             (result.failures.len(), result.warning),
             (1, format!("no files match {unmatched_patterns}"))
         );
-        let [Target(labels)] = &result.targets.unwrap()[..] else { panic!("expected one file") };
+        let [Target(labels)] = &result.targets.unwrap().to_vec()[..] else { panic!("expected one file") };
         assert!(labels.get("__path__").unwrap().ends_with("/a.log") && labels.get("app") == Some("a"));
     }
 }

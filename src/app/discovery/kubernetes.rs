@@ -164,7 +164,7 @@ fn peer_address(pod: &Pod, host_network: bool) -> Option<(IpAddr, Option<u16>)> 
     if !matches!(&*pod.status.phase, "Running" | "Pending") {
         return None;
     }
-    let ip = if host_network { &pod.status.host_ip } else { &pod.status.pod_ip };
+    let ip: &str = if host_network { &pod.status.host_ip } else { &pod.status.pod_ip };
     let port_annotation = pod.metadata.annotations.get(PORT_ANNOTATION).filter(|name| !name.is_empty());
     let annotated_port = match port_annotation {
         Some(name) => Some(port(pod, name, host_network)?),

@@ -11,7 +11,7 @@ use prometheus::{IntCounter, Registry};
 use syntax::Block;
 
 use component::discovery::counter;
-use component::discovery::{Discovery, RefreshResult, check_interval};
+use component::discovery::{DiscoveredTargets, Discovery, RefreshResult, check_interval};
 
 /// Discovers targets from DNS records.
 #[derive(Block, Clone, Debug, PartialEq)]
@@ -128,7 +128,7 @@ impl Discovery for Dns {
         }
         let targets =
             names.iter().filter_map(|name| self.last_targets.get(name)).flatten().cloned().collect();
-        RefreshResult { targets: Some(targets), failures, warning }
+        RefreshResult { targets: Some(DiscoveredTargets::Listed(targets)), failures, warning }
     }
 }
 

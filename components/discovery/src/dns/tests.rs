@@ -71,7 +71,7 @@ async fn dns(source: &str) -> (Dns, Zone, Metrics, Registry) {
 }
 
 fn formatted(result: &RefreshResult) -> Vec<String> {
-    result.targets.as_ref().unwrap().iter().map(|target| target.0.to_string()).collect()
+    result.targets.as_ref().unwrap().to_vec().iter().map(|target| target.0.to_string()).collect()
 }
 
 #[tokio::test]

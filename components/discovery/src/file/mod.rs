@@ -14,7 +14,7 @@ use prometheus::{GaugeVec, IntCounter, Opts, Registry};
 use syntax::Block;
 use target_groups::Document;
 
-use component::discovery::{Discovery, RefreshResult, check_interval};
+use component::discovery::{DiscoveredTargets, Discovery, RefreshResult, check_interval};
 use component::discovery::{DurationSummary, counter};
 use pattern::Pattern;
 use scan::ScanResult;
@@ -181,6 +181,6 @@ impl FileDiscovery {
             .unmatched_patterns
             .first()
             .map_or_else(String::new, |pattern| format!("no file matches {pattern:?}"));
-        RefreshResult { targets: Some(targets), failures, warning }
+        RefreshResult { targets: Some(DiscoveredTargets::Listed(targets)), failures, warning }
     }
 }

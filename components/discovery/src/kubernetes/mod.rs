@@ -4,8 +4,8 @@ mod arguments;
 
 use std::time::Duration;
 
-use component::discovery::{Discovery, RefreshResult};
-use component::{Permission, Target};
+use component::Permission;
+use component::discovery::{DiscoveredTargets, Discovery, RefreshResult};
 use kubernetes::object::{EndpointSlice, Endpoints, Ingress, Node, Pod, Service};
 use kubernetes::target::{FindTargets, Finder, wait_for_change};
 use kubernetes::{AnyView, WatchStatus};
@@ -91,13 +91,13 @@ impl Discovery for Kubernetes {
             metrics.observe(&statuses);
             let failures: Vec<String> = statuses.iter().filter_map(WatchStatus::failure).collect();
             let missing: Vec<String> = statuses.iter().filter_map(WatchStatus::missing).collect();
-            let targets: Option<Vec<_>> =
-                finder.targets().map(|targets| targets.into_iter().map(Target).collect());
+            let targets = finder.targets();
             if let Some(targets) = &targets {
                 self.targets = targets.len();
             }
             if targets.is_some() || !failures.is_empty() || !missing.is_empty() {
                 let warnings: Vec<String> = missing.into_iter().chain(finder.warnings()).collect();
+                let targets = targets.map(DiscoveredTargets::Incremental);
                 return RefreshResult { targets, failures, warning: warnings.join(", ") };
             }
             // Check again after a timeout, because a watch that stays silent is eventually reported as a

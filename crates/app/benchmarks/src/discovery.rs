@@ -49,9 +49,12 @@ pub struct DiscoveryLoad {
     /// The sources to measure.
     #[arg(long, value_enum, value_delimiter = ',', default_value = "kubernetes,http")]
     pub sources: Vec<DiscoverySource>,
-    /// Runs the agent as a cluster of one node, which includes the cost of target ownership.
+    /// Runs the agent as a cluster, which includes the cost of target ownership.
     #[arg(long)]
     pub cluster: bool,
+    /// The size of that cluster. The last node to join is measured.
+    #[arg(long, default_value_t = 1, requires = "cluster")]
+    pub nodes: usize,
 }
 
 /// The measured cost.
@@ -60,6 +63,7 @@ pub struct DiscoveryMeasurement {
     agent: &'static str,
     source: DiscoverySource,
     targets: usize,
+    owned_targets: usize,
     startup_cpu_seconds: f64,
     idle_cores: f64,
     /// Excludes the idle CPU time.
@@ -149,14 +153,18 @@ impl RunningAgent {
         dir: &Path,
         configuration: &str,
         cluster: bool,
+        seed: Option<&Self>,
     ) -> Result<Self, String> {
         let port = PortReservation::reserve().map_err(|error| error.to_string())?.number();
         let (address, file) = (format!("127.0.0.1:{port}"), dir.join("config.alloy"));
+        std::fs::create_dir_all(dir).map_err(|error| error.to_string())?;
         std::fs::write(&file, configuration).map_err(|error| error.to_string())?;
         let mut command = Command::new(&agent.binary);
         command.arg("run").args(agent.flags).arg(format!("--server.http.listen-addr={address}"));
         if cluster {
             command.arg("--cluster.enabled").arg(format!("--cluster.advertise-address={address}"));
+            command.arg(format!("--cluster.node-name=node-{port}"));
+            command.args(seed.map(|seed| format!("--cluster.join-addresses={}", seed.address)));
         }
         command.arg(format!("--storage.path={}", dir.join("data").display())).arg(file);
         let process =
@@ -195,6 +203,7 @@ pub async fn measure_discovery(
     source: DiscoverySource,
     load: &DiscoveryLoad,
 ) -> Result<DiscoveryMeasurement, String> {
+    const OWNED: &str = "prometheus_target_scrape_pool_targets";
     const SYNCS: &str = "prometheus_target_scrape_pool_sync_total";
     if load.changes == 0 || !(1..=load.targets).contains(&load.changed) {
         return Err("--changes must be at least 1, and --changed must be from 1 to --targets".to_owned());
@@ -204,9 +213,18 @@ pub async fn measure_discovery(
     pods.port.store(server.address().port(), Relaxed);
     let dir = tempfile::tempdir().map_err(|error| error.to_string())?;
     let configuration = configuration(source, load, &format!("http://{}", server.address()));
-    let running = RunningAgent::start(agent, dir.path(), &configuration, load.cluster).await?;
+
+    let mut peers = Vec::new();
+    for number in 1..load.nodes {
+        let dir = dir.path().join(number.to_string());
+        peers.push(RunningAgent::start(agent, &dir, &configuration, true, peers.first()).await?);
+    }
+    let running = RunningAgent::start(agent, dir.path(), &configuration, load.cluster, peers.first()).await?;
+
+    // Consistent hashing gives a node only about its share.
+    let share = if peers.is_empty() { 1.0 } else { 0.85 / load.nodes as f64 };
     let started = Instant::now();
-    while running.metric("prometheus_target_scrape_pool_targets").await? < load.targets as f64 {
+    while running.metric(OWNED).await? < share * load.targets as f64 {
         running.wait_for("discover all targets", started).await?;
     }
     pods.is_measuring.store(true, Relaxed);
@@ -235,6 +253,7 @@ pub async fn measure_discovery(
         agent: agent.name,
         source,
         targets: load.targets,
+        owned_targets: running.metric(OWNED).await? as usize,
         startup_cpu_seconds,
         idle_cores,
         cpu_ms_per_change: (1000.0 * cpu_seconds / load.changes as f64).round(),

@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 use kubernetes::object::Pod;
 use kubernetes::target::{FindTargets, Finder, Selection, wait_for_change};
 use kubernetes::{Access, AnyView};
-use model::Labels;
 use model::relabel::{Config, Rules};
+use model::{Labels, LabelsList};
 use testkit::kubernetes::synthetic_pod;
 
 #[global_allocator]
@@ -100,7 +100,7 @@ fn rules() -> Rules {
     Rules::new(rules).unwrap()
 }
 
-fn relabel_targets(rules: &Rules, targets: &[Labels]) -> Vec<Labels> {
+fn relabel_targets(rules: &Rules, targets: &LabelsList) -> Vec<Labels> {
     let apply = |target: &Labels| {
         let mut labels = target.to_builder();
         rules.apply(&mut labels).then(|| labels.build())

@@ -7,6 +7,7 @@ mod access;
 mod api;
 mod arguments;
 mod backoff;
+mod change_log;
 mod changes;
 mod conditions;
 mod error;

@@ -13,7 +13,7 @@ use crate::object::{Object, Resource, read};
 /// An object of any kind.
 pub(crate) type ErasedObject = Arc<dyn Any + Send + Sync>;
 /// Objects by key.
-pub(crate) type ObjectMap = BTreeMap<Box<str>, ErasedObject>;
+pub(crate) type ObjectMap = BTreeMap<Arc<str>, ErasedObject>;
 
 /// The operations that a watch needs for a kind of object.
 #[derive(Clone, Copy)]
@@ -26,7 +26,7 @@ pub(crate) struct Kind {
 
 /// An object that was read.
 pub(crate) struct ParsedObject {
-    pub key: Box<str>,
+    pub key: Arc<str>,
     pub version: Box<str>,
     pub object: ErasedObject,
 }
@@ -35,7 +35,7 @@ impl Kind {
     pub fn of<O: Object>() -> Self {
         let read = |json: &RawValue| {
             let object = read::<O>(json)?;
-            let (key, version) = (object.meta().key(), object.meta().version.0.clone());
+            let (key, version) = (object.meta().key().into(), object.meta().version.0.clone());
             Some(ParsedObject { key, version, object: Arc::new(object) })
         };
         let is_same =
@@ -76,7 +76,12 @@ impl<O: Object> Objects<O> {
 
     /// Iterates over the keys and objects.
     pub fn iter(&self) -> impl Iterator<Item = (&str, Arc<O>)> {
-        self.map.iter().filter_map(|(key, object)| Some((&**key, object.clone().downcast().ok()?)))
+        self.entries().map(|(key, object)| (&**key, object))
+    }
+
+    /// Like [`Self::iter`], with keys that other maps can share.
+    pub(crate) fn entries(&self) -> impl Iterator<Item = (&Arc<str>, Arc<O>)> {
+        self.map.iter().filter_map(|(key, object)| Some((key, object.clone().downcast().ok()?)))
     }
 
     /// Iterates over the objects.

@@ -190,7 +190,7 @@ impl Reflector {
             }
             Event::Deleted(meta) => {
                 match initial_set {
-                    Some(objects) => drop(objects.remove(&meta.key())),
+                    Some(objects) => drop(objects.remove(&*meta.key())),
                     None => self.remove(&meta.key()),
                 }
                 self.record_version(meta.version.0, initial_set);
@@ -257,14 +257,16 @@ impl Reflector {
             }
             published.events.deleted +=
                 previous.keys().filter(|key| !objects.contains_key(*key)).count() as u64;
-            published.objects = Arc::new(objects);
+            // Building the tree from sorted keys fills its nodes, whereas insertions leave them half empty.
+            published.objects = Arc::new(objects.into_iter().collect());
+            published.changes.reset();
             published.is_complete = true;
             published.last_error = None;
         });
     }
 
     /// Inserts an object. An unchanged object triggers no notification.
-    fn upsert(&self, key: Box<str>, object: ErasedObject) {
+    fn upsert(&self, key: Arc<str>, object: ErasedObject) {
         self.published.send_if_modified(|published| {
             match published.objects.get(&key) {
                 None => published.events.added += 1,
@@ -275,6 +277,7 @@ impl Reflector {
                     }
                 }
             }
+            published.changes.push(key.clone());
             Arc::make_mut(&mut published.objects).insert(key, object);
             true
         });
@@ -285,6 +288,7 @@ impl Reflector {
             let exists = published.objects.contains_key(key);
             if exists {
                 published.events.deleted += 1;
+                published.changes.push(key.into());
                 Arc::make_mut(&mut published.objects).remove(key);
             }
             exists

@@ -15,6 +15,7 @@ use tokio::time::Instant;
 
 use crate::access::{Access, HostEnvironment};
 use crate::api::Api;
+use crate::change_log::{ChangeLog, Revision};
 use crate::error::RequestError;
 use crate::object::{Object, Resource};
 use crate::objects::{Kind, ObjectMap, Objects};
@@ -61,6 +62,7 @@ impl Query {
 pub(crate) struct WatchState {
     /// The objects. During a failure, these are the last known ones.
     pub objects: Arc<ObjectMap>,
+    pub changes: ChangeLog,
     /// Whether the initial list has completed.
     pub is_complete: bool,
     /// When the watch began.
@@ -138,7 +140,7 @@ impl Watches {
             let published = published.borrow();
             (published.events, published.failures)
         };
-        View { published, query, seen, kind: PhantomData }
+        View { published, query, seen, seen_revision: Revision::default(), kind: PhantomData }
     }
 
     fn subscribe(&'static self, access: &Access, kind: Kind, query: &Query) -> watch::Receiver<WatchState> {
@@ -192,6 +194,7 @@ pub struct View<O> {
     published: watch::Receiver<WatchState>,
     query: Query,
     seen: (EventCounts, u64),
+    seen_revision: Revision,
     kind: PhantomData<fn() -> O>,
 }
 
@@ -201,6 +204,13 @@ impl<O: Object> View<O> {
     #[must_use]
     pub fn objects(&self) -> Objects<O> {
         Objects::new(self.published.borrow().objects.clone())
+    }
+
+    /// Returns the keys that have changed since the last call, or `None` if any may have. Take the snapshot of
+    /// the objects afterwards.
+    pub(crate) fn take_changed_keys(&mut self) -> Option<Vec<Arc<str>>> {
+        let changes = &self.published.borrow().changes;
+        changes.since(std::mem::replace(&mut self.seen_revision, changes.revision()))
     }
 
     /// Returns the namespace, which is empty for all namespaces.

@@ -3,6 +3,7 @@
 use model::labels::Pairs;
 use serde::{Deserialize, Deserializer};
 
+use super::Shared;
 use super::json::{nullable, pairs};
 
 /// The metadata of an object.
@@ -22,14 +23,14 @@ pub struct Meta {
     #[serde(rename = "creationTimestamp", deserialize_with = "nullable")]
     pub created: Box<str>,
     /// The labels, including those with empty values.
-    #[serde(deserialize_with = "pairs")]
-    pub labels: Pairs,
+    #[serde(deserialize_with = "shared_pairs")]
+    pub labels: Shared<Pairs>,
     /// Annotations.
-    #[serde(deserialize_with = "pairs")]
-    pub annotations: Pairs,
+    #[serde(deserialize_with = "shared_pairs")]
+    pub annotations: Shared<Pairs>,
     /// The owner that controls the object.
     #[serde(rename = "ownerReferences", deserialize_with = "controller")]
-    pub controller: Option<Box<Controller>>,
+    pub controller: Option<Shared<Controller>>,
     #[serde(rename = "resourceVersion")]
     pub(crate) version: Version,
 }
@@ -45,7 +46,7 @@ impl PartialEq for Version {
 }
 
 /// The object that controls another one, such as the ReplicaSet of a pod.
-#[derive(Debug, Default, PartialEq, Deserialize)]
+#[derive(Debug, Default, PartialEq, Eq, Hash, Deserialize)]
 #[serde(default)]
 pub struct Controller {
     /// The kind, such as `ReplicaSet`.
@@ -61,10 +62,14 @@ pub struct Controller {
     controller: bool,
 }
 
+fn shared_pairs<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Shared<Pairs>, D::Error> {
+    Ok(Box::new(pairs(deserializer)?).into())
+}
+
 /// Of an object's owners at most one is its controller.
-fn controller<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Box<Controller>>, D::Error> {
+fn controller<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Shared<Controller>>, D::Error> {
     let owners: Vec<Controller> = nullable(deserializer)?;
-    Ok(owners.into_iter().find(|owner| owner.controller).map(Box::new))
+    Ok(owners.into_iter().find(|owner| owner.controller).map(|owner| Box::new(owner).into()))
 }
 
 impl Meta {

@@ -10,6 +10,7 @@ mod meta;
 mod node;
 mod pod;
 mod service;
+mod shared;
 
 use serde::de::DeserializeOwned;
 use serde_json::value::RawValue;
@@ -23,6 +24,7 @@ pub use meta::{Controller, Meta, key};
 pub use node::Node;
 pub use pod::{Container, ContainerPort, Pod};
 pub use service::Service;
+pub use shared::Shared;
 
 /// A kind of API object.
 pub trait Object: DeserializeOwned + PartialEq + Send + Sync + 'static {

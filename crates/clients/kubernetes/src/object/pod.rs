@@ -6,7 +6,7 @@ use model::Labels;
 use serde::{Deserialize, Deserializer};
 
 use super::json::nullable;
-use super::{Meta, Object, Resource};
+use super::{Meta, Object, Resource, Shared};
 
 /// A pod.
 #[derive(Debug, Default, Deserialize)]
@@ -46,26 +46,26 @@ impl Object for Pod {
 pub struct PodSpec {
     /// Empty until it is scheduled.
     #[serde(deserialize_with = "nullable")]
-    pub node_name: Box<str>,
+    pub node_name: Shared<str>,
     /// The host name, if one is set.
     #[serde(deserialize_with = "nullable")]
-    pub hostname: Box<str>,
+    pub hostname: Shared<str>,
     /// Whether it uses the node's network.
     #[serde(deserialize_with = "nullable")]
     pub host_network: bool,
     /// Its containers.
     #[serde(deserialize_with = "nullable")]
-    pub containers: Box<[Container]>,
+    pub containers: Shared<[Container]>,
     /// The init containers, including sidecars.
     #[serde(deserialize_with = "nullable")]
-    pub init_containers: Box<[Container]>,
+    pub init_containers: Shared<[Container]>,
     /// The restart policy: `Always`, `OnFailure` or `Never`.
     #[serde(deserialize_with = "nullable")]
-    pub restart_policy: Box<str>,
+    pub restart_policy: Shared<str>,
 }
 
 /// A container.
-#[derive(Debug, Default, PartialEq, Deserialize)]
+#[derive(Debug, Default, PartialEq, Eq, Hash, Deserialize)]
 #[serde(default)]
 pub struct Container {
     /// Its name within the pod.
@@ -83,7 +83,7 @@ pub struct Container {
 }
 
 /// A port of a container.
-#[derive(Debug, Default, PartialEq, Deserialize)]
+#[derive(Debug, Default, PartialEq, Eq, Hash, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct ContainerPort {
     /// May be empty.
@@ -106,16 +106,16 @@ pub struct ContainerPort {
 pub struct PodStatus {
     /// `Pending`, `Running`, `Succeeded`, `Failed`
     #[serde(deserialize_with = "nullable")]
-    pub phase: Box<str>,
+    pub phase: Shared<str>,
     /// Its address; empty while it starts and when it was evicted.
     #[serde(rename = "podIP", deserialize_with = "nullable")]
     pub pod_ip: Box<str>,
     /// The address of its node.
     #[serde(rename = "hostIP", deserialize_with = "nullable")]
-    pub host_ip: Box<str>,
+    pub host_ip: Shared<str>,
     /// The `Ready` condition: `True`, `False` or `Unknown`. Empty if the pod has none.
     #[serde(rename = "conditions", deserialize_with = "ready")]
-    pub ready: Box<str>,
+    pub ready: Shared<str>,
     /// The statuses of its containers.
     #[serde(deserialize_with = "nullable")]
     pub container_statuses: Box<[ContainerStatus]>,
@@ -136,7 +136,7 @@ pub struct ContainerStatus {
     pub id: Box<str>,
     /// Its image with the digest, if it has one: `docker.io/library/nginx@sha256:…`
     #[serde(rename = "imageID", deserialize_with = "nullable")]
-    pub image_id: Box<str>,
+    pub image_id: Shared<str>,
     /// The exit code, or `None` if the container is running or waiting.
     #[serde(rename = "state", deserialize_with = "exit_code")]
     pub exit_code: Option<i64>,
@@ -170,8 +170,8 @@ pub struct Condition {
     pub status: Box<str>,
 }
 
-fn ready<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Box<str>, D::Error> {
+fn ready<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Shared<str>, D::Error> {
     let conditions: Vec<Condition> = nullable(deserializer)?;
     let ready = conditions.into_iter().find(|condition| &*condition.kind == "Ready");
-    Ok(ready.map(|condition| condition.status).unwrap_or_default())
+    Ok(ready.map(|condition| condition.status).unwrap_or_default().into())
 }

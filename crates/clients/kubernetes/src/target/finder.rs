@@ -5,8 +5,9 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use futures_util::future::select_all;
-use model::Labels;
+use model::{Labels, LabelsList};
 
+use super::segments::Segments;
 use super::{ObjectLookup, Related, Source};
 use crate::access::Access;
 use crate::object::{Meta, Namespace, NodeMeta, Object, Pod, Service};
@@ -54,9 +55,7 @@ impl Selection {
 /// The interface of a finder, independent of the object kind.
 pub trait FindTargets: Send {
     /// Returns all targets ordered by object name, or `None` while [`Self::refresh`] returns false.
-    fn targets(&mut self) -> Option<Vec<Labels>> {
-        self.refresh().then(|| self.groups("").flat_map(|group| group.targets.iter().cloned()).collect())
-    }
+    fn targets(&mut self) -> Option<LabelsList>;
 
     /// Rebuilds the targets of changed objects. Returns false until all initial lists have completed.
     /// Namespaces with denied access do not block the others.
@@ -86,7 +85,10 @@ pub struct Finder<S> {
     scopes: Vec<NamespaceViews<S>>,
     nodes: Option<View<NodeMeta>>,
     namespaces: Option<View<Namespace>>,
-    cached: BTreeMap<Box<str>, CachedTargets<S>>,
+    cached: BTreeMap<Arc<str>, CachedTargets<S>>,
+    segments: Segments,
+    /// The warnings about objects, by key.
+    warnings: BTreeMap<Arc<str>, String>,
 }
 
 /// The watches for one namespace, or for all namespaces.
@@ -114,16 +116,10 @@ impl<S: Source> CachedTargets<S> {
         self.related.as_deref().unwrap_or(&super::NO_RELATED)
     }
 
-    /// Rebuilds the targets if the object or a related object has changed.
-    fn update(&mut self, object: Arc<S>, lookup: &ObjectLookup) {
-        let is_same_object = Arc::ptr_eq(&self.object, &object);
-        if is_same_object && lookup.is_unused() {
-            return;
-        }
-        let related = object.related(lookup);
-        if !is_same_object || !self.related().is_identical(&related) {
-            *self = Self::new(object, related);
-        }
+    /// Returns whether the targets were derived from this version of the object and of its related objects.
+    fn is_current(&self, object: &Arc<S>, lookup: &ObjectLookup) -> bool {
+        Arc::ptr_eq(&self.object, object)
+            && (lookup.is_unused() || self.related().is_identical(&object.related(lookup)))
     }
 
     fn group(&self) -> Group<'_> {
@@ -148,49 +144,100 @@ impl<S: Source> Finder<S> {
             nodes: selection.nodes.then(|| selection.view(access, "")),
             namespaces: selection.namespace_labels.then(|| selection.view(access, "")),
             cached: BTreeMap::new(),
+            segments: Segments::default(),
+            warnings: BTreeMap::new(),
         }
     }
 
-    /// Updates the cache in place to match `objects`, which are sorted by unique key.
-    fn merge(&mut self, objects: Vec<(&str, Arc<S>)>, lookup: &ObjectLookup) {
-        let mut added: Vec<(Box<str>, CachedTargets<S>)> = Vec::new();
-        let mut removed: Vec<Box<str>> = Vec::new();
-        let mut cached = self.cached.iter_mut().peekable();
+    /// Returns whether all initial lists have completed, apart from those of forbidden namespaces.
+    fn is_ready(&self) -> bool {
+        self.nodes.as_ref().is_none_or(View::is_complete)
+            && self.namespaces.as_ref().is_none_or(View::is_complete)
+            && self.scopes.iter().any(NamespaceViews::is_complete)
+            && self.scopes.iter().all(|scope| scope.is_complete() || scope.is_forbidden())
+    }
+
+    /// Returns the keys of the changed objects, or `None` if the targets of any object may have changed.
+    fn take_changed_keys(&mut self) -> Option<Vec<Arc<str>>> {
+        fn is_unchanged<O: Object>(view: &mut Option<View<O>>) -> bool {
+            view.as_mut().is_none_or(|view| view.take_changed_keys().is_some_and(|keys| keys.is_empty()))
+        }
+
+        // Every view must advance, so nothing here may short-circuit.
+        let mut are_keys_known = is_unchanged(&mut self.nodes) & is_unchanged(&mut self.namespaces);
+        let mut keys = Vec::new();
+        for scope in &mut self.scopes {
+            let changed = scope.objects.take_changed_keys();
+            are_keys_known &=
+                changed.is_some() & is_unchanged(&mut scope.pods) & is_unchanged(&mut scope.services);
+            keys.extend(changed.into_iter().flatten());
+        }
+        are_keys_known.then_some(keys)
+    }
+
+    /// Compares the cache with all objects, and returns the keys that differ.
+    fn outdated_keys(&self, snapshots: &[Objects<S>], lookup: &ObjectLookup) -> Vec<Arc<str>> {
+        let mut objects: Vec<_> = snapshots.iter().flat_map(Objects::entries).collect();
+        if snapshots.len() > 1 {
+            objects.sort_by_key(|(key, _)| *key);
+            objects.dedup_by_key(|(key, _)| *key);
+        }
+
+        let mut outdated = Vec::new();
+        let mut cached = self.cached.iter().peekable();
         for (key, object) in objects {
             // Comparing pointers first avoids reading the keys of unchanged objects.
             while let Some((old_key, _)) =
-                cached.next_if(|(old_key, old)| !Arc::ptr_eq(&old.object, &object) && ***old_key < *key)
+                cached.next_if(|(old_key, old)| !Arc::ptr_eq(&old.object, &object) && *old_key < key)
             {
-                removed.push(old_key.clone());
+                outdated.push(old_key.clone());
             }
-            match cached.next_if(|(old_key, old)| Arc::ptr_eq(&old.object, &object) || ***old_key == *key) {
-                Some((_, old)) => old.update(object, lookup),
-                None => {
-                    let related = object.related(lookup);
-                    added.push((key.into(), CachedTargets::new(object, related)));
-                }
+
+            let old = cached.next_if(|(old_key, old)| Arc::ptr_eq(&old.object, &object) || *old_key == key);
+            if !old.is_some_and(|(_, old)| old.is_current(&object, lookup)) {
+                outdated.push(key.clone());
             }
         }
-        removed.extend(cached.map(|(key, _)| key.clone()));
-        for key in removed {
+
+        outdated.extend(cached.map(|(key, _)| key.clone()));
+        outdated
+    }
+
+    /// Updates the targets of `key`, whose object is `None` if it was deleted.
+    fn update(&mut self, key: Arc<str>, object: Option<Arc<S>>, lookup: &ObjectLookup) {
+        self.warnings.remove(&key);
+        let Some(object) = object else {
             self.cached.remove(&key);
+            return self.segments.record_removal(&key);
+        };
+
+        self.warnings.extend(object.warning().map(|warning| (key.clone(), warning)));
+        if !self.cached.get(&key).is_some_and(|cached| cached.is_current(&object, lookup)) {
+            let related = object.related(lookup);
+            self.segments.record_update(&key);
+            self.cached.insert(key, CachedTargets::new(object, related));
         }
-        self.cached.extend(added);
     }
 }
 
 impl<S: Source> FindTargets for Finder<S> {
+    fn targets(&mut self) -> Option<LabelsList> {
+        if !self.refresh() {
+            return None;
+        }
+
+        Some(self.segments.rebuild(|range| {
+            self.cached.range::<str, _>(range).flat_map(|(_, cached)| &cached.targets).cloned().collect()
+        }))
+    }
+
     fn refresh(&mut self) -> bool {
-        let cluster_wide =
-            [self.nodes.as_ref().map(View::is_complete), self.namespaces.as_ref().map(View::is_complete)];
-        if cluster_wide.contains(&Some(false)) {
+        if !self.is_ready() {
             return false;
         }
-        let (scopes, incomplete): (Vec<&NamespaceViews<S>>, Vec<_>) =
-            self.scopes.iter().partition(|scope| scope.is_complete());
-        if scopes.is_empty() || !incomplete.into_iter().all(NamespaceViews::is_forbidden) {
-            return false;
-        }
+        let changed_keys = self.take_changed_keys();
+
+        let scopes: Vec<_> = self.scopes.iter().filter(|scope| scope.is_complete()).collect();
         let lookup = ObjectLookup {
             pods: scopes.iter().filter_map(|scope| by_namespace(scope.pods.as_ref()?)).collect(),
             services: scopes.iter().filter_map(|scope| by_namespace(scope.services.as_ref()?)).collect(),
@@ -198,12 +245,11 @@ impl<S: Source> FindTargets for Finder<S> {
             namespaces: self.namespaces.as_ref().map(View::objects),
         };
         let snapshots: Vec<_> = scopes.iter().map(|scope| scope.objects.objects()).collect();
-        let mut objects: Vec<(&str, Arc<S>)> = snapshots.iter().flat_map(|objects| objects.iter()).collect();
-        if snapshots.len() > 1 {
-            objects.sort_by_key(|(key, _)| *key);
-            objects.dedup_by_key(|(key, _)| *key);
+
+        for key in changed_keys.unwrap_or_else(|| self.outdated_keys(&snapshots, &lookup)) {
+            let object = snapshots.iter().find_map(|objects| objects.get(&key));
+            self.update(key, object, &lookup);
         }
-        self.merge(objects, &lookup);
         true
     }
 
@@ -218,7 +264,7 @@ impl<S: Source> FindTargets for Finder<S> {
     }
 
     fn warnings(&self) -> Vec<String> {
-        self.cached.values().filter_map(|cached| cached.object.warning()).take(MAX_WARNINGS).collect()
+        self.warnings.values().take(MAX_WARNINGS).cloned().collect()
     }
 
     fn watches(&mut self) -> Vec<&mut dyn AnyView> {

@@ -7,6 +7,7 @@ mod finder;
 mod ingress;
 mod node;
 mod pod;
+mod segments;
 mod service;
 
 use std::collections::BTreeMap;

@@ -76,11 +76,42 @@ pub trait Discovery: Sized + Send + 'static {
     }
 }
 
+/// The targets that a refresh has found.
+#[derive(Debug)]
+pub enum DiscoveredTargets {
+    /// The component compares these with the previous ones.
+    Listed(Vec<Target>),
+    /// The source already shares the unchanged chunks with its previous list.
+    Incremental(LabelsList),
+}
+
+impl DiscoveredTargets {
+    /// Returns a list that shares its unchanged chunks with `previous`.
+    fn into_list(self, previous: &LabelsList) -> LabelsList {
+        match self {
+            Self::Listed(targets) => {
+                let labels: Vec<Labels> = targets.into_iter().map(|target| target.0).collect();
+                previous.updated(&labels)
+            }
+            Self::Incremental(list) => list,
+        }
+    }
+
+    /// Copies the targets.
+    #[must_use]
+    pub fn to_vec(&self) -> Vec<Target> {
+        match self {
+            Self::Listed(targets) => targets.clone(),
+            Self::Incremental(list) => list.iter().cloned().map(Target).collect(),
+        }
+    }
+}
+
 /// The result of a refresh.
 #[derive(Debug, Default)]
 pub struct RefreshResult {
     /// All targets, or `None` to keep the previous ones.
-    pub targets: Option<Vec<Target>>,
+    pub targets: Option<DiscoveredTargets>,
     /// Errors, each with its location and cause. The component is unhealthy while there are any.
     pub failures: Vec<String>,
     /// A warning that is appended to the health message.
@@ -183,9 +214,9 @@ impl<D: Discovery> Component for DiscoveryComponent<D> {
 
 impl<D: Discovery> DiscoveryComponent<D> {
     fn publish(&mut self, result: RefreshResult, info: &mut DebugInfo, context: &mut Context<Self>) {
-        let RefreshResult { mut targets, failures, warning } = result;
+        let RefreshResult { targets, failures, warning } = result;
         // If new arguments produce errors and no targets, keep the targets from the previous source.
-        targets = targets.filter(|discovered| {
+        let targets = targets.map(|targets| targets.into_list(&self.exported)).filter(|discovered| {
             info.former_source.is_empty() || failures.is_empty() || !discovered.is_empty()
         });
         let error = failures.join("; ");
@@ -194,8 +225,7 @@ impl<D: Discovery> DiscoveryComponent<D> {
         if let Some(targets) = targets {
             info.targets = targets.len();
             info.former_source.clear();
-            let labels: Vec<Labels> = targets.into_iter().map(|target| target.0).collect();
-            self.exported = self.exported.updated(&labels);
+            self.exported = targets;
             context.export(Exports { targets: Targets(self.exported.clone()) });
         }
         if error != info.last_error {
