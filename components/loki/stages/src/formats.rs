@@ -5,6 +5,7 @@ use std::fmt;
 use std::hash::BuildHasher as _;
 use std::ops::Range;
 use std::sync::LazyLock;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use component::BuildError;
@@ -69,6 +70,7 @@ impl Cri {
             max_size: self.max_partial_line_size_truncate.then_some(max),
             extracts_values: context.has_later_stages,
             partials: Mutex::default(),
+            may_have_partials: AtomicBool::new(false),
             flushed: context
                 .warning(flushed, "stage.cri forwarded incomplete lines; raise max_partial_lines"),
             truncated: context.warning(truncated, "stage.cri truncated a line to max_partial_line_size"),
@@ -89,6 +91,8 @@ pub(super) struct CriStage {
     extracts_values: bool,
     /// Partial lines, keyed by the hash of their labels.
     partials: Mutex<HashMap<u64, PartialLine>>,
+    /// Lets complete lines skip the lock. It changes only while the lock is held.
+    may_have_partials: AtomicBool,
     flushed: Warning,
     truncated: Warning,
     too_long: Warning,
@@ -141,7 +145,8 @@ fn parse_time(text: &str) -> Option<i64> {
 impl Stage for CriStage {
     fn run<'a>(&'a self, mut row: Row<'a>, next: &mut dyn FnMut(Row<'a>)) {
         let Some(CriFields { time, stream, is_partial, text }) = parse(&row.line) else { return next(row) };
-        let [time, text] = [time, text].map(|range| substring(&row.line, range));
+        let time = substring(&row.line, time);
+        let text = substring(&row.line, text);
         match parse_time(&time) {
             Some(parsed) => row.time = parsed,
             None if time.contains(char::is_whitespace) => return next(row),
@@ -155,8 +160,13 @@ impl Stage for CriStage {
             row.extract("content", text.clone());
         }
         row.line = text;
+        if !is_partial && !self.may_have_partials.load(Ordering::Acquire) {
+            return next(row);
+        }
+
         let mut partials = self.partials.lock();
         if !is_partial && partials.is_empty() {
+            self.may_have_partials.store(false, Ordering::Release);
             drop(partials);
             return next(row);
         }
@@ -180,6 +190,7 @@ impl Stage for CriStage {
             self.truncate(&mut row);
         }
         if is_partial && row.line.len() < MAX_LINE {
+            self.may_have_partials.store(true, Ordering::Release);
             partials.insert(
                 key,
                 PartialLine { row: row.into_owned(), started_at: started_at.unwrap_or_else(Instant::now) },

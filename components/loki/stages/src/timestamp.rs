@@ -200,16 +200,9 @@ pub fn rfc3339(text: &str) -> Option<i64> {
     let mut position = 19;
     let mut nanos = 0;
     if matches!(bytes.get(position), Some(b'.' | b',')) {
-        position += 1;
-        if !bytes.get(position)?.is_ascii_digit() {
-            return None;
-        }
-        // The weight of each digit in nanoseconds. Digits after the ninth are ignored.
-        let mut weights = [100_000_000, 10_000_000, 1_000_000, 100_000, 10_000, 1000, 100, 10, 1].iter();
-        while let Some(digit) = bytes.get(position).filter(|byte| byte.is_ascii_digit()) {
-            nanos += i64::from(digit - b'0') * weights.next().unwrap_or(&0);
-            position += 1;
-        }
+        let digits;
+        (nanos, digits) = fraction(&bytes[position + 1..])?;
+        position += 1 + digits;
     }
     let offset = match (bytes.get(position), bytes.len() - position.min(bytes.len())) {
         (Some(b'Z' | b'z'), 1) => 0,
@@ -222,6 +215,25 @@ pub fn rfc3339(text: &str) -> Option<i64> {
         _ => return None,
     };
     (seconds - offset).checked_mul(NANOS)?.checked_add(nanos)
+}
+
+/// Parses the digits after a decimal point. Returns the nanoseconds and the number of digits.
+fn fraction(bytes: &[u8]) -> Option<(i64, usize)> {
+    // Digits after the ninth are ignored.
+    const WEIGHTS: [i64; 9] = [100_000_000, 10_000_000, 1_000_000, 100_000, 10_000, 1000, 100, 10, 1];
+    let nanos = |digits: &[u8]| {
+        digits.iter().zip(WEIGHTS).map(|(digit, weight)| i64::from(digit - b'0') * weight).sum()
+    };
+
+    // Container runtimes write nine digits, for which the loops are unrolled.
+    if let Some([digits @ .., b'Z']) = bytes.first_chunk::<10>()
+        && digits.iter().fold(true, |all, byte| all & byte.is_ascii_digit())
+    {
+        return Some((nanos(digits), digits.len()));
+    }
+
+    let len = bytes.iter().take_while(|byte| byte.is_ascii_digit()).count();
+    (len > 0).then(|| (nanos(&bytes[..len]), len))
 }
 
 pub(super) struct TimestampStage {
