@@ -22,6 +22,7 @@ mod durability;
 mod examples;
 mod explain;
 mod guarantees;
+mod impaired_node;
 mod kubernetes;
 mod kubernetes_examples;
 mod loadtest;

@@ -2,7 +2,7 @@
 //! to components and exposes the membership.
 
 use std::{
-    collections::{BTreeSet, HashMap},
+    collections::{BTreeMap, BTreeSet, HashMap},
     sync::{
         Arc, OnceLock,
         atomic::{AtomicU64, Ordering},
@@ -82,6 +82,8 @@ struct Shared {
     discoveries: DiscoveryStatuses,
     next_owners: ArcSwap<HashMap<u64, NextOwner>>,
     backlogs: Mutex<BTreeSet<QueueId>>,
+    /// The queues that fail only on this node, with the problem to report.
+    impaired_queues: Mutex<BTreeMap<QueueId, String>>,
     exit_deadline: OnceLock<Instant>,
     tasks: Mutex<Vec<AbortHandle>>,
 }
@@ -171,6 +173,7 @@ impl Cluster {
             discoveries: DiscoveryStatuses::default(),
             next_owners: ArcSwap::default(),
             backlogs: Mutex::default(),
+            impaired_queues: Mutex::default(),
             exit_deadline: OnceLock::new(),
         };
         Ok(Self { shared: Arc::new(shared) })
@@ -240,6 +243,18 @@ impl Cluster {
         if has_changed {
             self.command(Input::Backlogs(backlogs.iter().copied().collect()));
         }
+    }
+
+    /// Sets or clears the `problem` of a queue that fails although it works on other nodes. With any such
+    /// queue, the node is a viewer, provided that half of the nodes work.
+    pub fn set_impairment(&self, queue: QueueId, problem: Option<String>) {
+        // The lock is held while the command is sent, so that the latest state arrives last.
+        let mut queues = self.shared.impaired_queues.lock();
+        match problem {
+            Some(problem) => queues.insert(queue, problem),
+            None => queues.remove(&queue),
+        };
+        self.command(Input::Join(JoinInput::CannotDeliver(queues.values().next().cloned())));
     }
 
     /// Sets the time by which components must have transferred their data. Only the first call counts.

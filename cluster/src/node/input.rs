@@ -58,6 +58,8 @@ pub(super) enum JoinInput {
     Participate,
     /// Whether the components are still discovering their keys.
     Discovering(bool),
+    /// Why the node cannot deliver what its peers can, if that is so.
+    CannotDeliver(Option<String>),
     /// The domains whose discovered keys are older than those of other nodes.
     Stale(StaleDomains),
     Resolved {

@@ -37,10 +37,6 @@ use crate::{
     transport::{ConnectError, DialError, wire::Nodes},
 };
 
-/// The problem that a node reports while it leaves its keys to others.
-const STALLS_REPEATEDLY: &str =
-    "this node stalls repeatedly and leaves its targets to the other nodes; check its CPU limit and memory";
-
 /// The parts of joining.
 pub(super) struct Join {
     bootstrap: Bootstrap,
@@ -90,8 +86,8 @@ impl Join {
         }
         self.resync.poll(cx);
         self.progress.emit_ring(cx, configured);
-        if let Some(is_resting) = self.readiness.update_rest(cx) {
-            self.progress.set_problem(cx, is_resting.then(|| STALLS_REPEATEDLY.to_owned()));
+        if self.readiness.update_rest(cx) {
+            self.progress.set_problem(cx, self.readiness.rest_reason().map(str::to_owned));
         }
         if let Some(event) = self.readiness.poll(cx, leaving, self.resync.is_done()) {
             self.progress.emit(cx, event);
@@ -104,6 +100,7 @@ impl Join {
             JoinInput::Participate if self.readiness.participate(cx) => self.bootstrap.restart(cx.now),
             JoinInput::Participate => {}
             JoinInput::Discovering(is_discovering) => self.readiness.set_discovering(is_discovering),
+            JoinInput::CannotDeliver(problem) => self.readiness.set_delivery_problem(problem),
             JoinInput::Stale(stale) => self.stale = stale,
             JoinInput::Resolved { index, result } => {
                 self.resolved(cx, index, result);

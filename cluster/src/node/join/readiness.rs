@@ -9,6 +9,10 @@ use crate::{
     node::{context::Context, join_event::JoinEvent},
 };
 
+/// The problem that a node reports while it leaves its keys to others.
+const STALLS_REPEATEDLY: &str =
+    "this node stalls repeatedly and leaves its targets to the other nodes; check its CPU limit and memory";
+
 /// The inputs to the node's state that are not in its record.
 pub(super) struct Readiness {
     started: Instant,
@@ -17,8 +21,9 @@ pub(super) struct Readiness {
     is_discovering: bool,
     has_logged_size_wait: bool,
     stalls: Stalls,
-    /// The node leaves its keys to others because it stalls repeatedly.
-    is_resting: bool,
+    delivery_problem: Option<String>,
+    /// Why the node leaves its keys to others, while it does.
+    rest_reason: Option<String>,
 }
 
 impl Readiness {
@@ -29,7 +34,8 @@ impl Readiness {
             is_discovering: false,
             has_logged_size_wait: false,
             stalls: Stalls::default(),
-            is_resting: false,
+            delivery_problem: None,
+            rest_reason: None,
         }
     }
 
@@ -66,26 +72,39 @@ impl Readiness {
         self.stalls.record(cx.now);
     }
 
-    /// Decides whether the node rests. Returns the new value if it has changed.
-    pub(super) fn update_rest(&mut self, cx: &Context) -> Option<bool> {
-        let should_rest = self.stalls.is_impaired(cx.now) && can_spare_this_node(cx);
-        if should_rest == self.is_resting {
-            return None;
+    pub(super) fn set_delivery_problem(&mut self, problem: Option<String>) {
+        self.delivery_problem = problem;
+    }
+
+    pub(super) fn rest_reason(&self) -> Option<&str> {
+        self.rest_reason.as_deref()
+    }
+
+    /// Decides whether the node rests, and why. Returns whether that has changed.
+    pub(super) fn update_rest(&mut self, cx: &Context) -> bool {
+        let stalls = self.stalls.is_impaired(cx.now).then_some(STALLS_REPEATEDLY);
+        let reason = stalls.or(self.delivery_problem.as_deref()).filter(|_| can_spare_this_node(cx));
+        if reason == self.rest_reason() {
+            return false;
         }
 
-        self.is_resting = should_rest;
-        if should_rest {
-            tracing::warn!("this node stalls repeatedly; leaving its targets to the other nodes");
-        } else {
-            tracing::info!("this node accepts targets again");
+        match reason {
+            Some(STALLS_REPEATEDLY) => {
+                tracing::warn!("this node stalls repeatedly; leaving its targets to the other nodes")
+            }
+            Some(cause) => {
+                tracing::warn!(cause, "this node cannot deliver; leaving its targets to the other nodes")
+            }
+            None => tracing::info!("this node accepts targets again"),
         }
-        Some(should_rest)
+        self.rest_reason = reason.map(str::to_owned);
+        true
     }
 
     /// Updates the record and returns an event to report, if any.
     pub(super) fn poll(&mut self, cx: &mut Context, leaving: bool, knows_members: bool) -> Option<JoinEvent> {
         let joined = cx.has_joined() && !cx.record.has_name_conflict();
-        let leaves_work_to_peers = self.is_resting || self.defers_to_peers(cx, knows_members);
+        let leaves_work_to_peers = self.rest_reason.is_some() || self.defers_to_peers(cx, knows_members);
         let may_participate = joined && self.wants_to_participate && !leaves_work_to_peers;
         let state = match (leaving, may_participate) {
             (true, _) => State::Terminating,
@@ -128,8 +147,8 @@ fn is_active(record: &Record) -> bool {
     record.state == State::Participant && record.ready
 }
 
-/// Returns whether at least half of the nodes work without this one. If more nodes stall, the cause is
-/// probably overload, and moving their keys would stall the rest.
+/// Returns whether at least half of the nodes work without this one. Moving the keys of more nodes
+/// would overload the rest.
 fn can_spare_this_node(cx: &Context) -> bool {
     let nodes = cx.members.alive().count() + 1;
     let active = cx.members.alive().filter(|record| is_active(record)).count();

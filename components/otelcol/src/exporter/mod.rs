@@ -37,7 +37,7 @@ use http::HeaderValue;
 use model::flow::Consume;
 use net::{BodyEncoding, CloudAuthConfig, Encoding, Http2Use, HttpClientConfig, HttpUrl};
 use sink::{
-    EndpointIdentity, EndpointState, NamedConsumer, Outputs, Poster, PosterConfig, ProbeCoverage,
+    EndpointIdentity, EndpointState, Impairment, NamedConsumer, Outputs, Poster, PosterConfig, ProbeCoverage,
     RunningDelivery, StartedEndpoint, Tolerance, Transfer, TransferScope, Transfers, Writer,
 };
 use syntax::{Block, Stability};
@@ -351,6 +351,14 @@ impl RunningDelivery for RunningEndpoint {
             drained.on_disk = drained.on_disk.saturating_sub(moved.unwrap_or(0));
         }
         drained
+    }
+
+    fn impairment(&self) -> Option<&Arc<Impairment>> {
+        self.transfer.as_ref().map(Transfer::impairment)
+    }
+
+    async fn evacuate(self) -> DrainResult {
+        Transfer::evacuate(self.transfer, self.delivery).await
     }
 
     async fn exit(self) -> DrainResult {

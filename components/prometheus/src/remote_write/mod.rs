@@ -26,8 +26,8 @@ use remote_write::{
     Retention, SendOrder, Status,
 };
 use sink::{
-    EndpointIdentity, EndpointState, Outputs, ProbeCoverage, RunningDelivery, StartedEndpoint, Transfer,
-    Transfers, Writer,
+    EndpointIdentity, EndpointState, Impairment, Outputs, ProbeCoverage, RunningDelivery, StartedEndpoint,
+    Transfer, Transfers, Writer,
 };
 use syntax::Block;
 use tokio::runtime::Handle;
@@ -221,6 +221,19 @@ impl RunningDelivery for RunningEndpoint {
             Some(ordering) if deadline.is_zero() => ordering.stop_for_replacement(self.delivery).await,
             _ => self.delivery.shutdown(deadline).await,
         }
+    }
+
+    fn impairment(&self) -> Option<&Arc<Impairment>> {
+        self.transfer.as_ref().map(Transfer::impairment)
+    }
+
+    async fn evacuate(self) -> DrainResult {
+        if let Some(ordering) = &self.ordering {
+            ordering.hold_after_transfer(&self.delivery.queue());
+        }
+
+        let (queue, _metrics) = self.delivery.into_queue();
+        Transfer::evacuate(self.transfer, queue).await
     }
 
     async fn exit(self) -> DrainResult {

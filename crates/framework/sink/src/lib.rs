@@ -16,7 +16,7 @@ mod replacement_buffer;
 mod transfer;
 mod writer;
 
-pub use self::transfer::{ProbeCoverage, Reachability, Transfer, Transfers};
+pub use self::transfer::{Impairment, ProbeCoverage, Reachability, Transfer, Transfers};
 #[doc(hidden)]
 pub use ::transfer::fuzz_frame;
 pub use counters::queue_counters;

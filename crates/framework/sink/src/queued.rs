@@ -1,11 +1,12 @@
 //! An endpoint that consists only of a queue.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use component::Metrics;
 use delivery::{Delivery, DrainResult, Payload, Status};
 
-use crate::transfer::Transfer;
+use crate::transfer::{Impairment, Transfer};
 use crate::writer::RunningDelivery;
 
 /// A queue and its endpoint's metrics, which are unregistered when it is dropped.
@@ -30,6 +31,14 @@ impl<P: Payload> RunningDelivery for QueuedEndpoint<P> {
 
     async fn shutdown(self, deadline: Duration) -> DrainResult {
         self.delivery.shutdown(deadline).await
+    }
+
+    fn impairment(&self) -> Option<&Arc<Impairment>> {
+        self.transfer.as_ref().map(Transfer::impairment)
+    }
+
+    async fn evacuate(self) -> DrainResult {
+        Transfer::evacuate(self.transfer, self.delivery).await
     }
 
     async fn exit(self) -> DrainResult {

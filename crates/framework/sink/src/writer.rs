@@ -26,6 +26,7 @@ use crate::outputs::Outputs;
 use crate::queue_dirs;
 use crate::remainder::{Amount, Remainder};
 use crate::replacement_buffer::ReplacementBuffer;
+use crate::transfer::Impairment;
 
 /// The delay before retrying an endpoint that failed to start.
 const START_RETRY_DELAY: Duration = Duration::from_secs(1);
@@ -138,6 +139,19 @@ pub trait RunningDelivery: Send + 'static {
 
     /// Stops accepting data and sends the remaining data until the deadline.
     fn shutdown(self, deadline: Duration) -> impl Future<Output = DrainResult> + Send;
+
+    /// Returns whether the endpoint fails only on this node, if it is compared with other nodes.
+    fn impairment(&self) -> Option<&Arc<Impairment>> {
+        None
+    }
+
+    /// Stops an impaired endpoint, and transfers its backlog to other nodes.
+    fn evacuate(self) -> impl Future<Output = DrainResult> + Send
+    where
+        Self: Sized,
+    {
+        self.shutdown(Duration::ZERO)
+    }
 
     /// Shuts down at process exit, within [`EXIT_DEADLINE`] unless the remaining data is transferred to other
     /// nodes.
@@ -350,7 +364,11 @@ impl<W: Writer> RunningEndpoint<W> {
         let status = self.delivery.status();
         let name = self.name.clone();
         let url = self.endpoint.url().to_string();
-        let error = Self::error_message(&status);
+        let mut error = Self::error_message(&status);
+        if error.is_empty() {
+            // An impaired endpoint has no failing requests once its node has no targets.
+            error = self.delivery.impairment().and_then(|impairment| impairment.cause()).unwrap_or_default();
+        }
         EndpointState { name, url, error, status }
     }
 }
@@ -392,6 +410,7 @@ impl<W: Writer> WriterComponent<W> {
                     if self.endpoints.len() < self.configured_count && self.last_start_attempt.elapsed() >= START_RETRY_DELAY {
                         self.reconcile(self.arguments.clone(), context.setup()).await;
                     }
+                    self.evacuate_impaired_endpoint(context.setup()).await;
                     self.writer.tick();
                     self.fail_if_crashed(context.setup());
                     self.report_health(context.setup(), orphan_warning.get());
@@ -444,6 +463,10 @@ impl<W: Writer> WriterComponent<W> {
     /// disk queue, even under a new name. It is restored if the successor cannot start. Removed endpoints
     /// drain in the background.
     async fn reconcile(&mut self, arguments: W::Arguments, setup: &Setup) {
+        // An impaired endpoint stays impaired until its successor works.
+        let _impairments: Vec<_> =
+            self.endpoints.iter().filter_map(|running| running.delivery.impairment().cloned()).collect();
+
         self.writer.flush();
         self.writer.update(&arguments);
         let configured = assign_names(W::endpoints(&arguments));
@@ -518,6 +541,42 @@ impl<W: Writer> WriterComponent<W> {
                     .await;
             };
             drop(self.draining.spawn(attribution::inherit(drain_task)));
+        }
+    }
+
+    /// Transfers the backlog of an endpoint that fails only on this node, and starts the endpoint again.
+    async fn evacuate_impaired_endpoint(&mut self, setup: &Setup) {
+        let is_due = |running: &RunningEndpoint<W>| {
+            running.delivery.impairment().is_some_and(|impairment| impairment.is_transfer_due())
+        };
+        let Some(index) = self.endpoints.iter().position(is_due) else { return };
+
+        self.writer.flush();
+        let RunningEndpoint { name, endpoint, delivery, consumer, .. } = self.endpoints.remove(index);
+        let buffer = ReplacementBuffer::new(W::MAX_BUFFERED_ROWS, self.outputs.dropped.clone());
+        self.buffers.push((name.clone(), buffer.clone()));
+        self.update_routes();
+        drop(consumer);
+
+        // Holding the impairment keeps the node from taking targets during the restart.
+        let _impairment = delivery.impairment().cloned();
+        let DrainResult { lost, .. } = delivery.evacuate().await;
+        if lost > 0 {
+            let unit = W::Payload::ROW_NAME;
+            tracing::warn!(
+                remote_name = name,
+                lost,
+                unit,
+                "data was lost because the disk queue is unusable"
+            );
+        }
+
+        // After a failure, the buffer stays, and the next tick starts the endpoint and reports any error.
+        if let Ok(running) = self.start(name, endpoint, setup) {
+            buffer.forward_to(running.consumer.clone());
+            self.buffers.pop();
+            self.endpoints.insert(index, running);
+            self.update_routes();
         }
     }
 

@@ -350,6 +350,16 @@ impl OrderingRegistration {
         queue.shutdown_for_handover(Duration::ZERO).await.drained
     }
 
+    /// Makes the restarted endpoint wait for the samples that this one is about to transfer.
+    pub(super) fn hold_after_transfer(&self, queue: &EndpointQueue) {
+        let mut sources = queue.backlog_sources().unwrap_or_default();
+        sources.extend(queue.begin_round().sources);
+        sources.sort_unstable();
+        sources.dedup();
+
+        *self.reporter.held_sources.lock() = sources;
+    }
+
     /// Notifies the peers that this node leaves with samples on its disk, so that they wait for its return.
     pub(super) async fn announce_backlog(&self) {
         let members = self.peers.cluster.peers();

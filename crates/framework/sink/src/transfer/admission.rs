@@ -12,14 +12,14 @@ use bytes::Bytes;
 use cluster::{Backlogs, DiscoveryStatus, Peer, RequestError, State};
 use delivery::{Outcome, Payload, Response};
 use futures_util::FutureExt as _;
-use futures_util::future::{BoxFuture, join_all};
+use futures_util::future::{BoxFuture, OptionFuture, join_all};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{Registered, Transfer, Transfers};
 use crate::endpoint_key::EndpointKey;
 
 /// The number of peers that repeat a probe.
-const COMPARED_PEERS: usize = 3;
+pub(super) const COMPARED_PEERS: usize = 3;
 /// How often a starting node checks whether it has found working peers.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// How often a node that cannot deliver repeats its probe.
@@ -67,7 +67,7 @@ pub(super) struct Probe {
 
 /// What the peers report about their corresponding endpoints.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum PeerVerdict {
+pub(super) enum PeerVerdict {
     Working,
     /// They have no such endpoint, and are not behind with their own.
     WorkingWithoutIt,
@@ -90,9 +90,15 @@ impl<P: Payload> Transfer<P> {
     {
         self.endpoint.probe.get_or_init(|| Probe { send: Box::new(move || probe().boxed()), coverage });
 
-        let status = self.transfers.cluster.discovery_status(&self.transfers.kinds.component);
-        let admission = self.transfers.clone().admit_node(self.endpoint.clone(), status);
-        self.admission = Some(attribution::spawn(admission).abort_handle());
+        // An impaired endpoint restarts after a transfer, and its impairment already keeps the node a viewer.
+        let admission = self.impairment.cause().is_none().then(|| {
+            let status = self.transfers.cluster.discovery_status(&self.transfers.kinds.component);
+            self.transfers.clone().admit_node(self.endpoint.clone(), status)
+        });
+        let watch = self.transfers.clone().watch(self.endpoint.clone(), self.impairment.clone());
+
+        let probing = OptionFuture::from(admission).then(|_| watch);
+        self.probing = Some(attribution::spawn(probing).abort_handle());
         self
     }
 }
@@ -102,7 +108,7 @@ impl<P: Payload> Registered<P> {
         self.probe.get().is_some_and(|probe| probe.coverage == ProbeCoverage::Complete)
     }
 
-    async fn reachability(&self) -> Reachability {
+    pub(super) async fn reachability(&self) -> Reachability {
         let Some(probe) = self.probe.get() else { return Reachability::Reached };
         match timeout(PROBE_TIMEOUT, (probe.send)()).await {
             Ok(response) => response.into(),
@@ -159,7 +165,7 @@ impl<P: Payload> Transfers<P> {
         }
     }
 
-    async fn compare(&self, key: EndpointKey, peers: &[&Peer]) -> PeerVerdict {
+    pub(super) async fn compare(&self, key: EndpointKey, peers: &[&Peer]) -> PeerVerdict {
         let kind = self.kinds.probe();
         let body = EndpointKey::encode_list(&[vec![key], self.keys()].concat());
         let responses =

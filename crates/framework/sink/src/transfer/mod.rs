@@ -2,31 +2,36 @@
 //! backlog. The `transfer` crate moves the data; this module provides the requests and their handlers.
 
 mod admission;
+mod impairment;
 mod peers;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
-use cluster::Cluster;
+use cluster::{Cluster, QueueId};
 use component::Setup;
 use delivery::{Delivery, DrainResult, Endpoint, FINAL_RESPONSE_TIMEOUT, Payload};
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
-use transfer::{Adapter, Format, ReceiveError, Receiver, Reply, Unchanged};
+use transfer::{Adapter, Format, NodeName, ReceiveError, Receiver, Reply, Unchanged};
 
 use crate::endpoint_key::{EndpointKey, TransferScope};
 use crate::writer::EXIT_DEADLINE;
 use admission::Probe;
 pub use admission::{ProbeCoverage, Reachability};
+pub use impairment::Impairment;
 use peers::{ClusterPeers, RequestKinds};
 
 /// How long a leaving endpoint sends to its receiver. The rest of the grace period is for the transfer.
 const SENDING_DEADLINE: Duration = Duration::from_secs(6);
+/// How long an impaired endpoint transfers at a time. Its input is buffered in memory meanwhile.
+const EVACUATION_DEADLINE: Duration = Duration::from_secs(8);
 
 /// The endpoints of one component that exchange backlogs with other nodes.
 pub struct Transfers<P: Payload> {
@@ -40,6 +45,7 @@ pub struct Transfers<P: Payload> {
 
 struct Registry<P: Payload> {
     endpoints: Vec<Arc<Registered<P>>>,
+    impairments: BTreeMap<QueueId, Weak<Impairment>>,
     /// Endpoints are matched by the whole list, so it must not change while the node leaves.
     is_frozen: bool,
 }
@@ -78,7 +84,11 @@ impl<P: Payload> Transfers<P> {
             kinds: RequestKinds::new(setup.id()),
             earlier_format,
             runtime: Handle::current(),
-            registry: Mutex::new(Registry { endpoints: Vec::new(), is_frozen: false }),
+            registry: Mutex::new(Registry {
+                endpoints: Vec::new(),
+                impairments: BTreeMap::new(),
+                is_frozen: false,
+            }),
         });
 
         let weak = Arc::downgrade(&transfers);
@@ -125,7 +135,25 @@ impl<P: Payload> Transfers<P> {
             self.accept_frames(&self.kinds.logs(key), key, Format::Logs);
         }
 
-        Transfer { transfers: self.clone(), endpoint, adapter, admission: None }
+        Transfer {
+            transfers: self.clone(),
+            endpoint,
+            adapter,
+            impairment: self.impairment(scope.name),
+            probing: None,
+        }
+    }
+
+    /// Returns the impairment of an endpoint, which continues if the endpoint restarts after a transfer.
+    fn impairment(&self, name: &str) -> Arc<Impairment> {
+        let queue = QueueId::new(&self.kinds.component, name);
+        let impairments = &mut self.registry.lock().impairments;
+        impairments.retain(|_, impairment| impairment.strong_count() > 0);
+
+        let existing = impairments.get(&queue).and_then(Weak::upgrade);
+        let impairment = existing.unwrap_or_else(|| Arc::new(Impairment::new(self.cluster.clone(), queue)));
+        impairments.insert(queue, Arc::downgrade(&impairment));
+        impairment
     }
 
     fn accept_frames(self: &Arc<Self>, kind: &str, key: EndpointKey, format: Format) {
@@ -167,7 +195,8 @@ pub struct Transfer<P: Payload> {
     transfers: Arc<Transfers<P>>,
     endpoint: Arc<Registered<P>>,
     adapter: Arc<dyn Adapter<P>>,
-    admission: Option<AbortHandle>,
+    impairment: Arc<Impairment>,
+    probing: Option<AbortHandle>,
 }
 
 impl<P: Payload> Transfer<P> {
@@ -185,14 +214,41 @@ impl<P: Payload> Transfer<P> {
                 .await;
         };
 
+        transfer.ship(delivery, SENDING_DEADLINE.min(available / 3), peers, until).await
+    }
+
+    /// Returns the state that shows whether the endpoint fails only on this node.
+    #[must_use]
+    pub const fn impairment(&self) -> &Arc<Impairment> {
+        &self.impairment
+    }
+
+    /// Stops an impaired endpoint, and transfers its backlog to the nodes on which it works. Returns what
+    /// remains on this node.
+    pub async fn evacuate(transfer: Option<Self>, delivery: Delivery<P>) -> DrainResult {
+        let Some(transfer) = transfer else { return delivery.shutdown(Duration::ZERO).await };
+        transfer.probing.iter().for_each(AbortHandle::abort);
+
+        let peers = transfer.peers(Some(transfer.impairment.begin_transfer()));
+        transfer.ship(delivery, Duration::ZERO, peers, Instant::now() + EVACUATION_DEADLINE).await
+    }
+
+    /// Lets the endpoint send for `sending_time`, and transfers the rest.
+    async fn ship(
+        &self,
+        delivery: Delivery<P>,
+        sending_time: Duration,
+        peers: ClusterPeers,
+        until: Instant,
+    ) -> DrainResult {
         let queue = delivery.endpoint().clone();
-        let undelivered = delivery.shutdown_for_handover(SENDING_DEADLINE.min(available / 3)).await;
+        let undelivered = delivery.shutdown_for_handover(sending_time).await;
         if undelivered.drained == DrainResult::default() {
             return undelivered.drained;
         }
 
         let started = Instant::now();
-        let shipped = transfer::ship(undelivered, &peers, &*transfer.adapter, until).await;
+        let shipped = transfer::ship(undelivered, &peers, &*self.adapter, until).await;
         tracing::info!(
             remote_name = &*queue.name,
             url = &*queue.url,
@@ -207,25 +263,31 @@ impl<P: Payload> Transfer<P> {
 
     /// Returns the nodes that stay in the cluster, if there are any.
     fn leave(&self) -> Option<ClusterPeers> {
-        let Transfers { cluster, kinds, earlier_format, registry, .. } = &*self.transfers;
-        registry.lock().is_frozen = true;
+        self.transfers.registry.lock().is_frozen = true;
 
-        let peers = ClusterPeers {
+        let peers = self.peers(None);
+        (!transfer::Peers::nodes(&peers).is_empty()).then_some(peers)
+    }
+
+    fn peers(&self, allowed: Option<Vec<NodeName>>) -> ClusterPeers {
+        let Transfers { cluster, kinds, earlier_format, .. } = &*self.transfers;
+
+        ClusterPeers {
             cluster: cluster.clone(),
             kinds: kinds.clone(),
             earlier_format: *earlier_format,
             name: self.endpoint.name.clone(),
             key: self.endpoint.key,
             own_keys: self.transfers.keys(),
-        };
-        (!transfer::Peers::nodes(&peers).is_empty()).then_some(peers)
+            allowed,
+        }
     }
 }
 
 impl<P: Payload> Drop for Transfer<P> {
     fn drop(&mut self) {
-        if let Some(admission) = &self.admission {
-            admission.abort();
+        if let Some(probing) = &self.probing {
+            probing.abort();
         }
 
         let mut registry = self.transfers.registry.lock();

@@ -68,6 +68,8 @@ pub(super) struct ClusterPeers {
     pub key: EndpointKey,
     /// All endpoints of the component on this node.
     pub own_keys: Vec<EndpointKey>,
+    /// The nodes that may receive the backlog, unless all may.
+    pub allowed: Option<Vec<NodeName>>,
 }
 
 impl ClusterPeers {
@@ -90,7 +92,8 @@ impl Peers for ClusterPeers {
 
     fn nodes(&self) -> Vec<NodeName> {
         let peers = self.cluster.peers();
-        let others = peers.iter().filter(|peer| !peer.is_self);
+        let is_allowed = |name: &str| self.allowed.as_ref().is_none_or(|nodes| nodes.contains(&name.into()));
+        let others = peers.iter().filter(|peer| !peer.is_self && is_allowed(&peer.name));
 
         // A viewer may be unable to deliver for now, but the alternative is to lose the data.
         let has_participant = others.clone().any(|peer| peer.state == State::Participant);

@@ -1,0 +1,119 @@
+//! A running node that the receiver denies, and for which no peer can relay.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+
+use futures_util::future::join_all;
+use parking_lot::Mutex;
+use prost::Message as _;
+use proto::prometheus::WriteRequest;
+use testkit::server::{Server, build_response};
+
+use crate::rollouts::{counting_target, wait_until_ready};
+use crate::support::node::{ready, start_node_in_dir};
+use crate::support::{TIMEOUT, wait_until};
+
+/// Enough for each node to own some.
+const TARGETS: usize = 24;
+
+const CONFIG: &str = r#"
+prometheus.scrape "all" {
+    targets         = encoding.from_json(sys.env("TARGETS"))
+    scrape_interval = "3s"
+    scrape_timeout  = "3s"
+    forward_to      = [prometheus.remote_write.out.receiver]
+    clustering {
+        enabled = true
+    }
+}
+
+prometheus.remote_write "out" {
+    endpoint {
+        url     = sys.env("URL")
+        headers = {"X-Api-Key" = sys.env("KEY")}
+        queue_config {
+            batch_send_deadline = "100ms"
+            max_backoff         = "500ms"
+        }
+    }
+}
+"#;
+
+/// The stored scrape numbers of each instance, in order of arrival.
+type Stored = Arc<Mutex<BTreeMap<String, Vec<u64>>>>;
+
+async fn start_receiver(is_revoked: Arc<AtomicBool>, stored: Stored) -> Server {
+    Server::start(move |request| {
+        if is_revoked.load(Relaxed) && request.headers()["x-api-key"] != "valid" {
+            return build_response(401, "the key is revoked");
+        }
+
+        let body = snap::raw::Decoder::new().decompress_vec(request.body()).unwrap();
+        let series = WriteRequest::decode(&body[..]).unwrap().timeseries;
+        for series in series.iter().filter(|series| series.labels[0].value == "scrape_number") {
+            let numbers = series.samples.iter().map(|sample| sample.value as u64);
+            stored.lock().entry(series.labels[1].value.clone()).or_default().extend(numbers);
+        }
+        build_response(204, "")
+    })
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn denied_node_gives_its_targets_and_their_backlog_to_a_peer() {
+    deny(&["first"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn denied_node_that_must_keep_its_targets_delivers_through_transfers() {
+    deny(&["first", "second"]).await;
+}
+
+/// Starts one node with a valid key and the named nodes, whose keys are revoked for a while.
+async fn deny(names: &[&str]) {
+    let dir = tempfile::tempdir().unwrap();
+    std::fs::write(dir.path().join("config.alloy"), CONFIG).unwrap();
+    let is_revoked = Arc::new(AtomicBool::new(false));
+    let stored = Stored::default();
+    let receiver = start_receiver(is_revoked.clone(), stored.clone()).await;
+    let targets = join_all((0..TARGETS).map(|_| counting_target(0))).await;
+
+    let list =
+        targets.iter().map(|(target, _)| serde_json::json!({"__address__": target.address().to_string()}));
+    let list = serde_json::Value::from_iter(list).to_string();
+    let start = |name: &str, seed: Option<&str>| {
+        let environment = [("URL", receiver.url("/write")), ("KEY", name.into()), ("TARGETS", list.clone())];
+        start_node_in_dir(dir.path(), name, seed, &[], &environment)
+    };
+    let assert_all_scrapes_arrive = async || {
+        let next_numbers: Vec<u64> = targets.iter().map(|(_, scrapes)| scrapes.load(Relaxed)).collect();
+        for ((target, _), next) in targets.iter().zip(next_numbers) {
+            let numbers = || stored.lock().get(&target.address().to_string()).cloned().unwrap_or_default();
+            wait_until("a new scrape is stored", TIMEOUT, async || numbers().contains(&next)).await;
+
+            let numbers = numbers();
+            assert_eq!(numbers, Vec::from_iter(0..numbers.len() as u64));
+        }
+    };
+
+    let (_valid, seed) = start("valid", None);
+    wait_until_ready(&seed).await;
+    let nodes: Vec<_> = names.iter().map(|name| start(name, Some(&seed))).collect();
+    let wait_until_all_ready =
+        async || join_all(nodes.iter().map(|(_, address)| wait_until_ready(address))).await;
+    wait_until_all_ready().await;
+    assert_all_scrapes_arrive().await;
+
+    is_revoked.store(true, Relaxed);
+    wait_until("a node is not ready and reports the cause", TIMEOUT, async || {
+        let responses = join_all(nodes.iter().map(|(_, address)| ready(address))).await;
+        responses.iter().any(|(status, text)| *status == 503 && text.contains("401"))
+    })
+    .await;
+    assert_all_scrapes_arrive().await;
+
+    is_revoked.store(false, Relaxed);
+    wait_until_all_ready().await;
+    assert_all_scrapes_arrive().await;
+}
