@@ -40,8 +40,8 @@ pub(super) struct Domain {
     pub(super) digest: DomainDigest,
     /// Whether the slots that a handover skips count as missed scrapes.
     pub(super) is_scheduled: bool,
-    /// Number of entries whose key is not discovered.
-    undiscovered_count: usize,
+    /// The keys that have an entry and are not discovered.
+    undiscovered: BTreeSet<u64>,
 }
 
 impl Domain {
@@ -52,13 +52,13 @@ impl Domain {
             keys: BTreeMap::new(),
             pending_keys: BTreeSet::new(),
             is_scheduled: true,
-            undiscovered_count: 0,
+            undiscovered: BTreeSet::new(),
         }
     }
 
     /// Returns the number of entries for undiscovered keys.
     pub(super) fn undiscovered_count(&self) -> usize {
-        self.undiscovered_count
+        self.undiscovered.len()
     }
 
     /// Replaces the set of discovered keys.
@@ -100,17 +100,14 @@ impl Domain {
         let by_host = cx.mutant(Mutant::PhaseByHost);
         let cluster = if by_host { &*cx.settings.me } else { cx.settings.cluster.as_str() };
         let clock = SlotClock::new(cluster, key, interval_ms);
-        let exists = self.keys.contains_key(&key);
         let entry = self.keys.entry(key).or_insert_with(|| {
             Box::new(Entry::undiscovered(cx.key_placement(&self.name, key), cx.now.mono_ms))
         });
         if entry.clock == Some(clock) {
             return;
         }
-        if exists && entry.clock.is_none() {
-            self.undiscovered_count -= 1;
-        }
         if entry.clock.replace(clock).is_none() {
+            self.undiscovered.remove(&key);
             self.digest.add(key);
         }
         entry.reschedule(cx, &self.name, key, clock);
@@ -152,7 +149,7 @@ impl Domain {
             }
             if entry.clock.take().is_some() {
                 self.digest.remove(*key);
-                self.undiscovered_count += 1;
+                self.undiscovered.insert(*key);
             }
             entry.confirmed = None;
             entry.undiscovered_by.clear();
@@ -171,7 +168,7 @@ impl Domain {
     pub(super) fn get_or_create_entry(&mut self, cx: &mut Context<'_>, key: u64) -> Option<&mut Entry> {
         if !self.keys.contains_key(&key) {
             cx.undiscovered_capacity = cx.undiscovered_capacity.checked_sub(1)?;
-            self.undiscovered_count += 1;
+            self.undiscovered.insert(key);
             let entry = Entry::undiscovered(cx.key_placement(&self.name, key), cx.now.mono_ms);
             self.keys.insert(key, Box::new(entry));
         }
@@ -215,12 +212,13 @@ impl Domain {
 
     /// Removes expired entries of undiscovered keys.
     pub(super) fn prune(&mut self, mono_ms: u64) {
-        // Only undiscovered keys expire.
-        if self.undiscovered_count == 0 {
-            return;
-        }
-        self.keys.retain(|_, entry| !entry.is_expired(mono_ms));
-        self.undiscovered_count = self.keys.values().filter(|entry| !entry.discovered()).count();
+        self.undiscovered.retain(|key| {
+            let is_expired = self.keys.get(key).is_none_or(|entry| entry.is_expired(mono_ms));
+            if is_expired {
+                self.keys.remove(key);
+            }
+            !is_expired
+        });
     }
 
     /// Releases all keys because this node is fenced.

@@ -207,6 +207,8 @@ impl Entry {
             self.trail.remove(0);
         }
         let until_ms = mono_ms.saturating_add(TRAIL_MS);
+        // Most keys of other nodes have a trail of one peer.
+        self.trail.reserve_exact(1);
         self.trail.push(Trail { peer, taken, until_ms });
         self.retain_until_ms = self.retain_until_ms.max(until_ms);
     }

@@ -206,8 +206,8 @@ impl<O: Object> View<O> {
         Objects::new(self.published.borrow().objects.clone())
     }
 
-    /// Returns the keys that have changed since the last call, or `None` if any may have. Take the snapshot of
-    /// the objects afterwards.
+    /// Returns the keys that have changed since the last call, or `None` if any may have. Take the snapshot
+    /// of the objects afterwards.
     pub(crate) fn take_changed_keys(&mut self) -> Option<Vec<Arc<str>>> {
         let changes = &self.published.borrow().changes;
         changes.since(std::mem::replace(&mut self.seen_revision, changes.revision()))

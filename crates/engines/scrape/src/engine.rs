@@ -17,6 +17,7 @@ mod release;
 mod schedule;
 mod set;
 mod statuses;
+mod target_list;
 mod task;
 #[cfg(test)]
 mod tests;
@@ -47,6 +48,7 @@ use inbox::{Command, Inbox, ReleaseRequest as ReleasedReply};
 use job::Job;
 use set::SetBuilder;
 use statuses::StatusCache;
+use target_list::TargetList;
 
 /// The dependencies of an engine.
 #[derive(Clone)]
@@ -177,8 +179,7 @@ struct JobTargets {
     job: Arc<Job>,
     discovered: LabelsList,
     builder: SetBuilder,
-    /// Sorted by key, then by ID.
-    targets: Arc<[Arc<Target>]>,
+    targets: TargetList,
     dropped: Arc<[DroppedTarget]>,
     dropped_count: usize,
     /// The longest timeout of any target so far, including removed targets whose scrape may still run.
@@ -206,7 +207,7 @@ impl Engine {
             job: job.clone(),
             discovered: LabelsList::default(),
             builder: SetBuilder::default(),
-            targets: Arc::default(),
+            targets: TargetList::default(),
             dropped: Arc::default(),
             dropped_count: 0,
             longest_timeout: Duration::ZERO,
@@ -280,10 +281,13 @@ impl Engine {
             &current.targets,
             &*self.shared.deps.slots,
         );
-        current.targets = set.targets;
-        self.shared.statuses.set_targets(current.targets.clone());
-        let timeouts = current.targets.iter().map(|target| target.timeout);
+
+        let added = set.targets.changes_since(&current.targets).added;
+        let timeouts = added.into_iter().map(|target| target.timeout);
         current.longest_timeout = timeouts.fold(current.longest_timeout, Duration::max);
+
+        current.targets = set.targets;
+        self.shared.statuses.set_targets(&current.targets);
         current.dropped = set.dropped.into();
         current.dropped_count = set.sync_result.failures.len() + set.sync_result.duplicates;
         current.collision = set.collision;
@@ -344,13 +348,21 @@ impl Engine {
     /// The targets in key order.
     #[must_use]
     pub fn targets(&self) -> Arc<[Arc<Target>]> {
-        self.shared.current.lock().targets.clone()
+        let targets = self.shared.current.lock().targets.clone();
+        targets.iter().cloned().collect()
+    }
+
+    /// Returns the targets that this node scrapes, in key order.
+    pub(crate) fn owned_targets(&self) -> Vec<Arc<Target>> {
+        let statuses = self.shared.statuses.read();
+        let owned = statuses.iter().filter(|(.., summary)| summary.is_owned);
+        owned.map(|(_, target, _)| target.clone()).collect()
     }
 
     /// Returns whether the set has a target with the same key and the same series as `target`.
     #[must_use]
     pub fn has_equivalent(&self, target: &Target) -> bool {
-        set::targets_of_key(&self.targets(), target.key).iter().any(|own| own.labels == target.labels)
+        self.shared.current.lock().targets.of_key(target.key).iter().any(|own| own.labels == target.labels)
     }
 
     /// Returns up to 1,000 dropped label sets, and their total number.
@@ -365,8 +377,8 @@ impl Engine {
     #[must_use]
     pub fn loads(&self) -> Vec<(u64, Option<u64>)> {
         let statuses = self.shared.statuses.read();
-        let owned = statuses.iter().filter(|(_, summary)| summary.is_owned);
-        owned.map(|(_, summary)| (summary.key, summary.load)).collect()
+        let owned = statuses.iter().filter(|(.., summary)| summary.is_owned);
+        owned.map(|(place, _, summary)| (place.key, summary.load)).collect()
     }
 
     /// Summarizes the job. This locks only the targets that have changed or have a problem.
@@ -375,6 +387,7 @@ impl Engine {
         let mut overview = {
             let current = self.shared.current.lock();
             JobOverview {
+                targets: current.targets.len(),
                 dropped: current.dropped_count,
                 invalid: current.invalid.clone(),
                 collision: current.collision.clone(),
@@ -382,8 +395,7 @@ impl Engine {
             }
         };
         let statuses = self.shared.statuses.read();
-        for (target, summary) in statuses.iter() {
-            overview.targets += 1;
+        for (_, target, summary) in statuses.iter() {
             if !summary.has_problem {
                 overview.owned += usize::from(summary.is_owned);
                 overview.up += usize::from(summary.is_owned && summary.is_up);
@@ -423,8 +435,8 @@ impl Engine {
         };
         let mut targets: Vec<Arc<Target>> = Vec::new();
         let statuses = self.shared.statuses.read();
-        for (target, summary) in statuses.iter() {
-            if summary.has_problem || journal.is_tracking(summary.id) {
+        for (place, target, summary) in statuses.iter() {
+            if summary.has_problem || journal.is_tracking(place.id) {
                 targets.push(target.clone());
             }
         }

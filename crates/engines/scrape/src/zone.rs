@@ -27,9 +27,7 @@ impl Engine {
     /// The zones of the targets that this node scrapes, by key.
     #[must_use]
     pub fn zones(&self) -> Vec<(u64, Arc<str>)> {
-        let targets = self.targets();
-        let owned = targets.iter().filter(|target| target.status().owned);
-        owned.filter_map(|target| Some((target.key, target.zone()?.into()))).collect()
+        self.owned_targets().iter().filter_map(|target| Some((target.key, target.zone()?.into()))).collect()
     }
 }
 

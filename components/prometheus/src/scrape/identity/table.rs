@@ -229,6 +229,10 @@ impl ClaimTable {
 
     /// Schedules queries for the claims in each bucket that differs from the coordinator's.
     pub(super) fn compare(&mut self, coordinator: &[u64]) {
+        if coordinator == self.digest {
+            return;
+        }
+
         let differs = |key: u64| coordinator.get(bucket(key)) != Some(&self.digest[bucket(key)]);
         let mismatched = self.by_claim_key.iter().filter(|(key, _)| differs(*key));
         self.unconfirmed.extend(mismatched.map(|(_, id)| *id));

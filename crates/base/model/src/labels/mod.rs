@@ -105,6 +105,13 @@ impl Labels {
     pub fn to_builder(&self) -> LabelsBuilder {
         LabelsBuilder::from_parts(self.base.as_ref(), &self.own)
     }
+
+    /// Returns whether one set is a clone of the other, without reading their labels.
+    #[inline]
+    fn is_identical(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.own, &other.own)
+            && self.base.as_ref().map(Arc::as_ptr) == other.base.as_ref().map(Arc::as_ptr)
+    }
 }
 
 /// Returns the stable hash of pairs that are sorted by name.
@@ -146,9 +153,7 @@ impl fmt::Debug for Labels {
 
 impl PartialEq for Labels {
     fn eq(&self, other: &Self) -> bool {
-        let same_base = self.base.as_ref().map(Arc::as_ptr) == other.base.as_ref().map(Arc::as_ptr);
-        (same_base && Arc::ptr_eq(&self.own, &other.own))
-            || (self.own.summary == other.own.summary && self.iter().eq(other.iter()))
+        self.is_identical(other) || (self.own.summary == other.own.summary && self.iter().eq(other.iter()))
     }
 }
 

@@ -19,7 +19,7 @@ use crate::engine::new_targets::NewTargets;
 use crate::engine::owned::OwnedTargets;
 use crate::engine::release::{PendingRelease, PendingReleases};
 use crate::engine::schedule::Schedule;
-use crate::engine::set::{difference, targets_of_key};
+use crate::engine::target_list::{TargetChanges, TargetList};
 use crate::engine::task::{ScrapeTask, forward_batches};
 use crate::engine::{Ownership, Shared, StopReason};
 use crate::handover::Handover;
@@ -50,7 +50,7 @@ pub(super) struct Driver {
     shared: Arc<Shared>,
     job: Arc<Job>,
     /// The target set, sorted by key. It excludes leaving targets.
-    targets: Arc<[Arc<Target>]>,
+    targets: TargetList,
     /// The entries by target ID. A target has none until this node first owns it.
     entries: HashMap<TargetId, ScheduleEntry>,
     /// The keys that this node owns, even those without targets in the set, each with its first unscraped
@@ -80,7 +80,7 @@ impl Driver {
         Self {
             shared,
             job,
-            targets: Arc::default(),
+            targets: TargetList::default(),
             entries: HashMap::new(),
             first_unscraped_slot: HashMap::new(),
             owned: OwnedTargets::default(),
@@ -209,10 +209,11 @@ impl Driver {
         }
     }
 
-    fn apply_targets(&mut self, job: Arc<Job>, targets: Arc<[Arc<Target>]>) {
+    fn apply_targets(&mut self, job: Arc<Job>, targets: TargetList) {
         self.syncs += 1;
         let previous = std::mem::replace(&mut self.targets, targets.clone());
-        let (mut changed, mut removed) = difference(&previous, &targets);
+        let TargetChanges { added: mut changed, removed } = targets.changes_since(&previous);
+        let mut removed: Vec<u64> = removed.iter().map(|target| target.id).collect();
         self.new_targets.update(&changed, &removed, |id| self.entries.contains_key(&id), self.now());
         if !Arc::ptr_eq(&self.job, &job) {
             // The new job may change the ownership of every target.
@@ -226,7 +227,7 @@ impl Driver {
         self.flush_if_stopped(stopped_count);
         for key in self.leaving.orphaned_keys() {
             // A target that has returned continues with its previous state.
-            if let returned @ [_, ..] = targets_of_key(&targets, key.0) {
+            if let returned @ [_, ..] = targets.of_key(key.0) {
                 apply_handovers(
                     self.leaving.take_orphans(key),
                     returned,
@@ -303,8 +304,8 @@ impl Driver {
         let latest = now + MAX_LEAVING_MS;
         let timestamp = entry.timetable.slot_start_ms(entry.timetable.next_after(now)).min(latest);
         // If the key remains, no other node will take over the removed target.
-        let awaits_takeover = self.job.config.ownership == Ownership::Assigned
-            && targets_of_key(&self.targets, key.0).is_empty();
+        let awaits_takeover =
+            self.job.config.ownership == Ownership::Assigned && self.targets.of_key(key.0).is_empty();
         if awaits_takeover {
             self.leaving.add(key, id);
         }
@@ -354,7 +355,7 @@ impl Driver {
             Vec::new()
         });
         let targets = self.targets.clone();
-        let targets = targets_of_key(&targets, key.0);
+        let targets = targets.of_key(key.0);
         if targets.is_empty() {
             return self.leaving.add_orphans(key, handovers);
         }
@@ -401,7 +402,7 @@ impl Driver {
     fn stop_scraping_key(&mut self, key: ClaimKey) {
         let targets = self.targets.clone();
         let mut stopped_count = 0;
-        for target in targets_of_key(&targets, key.0) {
+        for target in targets.of_key(key.0) {
             stopped_count += usize::from(self.stop_scraping(TargetId::of(target)));
         }
         self.flush_if_stopped(stopped_count);
@@ -438,7 +439,7 @@ impl Driver {
                 release.add(&mut entry);
             }
             release.handovers.extend(self.leaving.take_orphans(key));
-            for target in targets_of_key(&self.targets, key.0) {
+            for target in self.targets.of_key(key.0) {
                 if let Some(entry) = self.entries.get_mut(&TargetId::of(target)).filter(|entry| entry.owned) {
                     release.add(entry);
                 }

@@ -22,6 +22,19 @@ impl TargetId {
     }
 }
 
+/// The place of a target in the order of its job.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(super) struct SortKey {
+    pub key: u64,
+    pub id: u64,
+}
+
+impl SortKey {
+    pub(super) fn of(target: &Target) -> Self {
+        Self { key: target.key, id: target.id }
+    }
+}
+
 /// Distinguishes the current schedule item of a target from obsolete ones.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Generation(u64);

@@ -10,9 +10,9 @@ use tokio::sync::{Notify, oneshot};
 
 use crate::engine::ids::ClaimKey;
 use crate::engine::job::Job;
+use crate::engine::target_list::TargetList;
 use crate::engine::{ReleasedState as State, StopReason};
 use crate::slots::SlotNumber;
-use crate::target::Target;
 
 /// An ownership change for a key.
 #[derive(Debug)]
@@ -32,7 +32,7 @@ pub(super) struct ReleaseRequest {
 /// A job's arguments and targets.
 pub(super) struct TargetUpdate {
     pub(super) job: Arc<Job>,
-    pub(super) targets: Arc<[Arc<Target>]>,
+    pub(super) targets: TargetList,
 }
 
 #[derive(Default)]
@@ -61,7 +61,7 @@ pub(super) struct Inbox {
 }
 
 impl Inbox {
-    pub(super) fn set_targets(&self, job: Arc<Job>, targets: Arc<[Arc<Target>]>) {
+    pub(super) fn set_targets(&self, job: Arc<Job>, targets: TargetList) {
         self.update(|pending| pending.target_update = Some(TargetUpdate { job, targets }));
     }
 

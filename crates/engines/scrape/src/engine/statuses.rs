@@ -1,18 +1,19 @@
-//! A compact copy of each target's status, so that periodic checks lock only the targets that have changed
-//! or that have a problem.
+//! A compact copy of the status of each target that this node scrapes or has scraped, so that periodic checks
+//! lock only the targets that have changed or that have a problem.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use hashbrown::HashSet;
 use parking_lot::{Mutex, MutexGuard};
 
+use crate::engine::ids::SortKey;
+use crate::engine::target_list::TargetList;
 use crate::target::{Health, Target, TargetStatus};
 
 /// The part of a target's status that periodic checks read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct StatusSummary {
-    pub(super) key: u64,
-    pub(super) id: u64,
     /// The load in samples per minute, if the last scrape succeeded.
     pub(super) load: Option<u64>,
     pub(super) is_owned: bool,
@@ -22,8 +23,11 @@ pub(super) struct StatusSummary {
 }
 
 impl StatusSummary {
-    fn read(target: &Target) -> Self {
-        target.status.read(|status| Self::new(target, status))
+    /// Returns `None` if this node neither owns the target nor has scraped it.
+    fn read(target: &Target) -> Option<Self> {
+        target.status.read(|status| {
+            (status.owned || status.health != Health::Unknown).then(|| Self::new(target, status))
+        })
     }
 
     fn new(target: &Target, status: &TargetStatus) -> Self {
@@ -32,8 +36,6 @@ impl StatusSummary {
             || status.backpressure.is_some()
             || target.label_warning.is_some();
         Self {
-            key: target.key,
-            id: target.id,
             load: status.load_per_minute(target.interval),
             is_owned: status.owned,
             is_up: status.health == Health::Up,
@@ -45,15 +47,21 @@ impl StatusSummary {
 /// The targets of a job with their summaries.
 #[derive(Default)]
 pub(super) struct SummarizedTargets {
-    /// Sorted by key, then by ID.
-    targets: Arc<[Arc<Target>]>,
-    /// One for each target, in the same order.
-    summaries: Vec<StatusSummary>,
+    targets: TargetList,
+    summaries: BTreeMap<SortKey, (Arc<Target>, StatusSummary)>,
 }
 
 impl SummarizedTargets {
-    pub(super) fn iter(&self) -> impl Iterator<Item = (&Arc<Target>, &StatusSummary)> {
-        self.targets.iter().zip(&self.summaries)
+    /// Iterates over the targets that have a summary, in order.
+    pub(super) fn iter(&self) -> impl Iterator<Item = (SortKey, &Arc<Target>, &StatusSummary)> {
+        self.summaries.iter().map(|(place, (target, summary))| (*place, target, summary))
+    }
+
+    fn refresh(&mut self, target: &Arc<Target>) {
+        match StatusSummary::read(target) {
+            Some(summary) => self.summaries.insert(SortKey::of(target), (target.clone(), summary)),
+            None => self.summaries.remove(&SortKey::of(target)),
+        };
     }
 }
 
@@ -73,37 +81,27 @@ impl StatusCache {
     }
 
     /// Replaces the targets, and reads the status of those that are new or changed.
-    pub(super) fn set_targets(&self, targets: Arc<[Arc<Target>]>) {
+    pub(super) fn set_targets(&self, targets: &TargetList) {
         let mut current = self.read();
-        let mut summaries = Vec::with_capacity(targets.len());
-        {
-            let mut previous = current.iter().peekable();
-            for target in targets.iter() {
-                // Comparing pointers first avoids reading unchanged targets.
-                let is_replaced = |(old, summary): &(&Arc<Target>, &StatusSummary)| {
-                    !Arc::ptr_eq(old, target) && (summary.key, summary.id) <= (target.key, target.id)
-                };
-                while previous.next_if(is_replaced).is_some() {}
-                summaries.push(match previous.next_if(|(old, _)| Arc::ptr_eq(old, target)) {
-                    Some((_, summary)) => *summary,
-                    None => StatusSummary::read(target),
-                });
-            }
+        let previous = std::mem::replace(&mut current.targets, targets.clone());
+        let changes = targets.changes_since(&previous);
+
+        for target in changes.removed {
+            current.summaries.remove(&SortKey::of(target));
         }
-        *current = SummarizedTargets { targets, summaries };
+        for target in changes.added {
+            current.refresh(target);
+        }
     }
 
     /// Updates the outdated summaries and returns all of them.
     pub(super) fn read(&self) -> MutexGuard<'_, SummarizedTargets> {
         let mut current = self.current.lock();
         let outdated = std::mem::take(&mut *self.outdated.lock());
-        let SummarizedTargets { targets, summaries } = &mut *current;
-        for key in outdated {
-            let first = summaries.partition_point(|summary| summary.key < key);
-            let of_key = summaries[first..].iter_mut().take_while(|summary| summary.key == key);
-            for (summary, target) in of_key.zip(&targets[first..]) {
-                *summary = StatusSummary::read(target);
-            }
+
+        let targets = current.targets.clone();
+        for target in outdated.into_iter().flat_map(|key| targets.of_key(key)) {
+            current.refresh(target);
         }
         current
     }
@@ -142,11 +140,13 @@ mod tests {
                 if action > 0 {
                     cache.invalidate(all[index].key);
                 }
-                let targets: Arc<[Arc<Target>]> =
+                let targets: Vec<Arc<Target>> =
                     all.iter().filter(|target| (members >> target.id) & 1 == 1).cloned().collect();
-                let expected: Vec<_> = targets.iter().map(|target| StatusSummary::read(target)).collect();
-                cache.set_targets(targets);
-                let cached = cache.read().summaries.clone();
+                let summarize = |target: &Arc<Target>| Some((target.id, StatusSummary::read(target)?));
+                let expected: Vec<_> = targets.iter().filter_map(summarize).collect();
+
+                cache.set_targets(&TargetList::default().updated(&HashSet::new(), targets));
+                let cached: Vec<_> = cache.read().iter().map(|(place, _, summary)| (place.id, *summary)).collect();
                 prop_assert_eq!(cached, expected);
             }
         }

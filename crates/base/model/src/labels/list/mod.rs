@@ -1,5 +1,7 @@
-//! Lists of label sets in shared immutable chunks, and a cache of results by chunk identity. Together they
-//! limit the work for a changed list of targets to the targets that changed (ADR 40).
+//! Lists of label sets in shared immutable chunks. They limit the work for a changed list of targets to the
+//! targets that changed (ADR 40).
+
+mod cache;
 
 use std::fmt;
 use std::sync::Arc;
@@ -7,6 +9,7 @@ use std::sync::Arc;
 use hashbrown::{HashMap, HashSet};
 
 use super::Labels;
+pub use cache::ListCache;
 
 /// The average number of label sets per chunk. An update visits every chunk, and every member of a changed
 /// chunk, so this balances the two for about 100 changes among 100,000 targets.
@@ -124,86 +127,6 @@ impl fmt::Debug for LabelsList {
     }
 }
 
-/// The results of a function for the members of one chunk.
-struct MappedChunk<T> {
-    input: LabelsChunk,
-    /// The position in `input` of each output. Dropped members cost no memory.
-    positions: Box<[u8]>,
-    outputs: Arc<[T]>,
-}
-
-impl<T> MappedChunk<T> {
-    fn new(input: &LabelsChunk, mut map: impl FnMut(&Labels) -> Option<T>) -> Self {
-        let results =
-            (0..=u8::MAX).zip(input.iter()).filter_map(|(position, labels)| Some((position, map(labels)?)));
-        let (positions, outputs): (Vec<u8>, Vec<T>) = results.unzip();
-
-        // Most jobs keep no member of most chunks, and the empty default needs no allocation.
-        let outputs = if outputs.is_empty() { Arc::default() } else { outputs.into() };
-        Self { input: input.clone(), positions: positions.into(), outputs }
-    }
-
-    /// Iterates over the members with their results.
-    fn results(&self) -> impl Iterator<Item = (&Labels, Option<&T>)> {
-        let mut outputs = self.positions.iter().zip(self.outputs.iter()).peekable();
-        (0..=u8::MAX).zip(self.input.iter()).map(move |(position, labels)| {
-            (labels, outputs.next_if(|(other, _)| **other == position).map(|(_, output)| output))
-        })
-    }
-}
-
-/// The results of a function for the members of a [`LabelsList`]. It holds only those of the latest list.
-pub struct ListCache<T> {
-    chunks: Vec<MappedChunk<T>>,
-}
-
-impl<T> Default for ListCache<T> {
-    fn default() -> Self {
-        Self { chunks: Vec::new() }
-    }
-}
-
-impl<T: Clone> ListCache<T> {
-    /// Replaces the results with those for `list`. `map` is called only for label sets that the previous
-    /// list lacked, and for duplicates. Call [`Self::clear`] first if `map` has changed.
-    pub fn update(&mut self, list: &LabelsList, mut map: impl FnMut(&Labels) -> Option<T>) {
-        let mut previous: HashMap<usize, MappedChunk<T>> =
-            self.chunks.drain(..).map(|mapped| (identity(&mapped.input), mapped)).collect();
-        let reused: Vec<_> = list.chunks.iter().map(|chunk| previous.remove(&identity(chunk))).collect();
-
-        // Most members of a replaced chunk reappear in its successor.
-        let mut known = HashMap::with_capacity(previous.values().map(|mapped| mapped.input.len()).sum());
-        known.extend(previous.values().flat_map(MappedChunk::results));
-        let mut result = |labels: &Labels| match known.get(&labels) {
-            Some(&cached) => cached.cloned(),
-            None => map(labels),
-        };
-
-        let chunks = list.chunks.iter().zip(reused);
-        self.chunks = chunks
-            .map(|(chunk, reused)| reused.unwrap_or_else(|| MappedChunk::new(chunk, &mut result)))
-            .collect();
-    }
-
-    /// Discards all results.
-    pub fn clear(&mut self) {
-        self.chunks.clear();
-    }
-
-    /// Iterates over the results in list order, without those that were `None`.
-    pub fn iter(&self) -> impl Iterator<Item = &T> {
-        self.chunks.iter().flat_map(|mapped| mapped.outputs.iter())
-    }
-}
-
-impl ListCache<Labels> {
-    /// Returns the results as a list. An unchanged input chunk yields the same chunk as before.
-    #[must_use]
-    pub fn to_list(&self) -> LabelsList {
-        LabelsList::from_chunks(self.chunks.iter().map(|mapped| &mapped.outputs))
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
@@ -280,7 +203,15 @@ mod tests {
                 list = updated;
                 previous_items.clone_from(&items);
 
-                first.update(&LabelsList::concat(&[list.clone(), fixed.clone(), list.clone()]), halve);
+                let input = LabelsList::concat(&[list.clone(), fixed.clone(), list.clone()]);
+                let mut created: Vec<Labels> = first.iter().cloned().collect();
+                let mut discarded =
+                    first.update(&input, |labels| halve(labels).inspect(|result| created.push(result.clone())));
+                discarded.extend(first.iter().cloned());
+                created.sort();
+                discarded.sort();
+                prop_assert_eq!(created, discarded, "each result is either kept or discarded");
+
                 second.update(&first.to_list(), halve);
                 let all = items.iter().chain(fixed.iter()).chain(&items);
                 let expected: Vec<Labels> = all.filter_map(|input| halve(&halve(input)?)).collect();
