@@ -24,7 +24,7 @@ prometheus.scrape "all" {
     scrape_timeout  = "3s"
     forward_to      = [prometheus.remote_write.out.receiver]
     clustering {
-        enabled = true
+        enabled = sys.env("CLUSTERED") == "true"
     }
 }
 
@@ -45,8 +45,9 @@ type Stored = Arc<Mutex<BTreeMap<String, Vec<u64>>>>;
 
 async fn start_receiver(is_revoked: Arc<AtomicBool>, stored: Stored) -> Server {
     Server::start(move |request| {
-        if is_revoked.load(Relaxed) && request.headers()["x-api-key"] != "valid" {
-            return build_response(401, "the key is revoked");
+        let key = &request.headers()["x-api-key"];
+        if is_revoked.load(Relaxed) && key != "valid" {
+            return build_response(if key == "throttled" { 429 } else { 401 }, "the key is revoked");
         }
 
         let body = snap::raw::Decoder::new().decompress_vec(request.body()).unwrap();
@@ -62,16 +63,28 @@ async fn start_receiver(is_revoked: Arc<AtomicBool>, stored: Stored) -> Server {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn denied_node_gives_its_targets_and_their_backlog_to_a_peer() {
-    deny(&["first"]).await;
+    deny(&["first"], Scraper::Cluster).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn denied_node_that_must_keep_its_targets_delivers_through_transfers() {
-    deny(&["first", "second"]).await;
+    deny(&["first", "second"], Scraper::Cluster).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn backlog_of_a_denied_node_avoids_a_throttled_peer() {
+    deny(&["first", "throttled"], Scraper::Node("first")).await;
+}
+
+/// What scrapes the targets.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Scraper<'a> {
+    Cluster,
+    Node(&'a str),
 }
 
 /// Starts one node with a valid key and the named nodes, whose keys are revoked for a while.
-async fn deny(names: &[&str]) {
+async fn deny(names: &[&str], scraper: Scraper<'_>) {
     let dir = tempfile::tempdir().unwrap();
     std::fs::write(dir.path().join("config.alloy"), CONFIG).unwrap();
     let is_revoked = Arc::new(AtomicBool::new(false));
@@ -83,7 +96,14 @@ async fn deny(names: &[&str]) {
         targets.iter().map(|(target, _)| serde_json::json!({"__address__": target.address().to_string()}));
     let list = serde_json::Value::from_iter(list).to_string();
     let start = |name: &str, seed: Option<&str>| {
-        let environment = [("URL", receiver.url("/write")), ("KEY", name.into()), ("TARGETS", list.clone())];
+        let is_clustered = scraper == Scraper::Cluster;
+        let list = if is_clustered || scraper == Scraper::Node(name) { &list } else { "[]" };
+        let environment = [
+            ("URL", receiver.url("/write")),
+            ("KEY", name.into()),
+            ("TARGETS", list.into()),
+            ("CLUSTERED", is_clustered.to_string()),
+        ];
         start_node_in_dir(dir.path(), name, seed, &[], &environment)
     };
     let assert_all_scrapes_arrive = async || {

@@ -34,6 +34,11 @@ pub trait Peers: Sync {
     /// Returns the other nodes that stay in the cluster.
     fn nodes(&self) -> Vec<NodeName>;
 
+    /// Returns whether a node that [`Peers::nodes`] lacks may return soon, as after a stall or a crash.
+    fn expects_return(&self) -> bool {
+        false
+    }
+
     /// Returns the nodes that take over `source`, in order of preference.
     fn next_owners(&self, source: u64) -> Vec<NodeName>;
 

@@ -148,9 +148,11 @@ impl<P: Payload, T: Peers> Shipment<'_, P, T> {
 
     /// Returns the nodes to send to. There are none once the transfer must end.
     async fn recipients(&mut self) -> Vec<NodeName> {
-        let mut nodes = self.peers.nodes();
-        self.rejecting.retain(|node| nodes.contains(node));
-        nodes.retain(|node| !self.rejecting.contains(node));
+        let mut nodes = self.willing_nodes();
+        while nodes.is_empty() && self.peers.expects_return() && Instant::now() < self.until {
+            sleep(BUSY_DELAY).await;
+            nodes = self.willing_nodes();
+        }
 
         if !nodes.is_empty() && nodes.iter().all(|node| self.busy.contains(node)) {
             self.busy.clear();
@@ -158,6 +160,14 @@ impl<P: Payload, T: Peers> Shipment<'_, P, T> {
         }
 
         nodes.retain(|node| !self.busy.contains(node) && Instant::now() < self.until);
+        nodes
+    }
+
+    /// Returns the nodes that have not rejected the transfer since they joined.
+    fn willing_nodes(&mut self) -> Vec<NodeName> {
+        let mut nodes = self.peers.nodes();
+        self.rejecting.retain(|node| nodes.contains(node));
+        nodes.retain(|node| !self.rejecting.contains(node));
         nodes
     }
 

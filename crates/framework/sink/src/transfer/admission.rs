@@ -3,14 +3,14 @@
 //!
 //! A probe is a request without data. Receivers treat those in many ways, so only a difference between nodes
 //! counts. The peer request lists the key of the endpoint, and then all keys of its component. The response
-//! is one byte, which is 1 if the corresponding endpoint works.
+//! is one byte, the [`ProbeReply`] of the corresponding endpoint.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use cluster::{Backlogs, DiscoveryStatus, Peer, RequestError, State};
-use delivery::{Outcome, Payload, Response};
+use delivery::{Activity, Outcome, Payload, Response};
 use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, OptionFuture, join_all};
 use tokio::time::{Instant, sleep, timeout};
@@ -65,9 +65,18 @@ pub(super) struct Probe {
     coverage: ProbeCoverage,
 }
 
+/// The state of an endpoint, as its node reports it to a peer.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum ProbeReply {
+    Fails = 0,
+    Works = 1,
+    /// It reaches the receiver, but is throttled, or its requests with data fail.
+    Blocked = 2,
+}
+
 /// What the peers report about their corresponding endpoints.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum PeerVerdict {
+enum PeerVerdict {
     Working,
     /// They have no such endpoint, and are not behind with their own.
     WorkingWithoutIt,
@@ -109,10 +118,18 @@ impl<P: Payload> Registered<P> {
     }
 
     pub(super) async fn reachability(&self) -> Reachability {
-        let Some(probe) = self.probe.get() else { return Reachability::Reached };
+        self.send_probe().await.0
+    }
+
+    /// Returns the result of a probe, and the status of its response, if there was one.
+    async fn send_probe(&self) -> (Reachability, Option<u16>) {
+        let Some(probe) = self.probe.get() else { return (Reachability::Reached, None) };
         match timeout(PROBE_TIMEOUT, (probe.send)()).await {
-            Ok(response) => response.into(),
-            Err(_) => Reachability::Unreachable(format!("no response within {} s", PROBE_TIMEOUT.as_secs())),
+            Ok(response @ Response { status, .. }) => (response.into(), Some(status)),
+            Err(_) => {
+                let cause = format!("no response within {} s", PROBE_TIMEOUT.as_secs());
+                (Reachability::Unreachable(cause), None)
+            }
         }
     }
 }
@@ -165,13 +182,23 @@ impl<P: Payload> Transfers<P> {
         }
     }
 
-    pub(super) async fn compare(&self, key: EndpointKey, peers: &[&Peer]) -> PeerVerdict {
-        let kind = self.kinds.probe();
+    /// Lets `peer` probe the endpoint that corresponds to `key`.
+    pub(super) async fn request_probe(
+        &self,
+        key: EndpointKey,
+        peer: &Peer,
+    ) -> Result<ProbeReply, RequestError> {
         let body = EndpointKey::encode_list(&[vec![key], self.keys()].concat());
-        let responses =
-            join_all(peers.iter().map(|peer| self.cluster.request(&peer.name, &kind, body.clone()))).await;
+        let response = self.cluster.request(&peer.name, &self.kinds.probe(), body).await?;
 
-        if responses.iter().flatten().any(|response| response[..] == [1]) {
+        let reply =
+            [ProbeReply::Works, ProbeReply::Blocked].into_iter().find(|reply| response[..] == [*reply as u8]);
+        Ok(reply.unwrap_or(ProbeReply::Fails))
+    }
+
+    async fn compare(&self, key: EndpointKey, peers: &[&Peer]) -> PeerVerdict {
+        let responses = join_all(peers.iter().map(|peer| self.request_probe(key, peer))).await;
+        if responses.iter().flatten().any(|reply| *reply != ProbeReply::Fails) {
             return PeerVerdict::Working;
         }
 
@@ -194,24 +221,33 @@ impl<P: Payload> Transfers<P> {
             async move {
                 // The handler runs on the runtime that sends heartbeats.
                 let transfers = transfers.ok_or("the component has stopped")?;
-                let works = transfers.runtime.spawn(transfers.clone().probe_for_peer(request)).await;
+                let reply = transfers.runtime.spawn(transfers.clone().probe_for_peer(request)).await;
 
-                let works = works.ok().flatten().ok_or("the component has no such endpoint on this node")?;
-                Ok(vec![u8::from(works)].into())
+                let reply = reply.ok().flatten().ok_or("the component has no such endpoint on this node")?;
+                Ok(vec![reply as u8].into())
             }
         });
     }
 
-    /// Returns whether the endpoint that corresponds to that of a peer works, if there is one.
-    async fn probe_for_peer(self: Arc<Self>, request: Bytes) -> Option<bool> {
+    /// Probes the endpoint that corresponds to that of a peer, if there is one.
+    async fn probe_for_peer(self: Arc<Self>, request: Bytes) -> Option<ProbeReply> {
         let peer_keys = EndpointKey::decode_list(&request);
         let (peer_key, peer_keys) = peer_keys.split_first()?;
         let key = peer_key.counterpart(peer_keys, &self.keys())?;
         let endpoint = self.registry.lock().endpoints.iter().rfind(|endpoint| endpoint.key == key)?.clone();
 
-        let is_used =
-            endpoint.has_complete_probe() || endpoint.queue.upgrade()?.status().delivered_at.is_some();
-        Some(is_used && endpoint.reachability().await == Reachability::Reached)
+        let queue = endpoint.queue.upgrade()?;
+        let is_used = endpoint.has_complete_probe() || queue.status().delivered_at.is_some();
+        if !is_used {
+            return Some(ProbeReply::Fails);
+        }
+
+        Some(match endpoint.send_probe().await {
+            (Reachability::Denied(_) | Reachability::Unreachable(_), _) => ProbeReply::Fails,
+            (Reachability::Reached, Some(429)) => ProbeReply::Blocked,
+            (Reachability::Reached, _) if queue.activity() == Activity::Failing => ProbeReply::Blocked,
+            (Reachability::Reached, _) => ProbeReply::Works,
+        })
     }
 }
 

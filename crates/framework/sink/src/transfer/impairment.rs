@@ -17,7 +17,7 @@ use rand::seq::SliceRandom as _;
 use tokio::time::sleep;
 use transfer::NodeName;
 
-use super::admission::{COMPARED_PEERS, PeerVerdict};
+use super::admission::{COMPARED_PEERS, ProbeReply};
 use super::{Reachability, Registered, Transfers};
 use crate::endpoint_key::EndpointKey;
 
@@ -157,7 +157,7 @@ impl<P: Payload> Transfers<P> {
         let checks = peers.into_iter().take(COMPARED_PEERS).map(|peer| async move {
             let keys = self.cluster.request(&peer.name, &self.kinds.endpoints(), Bytes::new()).await.ok()?;
             let works = EndpointKey::decode_list(&keys).contains(&key)
-                && self.compare(key, &[peer]).await == PeerVerdict::Working;
+                && self.request_probe(key, peer).await.ok()? == ProbeReply::Works;
             works.then(|| peer.name.as_str().into())
         });
         let working: Vec<NodeName> = join_all(checks).await.into_iter().flatten().collect();

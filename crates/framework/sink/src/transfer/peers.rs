@@ -1,11 +1,16 @@
 //! The peer requests of a transfer: finding the corresponding endpoint on another node, and sending it
 //! frames.
 
+use std::time::Duration;
+
 use bytes::{BufMut as _, Bytes};
 use cluster::{Cluster, RequestError, State};
 use transfer::{Format, NodeName, Peers, Reply, SendError};
 
 use crate::endpoint_key::EndpointKey;
+
+/// How long a transfer that has run out of recipients waits for a lost node.
+const RETURN_WINDOW: Duration = Duration::from_secs(30);
 
 /// The kinds of a component's peer requests.
 #[derive(Clone)]
@@ -99,6 +104,11 @@ impl Peers for ClusterPeers {
         let has_participant = others.clone().any(|peer| peer.state == State::Participant);
         let state = if has_participant { State::Participant } else { State::Viewer };
         others.filter(|peer| peer.state == state).map(|peer| peer.name.as_str().into()).collect()
+    }
+
+    fn expects_return(&self) -> bool {
+        // A node that keeps running can transfer later.
+        self.allowed.is_none() && self.cluster.lost_nodes().iter().any(|node| node.ago < RETURN_WINDOW)
     }
 
     fn next_owners(&self, source: u64) -> Vec<NodeName> {

@@ -137,6 +137,10 @@ impl Peers for MockPeers {
         running.map(|name| (*name).into()).collect()
     }
 
+    fn expects_return(&self) -> bool {
+        self.nodes().len() < self.nodes.len()
+    }
+
     fn next_owners(&self, _: u64) -> Vec<NodeName> {
         Vec::new()
     }
@@ -185,6 +189,13 @@ async fn full_nodes_are_skipped_and_the_rest_stays_on_disk() {
 #[tokio::test(start_paused = true)]
 async fn node_that_stops_during_a_transfer_is_used_again_after_its_restart() {
     let nodes = [("full", Some(Node::new(5))), ("restarting", Some(Node::new(100)))];
+    let mock = MockPeers { restart: Some(("restarting", OnceLock::new())), ..MockPeers::new(nodes) };
+    assert_eq!(mock.transfer().await, (12, 0));
+}
+
+#[tokio::test(start_paused = true)]
+async fn transfer_waits_for_its_only_recipient_to_return() {
+    let nodes = [("restarting", Some(Node::new(100)))];
     let mock = MockPeers { restart: Some(("restarting", OnceLock::new())), ..MockPeers::new(nodes) };
     assert_eq!(mock.transfer().await, (12, 0));
 }
