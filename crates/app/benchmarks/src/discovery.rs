@@ -52,7 +52,7 @@ pub struct DiscoveryLoad {
     /// Runs the agent as a cluster, which includes the cost of target ownership.
     #[arg(long)]
     pub cluster: bool,
-    /// The size of that cluster. The last node to join is measured.
+    /// The size of that cluster. The last node to join is measured. Only for the source `kubernetes`.
     #[arg(long, default_value_t = 1, requires = "cluster")]
     pub nodes: usize,
 }
@@ -208,6 +208,11 @@ pub async fn measure_discovery(
     if load.changes == 0 || !(1..=load.targets).contains(&load.changed) {
         return Err("--changes must be at least 1, and --changed must be from 1 to --targets".to_owned());
     }
+    // The mock serves each changed document once, so only one node would get it.
+    if load.nodes > 1 && matches!(source, DiscoverySource::Http) {
+        return Err("--nodes above 1 requires --sources kubernetes".to_owned());
+    }
+
     let pods = Arc::new(PodServer::new(load.targets));
     let server = Server::bind(LOOPBACK, pods.clone()).await.map_err(|error| error.to_string())?;
     pods.port.store(server.address().port(), Relaxed);
@@ -249,6 +254,10 @@ pub async fn measure_discovery(
     if running.metric(SYNCS).await? < syncs_before + load.changes as f64 {
         return Err(format!("{} did not apply every change; increase --seconds", agent.name));
     }
+    if cpu_seconds < 0.0 {
+        return Err(format!("{} was not idle before the first change; increase --seconds", agent.name));
+    }
+
     Ok(DiscoveryMeasurement {
         agent: agent.name,
         source,
