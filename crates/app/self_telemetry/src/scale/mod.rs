@@ -14,11 +14,12 @@ use serde::{Deserialize, Serialize};
 use limits::Limits;
 pub use limits::resident_memory_bytes;
 
-/// The memory of a node without targets, and twice the memory of a series at scale (docs/performance.md).
+/// The memory of a node without targets, with a margin for queues and discovery.
 const BASE_BYTES: f64 = 100.0 * 1_048_576.0;
-const SERIES_BYTES: f64 = 250.0;
-/// The CPU seconds budgeted per sample: more than twice its total cost.
-const SAMPLE_SECONDS: f64 = 1e-6;
+/// One and a half times the memory of a series in the `kubernetes` benchmark (docs/performance.md).
+const SERIES_BYTES: f64 = 320.0;
+/// The CPU seconds budgeted per sample: more than twice its cost in that benchmark.
+const SAMPLE_SECONDS: f64 = 1.0 / 350_000.0;
 /// The target utilization, which leaves headroom for a crash or rollout.
 const TARGET_UTILIZATION: f64 = 0.7;
 /// Below this load, a node's targets are not the cause of its memory pressure. Every node keeps the list of
@@ -288,8 +289,8 @@ mod tests {
     fn flags_override_resource_limits() {
         let limits = Limits { memory: 512 << 20, cores: 2.0 };
         let capacity = NodeCapacity::new(None, None, limits);
-        assert!((1_700_000.0..1_750_000.0).contains(&capacity.series), "{capacity:?}");
-        assert_eq!(capacity.samples, 2_000_000.0);
+        assert!((1_300_000.0..1_400_000.0).contains(&capacity.series), "{capacity:?}");
+        assert_eq!(capacity.samples.round(), 700_000.0);
         assert_eq!(
             NodeCapacity::new(Some(100_000), Some(5), limits),
             NodeCapacity { series: 100_000.0, samples: 5.0 }
