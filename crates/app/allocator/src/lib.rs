@@ -8,14 +8,14 @@ use memcmp as _;
 pub use release::release_freed_memory;
 
 /// Most memory is in columns and templates that live either for one scrape or for hours. mimalloc returns
-/// freed memory to the system and uses less CPU than the system allocator (docs/performance.md).
+/// freed memory to the system and uses less CPU than the system allocator.
 #[global_allocator]
 static ALLOCATOR: profiler::SamplingAllocator<mimalloc::MiMalloc> =
     profiler::SamplingAllocator(mimalloc::MiMalloc);
 
 /// Disables transparent huge pages for the process, if the kernel supports the call. Small objects of many
 /// targets are scattered, so huge pages keep mostly unused 2 MiB regions resident. They cost 20% more memory
-/// to save 2% of CPU (docs/performance.md).
+/// to save 2% of CPU (docs/development/measurements.md).
 pub fn avoid_huge_pages() {
     #[cfg(target_os = "linux")]
     let _ = rustix::thread::disable_transparent_huge_pages(true);
