@@ -63,6 +63,8 @@ struct Excess {
 struct Group {
     account: Arc<Account>,
     size: u64,
+    /// The position of its first series in the scraped page, if that differs from the order of the rows.
+    rank: Option<u32>,
     is_admitted: bool,
 }
 
@@ -172,7 +174,7 @@ impl Source {
         for excess in plans.iter().flat_map(|plan| &plan.excess) {
             limiter.accounts.record_excess(&excess.account, excess.series, is_enforced, now);
         }
-        let rejection = if is_enforced { rejection(chunks, &mut plans) } else { None };
+        let rejection = if is_enforced { rejection(&batch.layout, &mut plans) } else { None };
         if is_cacheable {
             for (chunk, plan) in chunks.iter().zip(plans) {
                 self.plans.insert(chunk.id(), Plan { last_seen: now, ..plan });
@@ -211,6 +213,7 @@ impl Source {
         let mut previously_rejected: Vec<(usize, Vec<u16>)> = Vec::new();
         let mut rest: &[f64] = &batch.values;
         for (index, (chunk, plan)) in batch.layout.chunks().iter().zip(plans.iter_mut()).enumerate() {
+            let start = batch.len() - rest.len();
             let (values, after) = rest.split_at(chunk.len());
             rest = after;
             if plan.generation.is_some() && plan.rejected.is_empty() {
@@ -231,13 +234,21 @@ impl Source {
                 } else if is_stale(values[row]) {
                     plan.rejected.push(row as u16);
                 } else {
+                    let rank = batch.layout.ranks().map(|ranks| ranks[start + row]);
                     let group =
                         *group_indexes.entry((value, group_hash(series.iter()))).or_insert_with(|| {
                             let account =
                                 accounts.entry(value).or_insert_with(|| limiter.accounts.get(value));
-                            groups.push(Group { account: account.clone(), size: 0, is_admitted: false });
+                            groups.push(Group {
+                                account: account.clone(),
+                                size: 0,
+                                rank,
+                                is_admitted: false,
+                            });
                             groups.len() - 1
                         });
+                    groups[group].rank = groups[group].rank.min(rank);
+
                     // A batch can have several samples of one series.
                     groups[group].size += u64::from(new_hashes.insert(hash));
                     candidates.push(Candidate { plan: index, row: row as u16, hash, group });
@@ -245,7 +256,10 @@ impl Source {
             }
         }
         if !groups.is_empty() && limiter.state_limit.allows(SERIES_BYTES) {
-            for group in &mut groups {
+            let mut in_page_order: Vec<&mut Group> = groups.iter_mut().collect();
+            in_page_order.sort_by_key(|group| group.rank);
+
+            for group in in_page_order {
                 group.is_admitted = group.account.try_admit(group.size);
             }
         }
@@ -354,7 +368,8 @@ fn ends_target(batch: &Batch) -> bool {
 }
 
 /// Combines the plans of a layout's chunks. Returns `None` if they reject nothing.
-fn rejection(chunks: &[Arc<Chunk>], plans: &mut [Plan]) -> Option<Rejection> {
+fn rejection(input: &Layout, plans: &mut [Plan]) -> Option<Rejection> {
+    let chunks = input.chunks();
     let first = plans.iter().position(|plan| !plan.rejected.is_empty())?;
     let mut rows: Vec<u32> = Vec::new();
     let mut remaining: Vec<Arc<Chunk>> = Vec::with_capacity(chunks.len());
@@ -374,10 +389,23 @@ fn rejection(chunks: &[Arc<Chunk>], plans: &mut [Plan]) -> Option<Rejection> {
         Some(cached) if cached.chunks().iter().map(Arc::as_ptr).eq(remaining.iter().map(Arc::as_ptr)) => {
             cached
         }
-        _ => Arc::new(Layout::new(remaining)),
+        _ => Arc::new(Layout::new(remaining).with_ranks(remaining_ranks(input, &rows))),
     };
     *output = Some(layout.clone());
     Some(Rejection { rows, layout })
+}
+
+/// Returns the ranks of the rows that are not among the ascending `rejected` ones.
+fn remaining_ranks(layout: &Layout, rejected: &[u32]) -> Option<Arc<[u32]>> {
+    let mut rejected = rejected.iter().peekable();
+    let ranks = (0..).zip(layout.ranks()?.iter());
+
+    Some(
+        ranks
+            .filter(|(row, _)| rejected.next_if(|next| *next == row).is_none())
+            .map(|(_, rank)| *rank)
+            .collect(),
+    )
 }
 
 fn without_rows(chunk: &Chunk, rows: &[u16]) -> Layout {

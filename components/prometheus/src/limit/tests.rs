@@ -99,6 +99,19 @@ async fn unchanged_input_yields_the_same_layout_and_the_right_values() {
 }
 
 #[tokio::test]
+async fn successive_limits_admit_series_in_the_order_of_the_page() {
+    let batch = scraped("a/x b/x | c/x d/x");
+    let layout = Layout::new(batch.layout.chunks().to_vec()).with_ranks(Some([1, 3, 0, 2].into()));
+
+    let first = Harness::new("max_series = 3");
+    first.limit.receiver.consume(Batch { layout: Arc::new(layout), ..batch });
+    let admitted = first.queue.take().remove(0);
+
+    assert_eq!(*admitted.values, [0.0, 2.0, 3.0]);
+    assert_eq!(Harness::new("max_series = 1").send(admitted), "c");
+}
+
+#[tokio::test]
 async fn histogram_across_chunks_is_admitted_as_a_whole() {
     let mut harness = Harness::new("max_series = 2");
     let batch = scraped("h_bucket/x h_sum/x | h_count/x a/x");
