@@ -1,104 +1,215 @@
-//! A cache of results for the members of a list, by chunk identity.
+//! A cache of results for the members of a list. It mirrors the list's tree, and skips the nodes that it
+//! knows.
 
 use std::hash::Hash;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use hashbrown::HashMap;
 
-use super::{Labels, LabelsChunk, LabelsList, identity};
+use super::node::Node;
+use super::{Labels, LabelsList};
 
 /// How many removed items in a row [`find_predecessors`] skips without hashing.
 const LOOKAHEAD: usize = 8;
 
-/// The results of a function for the members of one chunk.
-struct MappedChunk<T> {
-    input: LabelsChunk,
-    /// The position in `input` of each output. Dropped members cost no memory.
-    positions: Box<[u8]>,
-    outputs: Arc<[T]>,
+/// The results of a function for the members of one node.
+struct Mapped<T> {
+    input: Node,
+    /// Most jobs keep no member of most chunks.
+    results: Option<Box<Results<T>>>,
 }
 
-impl<T> MappedChunk<T> {
-    fn new(input: &LabelsChunk, mut map: impl FnMut(&Labels) -> Option<T>) -> Self {
-        let results =
-            (0..=u8::MAX).zip(input.iter()).filter_map(|(position, labels)| Some((position, map(labels)?)));
-        let (positions, outputs): (Vec<u8>, Vec<T>) = results.unzip();
+enum Results<T> {
+    Chunk {
+        /// The position in the input of each output.
+        positions: Box<[u8]>,
+        outputs: Arc<[T]>,
+    },
+    Branch {
+        parts: Box<[Mapped<T>]>,
+        /// The outputs as a list, if they are label sets.
+        list: OnceLock<Node>,
+    },
+}
 
-        // Most jobs keep no member of most chunks, and the empty default needs no allocation.
-        let outputs = if outputs.is_empty() { Arc::default() } else { outputs.into() };
-        Self { input: input.clone(), positions: positions.into(), outputs }
+impl<T> Mapped<T> {
+    fn without_results(input: &Node) -> Self {
+        Self { input: input.clone(), results: None }
     }
 
-    /// Iterates over the members with their results.
-    fn results(&self) -> impl Iterator<Item = (&Labels, Option<&T>)> {
-        let mut outputs = self.positions.iter().zip(self.outputs.iter()).peekable();
-        (0..=u8::MAX).zip(self.input.iter()).map(move |(position, labels)| {
+    /// Computes the results of a chunk.
+    fn map_members(&mut self, mut map: impl FnMut(&Labels) -> Option<T>) {
+        let members = (0..=u8::MAX).zip(self.input.members());
+        let (positions, outputs): (Vec<u8>, Vec<T>) =
+            members.filter_map(|(position, labels)| Some((position, map(labels)?))).unzip();
+
+        if !outputs.is_empty() {
+            let results = Results::Chunk { positions: positions.into(), outputs: outputs.into() };
+            self.results = Some(Box::new(results));
+        }
+    }
+
+    /// Creates the parts of a branch, without their results.
+    fn create_parts(&mut self) -> &mut [Self] {
+        let parts = self.input.parts().iter().map(Self::without_results).collect();
+
+        match &mut **self.results.insert(Box::new(Results::Branch { parts, list: OnceLock::new() })) {
+            Results::Branch { parts, .. } => parts,
+            Results::Chunk { .. } => &mut [],
+        }
+    }
+
+    fn into_parts(self) -> Box<[Self]> {
+        match self.results.map(|results| *results) {
+            Some(Results::Branch { parts, .. }) => parts,
+            _ => Box::default(),
+        }
+    }
+
+    /// Iterates over the members of a chunk with their results.
+    fn members(&self) -> impl Iterator<Item = (&Labels, Option<&T>)> {
+        let (positions, outputs): (&[u8], &[T]) = match self.results.as_deref() {
+            Some(Results::Chunk { positions, outputs }) => (positions, outputs),
+            _ => (&[], &[]),
+        };
+
+        let mut outputs = positions.iter().zip(outputs).peekable();
+        (0..=u8::MAX).zip(self.input.members()).map(move |(position, labels)| {
             (labels, outputs.next_if(|(other, _)| **other == position).map(|(_, output)| output))
         })
     }
 }
 
+impl Mapped<Labels> {
+    fn to_node(&self) -> Option<Node> {
+        Some(match self.results.as_deref()? {
+            Results::Chunk { outputs, .. } => Node::Chunk(outputs.clone()),
+            Results::Branch { parts, list } => {
+                list.get_or_init(|| Node::join(parts.iter().filter_map(Self::to_node))).clone()
+            }
+        })
+    }
+}
+
+/// The nodes that only the old or only the new tree is known to have, in list order.
+struct Difference<'a, T> {
+    old: Vec<Mapped<T>>,
+    new: Vec<&'a mut Mapped<T>>,
+}
+
+impl<T> Difference<'_, T> {
+    /// Moves the results of shared nodes to the new tree, until only differing chunks are left.
+    fn narrow_to_chunks(&mut self) {
+        loop {
+            self.move_shared_results();
+
+            let all = self.old.iter().chain(self.new.iter().map(|mapped| &**mapped));
+            match all.map(|mapped| mapped.input.height()).max() {
+                None | Some(0) => return,
+                Some(height) => self.descend(height),
+            }
+        }
+    }
+
+    fn move_shared_results(&mut self) {
+        let old_nodes: Vec<usize> = self.old.iter().map(|mapped| mapped.input.identity()).collect();
+        let new_nodes: Vec<usize> = self.new.iter().map(|mapped| mapped.input.identity()).collect();
+        let mut predecessors = find_predecessors(&old_nodes, &new_nodes, |old, new| old == new).into_iter();
+
+        let mut old: Vec<_> = self.old.drain(..).map(Some).collect();
+        self.new.retain_mut(|new| {
+            let shared = predecessors.next().flatten().and_then(|position| old[position].take());
+            let Some(shared) = shared else { return true };
+
+            new.results = shared.results;
+            false
+        });
+        self.old.extend(old.into_iter().flatten());
+    }
+
+    /// Replaces the branches of this height with their parts. A lower node may still be one of those.
+    fn descend(&mut self, height: usize) {
+        for old in std::mem::take(&mut self.old) {
+            if old.input.height() == height {
+                self.old.extend(old.into_parts());
+            } else {
+                self.old.push(old);
+            }
+        }
+
+        for new in std::mem::take(&mut self.new) {
+            if new.input.height() == height {
+                self.new.extend(new.create_parts());
+            } else {
+                self.new.push(new);
+            }
+        }
+    }
+}
+
 /// The results of a function for the members of a [`LabelsList`]. It holds only those of the latest list.
 pub struct ListCache<T> {
-    chunks: Vec<MappedChunk<T>>,
+    root: Mapped<T>,
 }
 
 impl<T> Default for ListCache<T> {
     fn default() -> Self {
-        Self { chunks: Vec::new() }
+        Self { root: Mapped::without_results(&Node::default()) }
     }
 }
 
 impl<T: Clone> ListCache<T> {
-    /// Replaces the results with those for `list`, and returns the discarded ones. `map` is called only for
-    /// label sets that the previous list lacked, and for duplicates. Call [`Self::clear`] first if `map` has
-    /// changed.
+    /// Replaces the results with those for `list`, and returns the discarded ones. `map` is called in list
+    /// order, only for label sets that the previous list lacked, and for duplicates. Call [`Self::clear`]
+    /// first if `map` has changed.
     pub fn update(&mut self, list: &LabelsList, mut map: impl FnMut(&Labels) -> Option<T>) -> Vec<T> {
-        let old_chunks: Vec<usize> = self.chunks.iter().map(|mapped| identity(&mapped.input)).collect();
-        let new_chunks: Vec<usize> = list.chunks.iter().map(identity).collect();
-        let mut replaced: Vec<_> = std::mem::take(&mut self.chunks).into_iter().map(Some).collect();
-        let reused: Vec<Option<MappedChunk<T>>> =
-            find_predecessors(&old_chunks, &new_chunks, |old, new| old == new)
-                .into_iter()
-                .map(|position| replaced[position?].take())
-                .collect();
+        let old_root = std::mem::replace(&mut self.root, Mapped::without_results(&list.root));
+        let mut chunks = Difference { old: vec![old_root], new: vec![&mut self.root] };
+        chunks.narrow_to_chunks();
 
         // Most members of a replaced chunk reappear in its successor.
         let (old_members, mut old_results): (Vec<&Labels>, Vec<Option<&T>>) =
-            replaced.iter().flatten().flat_map(MappedChunk::results).unzip();
-        let changed_chunks = list.chunks.iter().zip(&reused).filter(|(_, reused)| reused.is_none());
-        let new_members: Vec<&Labels> = changed_chunks.flat_map(|(chunk, _)| chunk.iter()).collect();
+            chunks.old.iter().flat_map(Mapped::members).unzip();
+        let new_members: Vec<&Labels> = chunks.new.iter().flat_map(|chunk| chunk.input.members()).collect();
         let mut predecessors =
             find_predecessors(&old_members, &new_members, Labels::is_identical).into_iter();
 
-        let mut result = |labels: &Labels| match predecessors.next().flatten() {
-            Some(position) => old_results[position].take().cloned(),
-            None => map(labels),
-        };
-        let chunks = list.chunks.iter().zip(reused);
-        self.chunks = chunks
-            .map(|(chunk, reused)| reused.unwrap_or_else(|| MappedChunk::new(chunk, &mut result)))
-            .collect();
-
+        for chunk in chunks.new {
+            chunk.map_members(|labels| match predecessors.next().flatten() {
+                Some(position) => old_results[position].take().cloned(),
+                None => map(labels),
+            });
+        }
         old_results.into_iter().flatten().cloned().collect()
     }
 
     /// Discards all results.
     pub fn clear(&mut self) {
-        self.chunks.clear();
+        *self = Self::default();
     }
 
-    /// Iterates over the results in list order, without those that were `None`.
+    /// Iterates over the results in list order, without those that were `None`. This visits every chunk.
     pub fn iter(&self) -> impl Iterator<Item = &T> {
-        self.chunks.iter().flat_map(|mapped| mapped.outputs.iter())
+        let mut pending = vec![&self.root];
+
+        let chunks = std::iter::from_fn(move || {
+            loop {
+                match pending.pop()?.results.as_deref() {
+                    Some(Results::Chunk { outputs, .. }) => return Some(&**outputs),
+                    Some(Results::Branch { parts, .. }) => pending.extend(parts.iter().rev()),
+                    None => {}
+                }
+            }
+        });
+        chunks.flatten()
     }
 }
 
 impl ListCache<Labels> {
-    /// Returns the results as a list. An unchanged input chunk yields the same chunk as before.
+    /// Returns the results as a list. An unchanged part of the input yields the same part as before.
     #[must_use]
     pub fn to_list(&self) -> LabelsList {
-        LabelsList::from_chunks(self.chunks.iter().map(|mapped| &mapped.outputs))
+        LabelsList { root: self.root.to_node().unwrap_or_default() }
     }
 }
 

@@ -1,107 +1,108 @@
-//! Lists of label sets in shared immutable chunks. They limit the work for a changed list of targets to the
-//! targets that changed (ADR 40).
+//! Lists of label sets in trees of shared immutable chunks. They limit the work for a changed list of targets
+//! to the targets that changed (ADR 40).
 
 mod cache;
+mod node;
 
 use std::fmt;
-use std::sync::Arc;
 
 use hashbrown::{HashMap, HashSet};
 
 use super::Labels;
 pub use cache::ListCache;
+use node::Node;
 
-/// The average number of label sets per chunk. An update visits every chunk, and every member of a changed
-/// chunk, so this balances the two for about 100 changes among 100,000 targets.
-const AVERAGE_CHUNK_LEN: u64 = 64;
-/// The maximum number of label sets per chunk. A position fits into a byte.
-const MAX_CHUNK_LEN: usize = 256;
+/// The maximum number of members of a chunk, or parts of a branch. A position fits into a byte.
+const MAX_NODE_LEN: usize = 256;
 
-type LabelsChunk = Arc<[Labels]>;
-
-/// Returns the identity of a chunk, which is unique while the chunk is referenced.
-fn identity(chunk: &LabelsChunk) -> usize {
-    chunk.as_ptr().addr()
-}
-
-/// An immutable list of label sets. Cloning takes constant time, and versions of a list share the chunks that
-/// they have in common.
+/// An immutable list of label sets. Cloning takes constant time, and versions of a list share the chunks and
+/// branches that they have in common.
 #[derive(Clone, Default)]
 pub struct LabelsList {
-    /// No chunk is empty.
-    chunks: Arc<[LabelsChunk]>,
-    len: usize,
+    root: Node,
 }
 
 impl LabelsList {
-    fn from_chunks<'a>(chunks: impl Iterator<Item = &'a LabelsChunk>) -> Self {
-        let chunks: Arc<[LabelsChunk]> = chunks.filter(|chunk| !chunk.is_empty()).cloned().collect();
-        Self { len: chunks.iter().map(|chunk| chunk.len()).sum(), chunks }
-    }
+    /// The average number of label sets in a chunk, and in a branch of each level. An update visits the
+    /// siblings of what has changed, whereas each cache has an entry per chunk.
+    pub const AVERAGE_LENS: [u64; 4] = [1 << 5, 1 << 9, 1 << 13, 1 << 17];
 
     /// Concatenates lists. The result shares their chunks.
     #[must_use]
     pub fn concat(lists: &[Self]) -> Self {
-        match lists {
-            [only] => only.clone(),
-            _ => Self::join(lists.iter()),
-        }
+        Self::join(lists.iter())
     }
 
     /// Like [`Self::concat`], for lists that are not in a slice.
     #[must_use]
     pub fn join<'a>(lists: impl Iterator<Item = &'a Self>) -> Self {
-        Self::from_chunks(lists.flat_map(|list| list.chunks.iter()))
+        Self { root: Node::join(lists.map(|list| list.root.clone())) }
     }
 
-    /// Returns a list of `items` that shares all equal chunks and label sets with this list.
+    /// Returns a list of `items` that shares all equal branches, chunks and label sets with this list.
     #[must_use]
     pub fn updated(&self, items: &[Labels]) -> Self {
-        // Boundaries depend on content, not on position, so an insertion leaves later chunks unchanged.
-        let ends_chunk = |labels: &Labels| labels.own.summary.hash.is_multiple_of(AVERAGE_CHUNK_LEN);
-        let pieces: Vec<&[Labels]> =
-            items.split_inclusive(ends_chunk).flat_map(|run| run.chunks(MAX_CHUNK_LEN)).collect();
-        let by_first: HashMap<&Labels, &LabelsChunk> =
-            self.chunks.iter().map(|chunk| (&chunk[0], chunk)).collect();
-        let reused: Vec<Option<&LabelsChunk>> = pieces
-            .iter()
-            .map(|piece| by_first.get(&&piece[0]).copied().filter(|chunk| chunk[..] == piece[..]))
-            .collect();
-        let kept: HashSet<usize> = reused.iter().flatten().map(|chunk| identity(chunk)).collect();
-        let replaced = self.chunks.iter().filter(|chunk| !kept.contains(&identity(chunk)));
-        let known: HashSet<&Labels> = replaced.flat_map(|chunk| chunk.iter()).collect();
-        let mut chunks: Vec<LabelsChunk> = Vec::with_capacity(pieces.len());
-        for (piece, reused) in pieces.into_iter().zip(reused) {
-            chunks.push(match reused {
-                Some(chunk) => chunk.clone(),
-                None => {
-                    piece.iter().map(|labels| known.get(&labels).copied().unwrap_or(labels).clone()).collect()
-                }
-            });
+        let by_first_part: HashMap<usize, &Node> =
+            self.root.walk().filter_map(|node| Some((node.parts().first()?.identity(), node))).collect();
+        let branch = |parts: &[Node]| match by_first_part.get(&parts[0].identity()) {
+            Some(&known) if known.consists_of(parts) => known.clone(),
+            _ => Node::join(parts.iter().cloned()),
+        };
+
+        let mut nodes = self.updated_chunks(items);
+        for &average_len in &Self::AVERAGE_LENS[1..] {
+            nodes = split(&nodes, average_len, Node::last).map(branch).collect();
         }
-        Self { chunks: chunks.into(), len: items.len() }
+        Self { root: Node::join(nodes.into_iter()) }
+    }
+
+    fn updated_chunks(&self, items: &[Labels]) -> Vec<Node> {
+        let pieces: Vec<&[Labels]> = split(items, Self::AVERAGE_LENS[0], |labels| Some(labels)).collect();
+
+        let by_first: HashMap<&Labels, &Node> =
+            self.root.walk().filter_map(|node| Some((node.members().first()?, node))).collect();
+        let reused: Vec<Option<&Node>> = pieces
+            .iter()
+            .map(|piece| by_first.get(&&piece[0]).copied().filter(|chunk| chunk.members() == *piece))
+            .collect();
+
+        let kept: HashSet<usize> = reused.iter().flatten().map(|chunk| chunk.identity()).collect();
+        let replaced = self.root.walk().filter(|node| !kept.contains(&node.identity()));
+        let known: HashSet<&Labels> = replaced.flat_map(Node::members).collect();
+        let share = |labels: &Labels| known.get(&labels).copied().unwrap_or(labels).clone();
+
+        let chunks = pieces.into_iter().zip(reused).map(|(piece, reused)| match reused {
+            Some(chunk) => chunk.clone(),
+            None => Node::Chunk(piece.iter().map(share).collect()),
+        });
+        chunks.collect()
     }
 
     /// Iterates over the label sets in order.
     pub fn iter(&self) -> impl Iterator<Item = &Labels> {
-        self.iter_from_chunk(0)
-    }
-
-    fn iter_from_chunk(&self, first: usize) -> impl Iterator<Item = &Labels> {
-        self.chunks[first..].iter().flat_map(|chunk| chunk.iter())
+        self.root.walk().flat_map(Node::members)
     }
 
     /// Returns the number of label sets.
     #[must_use]
     pub fn len(&self) -> usize {
-        self.len
+        self.root.len()
     }
 
     /// Returns whether there are no label sets.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.len == 0
+        self.len() == 0
     }
+}
+
+/// Divides `items` into runs of about `average_len` label sets. Boundaries depend on content, not on
+/// position, so an insertion leaves later runs unchanged.
+fn split<T>(items: &[T], average_len: u64, last: fn(&T) -> Option<&Labels>) -> impl Iterator<Item = &[T]> {
+    let ends_run =
+        move |item: &T| last(item).is_some_and(|labels| labels.own.summary.hash.is_multiple_of(average_len));
+
+    items.split_inclusive(ends_run).flat_map(|run| run.chunks(MAX_NODE_LEN))
 }
 
 impl FromIterator<Labels> for LabelsList {
@@ -113,9 +114,7 @@ impl FromIterator<Labels> for LabelsList {
 /// Compares the label sets, regardless of how they are divided into chunks.
 impl PartialEq for LabelsList {
     fn eq(&self, other: &Self) -> bool {
-        let pairs = self.chunks.iter().zip(other.chunks.iter());
-        let shared = pairs.take_while(|(left, right)| Arc::ptr_eq(left, right)).count();
-        self.len == other.len && self.iter_from_chunk(shared).eq(other.iter_from_chunk(shared))
+        self.root.has_same_members(&other.root)
     }
 }
 
@@ -144,8 +143,31 @@ mod tests {
     }
 
     fn new_chunks(new: &LabelsList, old: &LabelsList) -> usize {
-        let known: HashSet<usize> = old.chunks.iter().map(identity).collect();
-        new.chunks.iter().filter(|chunk| !known.contains(&identity(chunk))).count()
+        let known: HashSet<usize> = old.root.walk().map(Node::identity).collect();
+        new.root.walk().filter(|node| node.height() == 0 && !known.contains(&node.identity())).count()
+    }
+
+    /// Returns how many nodes an update visits: the parts of the branches that are new.
+    fn visited_nodes(new: &LabelsList, old: &LabelsList) -> usize {
+        let known: HashSet<usize> = old.root.walk().map(Node::identity).collect();
+        new.root.walk().filter(|node| !known.contains(&node.identity())).map(|node| node.parts().len()).sum()
+    }
+
+    #[test]
+    fn one_change_reaches_few_of_many_chunks() {
+        let mut items: Vec<Labels> = (0..100_000).map(labels).collect();
+        let before: LabelsList = items.iter().cloned().collect();
+        let mut cache = ListCache::default();
+        cache.update(&before, halve);
+        let output_before = cache.to_list();
+
+        items.remove(50_000);
+        let after = before.updated(&items);
+        assert_eq!(cache.update(&after, |input| panic!("{input} was mapped again")), [labels(25_000)]);
+
+        assert!(visited_nodes(&after, &before) < 200);
+        assert!(visited_nodes(&cache.to_list(), &output_before) < 200);
+        assert!(cache.to_list() == items.iter().filter_map(halve).collect());
     }
 
     #[test]
@@ -176,7 +198,10 @@ mod tests {
         let mut cache = ListCache::default();
         cache.update(&before, halve);
         let after = before.updated(&(0..1000).rev().map(labels).collect::<Vec<_>>());
-        assert!(Arc::ptr_eq(&before.iter().next().unwrap().own, &after.iter().last().unwrap().own));
+        assert!(std::sync::Arc::ptr_eq(
+            &before.iter().next().unwrap().own,
+            &after.iter().last().unwrap().own
+        ));
         cache.update(&after, |input| panic!("{input} was mapped again"));
     }
 
