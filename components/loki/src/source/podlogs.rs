@@ -220,7 +220,7 @@ impl Remote for PodLogsSource {
         let (selected_namespaces, pods, namespaces) =
             (selected_namespaces.objects(), pods.objects(), namespaces.objects());
         let api = Watches::shared().api(&arguments.client.access());
-        let related = ObjectLookup { namespaces: Some(namespaces.clone()), ..ObjectLookup::default() };
+        let related = ObjectLookup::of_namespaces(namespaces.clone());
         let mut targets = BTreeMap::new();
         for (key, resource) in pod_logs.objects().iter() {
             if !selected_namespaces.contains_key(&resource.metadata.namespace) {

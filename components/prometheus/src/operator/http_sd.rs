@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use component::Target;
-use model::Labels;
+use model::LabelsList;
 use net::{HttpClientConfig, HttpUrl};
 use parking_lot::Mutex;
 use target_groups::HttpList;
@@ -38,7 +38,7 @@ struct Poller {
 #[derive(Clone, Default)]
 struct PollState {
     /// `None` until the first successful response.
-    targets: Option<Arc<Vec<Labels>>>,
+    targets: Option<LabelsList>,
     /// The error of the last request.
     error: Option<String>,
 }
@@ -61,7 +61,7 @@ impl HttpSdPollers {
     }
 
     /// Returns a job's targets, or `None` before the first successful response.
-    pub fn targets(&self, name: &str) -> Option<Arc<Vec<Labels>>> {
+    pub fn targets(&self, name: &str) -> Option<LabelsList> {
         self.pollers.get(name)?.state.lock().targets.clone()
     }
 
@@ -107,9 +107,9 @@ async fn poll_loop(config: HttpSdConfig, state: Arc<Mutex<PollState>>, changed: 
             Err(error) => (None, Some(error)),
         };
         let is_unchanged = error == previous.error
-            && targets.as_ref().is_none_or(|discovered| Some(discovered) == previous.targets.as_deref());
+            && targets.as_ref().is_none_or(|discovered| Some(discovered) == previous.targets.as_ref());
         if !is_unchanged {
-            *state.lock() = PollState { targets: targets.map(Arc::new).or(previous.targets), error };
+            *state.lock() = PollState { targets: targets.or(previous.targets), error };
             changed.notify_one();
         }
         tokio::time::sleep(interval).await;

@@ -297,8 +297,7 @@ impl<K: MonitorKind> Operator<K> {
         };
         self.monitors.parse(&builder, std::mem::take(&mut self.arguments_changed));
         let jobs = || self.monitors.iter().flat_map(|parsed| &parsed.jobs);
-        self.targets.watch(jobs().filter_map(|(_, job)| job.source.objects()));
-        self.targets.refresh();
+        self.targets.refresh(jobs().filter_map(|(name, job)| Some((name, job.source.objects()?))));
         self.http_sd.sync(jobs().filter_map(|(name, job)| Some((name, job.source.http_sd()?))));
         let now = jiff::Timestamp::try_from(SystemTime::now()).unwrap_or_default().to_string();
         let mut stale_jobs = std::mem::take(&mut self.jobs);
@@ -344,11 +343,10 @@ impl<K: MonitorKind> Operator<K> {
         running: Option<RunningJob>,
         setup: &Setup,
     ) -> Result<Option<RunningJob>, BuildError> {
-        let http_targets = self.http_sd.targets(name);
         let discovered = match &job.source {
-            JobSource::Static(targets) => Some(vec![&targets[..]]),
-            JobSource::Objects(selection) => self.targets.targets_for(selection),
-            JobSource::Http(_) => http_targets.as_ref().map(|targets| vec![&targets[..]]),
+            JobSource::Static(targets) => Some(targets.iter().cloned().collect()),
+            JobSource::Objects(_) => self.targets.targets_of(name),
+            JobSource::Http(_) => self.http_sd.targets(name),
         };
         // Keep the previous targets while the new ones are loading.
         let Some(discovered) = discovered else { return Ok(running) };

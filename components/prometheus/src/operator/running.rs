@@ -1,10 +1,9 @@
 //! Runs a job as a separate `prometheus.scrape` instance.
 
-use std::collections::HashMap;
 use std::sync::Arc;
 
-use component::{BuildError, Health, InstanceControl, Services, Setup, Stop, Target};
-use model::Labels;
+use component::{BuildError, Health, InstanceControl, Services, Setup, Stop, Targets};
+use model::{Labels, LabelsList, ListCache};
 use tokio::task::JoinHandle;
 
 use super::Arguments;
@@ -18,7 +17,7 @@ pub(super) struct RunningJob {
     job: Arc<Job>,
     arguments: scrape::Arguments,
     /// Caches the relabeling result of each current target, because few targets change at a time.
-    targets: HashMap<Labels, Option<Target>>,
+    targets: ListCache<Labels>,
 }
 
 impl RunningJob {
@@ -26,12 +25,12 @@ impl RunningJob {
     pub fn start(
         name: &str,
         job: &Arc<Job>,
-        discovered: &[&[Labels]],
+        discovered: &LabelsList,
         options: &Arguments,
         setup: &Setup,
         services: &Services,
     ) -> Result<Self, BuildError> {
-        let mut targets = HashMap::new();
+        let mut targets = ListCache::default();
         let arguments = arguments(job, relabel_targets(job, &mut targets, discovered), options);
         let instance = setup.subcomponent::<Scrape>(name, arguments.clone(), services.clone())?;
         let task = attribution::spawn(instance.run);
@@ -39,13 +38,13 @@ impl RunningJob {
     }
 
     /// Applies the current job, component arguments and targets.
-    pub fn update(&mut self, job: &Arc<Job>, discovered: &[&[Labels]], options: &Arguments) {
+    pub fn update(&mut self, job: &Arc<Job>, discovered: &LabelsList, options: &Arguments) {
         if !job.produces_same_targets(&self.job) {
             self.targets.clear();
         }
         let targets = relabel_targets(job, &mut self.targets, discovered);
         let is_unchanged = Arc::ptr_eq(job, &self.job)
-            && targets.iter().map(|target| &target.0).eq(self.arguments.targets.0.iter())
+            && targets == self.arguments.targets
             && options.forward_to == self.arguments.forward_to
             && options.clustering == self.arguments.clustering;
         if !is_unchanged {
@@ -75,27 +74,16 @@ impl RunningJob {
 
 /// Builds the scrape arguments. `forward_to` and `clustering` always come from the component, even for a job
 /// that keeps its last valid configuration.
-fn arguments(job: &Job, targets: Vec<Target>, options: &Arguments) -> scrape::Arguments {
+fn arguments(job: &Job, targets: Targets, options: &Arguments) -> scrape::Arguments {
     scrape::Arguments {
-        targets: targets.into(),
+        targets,
         forward_to: options.forward_to.clone(),
         clustering: options.clustering.clone(),
         ..job.arguments.clone()
     }
 }
 
-fn relabel_targets(
-    job: &Job,
-    cache: &mut HashMap<Labels, Option<Target>>,
-    discovered: &[&[Labels]],
-) -> Vec<Target> {
-    let mut previous = std::mem::take(cache);
-    let mut targets = Vec::new();
-    for labels in discovered.iter().copied().flatten() {
-        let target = previous.remove(labels).or_else(|| cache.get(labels).cloned());
-        let target = target.unwrap_or_else(|| job.target(labels));
-        targets.extend(target.clone());
-        cache.insert(labels.clone(), target);
-    }
-    targets
+fn relabel_targets(job: &Job, cache: &mut ListCache<Labels>, discovered: &LabelsList) -> Targets {
+    cache.update(discovered, |labels| job.target(labels).map(|target| target.0));
+    Targets(cache.to_list())
 }

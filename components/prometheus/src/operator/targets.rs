@@ -1,13 +1,15 @@
 //! Discovers the targets of the objects that monitors select. All monitors share one watch per kind, or one
 //! per used namespace if cluster-wide access is forbidden.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::marker::PhantomData;
 
 use futures_util::future::select_all;
 use kubernetes::WatchStatus;
-use kubernetes::target::{FindTargets, Selection, wait_for_change};
-use model::Labels;
+use kubernetes::object::Meta;
+use kubernetes::target::{FindTargets, Selection, Subset, wait_for_change};
+use model::LabelsList;
+use model::labels::Pairs;
 
 use super::job::ObjectSelection;
 use super::{Arguments, MonitorKind};
@@ -24,6 +26,37 @@ struct Discovery {
     /// The watched namespaces, or `None` for all.
     namespaces: Option<BTreeSet<String>>,
     is_complete: bool,
+    /// By name. Empty unless the discovery is complete.
+    jobs: BTreeMap<String, JobTargets>,
+}
+
+/// The objects that one job selects.
+struct JobTargets {
+    selection: ObjectSelection,
+    /// One per selected namespace.
+    subsets: Vec<Subset>,
+    targets: LabelsList,
+}
+
+impl JobTargets {
+    fn new(selection: &ObjectSelection) -> Self {
+        let subsets = match &selection.namespaces[..] {
+            [] => vec![Subset::new("")],
+            namespaces => namespaces.iter().map(|namespace| Subset::new(namespace)).collect(),
+        };
+        Self { selection: selection.clone(), subsets, targets: LabelsList::default() }
+    }
+
+    fn refresh(&mut self, finder: &dyn FindTargets) {
+        let no_labels = Pairs::default();
+        let matches = |meta: Option<&Meta>| {
+            let labels = meta.map_or(&no_labels, |meta| &meta.labels);
+            self.selection.selector.iter().all(|requirement| requirement.matches(labels))
+        };
+
+        let lists: Vec<_> = self.subsets.iter_mut().map(|subset| finder.select(subset, &matches)).collect();
+        self.targets = LabelsList::concat(&lists);
+    }
 }
 
 impl<K: MonitorKind> MonitorTargets<K> {
@@ -32,7 +65,7 @@ impl<K: MonitorKind> MonitorTargets<K> {
     }
 
     /// Updates the watches to cover these selections.
-    pub fn watch<'a>(&mut self, selections: impl Iterator<Item = &'a ObjectSelection>) {
+    fn watch<'a>(&mut self, selections: impl Iterator<Item = &'a ObjectSelection>) {
         let mut required_namespaces: [Option<BTreeSet<String>>; 2] = [None, None];
         for selection in selections {
             let required_namespaces =
@@ -57,10 +90,16 @@ impl<K: MonitorKind> MonitorTargets<K> {
         }
     }
 
-    /// Recomputes the targets of changed objects.
-    pub fn refresh(&mut self) {
-        for discovery in self.finders.iter_mut().flatten() {
-            discovery.is_complete = discovery.finder.refresh();
+    /// Recomputes the targets of changed objects, and those of the jobs with these names and selections.
+    pub fn refresh<'a>(&mut self, jobs: impl Iterator<Item = (&'a String, &'a ObjectSelection)>) {
+        let jobs: Vec<_> = jobs.collect();
+        self.watch(jobs.iter().map(|(_, selection)| *selection));
+
+        for (discovery, has_nodes) in self.finders.iter_mut().zip([false, true]) {
+            if let Some(discovery) = discovery {
+                discovery
+                    .refresh(jobs.iter().copied().filter(|(_, job)| job.attach_node_labels == has_nodes));
+            }
         }
     }
 
@@ -83,20 +122,9 @@ impl<K: MonitorKind> MonitorTargets<K> {
         self.finders.iter().flatten().flat_map(|discovery| discovery.finder.warnings()).collect()
     }
 
-    /// Returns a selection's targets grouped by object, or `None` during the initial sync.
-    pub fn targets_for(&self, selection: &ObjectSelection) -> Option<Vec<&[Labels]>> {
-        let discovery = self.finders[usize::from(selection.attach_node_labels)]
-            .as_ref()
-            .filter(|discovery| discovery.is_complete)?;
-        let all = [String::new()];
-        let namespaces = if selection.namespaces.is_empty() { &all[..] } else { &selection.namespaces };
-        let empty = model::labels::Pairs::default();
-        let groups = namespaces.iter().flat_map(|namespace| discovery.finder.groups(namespace));
-        let matching = groups.filter(|group| {
-            let labels = group.selector_meta.map_or(&empty, |meta| &meta.labels);
-            selection.selector.iter().all(|requirement| requirement.matches(labels))
-        });
-        Some(matching.map(|group| group.targets).collect())
+    /// Returns the targets of a job, or `None` during the initial sync.
+    pub fn targets_of(&self, job: &str) -> Option<LabelsList> {
+        self.finders.iter().flatten().find_map(|discovery| Some(discovery.jobs.get(job)?.targets.clone()))
     }
 
     /// Whether all targets are known.
@@ -140,6 +168,23 @@ impl Discovery {
             finder: K::target_finder(&options.client.access(), options, selection),
             namespaces,
             is_complete: false,
+            jobs: BTreeMap::new(),
+        }
+    }
+
+    fn refresh<'a>(&mut self, jobs: impl Iterator<Item = (&'a String, &'a ObjectSelection)>) {
+        let mut previous = std::mem::take(&mut self.jobs);
+        self.is_complete = self.finder.refresh();
+        if !self.is_complete {
+            return;
+        }
+
+        for (name, selection) in jobs {
+            let unchanged = previous.remove(name).filter(|job| job.selection == *selection);
+            let mut job = unchanged.unwrap_or_else(|| JobTargets::new(selection));
+
+            job.refresh(&*self.finder);
+            self.jobs.insert(name.clone(), job);
         }
     }
 

@@ -7,8 +7,9 @@ use std::sync::Arc;
 use futures_util::future::select_all;
 use model::{Labels, LabelsList};
 
+use super::dependents::{Dependency, Dependents};
 use super::segments::Segments;
-use super::{ObjectLookup, Related, Source};
+use super::{ObjectLookup, Related, Source, Subset};
 use crate::access::Access;
 use crate::object::{Meta, Namespace, NodeMeta, Object, Pod, Service};
 use crate::objects::Objects;
@@ -61,23 +62,16 @@ pub trait FindTargets: Send {
     /// Namespaces with denied access do not block the others.
     fn refresh(&mut self) -> bool;
 
-    /// Returns the targets grouped by object, in name order. An empty `namespace` selects all namespaces.
-    fn groups(&self, namespace: &str) -> Box<dyn Iterator<Item = Group<'_>> + '_>;
+    /// Returns the targets of the objects whose [selector metadata](Source::selector_meta) passes `matches`,
+    /// in name order. A subset must always be used with the same function. If that is after each refresh,
+    /// only the changed objects are visited.
+    fn select(&self, subset: &mut Subset, matches: &dyn Fn(Option<&Meta>) -> bool) -> LabelsList;
 
     /// Returns the first few warnings about the source objects.
     fn warnings(&self) -> Vec<String>;
 
     /// Returns the underlying watches.
     fn watches(&mut self) -> Vec<&mut dyn AnyView>;
-}
-
-/// The targets of one object.
-pub struct Group<'a> {
-    /// The metadata that a monitor's selector matches: the service for endpoints, if there is one, and
-    /// otherwise the object itself.
-    pub selector_meta: Option<&'a Meta>,
-    /// Its targets.
-    pub targets: &'a [Labels],
 }
 
 /// Derives targets from one kind of object.
@@ -87,6 +81,12 @@ pub struct Finder<S> {
     namespaces: Option<View<Namespace>>,
     cached: BTreeMap<Arc<str>, CachedTargets<S>>,
     segments: Segments,
+    dependents: Dependents,
+    refreshes: u64,
+    /// The keys whose targets the last refresh has rebuilt.
+    changed: Vec<Arc<str>>,
+    /// The number of scopes that the last refresh has read.
+    complete_scopes: usize,
     /// The warnings about objects, by key.
     warnings: BTreeMap<Arc<str>, String>,
 }
@@ -122,8 +122,8 @@ impl<S: Source> CachedTargets<S> {
             && (lookup.is_unused() || self.related().is_identical(&object.related(lookup)))
     }
 
-    fn group(&self) -> Group<'_> {
-        Group { selector_meta: self.object.selector_meta(self.related()), targets: &self.targets }
+    fn selector_meta(&self) -> Option<&Meta> {
+        self.object.selector_meta(self.related())
     }
 }
 
@@ -145,6 +145,10 @@ impl<S: Source> Finder<S> {
             namespaces: selection.namespace_labels.then(|| selection.view(access, "")),
             cached: BTreeMap::new(),
             segments: Segments::default(),
+            dependents: Dependents::default(),
+            refreshes: 0,
+            changed: Vec::new(),
+            complete_scopes: 0,
             warnings: BTreeMap::new(),
         }
     }
@@ -157,22 +161,22 @@ impl<S: Source> Finder<S> {
             && self.scopes.iter().all(|scope| scope.is_complete() || scope.is_forbidden())
     }
 
-    /// Returns the keys of the changed objects, or `None` if the targets of any object may have changed.
+    /// Returns the keys of the objects whose targets may have changed, or `None` if those of any may have.
     fn take_changed_keys(&mut self) -> Option<Vec<Arc<str>>> {
-        fn is_unchanged<O: Object>(view: &mut Option<View<O>>) -> bool {
-            view.as_mut().is_none_or(|view| view.take_changed_keys().is_some_and(|keys| keys.is_empty()))
+        let mut changes = vec![
+            take_dependents(self.nodes.as_mut(), &self.dependents),
+            take_dependents(self.namespaces.as_mut(), &self.dependents),
+        ];
+        for scope in &mut self.scopes {
+            changes.push(scope.objects.take_changed_keys());
+            changes.push(take_dependents(scope.pods.as_mut(), &self.dependents));
+            changes.push(take_dependents(scope.services.as_mut(), &self.dependents));
         }
 
-        // Every view must advance, so nothing here may short-circuit.
-        let mut are_keys_known = is_unchanged(&mut self.nodes) & is_unchanged(&mut self.namespaces);
-        let mut keys = Vec::new();
-        for scope in &mut self.scopes {
-            let changed = scope.objects.take_changed_keys();
-            are_keys_known &=
-                changed.is_some() & is_unchanged(&mut scope.pods) & is_unchanged(&mut scope.services);
-            keys.extend(changed.into_iter().flatten());
-        }
-        are_keys_known.then_some(keys)
+        let mut keys = changes.into_iter().collect::<Option<Vec<_>>>()?.concat();
+        keys.sort_unstable();
+        keys.dedup();
+        Some(keys)
     }
 
     /// Compares the cache with all objects, and returns the keys that differ.
@@ -205,19 +209,33 @@ impl<S: Source> Finder<S> {
 
     /// Updates the targets of `key`, whose object is `None` if it was deleted.
     fn update(&mut self, key: Arc<str>, object: Option<Arc<S>>, lookup: &ObjectLookup) {
+        if let Some(cached) = self.cached.get(&key) {
+            if object.as_ref().is_some_and(|object| cached.is_current(object, lookup)) {
+                return;
+            }
+            self.dependents.remove(&key, lookup.dependencies(&*cached.object));
+        }
         self.warnings.remove(&key);
+        self.changed.push(key.clone());
+
         let Some(object) = object else {
             self.cached.remove(&key);
             return self.segments.record_removal(&key);
         };
 
         self.warnings.extend(object.warning().map(|warning| (key.clone(), warning)));
-        if !self.cached.get(&key).is_some_and(|cached| cached.is_current(&object, lookup)) {
-            let related = object.related(lookup);
-            self.segments.record_update(&key);
-            self.cached.insert(key, CachedTargets::new(object, related));
-        }
+        self.dependents.insert(&key, lookup.dependencies(&*object));
+        self.segments.record_update(&key);
+
+        let related = object.related(lookup);
+        self.cached.insert(key, CachedTargets::new(object, related));
     }
+}
+
+/// Returns the keys of the objects that the changes of a related kind affect, or `None` if they are unknown.
+fn take_dependents<O: Object>(view: Option<&mut View<O>>, dependents: &Dependents) -> Option<Vec<Arc<str>>> {
+    let changed = view.map_or(Some(Vec::new()), View::take_changed_keys)?;
+    Some(changed.iter().flat_map(|key| dependents.of(Dependency::on::<O>(key))).collect())
 }
 
 impl<S: Source> FindTargets for Finder<S> {
@@ -235,14 +253,22 @@ impl<S: Source> FindTargets for Finder<S> {
         if !self.is_ready() {
             return false;
         }
-        let changed_keys = self.take_changed_keys();
+        self.refreshes += 1;
+        self.changed = Vec::new();
+
+        let mut changed_keys = self.take_changed_keys();
 
         let scopes: Vec<_> = self.scopes.iter().filter(|scope| scope.is_complete()).collect();
+        if std::mem::replace(&mut self.complete_scopes, scopes.len()) != scopes.len() {
+            changed_keys = None;
+        }
+
         let lookup = ObjectLookup {
             pods: scopes.iter().filter_map(|scope| by_namespace(scope.pods.as_ref()?)).collect(),
             services: scopes.iter().filter_map(|scope| by_namespace(scope.services.as_ref()?)).collect(),
             nodes: self.nodes.as_ref().map(View::objects),
             namespaces: self.namespaces.as_ref().map(View::objects),
+            ..ObjectLookup::default()
         };
         let snapshots: Vec<_> = scopes.iter().map(|scope| scope.objects.objects()).collect();
 
@@ -253,14 +279,25 @@ impl<S: Source> FindTargets for Finder<S> {
         true
     }
 
-    fn groups(&self, namespace: &str) -> Box<dyn Iterator<Item = Group<'_>> + '_> {
-        if namespace.is_empty() {
-            return Box::new(self.cached.values().map(CachedTargets::group));
+    fn select(&self, subset: &mut Subset, matches: &dyn Fn(Option<&Meta>) -> bool) -> LabelsList {
+        let is_consecutive =
+            subset.refresh.replace(self.refreshes).is_some_and(|last| last + 1 >= self.refreshes);
+        let keys: Vec<&Arc<str>> = if is_consecutive {
+            self.changed.iter().filter(|key| key.starts_with(&subset.prefix)).collect()
+        } else {
+            subset.clear();
+            let entries = self.cached.range::<str, _>((Bound::Included(&*subset.prefix), Bound::Unbounded));
+            entries.map(|(key, _)| key).take_while(|key| key.starts_with(&subset.prefix)).collect()
+        };
+
+        for key in keys {
+            if self.cached.get(key).is_some_and(|cached| matches(cached.selector_meta())) {
+                subset.insert(key);
+            } else {
+                subset.remove(key);
+            }
         }
-        // Keys are `namespace/name`, and `0` comes after `/`.
-        let (from, to) = (format!("{namespace}/"), format!("{namespace}0"));
-        let range = (Bound::Included(&*from), Bound::Excluded(&*to));
-        Box::new(self.cached.range::<str, _>(range).map(|(_, cached)| cached.group()))
+        subset.targets(|key| self.cached.get(key).map_or(&[], |cached| &cached.targets))
     }
 
     fn warnings(&self) -> Vec<String> {

@@ -1,6 +1,7 @@
 //! Converts objects to targets, with the labels of Prometheus' Kubernetes discovery (see its documentation
 //! and `discovery/kubernetes`, version 0.313).
 
+mod dependents;
 mod endpoints;
 mod endpointslice;
 mod finder;
@@ -9,7 +10,9 @@ mod node;
 mod pod;
 mod segments;
 mod service;
+mod subset;
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -19,8 +22,10 @@ use model::{Labels, LabelsBuilder};
 use crate::object::{Meta, Namespace, NodeMeta, Object, Pod, Reference, Service, key};
 use crate::objects::Objects;
 
-pub use finder::{FindTargets, Finder, Group, Selection, Selector, wait_for_change};
+use dependents::Dependency;
+pub use finder::{FindTargets, Finder, Selection, Selector, wait_for_change};
 pub use pod::pod_targets;
+pub use subset::Subset;
 
 const ADDRESS: &str = "__address__";
 const NAMESPACE: &str = "__meta_kubernetes_namespace";
@@ -56,9 +61,41 @@ pub struct ObjectLookup {
     pub nodes: Option<Objects<NodeMeta>>,
     /// Namespaces, if their labels are wanted.
     pub namespaces: Option<Objects<Namespace>>,
+    /// Collects what is looked up during [`Self::dependencies`].
+    requested: RefCell<Option<Vec<Dependency>>>,
 }
 
 impl ObjectLookup {
+    /// Creates a lookup that has only namespaces.
+    #[must_use]
+    pub fn of_namespaces(namespaces: Objects<Namespace>) -> Self {
+        Self { namespaces: Some(namespaces), ..Self::default() }
+    }
+
+    /// Returns the objects that would contribute to the targets of `object`, whether or not they exist.
+    fn dependencies(&self, object: &impl Source) -> Vec<Dependency> {
+        self.requested.replace(Some(Vec::new()));
+        object.related(self);
+        self.requested.take().unwrap_or_default()
+    }
+
+    fn find<O: Object>(&self, objects: Option<&Objects<O>>, key: &str) -> Option<Arc<O>> {
+        if let Some(requested) = &mut *self.requested.borrow_mut() {
+            requested.push(Dependency::on::<O>(key));
+            return None;
+        }
+        objects?.get(key)
+    }
+
+    fn find_namespaced<O: Object>(
+        &self,
+        by_namespace: &BTreeMap<String, Objects<O>>,
+        namespace: &str,
+        name: &str,
+    ) -> Option<Arc<O>> {
+        self.find(by_namespace.get(namespace).or_else(|| by_namespace.get("")), &key(namespace, name))
+    }
+
     /// Returns whether no related kind is watched.
     fn is_unused(&self) -> bool {
         self.pods.is_empty() && self.services.is_empty() && self.nodes.is_none() && self.namespaces.is_none()
@@ -66,28 +103,20 @@ impl ObjectLookup {
 
     fn pod(&self, reference: Option<&Reference>) -> Option<Arc<Pod>> {
         let reference = reference.filter(|reference| &*reference.kind == "Pod")?;
-        find_namespaced(&self.pods, &reference.namespace, &reference.name)
+        self.find_namespaced(&self.pods, &reference.namespace, &reference.name)
     }
 
     fn service(&self, namespace: &str, name: &str) -> Option<Arc<Service>> {
-        find_namespaced(&self.services, namespace, name)
+        self.find_namespaced(&self.services, namespace, name)
     }
 
     fn node(&self, name: &str) -> Option<Arc<NodeMeta>> {
-        self.nodes.as_ref()?.get(name)
+        self.find(Some(self.nodes.as_ref()?), name)
     }
 
     fn namespace(&self, name: &str) -> Option<Arc<Namespace>> {
-        self.namespaces.as_ref()?.get(name)
+        self.find(Some(self.namespaces.as_ref()?), name)
     }
-}
-
-fn find_namespaced<O: Object>(
-    by_namespace: &BTreeMap<String, Objects<O>>,
-    namespace: &str,
-    name: &str,
-) -> Option<Arc<O>> {
-    by_namespace.get(namespace).or_else(|| by_namespace.get(""))?.get(&key(namespace, name))
 }
 
 /// The objects that contribute to another object's targets. While they are unchanged, so are the targets.

@@ -7,54 +7,83 @@ use std::sync::Arc;
 
 use model::{Labels, LabelsList};
 
-/// The average number of objects in a segment.
-const AVERAGE_SEGMENT_LEN: u64 = 64;
-
 /// A range of object keys.
 pub(super) type KeyRange<'a> = (Bound<&'a str>, Bound<&'a str>);
 
-/// The targets of consecutive ranges of objects. The hash of a key decides whether it starts a segment.
-#[derive(Default)]
+/// The targets of consecutive ranges of objects. A segment of each further level joins several of the level
+/// before.
 pub(super) struct Segments {
-    /// By the first key, which is empty for the first segment.
-    lists: BTreeMap<Arc<str>, LabelsList>,
-    outdated: BTreeSet<Arc<str>>,
+    levels: [Level; LabelsList::AVERAGE_LENS.len()],
+}
+
+impl Default for Segments {
+    fn default() -> Self {
+        Self { levels: LabelsList::AVERAGE_LENS.map(|average_len| Level { average_len, ..Level::default() }) }
+    }
 }
 
 impl Segments {
     /// Records that the object of `key` was added or changed.
     pub fn record_update(&mut self, key: &Arc<str>) {
-        self.invalidate(key);
+        let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one(key);
 
-        if BuildHasherDefault::<DefaultHasher>::new().hash_one(key).is_multiple_of(AVERAGE_SEGMENT_LEN) {
-            self.lists.entry(key.clone()).or_default();
-            self.outdated.insert(key.clone());
+        for level in &mut self.levels {
+            level.invalidate(key);
+
+            if hash.is_multiple_of(level.average_len) {
+                level.lists.entry(key.clone()).or_default();
+                level.outdated.insert(key.clone());
+            }
         }
     }
 
     /// Records that the object of `key` was deleted.
     pub fn record_removal(&mut self, key: &str) {
-        self.lists.remove(key);
-        self.outdated.remove(key);
-        self.invalidate(key);
+        for level in &mut self.levels {
+            level.lists.remove(key);
+            level.outdated.remove(key);
+            level.invalidate(key);
+        }
     }
 
+    /// Returns all targets. `targets_in` lists those of an outdated segment.
+    pub fn rebuild(&mut self, targets_in: impl Fn(KeyRange<'_>) -> Vec<Labels>) -> LabelsList {
+        let [lowest, higher @ ..] = &mut self.levels;
+        lowest.rebuild(|range, previous| previous.updated(&targets_in(range)));
+
+        let mut lower = &lowest.lists;
+        for level in higher {
+            level.rebuild(|range, _| LabelsList::join(lower.range::<str, _>(range).map(|(_, list)| list)));
+            lower = &level.lists;
+        }
+        LabelsList::join(lower.values())
+    }
+}
+
+/// The segments of one size. The hash of a key decides whether it starts one.
+#[derive(Default)]
+struct Level {
+    average_len: u64,
+    /// By the first key, which is empty for the first segment.
+    lists: BTreeMap<Arc<str>, LabelsList>,
+    outdated: BTreeSet<Arc<str>>,
+}
+
+impl Level {
     fn invalidate(&mut self, key: &str) {
         let segment = self.lists.range::<str, _>((Bound::Unbounded, Bound::Included(key))).next_back();
         self.outdated.insert(segment.map(|(first, _)| first.clone()).unwrap_or_default());
     }
 
-    /// Returns all targets. `targets_in` lists those of an outdated segment.
-    pub fn rebuild(&mut self, targets_in: impl Fn(KeyRange<'_>) -> Vec<Labels>) -> LabelsList {
+    fn rebuild(&mut self, build: impl Fn(KeyRange<'_>, LabelsList) -> LabelsList) {
         for first in std::mem::take(&mut self.outdated) {
+            let previous = self.lists.get(&first).cloned().unwrap_or_default();
             let next = self.lists.range::<str, _>((Bound::Excluded(&*first), Bound::Unbounded)).next();
             let end = next.map_or(Bound::Unbounded, |(next, _)| Bound::Excluded(&**next));
-            let targets = targets_in((Bound::Included(&first), end));
 
-            let list = self.lists.entry(first).or_default();
-            *list = list.updated(&targets);
+            let list = build((Bound::Included(&first), end), previous);
+            self.lists.insert(first, list);
         }
-        LabelsList::join(self.lists.values())
     }
 }
 

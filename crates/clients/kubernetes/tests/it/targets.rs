@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use kubernetes::object::{EndpointSlice, Endpoints, Ingress, Node, Pod, Service};
-use kubernetes::target::{FindTargets, Finder, Selection, Source, wait_for_change};
+use kubernetes::target::{FindTargets, Finder, Selection, Source, Subset, wait_for_change};
 use serde_json::Value;
 use testkit::kubernetes::{ApiServer, synthetic_pod};
 
@@ -82,8 +82,8 @@ async fn updated_targets_equal_those_of_a_new_finder() {
     let mut finder = Finder::<Pod>::new(&access(&server), &selection);
     targets(&mut finder).await;
     let pod_storage = |finder: &Finder<Pod>| {
-        let unchanged = finder.groups("team-1").next().unwrap();
-        unchanged.targets.as_ptr().addr()
+        let unchanged = finder.select(&mut Subset::new("team-1"), &|_| true);
+        unchanged.iter().next().unwrap().get("__address__").unwrap().as_ptr().addr()
     };
     let storage_before = pod_storage(&finder);
 
@@ -103,4 +103,41 @@ async fn updated_targets_equal_those_of_a_new_finder() {
     };
     tokio::time::timeout(Duration::from_secs(20), converged).await.unwrap();
     assert_eq!(pod_storage(&finder), storage_before, "the targets of an unchanged pod are not rebuilt");
+}
+
+#[tokio::test]
+async fn targets_and_subsets_follow_related_objects() {
+    let objects: Vec<Value> = serde_saphyr::from_str(include_str!("../data/objects.yaml")).unwrap();
+    let selection =
+        Selection { pods_and_services: true, nodes: true, namespace_labels: true, ..Selection::default() };
+    let has_service = |meta: Option<&kubernetes::object::Meta>| meta.is_some();
+
+    let complete = ApiServer::start().await;
+    objects.iter().for_each(|object| complete.apply(object.clone()));
+    let mut expected = Finder::<EndpointSlice>::new(&access(&complete), &selection);
+    targets(&mut expected).await;
+
+    for kind in ["Pod", "Service", "Node", "Namespace"] {
+        let (late, early): (Vec<_>, Vec<_>) =
+            objects.iter().cloned().partition(|object| object["kind"] == kind);
+        let server = ApiServer::start().await;
+        early.into_iter().for_each(|object| server.apply(object));
+
+        let mut finder = Finder::<EndpointSlice>::new(&access(&server), &selection);
+        assert_ne!(targets(&mut finder).await, targets(&mut expected).await, "{kind}");
+        let mut subset = Subset::new("");
+        finder.select(&mut subset, &has_service);
+
+        late.into_iter().for_each(|object| server.apply(object));
+        let converged = async {
+            while finder.targets() != expected.targets() {
+                finder.select(&mut subset, &has_service);
+                tokio::time::sleep(Duration::from_millis(5)).await;
+            }
+        };
+        tokio::time::timeout(Duration::from_secs(20), converged).await.expect(kind);
+
+        let selected = finder.select(&mut subset, &has_service);
+        assert_eq!(selected, expected.select(&mut Subset::new(""), &has_service), "{kind}");
+    }
 }
