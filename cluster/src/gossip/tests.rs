@@ -43,6 +43,7 @@ impl Node {
             zone: "north".into(),
             targets: Some(KeysDigest { count: 7, sum: u64::MAX }),
             internal_keys: 2,
+            has_stalled: true,
             backlogs: [crate::QueueId::new("a", "b")].into_iter().collect(),
             policy: PartitionPolicy::Majority,
             ..Record::named(name)

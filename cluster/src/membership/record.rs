@@ -125,6 +125,8 @@ pub(crate) struct Record {
     pub(crate) internal_keys: u64,
     pub(crate) policy: PartitionPolicy,
     pub(crate) backlogs: Backlogs,
+    /// Whether the process has stalled so recently that it may well stall again.
+    pub(crate) has_stalled: bool,
 }
 
 impl Record {
@@ -144,6 +146,7 @@ impl Record {
             zone: String::new(),
             targets: Some(KeysDigest::default()),
             internal_keys: 0,
+            has_stalled: false,
             policy: PartitionPolicy::default(),
             backlogs: Backlogs::default(),
         }

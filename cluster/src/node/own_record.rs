@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `phase` | `join` |
 //! | `identity.generation`, the name conflict | `join::name_conflict` |
-//! | `state`, `ready` | `join::readiness` |
+//! | `state`, `ready`, `has_stalled` | `join::readiness` |
 //! | `placement`, `load`, `targets`, `internal_keys` | `keys` |
 //! | `left` | `leave` |
 //! | `config_hash`, `backlogs` | The application |

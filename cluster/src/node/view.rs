@@ -84,6 +84,10 @@ impl Parts<'_> {
             synced: self.join.is_synced(cx) && self.quorum.may_work(),
             ready: cx.me().ready,
             stale: self.join.stale().clone(),
+            stalled: alive()
+                .filter(|record| record.has_stalled)
+                .map(|record| record.identity.name.clone())
+                .collect(),
         }
     }
 

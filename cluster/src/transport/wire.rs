@@ -61,6 +61,8 @@ pub(crate) struct Node {
     /// Omitted for [`Backlogs::Unknown`], and by older releases.
     #[prost(message, optional, tag = "22")]
     pub(crate) backlogs: Option<Queues>,
+    #[prost(bool, tag = "23")]
+    pub(crate) has_stalled: bool,
 }
 
 /// A list of [`QueueId`].
@@ -350,6 +352,7 @@ impl Node {
             zone: sanitize(&self.zone),
             targets: self.targets_digest.map(|Digest { count, sum }| KeysDigest { count, sum }),
             internal_keys: self.internal_keys,
+            has_stalled: self.has_stalled,
             policy: PartitionPolicy::from_number(self.policy),
             backlogs: match &self.backlogs {
                 Some(queues) => queues.ids.iter().copied().map(QueueId).collect(),
@@ -378,6 +381,7 @@ impl From<&Record> for Node {
             zone: record.zone.clone(),
             targets_digest: record.targets.map(|KeysDigest { count, sum }| Digest { count, sum }),
             internal_keys: record.internal_keys,
+            has_stalled: record.has_stalled,
             policy: record.policy.number(),
             backlogs: match &record.backlogs {
                 Backlogs::Listed(queues) => {
@@ -420,6 +424,7 @@ mod tests {
             zone: "north".into(),
             targets_digest: Some(Digest { count: 3, sum: 1 << 63 }),
             internal_keys: 2,
+            has_stalled: true,
             policy: PartitionPolicy::Majority.number(),
             backlogs: Some(Queues { ids: vec![6] }),
         }

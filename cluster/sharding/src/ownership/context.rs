@@ -1,6 +1,7 @@
 //! The context in which a domain processes an input: clocks, peers, the proposal, this node's status and the
 //! outbox.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::action::{Counters, StartReason};
@@ -65,6 +66,7 @@ pub(super) struct Context<'a> {
     pub(super) settings: &'a Settings,
     pub(super) status: NodeStatus,
     pub(super) stale: &'a StaleDomains,
+    pub(super) stalled: &'a BTreeSet<Name>,
     pub(super) peers: &'a Peers,
     pub(super) placement: &'a Placement,
     pub(super) out: &'a mut Outbox,
@@ -85,6 +87,11 @@ impl Context<'_> {
     /// Returns whether this node may claim keys and report them as discovered.
     pub(super) fn may_own(&self) -> bool {
         self.status.state == Some(NodeState::Participant) && self.status.synced && self.status.ready
+    }
+
+    /// Returns whether a key is more likely to be scraped here than on `peer`.
+    pub(super) fn is_steadier_than(&self, peer: PeerId) -> bool {
+        self.may_own() && self.stalled.contains(&self.name(peer)) && !self.stalled.contains(&self.settings.me)
     }
 
     /// Returns whether this node may claim this key and report it as discovered.

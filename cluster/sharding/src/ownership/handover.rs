@@ -90,6 +90,7 @@ impl Domain {
             retained.until_ms = cx.now.mono_ms.saturating_add(RETENTION_MS);
         }
         match &entry.token {
+            TokenState::Held(_) if cx.is_steadier_than(from) => WantDecision::Busy,
             TokenState::Held(_)
                 if has_capacity && (cx.terminating() || candidate == Candidate::Peer(from)) =>
             {

@@ -79,7 +79,7 @@ impl Ownership {
         let fences = self.counters.fences;
         let mut out = self.begin_input(now);
         let before = (self.status.state, self.status.synced, self.status.ready);
-        let has_staleness_changed = self.view.stale != view.stale;
+        let have_impairments_changed = self.view.stale != view.stale || self.view.stalled != view.stalled;
         // A view passed in the call that detects a stall predates the fence.
         self.status.synced = view.synced && self.counters.fences == fences;
         self.status.ready |= view.ready;
@@ -93,7 +93,7 @@ impl Ownership {
             self.status.leaving_since = None;
         }
         self.view = view;
-        let changed = self.apply_view() || has_staleness_changed;
+        let changed = self.apply_view() || have_impairments_changed;
         if changed || before != (self.status.state, self.status.synced, self.status.ready) {
             self.refresh(&mut out);
         }
@@ -304,6 +304,7 @@ impl Ownership {
             settings: &self.settings,
             status: self.status,
             stale: &self.view.stale,
+            stalled: &self.view.stalled,
             peers: &self.peers,
             placement: &self.placement,
             out,

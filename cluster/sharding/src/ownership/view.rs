@@ -53,6 +53,9 @@ pub struct View {
     /// Whether a new cluster has reached its minimum size. This only delays the first claim: the value is
     /// latched once true, so a shrinking cluster does not stop scraping.
     pub ready: bool,
+    /// The nodes that have stalled recently. They claim free keys, but a participant that has not stalled
+    /// keeps its own.
+    pub stalled: BTreeSet<Name>,
     /// The domains whose discovery is older on this node than on others. In those, it claims no key that is
     /// proposed for another node, because that node lacks the key if it was deleted.
     pub stale: StaleDomains,

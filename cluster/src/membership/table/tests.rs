@@ -74,6 +74,7 @@ fn record(name: &str, generation: u64, counter: u64) -> Record {
         zone: String::new(),
         targets: None,
         internal_keys: 0,
+        has_stalled: false,
         backlogs: Backlogs::default(),
         policy: crate::quorum::PartitionPolicy::Majority,
     }

@@ -114,6 +114,12 @@ impl Readiness {
         if cx.me().state != state {
             cx.change_record(|record| record.state = state);
         }
+
+        let has_stalled = self.stalls.is_recent(cx.now);
+        if cx.me().has_stalled != has_stalled {
+            cx.change_record(|record| record.has_stalled = has_stalled);
+        }
+
         if joined && !cx.me().ready { self.wait_for_size(cx) } else { None }
     }
 

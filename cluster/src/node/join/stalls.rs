@@ -24,13 +24,16 @@ pub(super) enum Stalls {
 impl Stalls {
     /// Records a stall that ended at `now`.
     pub(super) fn record(&mut self, now: Instant) {
-        let is_repeated = match *self {
+        *self = if self.is_recent(now) { Self::Repeated(now) } else { Self::Single(now) };
+    }
+
+    /// Returns whether another stall would count as a repetition.
+    pub(super) fn is_recent(self, now: Instant) -> bool {
+        match self {
             Self::None => false,
             Self::Single(at) => now - at < REPEAT_WINDOW,
             Self::Repeated(at) => now - at < RECOVERY_TIME,
-        };
-
-        *self = if is_repeated { Self::Repeated(now) } else { Self::Single(now) };
+        }
     }
 
     /// Returns whether the node is likely to stall again.

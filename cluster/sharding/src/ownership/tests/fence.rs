@@ -1,7 +1,7 @@
 //! Tests of fencing after a stall.
 
 use super::harness::{Harness, keys_owned_by, view};
-use crate::ownership::{Action, NodeState, Ownership, Phase};
+use crate::ownership::{Action, NodeState, Ownership, Phase, View};
 
 const NAMES: [&str; 2] = ["a", "b"];
 
@@ -121,4 +121,27 @@ fn fenced_new_owner_declines_and_current_owner_resumes() {
     let stopped = harness.stopped("a", key);
     harness.input("a", |machine, now| machine.stopped(now, super::harness::DOMAIN, vec![stopped]));
     assert_eq!(harness.owners(key), ["a"]);
+}
+
+#[test]
+fn node_that_has_stalled_gets_free_keys_but_none_of_a_working_node() {
+    let [held, free] = keys_owned_by("a", &NAMES, 2)[..] else { panic!("expected two keys") };
+    let mut harness = Harness::cluster(&NAMES);
+    harness.keys("b", [held]);
+    harness.advance(3_000);
+
+    let stalled =
+        View { stalled: ["a".into()].into(), ..view(&NAMES.map(|name| (name, NodeState::Participant))) };
+    for name in NAMES {
+        harness.input(name, |machine, now| machine.set_view(now, stalled.clone()));
+    }
+    harness.keys("a", [held, free]);
+    harness.keys("b", [held, free]);
+    harness.advance(20_000);
+    assert_eq!([harness.owners(held), harness.owners(free)], [["b"], ["a"]]);
+
+    harness.view("b", &NAMES);
+    harness.view("a", &NAMES);
+    harness.advance(1_000);
+    assert_eq!(harness.owners(held), ["a"]);
 }
