@@ -8,6 +8,7 @@ use std::time::{Duration, SystemTime};
 use bytes::Bytes;
 use cluster::{Cluster, Peer, RequestError, State};
 use futures_util::future::join_all;
+use futures_util::stream::{FuturesOrdered, StreamExt as _};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -21,6 +22,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const COMPARE_INTERVAL: Duration = Duration::from_secs(10);
 /// After this time without a response, new targets get provisional claims so that scraping can start.
 const TIMEOUT: Duration = Duration::from_secs(2);
+/// How many of the next oldest participants are queried while the coordinator does not respond.
+const DEPUTIES: usize = 4;
 /// The delay after a failed request.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 
@@ -88,6 +91,7 @@ pub(super) async fn follow_coordinator(cluster: Cluster, table: Arc<Mutex<ClaimT
         };
         tracing::debug!(coordinator = coordinator.name, %error, "claim request failed");
         if failing_since.get_or_insert(started_at).elapsed() >= TIMEOUT {
+            resolve_with_deputies(&cluster, &peers, &table).await;
             resolve_provisionally(&mut table.lock());
         }
     }
@@ -134,9 +138,7 @@ async fn resolve(
             tokio::task::yield_now().await;
             table.lock().resolve(&queries, Instant::now())
         } else {
-            let response =
-                request(cluster, coordinator, wire::RESOLVE, wire::encode_queries(&queries)).await?;
-            wire::decode_claims(&response).filter(|claims| claims.len() == ids.len()).ok_or_else(malformed)?
+            request_claims(cluster, coordinator, &queries).await?
         };
         let targets = table.lock().apply(ids.into_iter().zip(claims).collect(), true);
         if targets > 0 {
@@ -148,6 +150,46 @@ async fn resolve(
         }
         if queries.len() < wire::MAX_QUERIES {
             return Ok(());
+        }
+    }
+}
+
+async fn request_claims(
+    cluster: &Cluster,
+    peer: &Peer,
+    queries: &[ClaimQuery],
+) -> Result<Vec<Claim>, RequestError> {
+    let response = request(cluster, peer, wire::RESOLVE, wire::encode_queries(queries)).await?;
+    wire::decode_claims(&response).filter(|claims| claims.len() == queries.len()).ok_or_else(malformed)
+}
+
+/// Resolves pending targets provisionally with the oldest peer that responds, which will be the coordinator
+/// if the silent ones are lost. A new node knows no inherited claims, and would scrape their targets twice.
+async fn resolve_with_deputies(cluster: &Cluster, peers: &[Peer], table: &Mutex<ClaimTable>) {
+    let mut by_age: Vec<&Peer> = peers.iter().filter(|peer| peer.state == State::Participant).collect();
+    by_age.sort_unstable_by_key(|peer| (peer.started, &peer.name));
+    let mut deputies: Vec<&Peer> =
+        by_age.into_iter().skip(1).take_while(|peer| !peer.is_self).take(DEPUTIES).collect();
+
+    while !deputies.is_empty() && !table.lock().is_natural_only() {
+        let (ids, queries): (Vec<_>, Vec<ClaimQuery>) =
+            table.lock().due_queries(Instant::now(), true, wire::MAX_QUERIES).into_iter().unzip();
+        if queries.is_empty() {
+            return;
+        }
+
+        let mut responses: FuturesOrdered<_> =
+            deputies.iter().map(|&deputy| request_claims(cluster, deputy, &queries)).collect();
+        while let Some(response) = responses.next().await {
+            if let Ok(claims) = response {
+                table.lock().apply(ids.into_iter().zip(claims).collect(), false);
+                break;
+            }
+            deputies.remove(0);
+        }
+
+        if queries.len() < wire::MAX_QUERIES {
+            return;
         }
     }
 }

@@ -284,3 +284,20 @@ async fn clustered_scrape_of_host_exporter_is_reported() {
         assert_eq!(message.contains("prometheus.exporter.unix.x is host-specific"), is_reported, "{message}");
     }
 }
+
+#[tokio::test]
+async fn new_node_learns_inherited_claims_while_the_coordinator_is_silent() {
+    let changed: &[ComponentSpec] = &[("a", 0..TARGETS, "metrics_path = \"/other\"")];
+    let mut nodes = TestCluster::start(2, BEFORE).await;
+    let claims = nodes.claims(TARGETS).await;
+    nodes.load(0, changed);
+    nodes.load(1, changed);
+    nodes.wait_for_scrapes(2).await;
+
+    nodes.nodes[0].cluster.on_request("scrape.claims.resolve", |_| std::future::pending());
+    nodes.add_node(changed).await;
+    nodes.wait_for_scrapes(20).await;
+
+    nodes.assert_one_writer();
+    assert_eq!(nodes.claims(TARGETS).await, claims);
+}
