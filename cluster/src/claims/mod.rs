@@ -23,7 +23,7 @@ pub(crate) use lease::NodeLease;
 
 use crate::{
     clock::Clock,
-    ownership::{KeySpec, Name, StartReason},
+    ownership::{KeySet, KeySpec, Name, StartReason},
     slots::SlotClock,
 };
 
@@ -56,7 +56,7 @@ pub(crate) struct DomainChannel {
     weigher: Mutex<Option<Weigher>>,
     locator: Mutex<Option<Locator>>,
     /// The latest keys, until the node takes them.
-    keys: Mutex<Option<Vec<KeySpec>>>,
+    keys: Mutex<Option<KeySet>>,
 }
 
 impl DomainChannel {
@@ -66,7 +66,7 @@ impl DomainChannel {
     }
 
     /// The keys that were set since the last call, if any were.
-    pub(crate) fn take_keys(&self) -> Option<Vec<KeySpec>> {
+    pub(crate) fn take_keys(&self) -> Option<KeySet> {
         self.keys.lock().take()
     }
 
@@ -160,6 +160,12 @@ impl Claims {
     /// The leases of omitted keys permit no further slot. A stop event follows later: [`StopCause::Handover`]
     /// if another node still discovers the key and continues it, otherwise [`StopCause::Undiscovered`].
     pub fn set_keys(&self, keys: Vec<KeySpec>) {
+        self.set_key_set(KeySet::new(keys));
+    }
+
+    /// Like [`Self::set_keys`]. If the set derives from the previous one, a cluster visits only the
+    /// differences.
+    pub fn set_key_set(&self, keys: KeySet) {
         match &self.sink {
             KeySink::Cluster { domain, claim_id, channel, node } => {
                 let was_pending = channel.keys.lock().replace(keys).is_some();
@@ -214,22 +220,17 @@ struct Standalone {
 }
 
 impl Standalone {
-    fn set_keys(&mut self, keys: &[KeySpec]) {
-        let mut wanted = HashMap::with_capacity(keys.len());
-        for spec in keys {
-            wanted.entry(spec.key).or_insert(spec.interval_ms.max(1));
-        }
-        let removed: Vec<_> = self.held.keys().filter(|key| !wanted.contains_key(key)).copied().collect();
+    fn set_keys(&mut self, keys: &KeySet) {
+        let removed: Vec<_> =
+            self.held.keys().filter(|key| keys.interval_ms(**key).is_none()).copied().collect();
         for key in removed {
             if let Some((_, lease)) = self.held.remove(&key) {
                 lease.close();
             }
             self.channel.inbox.stop(StopEvent { key, reason: StopCause::Undiscovered, handover: None });
         }
-        for spec in keys {
-            if let Some(interval_ms) = wanted.remove(&spec.key) {
-                self.start_key(spec.key, interval_ms);
-            }
+        for spec in keys.specs() {
+            self.start_key(spec.key, spec.interval_ms.max(1));
         }
     }
 

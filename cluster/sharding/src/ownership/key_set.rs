@@ -1,12 +1,13 @@
-//! The discovered keys of one domain as a sorted list, and the differences between two such lists.
+//! The discovered keys of one domain, and the differences between two versions of them.
+
+use key_map::KeyMap;
 
 use super::view::KeySpec;
 
-/// A set of keys with their intervals.
+/// A set of keys with their intervals. Cloning takes constant time.
 #[derive(Debug, Clone, Default)]
 pub struct KeySet {
-    /// Sorted by key, without duplicates.
-    specs: Vec<KeySpec>,
+    intervals_ms: KeyMap<u64>,
 }
 
 /// The differences between two sets of keys, each in key order.
@@ -19,41 +20,41 @@ pub struct KeyChanges {
 }
 
 impl KeySet {
-    /// Creates a set. If a key occurs more than once, the first spec is used. Sorted input takes linear time.
+    /// Creates a set. If a key occurs more than once, the first spec is used.
     #[must_use]
-    pub fn new(mut specs: Vec<KeySpec>) -> Self {
-        // The sort is stable, so the first spec of a key is kept.
-        specs.sort_by_key(|spec| spec.key);
-        specs.dedup_by_key(|spec| spec.key);
-        Self { specs }
+    pub fn new(specs: Vec<KeySpec>) -> Self {
+        Self { intervals_ms: specs.into_iter().map(|spec| (spec.key, spec.interval_ms)).collect() }
     }
 
     /// Returns the keys in ascending order.
     #[must_use]
-    pub fn specs(&self) -> &[KeySpec] {
-        &self.specs
+    pub fn specs(&self) -> Vec<KeySpec> {
+        self.intervals_ms.iter().map(|&(key, interval_ms)| KeySpec { key, interval_ms }).collect()
     }
 
     /// Returns the interval of a key, or `None` if the set does not contain the key.
     #[must_use]
     pub fn interval_ms(&self, key: u64) -> Option<u64> {
-        let index = self.specs.binary_search_by_key(&key, |spec| spec.key).ok()?;
-        Some(self.specs[index].interval_ms)
+        self.intervals_ms.get(key).copied()
     }
 
-    /// Replaces the set and returns the differences.
+    /// Sets the interval of a key, or removes the key if that is `None`.
+    pub fn set(&mut self, key: u64, interval_ms: Option<u64>) {
+        self.intervals_ms.set(key, interval_ms);
+    }
+
+    /// Replaces the set and returns the differences. If `next` derives from this set, the cost is
+    /// proportional to them.
     pub fn replace(&mut self, next: Self) -> KeyChanges {
-        let mut previous = std::mem::replace(self, next).specs.into_iter().peekable();
         let mut changes = KeyChanges::default();
-        for spec in &self.specs {
-            while let Some(old) = previous.next_if(|old| old.key < spec.key) {
-                changes.removed.push(old.key);
-            }
-            if previous.next_if(|old| old.key == spec.key) != Some(*spec) {
-                changes.changed.push(*spec);
+        for change in next.intervals_ms.changes_since(&self.intervals_ms) {
+            match change.new {
+                Some(&interval_ms) => changes.changed.push(KeySpec { key: change.key, interval_ms }),
+                None => changes.removed.push(change.key),
             }
         }
-        changes.removed.extend(previous.map(|old| old.key));
+
+        *self = next;
         changes
     }
 }

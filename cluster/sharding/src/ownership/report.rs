@@ -26,25 +26,17 @@ impl Ownership {
         domain.keys.get(&key).map(|entry| self.owner(&domain.name, key, entry))
     }
 
-    /// Returns the keys that this node holds, without weights.
-    pub fn held(&self) -> Vec<WeightedKey> {
-        let mut held = Vec::new();
-        for (name, domain) in &self.domains {
-            for (key, entry) in
-                domain.keys.iter().filter(|(_, entry)| matches!(entry.token, TokenState::Held(_)))
-            {
-                let first = self.placement.first_candidate(*key, entry);
-                let is_proposed_owner = first.is_some_and(|index| self.placement.ids[index].is_none());
-                held.push(WeightedKey {
-                    domain: name.clone(),
-                    key: *key,
-                    weight: None,
-                    is_proposed_owner,
-                    zone: None,
-                });
-            }
-        }
-        held
+    /// Returns those of `keys` that this node holds in a domain, without weights or zones.
+    pub fn held(&self, domain: &Name, keys: Vec<u64>) -> impl Iterator<Item = WeightedKey> {
+        let entries = self.domains.get(domain).map(|domain| &domain.keys);
+
+        keys.into_iter().filter_map(move |key| {
+            let entry = entries?.get(&key).filter(|entry| matches!(entry.token, TokenState::Held(_)))?;
+            let first = self.placement.first_candidate(key, entry);
+            let is_proposed_owner = first.is_some_and(|index| self.placement.ids[index].is_none());
+
+            Some(WeightedKey { domain: domain.clone(), key, weight: None, is_proposed_owner, zone: None })
+        })
     }
 
     /// Returns up to [`MAX_CANDIDATES`] candidate owners of a key, in this node's order of preference.

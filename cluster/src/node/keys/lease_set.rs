@@ -18,8 +18,8 @@ pub(super) struct LeaseSet {
 
 impl LeaseSet {
     /// Replaces the discovered keys and closes the leases of all others. Returns the differences.
-    pub(super) fn set_discovered(&mut self, keys: Vec<KeySpec>) -> KeyChanges {
-        let changes = self.discovered.replace(KeySet::new(keys));
+    pub(super) fn set_discovered(&mut self, keys: KeySet) -> KeyChanges {
+        let changes = self.discovered.replace(keys);
         for key in &changes.removed {
             if let Some(lease) = self.open.remove(key) {
                 lease.close();
@@ -30,7 +30,7 @@ impl LeaseSet {
     }
 
     /// Returns the discovered keys.
-    pub(super) fn discovered(&self) -> &[KeySpec] {
+    pub(super) fn discovered(&self) -> Vec<KeySpec> {
         self.discovered.specs()
     }
 
@@ -66,9 +66,11 @@ impl LeaseSet {
         keys
     }
 
-    /// Returns the keys that may be scraped, in arbitrary order.
+    /// Returns the keys that may be scraped, in ascending order.
     pub(super) fn open_keys(&self) -> Vec<u64> {
-        self.open.keys().copied().collect()
+        let mut keys: Vec<u64> = self.open.keys().copied().collect();
+        keys.sort_unstable();
+        keys
     }
 
     /// How many keys may be scraped.
@@ -95,11 +97,11 @@ mod tests {
         let mut leases = LeaseSet::default();
         let one = lease();
         let other = lease();
-        leases.set_discovered(vec![spec(1), spec(2)]);
+        leases.set_discovered(KeySet::new(vec![spec(1), spec(2)]));
         leases.open(1, one.clone());
         leases.open(2, other.clone());
         assert!(one.begin(7) && leases.len() == 2);
-        leases.set_discovered(vec![spec(2)]);
+        leases.set_discovered(KeySet::new(vec![spec(2)]));
         assert!(!one.begin(8) && other.begin(8));
         assert_eq!((leases.len(), leases.close(1), leases.close(1)), (1, Some(7), None));
     }
@@ -108,7 +110,7 @@ mod tests {
     fn lease_for_undiscovered_key_is_closed_immediately() {
         let mut leases = LeaseSet::default();
         let one = lease();
-        leases.set_discovered(vec![spec(2)]);
+        leases.set_discovered(KeySet::new(vec![spec(2)]));
         leases.open(1, one.clone());
         assert!(!one.begin(1));
         assert_eq!((leases.len(), leases.close_all()), (0, vec![1]));

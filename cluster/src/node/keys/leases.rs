@@ -123,10 +123,15 @@ impl KeyLeases {
 
     /// Returns a snapshot of the placement inputs.
     pub(super) fn snapshot(&self, cx: &Context) -> PlacementSnapshot {
+        let mut domains = Vec::from_iter(&self.domains);
+        domains.sort_unstable_by_key(|(name, _)| *name);
+        let held =
+            domains.into_iter().flat_map(|(name, domain)| self.machine.held(name, domain.leases.open_keys()));
+
         PlacementSnapshot {
             table: self.machine.table().clone(),
             proposal: self.machine.proposal().clone(),
-            held: self.machine.held(),
+            held: held.collect(),
             channels: self
                 .domains
                 .iter()
@@ -294,11 +299,8 @@ impl KeyLeases {
         self.machine.require_responses(self.responses_required);
         self.stopped_keys.clear();
         self.apply_table(cx, table);
-        let keys: Vec<(Name, Vec<KeySpec>)> = self
-            .domains
-            .iter()
-            .map(|(name, domain)| (name.clone(), domain.leases.discovered().to_vec()))
-            .collect();
+        let keys: Vec<(Name, Vec<KeySpec>)> =
+            self.domains.iter().map(|(name, domain)| (name.clone(), domain.leases.discovered())).collect();
         for (name, keys) in keys {
             self.input(cx, |machine, now| machine.set_keys(now, &name, &keys));
             self.apply_kind(&name);

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use scrape::{Target, TargetRegistry};
+use scrape::{Continuation, EndedTarget, TargetRegistry};
 
 use super::Sink;
 
@@ -15,10 +15,15 @@ pub(super) struct Continuations {
 }
 
 impl Continuations {
-    /// Returns whether the series of `target` still reach all receivers of this component. Another way to the
+    /// Returns which series of `target` still reach all receivers of this component. Another way to the
     /// same endpoint counts only if it relabels them with the same rules.
-    pub fn is_continued(&self, target: &Target) -> bool {
+    pub fn of(&self, target: &EndedTarget<'_>) -> Continuation {
         let continued = self.registry.receivers_of(target);
-        !continued.is_empty() && self.sink.fingerprints().iter().all(|id| continued.contains(id))
+        let at_receiver = |receiver: u64| {
+            let ways = continued.iter().filter(|(other, _)| *other == receiver);
+            ways.map(|(_, continuation)| *continuation).max().unwrap_or_default()
+        };
+
+        self.sink.fingerprints().into_iter().map(at_receiver).min().unwrap_or_default()
     }
 }

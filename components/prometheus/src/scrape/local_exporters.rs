@@ -34,7 +34,8 @@ impl LocalExporters {
         } else {
             self.targets.clear();
         }
-        let targets = self.targets.iter().filter(is_same_everywhere);
+        let targets = self.targets.to_list();
+        let targets = targets.iter().filter(is_same_everywhere);
         let exporters: BTreeSet<String> = targets
             .filter_map(|target| local_exporter(target, &self_metrics.memory_addr))
             .map(str::to_owned)

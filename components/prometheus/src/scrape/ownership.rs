@@ -6,10 +6,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use cluster::{Clock, Cluster, Handover, Lease};
+use key_map::KeyMap;
 use model::flow::{Consume, Downstream as _, Samples};
 use model::source_state::SourceId;
 use parking_lot::{Mutex, RwLock};
-use scrape::{Engine, KeyAlias, KeyHint, Slots, Target};
+use scrape::{Continuation, EndedTarget, Engine, KeyAlias, KeyHint, Slots};
 
 use super::continuation::Continuations;
 use super::identity::{ReplicaClaims, ReplicaKeys};
@@ -94,7 +95,7 @@ impl Slots for TargetShare {
         cluster::slots::phase(name, key, interval_ms)
     }
 
-    fn aliases(&self, hints: &dyn Fn() -> Vec<KeyHint>) -> HashMap<u64, KeyAlias> {
+    fn aliases(&self, hints: &KeyMap<KeyHint>) -> KeyMap<KeyAlias> {
         self.keys.as_ref().map(|keys| keys.assign(self.is_assigned().then_some(hints))).unwrap_or_default()
     }
 
@@ -107,8 +108,8 @@ impl Slots for TargetShare {
         }
     }
 
-    fn is_continued_elsewhere(&self, target: &Target) -> bool {
-        self.continuations.as_ref().is_some_and(|continuations| continuations.is_continued(target))
+    fn continuation(&self, target: &EndedTarget<'_>) -> Continuation {
+        self.continuations.as_ref().map(|continuations| continuations.of(target)).unwrap_or_default()
     }
 
     fn network_state(&self, start: tokio::time::Instant, end: tokio::time::Instant) -> scrape::NetworkState {

@@ -12,8 +12,8 @@ use futures_util::future::select_all;
 use model::source_state::{self, SourceId};
 use scrape::fetch::Transport;
 use scrape::{
-    Dependencies, Engine, Metrics, PoolTargets, Registration, StopReason, Target, TargetEvent, TargetJournal,
-    TargetRegistry, TargetSource,
+    Continuation, Dependencies, EndedTarget, Engine, LocalTargets, Metrics, PoolTargets, Registration,
+    StopReason, TargetEvent, TargetJournal, TargetRegistry, TargetSource,
 };
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
@@ -295,7 +295,15 @@ impl TargetSource for ReplicaTargets {
         (overview.owned, overview.targets)
     }
 
-    fn receivers_of(&self, target: &Target) -> Vec<u64> {
-        if self.engine.has_equivalent(target) { self.sink.fingerprints() } else { Vec::new() }
+    fn local_targets(&self) -> LocalTargets {
+        let (known, targets) = self.engine.local_targets();
+        LocalTargets { is_shared: self.share.is_assigned(), known, targets }
+    }
+
+    fn receivers_of(&self, target: &EndedTarget<'_>) -> Vec<(u64, Continuation)> {
+        match self.engine.continuation(target) {
+            Continuation::None => Vec::new(),
+            continuation => self.sink.fingerprints().into_iter().map(|id| (id, continuation)).collect(),
+        }
     }
 }

@@ -4,9 +4,11 @@
 //! therefore costs only its state and a heap entry, and a target that another node scrapes costs only its
 //! labels.
 
+mod candidates;
 mod deferred;
 mod driver;
 mod entry;
+mod group;
 mod ids;
 mod inbox;
 mod job;
@@ -26,6 +28,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use key_map::KeyMap;
 use model::flow::{Capacity, Consume, Samples};
 use model::{Labels, LabelsList};
 use parking_lot::Mutex;
@@ -34,6 +37,7 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use crate::config::{Config, ConfigError};
+use crate::continuation::{Continuation, EndedTarget};
 use crate::fetch::Transport;
 use crate::journal::{DroppedTargets, LabelCollision, TargetEvent, TargetJournal};
 use crate::metrics::Metrics;
@@ -87,12 +91,12 @@ pub enum StopReason {
 /// The result of applying a list of discovered targets.
 #[derive(Debug, Default)]
 pub struct SyncResult {
-    /// The distinct target keys in ascending order, each with its interval in milliseconds.
-    pub keys: Vec<(u64, u64)>,
+    /// The distinct target keys, each with its interval in milliseconds.
+    pub keys: KeyMap<u64>,
     /// The number of targets. Several targets may share a key.
     pub targets: usize,
-    /// The invalid label sets, by their index in the list.
-    pub failures: Vec<(usize, TargetError)>,
+    /// The number of invalid label sets.
+    pub invalid: usize,
     /// The number of label sets that duplicate another target.
     pub duplicates: usize,
     /// The number of label sets that were converted to targets because no result was cached.
@@ -174,13 +178,19 @@ struct Shared {
     current: Mutex<JobTargets>,
 }
 
+impl Shared {
+    /// Returns the targets of the latest set whose series have these labels.
+    fn targets_with(&self, labels: &Labels) -> Vec<Arc<Target>> {
+        self.current.lock().builder.targets_with(labels).cloned().collect()
+    }
+}
+
 /// The current job and its targets.
 struct JobTargets {
     job: Arc<Job>,
     discovered: LabelsList,
     builder: SetBuilder,
     targets: TargetList,
-    dropped: Arc<[DroppedTarget]>,
     dropped_count: usize,
     /// The longest timeout of any target so far, including removed targets whose scrape may still run.
     longest_timeout: Duration,
@@ -208,7 +218,6 @@ impl Engine {
             discovered: LabelsList::default(),
             builder: SetBuilder::default(),
             targets: TargetList::default(),
-            dropped: Arc::default(),
             dropped_count: 0,
             longest_timeout: Duration::ZERO,
             invalid: None,
@@ -261,7 +270,7 @@ impl Engine {
         let job = Job::new(config, transport, Some(&current.job), metrics)
             .inspect_err(|_| metrics.reloads_failed.inc())?;
         current.job = Arc::new(job);
-        current.builder.clear();
+        current.builder = SetBuilder::default();
         current.job.report_target_limit(metrics);
         let sync_result = self.sync(&mut current);
         metrics.reload_length.observe(&interval, start.elapsed().as_secs_f64());
@@ -288,10 +297,9 @@ impl Engine {
 
         current.targets = set.targets;
         self.shared.statuses.set_targets(&current.targets);
-        current.dropped = set.dropped.into();
-        current.dropped_count = set.sync_result.failures.len() + set.sync_result.duplicates;
+        current.dropped_count = set.sync_result.invalid + set.sync_result.duplicates;
         current.collision = set.collision;
-        current.invalid = DroppedTargets::new(&set.sync_result.failures, current.discovered.len());
+        current.invalid = set.invalid;
         current.job.record_sync(&self.shared.deps.metrics, &set.sync_result, start.elapsed());
         self.shared.inbox.set_targets(current.job.clone(), current.targets.clone());
         set.sync_result
@@ -359,17 +367,27 @@ impl Engine {
         owned.map(|(_, target, _)| target.clone()).collect()
     }
 
-    /// Returns whether the set has a target with the same key and the same series as `target`.
+    /// Returns the number of targets, and those that this node scrapes or has scraped.
     #[must_use]
-    pub fn has_equivalent(&self, target: &Target) -> bool {
-        self.shared.current.lock().targets.of_key(target.key).iter().any(|own| own.labels == target.labels)
+    pub fn local_targets(&self) -> (usize, Vec<Arc<Target>>) {
+        let known = self.shared.current.lock().targets.len();
+        (known, self.shared.statuses.read().iter().map(|(_, target, _)| target.clone()).collect())
+    }
+
+    /// Returns which series this job continues of a target that another one no longer has.
+    #[must_use]
+    pub fn continuation(&self, ended: &EndedTarget<'_>) -> Continuation {
+        let current = self.shared.current.lock();
+        let targets = current.builder.targets_with(ended.labels);
+
+        targets.map(|target| ended.continuation_by(target, &current.job.config)).max().unwrap_or_default()
     }
 
     /// Returns up to 1,000 dropped label sets, and their total number.
     #[must_use]
     pub fn dropped(&self) -> (Arc<[DroppedTarget]>, usize) {
         let current = self.shared.current.lock();
-        (current.dropped.clone(), current.dropped_count)
+        (current.builder.dropped(&current.discovered), current.dropped_count)
     }
 
     /// Returns the key of each owned target in ascending order, with its

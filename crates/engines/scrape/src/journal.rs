@@ -77,25 +77,18 @@ pub struct LabelCollision {
 const MAX_DROP_REASONS: usize = 10;
 
 impl DroppedTargets {
-    /// Summarizes the failures among `discovered` label sets. Returns `None` if there are none.
-    pub(crate) fn new(failures: &[(usize, crate::target::TargetError)], discovered: usize) -> Option<Self> {
-        let mut reasons: Vec<String> = Vec::new();
-        for (_, error) in failures {
-            let reason = error.to_string();
-            if reasons.contains(&reason) {
-                continue;
-            }
-            if reasons.len() == MAX_DROP_REASONS {
-                reasons.push("further reasons omitted".to_owned());
-                break;
-            }
-            reasons.push(reason);
+    /// Summarizes the `count` invalid ones among `discovered` label sets. Returns `None` if there are none.
+    pub(crate) fn new<'a>(
+        count: usize,
+        reasons: impl Iterator<Item = &'a String>,
+        discovered: usize,
+    ) -> Option<Self> {
+        let mut reasons: Vec<&str> = reasons.map(String::as_str).take(MAX_DROP_REASONS + 1).collect();
+        if let Some(surplus) = reasons.get_mut(MAX_DROP_REASONS) {
+            *surplus = "further reasons omitted";
         }
-        (!failures.is_empty()).then(|| Self {
-            count: failures.len(),
-            discovered,
-            reason: reasons.join("; ").into(),
-        })
+
+        (count > 0).then(|| Self { count, discovered, reason: reasons.join("; ").into() })
     }
 }
 

@@ -28,10 +28,8 @@ pub struct KeyLabels {
 }
 
 /// Describes a target to [`crate::Slots::aliases`], which recognizes it by this after its key has changed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct KeyHint {
-    /// The key that follows from the configuration.
-    pub key: u64,
     /// Hash of the series labels, without the replica label.
     pub series: u64,
     /// Hash of the URL path.
@@ -50,7 +48,6 @@ pub struct KeyAlias {
 /// Returns the identity of a target that has no alias yet.
 pub(crate) fn key_hint(target: &Target, config: &Config) -> KeyHint {
     KeyHint {
-        key: target.key,
         series: match &config.replica {
             Some((replica, _)) => target.labels.stable_hash_of(|name| name != replica),
             None => target.id,

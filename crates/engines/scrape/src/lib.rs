@@ -35,7 +35,7 @@
 //! // Whenever discovery updates the targets:
 //! let target: Labels = [("__address__", "10.0.0.1:9100"), ("__meta_node", "a")].into_iter().collect();
 //! let synced = engine.set_targets(vec![target]);
-//! assert_eq!((synced.keys.len(), synced.failures.len()), (1, 0));
+//! assert_eq!((synced.keys.len(), synced.invalid), (1, 0));
 //!
 //! // Whenever the arguments change:
 //! engine.reload(Config { extra_metrics: true, ..config }, None)?;
@@ -57,6 +57,7 @@
 
 mod address;
 mod config;
+mod continuation;
 mod engine;
 mod failures;
 pub mod fetch;
@@ -78,6 +79,7 @@ mod zone;
 
 pub use address::{redact_label, redact_labels, redact_value, redacted_url, url};
 pub use config::{Config, ConfigError, DEFAULT_MAX_BODY_SIZE, ScrapeLimits};
+pub use continuation::{Continuation, EndedTarget};
 pub use engine::{
     Dependencies, DropReason, DroppedTarget, Engine, JobOverview, Ownership, ReleasedState, StopReason,
     SyncResult,
@@ -89,6 +91,6 @@ pub use journal::{DroppedTargets, LabelCollision, TargetEvent, TargetJournal};
 pub use key::{KeyAlias, KeyHint, KeyLabels};
 pub use metrics::{Metrics, Summaries};
 pub use protocol::{ContentTypeError, Escaping, ScrapeProtocol, UnknownProtocol};
-pub use registry::{PoolTargets, Registration, TargetRegistry, TargetSource};
+pub use registry::{LocalTargets, PoolTargets, Registration, TargetRegistry, TargetSource};
 pub use slots::{Clock, NetworkState, Slots, StandaloneSlots, SystemClock};
 pub use target::{Health, Target, TargetError, TargetStatus};

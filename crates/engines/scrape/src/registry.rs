@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use crate::continuation::{Continuation, EndedTarget};
 use crate::engine::DroppedTarget;
 use crate::target::Target;
 use parking_lot::RwLock;
@@ -23,6 +24,16 @@ pub struct PoolTargets {
     pub dropped_count: usize,
 }
 
+/// The part of a component's targets that causes load on this node.
+pub struct LocalTargets {
+    /// See [`PoolTargets::is_shared`].
+    pub is_shared: bool,
+    /// The number of all targets, including those that other nodes own.
+    pub known: usize,
+    /// At least the targets that this node scrapes or is handing over.
+    pub targets: Vec<Arc<Target>>,
+}
+
 /// Provides the targets of a component.
 pub trait TargetSource: Send + Sync {
     /// All targets.
@@ -30,8 +41,14 @@ pub trait TargetSource: Send + Sync {
     /// Returns the number of targets that this node scrapes, and the number that it knows.
     fn counts(&self) -> (usize, usize);
 
-    /// Returns the fingerprints of the component's receivers, if it has a target with the series of `target`.
-    fn receivers_of(&self, target: &Target) -> Vec<u64> {
+    /// The targets of this node. An implementation need not visit those of other nodes.
+    fn local_targets(&self) -> LocalTargets {
+        let PoolTargets { is_shared, targets, .. } = self.targets();
+        LocalTargets { is_shared, known: targets.len(), targets: targets.to_vec() }
+    }
+
+    /// Returns the fingerprints of the component's receivers, if it continues series of `target`.
+    fn receivers_of(&self, target: &EndedTarget<'_>) -> Vec<(u64, Continuation)> {
         let _ = target;
         Vec::new()
     }
@@ -56,9 +73,16 @@ impl TargetRegistry {
         sources.iter().map(|source| source.targets()).collect()
     }
 
-    /// Returns the receivers of all components that have a target with the same series as `target`.
+    /// The targets of this node in every component.
     #[must_use]
-    pub fn receivers_of(&self, target: &Target) -> Vec<u64> {
+    pub fn local_targets(&self) -> Vec<LocalTargets> {
+        let sources: Vec<_> = self.0.read().values().cloned().collect();
+        sources.iter().map(|source| source.local_targets()).collect()
+    }
+
+    /// Returns the receivers of all components that continue series of `target`.
+    #[must_use]
+    pub fn receivers_of(&self, target: &EndedTarget<'_>) -> Vec<(u64, Continuation)> {
         let sources: Vec<_> = self.0.read().values().cloned().collect();
         sources.iter().flat_map(|source| source.receivers_of(target)).collect()
     }

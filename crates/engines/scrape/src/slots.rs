@@ -1,14 +1,14 @@
 //! Scrape slots: the nominal times φ + k·interval on the wall clock, and the permission to scrape in them.
 //! The caller provides the phase φ and the permission, through the cluster or [`StandaloneSlots`].
 
-use std::collections::HashMap;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use key_map::KeyMap;
 use tokio::time::Instant;
 
+use crate::continuation::{Continuation, EndedTarget};
 use crate::key::{KeyAlias, KeyHint};
-use crate::target::Target;
 
 /// The wall clock that defines the slots.
 pub trait Clock: Send + Sync {
@@ -43,9 +43,9 @@ pub trait Slots: Send + Sync {
 
     /// Returns the targets that use an inherited identity, by their own key. The engine calls it whenever
     /// it builds its targets; `hints` describes all of them.
-    fn aliases(&self, hints: &dyn Fn() -> Vec<KeyHint>) -> HashMap<u64, KeyAlias> {
+    fn aliases(&self, hints: &KeyMap<KeyHint>) -> KeyMap<KeyAlias> {
         let _ = hints;
-        HashMap::new()
+        KeyMap::default()
     }
 
     /// Returns whether this node's own network worked during a scrape that got no response. The engine calls
@@ -55,11 +55,11 @@ pub trait Slots: Send + Sync {
         NetworkState::Working
     }
 
-    /// Returns whether another job continues the series of a target that this job no longer has. They then
+    /// Returns which series other jobs continue of a target that this job no longer has. Those
     /// get no staleness markers.
-    fn is_continued_elsewhere(&self, target: &Target) -> bool {
+    fn continuation(&self, target: &EndedTarget<'_>) -> Continuation {
         let _ = target;
-        false
+        Continuation::None
     }
 }
 

@@ -1,17 +1,18 @@
 //! The claims of one replica, in all domains that its targets use.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
-use cluster::ownership::{KeySet, KeySpec, MAX_STATE_BYTES, Name};
+use cluster::ownership::{KeySet, MAX_STATE_BYTES, Name};
 use cluster::{ClaimEvent, domain_of_rank};
+use key_map::KeyMap;
 use scrape::Engine;
 use tokio::sync::{mpsc, watch};
 
 use super::super::ownership::{self, TargetShare};
 use super::ReplicaKeys;
 use super::domain::{Domain, DomainMessage, Member};
-use super::table::Assignment;
+use super::table::ClaimException;
 
 /// Messages that can wait for a replica. When the channel is full, events wait in the cluster's inbox.
 const CHANNEL_CAPACITY: usize = 256;
@@ -24,16 +25,42 @@ pub(in crate::scrape) struct ReplicaClaims {
     member: Member,
     messages: mpsc::Receiver<DomainMessage>,
     changes: watch::Receiver<()>,
-    /// The engine's keys with their intervals.
-    engine_keys: Vec<(u64, u64)>,
-    /// The assignment with which `engine_keys` were last published.
-    published_assignment: Option<Assignment>,
+    published: PublishedKeys,
+    /// The published keys by the name of their domain.
+    wanted: HashMap<Name, KeySet>,
     /// Every domain that the replica has used, by its name without the rank.
     domains: HashMap<Name, Arc<Domain>>,
     /// The domain that started each key that the engine holds.
     key_domains: HashMap<u64, Name>,
     /// Each release to another component holds a clone until its running scrape has finished.
     releases: Arc<()>,
+}
+
+/// The keys of an engine, and where they are claimed.
+#[derive(Default)]
+struct PublishedKeys {
+    intervals_ms: KeyMap<u64>,
+    exceptions: KeyMap<ClaimException>,
+}
+
+impl PublishedKeys {
+    /// Returns the domain in which a key is claimed, if it is.
+    fn domain_of<'a>(&'a self, key: u64, own_domain: &'a Name) -> Option<&'a Name> {
+        self.intervals_ms.get(key)?;
+
+        match self.exceptions.get(key) {
+            None => Some(own_domain),
+            Some(ClaimException::Inherited(domain)) => Some(domain),
+            Some(ClaimException::Pending) => None,
+        }
+    }
+
+    fn changed_since(&self, earlier: &Self) -> HashSet<u64> {
+        let intervals = self.intervals_ms.changes_since(&earlier.intervals_ms);
+        let exceptions = self.exceptions.changes_since(&earlier.exceptions);
+
+        intervals.iter().map(|change| change.key).chain(exceptions.iter().map(|change| change.key)).collect()
+    }
 }
 
 impl Drop for ReplicaClaims {
@@ -57,7 +84,7 @@ impl ReplicaClaims {
             locator: Arc::new(move || zone_source.zones()),
         };
         let changes = keys.pool.changes.clone();
-        let (engine_keys, domains, key_domains, releases) = Default::default();
+        let (domains, key_domains, releases) = Default::default();
         Self {
             keys,
             engine,
@@ -65,8 +92,8 @@ impl ReplicaClaims {
             member,
             messages,
             changes,
-            engine_keys,
-            published_assignment: None,
+            published: PublishedKeys::default(),
+            wanted: HashMap::new(),
             domains,
             key_domains,
             releases,
@@ -74,44 +101,31 @@ impl ReplicaClaims {
     }
 
     /// Claims the engine's keys, given with their intervals in milliseconds.
-    pub(in crate::scrape) fn set_keys(&mut self, keys: Vec<(u64, u64)>) {
-        // Most discovery updates change only labels.
-        let is_published = keys == self.engine_keys
-            && self.published_assignment.as_ref() == Some(&*self.keys.assignment.lock());
-        if !is_published {
-            self.engine_keys = keys;
-            self.publish();
-        }
-    }
-
-    fn publish(&mut self) {
+    pub(in crate::scrape) fn set_keys(&mut self, keys: KeyMap<u64>) {
+        let exceptions = self.keys.assignment.lock().exceptions.clone();
+        let previous =
+            std::mem::replace(&mut self.published, PublishedKeys { intervals_ms: keys, exceptions });
         let pool = &self.keys.pool;
-        let mut by_domain: HashMap<Name, Vec<KeySpec>> =
-            self.domains.keys().map(|name| (name.clone(), Vec::new())).collect();
-        let assignment = self.keys.assignment.lock();
-        self.published_assignment = Some(assignment.clone());
-        let inherited_domains: HashMap<u64, &Name> = assignment
-            .aliases
-            .values()
-            .filter_map(|alias| Some((alias.key, alias.domain.as_ref()?)))
-            .collect();
-        // Searching the few pending keys is cheaper than hashing every key.
-        let mut pending: Vec<u64> = assignment.pending.iter().copied().collect();
-        pending.sort_unstable();
-        let mut own_keys: Vec<KeySpec> = Vec::with_capacity(self.engine_keys.len());
-        for (key, interval_ms) in
-            self.engine_keys.iter().filter(|(key, _)| pending.binary_search(key).is_err())
-        {
-            let keys = match inherited_domains.get(key).copied().filter(|domain| **domain != pool.name) {
-                Some(domain) => by_domain.entry(domain.clone()).or_default(),
-                None => &mut own_keys,
-            };
-            keys.push(KeySpec { key: *key, interval_ms: *interval_ms });
+
+        // The component's own domain is claimed even without keys.
+        let mut changed_domains: HashSet<&Name> = HashSet::new();
+        changed_domains.extend(self.domains.is_empty().then_some(&pool.name));
+
+        for key in self.published.changed_since(&previous) {
+            let interval_ms = self.published.intervals_ms.get(key).copied();
+
+            for (version, interval_ms) in [(&previous, None), (&self.published, interval_ms)] {
+                if let Some(name) = version.domain_of(key, &pool.name) {
+                    self.wanted.entry(name.clone()).or_default().set(key, interval_ms);
+                    changed_domains.insert(name);
+                }
+            }
         }
-        by_domain.insert(pool.name.clone(), own_keys);
-        for (name, keys) in by_domain {
+
+        for name in changed_domains {
             let claim = |name: &Name| pool.directory.domain(domain_of_rank(name, self.keys.rank).into());
-            self.domains.entry(name).or_insert_with_key(claim).set_keys(&self.member, KeySet::new(keys));
+            let keys = self.wanted.get(name).cloned().unwrap_or_default();
+            self.domains.entry(name.clone()).or_insert_with_key(claim).set_keys(&self.member, keys);
         }
     }
 
@@ -158,10 +172,13 @@ impl ReplicaClaims {
 
     /// Applies claims that were resolved after the targets were set.
     fn refresh(&mut self) {
-        if !self.keys.refresh() {
-            self.engine_keys = self.engine.rebuild_targets().keys;
-        }
-        self.publish();
+        let has_same_keys = self.keys.refresh();
+        let keys = if has_same_keys {
+            self.published.intervals_ms.clone()
+        } else {
+            self.engine.rebuild_targets().keys
+        };
+        self.set_keys(keys);
     }
 
     /// Whether another component of this node waits for a running scrape of this replica.

@@ -177,7 +177,7 @@ impl Router {
         let is_in_transfer = |key: u64| self.deferred.contains_key(&key);
         let reconciled = self.shared.routes.lock().reconcile(now, linger, is_in_transfer);
         self.linger_deadline = reconciled.linger_deadline;
-        self.claims.set_keys(reconciled.specs);
+        self.claims.set_key_set(reconciled.keys);
         reconciled.moved
     }
 

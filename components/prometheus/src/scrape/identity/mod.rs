@@ -20,6 +20,7 @@ use std::sync::{Arc, Weak};
 use cluster::Cluster;
 use cluster::ownership::Name;
 use component::Setup;
+use key_map::KeyMap;
 use parking_lot::Mutex;
 use scrape::{KeyAlias, KeyHint};
 use tokio::sync::watch;
@@ -131,16 +132,11 @@ impl ReplicaKeys {
 
     /// The aliases for the engine's new targets; `hints` is `None` if they are not shared. The first replica
     /// registers the targets, and the others use its claims so that the copies stay on different nodes.
-    pub(super) fn assign(&self, hints: Option<&dyn Fn() -> Vec<KeyHint>>) -> HashMap<u64, KeyAlias> {
-        let registered = match hints {
-            _ if self.rank != 0 => None,
-            Some(hints) => Some(hints()),
-            None => Some(Vec::new()),
-        };
+    pub(super) fn assign(&self, hints: Option<&KeyMap<KeyHint>>) -> KeyMap<KeyAlias> {
         let assignment = {
             let mut table = self.pool.directory.0.table.lock();
-            if let Some(hints) = registered {
-                table.assign(self.pool.id, &hints, Instant::now());
+            if self.rank == 0 {
+                table.assign(self.pool.id, hints.unwrap_or(&KeyMap::default()), Instant::now());
             }
             table.assignment(self.pool.id)
         };

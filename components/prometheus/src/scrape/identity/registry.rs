@@ -1,7 +1,7 @@
 //! Binds natural claims to the claims that the cluster uses. Every node has a registry, and the results of
 //! the coordinator's registry are authoritative.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -56,14 +56,14 @@ struct Binding {
     path: u64,
     /// The older binding wins a conflict.
     sequence: u64,
-    /// `None` while a component of this node uses the binding.
-    expires: Option<Instant>,
 }
 
 /// Maps natural claims to the claims that the cluster uses.
 #[derive(Default)]
 pub(super) struct ClaimRegistry {
     bindings: HashMap<Claim, Binding>,
+    /// When the bindings expire that no component of this node uses.
+    expiries: BTreeMap<Claim, Instant>,
     /// Natural claims by series hash.
     by_series: BTreeSet<(u64, Claim)>,
     sequence: u64,
@@ -90,7 +90,7 @@ impl ClaimRegistry {
         let claim = self.lookup(query).unwrap_or_else(|| self.unused_claim(query));
         let existing = self.bindings.get(&query.natural);
         if existing.is_some() || self.bindings.len() < MAX_BINDINGS {
-            let is_local = existing.is_some_and(|binding| binding.expires.is_none());
+            let is_local = existing.is_some() && !self.expiries.contains_key(&query.natural);
             let expires = (!is_local).then_some(now + RETENTION);
             self.bind(&query.natural, claim.clone(), (query.series, query.path), expires);
         }
@@ -104,17 +104,17 @@ impl ClaimRegistry {
 
     /// Starts the retention of a binding that this node no longer uses.
     pub(super) fn unpin(&mut self, natural: &Claim, now: Instant) {
-        if let Some(binding) = self.bindings.get_mut(natural) {
-            binding.expires = Some(now + RETENTION);
+        if self.bindings.contains_key(natural) {
+            self.expiries.insert(natural.clone(), now + RETENTION);
         }
     }
 
     /// Removes expired bindings.
     pub(super) fn prune(&mut self, now: Instant) {
-        let expired =
-            self.bindings.extract_if(|_, binding| binding.expires.is_some_and(|expiry| expiry <= now));
-        for (natural, binding) in expired {
-            self.by_series.remove(&(binding.series, natural));
+        for (natural, _) in self.expiries.extract_if(.., |_, expiry| *expiry <= now) {
+            if let Some(binding) = self.bindings.remove(&natural) {
+                self.by_series.remove(&(binding.series, natural));
+            }
         }
     }
 
@@ -129,7 +129,12 @@ impl ClaimRegistry {
             }
             self.by_series.insert((series, natural.clone()));
         }
-        self.bindings.insert(natural.clone(), Binding { claim, series, path, sequence, expires });
+        self.bindings.insert(natural.clone(), Binding { claim, series, path, sequence });
+
+        match expires {
+            Some(expiry) => self.expiries.insert(natural.clone(), expiry),
+            None => self.expiries.remove(natural),
+        };
     }
 
     /// Whether a competing binding that is older than `sequence` conflicts with `claim`.

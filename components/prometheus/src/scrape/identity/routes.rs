@@ -23,8 +23,8 @@ struct KeyHolder {
 
 /// The result of [`Routes::reconcile`].
 pub(super) struct Reconciled {
-    /// The keys to publish. For a repeated key, the first spec applies.
-    pub(super) specs: Vec<KeySpec>,
+    /// The keys to publish.
+    pub(super) keys: KeySet,
     /// A start for each held key that has moved to another member.
     pub(super) moved: Vec<StartEvent>,
     /// When the first lingering key must be unpublished.
@@ -50,6 +50,9 @@ pub(super) struct Routes {
     /// The keys that [`Self::reconcile`] must visit, a subset of `holders`. Every other holder has a lease,
     /// is not idle, and is the member that the key is routed to.
     unsettled: HashSet<u64>,
+    published: KeySet,
+    /// The keys in which `published` may differ from what the members want.
+    outdated: HashSet<u64>,
 }
 
 impl Routes {
@@ -57,6 +60,8 @@ impl Routes {
     pub(super) fn set_keys(&mut self, member: u64, keys: KeySet) {
         let changes = self.wanted.entry(member).or_default().replace(keys);
         let keys = changes.changed.iter().map(|spec| spec.key).chain(changes.removed);
+
+        self.outdated.extend(keys.clone());
         self.unsettled.extend(keys.filter(|key| self.holders.contains_key(key)));
     }
 
@@ -110,7 +115,7 @@ impl Routes {
         linger: Duration,
         is_in_transfer: impl Fn(u64) -> bool,
     ) -> Reconciled {
-        let Self { wanted, holders, unsettled } = self;
+        let Self { wanted, holders, unsettled, .. } = self;
         let (mut lingering, mut moved) = (Vec::new(), Vec::new());
         let mut linger_deadline: Option<Instant> = None;
         unsettled.retain(|key| {
@@ -147,10 +152,20 @@ impl Routes {
             }
             true
         });
-        // The newest member comes first, so that its interval applies.
-        let mut lists: Vec<&[KeySpec]> = wanted.values().rev().map(KeySet::specs).collect();
-        lists.push(&lingering);
-        Reconciled { specs: lists.concat(), moved, linger_deadline }
+
+        Reconciled { keys: self.publish(lingering), moved, linger_deadline }
+    }
+
+    fn publish(&mut self, lingering: Vec<KeySpec>) -> KeySet {
+        for key in std::mem::take(&mut self.outdated) {
+            self.published.set(key, route(&self.wanted, key).map(|(_, interval_ms)| interval_ms));
+        }
+
+        for KeySpec { key, interval_ms } in lingering {
+            self.published.set(key, Some(interval_ms));
+            self.outdated.insert(key);
+        }
+        self.published.clone()
     }
 }
 
@@ -216,12 +231,13 @@ mod tests {
                     now += Duration::from_millis(elapsed_ms);
                     if is_full {
                         routes.unsettled = routes.holders.keys().copied().collect();
+                        routes.outdated = (0..6).collect();
                     }
                     let result = routes.reconcile(now, Duration::from_millis(200), |key| key == in_transfer);
                     let mut moved: Vec<u64> = result.moved.iter().map(|start| start.key).collect();
                     moved.sort_unstable();
                     let users: Vec<Option<u64>> = (0..6).map(|key| routes.last_user(key)).collect();
-                    let published = KeySet::new(result.specs);
+                    let published = result.keys;
                     results.push(format!("{published:?} {moved:?} {users:?} {:?}", result.linger_deadline));
                 }
             }

@@ -4,6 +4,7 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use key_map::KeyMap;
 use scrape::{KeyAlias, KeyHint};
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -27,16 +28,45 @@ pub(super) type Digest = Vec<u64>;
 /// A pool number and a natural key.
 pub(super) type EntryId = (u64, u64);
 
-/// A natural key, with the hashes of the series labels and the path.
-type Identity = (u64, (u64, u64));
-
 /// The claims of one component's targets.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Assignment {
     /// By natural key: targets that use another claim.
-    pub(super) aliases: HashMap<u64, KeyAlias>,
-    /// Engine keys that must not be claimed yet.
-    pub(super) pending: HashSet<u64>,
+    pub(super) aliases: KeyMap<KeyAlias>,
+    /// By engine key: targets that are not claimed in the component's own domain.
+    pub(super) exceptions: KeyMap<ClaimException>,
+}
+
+/// Why a key is not claimed in its component's own domain.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum ClaimException {
+    /// Its claim is not known yet.
+    Pending,
+    /// It has inherited a claim in this domain.
+    Inherited(Arc<str>),
+}
+
+impl Assignment {
+    fn engine_key(&self, natural_key: u64) -> u64 {
+        self.aliases.get(natural_key).map_or(natural_key, |alias| alias.key)
+    }
+
+    fn insert(&mut self, natural_key: u64, alias: Option<KeyAlias>, exception: Option<ClaimException>) {
+        self.aliases.set(natural_key, alias);
+        self.exceptions.set(self.engine_key(natural_key), exception);
+    }
+
+    fn remove(&mut self, natural_key: u64) {
+        let key = self.engine_key(natural_key);
+
+        // Without an alias, an inherited claim with this key belongs to another target.
+        if self.aliases.get(natural_key).is_some()
+            || self.exceptions.get(key) == Some(&ClaimException::Pending)
+        {
+            self.exceptions.set(key, None);
+        }
+        self.aliases.set(natural_key, None);
+    }
 }
 
 struct TargetEntry {
@@ -50,11 +80,15 @@ struct TargetEntry {
 }
 
 /// The targets of one component.
+#[derive(Default)]
 struct Pool {
     name: Arc<str>,
     entries: HashMap<u64, TargetEntry>,
-    /// The identities of the entries in ascending order, for comparison with the next list.
-    identities: Vec<Identity>,
+    /// What the entries were made from, for comparison with the next set.
+    hints: KeyMap<KeyHint>,
+    assignment: Assignment,
+    /// The natural keys for which `assignment` must be computed again.
+    outdated: HashSet<u64>,
     changed: watch::Sender<()>,
 }
 
@@ -67,8 +101,6 @@ pub(super) struct ClaimTable {
     by_claim_key: BTreeSet<(u64, EntryId)>,
     /// Entries that the coordinator has not confirmed.
     unconfirmed: BTreeSet<EntryId>,
-    /// Entries that have no claim, or another one than their natural claim. Only they affect an assignment.
-    non_natural: BTreeSet<EntryId>,
     digest: Digest,
     /// A peer supports only natural claims.
     natural_only: bool,
@@ -83,7 +115,6 @@ impl Default for ClaimTable {
             by_series: BTreeSet::new(),
             by_claim_key: BTreeSet::new(),
             unconfirmed: BTreeSet::new(),
-            non_natural: BTreeSet::new(),
             digest: vec![0; BUCKETS],
             natural_only: false,
         }
@@ -96,46 +127,36 @@ impl ClaimTable {
     pub(super) fn add_pool(&mut self, name: Arc<str>) -> (u64, watch::Receiver<()>) {
         let (changed, changes) = watch::channel(());
         self.next_pool += 1;
-        self.pools
-            .insert(self.next_pool, Pool { name, entries: HashMap::new(), identities: Vec::new(), changed });
+        self.pools.insert(self.next_pool, Pool { name, changed, ..Pool::default() });
         (self.next_pool, changes)
     }
 
     pub(super) fn remove_pool(&mut self, pool: u64, now: Instant) {
-        self.assign(pool, &[], now);
+        self.assign(pool, &KeyMap::default(), now);
         self.pools.remove(&pool);
     }
 
     /// Replaces a component's targets. A new target gets its claim at once if this node knows its series.
-    pub(super) fn assign(&mut self, pool: u64, hints: &[KeyHint], now: Instant) {
-        let mut identities: Vec<Identity> =
-            hints.iter().map(|hint| (hint.key, (hint.series, hint.path))).collect();
-        // The smallest hash represents several targets with one key, regardless of their order.
-        identities.sort_unstable();
-        identities.dedup_by_key(|(key, _)| *key);
-        let Some(Pool { identities: current, .. }) = self.pools.get_mut(&pool) else { return };
-        let mut previous = std::mem::replace(current, identities).into_iter().peekable();
-        let mut outdated: Vec<u64> = Vec::new();
-        let mut added: Vec<Identity> = Vec::new();
-        for identity in current.iter() {
-            while let Some((key, _)) = previous.next_if(|old| old < identity) {
-                outdated.push(key);
-            }
-            if previous.next_if_eq(identity).is_none() {
-                added.push(*identity);
-            }
+    pub(super) fn assign(&mut self, pool: u64, hints: &KeyMap<KeyHint>, now: Instant) {
+        let Some(Pool { hints: current, .. }) = self.pools.get_mut(&pool) else { return };
+        let previous = std::mem::replace(current, hints.clone());
+        let changes = hints.changes_since(&previous);
+
+        for change in changes.iter().filter(|change| change.old.is_some()) {
+            self.remove((pool, change.key), now);
         }
-        outdated.extend(previous.map(|(key, _)| key));
-        outdated.into_iter().for_each(|key| self.remove((pool, key), now));
-        for (key, (series, path)) in added.iter().copied() {
+
+        let added = changes.iter().filter_map(|change| Some((change.key, *change.new?)));
+        for (key, KeyHint { series, path }) in added.clone() {
             let entry = TargetEntry { series, path, claim: None, competing_claim: None, added_at: now };
             if let Some(pool) = self.pools.get_mut(&pool) {
                 pool.entries.insert(key, entry);
             }
             self.by_series.insert((series, (pool, key)));
             self.unconfirmed.insert((pool, key));
-            self.non_natural.insert((pool, key));
+            self.invalidate(pool, [key]);
         }
+
         for (key, _) in added {
             let Some(query) = self.query((pool, key)) else { continue };
             let existing = if self.natural_only { Some(query.natural) } else { self.registry.lookup(&query) };
@@ -145,27 +166,42 @@ impl ClaimTable {
         }
     }
 
-    pub(super) fn assignment(&self, pool: u64) -> Assignment {
-        let mut assignment = Assignment::default();
-        let Some(Pool { name, entries, .. }) = self.pools.get(&pool) else { return assignment };
-        for (_, key) in self.non_natural.range((pool, 0)..=(pool, u64::MAX)) {
-            let Some(entry) = entries.get(key) else { continue };
+    pub(super) fn assignment(&mut self, pool: u64) -> Assignment {
+        let Some(Pool { name, entries, assignment, outdated, .. }) = self.pools.get_mut(&pool) else {
+            return Assignment::default();
+        };
+
+        // All are removed first, because an engine key can pass from one target to another.
+        for key in outdated.iter() {
+            assignment.remove(*key);
+        }
+
+        for key in std::mem::take(outdated) {
+            let Some(entry) = entries.get(&key) else { continue };
             match &entry.claim {
+                Some(claim) if claim.key == key && claim.domain == *name => {}
                 Some(claim) => {
                     let domain = (claim.domain != *name).then(|| claim.domain.clone());
-                    assignment.aliases.insert(*key, KeyAlias { key: claim.key, domain });
-                }
-                // A placeholder keeps the target from being scraped under another target's lease.
-                None if entries_with_hash(&self.by_claim_key, *key).any(|(user, _)| user == pool) => {
-                    assignment.aliases.insert(*key, KeyAlias { key: !key, domain: None });
-                    assignment.pending.insert(!key);
+                    let exception = domain.clone().map(ClaimException::Inherited);
+                    assignment.insert(key, Some(KeyAlias { key: claim.key, domain }), exception);
                 }
                 None => {
-                    assignment.pending.insert(*key);
+                    // A placeholder keeps the target from being scraped under another target's lease.
+                    let is_key_used =
+                        entries_with_hash(&self.by_claim_key, key).any(|(user, _)| user == pool);
+                    let placeholder = is_key_used.then_some(KeyAlias { key: !key, domain: None });
+                    assignment.insert(key, placeholder, Some(ClaimException::Pending));
                 }
             }
         }
-        assignment
+        assignment.clone()
+    }
+
+    /// Notes that the assignment of these natural keys may have changed.
+    fn invalidate(&mut self, pool: u64, keys: impl IntoIterator<Item = u64>) {
+        if let Some(pool) = self.pools.get_mut(&pool) {
+            pool.outdated.extend(keys);
+        }
     }
 
     /// At most `limit` queries for the coordinator. With `only_pending`, omits targets that have a claim.
@@ -286,7 +322,7 @@ impl ClaimTable {
         let Some(natural) = self.natural(id) else { return };
         self.clear_claim(id);
         self.unconfirmed.remove(&id);
-        self.non_natural.remove(&id);
+        self.invalidate(id.0, [id.1]);
         let Some(entry) = self.pools.get_mut(&id.0).and_then(|pool| pool.entries.remove(&id.1)) else {
             return;
         };
@@ -298,7 +334,7 @@ impl ClaimTable {
     fn clear_claim(&mut self, id: EntryId) -> bool {
         let Some(claim) = self.entry_mut(id).and_then(|entry| entry.claim.take()) else { return false };
         self.by_claim_key.remove(&(claim.key, id));
-        self.non_natural.insert(id);
+        self.invalidate(id.0, [id.1, claim.key]);
         self.toggle_in_digest(&claim);
         true
     }
@@ -324,9 +360,7 @@ impl ClaimTable {
         entry.claim = Some(claim.clone());
         let (series, path) = (entry.series, entry.path);
         self.by_claim_key.insert((claim.key, id));
-        if claim == natural {
-            self.non_natural.remove(&id);
-        }
+        self.invalidate(id.0, [id.1, claim.key]);
         self.toggle_in_digest(&claim);
         self.registry.pin(&natural, claim, series, path);
     }
@@ -351,15 +385,15 @@ mod tests {
     use super::super::registry::tests::claim;
     use super::*;
 
-    fn hint(key: u64, series: u64) -> KeyHint {
-        KeyHint { key, series, path: 1 }
+    fn hint(key: u64, series: u64) -> (u64, KeyHint) {
+        (key, KeyHint { series, path: 1 })
     }
 
     /// A node with one component.
-    fn node(name: &str, hints: &[KeyHint]) -> ClaimTable {
+    fn node(name: &str, hints: &[(u64, KeyHint)]) -> ClaimTable {
         let mut table = ClaimTable::default();
         let (pool, _) = table.add_pool(name.into());
-        table.assign(pool, hints, Instant::now());
+        table.assign(pool, &hints.iter().copied().collect(), Instant::now());
         table
     }
 
@@ -379,15 +413,21 @@ mod tests {
         table.entry(id).unwrap().claim.clone()
     }
 
-    /// Finds the entries without their natural claim by visiting all entries.
-    fn scan_non_natural(table: &ClaimTable) -> BTreeSet<EntryId> {
-        let ids = table.pools.iter().flat_map(|(id, pool)| pool.entries.keys().map(move |key| (*id, *key)));
-        ids.filter(|id| used(table, *id) != table.natural(*id)).collect()
+    /// Checks the assignments against ones that are built from all entries.
+    fn assert_assignments_are_current(table: &mut ClaimTable) {
+        for id in [1, 2] {
+            let incremental = table.assignment(id);
+
+            let pool = table.pools.get_mut(&id).unwrap();
+            pool.assignment = Assignment::default();
+            pool.outdated = pool.entries.keys().copied().collect();
+            assert_eq!(incremental, table.assignment(id));
+        }
     }
 
     proptest! {
         #[test]
-        fn index_of_non_natural_claims_matches_full_scan(
+        fn incremental_assignment_matches_full_scan(
             steps in prop::collection::vec(
                 (1..3_u64, prop::collection::vec((0..6_u64, 1..5_u64), 0..6), 0..4_u8),
                 1..20,
@@ -397,9 +437,9 @@ mod tests {
             table.add_pool("b".into());
             let now = Instant::now();
             for (pool, targets, action) in steps {
-                let hints: Vec<KeyHint> = targets.iter().map(|(key, series)| hint(*key, *series)).collect();
+                let hints = targets.iter().map(|(key, series)| hint(*key, *series)).collect();
                 table.assign(pool, &hints, now);
-                prop_assert_eq!(&table.non_natural, &scan_non_natural(&table));
+                assert_assignments_are_current(&mut table);
                 table.set_natural_only(action == 0);
                 if action > 1 {
                     let (ids, queries): (Vec<_>, Vec<_>) =
@@ -407,7 +447,7 @@ mod tests {
                     let claims = table.resolve(&queries, now);
                     table.apply(ids.into_iter().zip(claims).collect(), true);
                 }
-                prop_assert_eq!(&table.non_natural, &scan_non_natural(&table));
+                assert_assignments_are_current(&mut table);
             }
         }
     }
@@ -415,12 +455,12 @@ mod tests {
     #[test]
     fn new_target_is_pending_and_changed_one_keeps_claim() {
         let mut table = node("a", &[hint(1, 7)]);
-        assert_eq!(table.assignment(1).pending, [1].into());
+        assert_eq!(table.assignment(1).exceptions.to_vec(), [(1, ClaimException::Pending)]);
         converge(&mut table, None);
         assert_eq!(table.assignment(1), Assignment::default());
-        table.assign(1, &[hint(2, 7)], Instant::now());
-        let aliases = [(2, KeyAlias { key: 1, domain: None })].into();
-        assert_eq!(table.assignment(1), Assignment { aliases, pending: HashSet::new() });
+        table.assign(1, &KeyMap::from_iter([hint(2, 7)]), Instant::now());
+        let aliases = KeyMap::from_iter([(2, KeyAlias { key: 1, domain: None })]);
+        assert_eq!(table.assignment(1), Assignment { aliases, exceptions: KeyMap::default() });
     }
 
     #[test]
@@ -429,9 +469,9 @@ mod tests {
         converge(&mut table, None);
         let now = Instant::now();
         let (b, _) = table.add_pool("b".into());
-        table.assign(b, &[hint(1, 7)], now);
+        table.assign(b, &KeyMap::from_iter([hint(1, 7)]), now);
         assert_eq!(table.due_queries(now, false, usize::MAX), []);
-        table.assign(1, &[], now);
+        table.assign(1, &KeyMap::from_iter([]), now);
         converge(&mut table, None);
         assert_eq!(used(&table, (b, 1)), Some(claim("a", 1)));
     }
@@ -444,7 +484,7 @@ mod tests {
         let mut table = node("b", &[hint(1, 7)]);
         converge(&mut table, Some(&mut coordinator));
         let (a, _) = table.add_pool("a".into());
-        table.assign(a, &[hint(1, 7)], Instant::now());
+        table.assign(a, &KeyMap::from_iter([hint(1, 7)]), Instant::now());
         converge(&mut table, Some(&mut coordinator));
         assert_eq!([used(&table, (a, 1)), used(&table, (1, 1))], [Some(claim("a", 1)), Some(claim("b", 1))]);
     }
@@ -453,9 +493,9 @@ mod tests {
     fn reused_url_does_not_displace_inheriting_target() {
         let mut table = node("a", &[hint(1, 7)]);
         converge(&mut table, None);
-        table.assign(1, &[hint(2, 7)], Instant::now());
-        table.assign(1, &[hint(2, 7), hint(1, 8)], Instant::now());
-        assert!(!table.assignment(1).pending.contains(&1), "key 1 is in use");
+        table.assign(1, &KeyMap::from_iter([hint(2, 7)]), Instant::now());
+        table.assign(1, &KeyMap::from_iter([hint(2, 7), hint(1, 8)]), Instant::now());
+        assert!(table.assignment(1).exceptions.get(1).is_none(), "key 1 is in use");
         converge(&mut table, None);
         assert_eq!(used(&table, (1, 2)), Some(claim("a", 1)));
         assert!(used(&table, (1, 1)).is_some_and(|claim| claim.key != 1));
@@ -477,10 +517,10 @@ mod tests {
     fn older_peer_restricts_table_to_natural_claims() {
         let mut table = node("a", &[hint(1, 7)]);
         converge(&mut table, None);
-        table.assign(1, &[hint(2, 7)], Instant::now());
+        table.assign(1, &KeyMap::from_iter([hint(2, 7)]), Instant::now());
         table.set_natural_only(true);
         assert_eq!(table.assignment(1), Assignment::default());
-        table.assign(1, &[hint(3, 7), hint(4, 8)], Instant::now());
+        table.assign(1, &KeyMap::from_iter([hint(3, 7), hint(4, 8)]), Instant::now());
         assert_eq!(table.assignment(1), Assignment::default());
     }
 }

@@ -117,12 +117,13 @@ impl Node {
 
     fn measure(&self) -> (f64, TargetCounts) {
         // In a cluster, ignore unclustered targets: every node scrapes them, so more nodes do not help.
-        let pools = self.target_registry.pools();
+        let pools = self.target_registry.local_targets();
         let counted = pools.iter().filter(|pool| pool.is_shared || !self.is_clustered);
         let (mut series, mut samples, mut targets) = (0.0, 0.0, TargetCounts::default());
+        targets.known = counted.clone().map(|pool| pool.known).sum();
+
         for target in counted.flat_map(|pool| pool.targets.iter()) {
             let status = target.status();
-            targets.known += 1;
             targets.counted += usize::from(status.owned || status.is_releasing);
             let per_scrape = status.load_samples() as f64;
             series += per_scrape;

@@ -6,10 +6,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hashbrown::HashMap;
+use model::Batch;
 use model::flow::Downstream as _;
 use tokio::task::{Id, JoinError, JoinSet};
 use tokio::time::Instant;
 
+use crate::continuation::{EndedTarget, without_series_of};
 use crate::engine::entry::{PendingStale, ScheduleEntry, ScrapeState, apply_handovers};
 use crate::engine::ids::{ClaimKey, Generation, TargetId};
 use crate::engine::inbox::{Command, PendingCommands, ReleaseRequest};
@@ -259,6 +261,14 @@ impl Driver {
         let entry = self.entries.entry(id).or_insert_with(|| ScheduleEntry::new(target.clone(), slots));
         entry.last_sync = self.syncs;
         let key = ClaimKey::of(&entry.target);
+
+        // Targets with equal labels are numbered, so this state may be that of one whose number has changed.
+        if entry.target.request_url() != target.request_url()
+            && self.shared.targets_with(&target.labels).len() > 1
+        {
+            entry.forget_series();
+        }
+
         let slots_changed = entry.update(target.clone(), slots);
         let returned = entry.leaving.take().is_some();
         if returned {
@@ -395,7 +405,8 @@ impl Driver {
 
     fn end_orphans(&mut self, key: ClaimKey) {
         for orphan in self.leaving.take_orphans(key) {
-            forward_batches(&self.shared, orphan.end(key, self.now(), &self.job));
+            let ended = EndedTarget { key: key.0, labels: &orphan.labels, path: None };
+            forward_markers(&self.shared, &ended, orphan.end(key, self.now(), &self.job));
         }
     }
 
@@ -588,6 +599,9 @@ impl Driver {
         self.shared.inbox.close();
         self.shared.deferred.flush_all(&self.shared);
         if self.stopping == Some(StopReason::Removed) {
+            // No target of this job continues any series.
+            self.shared.current.lock().builder = <_>::default();
+
             let now = self.now();
             for entry in self.entries.values_mut() {
                 // A target that left earlier is marked stale at its missed slot.
@@ -606,7 +620,16 @@ impl Driver {
 /// Sends the staleness markers of a target, unless its series continue.
 fn mark_stale(shared: &Shared, entry: &mut ScheduleEntry, timestamp: i64, job: &Arc<Job>) {
     let markers = entry.end(timestamp, job);
-    if !markers.is_empty() && !shared.deps.slots.is_continued_elsewhere(&entry.target) {
+    forward_markers(shared, &EndedTarget::new(&entry.target, &job.config), markers);
+}
+
+fn forward_markers(shared: &Shared, ended: &EndedTarget<'_>, markers: Vec<Batch>) {
+    let markers = match &shared.targets_with(ended.labels)[..] {
+        [] => shared.deps.slots.continuation(ended).filter(markers),
+        others => without_series_of(others, markers),
+    };
+
+    if !markers.is_empty() {
         forward_batches(shared, markers);
     }
 }

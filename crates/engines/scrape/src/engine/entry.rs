@@ -114,6 +114,14 @@ impl ScheduleEntry {
         markers
     }
 
+    /// Discards the scrape state without staleness markers, also that of a running scrape.
+    pub(super) fn forget_series(&mut self) {
+        self.scrape_state = None;
+        self.handover = None;
+        self.running_task = None;
+        self.delayed_slot = None;
+    }
+
     /// Clears all state except the target.
     pub(super) fn reset(&mut self) {
         self.generation = None;

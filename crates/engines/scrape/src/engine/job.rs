@@ -70,7 +70,7 @@ impl Job {
     pub(super) fn record_sync(&self, metrics: &Metrics, sync_result: &SyncResult, elapsed: Duration) {
         let job: &[&str] = &[&self.config.job_name];
         metrics.syncs.with_label_values(job).inc();
-        metrics.sync_failed.with_label_values(job).inc_by(sync_result.failures.len() as f64);
+        metrics.sync_failed.with_label_values(job).inc_by(sync_result.invalid as f64);
         metrics.discovered.with_label_values(job).set(sync_result.targets as f64);
         // The scheduler sets this gauge later. The series must exist as soon as the job does.
         metrics.targets.with_label_values(job);

@@ -3,145 +3,123 @@
 //! Only new label sets are converted to targets. Duplicates and IDs depend only on targets with the same
 //! series labels, so a build resolves those groups that a change affects, and keeps the other targets.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use hashbrown::{HashMap, HashSet};
+use key_map::KeyMap;
 use model::{Labels, LabelsList, ListCache};
-use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::config::Config;
+use crate::engine::candidates::{Arrival, Candidate, CandidateIndex, GroupId};
+use crate::engine::group::{Group, reuse_existing};
 use crate::engine::ids::SortKey;
 use crate::engine::target_list::TargetList;
 use crate::engine::{DropReason, DroppedTarget, SyncResult};
-use crate::journal::LabelCollision;
+use crate::journal::{DroppedTargets, LabelCollision};
 use crate::key::{KeyAlias, KeyHint, key_hint};
 use crate::slots::Slots;
 use crate::target::{Target, TargetError};
 
-/// The maximum number of dropped label sets to keep for display. All are counted.
+/// The maximum number of dropped label sets to list. All are counted.
 const MAX_DROPPED: usize = 1000;
 
-#[derive(Default)]
+/// The result of converting a label set.
+type Converted = Result<Candidate, Box<TargetError>>;
+
 pub(super) struct TargetSet {
     pub(super) targets: TargetList,
-    pub(super) dropped: Vec<DroppedTarget>,
+    pub(super) invalid: Option<DroppedTargets>,
     /// Targets with the same labels.
     pub(super) collision: Option<LabelCollision>,
     pub(super) sync_result: SyncResult,
 }
 
-impl TargetSet {
-    fn record_dropped(&mut self, labels: &Labels, reason: DropReason) {
-        if self.dropped.len() < MAX_DROPPED {
-            self.dropped.push(DroppedTarget { discovered: labels.clone(), reason });
-        }
-    }
-}
-
-/// A valid label set as a target, before aliases and deduplication.
-#[derive(Clone)]
-struct Candidate {
-    target: Arc<Target>,
-    hint: KeyHint,
-    label_hash: u64,
-    /// The hash of the labels and the URL.
-    request_hash: u64,
-    /// The number of the build that created it.
-    build: u64,
-}
-
-impl Candidate {
-    fn new(labels: &Labels, config: &Config, previous: &TargetList, build: u64) -> Result<Self, TargetError> {
-        let target = Target::new(labels, config)?;
-        let (hint, label_hash) = (key_hint(&target, config), target.id);
-        let request_hash = xxh3_64_with_seed(target.request_url().as_bytes(), label_hash);
-        let existing = previous.get(SortKey::of(&target));
-        Ok(Self { target: reuse_existing(target, existing), hint, label_hash, request_hash, build })
-    }
-
-    /// Returns the place that the target has without an alias, if it is the first with its labels.
-    fn natural_place(&self) -> SortKey {
-        SortKey { key: self.hint.key, id: self.label_hash }
-    }
-}
-
-/// A candidate with its identity in the set.
-struct Member<'a> {
-    key: u64,
-    id: u64,
-    domain: Option<&'a Arc<str>>,
-    candidate: &'a Candidate,
-}
-
-impl<'a> Member<'a> {
-    fn new(candidate: &'a Candidate, alias: Option<&'a KeyAlias>) -> Self {
-        Self {
-            key: alias.map_or(candidate.hint.key, |alias| alias.key),
-            id: candidate.label_hash,
-            domain: alias.and_then(|alias| alias.domain.as_ref()),
-            candidate,
-        }
-    }
-
-    fn place(&self) -> SortKey {
-        SortKey { key: self.key, id: self.id }
-    }
-
-    fn has_natural_identity(&self) -> bool {
-        self.place() == self.candidate.natural_place() && self.domain.is_none()
-    }
-
-    /// Returns the target. `existing` is the previous target with the same key and ID.
-    fn to_target(&self, existing: Option<&Arc<Target>>, build: u64) -> Arc<Target> {
-        let cached = &self.candidate.target;
-        // A candidate that was outside the previous set may still have the status of an earlier one.
-        let has_current_status = match existing {
-            Some(existing) => Arc::ptr_eq(&existing.status, &cached.status),
-            None => self.candidate.build == build,
-        };
-        if self.has_natural_identity() && has_current_status {
-            return cached.clone();
-        }
-        let mut target = Target::clone(cached);
-        (target.key, target.id, target.domain) = (self.key, self.id, self.domain.cloned());
-        target.status = Arc::default();
-        reuse_existing(target, existing)
-    }
-}
-
-/// The groups of candidates that a build resolves again.
+/// The groups that a build resolves again.
 #[derive(Default)]
 struct AffectedGroups {
-    label_hashes: HashSet<u64>,
-    /// The places that their targets may have in the previous list.
+    ids: HashSet<GroupId>,
+    /// The places of their previous members.
     places: HashSet<SortKey>,
 }
 
-impl AffectedGroups {
-    fn add(&mut self, candidate: &Candidate, place: SortKey) {
-        self.label_hashes.insert(candidate.label_hash);
-        self.places.insert(place);
+/// The label sets that do not simply become a target each.
+#[derive(Default)]
+struct Irregularities {
+    invalid_count: usize,
+    invalid_by_reason: BTreeMap<String, usize>,
+    duplicate_count: usize,
+    with_duplicates: BTreeSet<GroupId>,
+    /// See [`Group::depends_on_order`].
+    order_dependent: BTreeSet<GroupId>,
+    /// The number of targets that repeat the labels of another one.
+    collision_count: usize,
+    /// The first two URLs of each group with several members.
+    collisions: BTreeMap<Labels, [Box<str>; 2]>,
+}
+
+impl Irregularities {
+    fn add_invalid(&mut self, error: &TargetError) {
+        self.invalid_count += 1;
+        *self.invalid_by_reason.entry(error.to_string()).or_default() += 1;
+    }
+
+    fn remove_invalid(&mut self, error: &TargetError) {
+        self.invalid_count -= 1;
+        if let Some((reason, count @ 2..)) = self.invalid_by_reason.remove_entry(&error.to_string()) {
+            self.invalid_by_reason.insert(reason, count - 1);
+        }
+    }
+
+    fn add_group(&mut self, id: GroupId, group: &Group) {
+        self.duplicate_count += group.duplicates.len();
+        self.with_duplicates.extend(group.duplicates.first().map(|_| id));
+        self.order_dependent.extend(group.depends_on_order.then_some(id));
+
+        if let [first, second, ..] = &group.members[..] {
+            self.collision_count += group.members.len() - 1;
+            let urls = [first, second].map(|member| member.candidate.target.url.clone());
+            self.collisions.insert(first.candidate.target.labels.clone(), urls);
+        }
+    }
+
+    fn remove_group(&mut self, id: GroupId, group: &Group) {
+        self.duplicate_count -= group.duplicates.len();
+        self.with_duplicates.remove(&id);
+        self.order_dependent.remove(&id);
+
+        if let [first, _, ..] = &group.members[..] {
+            self.collision_count -= group.members.len() - 1;
+            self.collisions.remove(&first.candidate.target.labels);
+        }
+    }
+
+    fn collision(&self) -> Option<LabelCollision> {
+        let (labels, urls) = self.collisions.first_key_value()?;
+        Some(LabelCollision {
+            targets: self.collision_count,
+            labels: crate::redact_labels(labels),
+            urls: urls.clone(),
+        })
     }
 }
 
-/// Builds the successive target sets of a job. It caches one result per label set of the latest list.
+/// Builds the successive target sets of one configuration of a job.
 #[derive(Default)]
 pub(super) struct SetBuilder {
-    candidates: ListCache<Result<Candidate, TargetError>>,
-    /// The groups with an alias or several candidates. They depend on the cluster and on the order of
-    /// discovery, so every build resolves them.
-    irregular: AffectedGroups,
-    builds: u64,
+    converted: ListCache<Converted>,
+    next_arrival: Arrival,
+    candidates: CandidateIndex,
+    /// The positions in the list of the candidates whose order matters.
+    positions: HashMap<Arrival, usize>,
+    hints: KeyMap<KeyHint>,
+    aliases: KeyMap<KeyAlias>,
+    irregularities: Irregularities,
+    targets: TargetList,
 }
 
 impl SetBuilder {
-    /// Discards the cached targets. Call this when the configuration changes.
-    pub(super) fn clear(&mut self) {
-        self.candidates.clear();
-    }
-
-    /// Builds the successor of `previous`, the result of the last call. Existing targets keep their scrape
-    /// status.
+    /// Builds the next set. The targets that are also in `previous` keep their scrape status.
     pub(super) fn build(
         &mut self,
         discovered: &LabelsList,
@@ -149,142 +127,156 @@ impl SetBuilder {
         previous: &TargetList,
         slots: &dyn Slots,
     ) -> TargetSet {
-        self.builds += 1;
-        let build = self.builds;
-        let mut set = TargetSet::default();
-        let discarded = self.candidates.update(discovered, |labels| {
-            set.sync_result.converted += 1;
-            Some(Candidate::new(labels, config, previous, build))
+        let first_new = self.next_arrival;
+        let (added, discarded) = self.convert(discovered, config, previous);
+
+        let mut affected = AffectedGroups::default();
+        let changed = added.iter().chain(&discarded).flatten();
+        self.retract(changed.clone().map(Candidate::group).collect(), &mut affected);
+        self.retract(self.irregularities.order_dependent.iter().copied().collect(), &mut affected);
+
+        self.update_index(&added, &discarded);
+        self.update_hints(changed.map(|candidate| candidate.target.key).collect(), config);
+        self.set_aliases(slots.aliases(&self.hints), &mut affected);
+
+        let mut targets = Vec::new();
+        for member in self.resolve_all(affected.ids).into_iter().flat_map(|group| group.members) {
+            targets.push(member.to_target(previous.get(member.place), first_new));
+        }
+        self.targets.update(&affected.places, targets);
+
+        let Irregularities { invalid_count, invalid_by_reason, duplicate_count, .. } = &self.irregularities;
+        TargetSet {
+            targets: self.targets.clone(),
+            invalid: DroppedTargets::new(*invalid_count, invalid_by_reason.keys(), discovered.len()),
+            collision: self.irregularities.collision(),
+            sync_result: SyncResult {
+                keys: self.targets.keys(),
+                targets: self.targets.len(),
+                invalid: *invalid_count,
+                duplicates: *duplicate_count,
+                converted: added.len(),
+            },
+        }
+    }
+
+    /// Returns the targets whose series have these labels.
+    pub(super) fn targets_with(&self, labels: &Labels) -> impl Iterator<Item = &Arc<Target>> + use<'_> {
+        self.resolve(GroupId::of(labels))
+            .members
+            .into_iter()
+            .filter_map(|member| self.targets.get(member.place))
+    }
+
+    /// Lists the first dropped label sets. `discovered` is the list of the last build.
+    pub(super) fn dropped(&self, discovered: &LabelsList) -> Arc<[DroppedTarget]> {
+        let invalid = discovered.iter().zip(self.converted.iter()).filter_map(|(labels, converted)| {
+            let reason = DropReason::Invalid(TargetError::clone(converted.as_ref().err()?));
+            Some(DroppedTarget { discovered: labels.clone(), reason })
         });
 
-        let mut candidates: Vec<&Candidate> = Vec::with_capacity(discovered.len());
-        for (index, (labels, result)) in discovered.iter().zip(self.candidates.iter()).enumerate() {
-            match result {
-                Ok(candidate) => candidates.push(candidate),
-                Err(error) => {
-                    set.record_dropped(labels, DropReason::Invalid(error.clone()));
-                    set.sync_result.failures.push((index, error.clone()));
-                }
+        let groups = self.irregularities.with_duplicates.iter().map(|id| self.resolve(*id));
+        let duplicates = groups.flat_map(|group| group.duplicates).map(|duplicate| DroppedTarget {
+            discovered: duplicate.target.discovered.clone(),
+            reason: DropReason::Duplicate,
+        });
+
+        invalid.take(self.irregularities.invalid_count).chain(duplicates).take(MAX_DROPPED).collect()
+    }
+
+    /// Returns the results for the label sets that are new, and for those that are gone.
+    fn convert(
+        &mut self,
+        discovered: &LabelsList,
+        config: &Config,
+        previous: &TargetList,
+    ) -> (Vec<Converted>, Vec<Converted>) {
+        let mut added = Vec::new();
+
+        let discarded = self.converted.update(discovered, |labels| {
+            let arrival = self.next_arrival;
+            self.next_arrival.0 += 1;
+
+            let converted = Target::new(labels, config).map_err(Box::new).map(|target| {
+                let existing = previous.get(SortKey::of(&target));
+                Candidate { target: reuse_existing(target, existing), arrival }
+            });
+            added.push(converted.clone());
+            Some(converted)
+        });
+        (added, discarded)
+    }
+
+    /// Takes back the previous results of groups. Call this before their candidates or aliases change.
+    fn retract(&mut self, ids: Vec<GroupId>, affected: &mut AffectedGroups) {
+        for id in ids.into_iter().filter(|id| affected.ids.insert(*id)) {
+            let group = self.resolve(id);
+            self.irregularities.remove_group(id, &group);
+            affected.places.extend(group.members.iter().map(|member| member.place));
+        }
+    }
+
+    fn update_index(&mut self, added: &[Converted], discarded: &[Converted]) {
+        for converted in discarded {
+            match converted {
+                Ok(candidate) => self.candidates.remove(candidate),
+                Err(error) => self.irregularities.remove_invalid(error),
             }
         }
-        let aliases = slots.aliases(&|| candidates.iter().map(|candidate| candidate.hint).collect());
 
-        // Without a cached candidate, as after a reload, no previous target remains.
-        if candidates.iter().any(|candidate| candidate.build != build) {
-            set.targets = previous.clone();
-        }
-
-        let mut affected = std::mem::take(&mut self.irregular);
-        let is_affected =
-            |candidate: &&Candidate| candidate.build == build || aliases.contains_key(&candidate.hint.key);
-        for candidate in candidates.iter().copied().filter(is_affected).chain(discarded.iter().flatten()) {
-            affected.add(candidate, candidate.natural_place());
-        }
-        candidates.retain(|candidate| affected.label_hashes.contains(&candidate.label_hash));
-        affected.places.extend(candidates.iter().map(|candidate| candidate.natural_place()));
-
-        let members =
-            candidates.iter().map(|candidate| Member::new(candidate, aliases.get(&candidate.hint.key)));
-        let members = deduplicate(members.collect(), &mut set, &mut self.irregular);
-        let targets = members.iter().map(|member| member.to_target(previous.get(member.place()), build));
-
-        set.targets = set.targets.updated(&affected.places, targets.collect());
-        set.sync_result.targets = set.targets.len();
-        set.sync_result.keys = set.targets.keys();
-        set
-    }
-}
-
-/// Drops duplicates, and gives distinct IDs to the other members. Both are reported in `set`.
-fn deduplicate<'a>(
-    mut members: Vec<Member<'a>>,
-    set: &mut TargetSet,
-    irregular: &mut AffectedGroups,
-) -> Vec<Member<'a>> {
-    // Among duplicates, keep the target with the smallest key, so that all nodes choose the same one
-    // regardless of discovery order.
-    members.sort_by(|a, b| {
-        let by_url = || a.candidate.target.request_url().cmp(b.candidate.target.request_url());
-        a.place().cmp(&b.place()).then_with(by_url)
-    });
-
-    let mut id_allocator = IdAllocator::with_capacity(members.len());
-    members.retain_mut(|member| {
-        let Some(id) = id_allocator.allocate(member.id, member.candidate.request_hash) else {
-            set.record_dropped(&member.candidate.target.discovered, DropReason::Duplicate);
-            set.sync_result.duplicates += 1;
-            irregular.add(member.candidate, member.place());
-            return false;
-        };
-
-        member.id = id;
-        if !member.has_natural_identity() {
-            irregular.add(member.candidate, member.place());
-        }
-        true
-    });
-
-    set.collision = id_allocator.collision(&members);
-    members
-}
-
-/// Returns the existing target if it is unchanged. A changed target inherits the scrape status.
-fn reuse_existing(mut target: Target, existing: Option<&Arc<Target>>) -> Arc<Target> {
-    if let Some(existing) = existing {
-        if existing.is_same(&target) {
-            return existing.clone();
-        }
-        target.status = existing.status.clone();
-    }
-    Arc::new(target)
-}
-
-/// Assigns distinct IDs to targets whose series have the same labels.
-struct IdAllocator {
-    /// The hashes of labels and URL.
-    seen: HashSet<u64>,
-    /// The number of targets per label hash.
-    label_counts: HashMap<u64, u64>,
-    /// The number of targets that repeat the labels of an earlier target.
-    collision_count: usize,
-}
-
-impl IdAllocator {
-    fn with_capacity(targets: usize) -> Self {
-        Self {
-            seen: HashSet::with_capacity(targets),
-            label_counts: HashMap::with_capacity(targets),
-            collision_count: 0,
+        for converted in added {
+            match converted {
+                Ok(candidate) => self.candidates.insert(candidate),
+                Err(error) => self.irregularities.add_invalid(error),
+            }
         }
     }
 
-    /// Returns the ID for a target with this label hash, or `None` if its labels and URL are a duplicate.
-    fn allocate(&mut self, labels: u64, request_hash: u64) -> Option<u64> {
-        if !self.seen.insert(request_hash) {
-            return None;
+    fn update_hints(&mut self, keys: BTreeSet<u64>, config: &Config) {
+        for key in keys {
+            // The smallest hint represents several targets with one key, regardless of their order.
+            let hints = self.candidates.of_key(key).map(|target| key_hint(target, config));
+            self.hints.set(key, hints.min());
         }
-        let number = self.label_counts.entry(labels).or_default();
-        *number += 1;
-        self.collision_count += usize::from(*number > 1);
-        Some(if *number == 1 { labels } else { xxh3_64_with_seed(&number.to_le_bytes(), labels) })
     }
 
-    /// Describes the targets with identical labels, using the first two in label order as examples.
-    fn collision(&self, members: &[Member<'_>]) -> Option<LabelCollision> {
-        if self.collision_count == 0 {
-            return None;
+    fn set_aliases(&mut self, aliases: KeyMap<KeyAlias>, affected: &mut AffectedGroups) {
+        let changes = aliases.changes_since(&self.aliases);
+        let targets = changes.iter().flat_map(|change| self.candidates.of_key(change.key));
+        let ids = targets.map(|target| GroupId(target.id)).collect();
+
+        self.retract(ids, affected);
+        self.aliases = aliases;
+    }
+
+    /// Resolves groups that were retracted.
+    fn resolve_all(&mut self, ids: HashSet<GroupId>) -> Vec<Group> {
+        let mut groups = Vec::with_capacity(ids.len());
+        self.positions.clear();
+
+        for id in ids {
+            let group = self.resolve(id);
+            self.irregularities.add_group(id, &group);
+            groups.extend(Some(group).filter(|group| !group.depends_on_order));
         }
-        // The first target of each group has the label hash as its ID.
-        let colliding =
-            members.iter().filter(|member| self.label_counts.get(&member.id).is_some_and(|count| *count > 1));
-        let labels = colliding.map(|member| &member.candidate.target.labels).min()?;
-        let targets = members.iter().map(|member| &member.candidate.target);
-        let mut urls = targets.filter(|target| target.labels == *labels).map(|target| target.url.clone());
-        Some(LabelCollision {
-            targets: self.collision_count,
-            labels: crate::redact_labels(labels),
-            urls: [urls.next()?, urls.next()?],
-        })
+
+        // Only a pass over the list reveals the order. Duplicates with contradicting settings are rare.
+        let order_dependent = &self.irregularities.order_dependent;
+        if !order_dependent.is_empty() {
+            let candidates = self.converted.iter().flatten();
+            let ordered = candidates.filter(|candidate| order_dependent.contains(&candidate.group()));
+            self.positions.extend(ordered.map(|candidate| candidate.arrival).zip(0..));
+
+            groups.extend(order_dependent.iter().map(|id| self.resolve(*id)));
+        }
+        groups
+    }
+
+    fn resolve(&self, id: GroupId) -> Group {
+        let mut candidates: Vec<Candidate> = self.candidates.of_group(id).collect();
+        candidates.sort_by_key(|candidate| self.positions.get(&candidate.arrival));
+
+        Group::new(candidates, &self.aliases)
     }
 }
 
@@ -326,14 +318,15 @@ mod tests {
             labels(&[("__address__", "b")]),
             labels(&[("no", "address")]),
         ];
-        let set = build(&discovered, &config(), &TargetList::default());
+        let list: LabelsList = discovered.iter().cloned().collect();
+        let mut builder = SetBuilder::default();
+        let set = builder.build(&list, &config(), &TargetList::default(), &StandaloneSlots);
         assert_eq!((set.targets.len(), set.sync_result.targets, set.sync_result.keys.len()), (2, 2, 2));
         assert!(nth(&set.targets, 0).key < nth(&set.targets, 1).key);
-        assert_eq!(
-            (set.sync_result.duplicates, set.sync_result.failures.len(), set.sync_result.failures[0].0),
-            (2, 1, 4)
-        );
-        let reasons: Vec<String> = set.dropped.iter().map(|dropped| dropped.reason.to_string()).collect();
+        assert_eq!((set.sync_result.duplicates, set.sync_result.invalid), (2, 1));
+        let dropped = builder.dropped(&list);
+        assert_eq!(dropped[0].discovered, discovered[4]);
+        let reasons: Vec<String> = dropped.iter().map(|dropped| dropped.reason.to_string()).collect();
         assert_eq!(
             reasons,
             ["no address (label __address__)", "duplicate of another target", "duplicate of another target"]
@@ -352,7 +345,9 @@ mod tests {
         let set = build(&discovered, &config(), &TargetList::default());
         assert_eq!((set.targets.len(), set.sync_result.targets, set.sync_result.duplicates), (3, 3, 0));
         assert!(set.collision.is_none());
-        let [(key, interval)] = set.sync_result.keys[..] else { panic!("{:?}", set.sync_result.keys) };
+        let [(key, interval)] = set.sync_result.keys.to_vec()[..] else {
+            panic!("{:?}", set.sync_result.keys)
+        };
         assert_eq!((set.targets.of_key(key).len(), interval), (3, 60_000));
         let spread = Config {
             key_labels: KeyLabels { included: vec!["shard".to_owned()], ..KeyLabels::default() },
@@ -417,13 +412,26 @@ mod tests {
         assert_eq!((after.sync_result.converted, added.len(), removed.len()), (2, 2, 3));
     }
 
+    #[test]
+    fn duplicate_with_equal_settings_takes_over_only_when_the_target_is_gone() {
+        let from = |service: &str| labels(&[("__address__", "a"), ("__meta_service", service)]);
+        let mut builder = SetBuilder::default();
+        let mut targets = TargetList::default();
+
+        for (services, expected) in [(["b", "a"], "b"), (["c", "b"], "b"), (["c", "a"], "c")] {
+            let list = services.into_iter().map(from).collect();
+            targets = builder.build(&list, &config(), &targets, &StandaloneSlots).targets;
+            assert_eq!(nth(&targets, 0).discovered, from(expected));
+        }
+    }
+
     /// Covers invalid targets, duplicates, shared keys and equal labels with different URLs.
     fn variant(number: usize) -> Labels {
         labels(&[
             ("__address__", ["a", "b", "c", ""][number % 4]),
             ("__metrics_path__", ["/x", "/y"][number / 4 % 2]),
             ("shard", ["1", "2"][number / 8 % 2]),
-            ("__meta_version", ["1", "2"][number / 16 % 2]),
+            ("__scrape_timeout__", ["1s", "2s"][number / 16 % 2]),
         ])
     }
 
@@ -441,19 +449,19 @@ mod tests {
             true
         }
 
-        fn aliases(&self, hints: &dyn Fn() -> Vec<KeyHint>) -> std::collections::HashMap<u64, KeyAlias> {
+        fn aliases(&self, hints: &KeyMap<KeyHint>) -> KeyMap<KeyAlias> {
             let alias = |key: u64| match self.remainder % 2 {
                 0 => KeyAlias { key: !key, domain: None },
                 _ => KeyAlias { key, domain: Some("other".into()) },
             };
-            let keys = hints().into_iter().map(|hint| hint.key);
+            let keys = hints.iter().map(|(key, _)| *key);
             keys.filter(|key| key % 5 == self.remainder).map(|key| (key, alias(key))).collect()
         }
     }
 
     fn describe(set: &TargetSet) -> String {
-        let SyncResult { keys, failures, duplicates, .. } = &set.sync_result;
-        format!("{:?} {:?} {:?} {keys:?} {failures:?} {duplicates}", set.targets, set.dropped, set.collision)
+        let SyncResult { keys, invalid, duplicates, .. } = &set.sync_result;
+        format!("{:?} {:?} {:?} {keys:?} {invalid} {duplicates}", set.targets, set.invalid, set.collision)
     }
 
     proptest! {
@@ -470,7 +478,10 @@ mod tests {
                 list = list.updated(&items);
                 let slots = AliasingSlots { remainder };
                 let set = builder.build(&list, &config(), &previous, &slots);
-                let expected = SetBuilder::default().build(&list, &config(), &previous, &slots);
+                let mut full = SetBuilder::default();
+                let expected = full.build(&list, &config(), &previous, &slots);
+                prop_assert_eq!(&builder.hints, &full.hints);
+                prop_assert_eq!(format!("{:?}", builder.dropped(&list)), format!("{:?}", full.dropped(&list)));
                 prop_assert_eq!(describe(&set), describe(&expected));
 
                 let TargetChanges { added, removed } = set.targets.changes_since(&previous);

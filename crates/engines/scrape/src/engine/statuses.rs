@@ -26,7 +26,8 @@ impl StatusSummary {
     /// Returns `None` if this node neither owns the target nor has scraped it.
     fn read(target: &Target) -> Option<Self> {
         target.status.read(|status| {
-            (status.owned || status.health != Health::Unknown).then(|| Self::new(target, status))
+            (status.owned || status.is_releasing || status.health != Health::Unknown)
+                .then(|| Self::new(target, status))
         })
     }
 
@@ -145,7 +146,9 @@ mod tests {
                 let summarize = |target: &Arc<Target>| Some((target.id, StatusSummary::read(target)?));
                 let expected: Vec<_> = targets.iter().filter_map(summarize).collect();
 
-                cache.set_targets(&TargetList::default().updated(&HashSet::new(), targets));
+                let mut list = TargetList::default();
+                list.update(&HashSet::new(), targets);
+                cache.set_targets(&list);
                 let cached: Vec<_> = cache.read().iter().map(|(place, _, summary)| (place.id, *summary)).collect();
                 prop_assert_eq!(cached, expected);
             }

@@ -4,39 +4,44 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use hashbrown::HashSet;
+use key_map::KeyMap;
 
 use crate::engine::ids::SortKey;
 use crate::target::Target;
 
-/// The first byte of a key. Keys are hashes, so the buckets have similar sizes.
-type BucketIndex = u8;
-
-fn bucket_index(key: u64) -> BucketIndex {
-    key.to_be_bytes()[0]
-}
-
-/// An immutable list of targets, sorted by [`SortKey`]. Cloning takes constant time.
+/// A list of targets, sorted by [`SortKey`]. Cloning takes constant time.
 #[derive(Clone, Debug, Default)]
 pub(super) struct TargetList {
-    /// No bucket is empty.
-    buckets: Arc<BTreeMap<BucketIndex, Arc<Bucket>>>,
+    by_key: KeyMap<KeyTargets>,
+    intervals_ms: KeyMap<u64>,
+    len: usize,
 }
 
-#[derive(Debug)]
-struct Bucket {
-    targets: Box<[Arc<Target>]>,
-    /// The distinct keys with their intervals in milliseconds, so that listing them reads no target.
-    keys: Box<[(u64, u64)]>,
+/// The targets of one key. They compare by identity.
+#[derive(Clone, Debug)]
+enum KeyTargets {
+    /// The usual case, which needs no allocation.
+    One(Arc<Target>),
+    Several(Arc<[Arc<Target>]>),
 }
 
-impl Bucket {
-    fn new(mut targets: Vec<Arc<Target>>) -> Self {
-        targets.sort_by_key(|target| SortKey::of(target));
+impl KeyTargets {
+    fn new(mut targets: Vec<Arc<Target>>) -> Option<Self> {
+        targets.sort_by_key(|target| target.id);
+        if targets.len() > 1 { Some(Self::Several(targets.into())) } else { targets.pop().map(Self::One) }
+    }
 
-        let mut keys: Vec<_> = targets.iter().map(|target| (target.key, target.interval_ms())).collect();
-        keys.dedup_by_key(|(key, _)| *key);
+    fn as_slice(&self) -> &[Arc<Target>] {
+        match self {
+            Self::One(target) => std::slice::from_ref(target),
+            Self::Several(targets) => targets,
+        }
+    }
+}
 
-        Self { targets: targets.into(), keys: keys.into() }
+impl PartialEq for KeyTargets {
+    fn eq(&self, other: &Self) -> bool {
+        self.as_slice().iter().map(Arc::as_ptr).eq(other.as_slice().iter().map(Arc::as_ptr))
     }
 }
 
@@ -48,75 +53,62 @@ pub(super) struct TargetChanges<'a> {
 }
 
 impl TargetList {
-    /// Returns a list that lacks the targets at `removed`, and has `added`.
-    pub(super) fn updated(&self, removed: &HashSet<SortKey>, added: Vec<Arc<Target>>) -> Self {
-        let mut changed: BTreeMap<BucketIndex, Vec<Arc<Target>>> = BTreeMap::new();
-        changed.extend(removed.iter().map(|place| (bucket_index(place.key), Vec::new())));
+    /// Replaces the targets at `removed` with `added`.
+    pub(super) fn update(&mut self, removed: &HashSet<SortKey>, added: Vec<Arc<Target>>) {
+        let mut changed: BTreeMap<u64, Vec<Arc<Target>>> = BTreeMap::new();
+        changed.extend(removed.iter().map(|place| (place.key, Vec::new())));
         for target in added {
-            changed.entry(bucket_index(target.key)).or_default().push(target);
+            changed.entry(target.key).or_default().push(target);
         }
 
-        let mut buckets = BTreeMap::clone(&self.buckets);
-        for (index, mut targets) in changed {
-            let kept = self.bucket(index).iter().filter(|target| !removed.contains(&SortKey::of(target)));
-            targets.extend(kept.cloned());
+        for (key, mut targets) in changed {
+            let previous = self.of_key(key);
+            targets.extend(previous.iter().filter(|target| !removed.contains(&SortKey::of(target))).cloned());
 
-            if targets.is_empty() {
-                buckets.remove(&index);
-            } else {
-                buckets.insert(index, Arc::new(Bucket::new(targets)));
-            }
+            self.len = self.len - previous.len() + targets.len();
+            self.intervals_ms.set(key, targets.first().map(|target| target.interval_ms()));
+            self.by_key.set(key, KeyTargets::new(targets));
         }
-        Self { buckets: Arc::new(buckets) }
     }
 
     /// Compares the list with an earlier version.
     pub(super) fn changes_since<'a>(&'a self, earlier: &'a Self) -> TargetChanges<'a> {
         let mut changes = TargetChanges::default();
-        for index in 0..=BucketIndex::MAX {
-            let old = earlier.bucket(index);
-            let new = self.bucket(index);
-            if !std::ptr::eq(old, new) {
-                changes.compare(old, new);
-            }
+        for change in self.by_key.changes_since(&earlier.by_key) {
+            changes.compare(
+                change.old.map_or(&[], KeyTargets::as_slice),
+                change.new.map_or(&[], KeyTargets::as_slice),
+            );
         }
         changes
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = &Arc<Target>> {
-        self.buckets.values().flat_map(|bucket| &bucket.targets)
+        self.by_key.iter().flat_map(|(_, targets)| targets.as_slice())
     }
 
     pub(super) fn len(&self) -> usize {
-        self.buckets.values().map(|bucket| bucket.targets.len()).sum()
+        self.len
     }
 
-    /// Returns the distinct keys in ascending order, each with its interval in milliseconds.
-    pub(super) fn keys(&self) -> Vec<(u64, u64)> {
-        Vec::from_iter(self.buckets.values().map(|bucket| &*bucket.keys)).concat()
+    /// Returns the distinct keys, each with its interval in milliseconds.
+    pub(super) fn keys(&self) -> KeyMap<u64> {
+        self.intervals_ms.clone()
     }
 
     /// Returns the targets of one key.
     pub(super) fn of_key(&self, key: u64) -> &[Arc<Target>] {
-        let targets = self.bucket(bucket_index(key));
-        let first = targets.partition_point(|target| target.key < key);
-        let count = targets[first..].iter().take_while(|target| target.key == key).count();
-        &targets[first..first + count]
+        self.by_key.get(key).map_or(&[], KeyTargets::as_slice)
     }
 
     pub(super) fn get(&self, place: SortKey) -> Option<&Arc<Target>> {
-        let targets = self.bucket(bucket_index(place.key));
-        let position = targets.binary_search_by_key(&place, |target| SortKey::of(target)).ok()?;
-        Some(&targets[position])
-    }
-
-    fn bucket(&self, index: BucketIndex) -> &[Arc<Target>] {
-        self.buckets.get(&index).map_or(&[], |bucket| &bucket.targets)
+        let targets = self.of_key(place.key);
+        targets.get(targets.binary_search_by_key(&place.id, |target| target.id).ok()?)
     }
 }
 
 impl<'a> TargetChanges<'a> {
-    /// Adds the differences between two versions of a bucket.
+    /// Adds the differences between two versions of a key's targets.
     fn compare(&mut self, old: &'a [Arc<Target>], new: &'a [Arc<Target>]) {
         let mut old = old.iter().peekable();
         for target in new {

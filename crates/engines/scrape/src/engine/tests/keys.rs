@@ -17,7 +17,7 @@ fn assigned_harness(
 ) -> Harness {
     let harness = Harness::new(Config { ownership: Ownership::Assigned, ..config() }, handler);
     let sync_result = harness.engine.set_targets(variants.iter().map(|shard| variant(shard)).collect());
-    assert_eq!((sync_result.keys, sync_result.targets), (vec![(key("t"), 10_000)], variants.len()));
+    assert_eq!((sync_result.keys.to_vec(), sync_result.targets), (vec![(key("t"), 10_000)], variants.len()));
     harness
 }
 
@@ -146,7 +146,7 @@ async fn label_change_replaces_target_and_keeps_key() {
     harness.advance_to(5.0).await;
     harness.take_samples();
     let sync_result = harness.engine.set_targets(vec![variant("2")]);
-    assert_eq!(sync_result.keys, [(key("t"), 10_000)], "the keys are unchanged");
+    assert_eq!(sync_result.keys.to_vec(), [(key("t"), 10_000)], "the keys are unchanged");
     harness.advance_to(12.0).await;
     assert_eq!(harness.take_samples(), Vec::<String>::new(), "no slot is scraped with both label sets");
     harness.advance_to(13.0).await;
@@ -198,7 +198,7 @@ async fn key_change_with_same_labels_continues_series() {
     harness.take_samples();
     let changed = Config { metrics_path: "/other".to_owned(), ..config() };
     let sync_result = harness.engine.reload(changed, None).unwrap();
-    assert_ne!(sync_result.keys[0].0, key("t"));
+    assert_ne!(sync_result.keys.to_vec()[0].0, key("t"));
     harness.advance_to(13.0).await;
     assert_eq!(harness.take_samples(), ["a @12.5 1", "b @12.5 2", "up @12.5 1"]);
     harness.advance_to(80.0).await;
@@ -214,11 +214,49 @@ async fn excluded_url_parameter_does_not_change_key() {
             respond(&format!("a{{q=\"{}\"}} 1\n", request.uri().query().unwrap()))
         });
     let signed = |sig: &str| vec![[("__address__", "t"), ("__param_sig", sig)].into_iter().collect()];
-    let [(key, _)] = harness.engine.set_targets(signed("1")).keys[..] else { panic!("expected one key") };
+    let [(key, _)] = harness.engine.set_targets(signed("1")).keys.to_vec()[..] else {
+        panic!("expected one key")
+    };
     harness.engine.own(key, SLOT, None);
     harness.advance_to(5.0).await;
     assert_eq!(harness.take_samples(), ["a q=sig=1 @2.5 1", "up @2.5 1"]);
-    assert_eq!(harness.engine.set_targets(signed("2")).keys[0].0, key);
+    assert_eq!(harness.engine.set_targets(signed("2")).keys.to_vec()[0].0, key);
     harness.advance_to(13.0).await;
     assert_eq!(harness.take_samples(), ["a q=sig=2 @12.5 1", "a q=sig=1 @12.5 stale", "up @12.5 1"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn removed_target_ends_only_the_series_that_one_with_equal_labels_lacks() {
+    let with_path = |path: &str| Labels::from_iter([("__address__", "t"), ("__metrics_path__", path)]);
+
+    for (kept, ended) in [("/a", "b"), ("/b", "a")] {
+        let harness = Harness::new(config(), |request| {
+            respond(&format!("shared 1\n{} 1\n", &request.uri().path()[1..]))
+        });
+        harness.engine.set_targets(vec![with_path("/a"), with_path("/b")]);
+        harness.advance_to(3.0).await;
+
+        harness.engine.set_targets(vec![with_path(kept)]);
+        harness.advance_to(30.0).await;
+
+        let mut markers = harness.take_samples();
+        markers.retain(|line| line.ends_with("stale"));
+        assert_eq!(markers, [format!("{ended} @12.5 stale")]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn renumbered_targets_with_equal_labels_do_not_end_each_others_series() {
+    let harness = Harness::new(config(), |request| respond(&format!("{} 1\n", &request.uri().path()[1..])));
+    let with_path =
+        |name| Labels::from_iter([("__address__", "t"), ("__metrics_path__", &format!("/{name}"))]);
+
+    for (step, names) in (1..).zip(["abc", "bc", "abc", "ac", "abc", "ab"]) {
+        harness.engine.set_targets(names.chars().map(with_path).collect());
+        harness.advance_to(f64::from(step * 20)).await;
+
+        for marker in harness.take_samples().iter().filter(|line| line.ends_with("stale")) {
+            assert!(!marker.starts_with("up") && !names.contains(&marker[..1]), "{names}: {marker}");
+        }
+    }
 }

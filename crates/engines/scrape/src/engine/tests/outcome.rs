@@ -164,7 +164,7 @@ async fn target_limit_and_pool_size_count_only_owned_targets() {
 async fn invalid_targets_are_reported() {
     let harness = Harness::new(config(), |_| respond("a 1\n"));
     let sync_result = harness.engine.set_targets(vec![Labels::empty(), target("t"), target("t")]);
-    assert_eq!((sync_result.keys.len(), sync_result.failures.len(), sync_result.duplicates), (1, 1, 1));
+    assert_eq!((sync_result.keys.len(), sync_result.invalid, sync_result.duplicates), (1, 1, 1));
     let (dropped, count) = harness.engine.dropped();
     assert_eq!((dropped.len(), count), (2, 2));
     assert_eq!(dropped[0].reason.to_string(), "no address (label __address__)");

@@ -9,7 +9,7 @@ async fn interval_change_reschedules_slots() {
     harness.advance_to(5.0).await;
     let sync_result =
         harness.engine.reload(Config { scrape_interval: Duration::from_secs(20), ..config() }, None).unwrap();
-    assert_eq!(sync_result.keys, [(key("t"), 20_000)]);
+    assert_eq!(sync_result.keys.to_vec(), [(key("t"), 20_000)]);
     harness.advance_to(46.0).await;
     assert_eq!(
         harness.take_samples(),

@@ -21,7 +21,7 @@ async fn target_can_override_interval() {
     let labels: Labels = [("__address__", "t"), ("__scrape_interval__", "4s"), ("__scrape_timeout__", "1s")]
         .into_iter()
         .collect();
-    assert_eq!(harness.engine.set_targets(vec![labels]).keys[0].1, 4000);
+    assert_eq!(harness.engine.set_targets(vec![labels]).keys.to_vec()[0].1, 4000);
     harness.advance_to(10.0).await;
     assert_eq!(harness.take_samples(), ["a @1 1", "up @1 1", "a @5 1", "up @5 1", "a @9 1", "up @9 1"]);
 }
