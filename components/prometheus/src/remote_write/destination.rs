@@ -5,6 +5,7 @@ use model::Labels;
 use remote_write::TenantConfig;
 use sink::{EndpointKey, Tolerance, TransferScope};
 
+use super::EndpointConfig;
 use super::arguments::Endpoint;
 
 /// The identity of an endpoint in messages to other nodes.
@@ -17,8 +18,9 @@ pub(super) struct Destination {
 }
 
 impl Destination {
-    pub(super) fn new(name: &str, endpoint: &Endpoint) -> Self {
-        let tenant = static_tenant(endpoint);
+    pub(super) fn new(name: &str, config: &EndpointConfig) -> Self {
+        let endpoint = &config.endpoint;
+        let tenant = static_tenant(config);
         let user = endpoint.http_client.basic_auth.as_ref().map_or("", |auth| &auth.username);
 
         let parts = Labels::from_iter([
@@ -36,8 +38,15 @@ pub(super) fn scope<'a>(name: &'a str, tenant: Option<&'a HeaderValue>) -> Trans
     TransferScope { name, tenant, tolerance: Tolerance::NameOrTenant }
 }
 
+/// Returns the tenant of an endpoint. Among endpoints whose names change with their order, the user counts as
+/// one, because hosted receivers derive the tenant from it.
+pub(super) fn static_tenant(config: &EndpointConfig) -> Option<HeaderValue> {
+    let auth = config.endpoint.http_client.basic_auth.as_ref().filter(|_| config.is_named_by_position);
+    header_tenant(&config.endpoint).or_else(|| HeaderValue::from_str(&auth?.username).ok())
+}
+
 /// Returns the tenant that `headers` or `http_headers` sets.
-pub(super) fn static_tenant(endpoint: &Endpoint) -> Option<HeaderValue> {
+fn header_tenant(endpoint: &Endpoint) -> Option<HeaderValue> {
     let lists = endpoint.http_client.http_headers.iter();
     let mut headers =
         endpoint.headers.iter().chain(lists.filter_map(|(name, values)| Some((name, values.first()?))));
@@ -47,4 +56,30 @@ pub(super) fn static_tenant(endpoint: &Endpoint) -> Option<HeaderValue> {
     let (_, tenant) =
         standard.or_else(|| headers.find(|(name, _)| name.to_lowercase().contains("tenant")))?;
     HeaderValue::from_str(tenant.expose().trim()).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use sink::Writer as _;
+
+    use super::*;
+    use crate::remote_write::RemoteWrite;
+
+    /// Returns the keys of two unnamed endpoints with one URL and these users.
+    fn keys(users: [&str; 2]) -> Vec<EndpointKey> {
+        let block =
+            |user| format!("endpoint {{\nurl = \"http://a\"\nbasic_auth {{ username = {user:?} }}\n}}\n");
+        let arguments = syntax::decode_str(&users.map(block).concat(), &syntax::Scope::new()).unwrap();
+
+        let named = ["a", "a-2"].into_iter().zip(RemoteWrite::endpoints(&arguments));
+        named.map(|(name, config)| Destination::new(name, &config).key).collect()
+    }
+
+    #[test]
+    fn reordered_endpoints_correspond_by_their_user() {
+        let old = keys(["shop", "bank"]);
+        let new = keys(["bank", "shop"]);
+
+        assert_eq!(old[0].counterpart(&old, &new), Some(new[1]));
+    }
 }

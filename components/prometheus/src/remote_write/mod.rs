@@ -158,8 +158,8 @@ impl Writer for RemoteWrite {
         );
 
         let transfer =
-            self.transfers.as_ref().map(|transfers| register_transfer(transfers, endpoint, &delivery));
-        let destination = Destination::new(name, endpoint);
+            self.transfers.as_ref().map(|transfers| register_transfer(transfers, endpoint_config, &delivery));
+        let destination = Destination::new(name, endpoint_config);
         let ordering =
             self.ordering.as_ref().map(|ordering| ordering.register(name, destination, &delivery, dir));
 
@@ -181,14 +181,15 @@ impl Writer for RemoteWrite {
 
 fn register_transfer(
     transfers: &Arc<Transfers<QueuedBatch>>,
-    endpoint: &Endpoint,
+    config: &EndpointConfig,
     delivery: &Delivery,
 ) -> Transfer<QueuedBatch> {
     let queue = delivery.queue();
-    let tenant = destination::static_tenant(endpoint);
+    let tenant = destination::static_tenant(config);
     let scope = destination::scope(&queue.name, tenant.as_ref());
 
-    let coverage = if endpoint.tenant.is_some() { ProbeCoverage::Partial } else { ProbeCoverage::Complete };
+    let coverage =
+        if config.endpoint.tenant.is_some() { ProbeCoverage::Partial } else { ProbeCoverage::Complete };
     let route = delivery.route();
     transfers.register_with(scope, &queue, delivery.backlog_adapter()).with_probe(coverage, move || {
         let route = route.clone();

@@ -106,7 +106,8 @@ impl TestCluster {
         config.is_clustered = true;
         let metrics = Metrics::register(&prometheus::Registry::new()).unwrap();
         let delivery = Delivery::start(config, link.clone(), &metrics, &Handle::current()).unwrap();
-        let destination = Destination::new(self.endpoint, &arguments.endpoint[0]);
+        let endpoints = <super::super::RemoteWrite as sink::Writer>::endpoints(&arguments);
+        let destination = Destination::new(self.endpoint, &endpoints[0]);
         let registration = ordering.register(self.endpoint, destination, &delivery, &directory);
         (delivery, registration)
     }

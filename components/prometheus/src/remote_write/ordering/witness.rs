@@ -51,11 +51,20 @@ struct Member {
     transfer_after: Option<Instant>,
     /// Until then, it may have a queue of its previous process that it has not opened.
     has_participated: bool,
+    /// Whether it is behind, or was since it began to leave.
+    has_backlog: bool,
 }
 
 impl Member {
     fn new(started: SystemTime) -> Self {
-        Self { started, list: None, behind_at: None, transfer_after: None, has_participated: false }
+        Self {
+            started,
+            list: None,
+            behind_at: None,
+            transfer_after: None,
+            has_participated: false,
+            has_backlog: false,
+        }
     }
 
     fn into_current_list(self, last_heard: Instant) -> Option<SourceList> {
@@ -70,12 +79,12 @@ pub(super) struct Witness {
     members: BTreeMap<String, Member>,
     absent: BTreeMap<String, SourceList>,
     updated_at: Option<Instant>,
-    /// When a node was last seen leaving. It may have transferred its backlog to any member.
+    /// When a node was last seen leaving with a backlog, which it may have transferred to any member.
     transfer_at: Option<Instant>,
 }
 
 impl Witness {
-    /// Follows the membership. `was_behind` judges what a lost node had published.
+    /// Follows the membership. `was_behind` judges what a node has published.
     pub(super) fn update(
         &mut self,
         members: &[Peer],
@@ -84,10 +93,15 @@ impl Witness {
         now: Instant,
     ) {
         let mut departed = std::mem::take(&mut self.members);
+        let mut is_transferring = false;
         for peer in members {
             let is_known = departed.get(&peer.name).is_some_and(|known| known.started == peer.started);
             let known = if is_known { departed.remove(&peer.name) } else { None };
             let mut member = known.unwrap_or_else(|| Member::new(peer.started));
+
+            let is_leaving = peer.state == State::Terminating;
+            member.has_backlog = was_behind(&peer.backlogs) || is_leaving && member.has_backlog;
+            is_transferring |= is_leaving && member.has_backlog;
 
             if peer.state == State::Participant {
                 member.has_participated = true;
@@ -97,8 +111,10 @@ impl Witness {
         }
 
         let previous_update = self.updated_at.replace(now).unwrap_or(now);
-        let has_left = departed.keys().any(|name| lost.iter().all(|node| node.name != *name));
-        if has_left || members.iter().any(|peer| peer.state == State::Terminating) {
+        let has_left = departed
+            .iter()
+            .any(|(name, member)| member.has_backlog && lost.iter().all(|node| node.name != *name));
+        if has_left || is_transferring {
             self.transfer_at = Some(now);
             for member in self.members.values_mut().chain(departed.values_mut()) {
                 member.transfer_after.get_or_insert(previous_update);

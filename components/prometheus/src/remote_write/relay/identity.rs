@@ -65,7 +65,7 @@ mod tests {
 
         let config =
             RemoteWrite::endpoints(&syntax::decode_str(&text, &syntax::Scope::new()).unwrap()).remove(0);
-        RelayIdentity::new(Destination::new("first", &config.endpoint), &config)
+        RelayIdentity::new(Destination::new("first", &config), &config)
     }
 
     #[test]

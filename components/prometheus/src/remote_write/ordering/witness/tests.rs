@@ -66,6 +66,23 @@ fn list_does_not_count_after_a_possible_transfer() {
 }
 
 #[test]
+fn list_counts_if_the_leaving_node_has_nothing_to_transfer() {
+    let now = Instant::now();
+    let is_behind = |backlogs: &Backlogs| *backlogs == Backlogs::Unknown;
+    let behind = Peer { backlogs: Backlogs::Unknown, ..peer("a") };
+    let leaving = Peer { state: State::Terminating, ..peer("b") };
+
+    let mut witness = Witness::default();
+    witness.update(&[behind.clone(), leaving], &[], is_behind, now);
+    witness.record_list(&behind, Some(vec![1, 2]), now);
+
+    let Peer { name, addr, backlogs, .. } = behind;
+    let lost = LostNode { name, addr, backlogs, ago: Duration::ZERO, silent_for: Duration::ZERO };
+    witness.update(&[], &[lost], is_behind, now + SECOND);
+    assert_eq!(witness.select("a", Duration::ZERO, &[2, 3], now + SECOND), Some(vec![2]));
+}
+
+#[test]
 fn list_of_a_previous_process_does_not_count() {
     let now = Instant::now();
     let mut witness = witness(now);
