@@ -130,3 +130,31 @@ async fn kubernetes_watching_components_delay_readiness() {
         wait_until_ready(&address).await;
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn node_without_a_route_to_the_syslog_server_is_not_ready() {
+    let dir = config_dir(
+        r#"otelcol.exporter.syslog "out" {
+            endpoint = "127.0.0.1"
+            port     = encoding.from_json(sys.env("PORT"))
+            tls { insecure = true }
+        }"#,
+    );
+    let start = |name: &str, peer: Option<&str>, port: u16| {
+        let flags = ["--stability.level=experimental".to_owned()];
+        start_node_in_dir(dir.path(), name, peer, &flags, &[("PORT", port.to_string())])
+    };
+
+    // A probe only opens and closes a connection, so any server will do.
+    let (server, _) = discovery_server(false).await;
+    let (_working, seed) = start("working", None, server.address().port());
+    wait_until_ready(&seed).await;
+
+    let (_broken, address) = start("broken", Some(&seed), crate::support::free_port());
+    wait_until("the node reports the cause", TIMEOUT, async || {
+        let (status, body) = ready(&address).await;
+        assert_ne!(status, 200);
+        body.contains("otelcol.exporter.syslog.out cannot deliver")
+    })
+    .await;
+}

@@ -1,10 +1,11 @@
-//! A running node that the receiver denies, and for which no peer can relay.
+//! A node that the receiver denies or throttles, and for which no peer can relay.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use futures_util::future::join_all;
+use loadtest::process::Signal;
 use parking_lot::Mutex;
 use prost::Message as _;
 use proto::prometheus::WriteRequest;
@@ -12,7 +13,7 @@ use testkit::server::{Server, build_response};
 
 use crate::rollouts::{counting_target, wait_until_ready};
 use crate::support::node::{ready, start_node_in_dir};
-use crate::support::{TIMEOUT, wait_until};
+use crate::support::{TIMEOUT, sleep_secs, wait_until};
 
 /// Enough for each node to own some.
 const TARGETS: usize = 24;
@@ -46,11 +47,13 @@ type Stored = Arc<Mutex<BTreeMap<String, Vec<u64>>>>;
 async fn start_receiver(is_revoked: Arc<AtomicBool>, stored: Stored) -> Server {
     Server::start(move |request| {
         let key = &request.headers()["x-api-key"];
-        if is_revoked.load(Relaxed) && key != "valid" {
+        let body = snap::raw::Decoder::new().decompress_vec(request.body()).unwrap();
+
+        let is_allowed = key == "valid" || key == "read-only" && body.is_empty();
+        if is_revoked.load(Relaxed) && !is_allowed {
             return build_response(if key == "throttled" { 429 } else { 401 }, "the key is revoked");
         }
 
-        let body = snap::raw::Decoder::new().decompress_vec(request.body()).unwrap();
         let series = WriteRequest::decode(&body[..]).unwrap().timeseries;
         for series in series.iter().filter(|series| series.labels[0].value == "scrape_number") {
             let numbers = series.samples.iter().map(|sample| sample.value as u64);
@@ -74,6 +77,54 @@ async fn denied_node_that_must_keep_its_targets_delivers_through_transfers() {
 #[tokio::test(flavor = "multi_thread")]
 async fn backlog_of_a_denied_node_avoids_a_throttled_peer() {
     deny(&["first", "throttled"], Scraper::Node("first")).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn throttled_node_gives_up_its_targets() {
+    deny(&["throttled"], Scraper::Cluster).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn node_whose_probes_succeed_while_its_data_is_denied_gives_up_its_targets() {
+    deny(&["read-only"], Scraper::Cluster).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn leaving_node_waits_for_its_only_peer_to_return() {
+    let dir = tempfile::tempdir().unwrap();
+    std::fs::write(dir.path().join("config.alloy"), CONFIG).unwrap();
+    let is_revoked = Arc::new(AtomicBool::new(false));
+    let stored = Stored::default();
+    let receiver = start_receiver(is_revoked.clone(), stored.clone()).await;
+    let (target, scrapes) = counting_target(0).await;
+
+    let start = |name: &str, seed: Option<&str>, list: String| {
+        let environment = [("URL", receiver.url("/write")), ("KEY", name.into()), ("TARGETS", list)];
+        start_node_in_dir(dir.path(), name, seed, &["--shutdown.grace-period=60s".into()], &environment)
+    };
+    let (peer, seed) = start("valid", None, "[]".into());
+    wait_until_ready(&seed).await;
+    let list = serde_json::json!([{"__address__": target.address().to_string()}]);
+    let (leaving, address) = start("leaving", Some(&seed), list.to_string());
+    wait_until_ready(&address).await;
+
+    peer.signal(Signal::Pause);
+    is_revoked.store(true, Relaxed);
+    let first_denied = scrapes.load(Relaxed);
+    wait_until("the peer is lost", TIMEOUT, async || {
+        let log = std::fs::read_to_string(leaving.log()).unwrap();
+        log.contains("node lost") && scrapes.load(Relaxed) > first_denied + 1
+    })
+    .await;
+
+    leaving.signal(Signal::Terminate);
+    sleep_secs(3).await;
+    peer.signal(Signal::Resume);
+
+    wait_until("the backlog is stored", TIMEOUT, async || {
+        stored.lock().values().flatten().any(|number| *number == first_denied)
+    })
+    .await;
 }
 
 /// What scrapes the targets.
@@ -128,7 +179,7 @@ async fn deny(names: &[&str], scraper: Scraper<'_>) {
     is_revoked.store(true, Relaxed);
     wait_until("a node is not ready and reports the cause", TIMEOUT, async || {
         let responses = join_all(nodes.iter().map(|(_, address)| ready(address))).await;
-        responses.iter().any(|(status, text)| *status == 503 && text.contains("401"))
+        responses.iter().any(|(status, text)| *status == 503 && text.contains("the key is revoked"))
     })
     .await;
     assert_all_scrapes_arrive().await;

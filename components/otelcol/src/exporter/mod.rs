@@ -243,14 +243,14 @@ impl<E: OtlpExporter> Writer for ExportWriter<E> {
             .transfers
             .as_ref()
             .filter(|transfers| transfers.is_encrypted() || !target.may_queue_credentials());
-        let mut transfer = transfers.map(|transfers| transfers.register(scope, &queue));
+        let transfer = transfers.map(|transfers| transfers.register(scope, &queue));
 
-        // Kafka and S3 would store an empty request, and one backend of many may well be down.
-        if matches!(sender.transport, Transport::Http(_)) && !E::IS_LOAD_BALANCED {
-            let prober = sender.clone();
-            transfer = transfer
-                .map(|transfer| transfer.with_probe(ProbeCoverage::Partial, move || prober.clone().probe()));
-        }
+        let prober = sender.clone();
+        let transfer = transfer.map(|transfer| match sender.transport {
+            // The only request that the credentials must permit would store an object.
+            Transport::S3(..) => transfer.without_probe(),
+            _ => transfer.with_probe(ProbeCoverage::Partial, move || prober.clone().probe()),
+        });
 
         let delivery = RunningEndpoint {
             transfer,

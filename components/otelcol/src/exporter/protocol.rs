@@ -193,6 +193,11 @@ impl Protocol for Sender {
 impl Sender {
     /// Sends a request without items.
     pub async fn probe(self: Arc<Self>) -> Response {
+        // Kafka would store an empty request.
+        if let Transport::Kafka(sender) = &self.transport {
+            return sender.probe().await;
+        }
+
         let empty = self.build(&mut std::iter::empty(), usize::MAX, &mut ());
         self.send(&empty.request, 0).await
     }

@@ -167,6 +167,14 @@ impl Producer {
         })
     }
 
+    /// Opens and authenticates a new connection, without sending a message.
+    pub fn probe(&self) -> BoxFuture<'_, Result<(), SendError>> {
+        let ProducerConfig { connection, timeout, creates_topics, .. } = &self.config;
+        Box::pin(
+            async move { connection.connect(*timeout, *creates_topics).await.map(drop).map_err(send_error) },
+        )
+    }
+
     fn check(&self, message: &Message) -> Result<(), SendError> {
         let (size, max) = (message.size(), self.config.max_message_bytes);
         if size > max {

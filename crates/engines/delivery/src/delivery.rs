@@ -165,7 +165,12 @@ impl<P: Payload> Delivery<P> {
     /// flight at the deadline get [`FINAL_RESPONSE_TIMEOUT`](crate::FINAL_RESPONSE_TIMEOUT) more, to avoid
     /// duplicates.
     pub async fn shutdown(self, deadline: Duration) -> DrainResult {
-        self.stop(deadline, Queue::close).await.drained
+        self.drain(deadline).await.drained
+    }
+
+    /// Like [`Delivery::shutdown`], but returns the remaining data itself.
+    pub async fn drain(self, deadline: Duration) -> Undelivered<P> {
+        self.stop(deadline, Queue::close).await
     }
 
     /// Like [`Delivery::shutdown`], for an endpoint whose backlog others can take over from its logs. Data of

@@ -27,6 +27,8 @@ pub struct Status {
     pub delivered_at: Option<SystemTime>,
     /// Set while requests are being retried, with the start time and the latest error.
     pub retrying: Option<Failure>,
+    /// The attempts that have failed in a row, not counting those for single tenants or isolated data.
+    pub failed_attempts: u64,
     /// The last permanent rejection. A later success clears it, unless rejections keep recurring.
     pub rejected: Option<Failure>,
     /// Set while the disk is failing, with the start time and the latest error.

@@ -184,6 +184,14 @@ impl KafkaSender {
         self.target.messages(request, metadata)
     }
 
+    /// Tests the route to the brokers and the credentials.
+    pub(in crate::exporter) async fn probe(&self) -> Response {
+        match self.producer.probe().await {
+            Ok(()) => Response::new(Outcome::Accepted, 200, String::new()),
+            Err(error) => classify(error.kind, error.message),
+        }
+    }
+
     /// Sends the undelivered messages.
     pub(in crate::exporter) async fn send(&self, messages: &[Message]) -> Response {
         match self.producer.send(messages).await {

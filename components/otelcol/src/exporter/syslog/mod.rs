@@ -14,7 +14,10 @@ use delivery::{OpenedDelivery, Payload as _};
 use model::flow::Consume;
 use net::{CloudAuthConfig, Dialer, HttpClientConfig, HttpUrl};
 use otlp::{Kind, Otlp};
-use sink::{EndpointIdentity, EndpointState, Outputs, StartedEndpoint, TransferScope, Transfers, Writer};
+use sink::{
+    EndpointIdentity, EndpointState, Outputs, ProbeCoverage, StartedEndpoint, TransferScope, Transfers,
+    Writer,
+};
 use syntax::{Block, Stability};
 use tokio::runtime::Handle;
 
@@ -236,10 +239,17 @@ impl Writer for Syslog {
             metrics: metrics.clone(),
             capacity,
         };
-        let scope = TransferScope::new(name, None);
+        let sender = Arc::new(sender);
+
+        let prober = sender.clone();
+        let transfer = self.transfers.as_ref().map(|transfers| {
+            let transfer = transfers.register(TransferScope::new(name, None), &queue);
+            transfer.with_probe(ProbeCoverage::Complete, move || prober.clone().probe())
+        });
+
         let delivery = RunningEndpoint {
-            transfer: self.transfers.as_ref().map(|transfers| transfers.register(scope, &queue)),
-            delivery: opened.start(Arc::new(sender), &Handle::current()),
+            transfer,
+            delivery: opened.start(sender, &Handle::current()),
             redistribution: None,
             _metrics: sets,
         };

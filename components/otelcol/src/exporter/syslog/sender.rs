@@ -101,6 +101,11 @@ impl Protocol for Sender {
 }
 
 impl Sender {
+    /// Connects without sending a message.
+    pub async fn probe(self: Arc<Self>) -> Response {
+        self.send(&Vec::new(), 0).await
+    }
+
     fn format(&self, record: &Message<'_>) -> String {
         let message = match self.arguments.protocol {
             Format::Rfc5424 => format::rfc5424(record),

@@ -39,8 +39,6 @@ pub struct Endpoint<P: Payload> {
     pub(crate) spool: Notify,
     idle: Notify,
     pub(crate) hold_begun: Notify,
-    /// When a request of this queue or one of its partitions last succeeded.
-    pub(crate) delivered_at: Mutex<Option<Instant>>,
     pub(crate) progress: Progress,
     /// The health of the endpoint; see `reports`.
     pub(crate) health: Mutex<HealthState>,
@@ -79,7 +77,6 @@ impl<P: Payload> Endpoint<P> {
             spool: Notify::new(),
             idle: Notify::new(),
             hold_begun: Notify::new(),
-            delivered_at: Mutex::default(),
             progress: Progress::default(),
             health: Mutex::default(),
             partitions: PartitionSet::default(),

@@ -114,6 +114,7 @@ impl<P: Payload> Endpoint<P> {
     pub(crate) fn clear_retrying(&self) -> bool {
         let mut health = self.health.lock();
         health.failing_since = None;
+        health.status.failed_attempts = 0;
         health.status.retrying.take().is_some()
     }
 
@@ -122,6 +123,7 @@ impl<P: Payload> Endpoint<P> {
         self.progress.failed.store(true, Relaxed);
         let mut health = self.health.lock();
         health.failing_since.get_or_insert_with(Instant::now);
+        health.status.failed_attempts += 1;
         let at = health.status.retrying.as_ref().map_or_else(SystemTime::now, |failure| failure.at);
         health.status.retrying = Some(Failure { at, message: message.into() });
     }

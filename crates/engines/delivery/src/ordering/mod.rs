@@ -139,15 +139,10 @@ impl<P: Payload> Endpoint<P> {
         Some(Vec::from_iter(sources))
     }
 
-    /// Notes a successful request of this queue or one of its partitions.
-    pub(crate) fn record_delivery(&self) {
-        *self.delivered_at.lock() = Some(Instant::now());
-    }
-
     /// Returns the recent outcome of the requests to the receiver.
     pub fn activity(&self) -> Activity {
         let is_failing = |endpoint: &Self| endpoint.with_queue(|queue| queue.is_failing());
-        if self.delivered_at.lock().is_some_and(|at| at.elapsed() < DELIVERING_WINDOW) {
+        if self.accepted_at().is_some_and(|at| at.elapsed() < DELIVERING_WINDOW) {
             Activity::Delivering
         } else if is_failing(self) || self.partitions.tenants().iter().any(|partition| is_failing(partition))
         {

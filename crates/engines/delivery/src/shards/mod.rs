@@ -237,7 +237,6 @@ impl<R: Protocol> Shard<R> {
         let ShardContext { queue, main, role, .. } = &*self.context;
         queue.report_recovery();
         queue.record_accepted();
-        main.record_delivery();
         if *role == QueueRole::Main {
             main.partitions.record_main_success(request.first());
         } else {

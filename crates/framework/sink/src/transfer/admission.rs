@@ -72,6 +72,8 @@ pub(super) enum ProbeReply {
     Works = 1,
     /// It reaches the receiver, but is throttled, or its requests with data fail.
     Blocked = 2,
+    /// It works, has delivered data lately, and its last request has not failed.
+    Delivers = 3,
 }
 
 /// What the peers report about their corresponding endpoints.
@@ -110,6 +112,14 @@ impl<P: Payload> Transfer<P> {
         self.probing = Some(attribution::spawn(probing).abort_handle());
         self
     }
+
+    /// Compares the endpoint with those of other nodes by its requests with data alone.
+    #[must_use]
+    pub fn without_probe(mut self) -> Self {
+        let watch = self.transfers.clone().watch(self.endpoint.clone(), self.impairment.clone());
+        self.probing = Some(attribution::spawn(watch).abort_handle());
+        self
+    }
 }
 
 impl<P: Payload> Registered<P> {
@@ -117,15 +127,24 @@ impl<P: Payload> Registered<P> {
         self.probe.get().is_some_and(|probe| probe.coverage == ProbeCoverage::Complete)
     }
 
-    pub(super) async fn reachability(&self) -> Reachability {
+    /// Returns why a probe fails or is throttled, if it does.
+    pub(super) async fn probe_failure(&self) -> Option<String> {
+        match self.send_probe().await {
+            (Reachability::Denied(cause) | Reachability::Unreachable(cause), _) => Some(cause),
+            (Reachability::Reached, throttling) => throttling,
+        }
+    }
+
+    async fn reachability(&self) -> Reachability {
         self.send_probe().await.0
     }
 
-    /// Returns the result of a probe, and the status of its response, if there was one.
-    async fn send_probe(&self) -> (Reachability, Option<u16>) {
+    /// Returns the result of a probe, and the response if it was throttled.
+    async fn send_probe(&self) -> (Reachability, Option<String>) {
         let Some(probe) = self.probe.get() else { return (Reachability::Reached, None) };
         match timeout(PROBE_TIMEOUT, (probe.send)()).await {
-            Ok(response @ Response { status, .. }) => (response.into(), Some(status)),
+            Ok(Response { status: 429, message, .. }) => (Reachability::Reached, Some(message)),
+            Ok(response) => (response.into(), None),
             Err(_) => {
                 let cause = format!("no response within {} s", PROBE_TIMEOUT.as_secs());
                 (Reachability::Unreachable(cause), None)
@@ -191,8 +210,9 @@ impl<P: Payload> Transfers<P> {
         let body = EndpointKey::encode_list(&[vec![key], self.keys()].concat());
         let response = self.cluster.request(&peer.name, &self.kinds.probe(), body).await?;
 
-        let reply =
-            [ProbeReply::Works, ProbeReply::Blocked].into_iter().find(|reply| response[..] == [*reply as u8]);
+        let reply = [ProbeReply::Works, ProbeReply::Blocked, ProbeReply::Delivers]
+            .into_iter()
+            .find(|reply| response[..] == [*reply as u8]);
         Ok(reply.unwrap_or(ProbeReply::Fails))
     }
 
@@ -244,8 +264,13 @@ impl<P: Payload> Transfers<P> {
 
         Some(match endpoint.send_probe().await {
             (Reachability::Denied(_) | Reachability::Unreachable(_), _) => ProbeReply::Fails,
-            (Reachability::Reached, Some(429)) => ProbeReply::Blocked,
+            (Reachability::Reached, Some(_)) => ProbeReply::Blocked,
             (Reachability::Reached, _) if queue.activity() == Activity::Failing => ProbeReply::Blocked,
+            (Reachability::Reached, _)
+                if queue.activity() == Activity::Delivering && queue.status().failed_attempts == 0 =>
+            {
+                ProbeReply::Delivers
+            }
             (Reachability::Reached, _) => ProbeReply::Works,
         })
     }

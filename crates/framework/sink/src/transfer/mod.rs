@@ -2,6 +2,7 @@
 //! backlog. The `transfer` crate moves the data; this module provides the requests and their handlers.
 
 mod admission;
+mod comparison;
 mod impairment;
 mod peers;
 #[cfg(test)]
@@ -14,12 +15,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use cluster::{Cluster, QueueId};
 use component::Setup;
-use delivery::{Delivery, DrainResult, Endpoint, FINAL_RESPONSE_TIMEOUT, Payload};
+use delivery::{Delivery, DrainResult, Endpoint, FINAL_RESPONSE_TIMEOUT, Payload, Undelivered};
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
-use transfer::{Adapter, Format, NodeName, ReceiveError, Receiver, Reply, Unchanged};
+use transfer::{Adapter, Format, NodeName, Peers as _, ReceiveError, Receiver, Reply, Unchanged};
 
 use crate::endpoint_key::{EndpointKey, TransferScope};
 use crate::writer::EXIT_DEADLINE;
@@ -207,14 +208,20 @@ impl<P: Payload> Transfer<P> {
         let until = exit_deadline.unwrap_or(Instant::now() + EXIT_DEADLINE);
         let available = until.saturating_duration_since(Instant::now());
 
-        let peers = transfer.as_ref().and_then(Self::leave);
-        let Some((transfer, peers)) = transfer.zip(peers) else {
-            return delivery
-                .shutdown(available.min(EXIT_DEADLINE).saturating_sub(FINAL_RESPONSE_TIMEOUT))
-                .await;
-        };
+        let time_alone = available.min(EXIT_DEADLINE).saturating_sub(FINAL_RESPONSE_TIMEOUT);
+        let Some(transfer) = transfer else { return delivery.shutdown(time_alone).await };
 
-        transfer.ship(delivery, SENDING_DEADLINE.min(available / 3), peers, until).await
+        transfer.transfers.registry.lock().is_frozen = true;
+        let peers = transfer.peers(None);
+        let queue = delivery.endpoint().clone();
+
+        // A node without peers cannot count on a transfer, so it also sends what it holds.
+        let undelivered = if peers.nodes().is_empty() {
+            delivery.drain(time_alone).await
+        } else {
+            delivery.shutdown_for_handover(SENDING_DEADLINE.min(available / 3)).await
+        };
+        transfer.ship(&queue, undelivered, peers, until).await
     }
 
     /// Returns the state that shows whether the endpoint fails only on this node.
@@ -230,20 +237,23 @@ impl<P: Payload> Transfer<P> {
         transfer.probing.iter().for_each(AbortHandle::abort);
 
         let peers = transfer.peers(Some(transfer.impairment.begin_transfer()));
-        transfer.ship(delivery, Duration::ZERO, peers, Instant::now() + EVACUATION_DEADLINE).await
+        let until = Instant::now() + EVACUATION_DEADLINE;
+        let queue = delivery.endpoint().clone();
+
+        let undelivered = delivery.shutdown_for_handover(Duration::ZERO).await;
+        transfer.ship(&queue, undelivered, peers, until).await
     }
 
-    /// Lets the endpoint send for `sending_time`, and transfers the rest.
+    /// Transfers what the stopped `queue` has left.
     async fn ship(
         &self,
-        delivery: Delivery<P>,
-        sending_time: Duration,
+        queue: &Endpoint<P>,
+        undelivered: Undelivered<P>,
         peers: ClusterPeers,
         until: Instant,
     ) -> DrainResult {
-        let queue = delivery.endpoint().clone();
-        let undelivered = delivery.shutdown_for_handover(sending_time).await;
-        if undelivered.drained == DrainResult::default() {
+        let is_alone = peers.nodes().is_empty() && !peers.expects_return();
+        if is_alone || undelivered.drained == DrainResult::default() {
             return undelivered.drained;
         }
 
@@ -259,14 +269,6 @@ impl<P: Payload> Transfer<P> {
             "transferred undelivered data to other nodes"
         );
         shipped.remaining
-    }
-
-    /// Returns the nodes that stay in the cluster, if there are any.
-    fn leave(&self) -> Option<ClusterPeers> {
-        self.transfers.registry.lock().is_frozen = true;
-
-        let peers = self.peers(None);
-        (!transfer::Peers::nodes(&peers).is_empty()).then_some(peers)
     }
 
     fn peers(&self, allowed: Option<Vec<NodeName>>) -> ClusterPeers {
