@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use scrape::{Continuation, EndedTarget, TargetRegistry};
+use scrape::{EndedTarget, Target, TargetRegistry};
 
 use super::Sink;
 
@@ -15,15 +15,21 @@ pub(super) struct Continuations {
 }
 
 impl Continuations {
-    /// Returns which series of `target` still reach all receivers of this component. Another way to the
-    /// same endpoint counts only if it relabels them with the same rules.
-    pub fn of(&self, target: &EndedTarget<'_>) -> Continuation {
-        let continued = self.registry.receivers_of(target);
-        let at_receiver = |receiver: u64| {
-            let ways = continued.iter().filter(|(other, _)| *other == receiver);
-            ways.map(|(_, continuation)| *continuation).max().unwrap_or_default()
+    /// Returns the targets with the labels of `ended` whose series reach all receivers of this component.
+    /// Another way to the same endpoint counts only if it relabels them with the same rules.
+    pub fn of(&self, ended: &EndedTarget<'_>) -> Vec<Arc<Target>> {
+        let routes = self.registry.receivers_of(ended);
+        let receivers = self.sink.fingerprints();
+        let reaches = |target: &Target, receiver: u64| {
+            routes
+                .iter()
+                .any(|(other_receiver, other)| *other_receiver == receiver && other.url == target.url)
         };
 
-        self.sink.fingerprints().into_iter().map(at_receiver).min().unwrap_or_default()
+        let targets = routes.iter().map(|(_, target)| target);
+        targets
+            .filter(|target| receivers.iter().all(|receiver| reaches(target, *receiver)))
+            .cloned()
+            .collect()
     }
 }

@@ -10,7 +10,7 @@ use key_map::KeyMap;
 use model::flow::{Consume, Downstream as _, Samples};
 use model::source_state::SourceId;
 use parking_lot::{Mutex, RwLock};
-use scrape::{Continuation, EndedTarget, Engine, KeyAlias, KeyHint, Slots};
+use scrape::{EndedTarget, Engine, KeyAlias, KeyHint, Slots, Target};
 
 use super::continuation::Continuations;
 use super::identity::{ReplicaClaims, ReplicaKeys};
@@ -108,7 +108,7 @@ impl Slots for TargetShare {
         }
     }
 
-    fn continuation(&self, target: &EndedTarget<'_>) -> Continuation {
+    fn continuing_targets(&self, target: &EndedTarget<'_>) -> Vec<Arc<Target>> {
         self.continuations.as_ref().map(|continuations| continuations.of(target)).unwrap_or_default()
     }
 

@@ -12,8 +12,8 @@ use futures_util::future::select_all;
 use model::source_state::{self, SourceId};
 use scrape::fetch::Transport;
 use scrape::{
-    Continuation, Dependencies, EndedTarget, Engine, LocalTargets, Metrics, PoolTargets, Registration,
-    StopReason, TargetEvent, TargetJournal, TargetRegistry, TargetSource,
+    Dependencies, EndedTarget, Engine, LocalTargets, Metrics, PoolTargets, Registration, StopReason, Target,
+    TargetEvent, TargetJournal, TargetRegistry, TargetSource,
 };
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
@@ -300,10 +300,11 @@ impl TargetSource for ReplicaTargets {
         LocalTargets { is_shared: self.share.is_assigned(), known, targets }
     }
 
-    fn receivers_of(&self, target: &EndedTarget<'_>) -> Vec<(u64, Continuation)> {
-        match self.engine.continuation(target) {
-            Continuation::None => Vec::new(),
-            continuation => self.sink.fingerprints().into_iter().map(|id| (id, continuation)).collect(),
+    fn receivers_of(&self, ended: &EndedTarget<'_>) -> Vec<(u64, Arc<Target>)> {
+        let mut routes = Vec::new();
+        for target in self.engine.continuing_targets(ended) {
+            routes.extend(self.sink.fingerprints().into_iter().map(|receiver| (receiver, target.clone())));
         }
+        routes
     }
 }

@@ -5,8 +5,6 @@ use std::sync::Arc;
 use hashbrown::HashSet;
 use model::{Batch, Labels, SeriesRef};
 
-use crate::config::Config;
-use crate::key::key_hint;
 use crate::series::is_report_series;
 use crate::target::Target;
 
@@ -14,56 +12,38 @@ use crate::target::Target;
 pub struct EndedTarget<'a> {
     pub(crate) key: u64,
     pub(crate) labels: &'a Labels,
-    /// The hash of its path. The state from another node does not include it.
-    pub(crate) path: Option<u64>,
-}
-
-/// Which series of an ended target another job continues.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Continuation {
-    /// The job has no target with the same labels.
-    #[default]
-    None,
-    /// `up` and the other generated series. The job's target has another path, and so presumably other
-    /// metrics, like a kubelet's `/metrics` and `/metrics/cadvisor`.
-    Report,
-    /// The target has moved to that job.
-    All,
+    /// The state from another node does not include the URL.
+    pub(crate) url: Option<&'a str>,
 }
 
 impl<'a> EndedTarget<'a> {
-    pub(crate) fn new(target: &'a Target, config: &Config) -> Self {
-        Self { key: target.key, labels: &target.labels, path: Some(key_hint(target, config).path) }
+    pub(crate) fn new(target: &'a Target) -> Self {
+        Self { key: target.key, labels: &target.labels, url: Some(target.request_url()) }
     }
 
-    /// Compares this target with one that has the same labels in the job with `config`.
-    pub(crate) fn continuation_by(&self, other: &Target, config: &Config) -> Continuation {
-        let has_same_path = self.path.is_none_or(|path| path == key_hint(other, config).path);
-        if has_same_path || self.key == other.key { Continuation::All } else { Continuation::Report }
-    }
-}
-
-impl Continuation {
-    /// Removes the markers of the continued series.
-    pub(crate) fn filter(self, markers: Vec<Batch>) -> Vec<Batch> {
-        match self {
-            Self::None => markers,
-            Self::Report => without(markers, |series| is_report_series(series.metric_name())),
-            Self::All => Vec::new(),
+    /// Removes the markers of the series that `others`, which have the same labels, continue.
+    pub(crate) fn filter_markers(&self, markers: Vec<Batch>, others: &[Arc<Target>]) -> Vec<Batch> {
+        if others.is_empty() {
+            return markers;
         }
-    }
-}
 
-/// Removes the markers of the series that `others` have. One that this node has not scraped may have any.
-pub(crate) fn without_series_of(others: &[Arc<Target>], markers: Vec<Batch>) -> Vec<Batch> {
-    let mut continued = HashSet::new();
-    for other in others {
-        let Some(inventory) = other.status().inventory else { return Vec::new() };
-        continued
-            .extend(inventory.layouts().flat_map(|layout| layout.iter()).map(|series| series.stable_hash()));
-    }
+        let mut continued = HashSet::new();
+        for other in others {
+            let inventory = other.status().inventory;
+            let may_be_same_url = self.url.map_or(inventory.is_none(), |url| url == other.request_url());
+            if may_be_same_url || self.key == other.key {
+                return Vec::new();
+            }
 
-    without(markers, |series| continued.contains(&series.stable_hash()))
+            // Of another URL that this node has not scraped, only the generated series are known.
+            let layouts = inventory.iter().flat_map(|inventory| inventory.layouts());
+            continued.extend(layouts.flat_map(|layout| layout.iter()).map(|series| series.stable_hash()));
+        }
+
+        without(markers, |series| {
+            is_report_series(series.metric_name()) || continued.contains(&series.stable_hash())
+        })
+    }
 }
 
 fn without(markers: Vec<Batch>, is_continued: impl Fn(&SeriesRef<'_>) -> bool) -> Vec<Batch> {

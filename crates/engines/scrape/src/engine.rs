@@ -37,7 +37,7 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use crate::config::{Config, ConfigError};
-use crate::continuation::{Continuation, EndedTarget};
+use crate::continuation::EndedTarget;
 use crate::fetch::Transport;
 use crate::journal::{DroppedTargets, LabelCollision, TargetEvent, TargetJournal};
 use crate::metrics::Metrics;
@@ -176,13 +176,6 @@ struct Shared {
     /// Locked after `current`.
     statuses: StatusCache,
     current: Mutex<JobTargets>,
-}
-
-impl Shared {
-    /// Returns the targets of the latest set whose series have these labels.
-    fn targets_with(&self, labels: &Labels) -> Vec<Arc<Target>> {
-        self.current.lock().builder.targets_with(labels).cloned().collect()
-    }
 }
 
 /// The current job and its targets.
@@ -374,13 +367,10 @@ impl Engine {
         (known, self.shared.statuses.read().iter().map(|(_, target, _)| target.clone()).collect())
     }
 
-    /// Returns which series this job continues of a target that another one no longer has.
+    /// Returns targets of this job that have the labels of one that has ended.
     #[must_use]
-    pub fn continuation(&self, ended: &EndedTarget<'_>) -> Continuation {
-        let current = self.shared.current.lock();
-        let targets = current.builder.targets_with(ended.labels);
-
-        targets.map(|target| ended.continuation_by(target, &current.job.config)).max().unwrap_or_default()
+    pub fn continuing_targets(&self, ended: &EndedTarget<'_>) -> Vec<Arc<Target>> {
+        self.shared.current.lock().builder.continuing_targets(ended)
     }
 
     /// Returns up to 1,000 dropped label sets, and their total number.

@@ -79,7 +79,7 @@ mod zone;
 
 pub use address::{redact_label, redact_labels, redact_value, redacted_url, url};
 pub use config::{Config, ConfigError, DEFAULT_MAX_BODY_SIZE, ScrapeLimits};
-pub use continuation::{Continuation, EndedTarget};
+pub use continuation::EndedTarget;
 pub use engine::{
     Dependencies, DropReason, DroppedTarget, Engine, JobOverview, Ownership, ReleasedState, StopReason,
     SyncResult,

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::continuation::{Continuation, EndedTarget};
+use crate::continuation::EndedTarget;
 use crate::engine::DroppedTarget;
 use crate::target::Target;
 use parking_lot::RwLock;
@@ -47,8 +47,8 @@ pub trait TargetSource: Send + Sync {
         LocalTargets { is_shared, known: targets.len(), targets: targets.to_vec() }
     }
 
-    /// Returns the fingerprints of the component's receivers, if it continues series of `target`.
-    fn receivers_of(&self, target: &EndedTarget<'_>) -> Vec<(u64, Continuation)> {
+    /// Pairs the fingerprint of each receiver with each target that has the labels of `target`.
+    fn receivers_of(&self, target: &EndedTarget<'_>) -> Vec<(u64, Arc<Target>)> {
         let _ = target;
         Vec::new()
     }
@@ -80,9 +80,9 @@ impl TargetRegistry {
         sources.iter().map(|source| source.local_targets()).collect()
     }
 
-    /// Returns the receivers of all components that continue series of `target`.
+    /// Returns [`TargetSource::receivers_of`] for all components.
     #[must_use]
-    pub fn receivers_of(&self, target: &EndedTarget<'_>) -> Vec<(u64, Continuation)> {
+    pub fn receivers_of(&self, target: &EndedTarget<'_>) -> Vec<(u64, Arc<Target>)> {
         let sources: Vec<_> = self.0.read().values().cloned().collect();
         sources.iter().flat_map(|source| source.receivers_of(target)).collect()
     }

@@ -1,14 +1,16 @@
 //! Scrape slots: the nominal times φ + k·interval on the wall clock, and the permission to scrape in them.
 //! The caller provides the phase φ and the permission, through the cluster or [`StandaloneSlots`].
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use key_map::KeyMap;
 use tokio::time::Instant;
 
-use crate::continuation::{Continuation, EndedTarget};
+use crate::continuation::EndedTarget;
 use crate::key::{KeyAlias, KeyHint};
+use crate::target::Target;
 
 /// The wall clock that defines the slots.
 pub trait Clock: Send + Sync {
@@ -55,11 +57,11 @@ pub trait Slots: Send + Sync {
         NetworkState::Working
     }
 
-    /// Returns which series other jobs continue of a target that this job no longer has. Those
-    /// get no staleness markers.
-    fn continuation(&self, target: &EndedTarget<'_>) -> Continuation {
+    /// Returns the targets of any job that have the labels of `target` and write to the same receivers. Their
+    /// series get no staleness markers.
+    fn continuing_targets(&self, target: &EndedTarget<'_>) -> Vec<Arc<Target>> {
         let _ = target;
-        Continuation::None
+        Vec::new()
     }
 }
 

@@ -11,7 +11,7 @@ use model::flow::Downstream as _;
 use tokio::task::{Id, JoinError, JoinSet};
 use tokio::time::Instant;
 
-use crate::continuation::{EndedTarget, without_series_of};
+use crate::continuation::EndedTarget;
 use crate::engine::entry::{PendingStale, ScheduleEntry, ScrapeState, apply_handovers};
 use crate::engine::ids::{ClaimKey, Generation, TargetId};
 use crate::engine::inbox::{Command, PendingCommands, ReleaseRequest};
@@ -263,9 +263,7 @@ impl Driver {
         let key = ClaimKey::of(&entry.target);
 
         // Targets with equal labels are numbered, so this state may be that of one whose number has changed.
-        if entry.target.request_url() != target.request_url()
-            && self.shared.targets_with(&target.labels).len() > 1
-        {
+        if entry.target.request_url() != target.request_url() && self.targets.has_equivalent(&entry.target) {
             entry.forget_series();
         }
 
@@ -405,7 +403,7 @@ impl Driver {
 
     fn end_orphans(&mut self, key: ClaimKey) {
         for orphan in self.leaving.take_orphans(key) {
-            let ended = EndedTarget { key: key.0, labels: &orphan.labels, path: None };
+            let ended = EndedTarget { key: key.0, labels: &orphan.labels, url: None };
             forward_markers(&self.shared, &ended, orphan.end(key, self.now(), &self.job));
         }
     }
@@ -620,15 +618,18 @@ impl Driver {
 /// Sends the staleness markers of a target, unless its series continue.
 fn mark_stale(shared: &Shared, entry: &mut ScheduleEntry, timestamp: i64, job: &Arc<Job>) {
     let markers = entry.end(timestamp, job);
-    forward_markers(shared, &EndedTarget::new(&entry.target, &job.config), markers);
+    forward_markers(shared, &EndedTarget::new(&entry.target), markers);
 }
 
 fn forward_markers(shared: &Shared, ended: &EndedTarget<'_>, markers: Vec<Batch>) {
-    let markers = match &shared.targets_with(ended.labels)[..] {
-        [] => shared.deps.slots.continuation(ended).filter(markers),
-        others => without_series_of(others, markers),
-    };
+    if markers.is_empty() {
+        return;
+    }
 
+    let mut others = shared.deps.slots.continuing_targets(ended);
+    others.extend(shared.current.lock().builder.continuing_targets(ended));
+
+    let markers = ended.filter_markers(markers, &others);
     if !markers.is_empty() {
         forward_batches(shared, markers);
     }

@@ -11,6 +11,7 @@ use key_map::KeyMap;
 use model::{Labels, LabelsList, ListCache};
 
 use crate::config::Config;
+use crate::continuation::EndedTarget;
 use crate::engine::candidates::{Arrival, Candidate, CandidateIndex, GroupId};
 use crate::engine::group::{Group, reuse_existing};
 use crate::engine::ids::SortKey;
@@ -23,6 +24,9 @@ use crate::target::{Target, TargetError};
 
 /// The maximum number of dropped label sets to list. All are counted.
 const MAX_DROPPED: usize = 1000;
+/// The maximum number of targets that an ended one is compared with. A job without an `instance` rule can
+/// have thousands with the same labels.
+const MAX_CONTINUING: usize = 16;
 
 /// The result of converting a label set.
 type Converted = Result<Candidate, Box<TargetError>>;
@@ -160,12 +164,15 @@ impl SetBuilder {
         }
     }
 
-    /// Returns the targets whose series have these labels.
-    pub(super) fn targets_with(&self, labels: &Labels) -> impl Iterator<Item = &Arc<Target>> + use<'_> {
-        self.resolve(GroupId::of(labels))
-            .members
-            .into_iter()
-            .filter_map(|member| self.targets.get(member.place))
+    /// Returns targets that have the labels of one that has ended, starting with those of its key.
+    pub(super) fn continuing_targets(&self, ended: &EndedTarget<'_>) -> Vec<Arc<Target>> {
+        let candidates = self.candidates.of_group(GroupId::of(ended.labels)).take(MAX_CONTINUING);
+        let natural_keys = candidates.map(|candidate| candidate.target.key);
+        let keys: BTreeSet<u64> =
+            natural_keys.map(|key| self.aliases.get(key).map_or(key, |alias| alias.key)).collect();
+
+        let targets = [ended.key].into_iter().chain(keys).flat_map(|key| self.targets.of_key(key));
+        targets.filter(|target| target.labels == *ended.labels).take(MAX_CONTINUING).cloned().collect()
     }
 
     /// Lists the first dropped label sets. `discovered` is the list of the last build.

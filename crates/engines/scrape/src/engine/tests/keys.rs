@@ -251,12 +251,22 @@ async fn renumbered_targets_with_equal_labels_do_not_end_each_others_series() {
     let with_path =
         |name| Labels::from_iter([("__address__", "t"), ("__metrics_path__", &format!("/{name}"))]);
 
-    for (step, names) in (1..).zip(["abc", "bc", "abc", "ac", "abc", "ab"]) {
+    let steps = [
+        ("abc", ""),
+        ("bc", "a"),
+        ("abc", ""),
+        ("ac", "b"),
+        ("abc", ""),
+        ("ab", "c"),
+        ("bc", "a"),
+        ("ca", "b"),
+    ];
+    for (step, (names, ended)) in (1..).zip(steps) {
         harness.engine.set_targets(names.chars().map(with_path).collect());
         harness.advance_to(f64::from(step * 20)).await;
 
-        for marker in harness.take_samples().iter().filter(|line| line.ends_with("stale")) {
-            assert!(!marker.starts_with("up") && !names.contains(&marker[..1]), "{names}: {marker}");
-        }
+        let samples = harness.take_samples();
+        let markers = samples.iter().filter(|line| line.ends_with("stale"));
+        assert_eq!(markers.map(|line| &line[..1]).collect::<String>(), ended, "{names}");
     }
 }
