@@ -86,6 +86,9 @@ impl Join {
         }
         self.resync.poll(cx);
         self.progress.emit_ring(cx, configured);
+        if !self.is_synced(cx) {
+            self.readiness.record_unsynchronized(cx);
+        }
         if self.readiness.update_rest(cx) {
             self.progress.set_problem(cx, self.readiness.rest_reason().map(str::to_owned));
         }

@@ -72,6 +72,10 @@ impl Readiness {
         self.stalls.record(cx.now);
     }
 
+    pub(super) fn record_unsynchronized(&mut self, cx: &Context) {
+        self.stalls.record_unsynchronized(cx.now);
+    }
+
     pub(super) fn set_delivery_problem(&mut self, problem: Option<String>) {
         self.delivery_problem = problem;
     }
