@@ -124,6 +124,7 @@ impl<P: Payload> Endpoint<P> {
         let mut health = self.health.lock();
         health.failing_since.get_or_insert_with(Instant::now);
         health.status.failed_attempts += 1;
+        health.status.failed_at = Some(Instant::now());
         let at = health.status.retrying.as_ref().map_or_else(SystemTime::now, |failure| failure.at);
         health.status.retrying = Some(Failure { at, message: message.into() });
     }

@@ -24,6 +24,9 @@ pub(super) const COMPARED_PEERS: usize = 3;
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// How often a node that cannot deliver repeats its probe.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+/// A node that has failed within this time may share the cause with its peer, such as the rate limit of a
+/// tenant.
+const FAILURE_WINDOW: Duration = Duration::from_secs(60);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 /// After this time without any peer, the pending probe no longer keeps the node from starting a cluster.
 const ALONE_TIMEOUT: Duration = Duration::from_secs(20);
@@ -72,7 +75,7 @@ pub(super) enum ProbeReply {
     Works = 1,
     /// It reaches the receiver, but is throttled, or its requests with data fail.
     Blocked = 2,
-    /// It works, has delivered data lately, and its last request has not failed.
+    /// It works, and has lately delivered data without any failure.
     Delivers = 3,
 }
 
@@ -262,13 +265,13 @@ impl<P: Payload> Transfers<P> {
             return Some(ProbeReply::Fails);
         }
 
+        let has_failed_lately = queue.status().failed_at.is_some_and(|at| at.elapsed() < FAILURE_WINDOW);
+
         Some(match endpoint.send_probe().await {
             (Reachability::Denied(_) | Reachability::Unreachable(_), _) => ProbeReply::Fails,
             (Reachability::Reached, Some(_)) => ProbeReply::Blocked,
             (Reachability::Reached, _) if queue.activity() == Activity::Failing => ProbeReply::Blocked,
-            (Reachability::Reached, _)
-                if queue.activity() == Activity::Delivering && queue.status().failed_attempts == 0 =>
-            {
+            (Reachability::Reached, _) if queue.activity() == Activity::Delivering && !has_failed_lately => {
                 ProbeReply::Delivers
             }
             (Reachability::Reached, _) => ProbeReply::Works,
