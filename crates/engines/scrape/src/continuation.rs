@@ -29,13 +29,12 @@ impl<'a> EndedTarget<'a> {
 
         let mut continued = HashSet::new();
         for other in others {
-            let inventory = other.status().inventory;
-            let may_be_same_url = self.url.map_or(inventory.is_none(), |url| url == other.request_url());
-            if may_be_same_url || self.key == other.key {
+            if self.key == other.key || self.url == Some(other.request_url()) {
                 return Vec::new();
             }
 
             // Of another URL that this node has not scraped, only the generated series are known.
+            let inventory = other.status().inventory;
             let layouts = inventory.iter().flat_map(|inventory| inventory.layouts());
             continued.extend(layouts.flat_map(|layout| layout.iter()).map(|series| series.stable_hash()));
         }
