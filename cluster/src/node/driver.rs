@@ -163,6 +163,7 @@ impl Driver {
             Signal::View(view) => keys.leases().set_view(cx, view),
             Signal::Ownership { to, message } => quorum.send_stamped(cx, to, message),
             Signal::Fenced => join.fenced(cx),
+            Signal::Isolated => join.isolated(cx),
             Signal::Drained => leave.drained(),
         }
     }

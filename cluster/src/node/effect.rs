@@ -107,8 +107,10 @@ pub(super) enum Signal {
         to: Name,
         message: Bytes,
     },
-    /// This node was fenced and holds no keys.
+    /// This node has stalled and holds no keys.
     Fenced,
+    /// This node has released its keys because it lost quorum.
+    Isolated,
     /// Nothing is left to hand over.
     Drained,
 }

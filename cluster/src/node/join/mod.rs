@@ -86,6 +86,7 @@ impl Join {
         }
         self.resync.poll(cx);
         self.progress.emit_ring(cx, configured);
+
         if !self.is_synced(cx) {
             self.readiness.record_unsynchronized(cx);
         }
@@ -144,6 +145,11 @@ impl Join {
 
     pub(super) fn fenced(&mut self, cx: &Context) {
         self.readiness.record_stall(cx);
+        self.resync.require(cx);
+    }
+
+    /// Like [`Self::fenced`], but a partition is no sign that this node will stall.
+    pub(super) fn isolated(&mut self, cx: &Context) {
         self.resync.require(cx);
     }
 

@@ -253,11 +253,28 @@ fn repeatedly_stalling_node_is_a_viewer_until_it_recovers() {
     assert_eq!(node.cx.me().state, State::Participant, "one stall may be an accident");
 
     node.join.fenced(&node.cx);
+    node.after(0);
+    node.send_input(JoinInput::Resynced(accepted()));
     node.after(19_000);
     assert_eq!(node.cx.me().state, State::Viewer);
 
     node.after(1_000);
     assert_eq!(node.cx.me().state, State::Participant);
+}
+
+#[test]
+fn failure_to_synchronize_is_an_impairment_only_after_a_stall() {
+    let cases =
+        [(Join::fenced as fn(&mut Join, &Context), State::Viewer), (Join::isolated, State::Participant)];
+
+    for (release_keys, expected) in cases {
+        let mut node = Fixture::new();
+        node.round(accepted());
+
+        release_keys(&mut node.join, &node.cx);
+        node.after(6_000);
+        assert_eq!(node.cx.me().state, expected);
+    }
 }
 
 #[test]

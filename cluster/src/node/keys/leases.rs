@@ -328,7 +328,7 @@ impl KeyLeases {
                     );
                 }
                 self.fence_all();
-                cx.signal(Signal::Fenced);
+                cx.signal(if late_ms > 0 { Signal::Fenced } else { Signal::Isolated });
             }
             Action::Drained => cx.signal(Signal::Drained),
         }
