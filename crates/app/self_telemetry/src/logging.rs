@@ -50,6 +50,7 @@ const WORKSPACE_CRATES: &[&str] = &[
     "fs_watch",
     "import_components",
     "kafka",
+    "key_map",
     "kubernetes",
     "kubernetes_sync",
     "loadtest",
