@@ -1,6 +1,9 @@
 //! Determines whether this node is a viewer, a participant or terminating, and whether a new cluster is large
 //! enough to start work.
 
+use std::ops::Range;
+use std::time::Duration;
+
 use tokio::time::Instant;
 
 use super::stalls::Stalls;
@@ -13,6 +16,10 @@ use crate::{
 const STALLS_REPEATEDLY: &str =
     "this node stalls repeatedly and leaves its targets to the other nodes; check its CPU limit and memory";
 
+/// How long an impaired node keeps working after it was needed. Nodes that rest at the same time are all
+/// needed again at the same time, and would otherwise alternate as fast as their messages travel.
+const REST_BACKOFF: Range<Duration> = Duration::from_secs(1)..Duration::from_secs(3);
+
 /// The inputs to the node's state that are not in its record.
 pub(super) struct Readiness {
     started: Instant,
@@ -24,6 +31,7 @@ pub(super) struct Readiness {
     delivery_problem: Option<String>,
     /// Why the node leaves its keys to others, while it does.
     rest_reason: Option<String>,
+    may_rest_at: Instant,
 }
 
 impl Readiness {
@@ -36,6 +44,7 @@ impl Readiness {
             stalls: Stalls::default(),
             delivery_problem: None,
             rest_reason: None,
+            may_rest_at: cx.now,
         }
     }
 
@@ -87,7 +96,8 @@ impl Readiness {
     /// Decides whether the node rests, and why. Returns whether that has changed.
     pub(super) fn update_rest(&mut self, cx: &Context) -> bool {
         let stalls = self.stalls.is_impaired(cx.now).then_some(STALLS_REPEATEDLY);
-        let reason = stalls.or(self.delivery_problem.as_deref()).filter(|_| can_spare_this_node(cx));
+        let problem = stalls.or(self.delivery_problem.as_deref());
+        let reason = problem.filter(|_| cx.now >= self.may_rest_at && can_spare_this_node(cx));
         if reason == self.rest_reason() {
             return false;
         }
@@ -100,6 +110,9 @@ impl Readiness {
                 tracing::warn!(cause, "this node cannot deliver; leaving its targets to the other nodes")
             }
             None => tracing::info!("this node accepts targets again"),
+        }
+        if problem.is_some() && reason.is_none() {
+            self.may_rest_at = cx.now + rand::random_range(REST_BACKOFF);
         }
         self.rest_reason = reason.map(str::to_owned);
         true

@@ -290,3 +290,20 @@ fn stalling_node_keeps_working_without_active_peers() {
     }
     assert_eq!(cx.me().state, State::Participant);
 }
+
+#[test]
+fn impaired_node_that_was_needed_does_not_rest_again_at_once() {
+    let cx = &mut Context::with_peers(&["peer"]);
+    let mut readiness = Readiness::new(cx);
+    readiness.set_delivery_problem(Some("status 401".to_owned()));
+
+    let steps = [(State::Participant, true), (State::Viewer, false), (State::Participant, false)];
+    for (counter, (state, is_resting)) in (2..).zip(steps) {
+        cx.members.merge_direct(Record { state, counter, ..Record::named("peer") }, cx.now);
+        readiness.update_rest(cx);
+        assert_eq!(readiness.rest_reason().is_some(), is_resting);
+    }
+
+    cx.advance(3_000);
+    assert!(readiness.update_rest(cx));
+}
