@@ -49,7 +49,7 @@ pub(super) struct Group {
     /// One per URL, in key order.
     pub members: Vec<Member>,
     pub duplicates: Vec<Candidate>,
-    /// Whether a duplicate has other settings than its member, so that it matters which one comes first.
+    /// Whether a duplicate has other discovered labels than its member, so that their order matters.
     pub depends_on_order: bool,
 }
 
@@ -68,7 +68,7 @@ impl Group {
         for candidate in &candidates {
             let target = &candidate.target;
             if let Some(member) = by_url.get(target.request_url()) {
-                group.depends_on_order |= member.key == target.key && !has_same_settings(member, target);
+                group.depends_on_order |= member.key == target.key && member.discovered != target.discovered;
                 group.duplicates.push(candidate.clone());
                 continue;
             }
@@ -86,10 +86,6 @@ impl Group {
         }
         group
     }
-}
-
-fn has_same_settings(a: &Target, b: &Target) -> bool {
-    a.timeout == b.timeout && a.histograms == b.histograms && a.series_limit == b.series_limit
 }
 
 /// Returns the existing target if it is unchanged. A changed target inherits the scrape status.

@@ -267,7 +267,7 @@ impl SetBuilder {
             groups.extend(Some(group).filter(|group| !group.depends_on_order));
         }
 
-        // Only a pass over the list reveals the order. Duplicates with contradicting settings are rare.
+        // Only a pass over the list reveals the order.
         let order_dependent = &self.irregularities.order_dependent;
         if !order_dependent.is_empty() {
             let candidates = self.converted.iter().flatten();
@@ -420,12 +420,12 @@ mod tests {
     }
 
     #[test]
-    fn duplicate_with_equal_settings_takes_over_only_when_the_target_is_gone() {
+    fn first_duplicate_in_the_list_is_the_target() {
         let from = |service: &str| labels(&[("__address__", "a"), ("__meta_service", service)]);
         let mut builder = SetBuilder::default();
         let mut targets = TargetList::default();
 
-        for (services, expected) in [(["b", "a"], "b"), (["c", "b"], "b"), (["c", "a"], "c")] {
+        for (services, expected) in [(["b", "a"], "b"), (["c", "b"], "c"), (["b", "c"], "b")] {
             let list = services.into_iter().map(from).collect();
             targets = builder.build(&list, &config(), &targets, &StandaloneSlots).targets;
             assert_eq!(nth(&targets, 0).discovered, from(expected));
@@ -438,7 +438,7 @@ mod tests {
             ("__address__", ["a", "b", "c", ""][number % 4]),
             ("__metrics_path__", ["/x", "/y"][number / 4 % 2]),
             ("shard", ["1", "2"][number / 8 % 2]),
-            ("__scrape_timeout__", ["1s", "2s"][number / 16 % 2]),
+            ("__meta_version", ["1", "2"][number / 16 % 2]),
         ])
     }
 
