@@ -13,6 +13,7 @@ mod ids;
 mod inbox;
 mod job;
 mod leaving;
+mod list_order;
 mod new_targets;
 mod owned;
 mod release;

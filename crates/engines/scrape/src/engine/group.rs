@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use hashbrown::HashMap;
+use hashbrown::HashSet;
 use key_map::KeyMap;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -49,8 +49,6 @@ pub(super) struct Group {
     /// One per URL, in key order.
     pub members: Vec<Member>,
     pub duplicates: Vec<Candidate>,
-    /// Whether a duplicate has other discovered labels than its member, so that their order matters.
-    pub depends_on_order: bool,
 }
 
 impl Group {
@@ -64,17 +62,15 @@ impl Group {
         });
 
         let mut group = Self::default();
-        let mut by_url: HashMap<&str, &Target> = HashMap::new();
+        let mut urls = HashSet::new();
         for candidate in &candidates {
             let target = &candidate.target;
-            if let Some(member) = by_url.get(target.request_url()) {
-                group.depends_on_order |= member.key == target.key && member.discovered != target.discovered;
+            if !urls.insert(target.request_url()) {
                 group.duplicates.push(candidate.clone());
                 continue;
             }
-            by_url.insert(target.request_url(), target);
 
-            let id = match by_url.len() as u64 {
+            let id = match urls.len() as u64 {
                 1 => target.id,
                 number => xxh3_64_with_seed(&number.to_le_bytes(), target.id),
             };

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use hashbrown::{HashMap, HashSet};
+use hashbrown::HashSet;
 use key_map::KeyMap;
 use model::{Labels, LabelsList, ListCache};
 
@@ -15,6 +15,7 @@ use crate::continuation::EndedTarget;
 use crate::engine::candidates::{Arrival, Candidate, CandidateIndex, GroupId};
 use crate::engine::group::{Group, reuse_existing};
 use crate::engine::ids::SortKey;
+use crate::engine::list_order::{ListOrder, OrderChange};
 use crate::engine::target_list::TargetList;
 use crate::engine::{DropReason, DroppedTarget, SyncResult};
 use crate::journal::{DroppedTargets, LabelCollision};
@@ -29,7 +30,17 @@ const MAX_DROPPED: usize = 1000;
 const MAX_CONTINUING: usize = 16;
 
 /// The result of converting a label set.
-type Converted = Result<Candidate, Box<TargetError>>;
+type Converted = Result<Candidate, Box<InvalidTarget>>;
+
+#[derive(Clone)]
+struct InvalidTarget {
+    error: TargetError,
+    arrival: Arrival,
+}
+
+fn arrival_of(converted: &Converted) -> Arrival {
+    converted.as_ref().map_or_else(|invalid| invalid.arrival, |candidate| candidate.arrival)
+}
 
 pub(super) struct TargetSet {
     pub(super) targets: TargetList,
@@ -54,8 +65,6 @@ struct Irregularities {
     invalid_by_reason: BTreeMap<String, usize>,
     duplicate_count: usize,
     with_duplicates: BTreeSet<GroupId>,
-    /// See [`Group::depends_on_order`].
-    order_dependent: BTreeSet<GroupId>,
     /// The number of targets that repeat the labels of another one.
     collision_count: usize,
     /// The first two URLs of each group with several members.
@@ -78,7 +87,6 @@ impl Irregularities {
     fn add_group(&mut self, id: GroupId, group: &Group) {
         self.duplicate_count += group.duplicates.len();
         self.with_duplicates.extend(group.duplicates.first().map(|_| id));
-        self.order_dependent.extend(group.depends_on_order.then_some(id));
 
         if let [first, second, ..] = &group.members[..] {
             self.collision_count += group.members.len() - 1;
@@ -90,7 +98,6 @@ impl Irregularities {
     fn remove_group(&mut self, id: GroupId, group: &Group) {
         self.duplicate_count -= group.duplicates.len();
         self.with_duplicates.remove(&id);
-        self.order_dependent.remove(&id);
 
         if let [first, _, ..] = &group.members[..] {
             self.collision_count -= group.members.len() - 1;
@@ -114,12 +121,14 @@ pub(super) struct SetBuilder {
     converted: ListCache<Converted>,
     next_arrival: Arrival,
     candidates: CandidateIndex,
-    /// The positions in the list of the candidates whose order matters.
-    positions: HashMap<Arrival, usize>,
+    /// Among duplicates, the first in the list applies.
+    order: ListOrder,
     hints: KeyMap<KeyHint>,
     aliases: KeyMap<KeyAlias>,
     irregularities: Irregularities,
     targets: TargetList,
+    #[cfg(test)]
+    resolved_groups: usize,
 }
 
 impl SetBuilder {
@@ -137,7 +146,9 @@ impl SetBuilder {
         let mut affected = AffectedGroups::default();
         let changed = added.iter().chain(&discarded).flatten();
         self.retract(changed.clone().map(Candidate::group).collect(), &mut affected);
-        self.retract(self.irregularities.order_dependent.iter().copied().collect(), &mut affected);
+        if self.update_order(&discarded) == OrderChange::Reordered {
+            self.retract(self.irregularities.with_duplicates.iter().copied().collect(), &mut affected);
+        }
 
         self.update_index(&added, &discarded);
         self.update_hints(changed.map(|candidate| candidate.target.key).collect(), config);
@@ -178,7 +189,7 @@ impl SetBuilder {
     /// Lists the first dropped label sets. `discovered` is the list of the last build.
     pub(super) fn dropped(&self, discovered: &LabelsList) -> Arc<[DroppedTarget]> {
         let invalid = discovered.iter().zip(self.converted.iter()).filter_map(|(labels, converted)| {
-            let reason = DropReason::Invalid(TargetError::clone(converted.as_ref().err()?));
+            let reason = DropReason::Invalid(converted.as_ref().err()?.error.clone());
             Some(DroppedTarget { discovered: labels.clone(), reason })
         });
 
@@ -204,10 +215,13 @@ impl SetBuilder {
             let arrival = self.next_arrival;
             self.next_arrival.0 += 1;
 
-            let converted = Target::new(labels, config).map_err(Box::new).map(|target| {
-                let existing = previous.get(SortKey::of(&target));
-                Candidate { target: reuse_existing(target, existing), arrival }
-            });
+            let converted = match Target::new(labels, config) {
+                Ok(target) => {
+                    let existing = previous.get(SortKey::of(&target));
+                    Ok(Candidate { target: reuse_existing(target, existing), arrival })
+                }
+                Err(error) => Err(Box::new(InvalidTarget { error, arrival })),
+            };
             added.push(converted.clone());
             Some(converted)
         });
@@ -223,18 +237,25 @@ impl SetBuilder {
         }
     }
 
+    fn update_order(&mut self, discarded: &[Converted]) -> OrderChange {
+        discarded.iter().for_each(|converted| self.order.remove(arrival_of(converted)));
+
+        let outline: Vec<Arrival> = self.converted.outline().into_iter().map(arrival_of).collect();
+        self.order.update(&outline, self.converted.iter().map(arrival_of))
+    }
+
     fn update_index(&mut self, added: &[Converted], discarded: &[Converted]) {
         for converted in discarded {
             match converted {
                 Ok(candidate) => self.candidates.remove(candidate),
-                Err(error) => self.irregularities.remove_invalid(error),
+                Err(invalid) => self.irregularities.remove_invalid(&invalid.error),
             }
         }
 
         for converted in added {
             match converted {
                 Ok(candidate) => self.candidates.insert(candidate),
-                Err(error) => self.irregularities.add_invalid(error),
+                Err(invalid) => self.irregularities.add_invalid(&invalid.error),
             }
         }
     }
@@ -259,29 +280,23 @@ impl SetBuilder {
     /// Resolves groups that were retracted.
     fn resolve_all(&mut self, ids: HashSet<GroupId>) -> Vec<Group> {
         let mut groups = Vec::with_capacity(ids.len());
-        self.positions.clear();
 
         for id in ids {
             let group = self.resolve(id);
             self.irregularities.add_group(id, &group);
-            groups.extend(Some(group).filter(|group| !group.depends_on_order));
+            groups.push(group);
         }
 
-        // Only a pass over the list reveals the order.
-        let order_dependent = &self.irregularities.order_dependent;
-        if !order_dependent.is_empty() {
-            let candidates = self.converted.iter().flatten();
-            let ordered = candidates.filter(|candidate| order_dependent.contains(&candidate.group()));
-            self.positions.extend(ordered.map(|candidate| candidate.arrival).zip(0..));
-
-            groups.extend(order_dependent.iter().map(|id| self.resolve(*id)));
+        #[cfg(test)]
+        {
+            self.resolved_groups = groups.len();
         }
         groups
     }
 
     fn resolve(&self, id: GroupId) -> Group {
         let mut candidates: Vec<Candidate> = self.candidates.of_group(id).collect();
-        candidates.sort_by_key(|candidate| self.positions.get(&candidate.arrival));
+        candidates.sort_by_key(|candidate| self.order.rank(candidate.arrival));
 
         Group::new(candidates, &self.aliases)
     }
@@ -432,6 +447,28 @@ mod tests {
         }
     }
 
+    fn port_of(pod: usize, port: usize) -> Labels {
+        labels(&[("__address__", &format!("pod-{pod}")), ("__meta_port", &port.to_string())])
+    }
+
+    #[test]
+    fn change_does_not_resolve_the_duplicates_of_other_targets() {
+        let mut items: Vec<Labels> = (0..2000).map(|number| port_of(number / 2, number % 2)).collect();
+        let mut list: LabelsList = items.iter().cloned().collect();
+        let mut builder = SetBuilder::default();
+        let mut targets = builder.build(&list, &config(), &TargetList::default(), &StandaloneSlots).targets;
+
+        // So many insertions at one position use up the gap between its ranks.
+        for port in 2..150 {
+            items.insert(700, port_of(900, port));
+            list = list.updated(&items);
+            targets = builder.build(&list, &config(), &targets, &StandaloneSlots).targets;
+
+            assert_eq!(builder.resolved_groups, 1);
+            assert!(targets.iter().any(|target| target.discovered == items[700]), "port {port}");
+        }
+    }
+
     /// Covers invalid targets, duplicates, shared keys and equal labels with different URLs.
     fn variant(number: usize) -> Labels {
         labels(&[
@@ -473,6 +510,32 @@ mod tests {
 
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(128))]
+
+        #[test]
+        fn first_duplicate_applies_after_whole_chunks_have_moved(
+            steps in prop::collection::vec((0..300_usize, 0..300_usize, any::<bool>()), 1..6),
+        ) {
+            let mut items: Vec<Labels> = (0..300).map(|number| port_of(number % 100, number)).collect();
+            let mut list = LabelsList::default();
+            let mut builder = SetBuilder::default();
+            let mut targets = TargetList::default();
+
+            for (from, number, is_rotation) in steps {
+                if is_rotation {
+                    items[from..].rotate_left(number % (300 - from));
+                } else {
+                    items[from] = port_of(number % 100, 1000 + number);
+                }
+                list = list.updated(&items);
+                targets = builder.build(&list, &config(), &targets, &StandaloneSlots).targets;
+
+                let mut addresses = HashSet::new();
+                let expected: HashSet<&Labels> =
+                    items.iter().filter(|item| addresses.insert(item.get("__address__"))).collect();
+                let actual: HashSet<&Labels> = targets.iter().map(|target| &target.discovered).collect();
+                prop_assert_eq!(actual, expected);
+            }
+        }
 
         #[test]
         fn incremental_set_equals_full_build(

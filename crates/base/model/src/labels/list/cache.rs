@@ -17,6 +17,8 @@ struct Mapped<T> {
     input: Node,
     /// Most jobs keep no member of most chunks.
     results: Option<Box<Results<T>>>,
+    /// Whether the update that created the parent took the results unchanged from the previous list.
+    is_reused: bool,
 }
 
 enum Results<T> {
@@ -34,7 +36,7 @@ enum Results<T> {
 
 impl<T> Mapped<T> {
     fn without_results(input: &Node) -> Self {
-        Self { input: input.clone(), results: None }
+        Self { input: input.clone(), results: None, is_reused: false }
     }
 
     /// Computes the results of a chunk.
@@ -63,6 +65,36 @@ impl<T> Mapped<T> {
         match self.results.map(|results| *results) {
             Some(Results::Branch { parts, .. }) => parts,
             _ => Box::default(),
+        }
+    }
+
+    fn first(&self) -> Option<&T> {
+        match self.results.as_deref()? {
+            Results::Chunk { outputs, .. } => outputs.first(),
+            Results::Branch { parts, .. } => parts.iter().find_map(Self::first),
+        }
+    }
+
+    fn last(&self) -> Option<&T> {
+        match self.results.as_deref()? {
+            Results::Chunk { outputs, .. } => outputs.last(),
+            Results::Branch { parts, .. } => parts.iter().rev().find_map(Self::last),
+        }
+    }
+
+    fn outline<'a>(&'a self, outline: &mut Vec<&'a T>) {
+        if self.is_reused {
+            if let Some((first, last)) = self.first().zip(self.last()) {
+                outline.push(first);
+                outline.extend((!std::ptr::eq(first, last)).then_some(last));
+            }
+            return;
+        }
+
+        match self.results.as_deref() {
+            Some(Results::Chunk { outputs, .. }) => outline.extend(&**outputs),
+            Some(Results::Branch { parts, .. }) => parts.iter().for_each(|part| part.outline(outline)),
+            None => {}
         }
     }
 
@@ -122,6 +154,7 @@ impl<T> Difference<'_, T> {
             let Some(shared) = shared else { return true };
 
             new.results = shared.results;
+            new.is_reused = true;
             false
         });
         self.old.extend(old.into_iter().flatten());
@@ -186,6 +219,15 @@ impl<T: Clone> ListCache<T> {
     /// Discards all results.
     pub fn clear(&mut self) {
         *self = Self::default();
+    }
+
+    /// Returns the results in list order, but only the first and the last of each part that the latest update
+    /// left unchanged. That shows the neighbors of each new result, and any change of the order.
+    #[must_use]
+    pub fn outline(&self) -> Vec<&T> {
+        let mut outline = Vec::new();
+        self.root.outline(&mut outline);
+        outline
     }
 
     /// Iterates over the results in list order, without those that were `None`. This visits every chunk.
