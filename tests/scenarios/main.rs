@@ -19,6 +19,7 @@ mod compare;
 mod compose;
 mod delivery_reports;
 mod durability;
+mod equal_labels;
 mod examples;
 mod explain;
 mod guarantees;

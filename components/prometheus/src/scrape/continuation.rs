@@ -1,11 +1,28 @@
 //! Finds out whether another component continues the series of a target, as when `foreach` replaces a
 //! component or a target moves between two components.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use scrape::{EndedTarget, Target, TargetRegistry};
+use bytes::Bytes;
+use cluster::Cluster;
+use futures_util::future::join_all;
+use model::Labels;
+use scrape::{EndedTarget, ScrapedSeries, Target, TargetRegistry};
+use serde::{Deserialize, Serialize};
+use tokio::runtime::Handle;
 
 use super::Sink;
+
+/// The kind of a [`SeriesRequest`]. The response is the map of [`ScrapedSeries`]. Both are JSON.
+const SERIES_REQUEST: &str = "scrape.series";
+
+/// Selects targets on another node.
+#[derive(Deserialize, Serialize)]
+struct SeriesRequest {
+    labels: BTreeMap<String, String>,
+    keys: BTreeSet<u64>,
+}
 
 /// Looks up the targets of one component in all components of the process.
 pub(super) struct Continuations {
@@ -32,4 +49,41 @@ impl Continuations {
             .cloned()
             .collect()
     }
+}
+
+/// Returns the series that other nodes scrape from the targets with these labels and keys.
+pub(super) async fn query_series(cluster: Cluster, labels: Labels, keys: BTreeSet<u64>) -> ScrapedSeries {
+    let labels = labels.iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
+    let body = Bytes::from(serde_json::to_vec(&SeriesRequest { labels, keys }).unwrap_or_default());
+
+    let members = cluster.peers();
+    let peers = members.iter().filter(|peer| !peer.is_self);
+    let responses =
+        join_all(peers.map(|peer| cluster.request(&peer.name, SERIES_REQUEST, body.clone()))).await;
+
+    let mut series = ScrapedSeries::default();
+    for body in responses.into_iter().flatten() {
+        series.0.append(&mut serde_json::from_slice(&body).unwrap_or_default());
+    }
+    series
+}
+
+/// Responds to [`query_series`] for all components of this node.
+pub(super) fn respond_to_series_requests(cluster: &Cluster, registry: TargetRegistry) {
+    // The handler runs on the runtime that sends heartbeats.
+    let runtime = Handle::current();
+
+    cluster.on_request(SERIES_REQUEST, move |body: Bytes| {
+        let registry = registry.clone();
+        let response = runtime.spawn_blocking(move || {
+            let request: SeriesRequest = serde_json::from_slice(&body)?;
+            let labels = request.labels.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect();
+            serde_json::to_vec(&registry.scraped_series(&labels, request.keys).0)
+        });
+
+        async move {
+            let response = response.await.map_err(|error| error.to_string())?;
+            response.map(Bytes::from).map_err(|error| error.to_string())
+        }
+    });
 }

@@ -1,18 +1,19 @@
 //! Adapts the cluster's leases and slots to the scrape engine, to decide which targets this node scrapes and
 //! when.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use cluster::{Clock, Cluster, Handover, Lease};
 use key_map::KeyMap;
+use model::Labels;
 use model::flow::{Consume, Downstream as _, Samples};
 use model::source_state::SourceId;
 use parking_lot::{Mutex, RwLock};
-use scrape::{EndedTarget, Engine, KeyAlias, KeyHint, Slots, Target};
+use scrape::{EndedTarget, Engine, KeyAlias, KeyHint, SeriesQuery, Slots, Target};
 
-use super::continuation::Continuations;
+use super::continuation::{self, Continuations};
 use super::identity::{ReplicaClaims, ReplicaKeys};
 use super::{Arguments, downstream_state};
 
@@ -46,8 +47,11 @@ impl TargetShare {
         Self { keys: keys.map(Arc::new), ..self }
     }
 
-    /// Connects the share to the other scraping components of the process.
+    /// Connects the share to the other scraping components of the process and of the cluster.
     pub(super) fn with_continuations(self, continuations: Option<Continuations>) -> Self {
+        if let Some((cluster, continuations)) = self.cluster.as_ref().zip(continuations.as_ref()) {
+            continuation::respond_to_series_requests(cluster, continuations.registry.clone());
+        }
         Self { continuations, ..self }
     }
 
@@ -110,6 +114,10 @@ impl Slots for TargetShare {
 
     fn continuing_targets(&self, target: &EndedTarget<'_>) -> Vec<Arc<Target>> {
         self.continuations.as_ref().map(|continuations| continuations.of(target)).unwrap_or_default()
+    }
+
+    fn query_series(&self, labels: &Labels, keys: BTreeSet<u64>) -> Option<SeriesQuery> {
+        Some(Box::pin(continuation::query_series(self.cluster.clone()?, labels.clone(), keys)))
     }
 
     fn network_state(&self, start: tokio::time::Instant, end: tokio::time::Instant) -> scrape::NetworkState {

@@ -1,8 +1,8 @@
 //! Keeps staleness markers from ending the series that another target with the same labels continues.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use hashbrown::HashSet;
 use model::{Batch, Labels, SeriesRef};
 
 use crate::series::is_report_series;
@@ -21,26 +21,43 @@ impl<'a> EndedTarget<'a> {
         Self { key: target.key, labels: &target.labels, url: Some(target.request_url()) }
     }
 
-    /// Removes the markers of the series that `others`, which have the same labels, continue.
+    /// Returns whether `other`, which has the same labels, is the same endpoint and continues all series.
+    pub(crate) fn is_continued_by(&self, other: &Target) -> bool {
+        self.key == other.key || self.url == Some(other.request_url())
+    }
+}
+
+/// The series of targets that have the same labels, as stable hashes by target key. It lacks the targets that
+/// have not been scraped.
+#[derive(Debug, Default)]
+pub struct ScrapedSeries(pub BTreeMap<u64, BTreeSet<u64>>);
+
+impl ScrapedSeries {
+    /// Adds those of `targets` that this node has scraped.
+    pub(crate) fn add_local<'a>(&mut self, targets: impl IntoIterator<Item = &'a Arc<Target>>) {
+        for target in targets {
+            if let Some(inventory) = target.status().inventory {
+                let series = inventory.layouts().flat_map(|layout| layout.iter());
+                self.0.entry(target.key).or_default().extend(series.map(|series| series.stable_hash()));
+            }
+        }
+    }
+
+    /// Returns the keys of those `targets` whose series are unknown.
+    pub(crate) fn missing_keys(&self, targets: &[Arc<Target>]) -> BTreeSet<u64> {
+        targets.iter().map(|target| target.key).filter(|key| !self.0.contains_key(key)).collect()
+    }
+
+    /// Removes the markers of the series that `others` continue.
     pub(crate) fn filter_markers(&self, markers: Vec<Batch>, others: &[Arc<Target>]) -> Vec<Batch> {
         if others.is_empty() {
             return markers;
         }
 
-        let mut continued = HashSet::new();
-        for other in others {
-            if self.key == other.key || self.url == Some(other.request_url()) {
-                return Vec::new();
-            }
-
-            // Of another URL that this node has not scraped, only the generated series are known.
-            let inventory = other.status().inventory;
-            let layouts = inventory.iter().flat_map(|inventory| inventory.layouts());
-            continued.extend(layouts.flat_map(|layout| layout.iter()).map(|series| series.stable_hash()));
-        }
-
+        let continued: Vec<_> = others.iter().filter_map(|other| self.0.get(&other.key)).collect();
         without(markers, |series| {
-            is_report_series(series.metric_name()) || continued.contains(&series.stable_hash())
+            let hash = series.stable_hash();
+            is_report_series(series.metric_name()) || continued.iter().any(|hashes| hashes.contains(&hash))
         })
     }
 }

@@ -14,6 +14,7 @@ mod inbox;
 mod job;
 mod leaving;
 mod list_order;
+mod markers;
 mod new_targets;
 mod owned;
 mod release;

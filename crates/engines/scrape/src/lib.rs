@@ -79,7 +79,7 @@ mod zone;
 
 pub use address::{redact_label, redact_labels, redact_value, redacted_url, url};
 pub use config::{Config, ConfigError, DEFAULT_MAX_BODY_SIZE, ScrapeLimits};
-pub use continuation::EndedTarget;
+pub use continuation::{EndedTarget, ScrapedSeries};
 pub use engine::{
     Dependencies, DropReason, DroppedTarget, Engine, JobOverview, Ownership, ReleasedState, StopReason,
     SyncResult,
@@ -92,5 +92,5 @@ pub use key::{KeyAlias, KeyHint, KeyLabels};
 pub use metrics::{Metrics, Summaries};
 pub use protocol::{ContentTypeError, Escaping, ScrapeProtocol, UnknownProtocol};
 pub use registry::{LocalTargets, PoolTargets, Registration, TargetRegistry, TargetSource};
-pub use slots::{Clock, NetworkState, Slots, StandaloneSlots, SystemClock};
+pub use slots::{Clock, NetworkState, SeriesQuery, Slots, StandaloneSlots, SystemClock};
 pub use target::{Health, Target, TargetError, TargetStatus};

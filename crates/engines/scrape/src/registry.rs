@@ -4,9 +4,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::continuation::EndedTarget;
+use crate::continuation::{EndedTarget, ScrapedSeries};
 use crate::engine::DroppedTarget;
 use crate::target::Target;
+use model::Labels;
 use parking_lot::RwLock;
 
 /// The targets of one scraping component.
@@ -85,6 +86,17 @@ impl TargetRegistry {
     pub fn receivers_of(&self, target: &EndedTarget<'_>) -> Vec<(u64, Arc<Target>)> {
         let sources: Vec<_> = self.0.read().values().cloned().collect();
         sources.iter().flat_map(|source| source.receivers_of(target)).collect()
+    }
+
+    /// Returns the series that this node scrapes from the targets with these labels and keys.
+    #[must_use]
+    pub fn scraped_series(&self, labels: &Labels, keys: impl IntoIterator<Item = u64>) -> ScrapedSeries {
+        let mut series = ScrapedSeries::default();
+        for key in keys {
+            let routes = self.receivers_of(&EndedTarget { key, labels, url: None });
+            series.add_local(routes.iter().map(|(_, target)| target).filter(|target| target.key == key));
+        }
+        series
     }
 
     /// Returns the number of targets that this node scrapes, and the number that it knows.

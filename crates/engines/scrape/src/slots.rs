@@ -1,14 +1,17 @@
 //! Scrape slots: the nominal times φ + k·interval on the wall clock, and the permission to scrape in them.
 //! The caller provides the phase φ and the permission, through the cluster or [`StandaloneSlots`].
 
+use std::collections::BTreeSet;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use key_map::KeyMap;
+use model::Labels;
 use tokio::time::Instant;
 
-use crate::continuation::EndedTarget;
+use crate::continuation::{EndedTarget, ScrapedSeries};
 use crate::key::{KeyAlias, KeyHint};
 use crate::target::Target;
 
@@ -63,7 +66,16 @@ pub trait Slots: Send + Sync {
         let _ = target;
         Vec::new()
     }
+
+    /// Queries the other nodes, if there are any, for the series of the targets with these labels and keys.
+    fn query_series(&self, labels: &Labels, keys: BTreeSet<u64>) -> Option<SeriesQuery> {
+        let _ = (labels, keys);
+        None
+    }
 }
+
+/// A running [`Slots::query_series`].
+pub type SeriesQuery = Pin<Box<dyn Future<Output = ScrapedSeries> + Send>>;
 
 /// The state of this node's network during a scrape that got no response.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

@@ -1,12 +1,13 @@
 //! The scheduler task. It processes commands, starts scrapes when their slots begin, and collects the target
 //! state from finished scrapes.
 
+mod renumbering;
+
 use std::cell::Cell;
 use std::sync::Arc;
 use std::time::Duration;
 
 use hashbrown::HashMap;
-use model::Batch;
 use model::flow::Downstream as _;
 use tokio::task::{Id, JoinError, JoinSet};
 use tokio::time::Instant;
@@ -17,12 +18,13 @@ use crate::engine::ids::{ClaimKey, Generation, TargetId};
 use crate::engine::inbox::{Command, PendingCommands, ReleaseRequest};
 use crate::engine::job::Job;
 use crate::engine::leaving::LeavingTargets;
+use crate::engine::markers::forward_markers;
 use crate::engine::new_targets::NewTargets;
 use crate::engine::owned::OwnedTargets;
 use crate::engine::release::{PendingRelease, PendingReleases};
 use crate::engine::schedule::Schedule;
 use crate::engine::target_list::{TargetChanges, TargetList};
-use crate::engine::task::{ScrapeTask, forward_batches};
+use crate::engine::task::ScrapeTask;
 use crate::engine::{Ownership, Shared, StopReason};
 use crate::handover::Handover;
 use crate::slots::SlotNumber;
@@ -215,6 +217,8 @@ impl Driver {
         self.syncs += 1;
         let previous = std::mem::replace(&mut self.targets, targets.clone());
         let TargetChanges { added: mut changed, removed } = targets.changes_since(&previous);
+        self.renumber(&changed, &removed);
+
         let mut removed: Vec<u64> = removed.iter().map(|target| target.id).collect();
         self.new_targets.update(&changed, &removed, |id| self.entries.contains_key(&id), self.now());
         if !Arc::ptr_eq(&self.job, &job) {
@@ -261,12 +265,6 @@ impl Driver {
         let entry = self.entries.entry(id).or_insert_with(|| ScheduleEntry::new(target.clone(), slots));
         entry.last_sync = self.syncs;
         let key = ClaimKey::of(&entry.target);
-
-        // Targets with equal labels are numbered, so this state may be that of one whose number has changed.
-        if entry.target.request_url() != target.request_url() && self.targets.has_equivalent(&entry.target) {
-            entry.forget_series();
-        }
-
         let slots_changed = entry.update(target.clone(), slots);
         let returned = entry.leaving.take().is_some();
         if returned {
@@ -616,21 +614,7 @@ impl Driver {
 }
 
 /// Sends the staleness markers of a target, unless its series continue.
-fn mark_stale(shared: &Shared, entry: &mut ScheduleEntry, timestamp: i64, job: &Arc<Job>) {
+fn mark_stale(shared: &Arc<Shared>, entry: &mut ScheduleEntry, timestamp: i64, job: &Arc<Job>) {
     let markers = entry.end(timestamp, job);
     forward_markers(shared, &EndedTarget::new(&entry.target), markers);
-}
-
-fn forward_markers(shared: &Shared, ended: &EndedTarget<'_>, markers: Vec<Batch>) {
-    if markers.is_empty() {
-        return;
-    }
-
-    let mut others = shared.deps.slots.continuing_targets(ended);
-    others.extend(shared.current.lock().builder.continuing_targets(ended));
-
-    let markers = ended.filter_markers(markers, &others);
-    if !markers.is_empty() {
-        forward_batches(shared, markers);
-    }
 }

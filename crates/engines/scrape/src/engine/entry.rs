@@ -114,14 +114,6 @@ impl ScheduleEntry {
         markers
     }
 
-    /// Discards the scrape state without staleness markers, also that of a running scrape.
-    pub(super) fn forget_series(&mut self) {
-        self.scrape_state = None;
-        self.handover = None;
-        self.running_task = None;
-        self.delayed_slot = None;
-    }
-
     /// Clears all state except the target.
     pub(super) fn reset(&mut self) {
         self.generation = None;
@@ -180,6 +172,8 @@ pub(super) struct ScrapeState {
     pub(super) last_start: Option<Instant>,
     /// Whether the engine stopped during the last scrape.
     pub(super) is_interrupted: bool,
+    /// The number of scrapes in a row that were discarded because this node stalled.
+    pub(super) stalled_scrapes: u8,
     /// Whether the result of the last scrape may still be deferred.
     pub(super) has_deferred: bool,
     /// Whether all series of the next successful scrape count as churn.
@@ -206,6 +200,7 @@ impl ScrapeState {
             last_timestamp,
             last_start: None,
             is_interrupted: false,
+            stalled_scrapes: 0,
             has_deferred: false,
             is_new: false,
             interval_length: None,

@@ -1,5 +1,7 @@
 //! The identities that the scheduler keeps apart. The engine's interface passes them as plain numbers.
 
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
 use crate::target::Target;
 
 /// What a node claims in a cluster. The targets with one key move together.
@@ -19,6 +21,11 @@ pub(super) struct TargetId(pub u64);
 impl TargetId {
     pub(super) fn of(target: &Target) -> Self {
         Self(target.id)
+    }
+
+    /// Returns an unused ID for a removed target whose own ID another one took in this sync.
+    pub(super) fn spare(self, sync: u64) -> Self {
+        Self(xxh3_64_with_seed(&self.0.to_le_bytes(), sync))
     }
 }
 

@@ -46,6 +46,12 @@ impl LeavingTargets {
         }
     }
 
+    /// Changes the ID of a target, if it is leaving.
+    pub(super) fn renumber(&mut self, key: ClaimKey, old: TargetId, new: TargetId) {
+        let ids = self.targets.get_mut(&key).into_iter().flatten();
+        ids.filter(|id| **id == old).for_each(|id| *id = new);
+    }
+
     /// Removes and returns the targets of a key.
     pub(super) fn take(&mut self, key: ClaimKey) -> Vec<TargetId> {
         self.targets.remove(&key).unwrap_or_default()

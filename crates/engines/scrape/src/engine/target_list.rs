@@ -101,11 +101,11 @@ impl TargetList {
         self.by_key.get(key).map_or(&[], KeyTargets::as_slice)
     }
 
-    /// Returns whether the list has a target with the key, the labels and the URL of `target`.
-    pub(super) fn has_equivalent(&self, target: &Target) -> bool {
+    /// Returns the target with the key, the labels and the URL of `target`.
+    pub(super) fn equivalent(&self, target: &Target) -> Option<&Arc<Target>> {
         let is_equivalent =
-            |own: &Arc<Target>| own.request_url() == target.request_url() && own.labels == target.labels;
-        self.of_key(target.key).iter().any(is_equivalent)
+            |own: &&Arc<Target>| own.request_url() == target.request_url() && own.labels == target.labels;
+        self.of_key(target.key).iter().find(is_equivalent)
     }
 
     pub(super) fn get(&self, place: SortKey) -> Option<&Arc<Target>> {

@@ -17,6 +17,12 @@ use crate::series::{ReportValues, SampleCounts, SeriesError};
 use crate::target::Health;
 use model::duration;
 
+/// A timeout that is noticed this late shows that the node did not run.
+const STALL_THRESHOLD: Duration = Duration::from_millis(250);
+/// The number of such scrapes in a row that are discarded. A node that is always late must still report
+/// targets that are down.
+const MAX_STALLED_SCRAPES: u8 = 2;
+
 /// The inputs of a scrape.
 pub(super) struct ScrapeTask {
     pub(super) shared: Arc<Shared>,
@@ -43,6 +49,14 @@ impl ScrapeTask {
             }
             outcome = self.scrape() => outcome,
         };
+
+        if self.has_timed_out_in_stall(&outcome, start) {
+            self.scrape_state.stalled_scrapes += 1;
+            shared.deps.metrics.failures_discarded.inc();
+            return self.scrape_state;
+        }
+        self.scrape_state.stalled_scrapes = 0;
+
         self.record_interval(start);
         self.scrape_state.last_timestamp = self.timestamp;
         self.publish(outcome, start);
@@ -65,6 +79,15 @@ impl ScrapeTask {
             self.shared.pool,
         )
         .await
+    }
+
+    /// Returns whether a target that was up may have responded in time, but this node was not running.
+    fn has_timed_out_in_stall(&self, outcome: &FetchOutcome, start: Instant) -> bool {
+        let Err(ScrapeError::Timeout { after, .. }) = &outcome.result else { return false };
+
+        start.elapsed() > *after + STALL_THRESHOLD
+            && self.scrape_state.stalled_scrapes < MAX_STALLED_SCRAPES
+            && self.scrape_state.target.status.lock().health != Health::Down
     }
 
     fn record_interval(&mut self, start: Instant) {

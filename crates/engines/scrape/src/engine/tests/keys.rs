@@ -270,3 +270,33 @@ async fn renumbered_targets_with_equal_labels_do_not_end_each_others_series() {
         assert_eq!(markers.map(|line| &line[..1]).collect::<String>(), ended, "{names}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn series_that_remaining_targets_share_continue_through_renumbering() {
+    // Each pair of targets shares one series.
+    let page = |name: &str| {
+        ["ab", "ac", "bc"]
+            .iter()
+            .filter(|pair| pair.contains(name))
+            .map(|pair| format!("{pair} 1\n"))
+            .collect::<Vec<_>>()
+            .concat()
+    };
+    let with_path =
+        |name| Labels::from_iter([("__address__", "t"), ("__metrics_path__", &format!("/{name}"))]);
+
+    for (before, after) in
+        [("abc", "ab"), ("abc", "ac"), ("abc", "bc"), ("ab", "bc"), ("ab", "ac"), ("ac", "bc")]
+    {
+        let harness = Harness::new(config(), move |request| respond(&page(&request.uri().path()[1..])));
+        harness.engine.set_targets(before.chars().map(with_path).collect());
+        harness.advance_to(3.0).await;
+
+        harness.engine.set_targets(after.chars().map(with_path).collect());
+        harness.advance_to(100.0).await;
+
+        let mut markers = harness.take_samples();
+        markers.retain(|line| line.ends_with("stale"));
+        assert_eq!(markers, [""; 0], "{before} to {after}");
+    }
+}

@@ -66,3 +66,25 @@ async fn failures_of_disowned_key_are_discarded() {
     harness.advance_to(40.0).await;
     assert_eq!(harness.take_samples(), Vec::<String>::new());
 }
+
+#[tokio::test(start_paused = true)]
+async fn timeout_during_a_stall_of_this_node_does_not_end_the_series() {
+    let mut responses = [respond("a 1\n"), MockResponse::Hang, respond("a 2\n")].into_iter();
+    let harness = Harness::new(config(), move |_| responses.next().unwrap_or(MockResponse::Hang));
+    harness.engine.set_targets(vec![target("t")]);
+    let stall_at = async |seconds| {
+        harness.advance_to(seconds).await;
+        tokio::time::advance(Duration::from_secs(7)).await;
+    };
+
+    stall_at(13.0).await;
+    harness.advance_to(30.0).await;
+    assert_eq!(harness.take_samples(), ["a @2.5 1", "up @2.5 1", "a @22.5 2", "up @22.5 1"]);
+
+    // Stalls do not hide a target that is really down.
+    for seconds in [33.0, 43.0, 53.0] {
+        stall_at(seconds).await;
+    }
+    harness.advance_to(61.0).await;
+    assert_eq!(harness.take_samples(), ["a @52.5 stale", "up @52.5 0"]);
+}

@@ -1,0 +1,65 @@
+//! Keeps the state of a target with its URL. Targets with equal labels are numbered in key order, so adding or
+//! removing one changes the IDs of others.
+
+use std::sync::Arc;
+
+use super::Driver;
+use crate::continuation::EndedTarget;
+use crate::engine::entry::ScheduleEntry;
+use crate::engine::ids::{ClaimKey, TargetId};
+use crate::target::Target;
+
+impl Driver {
+    /// Moves the entries of renumbered targets, and removes the targets whose IDs they take.
+    pub(super) fn renumber(&mut self, added: &[&Arc<Target>], removed: &[&Arc<Target>]) {
+        let moves = removed.iter().filter_map(|old| {
+            let new = self.targets.equivalent(old).filter(|new| new.id != old.id)?;
+            Some((TargetId::of(old), TargetId::of(new)))
+        });
+        let moves: Vec<_> = moves.map(|(old, new)| (old, new, self.entries.remove(&old))).collect();
+
+        let replaced = added.iter().filter(|target| self.replaces_sibling(target));
+        let mut taken: Vec<TargetId> = replaced.map(|target| TargetId::of(target)).collect();
+        taken.extend(moves.iter().map(|(_, new, _)| *new));
+
+        for id in taken {
+            if let Some(entry) = self.entries.remove(&id) {
+                let spare = id.spare(self.syncs);
+                self.insert_renumbered(entry, id, spare);
+                self.remove_target(spare);
+            }
+        }
+
+        for (old, new, entry) in moves {
+            if let Some(entry) = entry {
+                self.insert_renumbered(entry, old, new);
+            }
+        }
+    }
+
+    /// Returns whether `target` has the ID of another endpoint, whose series a third one may share. Without a
+    /// third one, the target inherits the state, and its first scrape ends the series that it lacks.
+    fn replaces_sibling(&self, target: &Target) -> bool {
+        let Some(entry) = self.entries.get(&TargetId::of(target)) else { return false };
+        let ended = EndedTarget::new(&entry.target);
+
+        !ended.is_continued_by(target)
+            && self.shared.current.lock().builder.continuing_targets(&ended).len() > 1
+    }
+
+    fn insert_renumbered(&mut self, mut entry: ScheduleEntry, old: TargetId, new: TargetId) {
+        if let Some((id, _)) = entry.running_task.and_then(|task| self.tasks.get_mut(&task)) {
+            *id = new;
+        }
+
+        // The item of the old ID must not become valid if the entry gets that ID back.
+        entry.generation = entry.generation.map(|_| self.generations.advance());
+        if let Some(generation) = entry.generation {
+            let next_slot = entry.timetable.slot_start_ms(entry.next_slot);
+            self.schedule.add(entry.leaving.map_or(next_slot, |leaving| leaving.due), new, generation);
+        }
+
+        self.leaving.renumber(ClaimKey::of(&entry.target), old, new);
+        self.entries.insert(new, entry);
+    }
+}

@@ -1,0 +1,108 @@
+//! Staleness markers of targets that have the same labels and are on different nodes.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use prost::Message as _;
+use proto::prometheus::WriteRequest;
+use testkit::server::{Server, build_response};
+
+use crate::rollouts::wait_until_ready;
+use crate::support::node::start_node_in_dir;
+use crate::support::{TIMEOUT, wait_until};
+
+/// Enough for many pairs to be split between the nodes.
+const PAIRS: usize = 24;
+
+const CONFIG: &str = r#"
+discovery.file "all" {
+    files            = [sys.env("TARGETS")]
+    refresh_interval = "500ms"
+}
+prometheus.scrape "all" {
+    targets         = discovery.file.all.targets
+    scrape_interval = "3s"
+    scrape_timeout  = "3s"
+    forward_to      = [prometheus.remote_write.out.receiver]
+    clustering { enabled = true }
+}
+prometheus.remote_write "out" {
+    endpoint {
+        url = sys.env("URL")
+        queue_config { batch_send_deadline = "100ms" }
+    }
+}
+"#;
+
+/// The metric name and the instance of each series.
+#[derive(Default)]
+struct Stored {
+    live: BTreeSet<(String, String)>,
+    ended: BTreeSet<(String, String)>,
+}
+
+async fn start_receiver(stored: Arc<Mutex<Stored>>) -> Server {
+    Server::start(move |request| {
+        let body = snap::raw::Decoder::new().decompress_vec(request.body()).unwrap();
+        let mut stored = stored.lock();
+
+        for series in WriteRequest::decode(&body[..]).unwrap().timeseries {
+            let has_ended = series.samples.iter().any(|sample| sample.value.is_nan());
+            let set = if has_ended { &mut stored.ended } else { &mut stored.live };
+            set.insert((series.labels[0].value.clone(), series.labels[1].value.clone()));
+        }
+        build_response(204, "")
+    })
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn removed_target_ends_exactly_the_series_that_no_node_continues() {
+    let dir = tempfile::tempdir().unwrap();
+    std::fs::write(dir.path().join("config.alloy"), CONFIG).unwrap();
+    let stored = Arc::new(Mutex::new(Stored::default()));
+    let receiver = start_receiver(stored.clone()).await;
+    let target = Server::start(|request| {
+        let name = request.uri().path().rsplit('/').next().unwrap();
+        let mut response = build_response(200, format!("shared 1\n{name} 1\n"));
+        response.headers_mut().insert("content-type", "text/plain".parse().unwrap());
+        response
+    })
+    .await;
+
+    let file = dir.path().join("targets.json");
+    let discover = |names: &[&str]| {
+        let paths =
+            (0..PAIRS).flat_map(|pair| names.iter().map(move |name| (pair, format!("/{pair}/{name}"))));
+        let groups = paths.map(|(pair, path)| {
+            let labels = serde_json::json!({"instance": pair.to_string(), "__metrics_path__": path});
+            serde_json::json!({"targets": [target.address().to_string()], "labels": labels})
+        });
+        std::fs::write(file.with_extension("new"), serde_json::Value::from_iter(groups).to_string()).unwrap();
+        std::fs::rename(file.with_extension("new"), &file).unwrap();
+    };
+    let all_of = |name: &str| BTreeSet::from_iter((0..PAIRS).map(|pair| (name.to_owned(), pair.to_string())));
+    let wait_for_samples = async |name: &str| {
+        stored.lock().live.clear();
+        wait_until("every target is scraped", TIMEOUT, async || {
+            stored.lock().live.is_superset(&all_of(name))
+        })
+        .await;
+    };
+
+    discover(&[]);
+    let environment = [("URL", receiver.url("/write")), ("TARGETS", file.display().to_string())];
+    let (_first, seed) = start_node_in_dir(dir.path(), "first", None, &[], &environment);
+    wait_until_ready(&seed).await;
+    let (_second, address) = start_node_in_dir(dir.path(), "second", Some(&seed), &[], &environment);
+    wait_until_ready(&address).await;
+
+    discover(&["kept", "removed"]);
+    wait_for_samples("removed").await;
+
+    discover(&["kept"]);
+    wait_until("the series have ended", TIMEOUT, async || stored.lock().ended.len() >= PAIRS).await;
+    wait_for_samples("kept").await;
+    assert_eq!(stored.lock().ended, all_of("removed"));
+}
