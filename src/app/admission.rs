@@ -262,6 +262,9 @@ fn waiting_reason(obstacle: Obstacle, component: &str, cause: &str) -> String {
             "{component} has not discovered its targets ({cause}); the other nodes keep collecting them, and \
              this node takes none until its discovery succeeds"
         ),
+        Obstacle::Delivery if cause == NO_RESULT => {
+            format!("{component} is testing whether it reaches its receiver")
+        }
         Obstacle::Delivery => format!(
             "{component} cannot deliver ({cause}), but the other nodes can; check this node's URL, credentials \
              and network"

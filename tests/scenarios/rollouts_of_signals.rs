@@ -61,12 +61,30 @@ impl Fixture {
     }
 
     async fn with_config(config: &str) -> Self {
+        Self::requiring(None, config).await
+    }
+
+    /// The nodes forward the sender's tenant in `header`, without which the receiver denies a request.
+    async fn forwarding(header: &'static str) -> Self {
+        let config = CONFIG.replace("http { ", "http { include_metadata = true\n");
+        let config = config.replace("client {", "client { auth = otelcol.auth.headers.all.handler");
+        let block = format!("header {{ key = {header:?}\nfrom_context = \"tenant\" }}");
+        Self::requiring(Some(header), &format!("{config}otelcol.auth.headers \"all\" {{ {block} }}")).await
+    }
+
+    async fn requiring(header: Option<&'static str>, config: &str) -> Self {
         let dir = tempfile::tempdir().unwrap();
         std::fs::write(dir.path().join("config.alloy"), config).unwrap();
 
         let is_down = Arc::new(AtomicBool::new(false));
         let outage = is_down.clone();
         let receiver = Server::start(move |request| {
+            let lacks_header =
+                header.is_some_and(|name| request.headers().get(name).is_none_or(|value| value != "shop"));
+            if lacks_header {
+                return build_response(401, "");
+            }
+
             let status = request.uri().path()[1..4].parse().unwrap();
             build_response(if outage.load(Relaxed) { 503 } else { status }, "")
         });
@@ -74,11 +92,22 @@ impl Fixture {
     }
 
     fn start_node(&self, name: &str, peer: Option<&Node>, status: u16) -> Node {
+        self.start_node_with_url(name, peer, self.receiver.url(&format!("/{status}")))
+    }
+
+    fn start_node_with_url(&self, name: &str, peer: Option<&Node>, url: String) -> Node {
         let listen = format!("127.0.0.1:{}", free_port());
-        let environment = [("LISTEN", listen.clone()), ("URL", self.receiver.url(&format!("/{status}")))];
+        let environment = [
+            ("LISTEN", listen.clone()),
+            ("URL", url),
+            ("AWS_ACCESS_KEY_ID", "key".into()),
+            ("AWS_SECRET_ACCESS_KEY", "secret".into()),
+            ("AWS_EC2_METADATA_DISABLED", "true".into()),
+        ];
+        let flags = ["--stability.level=experimental".to_owned()];
 
         let peer = peer.map(|peer| peer.address.as_str());
-        let (process, address) = start_node_in_dir(self.dir.path(), name, peer, &[], &environment);
+        let (process, address) = start_node_in_dir(self.dir.path(), name, peer, &flags, &environment);
         Node { process, address, listen }
     }
 
@@ -96,6 +125,15 @@ impl Fixture {
 }
 
 impl Node {
+    async fn assert_is_stopped_by(&self, writer: &str) {
+        wait_until("the node reports the cause", TIMEOUT, async || {
+            let (status, body) = ready(&self.address).await;
+            assert_ne!(status, 200, "the node is ready although {writer} cannot deliver");
+            body.contains(&format!("{writer} cannot deliver"))
+        })
+        .await;
+    }
+
     async fn push(&self, (signal, body): Item) {
         wait_until_ready(&self.address).await;
 
@@ -136,12 +174,7 @@ async fn denied_node_stays_unready_through_a_later_outage() {
         }
 
         let denied = fixture.start_node("denied", Some(&working), 401);
-        wait_until("the node reports the cause", TIMEOUT, async || {
-            let (status, body) = ready(&denied.address).await;
-            assert_ne!(status, 200, "the node is ready although {writer} cannot deliver");
-            body.contains(&format!("{writer} cannot deliver"))
-        })
-        .await;
+        denied.assert_is_stopped_by(writer).await;
 
         fixture.is_down.store(true, Relaxed);
         sleep_secs(3).await;
@@ -152,11 +185,7 @@ async fn denied_node_stays_unready_through_a_later_outage() {
 #[tokio::test(flavor = "multi_thread")]
 async fn forwarded_tenant_leaves_with_its_node_but_a_token_needs_encryption() {
     for (header, is_transferred) in [("X-Scope-OrgID", true), ("Authorization", false)] {
-        let config = CONFIG.replace("http { ", "http { include_metadata = true\n");
-        let config = config.replace("client {", "client { auth = otelcol.auth.headers.all.handler");
-        let block = format!("header {{ key = {header:?}\nfrom_context = \"tenant\" }}");
-        let fixture =
-            Fixture::with_config(&format!("{config}otelcol.auth.headers \"all\" {{ {block} }}")).await;
+        let fixture = Fixture::forwarding(header).await;
 
         let old = fixture.start_node("old", None, 503);
         old.push(SPAN).await;
@@ -176,17 +205,64 @@ async fn forwarded_tenant_leaves_with_its_node_but_a_token_needs_encryption() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn node_that_cannot_deliver_profiles_is_not_ready() {
-    let fixture =
-        Fixture::with_config(r#"pyroscope.write "out" { endpoint { url = sys.env("URL") } }"#).await;
-    let working = fixture.start_node("working", None, 200);
+async fn denied_node_is_not_ready_beside_an_idle_peer() {
+    let writers = [
+        ("pyroscope.write", r#"endpoint { url = sys.env("URL") }"#),
+        ("loki.write", r#"endpoint { url = sys.env("URL") }"#),
+        ("otelcol.exporter.otlphttp", r#"client { endpoint = sys.env("URL") }"#),
+        (
+            "otelcol.exporter.awss3",
+            "s3_uploader {\nendpoint = sys.env(\"URL\")\ns3_bucket = \"b\"\ns3_prefix = \"p\"\n}",
+        ),
+    ];
+
+    for (writer, arguments) in writers {
+        let fixture = Fixture::with_config(&format!("{writer} \"out\" {{ {arguments} }}")).await;
+        let working = fixture.start_node("working", None, 200);
+        wait_until_ready(&working.address).await;
+
+        let denied = fixture.start_node("denied", Some(&working), 401);
+        denied.assert_is_stopped_by(&format!("{writer}.out")).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn rollout_stops_although_the_receiver_requires_a_forwarded_header() {
+    for header in ["X-Scope-OrgID", "Authorization"] {
+        let fixture = Fixture::forwarding(header).await;
+        let working = fixture.start_node("working", None, 200);
+        for _ in 0..2 {
+            working.push(SPAN).await;
+            fixture.wait_until_stored(&[SPAN]).await;
+        }
+
+        // A node that forwards credentials has none that could be wrong.
+        let broken = match header {
+            "Authorization" => fixture.start_node_with_url(
+                "broken",
+                Some(&working),
+                format!("http://127.0.0.1:{}", free_port()),
+            ),
+            _ => fixture.start_node("broken", Some(&working), 403),
+        };
+        broken.assert_is_stopped_by("otelcol.exporter.otlphttp.out").await;
+
+        let correct = fixture.start_node("correct", Some(&working), 200);
+        wait_until_ready(&correct.address).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn node_with_a_mistyped_backend_is_not_ready() {
+    let config = r#"otelcol.exporter.loadbalancing "out" {
+        resolver { static { hostnames = [sys.env("URL")] } }
+        protocol { otlp { client { tls { insecure = true } } } }
+    }"#;
+    let fixture = Fixture::with_config(config).await;
+    let backend = Server::start(|_| build_response(200, "")).await;
+    let working = fixture.start_node_with_url("working", None, backend.address().to_string());
     wait_until_ready(&working.address).await;
 
-    let denied = fixture.start_node("denied", Some(&working), 401);
-    wait_until("the node reports the cause", TIMEOUT, async || {
-        let (status, body) = ready(&denied.address).await;
-        assert_ne!(status, 200, "the node is ready although it cannot deliver");
-        body.contains("pyroscope.write.out cannot deliver")
-    })
-    .await;
+    let broken = fixture.start_node_with_url("broken", Some(&working), format!("127.0.0.1:{}", free_port()));
+    broken.assert_is_stopped_by("otelcol.exporter.loadbalancing.out").await;
 }

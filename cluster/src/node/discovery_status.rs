@@ -27,6 +27,8 @@ pub enum Obstacle {
     Delivery,
 }
 
+const NO_RESULT: &str = "no result yet";
+
 type Slot = Mutex<Option<IncompleteDiscovery>>;
 
 /// The statuses of a node's components, one for each running component that reports one.
@@ -62,8 +64,13 @@ impl DiscoveryStatus {
 
     /// Reports that the component has only `targets` targets so far. `errors` is empty while it is loading.
     pub fn incomplete(&self, errors: &[String], targets: usize) {
-        let cause = if errors.is_empty() { "no result yet".to_owned() } else { errors.join("; ") };
+        let cause = if errors.is_empty() { NO_RESULT.to_owned() } else { errors.join("; ") };
         self.report(Obstacle::Discovery, cause, targets);
+    }
+
+    /// Reports that the component has yet to test whether it reaches its receiver.
+    pub fn probing(&self) {
+        self.report(Obstacle::Delivery, NO_RESULT.to_owned(), 0);
     }
 
     /// Reports that the component cannot reach a receiver that other nodes reach.

@@ -170,11 +170,12 @@ impl Loki {
     }
 
     /// Sends a request without lines, which does not count in the metrics.
-    pub async fn probe(self: Arc<Self>) -> Response {
+    pub async fn probe(self: Arc<Self>, tenant: String) -> Response {
         /// The snappy block of an empty message.
         const EMPTY_REQUEST: &[u8] = &[0];
 
-        match self.post(HeaderValue::from_static(""), Bytes::from_static(EMPTY_REQUEST)).await {
+        let tenant = HeaderValue::try_from(tenant).unwrap_or(HeaderValue::from_static(""));
+        match self.post(tenant, Bytes::from_static(EMPTY_REQUEST)).await {
             Ok(response) => response.classify(|| response.describe("lines", "the URL of Loki's push API")),
             Err(error) => Response::transport_error(error),
         }

@@ -239,17 +239,16 @@ impl<E: OtlpExporter> Writer for ExportWriter<E> {
 
         // The name includes the signal.
         let scope = TransferScope { name, tenant: tenant.as_ref(), tolerance: Tolerance::None };
-        let transfers = self
-            .transfers
-            .as_ref()
-            .filter(|transfers| transfers.is_encrypted() || !target.may_queue_credentials());
-        let transfer = transfers.map(|transfers| transfers.register(scope, &queue));
+        let transfer = self.transfers.as_ref().map(|transfers| {
+            let transfer = if target.may_queue_credentials() {
+                transfers.register_confidential(scope, &queue)
+            } else {
+                transfers.register(scope, &queue)
+            };
 
-        let prober = sender.clone();
-        let transfer = transfer.map(|transfer| match sender.transport {
-            // The only request that the credentials must permit would store an object.
-            Transport::S3(..) => transfer.without_probe(),
-            _ => transfer.with_probe(ProbeCoverage::Partial, move || prober.clone().probe()),
+            let prober = sender.clone();
+            let coverage = if E::IS_LOAD_BALANCED { ProbeCoverage::Backend } else { ProbeCoverage::Partial };
+            transfer.with_probe(coverage, move |headers| prober.clone().probe(headers))
         });
 
         let delivery = RunningEndpoint {

@@ -191,15 +191,17 @@ impl Protocol for Sender {
 }
 
 impl Sender {
-    /// Sends a request without items.
-    pub async fn probe(self: Arc<Self>) -> Response {
-        // Kafka would store an empty request.
-        if let Transport::Kafka(sender) = &self.transport {
-            return sender.probe().await;
+    /// Sends a request without items. `headers` is the metadata of a queued payload.
+    pub async fn probe(self: Arc<Self>, headers: String) -> Response {
+        // Kafka and S3 would store an empty request.
+        match &self.transport {
+            Transport::Kafka(sender) => sender.probe().await,
+            Transport::S3(poster, uploader) => uploader.probe(poster, &headers).await,
+            Transport::Http(_) => {
+                let empty = self.build(&mut std::iter::empty(), usize::MAX, &mut ());
+                self.send(&Request { headers: headers.into(), ..empty.request }, 0).await
+            }
         }
-
-        let empty = self.build(&mut std::iter::empty(), usize::MAX, &mut ());
-        self.send(&empty.request, 0).await
     }
 
     /// Encodes and compresses a request body.

@@ -191,9 +191,9 @@ fn register_transfer(
     let coverage =
         if config.endpoint.tenant.is_some() { ProbeCoverage::Partial } else { ProbeCoverage::Complete };
     let route = delivery.route();
-    transfers.register_with(scope, &queue, delivery.backlog_adapter()).with_probe(coverage, move || {
+    transfers.register_with(scope, &queue, delivery.backlog_adapter()).with_probe(coverage, move |tenant| {
         let route = route.clone();
-        async move { route.probe().await }
+        async move { route.probe_tenant(&tenant).await }
     })
 }
 

@@ -136,7 +136,7 @@ impl Writer for Write {
         let transfer = self.transfers.as_ref().map(|transfers| {
             transfers
                 .register(scope, &queue)
-                .with_probe(ProbeCoverage::Complete, move || prober.clone().probe())
+                .with_probe(ProbeCoverage::Complete, move |_| prober.clone().probe())
         });
 
         let delivery =

@@ -31,9 +31,18 @@ impl Route {
         self.probe_through(self).await
     }
 
+    /// Like [`Self::probe`], for a tenant. An empty name selects the default tenant.
+    pub async fn probe_tenant(&self, tenant: &str) -> delivery::Response {
+        self.send_probe(self, Some(tenant).filter(|tenant| !tenant.is_empty())).await
+    }
+
     /// Sends one probe with `client`.
     pub async fn probe_through(&self, client: &impl Post) -> delivery::Response {
-        let request = client.post(self.0.headers(PROBE_ENCODING, None), Bytes::from_static(EMPTY_REQUEST));
+        self.send_probe(client, None).await
+    }
+
+    async fn send_probe(&self, client: &impl Post, tenant: Option<&str>) -> delivery::Response {
+        let request = client.post(self.0.headers(PROBE_ENCODING, tenant), Bytes::from_static(EMPTY_REQUEST));
 
         let Ok(result) = timeout(PROBE_TIMEOUT, request).await else {
             return delivery::Response::transport_error(format!(

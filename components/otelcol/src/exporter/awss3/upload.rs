@@ -27,6 +27,8 @@ const BUCKET: &str = "s3-bucket: ";
 const PREFIX: &str = "s3-prefix: ";
 /// The error codes that a retry cannot fix. Others with status 400, such as `ExpiredToken`, are temporary.
 const PERMANENT_ERRORS: [&str; 3] = ["InvalidBucketName", "InvalidURI", "KeyTooLongError"];
+/// A `Content-MD5` that an empty body does not have.
+const WRONG_DIGEST: HeaderValue = HeaderValue::from_static("AAAAAAAAAAAAAAAAAAAAAA==");
 
 /// The URL of an object, or the reason why it has none.
 pub(crate) type Object = Result<Uri, String>;
@@ -108,6 +110,10 @@ impl Uploader {
 
     /// Returns the URL of a new object. `overrides` comes from [`Uploader::group`].
     pub fn object(&self, kind: Kind, overrides: &str, now: Timestamp) -> Object {
+        self.object_named(&self.file_name(kind), overrides, now)
+    }
+
+    fn object_named(&self, file_name: &str, overrides: &str, now: Timestamp) -> Object {
         let settings = &self.arguments.s3_uploader;
         let setting = |label: &str, default: &str| {
             let value = overrides.lines().find_map(|line| line.strip_prefix(label));
@@ -125,7 +131,7 @@ impl Uploader {
             escape(&settings.s3_base_prefix),
             setting(PREFIX, &settings.s3_prefix),
             escape(&partition),
-            escape(&self.file_name(kind)),
+            escape(file_name),
         ]
         .join("/");
         let key = key
@@ -186,6 +192,26 @@ impl Uploader {
             }
         }
         headers
+    }
+
+    /// Tests the only operation that the credentials must permit. The upload has a wrong checksum, so that
+    /// nothing is stored. Its key is constant, in case a server ignores the checksum.
+    pub async fn probe(&self, poster: &Poster, overrides: &str) -> Response {
+        let url = match self.object_named("collector-probe", overrides, Timestamp::UNIX_EPOCH) {
+            Ok(url) => url,
+            Err(error) => return Response::transport_error(error),
+        };
+        let mut headers = self.headers();
+        headers.insert("content-md5", WRONG_DIGEST);
+
+        match poster.put(url, headers, Bytes::new()).await {
+            // The code is `BadDigest` or `InvalidDigest`.
+            Ok(response) if response.excerpt.contains("Digest</Code>") => {
+                Response::new(Outcome::Accepted, 200, String::new())
+            }
+            Ok(response) => classify(&response),
+            Err(error) => Response::transport_error(error),
+        }
     }
 
     /// Uploads an object.

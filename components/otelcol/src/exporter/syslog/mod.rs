@@ -244,7 +244,7 @@ impl Writer for Syslog {
         let prober = sender.clone();
         let transfer = self.transfers.as_ref().map(|transfers| {
             let transfer = transfers.register(TransferScope::new(name, None), &queue);
-            transfer.with_probe(ProbeCoverage::Complete, move || prober.clone().probe())
+            transfer.with_probe(ProbeCoverage::Complete, move |_| prober.clone().probe())
         });
 
         let delivery = RunningEndpoint {

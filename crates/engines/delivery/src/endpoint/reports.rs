@@ -33,6 +33,8 @@ pub(crate) struct HealthState {
     /// The status, without the fields that are computed on demand.
     status: Status,
     delivered_at: Option<Instant>,
+    /// Not in the status, because it can include credentials.
+    delivered_partition: String,
     /// When requests started to fail.
     failing_since: Option<Instant>,
     rejections: RejectionTracker,
@@ -91,11 +93,17 @@ impl HealthState {
 
 impl<P: Payload> Endpoint<P> {
     /// Notes that the receiver stored data.
-    pub(crate) fn record_accepted(&self) {
+    pub(crate) fn record_accepted(&self, payload: &P) {
         let mut health = self.health.lock();
+        payload.partition().clone_into(&mut health.delivered_partition);
         health.status.delivered_at = Some(SystemTime::now());
         health.delivered_at = Some(Instant::now());
         health.rejections.accepted(Instant::now());
+    }
+
+    /// Returns the [`Payload::partition`] of the data that the receiver stored last.
+    pub fn accepted_partition(&self) -> String {
+        self.health.lock().delivered_partition.clone()
     }
 
     /// Returns when the receiver last stored data.

@@ -236,11 +236,11 @@ impl<R: Protocol> Shard<R> {
     fn record_stored(&mut self, request: &Request<R>, response: &Response) {
         let ShardContext { queue, main, role, .. } = &*self.context;
         queue.report_recovery();
-        queue.record_accepted();
+        queue.record_accepted(request.first());
         if *role == QueueRole::Main {
             main.partitions.record_main_success(request.first());
         } else {
-            main.record_accepted();
+            main.record_accepted(request.first());
         }
         self.splits.record_accepted();
         match response.outcome {

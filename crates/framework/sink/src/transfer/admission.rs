@@ -1,88 +1,31 @@
 //! Keeps a starting node from taking targets while it cannot reach a receiver that its peers reach, so that a
 //! bad rollout stops at its first node.
-//!
-//! A probe is a request without data. Receivers treat those in many ways, so only a difference between nodes
-//! counts. The peer request lists the key of the endpoint, and then all keys of its component. The response
-//! is one byte, the [`ProbeReply`] of the corresponding endpoint.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use cluster::{Backlogs, DiscoveryStatus, Peer, RequestError, State};
-use delivery::{Activity, Outcome, Payload, Response};
+use delivery::{Payload, Response};
 use futures_util::FutureExt as _;
-use futures_util::future::{BoxFuture, OptionFuture, join_all};
-use tokio::time::{Instant, sleep, timeout};
+use futures_util::future::{OptionFuture, join_all};
+use tokio::time::{Instant, sleep};
 
+use super::probe::{COMPARED_PEERS, FailureKind, PeerState, Probe, ProbeCoverage, ProbeFailure, Reference};
 use super::{Registered, Transfer, Transfers};
 use crate::endpoint_key::EndpointKey;
 
-/// The number of peers that repeat a probe.
-pub(super) const COMPARED_PEERS: usize = 3;
 /// How often a starting node checks whether it has found working peers.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// How often a node that cannot deliver repeats its probe.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
-/// A node that has failed within this time may share the cause with its peer, such as the rate limit of a
-/// tenant.
-const FAILURE_WINDOW: Duration = Duration::from_secs(60);
-const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 /// After this time without any peer, the pending probe no longer keeps the node from starting a cluster.
 const ALONE_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// The result of a probe. The texts describe the cause.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Reachability {
-    /// The receiver processed the request, although it may have rejected it for being empty.
-    Reached,
-    /// The receiver rejects the credentials.
-    Denied(String),
-    /// The URL is wrong, there is no route, or the receiver is down.
-    Unreachable(String),
-}
-
-impl From<Response> for Reachability {
-    fn from(response: Response) -> Self {
-        match response.status {
-            401 | 403 | 407 => Self::Denied(response.message),
-            0 | 300..=399 | 404 | 405 | 410 | 415 | 500.. => Self::Unreachable(response.message),
-            // The response is a web page, or is about the URL.
-            200..=400 if response.outcome == Outcome::Failed => Self::Unreachable(response.message),
-            _ => Self::Reached,
-        }
-    }
-}
-
-/// Whether a probe represents the requests of an endpoint that has not delivered yet.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ProbeCoverage {
-    /// The endpoint is certain to send such requests.
-    Complete,
-    /// The data can name another tenant, or the endpoint may never get its signal.
-    Partial,
-}
-
-pub(super) struct Probe {
-    send: Box<dyn Fn() -> BoxFuture<'static, Response> + Send + Sync>,
-    coverage: ProbeCoverage,
-}
-
-/// The state of an endpoint, as its node reports it to a peer.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum ProbeReply {
-    Fails = 0,
-    Works = 1,
-    /// It reaches the receiver, but is throttled, or its requests with data fail.
-    Blocked = 2,
-    /// It works, and has lately delivered data without any failure.
-    Delivers = 3,
-}
-
 /// What the peers report about their corresponding endpoints.
-#[derive(Clone, Copy, PartialEq, Eq)]
 enum PeerVerdict {
-    Working,
+    Working(Reference),
+    /// They reach the receiver, but have had no data for it.
+    Unused(Reference),
     /// They have no such endpoint, and are not behind with their own.
     WorkingWithoutIt,
     Inconclusive,
@@ -92,21 +35,24 @@ enum PeerVerdict {
 
 impl<P: Payload> Transfer<P> {
     /// Makes the admission of this node depend on `probe`, and lets starting peers compare their results with
-    /// it.
+    /// it. Its argument is a [`Payload::partition`].
     #[must_use]
     pub fn with_probe<F>(
         mut self,
         coverage: ProbeCoverage,
-        probe: impl Fn() -> F + Send + Sync + 'static,
+        probe: impl Fn(String) -> F + Send + Sync + 'static,
     ) -> Self
     where
         F: Future<Output = Response> + Send + 'static,
     {
-        self.endpoint.probe.get_or_init(|| Probe { send: Box::new(move || probe().boxed()), coverage });
+        self.endpoint
+            .probe
+            .get_or_init(|| Probe { send: Box::new(move |partition| probe(partition).boxed()), coverage });
 
         // An impaired endpoint restarts after a transfer, and its impairment already keeps the node a viewer.
         let admission = self.impairment.cause().is_none().then(|| {
             let status = self.transfers.cluster.discovery_status(&self.transfers.kinds.component);
+            status.probing();
             self.transfers.clone().admit_node(self.endpoint.clone(), status)
         });
         let watch = self.transfers.clone().watch(self.endpoint.clone(), self.impairment.clone());
@@ -114,45 +60,6 @@ impl<P: Payload> Transfer<P> {
         let probing = OptionFuture::from(admission).then(|_| watch);
         self.probing = Some(attribution::spawn(probing).abort_handle());
         self
-    }
-
-    /// Compares the endpoint with those of other nodes by its requests with data alone.
-    #[must_use]
-    pub fn without_probe(mut self) -> Self {
-        let watch = self.transfers.clone().watch(self.endpoint.clone(), self.impairment.clone());
-        self.probing = Some(attribution::spawn(watch).abort_handle());
-        self
-    }
-}
-
-impl<P: Payload> Registered<P> {
-    fn has_complete_probe(&self) -> bool {
-        self.probe.get().is_some_and(|probe| probe.coverage == ProbeCoverage::Complete)
-    }
-
-    /// Returns why a probe fails or is throttled, if it does.
-    pub(super) async fn probe_failure(&self) -> Option<String> {
-        match self.send_probe().await {
-            (Reachability::Denied(cause) | Reachability::Unreachable(cause), _) => Some(cause),
-            (Reachability::Reached, throttling) => throttling,
-        }
-    }
-
-    async fn reachability(&self) -> Reachability {
-        self.send_probe().await.0
-    }
-
-    /// Returns the result of a probe, and the response if it was throttled.
-    async fn send_probe(&self) -> (Reachability, Option<String>) {
-        let Some(probe) = self.probe.get() else { return (Reachability::Reached, None) };
-        match timeout(PROBE_TIMEOUT, (probe.send)()).await {
-            Ok(Response { status: 429, message, .. }) => (Reachability::Reached, Some(message)),
-            Ok(response) => (response.into(), None),
-            Err(_) => {
-                let cause = format!("no response within {} s", PROBE_TIMEOUT.as_secs());
-                (Reachability::Unreachable(cause), None)
-            }
-        }
     }
 }
 
@@ -178,120 +85,72 @@ impl<P: Payload> Transfers<P> {
                 continue;
             }
 
+            let Some(own) = endpoint.admission_failure(&Reference::default()).await else { return };
+
             // Once a peer has done better, a later outage does not clear this node.
-            let own = endpoint.reachability().await;
-            if own != Reachability::Reached && verdict != PeerVerdict::Working {
+            if !matches!(verdict, PeerVerdict::Working(_) | PeerVerdict::Unused(_)) {
                 verdict = self.compare(endpoint.key, &working).await;
             }
 
-            let cause = match (own, verdict) {
-                (Reachability::Denied(cause) | Reachability::Unreachable(cause), PeerVerdict::Working) => {
-                    cause
-                }
-                (Reachability::Denied(cause), PeerVerdict::WorkingWithoutIt)
-                    if endpoint.has_complete_probe() =>
-                {
-                    cause
-                }
-                (Reachability::Denied(_) | Reachability::Unreachable(_), PeerVerdict::Pending) => {
-                    sleep(RETRY_INTERVAL).await;
-                    continue;
-                }
-                _ => return,
-            };
-            status.cannot_deliver(format!("endpoint {}: {cause}", endpoint.name));
+            if !matches!(verdict, PeerVerdict::Pending) {
+                let Some(failure) = self.confirm(&endpoint, own, &verdict).await else { return };
+                status.cannot_deliver(format!("endpoint {}: {}", endpoint.name, failure.cause));
+            }
             sleep(RETRY_INTERVAL).await;
         }
     }
 
-    /// Lets `peer` probe the endpoint that corresponds to `key`.
-    pub(super) async fn request_probe(
+    /// Returns a failure if it shows that this node is worse off than its peers.
+    async fn confirm(
         &self,
-        key: EndpointKey,
-        peer: &Peer,
-    ) -> Result<ProbeReply, RequestError> {
-        let body = EndpointKey::encode_list(&[vec![key], self.keys()].concat());
-        let response = self.cluster.request(&peer.name, &self.kinds.probe(), body).await?;
+        endpoint: &Registered<P>,
+        own: ProbeFailure,
+        verdict: &PeerVerdict,
+    ) -> Option<ProbeFailure> {
+        match verdict {
+            PeerVerdict::Working(reference) => endpoint.admission_failure(reference).await,
+            // A new receiver or token need not cover a signal that is not in use.
+            PeerVerdict::Unused(reference)
+                if own.kind == FailureKind::NoResponse || self.reaches_nothing(reference).await =>
+            {
+                endpoint.admission_failure(reference).await
+            }
+            // An additional receiver that is down harms no other data.
+            PeerVerdict::WorkingWithoutIt => match (endpoint.coverage(), own.kind) {
+                (ProbeCoverage::Complete, FailureKind::Denied)
+                | (ProbeCoverage::Backend, FailureKind::NoResponse) => Some(own),
+                _ => None,
+            },
+            PeerVerdict::Unused(_) | PeerVerdict::Inconclusive | PeerVerdict::Pending => None,
+        }
+    }
 
-        let reply = [ProbeReply::Works, ProbeReply::Blocked, ProbeReply::Delivers]
-            .into_iter()
-            .find(|reply| response[..] == [*reply as u8]);
-        Ok(reply.unwrap_or(ProbeReply::Fails))
+    async fn reaches_nothing(&self, reference: &Reference) -> bool {
+        let endpoints = self.registry.lock().endpoints.clone();
+        let probes = endpoints.iter().map(|endpoint| endpoint.admission_failure(reference));
+        join_all(probes).await.iter().all(Option::is_some)
     }
 
     async fn compare(&self, key: EndpointKey, peers: &[&Peer]) -> PeerVerdict {
         let responses = join_all(peers.iter().map(|peer| self.request_probe(key, peer))).await;
-        if responses.iter().flatten().any(|reply| *reply != ProbeReply::Fails) {
-            return PeerVerdict::Working;
-        }
+        let is_pending =
+            responses.iter().any(|response| !matches!(response, Ok(_) | Err(RequestError::Failed(_))));
 
-        if responses.iter().any(|response| !matches!(response, Ok(_) | Err(RequestError::Failed(_)))) {
-            return PeerVerdict::Pending;
-        }
-
-        let lack_endpoint = responses.iter().all(Result::is_err);
-        if lack_endpoint && peers.iter().all(|peer| peer.backlogs == Backlogs::default()) {
-            PeerVerdict::WorkingWithoutIt
-        } else {
-            PeerVerdict::Inconclusive
-        }
-    }
-
-    pub(super) fn respond_to_probes(self: &Arc<Self>) {
-        let weak = Arc::downgrade(self);
-        self.cluster.on_request(&self.kinds.probe(), move |request: Bytes| {
-            let transfers = weak.upgrade();
-            async move {
-                // The handler runs on the runtime that sends heartbeats.
-                let transfers = transfers.ok_or("the component has stopped")?;
-                let reply = transfers.runtime.spawn(transfers.clone().probe_for_peer(request)).await;
-
-                let reply = reply.ok().flatten().ok_or("the component has no such endpoint on this node")?;
-                Ok(vec![reply as u8].into())
+        match responses.into_iter().flatten().max_by_key(|reply| reply.state) {
+            Some(reply) if reply.state > PeerState::Unused => PeerVerdict::Working(reply.reference),
+            _ if is_pending => PeerVerdict::Pending,
+            Some(reply) if reply.state == PeerState::Unused => PeerVerdict::Unused(reply.reference),
+            None if peers.iter().all(|peer| peer.backlogs == Backlogs::default()) => {
+                PeerVerdict::WorkingWithoutIt
             }
-        });
-    }
-
-    /// Probes the endpoint that corresponds to that of a peer, if there is one.
-    async fn probe_for_peer(self: Arc<Self>, request: Bytes) -> Option<ProbeReply> {
-        let peer_keys = EndpointKey::decode_list(&request);
-        let (peer_key, peer_keys) = peer_keys.split_first()?;
-        let key = peer_key.counterpart(peer_keys, &self.keys())?;
-        let endpoint = self.registry.lock().endpoints.iter().rfind(|endpoint| endpoint.key == key)?.clone();
-
-        let queue = endpoint.queue.upgrade()?;
-        let is_used = endpoint.has_complete_probe() || queue.status().delivered_at.is_some();
-        if !is_used {
-            return Some(ProbeReply::Fails);
+            _ => PeerVerdict::Inconclusive,
         }
-
-        let has_failed_lately = queue.status().failed_at.is_some_and(|at| at.elapsed() < FAILURE_WINDOW);
-
-        Some(match endpoint.send_probe().await {
-            (Reachability::Denied(_) | Reachability::Unreachable(_), _) => ProbeReply::Fails,
-            (Reachability::Reached, Some(_)) => ProbeReply::Blocked,
-            (Reachability::Reached, _) if queue.activity() == Activity::Failing => ProbeReply::Blocked,
-            (Reachability::Reached, _) if queue.activity() == Activity::Delivering && !has_failed_lately => {
-                ProbeReply::Delivers
-            }
-            (Reachability::Reached, _) => ProbeReply::Works,
-        })
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn is_reached(status: u16, text: &str) -> bool {
-        let response = Response::new(delivery::classify(status, text), status, text.to_owned());
-        Reachability::from(response) == Reachability::Reached
-    }
-
-    #[test]
-    fn only_a_response_from_a_receiver_counts_as_reached() {
-        assert!(is_reached(204, "") && is_reached(400, "empty request") && is_reached(429, ""));
-        assert!(!is_reached(400, "Client sent an HTTP request to an HTTPS server."));
-        assert!(!is_reached(200, "<html>Sign in</html>"));
+impl<P: Payload> Registered<P> {
+    /// Throttling shows that the URL and the credentials are right.
+    async fn admission_failure(&self, reference: &Reference) -> Option<ProbeFailure> {
+        self.probe_failure(reference).await.filter(|failure| failure.kind != FailureKind::Throttled)
     }
 }

@@ -11,8 +11,8 @@ use rand::seq::SliceRandom as _;
 use tokio::time::sleep;
 use transfer::NodeName;
 
-use super::admission::{COMPARED_PEERS, ProbeReply};
-use super::{Impairment, Registered, Transfers};
+use super::probe::{COMPARED_PEERS, PeerState, ProbeReply};
+use super::{Impairment, Registered, Sharing, Transfers};
 use crate::endpoint_key::EndpointKey;
 
 /// How often an endpoint is checked.
@@ -26,7 +26,7 @@ const CHECKS_WITH_NEW_FAILURES: u32 = 2;
 #[derive(Default)]
 struct WorkingPeers {
     names: Vec<NodeName>,
-    /// See [`ProbeReply::Delivers`].
+    /// See [`PeerState::Delivers`].
     any_delivers: bool,
 }
 
@@ -88,7 +88,8 @@ impl<P: Payload> Transfers<P> {
             }
 
             // This node probes last, because the receiver may just have recovered for all nodes.
-            let cause = match endpoint.probe_failure().await {
+            let reference = impairment.reference.lock().clone();
+            let cause = match endpoint.probe_failure(&reference).await.map(|failure| failure.cause) {
                 None if impairment.is_suspended() => impairment.cause(),
                 None if data_failure.is_some() => {
                     impairment.suspend();
@@ -112,7 +113,7 @@ impl<P: Payload> Transfers<P> {
                 impairment.begin(&self.kinds.component, &endpoint.name, &cause);
 
                 // The first transfer waits for the targets to move, so that it includes their last scrapes.
-                if is_impaired && !peers.names.is_empty() {
+                if is_impaired && !peers.names.is_empty() && endpoint.sharing == Sharing::Backlog {
                     impairment.request_transfer();
                 }
             }
@@ -135,13 +136,18 @@ impl<P: Payload> Transfers<P> {
         let working = peers
             .iter()
             .zip(&replies)
-            .filter(|(_, reply)| matches!(reply, Some(ProbeReply::Works | ProbeReply::Delivers)));
+            .filter(|(_, reply)| reply.as_ref().is_some_and(|reply| reply.state >= PeerState::Works));
         let working: Vec<NodeName> = working.map(|(peer, _)| peer.name.as_str().into()).collect();
+
+        let best = replies.into_iter().flatten().max_by_key(|reply| reply.state).unwrap_or_default();
+        if !working.is_empty() {
+            *impairment.reference.lock() = best.reference;
+        }
 
         let still_work = !previous.is_empty() && previous.iter().all(|node| working.contains(node));
         WorkingPeers {
             names: if still_work { previous } else { working },
-            any_delivers: replies.contains(&Some(ProbeReply::Delivers)),
+            any_delivers: best.state == PeerState::Delivers,
         }
     }
 

@@ -12,6 +12,8 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 use transfer::NodeName;
 
+use super::probe::Reference;
+
 /// How long an endpoint whose probes succeed first counts as impaired. The time doubles with each relapse.
 const MIN_SUSPENSION: Duration = Duration::from_secs(30);
 const MAX_SUSPENSION: Duration = Duration::from_secs(480);
@@ -31,6 +33,8 @@ pub struct Impairment {
     cause: Mutex<Option<String>>,
     /// The nodes that receive the backlog.
     pub(super) recipients: Mutex<Vec<NodeName>>,
+    /// The last probe of a working peer.
+    pub(super) reference: Mutex<Reference>,
     suspension: Mutex<Option<Suspension>>,
     is_transfer_due: AtomicBool,
 }
@@ -42,6 +46,7 @@ impl Impairment {
             queue,
             cause: Mutex::default(),
             recipients: Mutex::default(),
+            reference: Mutex::default(),
             suspension: Mutex::default(),
             is_transfer_due: false.into(),
         }

@@ -5,6 +5,7 @@ mod admission;
 mod comparison;
 mod impairment;
 mod peers;
+mod probe;
 #[cfg(test)]
 mod tests;
 
@@ -24,10 +25,10 @@ use transfer::{Adapter, Format, NodeName, Peers as _, ReceiveError, Receiver, Re
 
 use crate::endpoint_key::{EndpointKey, TransferScope};
 use crate::writer::EXIT_DEADLINE;
-use admission::Probe;
-pub use admission::{ProbeCoverage, Reachability};
 pub use impairment::Impairment;
 use peers::{ClusterPeers, RequestKinds};
+use probe::Probe;
+pub use probe::{ProbeCoverage, Reachability};
 
 /// How long a leaving endpoint sends to its receiver. The rest of the grace period is for the transfer.
 const SENDING_DEADLINE: Duration = Duration::from_secs(6);
@@ -57,6 +58,15 @@ struct Registered<P: Payload> {
     receiver: Arc<Receiver<P>>,
     queue: Weak<Endpoint<P>>,
     probe: OnceLock<Probe>,
+    sharing: Sharing,
+}
+
+/// What an endpoint sends to other nodes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Sharing {
+    Backlog,
+    /// Its data includes credentials, and the connections between the nodes are not encrypted.
+    ProbesOnly,
 }
 
 impl<P: Payload> Transfers<P> {
@@ -102,12 +112,6 @@ impl<P: Payload> Transfers<P> {
         Some(transfers)
     }
 
-    /// Returns whether transferred data is encrypted on its way.
-    #[must_use]
-    pub fn is_encrypted(&self) -> bool {
-        self.cluster.is_encrypted()
-    }
-
     /// Lets `queue` exchange backlogs until the result is dropped.
     pub fn register(self: &Arc<Self>, scope: TransferScope<'_>, queue: &Arc<Endpoint<P>>) -> Transfer<P> {
         self.register_with(scope, queue, Arc::new(Unchanged))
@@ -120,6 +124,26 @@ impl<P: Payload> Transfers<P> {
         queue: &Arc<Endpoint<P>>,
         adapter: Arc<dyn Adapter<P>>,
     ) -> Transfer<P> {
+        self.add(scope, queue, adapter, Sharing::Backlog)
+    }
+
+    /// Like [`Transfers::register`], for a queue that may hold credentials. It is transferred only over TLS.
+    pub fn register_confidential(
+        self: &Arc<Self>,
+        scope: TransferScope<'_>,
+        queue: &Arc<Endpoint<P>>,
+    ) -> Transfer<P> {
+        let sharing = if self.cluster.is_encrypted() { Sharing::Backlog } else { Sharing::ProbesOnly };
+        self.add(scope, queue, Arc::new(Unchanged), sharing)
+    }
+
+    fn add(
+        self: &Arc<Self>,
+        scope: TransferScope<'_>,
+        queue: &Arc<Endpoint<P>>,
+        adapter: Arc<dyn Adapter<P>>,
+        sharing: Sharing,
+    ) -> Transfer<P> {
         let key = EndpointKey::new(scope);
         let receiver = Receiver::new(queue, adapter.clone());
         let endpoint = Arc::new(Registered {
@@ -128,6 +152,7 @@ impl<P: Payload> Transfers<P> {
             receiver,
             queue: Arc::downgrade(queue),
             probe: OnceLock::new(),
+            sharing,
         });
         self.registry.lock().endpoints.push(endpoint.clone());
 
@@ -281,7 +306,7 @@ impl<P: Payload> Transfer<P> {
             name: self.endpoint.name.clone(),
             key: self.endpoint.key,
             own_keys: self.transfers.keys(),
-            allowed,
+            allowed: if self.endpoint.sharing == Sharing::Backlog { allowed } else { Some(Vec::new()) },
         }
     }
 }

@@ -28,7 +28,7 @@ impl RequestKinds {
         format!("queue.endpoints {}", self.component)
     }
 
-    /// Lets a node test its way to the receiver; see `admission`.
+    /// Lets a node test its way to the receiver; see `probe`.
     pub fn probe(&self) -> String {
         format!("queue.probe {}", self.component)
     }

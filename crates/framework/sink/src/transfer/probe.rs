@@ -1,0 +1,250 @@
+//! Probes, which are requests without data, and their repetition on a peer.
+//!
+//! Receivers treat such requests in many ways, so only a difference between nodes counts. The peer request
+//! lists the key of the endpoint, and then all keys of its component. The response is the [`ProbeReply`] of the
+//! corresponding endpoint: `state u8 │ is denied u8 │ partition`.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use cluster::{Peer, RequestError};
+use delivery::{Activity, Outcome, Payload, Response};
+use futures_util::future::BoxFuture;
+use tokio::time::timeout;
+
+use super::{Registered, Sharing, Transfers};
+use crate::endpoint_key::EndpointKey;
+
+/// The number of peers that repeat a probe.
+pub(super) const COMPARED_PEERS: usize = 3;
+/// A node that has failed within this time may share the cause with its peer, such as the rate limit of a
+/// tenant.
+const FAILURE_WINDOW: Duration = Duration::from_secs(60);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
+/// How often a server error is retried before it counts against this node. An overloaded receiver fails the
+/// requests of all nodes at random.
+const SERVER_ERROR_RETRIES: usize = 3;
+
+/// The result of a probe. The texts describe the cause.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Reachability {
+    /// The receiver processed the request, although it may have rejected it for being empty.
+    Reached,
+    /// The receiver rejects the credentials.
+    Denied(String),
+    /// The URL is wrong, there is no route, or the receiver is down.
+    Unreachable(String),
+}
+
+impl From<Response> for Reachability {
+    fn from(response: Response) -> Self {
+        match response.status {
+            401 | 403 | 407 => Self::Denied(response.message),
+            0 | 300..=399 | 404 | 405 | 410 | 415 | 500.. => Self::Unreachable(response.message),
+            // The response is a web page, or is about the URL.
+            200..=400 if response.outcome == Outcome::Failed => Self::Unreachable(response.message),
+            _ => Self::Reached,
+        }
+    }
+}
+
+/// Whether a probe represents the requests of an endpoint that has not delivered yet.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ProbeCoverage {
+    /// The endpoint is certain to send such requests.
+    Complete,
+    /// The data can name another tenant, or the endpoint may never get its signal.
+    Partial,
+    /// Like `Partial`, for a backend of a load balancer. No other endpoint gets its share of the data.
+    Backend,
+}
+
+pub(super) struct Probe {
+    /// Sends a probe for a [`Payload::partition`].
+    pub send: Box<dyn Fn(String) -> BoxFuture<'static, Response> + Send + Sync>,
+    pub coverage: ProbeCoverage,
+}
+
+/// The state of an endpoint, as its node reports it to a peer. A better state is greater.
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum PeerState {
+    #[default]
+    Fails = 0,
+    /// It reaches the receiver, but has had no data, and may never get any.
+    Unused = 1,
+    /// It reaches the receiver, but is throttled, or its requests with data fail.
+    Blocked = 2,
+    Works = 3,
+    /// It works, and has lately delivered data without any failure.
+    Delivers = 4,
+}
+
+/// The probe of a peer, which this node repeats.
+#[derive(Clone, Default)]
+pub(super) struct Reference {
+    /// The tenant or the other request metadata of the data that the peer delivered last.
+    partition: String,
+    /// Whether the receiver denies the probe but no data, which then brings its own tenant or credentials.
+    is_denied: bool,
+}
+
+#[derive(Default)]
+pub(super) struct ProbeReply {
+    pub state: PeerState,
+    pub reference: Reference,
+}
+
+impl ProbeReply {
+    fn encode(&self) -> Bytes {
+        let header = [self.state as u8, self.reference.is_denied.into()];
+        [&header, self.reference.partition.as_bytes()].concat().into()
+    }
+
+    fn decode(body: &[u8]) -> Option<Self> {
+        use PeerState::{Blocked, Delivers, Unused, Works};
+
+        let [state, is_denied, partition @ ..] = body else { return None };
+        let state = [Unused, Blocked, Works, Delivers].into_iter().find(|known| *known as u8 == *state)?;
+        let partition = String::from_utf8(partition.to_vec()).ok()?;
+
+        Some(Self { state, reference: Reference { partition, is_denied: *is_denied != 0 } })
+    }
+}
+
+/// A probe that did worse than its [`Reference`].
+pub(super) struct ProbeFailure {
+    pub kind: FailureKind,
+    pub cause: String,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum FailureKind {
+    NoResponse,
+    ServerError,
+    WrongUrl,
+    Denied,
+    Throttled,
+}
+
+impl<P: Payload> Registered<P> {
+    pub(super) fn coverage(&self) -> ProbeCoverage {
+        self.probe.get().map_or(ProbeCoverage::Partial, |probe| probe.coverage)
+    }
+
+    /// Repeats the probe of a peer.
+    pub(super) async fn probe_failure(&self, reference: &Reference) -> Option<ProbeFailure> {
+        let mut failure = self.send_probe(&reference.partition).await?;
+        for _ in 0..SERVER_ERROR_RETRIES {
+            if failure.kind == FailureKind::ServerError {
+                failure = self.send_probe(&reference.partition).await?;
+            }
+        }
+
+        let is_expected = reference.is_denied && failure.kind == FailureKind::Denied;
+        (!is_expected).then_some(failure)
+    }
+
+    async fn send_probe(&self, partition: &str) -> Option<ProbeFailure> {
+        let request = (self.probe.get()?.send)(partition.to_owned());
+        let response = timeout(PROBE_TIMEOUT, request).await.unwrap_or_else(|_| {
+            Response::transport_error(format!("no response within {} s", PROBE_TIMEOUT.as_secs()))
+        });
+
+        let cause = response.message.clone();
+        let kind = match (response.status, response.into()) {
+            (429, _) => FailureKind::Throttled,
+            (_, Reachability::Reached) => return None,
+            (_, Reachability::Denied(_)) => FailureKind::Denied,
+            (0, Reachability::Unreachable(_)) => FailureKind::NoResponse,
+            (500.., Reachability::Unreachable(_)) => FailureKind::ServerError,
+            (_, Reachability::Unreachable(_)) => FailureKind::WrongUrl,
+        };
+        Some(ProbeFailure { kind, cause })
+    }
+
+    async fn probe_for_peer(&self) -> Option<ProbeReply> {
+        let queue = self.queue.upgrade()?;
+        let partition = match self.sharing {
+            Sharing::Backlog => queue.accepted_partition(),
+            Sharing::ProbesOnly => String::new(),
+        };
+        let failure = self.send_probe(&partition).await.map(|failure| failure.kind);
+
+        let status = queue.status();
+        let activity = queue.activity();
+        let is_complete = self.coverage() == ProbeCoverage::Complete;
+        let is_unused = !is_complete && status.delivered_at.is_none();
+        let has_failed_lately = status.failed_at.is_some_and(|at| at.elapsed() < FAILURE_WINDOW);
+        let lacks_metadata = is_unused || self.sharing == Sharing::ProbesOnly;
+
+        let state = match failure {
+            Some(FailureKind::NoResponse | FailureKind::ServerError | FailureKind::WrongUrl) => {
+                PeerState::Fails
+            }
+            Some(FailureKind::Denied) if !lacks_metadata => PeerState::Fails,
+            _ if is_unused => PeerState::Unused,
+            Some(FailureKind::Throttled) => PeerState::Blocked,
+            _ if activity == Activity::Failing => PeerState::Blocked,
+            _ if activity == Activity::Delivering && !has_failed_lately => PeerState::Delivers,
+            _ => PeerState::Works,
+        };
+        let is_denied = failure == Some(FailureKind::Denied);
+        Some(ProbeReply { state, reference: Reference { partition, is_denied } })
+    }
+}
+
+impl<P: Payload> Transfers<P> {
+    /// Lets `peer` probe the endpoint that corresponds to `key`.
+    pub(super) async fn request_probe(
+        &self,
+        key: EndpointKey,
+        peer: &Peer,
+    ) -> Result<ProbeReply, RequestError> {
+        let body = EndpointKey::encode_list(&[vec![key], self.keys()].concat());
+        let response = self.cluster.request(&peer.name, &self.kinds.probe(), body).await?;
+        Ok(ProbeReply::decode(&response).unwrap_or_default())
+    }
+
+    pub(super) fn respond_to_probes(self: &Arc<Self>) {
+        let weak = Arc::downgrade(self);
+        self.cluster.on_request(&self.kinds.probe(), move |request: Bytes| {
+            let transfers = weak.upgrade();
+            async move {
+                // The handler runs on the runtime that sends heartbeats.
+                let transfers = transfers.ok_or("the component has stopped")?;
+                let endpoint = transfers.counterpart(&request);
+                let reply = transfers.runtime.spawn(async move { endpoint?.probe_for_peer().await }).await;
+
+                let reply = reply.ok().flatten().ok_or("the component has no such endpoint on this node")?;
+                Ok(reply.encode())
+            }
+        });
+    }
+
+    /// Returns the endpoint that corresponds to the one in the request of a peer.
+    fn counterpart(&self, request: &[u8]) -> Option<Arc<Registered<P>>> {
+        let peer_keys = EndpointKey::decode_list(request);
+        let (peer_key, peer_keys) = peer_keys.split_first()?;
+        let key = peer_key.counterpart(peer_keys, &self.keys())?;
+
+        self.registry.lock().endpoints.iter().rfind(|endpoint| endpoint.key == key).cloned()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn is_reached(status: u16, text: &str) -> bool {
+        let response = Response::new(delivery::classify(status, text), status, text.to_owned());
+        Reachability::from(response) == Reachability::Reached
+    }
+
+    #[test]
+    fn only_a_response_from_a_receiver_counts_as_reached() {
+        assert!(is_reached(204, "") && is_reached(400, "empty request") && is_reached(429, ""));
+        assert!(!is_reached(400, "Client sent an HTTP request to an HTTPS server."));
+        assert!(!is_reached(200, "<html>Sign in</html>"));
+    }
+}
