@@ -98,6 +98,17 @@ pub(super) fn superseded_scrape(history: &History, target: usize, scrape: &Scrap
     second_owner(history, scrape.at_ms).filter(|_| is_duplicate)
 }
 
+/// Returns whether the target had left its last scraper by the time of the slot. A node that restarts hands its
+/// targets over, although it may get them back before another node has scraped them.
+fn has_moved(history: &History, slot: &MissedSlot<'_>) -> bool {
+    let Some(node) = slot.before.filter(|_| slot.before == slot.after) else { return true };
+    let scrapes = history.scrapes[slot.target].iter().filter(|scrape| scrape.client == node);
+    let last_ms = scrapes.map(|scrape| scrape.at_ms).filter(|at_ms| *at_ms < slot.at_ms).max();
+
+    let since_last_scrape = TimeRange::new(last_ms.unwrap_or(slot.at_ms), slot.at_ms);
+    history.stops.iter().any(|stop| stop.node == node && stop.span.overlaps(since_last_scrape))
+}
+
 pub(super) fn missed_slot(history: &History, slot: &MissedSlot<'_>) -> Option<Allowance> {
     let interval = history.interval_ms;
     let caused_by = |kill: &Kill| {
@@ -117,7 +128,7 @@ pub(super) fn missed_slot(history: &History, slot: &MissedSlot<'_>) -> Option<Al
     }
 
     // A target that stays on a healthy node misses nothing.
-    let is_involved = |node| slot.before.is_none() || slot.before != slot.after || slot.before == Some(node);
+    let is_involved = |node| slot.before == Some(node) || has_moved(history, slot);
     if impaired_at(history, &history.suspension, slot.at_ms).is_some_and(is_involved) {
         return Some(Allowance::Stall);
     }
