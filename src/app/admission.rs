@@ -38,6 +38,8 @@ const LOG_AFTER: Duration = Duration::from_secs(2);
 const STALENESS_INTERVAL: Duration = Duration::from_millis(500);
 /// How often it compares a failing discovery with those of its peers.
 const STALENESS_COMPARE_INTERVAL: Duration = Duration::from_secs(5);
+/// The number of components that `/-/ready` names.
+const MAX_REASONS: usize = 3;
 /// The cause while a first refresh is running.
 const NO_RESULT: &str = "no result yet";
 
@@ -176,7 +178,7 @@ impl Admission {
             }
             let peers = self.working_peers();
             if !peers.is_empty() && Instant::now() >= next_comparison {
-                self.phase.set_waiting(Some(waiting_reason(*obstacle, component, cause)));
+                self.phase.set_waiting(Some(waiting_reasons(&incomplete)));
                 if !self.is_behind(&peers, &incomplete).await {
                     tracing::info!(
                         component_id = component,
@@ -255,7 +257,21 @@ impl Admission {
     }
 }
 
-/// Returns the reason that `/-/ready` reports.
+/// Returns the reasons that `/-/ready` reports: one for each failed component, or else the first pending one.
+fn waiting_reasons(incomplete: &[IncompleteDiscovery]) -> String {
+    let mut reported: Vec<_> = incomplete.iter().filter(|discovery| discovery.cause != NO_RESULT).collect();
+    reported.dedup_by_key(|discovery| &discovery.component);
+    reported.truncate(MAX_REASONS);
+    if reported.is_empty() {
+        reported.extend(incomplete.first());
+    }
+
+    let reasons = reported
+        .iter()
+        .map(|discovery| waiting_reason(discovery.obstacle, &discovery.component, &discovery.cause));
+    reasons.collect::<Vec<_>>().join("; ")
+}
+
 fn waiting_reason(obstacle: Obstacle, component: &str, cause: &str) -> String {
     match obstacle {
         Obstacle::Discovery => format!(

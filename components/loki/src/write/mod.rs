@@ -150,9 +150,10 @@ impl Writer for Write {
         request_metrics.tenant(loki.default_tenant()).initialize();
 
         let prober = loki.clone();
-        let transfer = transfer.map(|transfer| {
-            transfer.with_probe(ProbeCoverage::Partial, move |tenant| prober.clone().probe(tenant))
-        });
+        let coverage =
+            if loki.options.tenant.is_some() { ProbeCoverage::Complete } else { ProbeCoverage::Partial };
+        let transfer = transfer
+            .map(|transfer| transfer.with_probe(coverage, move |tenant| prober.clone().probe(tenant)));
         let delivery = QueuedEndpoint::new(opened.start(loki, &Handle::current()), transfer, metrics);
         Ok(StartedEndpoint { delivery, consumer: Arc::new(QueueInput(queue, request_metrics)) })
     }

@@ -212,12 +212,18 @@ pub struct LoadBalancing {
     resolver: Resolver,
     resolver_metrics: ResolverMetrics,
     running: Option<RunningExporter>,
+    /// Keeps a starting node from becoming ready before the backends exist and can be probed.
+    admission: Option<cluster::DiscoveryStatus>,
 }
 
 struct RunningExporter {
     control: InstanceControl,
     task: JoinHandle<Result<(), RunError>>,
 }
+
+/// How long a starting node waits for its first backends. They may be the nodes of its own cluster, which
+/// resolve only once they are ready.
+const FIRST_RESOLUTION_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl Component for LoadBalancing {
     const NAME: &'static str = BalancedExporter::NAME;
@@ -240,12 +246,22 @@ impl Component for LoadBalancing {
         let exports = Exports { input: receiver.clone() };
         let resolver_metrics = ResolverMetrics::new(setup.metrics()).map_err(BuildError::new)?;
         let resolver = Resolver::new(&arguments.resolver, resolver_metrics.clone());
-        Ok((Self { arguments, receiver, resolver, resolver_metrics, running: None }, exports))
+
+        let admission =
+            setup.services().get::<cluster::Cluster>().map(|cluster| cluster.discovery_status(setup.id()));
+        admission.iter().for_each(cluster::DiscoveryStatus::probing);
+        Ok((Self { arguments, receiver, resolver, resolver_metrics, running: None, admission }, exports))
     }
 
     async fn run(mut self, mut context: Context<Self>) -> Result<(), RunError> {
         let mut health_ticks = tokio::time::interval(Duration::from_secs(1));
+        let started = tokio::time::Instant::now();
+
         loop {
+            if self.running.is_some() || started.elapsed() >= FIRST_RESOLUTION_TIMEOUT {
+                self.admission = None;
+            }
+
             tokio::select! {
                 event = context.next() => match event {
                     Event::Update(arguments) => {

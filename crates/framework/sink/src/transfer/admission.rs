@@ -85,6 +85,10 @@ impl<P: Payload> Transfers<P> {
                 continue;
             }
 
+            // A new tenant can come with a token that the probes of the peers do not match.
+            if endpoint.queue.upgrade().is_some_and(|queue| queue.status().delivered_at.is_some()) {
+                return;
+            }
             let Some(own) = endpoint.admission_failure(&Reference::default()).await else { return };
 
             // Once a peer has done better, a later outage does not clear this node.
