@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use super::Driver;
 use crate::continuation::EndedTarget;
+use crate::engine::Ownership;
 use crate::engine::entry::ScheduleEntry;
 use crate::engine::ids::{ClaimKey, TargetId};
 use crate::target::Target;
@@ -37,14 +38,17 @@ impl Driver {
         }
     }
 
-    /// Returns whether `target` has the ID of another endpoint, whose series a third one may share. Without a
-    /// third one, the target inherits the state, and its first scrape ends the series that it lacks.
+    /// Returns whether `target` has the ID of another endpoint, and cannot simply inherit its state and end the
+    /// series that it lacks: another node may scrape it, or a third target may share those series.
     fn replaces_sibling(&self, target: &Target) -> bool {
         let Some(entry) = self.entries.get(&TargetId::of(target)) else { return false };
         let ended = EndedTarget::new(&entry.target);
+        if ended.is_continued_by(target) {
+            return false;
+        }
 
-        !ended.is_continued_by(target)
-            && self.shared.current.lock().builder.continuing_targets(&ended).len() > 1
+        self.job.config.ownership == Ownership::Assigned
+            || self.shared.current.lock().builder.continuing_targets(&ended).len() > 1
     }
 
     fn insert_renumbered(&mut self, mut entry: ScheduleEntry, old: TargetId, new: TargetId) {
