@@ -77,6 +77,7 @@ alloy:
   # Without the preset, the container runs as root, like Alloy's, unless you set a user. The image's default user is 473.
   securityContext: {} # runAsUser 0; no capabilities, read-only file system
   # The collector detects limits.memory and sheds load near it (docs/operate/memory.md).
+  # If you set only requests, the preset limits memory to the request, and to at least 512Mi. `limits: {}` prevents that.
   resources: {} # none; 250m of CPU, 512Mi of memory
   lifecycle: {} # none; 5 s preStop sleep if extraPorts is set
 

@@ -30,6 +30,14 @@ values.yaml and get their default here.
 {{- end -}}
 {{- end -}}
 
+{{- /* Without a limit, the memory budget would be that of the whole machine. */ -}}
+{{- $resources := .Values.alloy.resources -}}
+{{- if and .Values.preset (not (hasKey $resources "limits")) -}}
+{{- $request := dig "requests" "memory" "0" $resources | toString -}}
+{{- $isSmall := regexMatch "^(0|([0-9]{1,2}|[1-4][0-9]{2}|50[0-9])Mi?)$" $request -}}
+{{- $_ := set $resources "limits" (dict "memory" (ternary "512Mi" (dig "requests" "memory" "" $resources) $isSmall)) -}}
+{{- end -}}
+
 {{- include "collector.check" . -}}
 {{- end -}}
 
