@@ -205,6 +205,7 @@ impl App {
         let code = match self.load(&controller, &source).await {
             Err(code) => code,
             Ok(()) => {
+                self_telemetry::budget::check_limit();
                 gate.sync_with_config(&controller);
                 self.data.spawn(gate.watch_config(controller.clone()));
                 self.admit(&api);

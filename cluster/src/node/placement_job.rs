@@ -88,6 +88,9 @@ impl PlacementSnapshot {
                 key.zone = zones.get(&key.key).and_then(|zone| node_zones.get(zone)).cloned();
             }
         }
+
+        let claims = ::memory::budget().claim_totals();
         Report::new(&self.table, self.proposal.nodes_hash(), Some(&self.zone), keys, limit)
+            .with_utilization(claims.demand as f64 / claims.capacity.max(1) as f64)
     }
 }

@@ -1,5 +1,6 @@
 //! Shared code of the Azure and Google Cloud exporters: requests with retries, and a set of unique series.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant, SystemTime};
 
@@ -9,6 +10,7 @@ use delivery::{Backoff, retry_after};
 use http::header::{CONTENT_TYPE, RETRY_AFTER};
 use http::{Method, Request, StatusCode};
 use http_body_util::Full;
+use memory::{Exhausted, Reservation};
 use net::{Client, ClientOptions, CloudAuthConfig, HttpClientConfig, ProxyConfig, read_body};
 use serde_json::Value;
 use url::Url;
@@ -149,13 +151,25 @@ pub(crate) fn items(value: &Value) -> &[Value] {
 }
 
 /// The series of one scrape. A series that is added again replaces its earlier value.
-#[derive(Default)]
-pub(crate) struct SeriesSet(BTreeMap<String, SeriesFamily>);
+pub(crate) struct SeriesSet {
+    families: BTreeMap<String, SeriesFamily>,
+    /// After an error, the set is empty and stays so. A partial result would give wrong sums.
+    reservation: Result<Reservation, Exhausted>,
+}
+
+impl Default for SeriesSet {
+    fn default() -> Self {
+        Self { families: BTreeMap::new(), reservation: Ok(memory::budget().empty_reservation()) }
+    }
+}
+
+/// Labels in the order of their names. A list takes a fraction of the memory of a map.
+type LabelList = Vec<(Cow<'static, str>, String)>;
 
 struct SeriesFamily {
     help: String,
     kind: Kind,
-    series: BTreeMap<LabelMap, (Option<i64>, Points)>,
+    series: BTreeMap<LabelList, (Option<i64>, Points)>,
 }
 
 impl SeriesSet {
@@ -169,21 +183,51 @@ impl SeriesSet {
         timestamp: Option<i64>,
         points: Points,
     ) {
+        labels.retain(|_, value| !value.is_empty());
+        let Ok(reservation) = &mut self.reservation else { return };
+
+        // The response and its scrape need about as much memory again.
+        let bytes = reservation.bytes() + series_bytes(&name, &labels, &points);
+        if let Err(error) = memory::budget().admit_growth(0, bytes).and_then(|()| reservation.resize(bytes)) {
+            self.reservation = Err(error);
+            self.families.clear();
+            return;
+        }
+
         let new_family = || SeriesFamily { help: help.to_owned(), kind, series: BTreeMap::new() };
-        let family = self.0.entry(name).or_insert_with(new_family);
+        let family = self.families.entry(name).or_insert_with(new_family);
         if family.kind == kind {
-            labels.retain(|_, value| !value.is_empty());
+            let labels = labels.into_iter().map(|(name, value)| (name.into(), value)).collect();
             family.series.insert(labels, (timestamp, points));
         }
     }
 
-    pub(crate) fn write(self, families: &mut Families) {
-        for (name, SeriesFamily { help, kind, series }) in self.0 {
-            let family = families.family(name, help, kind);
-            for (labels, (timestamp, points)) in series {
-                let labels = labels.into_iter().map(|(name, value)| (name.into(), value)).collect();
-                family.metrics.push(Metric { labels, timestamp, points });
-            }
-        }
+    /// Fails if the series have exceeded the memory budget, so that further requests are useless.
+    pub(crate) fn check(&self) -> Result<(), String> {
+        self.reservation.as_ref().map(drop).map_err(|error| format!("too many series: {error}"))
     }
+
+    pub(crate) fn write(self, families: &mut Families) -> Result<(), String> {
+        self.check()?;
+
+        for (name, SeriesFamily { help, kind, series }) in self.families {
+            let metrics =
+                series.into_iter().map(|(labels, (timestamp, points))| Metric { labels, timestamp, points });
+            families.family(name, help, kind).metrics.extend(metrics);
+        }
+        Ok(())
+    }
+}
+
+/// Estimates the memory of a series in a [`SeriesSet`], and of its lines in the response to the scrape.
+fn series_bytes(name: &str, labels: &LabelMap, points: &Points) -> usize {
+    const SERIES_BYTES: usize = 160;
+    const LABEL_BYTES: usize = 64;
+
+    let text: usize = labels.iter().map(|(name, value)| name.len() + value.len()).sum();
+    let lines = match points {
+        Points::Single(_) => 1,
+        Points::Distribution { parts, .. } => parts.len() + 2,
+    };
+    SERIES_BYTES + LABEL_BYTES * labels.len() + text + lines * (name.len() + text)
 }

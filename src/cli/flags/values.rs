@@ -11,10 +11,14 @@ pub fn go_bool(text: &str) -> Result<bool, String> {
 
 /// A size in bytes with an optional unit: `1048576`, `256MiB`, `1GB`.
 pub fn byte_size(text: &str) -> Result<u64, String> {
-    const UNITS: [(&str, u64); 8] = [
+    const UNITS: [(&str, u64); 11] = [
         ("KiB", 1 << 10),
         ("MiB", 1 << 20),
         ("GiB", 1 << 30),
+        // The spelling of Kubernetes.
+        ("Ki", 1 << 10),
+        ("Mi", 1 << 20),
+        ("Gi", 1 << 30),
         ("KB", 1_000),
         ("MB", 1_000_000),
         ("GB", 1_000_000_000),

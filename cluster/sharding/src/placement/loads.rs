@@ -30,6 +30,8 @@ const MAX_MOVES_PER_NODE: usize = 1024;
 /// The number of nodes in a zone that may be unable to accept a node's keys before the zone is skipped, on
 /// the assumption that it has replicas of all of them.
 const MAX_ATTEMPTS_PER_ZONE: usize = 4;
+/// A node receives keys up to this percentage of its capacity, so that they do not move on at once.
+const FILL_PERCENT: u64 = 90;
 
 /// A key, with the node that should hold it.
 pub(super) struct PlacedKey<'a> {
@@ -67,6 +69,8 @@ pub(super) struct Loads<'a> {
     /// Items of each node by weight.
     pub(super) items_by_weight: Vec<BTreeSet<(u64, usize)>>,
     pub(super) loads: Vec<u64>,
+    /// See [`Report::capacity`].
+    capacities: Vec<u64>,
     /// Nodes excluded from rebalancing because too little is known about the keys that they hold or could
     /// hold.
     excluded: Vec<bool>,
@@ -152,6 +156,7 @@ impl<'a> Loads<'a> {
             rebalancing: vec![false; loads.len()],
             items_by_weight: sorted,
             loads,
+            capacities: reports.iter().map(|report| report.capacity.unwrap_or(u64::MAX)).collect(),
             giant_threshold: giant_threshold.max(1),
             giants,
             level: 0,
@@ -165,6 +170,12 @@ impl<'a> Loads<'a> {
     /// Moves keys until all nodes have their share or no move helps. This terminates because each move
     /// reduces a sum of squares, first of the giants and then of the loads.
     pub(super) fn rebalance(&mut self, planner_state: &PlannerState) {
+        for node in 0..self.loads.len() {
+            while let Some((item, to)) = self.next_beyond_capacity(node, planner_state) {
+                self.transfer(item, to);
+            }
+        }
+
         while let Some((item, to)) = self.next_giant(planner_state) {
             self.transfer(item, to);
         }
@@ -224,6 +235,21 @@ impl<'a> Loads<'a> {
 
     fn percent(&self, percent: u64) -> u64 {
         self.level * percent / 100
+    }
+
+    /// Returns the weight that a node can still receive.
+    fn spare_capacity(&self, node: usize) -> u64 {
+        (self.capacities[node] / 100 * FILL_PERCENT).saturating_sub(self.loads[node])
+    }
+
+    /// Returns an item and its destination if `from` lacks memory that another node has.
+    fn next_beyond_capacity(&self, from: usize, planner_state: &PlannerState) -> Option<(usize, usize)> {
+        if self.loads[from] <= self.capacities[from] || !self.may_move_keys(from) {
+            return None;
+        }
+
+        let others = self.eligible().filter(|to| *to != from).map(|to| (self.loads[to], 0, to));
+        self.find_new_owner(others, |to| self.heaviest(from, to, 1..=self.spare_capacity(to), planner_state))
     }
 
     /// Returns a giant and its destination if a node has several giants that together exceed a share.
@@ -337,8 +363,8 @@ impl<'a> Loads<'a> {
         self.items_by_weight[node].range((end.min(*weights.start()), 0)..(end, 0)).map(|(_, item)| *item)
     }
 
-    /// Returns whether a node may receive an item: it is not known to lack the key, and the replicas stay as
-    /// far apart as before.
+    /// Returns whether a node may receive an item: it has the capacity, it is not known to lack the key, and the
+    /// replicas stay as far apart as before.
     pub(super) fn accepts(&self, to: usize, item: &PlacedKey<'_>, planner_state: &PlannerState) -> bool {
         let replicas_in_zone = |node: usize| {
             self.siblings(item).filter(|other| self.proposal.in_same_zone(*other, node)).count()
@@ -347,6 +373,7 @@ impl<'a> Loads<'a> {
             || (self.siblings(item).all(|other| other != to)
                 && replicas_in_zone(to) <= replicas_in_zone(item.node));
         keeps_replicas_apart
+            && item.weight <= self.spare_capacity(to)
             && !planner_state.lacks_key(item.domain, item.key, &self.proposal.ring().nodes()[to])
     }
 

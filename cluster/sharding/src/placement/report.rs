@@ -41,6 +41,8 @@ pub struct Report {
     pub rest: u64,
     /// Whether the report includes key zones. Earlier releases omit them.
     pub includes_zones: bool,
+    /// The highest load that fits into the node's memory, if that is known. Earlier releases omit it.
+    pub capacity: Option<u64>,
 }
 
 impl Report {
@@ -70,7 +72,14 @@ impl Report {
             unlisted_weight = others.drain(limit..).filter_map(|key| key.weight).sum();
         }
         listed.append(&mut others);
-        Self { version: table.version(), nodes, keys: listed, rest: unlisted_weight, includes_zones: true }
+        Self {
+            version: table.version(),
+            nodes,
+            keys: listed,
+            rest: unlisted_weight,
+            includes_zones: true,
+            capacity: None,
+        }
     }
 
     /// Returns whether the report appears to omit unmeasured keys, so that the node's load is unknown. This
@@ -86,6 +95,15 @@ impl Report {
     /// Returns the total measured weight of the node's keys.
     pub fn load(&self) -> u64 {
         self.keys.iter().filter_map(|key| key.weight).sum::<u64>() + self.rest
+    }
+
+    /// Derives the capacity from the share of its memory for keys that the node needs now.
+    #[must_use]
+    pub fn with_utilization(self, utilization: f64) -> Self {
+        let load = self.load();
+        let is_known = utilization >= 1.0 || utilization > 0.0 && load > 0;
+
+        Self { capacity: is_known.then(|| (load as f64 / utilization) as u64), ..self }
     }
 
     /// Encodes the report.
@@ -114,6 +132,7 @@ impl Report {
             rest: self.rest,
             zones,
             tells_zones: self.includes_zones,
+            capacity: self.capacity,
         }
         .encode_to_vec()
     }
@@ -147,6 +166,7 @@ impl Report {
             keys,
             rest: wire.rest,
             includes_zones: wire.tells_zones,
+            capacity: wire.capacity,
         })
     }
 }
@@ -168,6 +188,8 @@ mod wire {
         pub(super) zones: Vec<String>,
         #[prost(bool, tag = "7")]
         pub(super) tells_zones: bool,
+        #[prost(uint64, optional, tag = "8")]
+        pub(super) capacity: Option<u64>,
     }
 
     #[derive(Clone, PartialEq, Eq, prost::Message)]
@@ -211,6 +233,7 @@ mod tests {
             keys,
             rest: 11,
             includes_zones: true,
+            capacity: Some(12),
         };
         assert_eq!(Report::decode(&report.encode()), Some(report));
         assert_eq!(Report::decode(b"\x07"), None);

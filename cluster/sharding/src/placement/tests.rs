@@ -27,6 +27,7 @@ struct Cluster {
     zones: BTreeMap<Name, Name>,
     /// Keys are spread evenly over these.
     key_zones: Vec<Name>,
+    capacities: BTreeMap<Name, u64>,
 }
 
 fn domain() -> Name {
@@ -63,6 +64,7 @@ impl Cluster {
             planner_state: PlannerState::default(),
             zones: BTreeMap::new(),
             key_zones: Vec::new(),
+            capacities: BTreeMap::new(),
         }
     }
 
@@ -111,7 +113,9 @@ impl Cluster {
         }
         held.into_iter()
             .map(|(node, keys)| {
-                Report::new(&self.table, 0, self.zones.get(&node).map(|zone| &**zone), keys, limit)
+                let report =
+                    Report::new(&self.table, 0, self.zones.get(&node).map(|zone| &**zone), keys, limit);
+                Report { capacity: self.capacities.get(&node).copied(), ..report }
             })
             .collect()
     }
@@ -467,4 +471,24 @@ fn planner_keeps_replicas_on_different_nodes() {
         table = plan.table;
     }
     panic!("the cluster did not converge");
+}
+
+#[test]
+fn keys_leave_a_node_without_memory_only_for_nodes_that_have_some() {
+    for (percentages, all_fit) in [([5, 60, 60], true), ([10, 20, 200], true), ([5, 30, 50], false)] {
+        let mut cluster = Cluster::new(3, weight_mix(1500, 1), 0);
+        cluster.converge();
+        let before = cluster.loads();
+        let total: u64 = before.values().sum();
+
+        cluster.capacities = (0..).map(name).zip(percentages.map(|percent| total / 100 * percent)).collect();
+        cluster.converge();
+
+        for (node, load) in cluster.loads() {
+            assert!(
+                load <= cluster.capacities[&node] || !all_fit && load <= before[&node],
+                "{percentages:?}: {node}"
+            );
+        }
+    }
 }

@@ -131,12 +131,12 @@ impl Exporter for Azure {
                 failures += 1;
                 first_error = first_error.or(Some(error));
             }
+            output.check()?;
         }
         if let Some(error) = first_error {
             families.report_error(format!("{failures} of {total} metric queries failed: {error}"));
         }
-        output.write(families);
-        Ok(())
+        output.write(families)
     }
 }
 

@@ -124,8 +124,7 @@ impl Exporter for Gcp {
                 families.report_error(error);
             }
         }
-        output.into_inner().write(families);
-        Ok(())
+        output.into_inner().write(families)
     }
 }
 
@@ -165,6 +164,8 @@ impl Gcp {
         deadline: Instant,
         output: &Mutex<SeriesSet>,
     ) -> Result<(), String> {
+        output.lock().check()?;
+
         let arguments = &self.arguments;
         let metric_type = text(&descriptor["type"]);
         let mut filter = self.filter(project, &format!("metric.type={metric_type:?}"));

@@ -79,7 +79,7 @@ fn changed_delta_total_gets_a_newer_timestamp() {
         let (mut output, mut families) = (SeriesSet::default(), Families::default());
         // A later start makes the series idle, which advances its timestamp.
         deltas.write(Instant::now() + Duration::from_secs(1), &mut output);
-        output.write(&mut families);
+        output.write(&mut families).unwrap();
         families.into_text().split_whitespace().next_back().unwrap().parse::<i64>().unwrap()
     };
     // Both points precede the start of this minute, which becomes the timestamp of the idle series.

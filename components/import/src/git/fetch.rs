@@ -21,6 +21,8 @@ use super::transport::Transport;
 
 /// The maximum size of one decompressed object.
 const MAX_OBJECT_BYTES: usize = 512 << 20;
+/// An object may have the memory limit divided by this at any usage.
+const GUARANTEED_DIVISOR: usize = 32;
 /// The capabilities to request if the server has them. Azure DevOps rejects clients without `multi_ack`
 /// (<https://github.com/go-git/go-git/issues/64>), which changes nothing for a client without commits.
 const CAPABILITIES: [&str; 6] =
@@ -110,7 +112,7 @@ pub(super) fn fetch(
     create(dir)?;
     let options = PackOptions {
         thread_limit: Some(1),
-        alloc_limit_bytes: Some(MAX_OBJECT_BYTES),
+        alloc_limit_bytes: Some(max_object_bytes()),
         ..PackOptions::default()
     };
     let written = Bundle::write_to_directory(
@@ -125,9 +127,17 @@ pub(super) fn fetch(
     written.map(drop).map_err(|error| server_error.take().unwrap_or_else(|| describe(error)))
 }
 
+/// Returns the size of the largest object that can be inflated now. Indexing a pack inflates all of them.
+fn max_object_bytes() -> usize {
+    let budget = memory::budget();
+    let available = budget.capacity_for_growth().min(budget.max_reservation());
+
+    available.max(budget.share(GUARANTEED_DIVISOR)).min(MAX_OBJECT_BYTES)
+}
+
 /// Returns options that ignore the environment and the system's and user's Git configuration.
 fn isolated() -> gix::open::Options {
-    let limit = format!("gitoxide.objects.allocLimit={MAX_OBJECT_BYTES}");
+    let limit = format!("gitoxide.objects.allocLimit={}", max_object_bytes());
     gix::open::Options::isolated().config_overrides([limit])
 }
 

@@ -33,6 +33,8 @@ use status::Status;
 const TICK: Duration = Duration::from_millis(250);
 /// Status updates and requests that only poll a peer's progress happen once in this many ticks.
 const SLOW_TICKS: u64 = 4;
+/// Up to the memory limit divided by this, other state does not keep a component from adding groups.
+const SMALL_STATE_DIVISOR: usize = 32;
 /// How long a node that exits tries to deliver its partials.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a removed component waits for other nodes to take its partitions: 5 s for nodes that still have
@@ -173,7 +175,7 @@ impl Aggregate {
         let now = self.shared.now();
         self.shared.check_members();
         let mut aggregator = self.shared.aggregator.lock();
-        aggregator.set_has_memory(memory::budget().admits_state());
+        aggregator.set_has_memory(has_memory_for_groups());
         aggregator.tick(now);
         let is_delivered = aggregator.is_delivered();
         drop(aggregator);
@@ -252,4 +254,17 @@ impl Aggregate {
             tracing::warn!(%directory, %error, "failed to store the aggregation state; totals will reset");
         }
     }
+}
+
+/// Returns whether the current component may add groups. Closing a window takes about half as much memory again
+/// as they do.
+fn has_memory_for_groups() -> bool {
+    let budget = memory::budget();
+    let own = attribution::Account::current().usage().live_bytes as usize;
+    if own <= budget.share(SMALL_STATE_DIVISOR) {
+        return budget.admits_state();
+    }
+
+    let used = budget.used().saturating_sub(budget.charged(memory::ChargeKind::Cache));
+    used + own / 2 < budget.percent(memory::Pressure::Backpressure.threshold())
 }

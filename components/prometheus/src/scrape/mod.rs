@@ -1,6 +1,7 @@
 //! `prometheus.scrape`: scrapes all targets or, in a cluster, those assigned to this node. The `scrape` crate
 //! does the scraping and the cluster assigns ownership. This module connects the two.
 
+mod allowance;
 mod arguments;
 mod checks;
 mod continuation;
@@ -53,6 +54,7 @@ pub struct Scrape {
     /// The component's registration in the claim directory; `None` outside a cluster.
     pool: Option<Arc<PoolRegistration>>,
     local_exporters: LocalExporters,
+    allowance: allowance::Allowance,
     /// One replica without clustering, otherwise `replication_factor` replicas.
     replicas: Vec<Replica>,
     /// Removed replicas that are shutting down.
@@ -93,6 +95,7 @@ impl Component for Scrape {
             metrics,
             pool: PoolRegistration::register(setup),
             local_exporters: LocalExporters::default(),
+            allowance: allowance::Allowance::new(),
             replicas: Vec::new(),
             stopping_replicas: JoinSet::new(),
             update_error: None,
@@ -115,7 +118,7 @@ impl Component for Scrape {
                     }
                 },
                 (rank, event) = replica::next_claim_event(&mut self.replicas) => self.replicas[rank].handle_event(event),
-                _ = ticks.tick() => self.report_health(context.setup()),
+                _ = ticks.tick() => self.tick(context.setup()),
             }
         };
         self.shutdown(stop).await;
@@ -138,7 +141,7 @@ impl Scrape {
     fn apply_targets(&mut self, setup: &Setup) {
         let is_clustered = self.arguments.clustering.as_ref().is_some_and(|clustering| clustering.enabled);
         self.local_exporters.check(&self.arguments, is_clustered && self.pool.is_some(), setup);
-        let targets = &self.arguments.targets;
+        let targets = &self.allowance.admit(&self.arguments, setup);
         self.replicas.iter_mut().for_each(|replica| replica.apply_targets(targets));
     }
 
@@ -181,6 +184,13 @@ impl Scrape {
         Ok(())
     }
 
+    fn tick(&mut self, setup: &Setup) {
+        if self.allowance.is_outdated(&self.arguments, setup) {
+            self.apply_targets(setup);
+        }
+        self.report_health(setup);
+    }
+
     fn debug_info(&self, setup: &Setup) -> debug::DebugInfo {
         debug::info(self.replicas.iter().map(|replica| &*replica.engine), &self.arguments.job(setup.id()))
     }
@@ -195,10 +205,11 @@ impl Scrape {
         let overviews: Vec<JobOverview> =
             self.replicas.iter().map(|replica| replica.engine.overview()).collect();
         let local = || self.local_exporters.warning().map(|problem| format!("scraping, but {problem}"));
+        let omitted = self.allowance.report(&self.arguments);
         let update_failure = self.update_error.clone().map(|error| (HealthCause::Other, error));
         match update_failure.or_else(|| overviews.iter().find_map(failure)) {
             Some((cause, error)) => setup.health().unhealthy_because(cause, error),
-            None => match overviews.iter().find_map(degraded_message).or_else(local) {
+            None => match omitted.or_else(|| overviews.iter().find_map(degraded_message)).or_else(local) {
                 Some(message) => setup.health().degraded(message),
                 // Not degraded, because an empty list is the way to check targets without sending data.
                 None if self.arguments.forward_to.is_empty() => {

@@ -2,6 +2,10 @@
 
 use scrape::FailureKind;
 
+/// The advice for a lack of memory.
+pub(crate) const MEMORY: &str =
+    "Raise the container's memory limit or --memory.limit, add nodes to the cluster, or reduce the load.";
+
 /// Returns the advice for a scrape failure.
 pub(crate) const fn for_scrape(kind: FailureKind) -> &'static str {
     match kind {
@@ -12,6 +16,7 @@ pub(crate) const fn for_scrape(kind: FailureKind) -> &'static str {
         FailureKind::SlowResponse => {
             "The target responds too slowly. Raise scrape_timeout, or reduce the metrics that it exposes."
         }
+        FailureKind::Yielded => MEMORY,
         FailureKind::LimitExceeded => {
             "Raise this limit in the component, or drop unneeded metrics at the target."
         }

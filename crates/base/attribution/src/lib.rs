@@ -85,6 +85,11 @@ impl Account {
         ACCOUNTS.lock().get(id).copied()
     }
 
+    /// Returns the account of the component that has the most live memory.
+    pub fn largest() -> Option<Self> {
+        ACCOUNTS.lock().values().copied().max_by_key(|account| account.usage().live_bytes)
+    }
+
     /// Returns the account that the calling thread is working for.
     #[inline]
     pub fn current() -> Self {

@@ -1,16 +1,22 @@
-//! The limit, the measured usage and reservations.
+//! The limit, the measured usage, and what may grow at that usage.
 
-use std::fmt;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicU8, AtomicU64, AtomicUsize};
 
-use crate::Pressure;
+use parking_lot::Mutex;
+
+use crate::claims::Ledger;
+use crate::restrictions::Restrictions;
+use crate::{ChargeKind, Exhausted, Pressure};
 
 /// The limit until [`Budget::set_limit`] is called. It is fixed so that tests do not depend on the machine.
 const INITIAL_LIMIT: usize = 8_usize.saturating_mul(1 << 30);
 
-/// A reservation of at most the limit divided by this is small.
-const SMALL_DIVISOR: usize = 256;
+/// Caches stop growing at this usage, in percent of the limit.
+const MAX_CACHING_PERCENT: u8 = 60;
+/// The most that long-lived memory may use, in percent of the limit. Backpressure does not free it, so this
+/// is below the usage at which backpressure ends.
+pub(crate) const MAX_STATE_PERCENT: u8 = 75;
 
 static PROCESS: Budget = Budget::new(INITIAL_LIMIT);
 
@@ -24,13 +30,14 @@ pub fn budget() -> &'static Budget {
 pub struct Budget {
     limit: AtomicUsize,
     used: AtomicUsize,
-    reserved: AtomicUsize,
+    pub(crate) reserved: AtomicUsize,
     /// The part of `reserved` that `used` is assumed to include.
-    measured_reserved: AtomicUsize,
-    /// The estimated size of the state that all components retain.
-    state: AtomicUsize,
+    pub(crate) measured_reserved: AtomicUsize,
+    pub(crate) charges: [AtomicUsize; ChargeKind::COUNT],
     pressure: AtomicU8,
-    rejections: AtomicU64,
+    pub(crate) rejections: AtomicU64,
+    pub(crate) claims: Mutex<Ledger>,
+    pub(crate) restrictions: Mutex<Restrictions>,
 }
 
 impl Budget {
@@ -41,9 +48,11 @@ impl Budget {
             used: AtomicUsize::new(0),
             reserved: AtomicUsize::new(0),
             measured_reserved: AtomicUsize::new(0),
-            state: AtomicUsize::new(0),
+            charges: [const { AtomicUsize::new(0) }; ChargeKind::COUNT],
             pressure: AtomicU8::new(Pressure::Normal as u8),
             rejections: AtomicU64::new(0),
+            claims: Mutex::new(Ledger::new()),
+            restrictions: Mutex::new(Restrictions::new()),
         }
     }
 
@@ -60,6 +69,11 @@ impl Budget {
     /// Returns the limit divided by `divisor`.
     pub fn share(&self, divisor: usize) -> usize {
         self.limit() / divisor.max(1)
+    }
+
+    /// Returns a percentage of the limit.
+    pub fn percent(&self, percent: u8) -> usize {
+        (self.limit() as u128 * u128::from(percent) / 100) as usize
     }
 
     /// Returns the last measured usage in bytes.
@@ -83,11 +97,17 @@ impl Budget {
         Pressure::ALL.get(index).copied().unwrap_or(Pressure::ShedScrapes)
     }
 
-    /// Records a measurement of the memory in use and updates the pressure level.
-    pub fn observe(&self, used: usize) {
+    /// Records a measurement of the process's own memory and updates the pressure level.
+    pub fn observe(&self, measured: usize) {
+        let used = measured.saturating_add(self.charged(ChargeKind::Kernel));
         self.used.store(used, Relaxed);
         self.measured_reserved.store(self.reserved(), Relaxed);
         self.pressure.store(self.pressure().next(used, self.limit()) as u8, Relaxed);
+    }
+
+    /// Adds memory that has just been allocated to the usage, until the next measurement includes it.
+    pub fn anticipate(&self, bytes: usize) {
+        self.used.fetch_add(bytes, Relaxed);
     }
 
     /// Returns whether new long-lived state, such as a series or a cache entry, may be created.
@@ -95,203 +115,68 @@ impl Budget {
         self.pressure() < Pressure::RejectState
     }
 
-    /// Returns the estimated size of the state that all components retain.
-    pub fn state_bytes(&self) -> usize {
-        self.state.load(Relaxed)
+    /// Like [`Self::admits_state`], for state that is large enough to cause backpressure.
+    pub fn admits_large_state(&self) -> bool {
+        self.admits_state() && self.used_without_caches() < self.percent(MAX_STATE_PERCENT)
     }
 
-    /// Records that an entry of component state changed its size from `old` to `new` bytes.
-    pub fn resize_state(&self, old: usize, new: usize) {
-        if new >= old {
-            self.state.fetch_add(new - old, Relaxed);
-        } else {
-            self.state.fetch_sub(old - new, Relaxed);
+    /// Returns what a cache may do. Caches yield first, because that costs only CPU time.
+    pub fn cache_policy(&self) -> CachePolicy {
+        match self.projected_usage() {
+            used if used < self.percent(MAX_CACHING_PERCENT) => CachePolicy::Grow,
+            used if used < self.percent(Pressure::Spill.threshold()) => CachePolicy::Keep,
+            used if used < self.percent(Pressure::Backpressure.threshold()) => CachePolicy::Shrink,
+            _ => CachePolicy::Clear,
         }
     }
 
-    /// Returns whether sources may accept more data.
-    pub fn admits_input(&self) -> bool {
-        self.pressure() < Pressure::Backpressure
+    /// Returns the usage once the running scrapes have finished, which may copy their new series.
+    pub fn projected_usage(&self) -> usize {
+        let new_series = self.charged(ChargeKind::NewSeries);
+        self.used().max(new_series).saturating_add(new_series)
     }
 
-    /// Returns the size of the largest reservation that an idle process grants.
-    pub fn max_reservation(&self) -> usize {
-        self.share(2)
+    /// Returns by how much a list of targets, objects or files may grow. Caches and series yield to it, but the
+    /// latter only in the course of a scrape interval.
+    pub fn capacity_for_growth(&self) -> usize {
+        let lasting = self.unclaimed().saturating_sub(self.reserved());
+        let eventually = self.percent(MAX_STATE_PERCENT).saturating_sub(lasting);
+
+        eventually
+            .min(self.percent(Pressure::ShedScrapes.threshold()).saturating_sub(self.used_without_caches()))
     }
 
-    /// Returns the size up to which a reservation may use the headroom that larger ones must leave.
-    pub fn small_reservation(&self) -> usize {
-        self.share(SMALL_DIVISOR)
-    }
-
-    /// Reserves `bytes` for a buffer of work in flight.
+    /// Checks that such a list may grow from `old` to `new` bytes. A small list always may.
     ///
     /// # Errors
-    ///
-    /// Fails if all reservations would exceed half of the limit, or if usage would exceed 90% of the limit.
-    /// For a small reservation the bounds are 5/8 and 95%, so large work cannot starve small work.
-    pub fn reserve(&'static self, bytes: usize) -> Result<Reservation, Exhausted> {
-        let mut reservation = self.empty_reservation();
-        reservation.resize(bytes)?;
-        Ok(reservation)
+    /// Fails if the growth exceeds [`Self::capacity_for_growth`].
+    pub fn admit_growth(&self, old: usize, new: usize) -> Result<(), Exhausted> {
+        let growth = new.saturating_sub(old);
+        let fits = growth == 0 || new <= self.small_reservation() || growth <= self.capacity_for_growth();
+
+        if fits { Ok(()) } else { Err(self.reject(growth)) }
     }
 
-    /// Returns a reservation of zero bytes.
-    pub fn empty_reservation(&'static self) -> Reservation {
-        Reservation { budget: self, bytes: 0 }
+    pub(crate) fn used_without_caches(&self) -> usize {
+        self.used().saturating_sub(self.charged(ChargeKind::Cache))
     }
 
-    /// Adds `growth` to a reservation whose new size is `size`.
-    fn grow(&self, growth: usize, size: usize) -> Result<(), Exhausted> {
-        let limit = self.limit();
-        let (max_reserved, max_used) = if size <= self.small_reservation() {
-            (limit / 8 * 5, limit - limit / 20)
-        } else {
-            (self.max_reservation(), limit - limit / 10)
-        };
-        let unreserved = self.used().saturating_sub(self.measured_reserved.load(Relaxed));
-        let ceiling = max_reserved.min(max_used.saturating_sub(unreserved));
-        let mut reserved = self.reserved();
-        while let Some(total) = reserved.checked_add(growth).filter(|&total| total <= ceiling) {
-            match self.reserved.compare_exchange_weak(reserved, total, Relaxed, Relaxed) {
-                Ok(_) => return Ok(()),
-                Err(current) => reserved = current,
-            }
-        }
-        self.rejections.fetch_add(1, Relaxed);
-        Err(Exhausted { bytes: size, limit })
+    /// Returns the usage that is neither a cache nor the series of a target.
+    pub(crate) fn unclaimed(&self) -> usize {
+        let series = self.claims.lock().held() + self.charged(ChargeKind::NewSeries);
+        self.used_without_caches().saturating_sub(series)
     }
 }
 
-/// Reserved memory, which is released on drop.
-#[derive(Debug)]
-pub struct Reservation {
-    budget: &'static Budget,
-    bytes: usize,
-}
-
-impl Reservation {
-    /// Changes the reserved size. Shrinking always succeeds.
-    ///
-    /// # Errors
-    ///
-    /// Fails like [`Budget::reserve`], and then leaves the size unchanged.
-    pub fn resize(&mut self, bytes: usize) -> Result<(), Exhausted> {
-        if bytes > self.bytes {
-            self.budget.grow(bytes - self.bytes, bytes)?;
-        } else if bytes < self.bytes {
-            self.budget.reserved.fetch_sub(self.bytes - bytes, Relaxed);
-        }
-        self.bytes = bytes;
-        Ok(())
-    }
-
-    /// Grows a buffer whose capacity this reservation covers to fit `additional` more bytes. The capacity
-    /// doubles, but exceeds `max_capacity` only as far as necessary.
-    ///
-    /// # Errors
-    ///
-    /// Fails if the budget or the allocator cannot provide the memory.
-    pub fn grow_buffer(
-        &mut self,
-        buffer: &mut Vec<u8>,
-        additional: usize,
-        max_capacity: usize,
-    ) -> Result<(), Exhausted> {
-        let (needed, old_capacity) = (buffer.len().saturating_add(additional), buffer.capacity());
-        if needed <= old_capacity {
-            return Ok(());
-        }
-        let capacity = old_capacity.saturating_mul(2).min(max_capacity).max(needed);
-        let before = self.bytes;
-        // Both allocations exist while the data is copied.
-        self.resize(before.saturating_add(capacity))?;
-        if buffer.try_reserve_exact(capacity - buffer.len()).is_err() {
-            self.resize(before)?;
-            return Err(Exhausted { bytes: capacity, limit: self.budget.limit() });
-        }
-        self.resize(self.bytes - old_capacity)
-    }
-
-    /// Returns the reserved size.
-    pub fn bytes(&self) -> usize {
-        self.bytes
-    }
-}
-
-impl Drop for Reservation {
-    fn drop(&mut self) {
-        let _ = self.resize(0);
-    }
-}
-
-/// The error for a reservation that does not fit the budget.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Exhausted {
-    bytes: usize,
-    limit: usize,
-}
-
-impl fmt::Display for Exhausted {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // Rounding up keeps a small request from being reported as 0.0 MiB.
-        let mib = |bytes: usize| (bytes as f64 * 10.0 / f64::from(1 << 20)).ceil() / 10.0;
-        write!(
-            f,
-            "not enough memory: {:.1} MiB is not available within the limit of {:.0} MiB; reduce the load, \
-             or raise the container's memory limit or --memory.limit",
-            mib(self.bytes),
-            mib(self.limit)
-        )
-    }
-}
-
-impl std::error::Error for Exhausted {}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    const MIB: usize = 1 << 20;
-
-    #[test]
-    fn large_reservations_do_not_starve_small_ones() {
-        static BUDGET: Budget = Budget::new(256 * MIB);
-        let mut large = BUDGET.reserve(128 * MIB).unwrap();
-        assert!(large.resize(129 * MIB).is_err());
-        assert_eq!(large.bytes(), 128 * MIB);
-        let error = BUDGET.reserve(2 * MIB).unwrap_err().to_string();
-        assert!(error.contains("2.0 MiB") && error.contains("256 MiB") && error.contains("--memory.limit"));
-        assert!(BUDGET.reserve(MIB).is_ok());
-        assert!(BUDGET.reserve(usize::MAX).is_err());
-        drop(large);
-        assert_eq!((BUDGET.reserved(), BUDGET.rejections()), (0, 3));
-    }
-
-    #[test]
-    fn buffers_grow_within_the_budget() {
-        static BUDGET: Budget = Budget::new(1000);
-        let (mut reservation, mut buffer) = (BUDGET.empty_reservation(), Vec::new());
-        for (additional, reserved) in [(100, 100), (1, 200), (100, 250)] {
-            reservation.grow_buffer(&mut buffer, additional, 250).unwrap();
-            buffer.resize(buffer.len() + additional, 0);
-            assert_eq!(reservation.bytes(), reserved);
-        }
-        assert!(reservation.grow_buffer(&mut buffer, 100, 1000).is_err());
-        assert_eq!(reservation.bytes(), 250);
-    }
-
-    #[test]
-    fn measured_usage_counts_once() {
-        static BUDGET: Budget = Budget::new(100 * MIB);
-        BUDGET.observe(60 * MIB);
-        let mut held = BUDGET.reserve(20 * MIB).unwrap();
-        assert!(BUDGET.reserve(11 * MIB).is_err());
-        BUDGET.observe(80 * MIB);
-        assert!(BUDGET.reserve(10 * MIB).is_ok());
-        assert!(BUDGET.reserve(11 * MIB).is_err());
-        BUDGET.observe(200 * MIB);
-        assert!(!BUDGET.admits_state() && BUDGET.reserve(1).is_err());
-        assert!(held.resize(MIB).is_ok() && BUDGET.reserve(0).is_ok());
-    }
+/// What a cache may do at the current usage.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CachePolicy {
+    /// It may add entries.
+    Grow,
+    /// It may use the entries that it has.
+    Keep,
+    /// It should evict entries gradually.
+    Shrink,
+    /// It should evict all entries.
+    Clear,
 }

@@ -1,15 +1,25 @@
 //! The memory budget of the process (docs/operate/memory.md).
 //!
-//! Code uses the budget in three ways:
+//! The budget follows the measured memory of the process, so it also covers allocations that nothing accounts
+//! for. Code uses it according to how its memory can be freed:
 //!
-//! - A fixed bound derives from the limit through [`Budget::share`].
-//! - Long-lived state grows only while [`Budget::pressure`] permits it. Pressure follows the measured memory
-//!   of the process, so it also covers allocations that nothing accounts for.
+//! - A cache has a [`Charge`], and follows [`Budget::cache_policy`].
+//! - The series of a target have a [`Claim`]. Claims divide what everything else leaves, and are revoked.
+//! - A source reads while [`Budget::admits_input`].
 //! - A buffer whose size the input controls is covered by a [`Reservation`] before it is allocated, because
 //!   such a buffer can exceed the limit between two measurements.
+//! - State that cannot be freed has a bound from [`Budget::share`], or grows by [`Budget::admit_growth`].
 
 mod budget;
+mod charge;
+mod claims;
 mod pressure;
+mod reservation;
+mod restrictions;
 
-pub use budget::{Budget, Exhausted, Reservation, budget};
+pub use budget::{Budget, CachePolicy, budget};
+pub use charge::{Charge, ChargeKind};
+pub use claims::{Claim, ClaimTotals, REBALANCE_INTERVAL};
 pub use pressure::Pressure;
+pub use reservation::{Exhausted, Reservation};
+pub use restrictions::{REMEDY, Restriction};

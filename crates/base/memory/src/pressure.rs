@@ -10,11 +10,11 @@ pub enum Pressure {
     Normal,
     /// Delivery queues move their data to disk.
     Spill,
-    /// Listeners reject pushed data with a retryable status, and readers pause.
+    /// Busy listeners reject pushed data with a retryable status, and busy readers pause.
     Backpressure,
-    /// New series and other new state are rejected.
+    /// Even small components reject new state.
     RejectState,
-    /// Large scrapes fail.
+    /// Targets yield without the usual delay.
     ShedScrapes,
 }
 

@@ -25,6 +25,8 @@ const WATCH_GRACE: Duration = Duration::from_secs(30);
 const MIN_HEALTHY_DURATION: Duration = Duration::from_secs(5);
 /// The set is relisted after this many consecutive watches without events.
 const MAX_EMPTY_WATCHES: u32 = 3;
+/// The memory of what components derive from an object, such as its targets.
+const DERIVED_BYTES: usize = 2048;
 
 pub(crate) struct Reflector {
     api: Arc<Api>,
@@ -183,8 +185,12 @@ impl Reflector {
                     Some(objects) => {
                         let object = self.reuse_unchanged(&key, object);
                         objects.insert(key, object);
+                        self.admit(objects.len())?;
                     }
-                    None => self.upsert(key, object),
+                    None => {
+                        self.admit(self.count_with(&key))?;
+                        self.upsert(key, object);
+                    }
                 }
                 self.record_version(version, initial_set);
             }
@@ -228,6 +234,8 @@ impl Reflector {
                 let object = self.reuse_unchanged(&key, object);
                 objects.insert(key, object);
             }
+            self.admit(objects.len())?;
+
             next = page.next;
             if next.is_empty() {
                 self.publish(objects);
@@ -235,6 +243,19 @@ impl Reflector {
                 return Ok(());
             }
         }
+    }
+
+    /// Checks that the published set may grow to `count` objects.
+    fn admit(&self, count: usize) -> Result<(), RequestError> {
+        let published = self.published.borrow().objects.len();
+        let admitted = memory::budget().admit_growth(published * DERIVED_BYTES, count * DERIVED_BYTES);
+
+        admitted.map_err(|error| RequestError::new(format!("found at least {count} objects: {error}")))
+    }
+
+    fn count_with(&self, key: &str) -> usize {
+        let objects = &self.published.borrow().objects;
+        objects.len() + usize::from(!objects.contains_key(key))
     }
 
     /// Reuses the known object if it is unchanged, so that the old and new sets share memory.

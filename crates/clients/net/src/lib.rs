@@ -21,6 +21,7 @@ mod file;
 pub mod grpc;
 mod lookup;
 pub mod server;
+mod socket_memory;
 #[cfg(test)]
 #[path = "../tests/it/support/mod.rs"]
 #[allow(dead_code, reason = "unit tests use only some helpers")]

@@ -97,7 +97,7 @@ pub enum ScrapeError {
     },
 }
 
-/// The scrape failures that a setting of the job can remedy.
+/// The scrape failures that a setting can remedy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FailureKind {
     /// The timeout expired before the response started.
@@ -106,6 +106,8 @@ pub enum FailureKind {
     SlowResponse,
     /// The target exceeded a limit on targets, samples, buckets or labels.
     LimitExceeded,
+    /// The target's series do not fit the memory budget.
+    Yielded,
 }
 
 impl ScrapeError {
@@ -122,6 +124,7 @@ impl ScrapeError {
                 | SeriesError::LabelNameLength { .. }
                 | SeriesError::LabelValueLength { .. },
             ) => Some(FailureKind::LimitExceeded),
+            Self::Series(SeriesError::Yielded) => Some(FailureKind::Yielded),
             _ => None,
         }
     }

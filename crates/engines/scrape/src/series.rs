@@ -11,6 +11,7 @@ mod body_order;
 mod columns;
 mod comments;
 mod commit;
+mod compaction;
 mod details;
 mod dropped_samples;
 mod error;
@@ -32,6 +33,7 @@ mod state;
 mod tests;
 mod timestamps;
 
+pub(crate) use admission::claim_size;
 pub use dropped_samples::DroppedSamples;
 pub use error::SeriesError;
 pub use exemplars::SentExemplar;

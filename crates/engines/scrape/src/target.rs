@@ -125,6 +125,8 @@ pub struct TargetStatus {
     pub last_duration: Duration,
     /// Samples in its body. After a handover, the previous owner's count until the first scrape here.
     pub samples: usize,
+    /// The memory that its series need, also while it yields.
+    pub memory_bytes: usize,
     /// Decoded bytes of its body, −1 if it was too large.
     pub body_size: i64,
     /// Whether this node scrapes the target.
@@ -154,11 +156,11 @@ impl TargetStatus {
     }
 
     /// Returns the target's load at this interval in samples per minute, or `None` unless its last scrape
-    /// here succeeded. A cluster uses it to balance targets.
+    /// here succeeded or yielded. A cluster uses it to balance targets.
     #[must_use]
     pub fn load_per_minute(&self, interval: Duration) -> Option<u64> {
         let interval_ms = u64::try_from(interval.as_millis()).unwrap_or(u64::MAX).max(1);
-        (self.health == Health::Up)
+        (self.health == Health::Up || self.failure_kind == Some(FailureKind::Yielded))
             .then(|| (self.samples as u64 + SCRAPE_COST_IN_SAMPLES) * 60_000 / interval_ms)
     }
 }

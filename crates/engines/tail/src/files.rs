@@ -7,6 +7,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
+use hashbrown::hash_table::Entry;
 use hashbrown::{DefaultHashBuilder, HashMap, HashSet, HashTable};
 use model::Labels;
 use model::flow::{Capacity, Consume, Downstream as _};
@@ -28,6 +29,10 @@ const CLEANUP_INTERVAL: Duration = Duration::from_secs(3600);
 /// How long a removed target is still read. Its last lines may have been written just before, for example by
 /// a container that exited.
 const DRAIN_TIME: Duration = Duration::from_secs(2);
+/// The memory of a followed file with its position and its metrics, most of which its first poll allocates.
+const FILE_BYTES: usize = 2048;
+/// The files of a component may use the memory limit divided by this.
+const MEMORY_DIVISOR: usize = 2;
 
 /// A file to tail: its path, and the labels of its lines.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -84,6 +89,9 @@ pub struct TailedFiles {
     last_cleanup: Instant,
     split_lines: u64,
     save_error: Option<io::Error>,
+    max_followers: usize,
+    /// The number of targets that were beyond `max_followers`.
+    omitted: usize,
 }
 
 impl TailedFiles {
@@ -104,6 +112,8 @@ impl TailedFiles {
             last_cleanup: now,
             split_lines: 0,
             save_error: None,
+            max_followers: 0,
+            omitted: 0,
         })
     }
 
@@ -136,6 +146,9 @@ impl TailedFiles {
     /// Replaces the set of targets with the paths and labels that `enumerate` yields, so that they need not
     /// all be in memory at once.
     pub fn follow_each(&mut self, now: Instant, enumerate: impl FnOnce(&mut dyn FnMut(&str, &Labels))) {
+        self.max_followers = self.capacity();
+        self.omitted = 0;
+
         self.followers.iter_mut().for_each(|follower| follower.is_targeted = false);
         let mut last_labels = None;
         enumerate(&mut |path, labels| self.add_target(path, labels, &mut last_labels, now));
@@ -147,6 +160,21 @@ impl TailedFiles {
         }
     }
 
+    /// Returns whether targets were omitted for lack of memory, and more could be followed now.
+    #[must_use]
+    pub fn can_follow_more(&self) -> bool {
+        self.omitted > 0
+            && self.capacity() >= self.followers.len() + self.omitted.min(1 + self.followers.len() / 16)
+    }
+
+    /// Returns the number of files that fit into memory.
+    fn capacity(&self) -> usize {
+        let budget = memory::budget();
+        let by_usage = self.followers.len() * FILE_BYTES + budget.capacity_for_growth();
+
+        by_usage.clamp(budget.small_reservation(), budget.share(MEMORY_DIVISOR)) / FILE_BYTES
+    }
+
     /// Adds or keeps a target. `last_labels` caches the labels of the previous path, which are usually the
     /// same.
     fn add_target(
@@ -156,12 +184,18 @@ impl TailedFiles {
         last_labels: &mut Option<Arc<TargetLabels>>,
         now: Instant,
     ) {
-        let Self { followers, draining, hasher, options, .. } = self;
+        let is_full = self.followers.len() >= self.max_followers;
+        let Self { followers, draining, hasher, options, omitted, .. } = self;
         let entry = followers.entry(
             hasher.hash_one((path, labels)),
             |follower| &*follower.path == path && follower.target_labels.labels == *labels,
             |follower| hasher.hash_one((&*follower.path, &follower.target_labels.labels)),
         );
+        if is_full && matches!(entry, Entry::Vacant(_)) {
+            *omitted += 1;
+            return;
+        }
+
         let create_follower = || {
             let target = Target { path: path.into(), labels: labels.clone() };
             if let Some(draining) = draining.remove(&target) {
@@ -185,6 +219,10 @@ impl TailedFiles {
         downstream: &dyn Consume<Logs>,
         observer: &mut dyn Observer,
     ) -> Duration {
+        if self.omitted > 0 {
+            memory::budget().restrict(memory::Restriction::Rejecting);
+        }
+
         let Self { index, options, followers, draining, buffer, bundle, .. } = self;
         let time = unix_nanos(SystemTime::now());
         let path_label = options.path_label;

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use memory::Budget;
+use memory::{Budget, Charge, ChargeKind, Restriction};
 use parking_lot::Mutex;
 use prometheus::{IntCounter, IntGauge, IntGaugeVec};
 
@@ -10,10 +10,6 @@ use crate::{BuildError, Metrics, Setup};
 
 /// The minimum time between two warnings of one limit.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
-
-/// The measured usage, in percent of the memory limit, from which large state stops growing. Backpressure
-/// does not free state, so this must be below the usage at which backpressure ends.
-const MAX_USAGE_PERCENT: u128 = 75;
 
 /// Limits one kind of state of a component to a share of the memory budget.
 ///
@@ -36,9 +32,8 @@ pub struct StateLimit {
 /// The estimated memory of one entry. Dropping the charge returns the memory to its [`StateLimit`].
 #[derive(Debug)]
 pub struct StateCharge {
-    budget: &'static Budget,
+    charge: Charge,
     used: IntGauge,
-    bytes: i64,
 }
 
 impl StateLimit {
@@ -94,9 +89,11 @@ impl StateLimit {
     /// rejection.
     #[must_use]
     pub fn allows(&self, bytes: usize) -> bool {
-        let is_usage_high =
-            self.budget.used() as u128 * 100 >= self.budget.limit() as u128 * MAX_USAGE_PERCENT;
-        if !self.budget.admits_state() || (is_usage_high && !self.is_small(self.used_with(bytes))) {
+        let is_small = self.is_small(self.used_with(bytes));
+        let is_admitted =
+            if is_small { self.budget.admits_state() } else { self.budget.admits_large_state() };
+        if !is_admitted {
+            self.budget.restrict(Restriction::Rejecting);
             self.reject(&self.rejected_under_pressure, "the process is close to its memory limit");
             return false;
         }
@@ -108,11 +105,13 @@ impl StateLimit {
     pub fn fits(&self, bytes: usize) -> bool {
         let used = self.used_with(bytes);
         if used > self.max_bytes {
+            self.budget.restrict(Restriction::Rejecting);
             self.record_limit_reached();
             return false;
         }
         let max_total = if self.is_small(used) { self.budget.share(8) * 5 } else { self.budget.share(2) };
-        if self.budget.state_bytes().saturating_add(bytes) > max_total.max(self.max_bytes) {
+        if self.budget.charged(ChargeKind::State).saturating_add(bytes) > max_total.max(self.max_bytes) {
+            self.budget.restrict(Restriction::Rejecting);
             self.reject(&self.rejected_under_pressure, "the state of all components reached its limit");
             return false;
         }
@@ -131,7 +130,8 @@ impl StateLimit {
     /// Charges an entry regardless of the limit.
     #[must_use]
     pub fn charge(&self, bytes: usize) -> StateCharge {
-        let mut charge = StateCharge { budget: self.budget, used: self.used.clone(), bytes: 0 };
+        let mut charge =
+            StateCharge { charge: self.budget.charge(ChargeKind::State, 0), used: self.used.clone() };
         charge.resize(bytes);
         charge
     }
@@ -161,11 +161,9 @@ impl StateLimit {
 impl StateCharge {
     /// Changes the size of the entry, regardless of the limit.
     pub fn resize(&mut self, bytes: usize) {
-        let bytes = i64::try_from(bytes).unwrap_or(i64::MAX);
-        if bytes != self.bytes {
-            self.used.add(bytes - self.bytes);
-            self.budget.resize_state(self.bytes as usize, bytes as usize);
-            self.bytes = bytes;
+        if bytes != self.charge.bytes() {
+            self.used.add(bytes as i64 - self.charge.bytes() as i64);
+            self.charge.resize(bytes);
         }
     }
 }
@@ -220,7 +218,7 @@ mod tests {
         charges[0].resize(6000);
         assert!(third.allows(400) && !third.allows(401));
         charges.clear();
-        assert_eq!(BUDGET.state_bytes(), 0);
+        assert_eq!(BUDGET.charged(ChargeKind::State), 0);
     }
 
     #[test]

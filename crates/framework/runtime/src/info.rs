@@ -303,9 +303,27 @@ fn exports(graph: &Graph, node: &Node) -> Option<Value> {
     Some(Value::object(exports.collect()))
 }
 
+/// Returns the health of a node itself. A component that the memory budget restricts is at least degraded.
+fn own_health(node: &Node) -> Health {
+    let health = node.live.health();
+    let budget = memory::budget();
+    let Some((restriction, since)) = budget.restriction_of(&node.id) else { return health };
+
+    let cause = format!("{restriction} for lack of memory: {}", budget.describe_usage());
+    let mut message = format!("{cause}; {}", health.message);
+    if !message.contains(memory::REMEDY) {
+        message = format!("{message}; {}", memory::REMEDY);
+    }
+
+    match health.state {
+        HealthState::Healthy => Health { message, is_degraded: true, since, ..health },
+        _ => Health { message, ..health },
+    }
+}
+
 /// Returns a node's health. For a custom component or `foreach`, this includes the health of its contents.
 pub(crate) fn health_of(graph: &Graph, node: &Node) -> Health {
-    let own = node.live.health();
+    let own = own_health(node);
     if !matches!(node.kind, Kind::Custom | Kind::Foreach) {
         return own;
     }

@@ -207,6 +207,7 @@ impl<'a> JsonParser<'a> {
             let group = Group::validate(group, self.group_count)?;
             self.target_bytes += group.value_bytes() + group.target_count() * NEW_TARGET_BYTES;
             self.reserve(buffer_bytes)?;
+            component::discovery::admit_targets(self.previous.targets.len(), start + group.target_count())?;
             group.append_targets(self.meta, &mut self.document.targets);
         }
         if self.document.targets.len() > start {

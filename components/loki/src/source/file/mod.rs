@@ -194,9 +194,9 @@ impl Tailer {
     }
 
     fn poll_round(&mut self) -> Duration {
-        if self.arguments.file_match.enabled
-            && self.last_discovery.elapsed() >= self.arguments.file_match.sync_period
-        {
+        let file_match = &self.arguments.file_match;
+        let is_sync_due = file_match.enabled && self.last_discovery.elapsed() >= file_match.sync_period;
+        if is_sync_due || self.files.can_follow_more() {
             self.discover();
         }
         let delay = self.files.poll_round(Instant::now(), &self.outputs, &mut self.metrics);

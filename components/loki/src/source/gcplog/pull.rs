@@ -12,7 +12,6 @@ use delivery::Backoff;
 use futures_util::future::join_all;
 use http::Request;
 use http_body_util::{BodyExt as _, Full, Limited};
-use memory::Pressure;
 use model::flow::Downstream as _;
 use model::{LabelsBuilder, Receipt};
 use net::{
@@ -162,8 +161,7 @@ impl<'a> Subscriber<'a> {
     /// Waits for `delay` and for capacity, and then for messages.
     async fn pull(&self, batch_size: usize, delay: Duration) -> Result<Vec<ReceivedMessage>, String> {
         tokio::time::sleep(delay).await;
-        while self.state.check_capacity(()).is_err() || memory::budget().pressure() >= Pressure::Backpressure
-        {
+        while self.state.check_capacity(()).is_err() || !memory::budget().admits_input() {
             tokio::time::sleep(IDLE_DELAY).await;
         }
         let request = PullRequest { subscription: self.name.clone(), max_messages: batch_size as i32 };

@@ -26,6 +26,10 @@ const TRACE: u32 = 1;
 const PARENT: u32 = 4;
 /// The estimated memory of a buffered trace, without its spans.
 const TRACE_BYTES: usize = 256;
+/// The estimated memory of a cached decision.
+const DECISION_BYTES: usize = 96;
+/// Each of the two decision caches may use the memory limit divided by this.
+const DECISIONS_DIVISOR: usize = 10;
 
 type TraceId = Box<[u8]>;
 
@@ -37,6 +41,9 @@ pub struct TailSampling {
     state: Mutex<State>,
     /// The limit for all buffered traces. Above it, the oldest traces are decided early.
     limit: StateLimit,
+    /// The entries that fit into each decision cache.
+    max_decisions: usize,
+    decisions_charge: Mutex<StateCharge>,
     metrics: Metrics,
     component_id: Box<str>,
     /// Warns once that an exporter's durability guarantee does not cover the spans buffered here.
@@ -131,7 +138,11 @@ impl Transform for TailSampling {
     type Exports = Exports;
 
     fn new(arguments: &Arguments, setup: &Setup) -> Result<Self, BuildError> {
+        let decisions = StateLimit::new(setup, "decisions", DECISIONS_DIVISOR)?;
+
         Ok(Self {
+            max_decisions: decisions.max_bytes() / DECISION_BYTES,
+            decisions_charge: Mutex::new(decisions.charge(0)),
             policies: policy::compile(&arguments.policy).map_err(BuildError::new)?,
             arguments: arguments.clone(),
             failures: StatementFailures::new(setup)?,
@@ -192,6 +203,10 @@ impl Transform for TailSampling {
                 kept.append(trace);
             }
         }
+
+        let decisions: usize = self.state.lock().decided.iter().map(|cache| cache.order.len()).sum();
+        self.decisions_charge.lock().resize(decisions * DECISION_BYTES);
+
         if !kept.is_empty() {
             flush::forward(kept, next);
         }
@@ -284,7 +299,7 @@ impl TailSampling {
     fn cache_size(&self, kept: bool) -> usize {
         let cache = &self.arguments.decision_cache;
         let size = if kept { cache.sampled_cache_size } else { cache.non_sampled_cache_size };
-        size.max(self.arguments.num_traces)
+        size.max(self.arguments.num_traces).min(self.max_decisions)
     }
 
     /// Removes and returns the traces that are due, and the oldest traces while a limit is exceeded.

@@ -232,13 +232,18 @@ pub(crate) fn local_problems(api: &Api) -> Vec<Problem> {
             }
             HealthState::Unhealthy => (Severity::Unhealthy, "A component is unhealthy"),
             HealthState::Exited => (Severity::Unhealthy, "A component has exited"),
-            _ if health.is_degraded && !down.contains(id) => (Severity::Degraded, "A component is degraded"),
+            _ if health.is_degraded
+                && (!down.contains(id) || memory::budget().restriction_of(id).is_some()) =>
+            {
+                (Severity::Degraded, "A component is degraded")
+            }
             _ => continue,
         };
         problems.push(problem(api, state, Some(id.clone()), what, message.clone(), Some(health.since)));
     }
     problems.extend(config_problem(api));
     problems.extend(cluster_problem(api));
+    problems.extend(memory_problem(api));
     sort(&mut problems);
     problems
 }
@@ -246,15 +251,17 @@ pub(crate) fn local_problems(api: &Api) -> Vec<Problem> {
 /// Counts this node's failing targets in a pool. The node list is empty if none is down.
 fn target_problem(api: &Api, pool: &PoolTargets) -> Problem {
     let statuses = pool.targets.iter().map(|target| target.status()).filter(|status| status.owned);
-    let (down, not_down): (Vec<_>, Vec<_>) = statuses.partition(|status| status.health == Health::Down);
-    let error = down.first().map(|status| status.last_error.to_string()).unwrap_or_default();
+    let down = statuses.clone().filter(|status| status.health == Health::Down);
+    let first = down.clone().next();
+
+    let error = first.as_ref().map(|status| status.last_error.to_string()).unwrap_or_default();
     let mut base = problem(api, Severity::Degraded, Some(pool.pool.clone()), "", error, None);
-    if let Some(kind) = down.first().and_then(|status| status.failure_kind) {
+    if let Some(kind) = first.as_ref().and_then(|status| status.failure_kind) {
         base.advice = Some(advice::for_scrape(kind).to_owned());
     }
-    base.set_down_count((down.len() as u64, (down.len() + not_down.len()) as u64));
-    base.since_ms = down.iter().filter_map(|status| u64::try_from(status.health_changed_at).ok()).min();
-    if down.is_empty() {
+    base.set_down_count((down.clone().count() as u64, statuses.count() as u64));
+    base.since_ms = down.filter_map(|status| u64::try_from(status.health_changed_at).ok()).min();
+    if first.is_none() {
         base.nodes.clear();
     }
     base
@@ -317,6 +324,15 @@ fn cluster_problem(api: &Api) -> Option<Problem> {
     let reason = cluster.problem()?;
     let what = "This node is not participating in its cluster and scrapes no clustered targets";
     Some(problem(api, Severity::Unhealthy, None, what, reason.to_string(), None))
+}
+
+/// Reports that the node sheds load, and what holds its memory.
+fn memory_problem(api: &Api) -> Option<Problem> {
+    let budget = Some(memory::budget()).filter(|budget| budget.is_short())?;
+    let base =
+        problem(api, Severity::Degraded, None, "There is not enough memory", budget.describe_usage(), None);
+
+    Some(Problem { advice: Some(advice::MEMORY.to_owned()), ..base })
 }
 
 /// Reports a failure of the last configuration load.

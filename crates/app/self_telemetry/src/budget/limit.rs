@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-/// The lowest supported limit in bytes. Below it, an idle process would shed load.
+/// The lowest supported limit in bytes. Below it, the fixed buffers leave little for data.
 pub const MIN_LIMIT: u64 = 64 << 20;
 /// The limit on a system that reports no memory size.
 const FALLBACK_LIMIT: u64 = 8 << 30;
@@ -22,7 +22,8 @@ impl Limit {
         }
         let read = |path: &str| std::fs::read_to_string(path).unwrap_or_default();
         Self::lowest([
-            (go_memory_limit(), "GOMEMLIMIT"),
+            // Nothing enforces this one, so it can be raised.
+            (go_memory_limit().map(|bytes| bytes.max(MIN_LIMIT)), "GOMEMLIMIT"),
             (cgroup_limit(Path::new("/sys/fs/cgroup"), &read("/proc/self/cgroup")), "cgroup"),
             // The program, thread stacks and the allocator's unused ranges also take address space.
             (address_space_limit().map(|bytes| bytes / 2), "RLIMIT_AS"),
@@ -33,7 +34,7 @@ impl Limit {
     fn lowest(candidates: [(Option<u64>, &'static str); 4]) -> Self {
         candidates
             .into_iter()
-            .filter_map(|(bytes, source)| Some(Self { bytes: bytes?.max(MIN_LIMIT), source }))
+            .filter_map(|(bytes, source)| Some(Self { bytes: bytes?, source }))
             .min_by_key(|limit| limit.bytes)
             .unwrap_or(Self { bytes: FALLBACK_LIMIT, source: "default" })
     }
@@ -69,7 +70,7 @@ fn parse_go_size(text: &str) -> Option<u64> {
 /// `/proc/self/cgroup`. In a container the listed path may not exist, and the root is the container's cgroup.
 fn cgroup_limit(root: &Path, membership: &str) -> Option<u64> {
     // The cgroup v2 entry has an empty controller list, and its files are directly under the root.
-    let hierarchies = [("", "memory.max"), ("memory", "memory.limit_in_bytes")];
+    let hierarchies = [("", "memory.max"), ("", "memory.high"), ("memory", "memory.limit_in_bytes")];
     let mut limits = Vec::new();
     for (controller, file) in hierarchies {
         let path = membership.lines().find_map(|line| {
@@ -116,6 +117,7 @@ mod tests {
         assert_eq!(limit_of("5:cpu:/b\n4:memory:/a\n0::/\n", &v1), Some(300));
         assert_eq!(limit_of("4:memory:/docker/id\n", &v1), Some(900));
         assert_eq!(limit_of("", &[("memory.max", "700\n")]), Some(700));
+        assert_eq!(limit_of("", &[("memory.max", "700\n"), ("memory.high", "600\n")]), Some(600));
         assert_eq!(limit_of("0::/\n", &[("memory.max", "max\n")]), None);
     }
 
@@ -133,6 +135,6 @@ mod tests {
     fn flag_overrides_the_lowest_detected_limit() {
         assert_eq!(Limit::detect(Some(1 << 50)), Limit { bytes: 1 << 50, source: "--memory.limit" });
         let lowest = Limit::lowest([(Some(2 << 30), "a"), (None, "b"), (Some(1), "c"), (Some(1 << 30), "d")]);
-        assert_eq!(lowest, Limit { bytes: MIN_LIMIT, source: "c" });
+        assert_eq!(lowest, Limit { bytes: 1, source: "c" });
     }
 }

@@ -4,7 +4,7 @@ mod limit;
 
 use std::time::{Duration, Instant};
 
-use memory::{Budget, Pressure};
+use memory::{Budget, ChargeKind, Pressure, REBALANCE_INTERVAL};
 use prometheus::{IntCounter, IntGauge, Registry};
 
 use limit::Limit;
@@ -18,6 +18,8 @@ const BUSY_INTERVAL: Duration = Duration::from_millis(20);
 const MEASUREMENTS_PER_RELEASE: u32 = 10;
 /// Recovery is logged after this long without pressure, so that fluctuating usage does not flood the log.
 const RECOVERY_DELAY: Duration = Duration::from_secs(10);
+/// The limit should be at least this multiple of the usage before any data has arrived.
+const STARTUP_FACTOR: usize = 2;
 
 /// The memory monitor of the process.
 pub struct Monitor {
@@ -27,10 +29,15 @@ pub struct Monitor {
     used: IntGauge,
     reserved: IntGauge,
     level: IntGauge,
+    cached: IntGauge,
+    series: IntGauge,
+    series_capacity: IntGauge,
+    yielding: IntGauge,
     rejections: IntCounter,
     /// The highest level logged since the last recovery.
     logged_level: Pressure,
     last_pressure: Instant,
+    next_rebalance: Instant,
 }
 
 impl Monitor {
@@ -63,13 +70,30 @@ impl Monitor {
         Ok(Self {
             budget,
             source,
-            used: gauge("collector_memory_used_bytes", "Anonymous resident memory of the process.")?,
+            used: gauge("collector_memory_used_bytes", "Memory that counts towards the limit.")?,
             reserved: gauge("collector_memory_reserved_bytes", "Memory reserved for work in flight.")?,
             level: gauge(
                 "collector_memory_pressure_level",
                 "Load shedding in effect: 0 none, 1 spill, 2 backpressure, 3 reject state, 4 shed scrapes.",
             )?,
+            cached: gauge(
+                "collector_memory_cached_bytes",
+                "Memory of caches that are evicted near the limit.",
+            )?,
+            series: gauge(
+                "collector_memory_series_bytes",
+                "Memory that the series of all targets of this node need.",
+            )?,
+            series_capacity: gauge(
+                "collector_memory_series_capacity_bytes",
+                "Memory that is available for series.",
+            )?,
+            yielding: gauge(
+                "collector_memory_yielding_targets",
+                "Targets that are not scraped for lack of memory.",
+            )?,
             rejections,
+            next_rebalance: Instant::now(),
             logged_level: Pressure::Normal,
             last_pressure: Instant::now(),
         })
@@ -84,20 +108,35 @@ impl Monitor {
         tracing::info!(limit_bytes = self.budget.limit(), source = self.source, "monitoring memory usage");
         let run = move || {
             for round in (0..MEASUREMENTS_PER_RELEASE).cycle() {
-                let used = anonymous_memory_bytes();
-                self.record(used, Instant::now());
+                self.record(anonymous_memory_bytes(), Instant::now());
                 if round == 0 {
                     release();
                 }
-                let is_busy = used > self.budget.share(2);
+                let is_busy = self.budget.used() > self.budget.share(2);
                 std::thread::sleep(if is_busy { BUSY_INTERVAL } else { RELAXED_INTERVAL });
             }
         };
         std::thread::Builder::new().name("memory".to_owned()).spawn(run).map(drop)
     }
 
-    fn record(&mut self, used: usize, now: Instant) {
-        self.budget.observe(used);
+    fn rebalance(&self) {
+        self.budget.rebalance();
+
+        let claims = self.budget.claim_totals();
+        self.cached.set(to_i64(self.budget.charged(ChargeKind::Cache)));
+        self.series.set(to_i64(claims.demand));
+        self.series_capacity.set(to_i64(claims.capacity));
+        self.yielding.set(to_i64(claims.yielding));
+    }
+
+    fn record(&mut self, measured: usize, now: Instant) {
+        self.budget.observe(measured);
+        if now >= self.next_rebalance {
+            self.next_rebalance = now + REBALANCE_INTERVAL;
+            self.rebalance();
+        }
+
+        let used = self.budget.used();
         let (level, limit) = (self.budget.pressure(), self.budget.limit());
         self.used.set(to_i64(used));
         self.reserved.set(to_i64(self.budget.reserved()));
@@ -119,6 +158,21 @@ impl Monitor {
             self.logged_level = Pressure::Normal;
             tracing::info!(used_bytes = used, limit_bytes = limit, "memory usage is back to normal");
         }
+    }
+}
+
+/// Logs an error if the limit leaves too little for data. Call this when the configuration has been loaded.
+pub fn check_limit() {
+    let limit = memory::budget().limit();
+    let needed = (STARTUP_FACTOR * anonymous_memory_bytes()).max(MIN_LIMIT as usize);
+
+    if limit < needed {
+        tracing::error!(
+            limit = format!("{}MiB", limit >> 20),
+            needed = format!("{}MiB", needed.div_ceil(1 << 20)),
+            "the memory limit is too small for this configuration; raise the container's memory limit or \
+             --memory.limit"
+        );
     }
 }
 

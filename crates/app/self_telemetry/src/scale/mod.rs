@@ -105,11 +105,11 @@ impl Node {
 
     /// Returns the current load, given the delivery lag.
     pub fn load(&self, lag_seconds: u64) -> Load {
-        let memory_pressure = !memory::budget().admits_input();
+        let memory_pressure = memory::budget().pressure() >= memory::Pressure::Backpressure;
         let (load, targets) = self.measure();
         Load {
             load: if memory_pressure { load_under_pressure(load) } else { load },
-            strained: memory_pressure || lag_seconds > MAX_LAG_SECONDS,
+            strained: memory::budget().is_short() || lag_seconds > MAX_LAG_SECONDS,
             memory_pressure,
             targets: Some(targets),
         }
@@ -121,6 +121,8 @@ impl Node {
         let counted = pools.iter().filter(|pool| pool.is_shared || !self.is_clustered);
         let (mut series, mut samples, mut targets) = (0.0, 0.0, TargetCounts::default());
         targets.known = counted.clone().map(|pool| pool.known).sum();
+        let memory_capacity = memory::budget().claim_totals().capacity.max(1);
+        let mut memory = 0;
 
         for target in counted.flat_map(|pool| pool.targets.iter()) {
             let status = target.status();
@@ -128,8 +130,13 @@ impl Node {
             let per_scrape = status.load_samples() as f64;
             series += per_scrape;
             samples += per_scrape / target.interval.as_secs_f64();
+
+            // One node is all that a target can get.
+            memory += if per_scrape > 0.0 { status.memory_bytes.min(memory_capacity) } else { 0 };
         }
-        ((series / self.capacity.series).max(samples / self.capacity.samples), targets)
+
+        let by_estimate = (series / self.capacity.series).max(samples / self.capacity.samples);
+        (by_estimate.max(memory as f64 / memory_capacity as f64), targets)
     }
 }
 
@@ -198,8 +205,8 @@ pub struct LoadMetric {
 impl LoadMetric {
     /// Creates the metric for this node.
     pub fn new(node: Node) -> Result<Self, prometheus::Error> {
-        let help = "Load of this node relative to its capacity: the higher of the ratios for series and samples \
-             per second, and at least 1 under memory pressure that its targets cause.";
+        let help = "Load of this node relative to its capacity: the highest of the ratios for series, their \
+             memory and samples per second, and at least 1 under memory pressure that its targets cause.";
         Ok(Self { gauge: Gauge::with_opts(Opts::new("collector_scale_load_ratio", help))?, node })
     }
 }

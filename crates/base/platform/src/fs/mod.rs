@@ -57,6 +57,8 @@ pub struct Space {
     pub total: u64,
     /// The free space that an unprivileged user can use.
     pub available: u64,
+    /// Whether its files are kept in memory, and count towards the limit of a container.
+    pub is_in_memory: bool,
 }
 
 /// Returns the metadata and identity of a file or directory. It follows symbolic links.

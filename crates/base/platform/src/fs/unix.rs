@@ -46,7 +46,24 @@ pub(super) fn sync_directory(path: &Path) -> io::Result<()> {
 pub(super) fn space(path: &Path) -> io::Result<Space> {
     let volume = rustix::fs::statvfs(path)?;
     let bytes = |blocks: u64| blocks.saturating_mul(volume.f_frsize);
-    Ok(Space { total: bytes(volume.f_blocks), available: bytes(volume.f_bavail) })
+    Ok(Space {
+        total: bytes(volume.f_blocks),
+        available: bytes(volume.f_bavail),
+        is_in_memory: is_in_memory(path),
+    })
+}
+
+#[cfg(target_os = "linux")]
+fn is_in_memory(path: &Path) -> bool {
+    /// The types of tmpfs and ramfs (`statfs(2)`).
+    const TYPES: [u32; 2] = [0x0102_1994, 0x8584_58f6];
+
+    rustix::fs::statfs(path).is_ok_and(|volume| TYPES.contains(&(volume.f_type as u32)))
+}
+
+#[cfg(not(target_os = "linux"))]
+fn is_in_memory(_: &Path) -> bool {
+    false
 }
 
 pub(super) fn storage_full_error() -> io::Error {

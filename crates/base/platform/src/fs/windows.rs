@@ -124,7 +124,7 @@ pub(super) fn sync_directory(_: &Path) -> io::Result<()> {
 
 pub(super) fn space(path: &Path) -> io::Result<Space> {
     let volume = fs4::statvfs(path)?;
-    Ok(Space { total: volume.total_space(), available: volume.available_space() })
+    Ok(Space { total: volume.total_space(), available: volume.available_space(), is_in_memory: false })
 }
 
 pub(super) fn storage_full_error() -> io::Error {

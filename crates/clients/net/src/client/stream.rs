@@ -10,6 +10,8 @@ use hyper::rt::{Read, ReadBufCursor, Write};
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
+use crate::socket_memory::OutgoingSocket;
+
 /// A byte stream, such as a socket, a TLS session or a tunnel.
 pub trait Io: AsyncRead + AsyncWrite + Send + Unpin {}
 
@@ -27,9 +29,9 @@ impl OpenConnections {
         Self { count: Arc::default(), reuse_limit }
     }
 
-    /// Whether the reuse limit is exceeded.
+    /// Whether the reuse limit is exceeded, or the memory is needed.
     pub(crate) fn exceeds_limit(&self) -> bool {
-        self.count.load(Ordering::Relaxed) > self.reuse_limit
+        self.count.load(Ordering::Relaxed) > self.reuse_limit || OutgoingSocket::are_too_many()
     }
 }
 
@@ -40,6 +42,7 @@ pub(crate) struct Stream {
     is_proxied: bool,
     is_http2: bool,
     open_connections: OpenConnections,
+    _socket: OutgoingSocket,
 }
 
 impl Stream {
@@ -50,7 +53,7 @@ impl Stream {
         open_connections: OpenConnections,
     ) -> Self {
         open_connections.count.fetch_add(1, Ordering::Relaxed);
-        Self { io: TokioIo::new(io), is_proxied, is_http2, open_connections }
+        Self { io: TokioIo::new(io), is_proxied, is_http2, open_connections, _socket: OutgoingSocket::new() }
     }
 
     /// Whether the peer has neither closed the connection nor sent unsolicited data.

@@ -1,4 +1,4 @@
-//! Admission of inbound connections within the process's file descriptor limit.
+//! Admission of inbound connections within the process's file descriptor limit and memory budget.
 //!
 //! A quarter of the limit is reserved for queues, files and outgoing connections. Another quarter, at most
 //! 4,096, is for the collector's own HTTP server, so that senders cannot lock out health checks or cluster
@@ -16,6 +16,7 @@ use std::sync::{Arc, LazyLock};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
+use memory::{Charge, Pressure, Restriction};
 use parking_lot::Mutex;
 use platform::process::{is_open_files_error, open_files_limit};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
@@ -24,11 +25,20 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, timeout};
 
 use super::socket::{Accepted, Socket, Stream};
+use crate::socket_memory::charge_socket;
 
 /// Minimum number of reserved descriptors.
 const MIN_RESERVE: usize = 48;
 /// Maximum connections of the collector's own HTTP server. A cluster of 150 nodes needs 300.
 const MAX_ADMIN_CONNECTIONS: usize = 4096;
+/// That server may have one connection per this much of the memory limit.
+const LIMIT_PER_ADMIN_CONNECTION: usize = 256 << 10;
+/// The memory budget always admits this many connections of a listener.
+const GUARANTEED_CONNECTIONS: usize = 64;
+/// The buffers that a connection allocates when it is first used.
+const CONNECTION_BYTES: usize = 32 << 10;
+/// Components may have one connection per this much of the memory limit.
+const LIMIT_PER_CONNECTION: usize = 2 * CONNECTION_BYTES;
 /// How long a new connection is protected from eviction before it sends its first byte.
 const FIRST_BYTE_GRACE: Duration = Duration::from_millis(250);
 /// Delay before the next attempt if no connection was closed.
@@ -56,7 +66,21 @@ fn component_share(descriptors: usize) -> usize {
 /// The maximum number of connections to the collector's own HTTP server.
 #[must_use]
 pub fn admin_connection_limit() -> usize {
-    admin_share(descriptor_limit())
+    admin_share(descriptor_limit()).min(memory::budget().share(LIMIT_PER_ADMIN_CONNECTION))
+}
+
+/// Returns whether the memory budget admits a connection in addition to the `open` ones of all components.
+fn has_memory_for_connection(open: usize) -> bool {
+    let budget = memory::budget();
+    let has_memory = open < budget.share(LIMIT_PER_CONNECTION)
+        && budget.used() < budget.percent(Pressure::Backpressure.threshold());
+
+    if has_memory {
+        budget.anticipate(CONNECTION_BYTES)
+    } else {
+        budget.restrict(Restriction::Paused)
+    }
+    has_memory
 }
 
 /// The kind of protocol on a listener, which determines when a connection counts as idle.
@@ -180,18 +204,24 @@ impl Acceptor {
     /// Admits the pending connection if there is capacity. Otherwise starts an eviction.
     fn try_admit(&mut self, max_connections: usize) -> Option<(AdmittedStream, SocketAddr)> {
         let capacity = (self.budget.capacity)();
-        let is_listener_full = self.open.load(Relaxed) >= max_connections;
+        let own = self.open.load(Relaxed);
+        let is_listener_full = own >= max_connections;
         let mut open = self.budget.open.lock();
-        if is_listener_full || open.len() >= capacity {
+        let total = open.len();
+
+        if is_listener_full
+            || total >= capacity
+            || own >= GUARANTEED_CONNECTIONS && !has_memory_for_connection(total)
+        {
             drop(open);
             let listener = if is_listener_full { Some(&self.open) } else { None };
             self.budget.evict(listener);
             if self.should_warn() {
                 tracing::warn!(
                     address = self.address(),
-                    limit = if is_listener_full { max_connections } else { capacity },
+                    limit = if is_listener_full { max_connections } else { total },
                     "connection limit reached; closing idle connections and delaying new ones; check the \
-                     limit of open files (ulimit -n, LimitNOFILE)"
+                     memory limit and the limit of open files (ulimit -n, LimitNOFILE)"
                 );
             }
             return None;
@@ -204,7 +234,7 @@ impl Acceptor {
         Some((
             AdmittedStream {
                 stream,
-                permit: Permit { budget: self.budget.clone(), id, usage },
+                permit: Permit { budget: self.budget.clone(), id, usage, _socket: charge_socket() },
                 local_address,
             },
             peer_address,
@@ -270,6 +300,29 @@ impl Usage {
         RequestGuard(self.clone())
     }
 
+    /// Checks data that has been read. Many connections can fill their buffers between two measurements, and only
+    /// closing them frees those. A client retries its request then, whereas a stream would lose data.
+    fn admit_read(&self, bytes: usize) -> io::Result<()> {
+        if bytes == 0
+            || matches!(self.traffic, Traffic::Stream)
+            || self.listener.load(Relaxed) <= GUARANTEED_CONNECTIONS
+        {
+            return Ok(());
+        }
+
+        // A body has its own reservation.
+        let budget = memory::budget();
+        if self.state.lock().requests == 0 {
+            budget.anticipate(2 * bytes);
+        }
+        if budget.used() < budget.percent(Pressure::ShedScrapes.threshold()) {
+            return Ok(());
+        }
+
+        budget.restrict(Restriction::Rejecting);
+        Err(io::ErrorKind::OutOfMemory.into())
+    }
+
     /// Whether the connection was closed to admit another one.
     pub fn is_evicted(&self) -> bool {
         self.state.lock().is_evicted
@@ -313,6 +366,7 @@ struct Permit {
     budget: Arc<Budget>,
     id: u64,
     usage: Arc<Usage>,
+    _socket: Charge,
 }
 
 impl Drop for Permit {
@@ -358,7 +412,10 @@ impl AsyncRead for AdmittedStream {
         cx: &mut Context<'_>,
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
+        let filled = buf.filled().len();
         let outcome = Pin::new(&mut self.stream).poll_read(cx, buf);
+        self.permit.usage.admit_read(buf.filled().len() - filled).inspect_err(|_| buf.set_filled(filled))?;
+
         let mut state = self.permit.usage.state.lock();
         match outcome {
             Poll::Ready(_) => {

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use memory::{Charge, ChargeKind};
 use tokio::sync::Notify;
 
 use crate::config::{DEFAULT_DISK_BYTES, MIN_DISK_BYTES, VOLUME_PERCENT};
@@ -15,6 +16,8 @@ const MAX_HEADROOM: u64 = 16 << 20;
 /// A log without unread records may buffer this fraction of its quota in memory without backpressure, so an
 /// endpoint that keeps up is not blocked by the backlog of another.
 const EXEMPT_DIVISOR: u64 = 32;
+/// The queues on a memory-backed volume may use the memory limit divided by this.
+const MEMORY_DIVISOR: usize = 4;
 
 /// A measurement of a volume, in bytes.
 #[derive(Clone, Copy)]
@@ -22,6 +25,7 @@ pub(super) struct VolumeSpace {
     /// Zero if the file system does not report a size.
     pub size: u64,
     pub available: u64,
+    pub is_in_memory: bool,
 }
 
 /// Identifies a log.
@@ -103,11 +107,14 @@ pub(super) struct Ledger {
     net_written: i64,
     quotas: BTreeMap<u64, QuotaEntry>,
     next_id: u64,
+    /// The files, if the volume is backed by memory.
+    charge: Charge,
 }
 
 impl Ledger {
     pub fn new(space: VolumeSpace) -> Self {
-        Self { space, net_written: 0, quotas: BTreeMap::new(), next_id: 0 }
+        let charge = memory::budget().charge(ChargeKind::Kernel, 0);
+        Self { space, net_written: 0, quotas: BTreeMap::new(), next_id: 0, charge }
     }
 
     pub fn net_written(&self) -> i64 {
@@ -176,6 +183,10 @@ impl Ledger {
         change(log);
         let new = log.usage();
         quota.replace(old, new);
+
+        if self.space.is_in_memory {
+            self.charge.resize(self.total(CLAIMED) as usize);
+        }
     }
 
     fn total(&self, metric: UsageMetric) -> u64 {
@@ -204,11 +215,13 @@ impl Ledger {
 
     /// Returns the budget of the volume. Explicit `max_bytes` settings can raise it above the default.
     fn capacity(&self) -> u64 {
+        let by_memory =
+            if self.space.is_in_memory { memory::budget().share(MEMORY_DIVISOR) as u64 } else { u64::MAX };
         if self.space.size == 0 {
-            return u64::MAX;
+            return by_memory;
         }
         let explicit = self.quotas.values().filter_map(|quota| quota.max_bytes).fold(0, u64::saturating_add);
-        self.default_budget().max(explicit).min(self.physical_capacity())
+        self.default_budget().max(explicit).min(self.physical_capacity()).min(by_memory)
     }
 
     /// Returns whether another program has filled the volume. Dropping data would then hand the space to

@@ -70,7 +70,7 @@ impl Volume {
 
 fn measure(directory: &Path) -> io::Result<VolumeSpace> {
     let volume = platform::fs::space(directory)?;
-    Ok(VolumeSpace { size: volume.total, available: volume.available })
+    Ok(VolumeSpace { size: volume.total, available: volume.available, is_in_memory: volume.is_in_memory })
 }
 
 /// The disk space of one endpoint. Clones refer to the same quota, and any number of logs can share it.

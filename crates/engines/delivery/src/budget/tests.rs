@@ -31,11 +31,18 @@ impl SimulatedDisk {
         let measure = move |_: &Path| {
             let files = fs::read_dir(&path)?.flat_map(|log| fs::read_dir(log.unwrap().path()).unwrap());
             let used: u64 = files.map(|file| file.unwrap().metadata().unwrap().len()).sum();
-            Ok(VolumeSpace { size: SIZE, available: SIZE.saturating_sub(used + other.load(Relaxed)) })
+            Ok(VolumeSpace {
+                size: SIZE,
+                available: SIZE.saturating_sub(used + other.load(Relaxed)),
+                is_in_memory: false,
+            })
         };
         Self {
             root,
-            volume: Volume::new(VolumeSpace { size: SIZE, available: SIZE }, Box::new(measure)),
+            volume: Volume::new(
+                VolumeSpace { size: SIZE, available: SIZE, is_in_memory: false },
+                Box::new(measure),
+            ),
             foreign,
         }
     }

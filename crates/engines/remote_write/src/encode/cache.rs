@@ -6,11 +6,14 @@
 //! A template is rebuilt when many of its constant values change, for example after a target restart. It is
 //! also reviewed periodically, so that rows that stopped changing become constants again. Both are
 //! rate-limited, so their cost is negligible for any input.
+//!
+//! Templates take about as much memory as the series themselves, so they are the first to yield near the limit.
 
 use std::ops::RangeInclusive;
 use std::sync::{Arc, Weak};
 
 use hashbrown::HashMap;
+use memory::{CachePolicy, Charge, ChargeKind};
 use model::Chunk;
 use parking_lot::Mutex;
 
@@ -55,13 +58,19 @@ pub(super) struct TemplateCache {
     table: Mutex<Table>,
 }
 
-#[derive(Default)]
 struct Table {
     entries: HashMap<(u64, TimestampMode), Entry>,
-    bytes: usize,
+    charge: Charge,
     built: u64,
     widened: u64,
     sweep_at: usize,
+}
+
+impl Default for Table {
+    fn default() -> Self {
+        let charge = memory::budget().charge(ChargeKind::Cache, 0);
+        Self { entries: HashMap::new(), charge, built: 0, widened: 0, sweep_at: 0 }
+    }
 }
 
 struct Entry {
@@ -105,14 +114,25 @@ impl TemplateCache {
     /// Returns how to encode `chunk`, and records that it was seen with these values.
     pub fn lookup(&self, chunk: &Arc<Chunk>, timestamp_mode: TimestampMode, values: &[f64]) -> Lookup {
         let mut table = self.table.lock();
-        let full = table.bytes >= MAX_BYTES;
+        let policy = memory::budget().cache_policy();
+        match policy {
+            CachePolicy::Grow | CachePolicy::Keep => {}
+            CachePolicy::Shrink => table.remove(chunk, timestamp_mode),
+            CachePolicy::Clear => table.clear(),
+        }
+
+        let full = table.charge.bytes() >= MAX_BYTES || policy != CachePolicy::Grow;
         if let Some(entry) = table.entries.get_mut(&(chunk.id(), timestamp_mode)) {
             let bytes = entry.bytes();
             let lookup = entry.state.lookup(values, full);
             let bytes_after = entry.bytes();
-            table.bytes = table.bytes + bytes_after - bytes;
+            table.account(bytes, bytes_after);
             return lookup;
         }
+        if full {
+            return Lookup::NoTemplate;
+        }
+
         if table.entries.len() >= table.sweep_at.max(MIN_SWEEP) {
             table.sweep();
             table.sweep_at = 2 * table.entries.len();
@@ -167,10 +187,10 @@ impl TemplateCache {
     ) {
         let mut table = self.table.lock();
         let Some(template) = template else { return table.put(chunk, timestamp_mode, State::Unsuitable) };
-        let Table { entries, bytes, widened: widenings, .. } = &mut *table;
+        let Table { entries, charge, widened: widenings, .. } = &mut *table;
         if let Some(Entry { state: State::Ready(ready), .. }) = entries.get_mut(&(chunk.id(), timestamp_mode))
         {
-            *bytes = *bytes + template.heap_bytes() - ready.template.heap_bytes();
+            charge.resize(charge.bytes() + template.heap_bytes() - ready.template.heap_bytes());
             ready.template = template;
             update(widenings, ready);
         }
@@ -181,21 +201,23 @@ impl TemplateCache {
         self.table.lock().put(chunk, timestamp_mode, State::Seen(values.into()));
     }
 
-    /// Evicts the entries of dropped chunks.
+    /// Evicts the entries of dropped chunks, or all if memory is short. There are no lookups during an outage.
     pub fn sweep(&self) {
-        self.table.lock().sweep();
+        match memory::budget().cache_policy() {
+            CachePolicy::Grow | CachePolicy::Keep => self.table.lock().sweep(),
+            CachePolicy::Shrink | CachePolicy::Clear => self.clear(),
+        }
     }
 
     /// Evicts all entries.
     pub fn clear(&self) {
-        let mut table = self.table.lock();
-        (table.entries, table.bytes) = (HashMap::new(), 0);
+        self.table.lock().clear();
     }
 
     /// Returns the template statistics.
     pub fn usage(&self) -> TemplateUsage {
         let table = self.table.lock();
-        TemplateUsage { bytes: table.bytes, built: table.built, widened: table.widened }
+        TemplateUsage { bytes: table.charge.bytes(), built: table.built, widened: table.widened }
     }
 }
 
@@ -245,18 +267,30 @@ impl Ready {
 impl Table {
     fn put(&mut self, chunk: &Arc<Chunk>, timestamp_mode: TimestampMode, state: State) {
         let entry = Entry { chunk: Arc::downgrade(chunk), state };
-        self.bytes += entry.bytes();
+        let bytes = entry.bytes();
         let previous = self.entries.insert((chunk.id(), timestamp_mode), entry);
-        self.bytes -= previous.map_or(0, |entry| entry.bytes());
+        self.account(previous.map_or(0, |entry| entry.bytes()), bytes);
+    }
+
+    fn remove(&mut self, chunk: &Chunk, timestamp_mode: TimestampMode) {
+        if let Some(entry) = self.entries.remove(&(chunk.id(), timestamp_mode)) {
+            self.account(entry.bytes(), 0);
+        }
+    }
+
+    fn clear(&mut self) {
+        self.entries = HashMap::new();
+        self.charge.resize(0);
     }
 
     fn sweep(&mut self) {
-        let bytes = &mut self.bytes;
-        self.entries.retain(|_, entry| {
-            let alive = entry.chunk.strong_count() > 0;
-            *bytes -= if alive { 0 } else { entry.bytes() };
-            alive
-        });
+        let evicted = self.entries.extract_if(|_, entry| entry.chunk.strong_count() == 0);
+        let bytes = evicted.map(|(_, entry)| entry.bytes()).sum();
+        self.account(bytes, 0);
+    }
+
+    fn account(&mut self, freed: usize, allocated: usize) {
+        self.charge.resize(self.charge.bytes() + allocated - freed);
     }
 }
 

@@ -24,7 +24,7 @@ use crate::engine::owned::OwnedTargets;
 use crate::engine::release::{PendingRelease, PendingReleases};
 use crate::engine::schedule::Schedule;
 use crate::engine::target_list::{TargetChanges, TargetList};
-use crate::engine::task::ScrapeTask;
+use crate::engine::task::{ScrapeTask, admits_concurrent_scrape, forward_batches};
 use crate::engine::{Ownership, Shared, StopReason};
 use crate::handover::Handover;
 use crate::slots::SlotNumber;
@@ -371,7 +371,15 @@ impl Driver {
             self.entries.entry(TargetId::of(target)).or_insert_with(new_entry);
         }
         apply_handovers(handovers, targets, &mut self.entries, self.job.config.extra_metrics);
-        targets.iter().for_each(|target| self.start_scraping(TargetId::of(target), Some(first_slot)));
+
+        let now = self.now();
+        for id in targets.iter().map(|target| TargetId::of(target)) {
+            let markers = self.entries.get_mut(&id).map(|entry| entry.claim_inherited(now, &self.job));
+            if let Some(markers) = markers.filter(|markers| !markers.is_empty()) {
+                forward_batches(&self.shared, markers);
+            }
+            self.start_scraping(id, Some(first_slot));
+        }
     }
 
     fn disown(&mut self, key: ClaimKey) {
@@ -512,9 +520,12 @@ impl Driver {
             self.shared.deps.metrics.slots_denied.inc();
             return;
         }
-        let mut scrape_state = entry.scrape_state.take().unwrap_or_else(|| {
-            Box::new(ScrapeState::new(entry.target.clone(), self.job.clone(), entry.take_handover()))
-        });
+        if !admits_concurrent_scrape(self.running.len()) {
+            self.shared.deps.metrics.slots_skipped.inc();
+            return;
+        }
+
+        let mut scrape_state = entry.take_scrape_state(&self.job);
         scrape_state.is_new |= self.new_targets.take(id, now);
         let nominal = entry.timetable.slot_start_ms(slot);
         let tolerance = TOLERANCE_MS.min(entry.timetable.interval_ms() / TOLERANCE_DIVISOR);
@@ -569,7 +580,9 @@ impl Driver {
             // The target was given up during the scrape, so its batches were forwarded after the flush.
             return self.flush_if_stopped(1);
         }
-        entry.scrape_state = scrape_state;
+        if let Some(scrape_state) = scrape_state {
+            entry.store_scrape_state(scrape_state);
+        }
         let delayed_slot = entry.delayed_slot.take();
         if entry.leaving.is_some_and(|pending_stale| pending_stale.due <= now) {
             // Its staleness markers became due during the scrape.

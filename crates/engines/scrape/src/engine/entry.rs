@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use hashbrown::HashMap;
 use http::Uri;
+use memory::{CachePolicy, Claim};
 use model::{Batch, Layout, Slot};
 use prometheus::Histogram;
 use tokio::task::Id;
@@ -15,7 +16,7 @@ use crate::engine::ids::{ClaimKey, Generation, TargetId};
 use crate::engine::job::Job;
 use crate::fetch::RequestParts;
 use crate::handover::Handover;
-use crate::series::{ReportSeries, Rules, TargetSeries};
+use crate::series::{ReportSeries, Rules, TargetSeries, claim_size};
 use crate::slots::{SlotNumber, Slots, Timetable};
 use crate::target::Target;
 
@@ -40,8 +41,11 @@ pub(super) struct ScheduleEntry {
     pub(super) running_task: Option<Id>,
     /// A slot that began during a running scrape.
     pub(super) delayed_slot: Option<SlotNumber>,
-    /// The state from the previous owner, kept until the first scrape. Boxed, because it is large and rare.
+    /// The state from the previous owner, or what remains while the target yields. It is kept until the next
+    /// scrape, and boxed because it is large and rare.
     pub(super) handover: Option<Box<Handover>>,
+    /// The claim to memory, while there is no scrape state to hold it.
+    claim: Claim,
     /// The last sync that added or changed the target.
     pub(super) last_sync: u64,
 }
@@ -69,6 +73,7 @@ impl ScheduleEntry {
             running_task: None,
             delayed_slot: None,
             handover: None,
+            claim: Claim::default(),
             last_sync: 0,
         }
     }
@@ -87,6 +92,49 @@ impl ScheduleEntry {
     /// Removes and returns the state from the previous owner.
     pub(super) fn take_handover(&mut self) -> Option<Handover> {
         self.handover.take().map(|handover| *handover)
+    }
+
+    /// Removes the state for a scrape, or creates it.
+    pub(super) fn take_scrape_state(&mut self, job: &Arc<Job>) -> Box<ScrapeState> {
+        self.scrape_state.take().unwrap_or_else(|| {
+            let mut state = ScrapeState::new(self.target.clone(), job.clone(), self.take_handover());
+            state.series.claim = std::mem::take(&mut self.claim);
+            Box::new(state)
+        })
+    }
+
+    /// Stores the state after a scrape. If the target has no claim to that memory and it is needed, only the
+    /// little that can end the target is kept.
+    pub(super) fn store_scrape_state(&mut self, state: Box<ScrapeState>) {
+        let claim = &state.series.claim;
+        let is_memory_needed = claim.demand() > 0 || claim.budget().cache_policy() != CachePolicy::Grow;
+        if claim.held() > 0 || !is_memory_needed {
+            self.scrape_state = Some(state);
+            return;
+        }
+
+        self.handover = Some(Box::new(Handover { exemplars: Vec::new(), ..state.handover() }));
+        self.claim = state.series.claim;
+        self.target.status.lock().inventory = None;
+    }
+
+    /// Claims memory for the series from the previous owner. If there is none, returns their staleness markers.
+    pub(super) fn claim_inherited(&mut self, now: i64, job: &Job) -> Vec<Batch> {
+        let Some(handover) = self.handover.as_mut().filter(|handover| !handover.live.is_empty()) else {
+            return Vec::new();
+        };
+        if self.claim.request(claim_size(&handover.live)) {
+            return Vec::new();
+        }
+
+        handover.last_timestamp = now.max(handover.last_timestamp.saturating_add(1));
+        let mut markers = vec![Batch::markers(
+            self.target.key,
+            std::mem::take(&mut handover.live),
+            handover.last_timestamp,
+        )];
+        attach_slot(&mut markers, now, &self.target, job);
+        markers
     }
 
     /// Returns whether the target has no local scrape state.
@@ -117,6 +165,7 @@ impl ScheduleEntry {
     /// Clears all state except the target.
     pub(super) fn reset(&mut self) {
         self.generation = None;
+        self.claim = Claim::default();
         (self.owned, self.delayed_slot, self.scrape_state, self.handover) = (false, None, None, None);
     }
 }
@@ -201,7 +250,8 @@ impl ScrapeState {
             last_start: None,
             is_interrupted: false,
             stalled_scrapes: 0,
-            has_deferred: false,
+            // The previous state may have been freed after a failure.
+            has_deferred: true,
             is_new: false,
             interval_length: None,
             target,
@@ -231,6 +281,7 @@ impl ScrapeState {
             if series.rules().limits_series() {
                 series.inherit_limit_state(self.series.limit_state());
             }
+            series.claim = std::mem::take(&mut self.series.claim);
             (self.series, self.report) = (series, report);
         }
         self.request = request(target, job);

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use memory::{Pressure, Restriction};
 use model::flow::{Capacity, Downstream as _};
 use model::{Batch, stale::is_stale};
 use tokio::time::Instant;
@@ -11,7 +12,7 @@ use crate::engine::Shared;
 use crate::engine::deferred::DeferredFailure;
 use crate::engine::entry::{ScrapeState, attach_slot, describe_scrape};
 use crate::engine::ids::ClaimKey;
-use crate::fetch::{self, FetchOutcome, ScrapeError};
+use crate::fetch::{self, FailureKind, FetchOutcome, ScrapeError};
 use crate::metrics::Metrics;
 use crate::series::{ReportValues, SampleCounts, SeriesError};
 use crate::target::Health;
@@ -22,6 +23,28 @@ const STALL_THRESHOLD: Duration = Duration::from_millis(250);
 /// The number of such scrapes in a row that are discarded. A node that is always late must still report
 /// targets that are down.
 const MAX_STALLED_SCRAPES: u8 = 2;
+
+/// The memory of a scrape that waits for its response: the task, the connection and their buffers.
+const RUNNING_SCRAPE_BYTES: usize = 64 << 10;
+/// The running scrapes of a job may use the memory limit divided by this at any usage.
+const GUARANTEED_DIVISOR: usize = 32;
+
+/// Returns whether a job may start a scrape beside `running` others. Thousands pile up if targets are slow or the
+/// node lacks CPU time. The target keeps its series, because skipping a scrape frees this memory.
+pub(super) fn admits_concurrent_scrape(running: usize) -> bool {
+    let budget = memory::budget();
+    if running * RUNNING_SCRAPE_BYTES < budget.share(GUARANTEED_DIVISOR) {
+        return true;
+    }
+
+    let fits = budget.used() < budget.percent(Pressure::Backpressure.threshold());
+    if fits {
+        budget.anticipate(RUNNING_SCRAPE_BYTES)
+    } else {
+        budget.restrict(Restriction::Yielding)
+    }
+    fits
+}
 
 /// The inputs of a scrape.
 pub(super) struct ScrapeTask {
@@ -71,6 +94,10 @@ impl ScrapeTask {
         if !target.has_valid_url {
             return FetchOutcome::failed(ScrapeError::Url(target.url.clone()));
         }
+        if !series.claim.renew() {
+            return FetchOutcome::failed(SeriesError::Yielded.into());
+        }
+
         fetch::scrape(
             &*job.transport,
             request,
@@ -124,9 +151,6 @@ impl ScrapeTask {
         };
         if let Some(error) = &error {
             count_error(metrics, error);
-            if matches!(error, ScrapeError::Series(SeriesError::Shed)) {
-                self.scrape_state.series.release();
-            }
             if let Some(failures) = &self.scrape_state.job.failure_log {
                 failures.write(&self.scrape_state.target.url, error);
             }
@@ -221,7 +245,10 @@ impl ScrapeTask {
         (status.warning, status.backpressure) = (warning, backpressure);
         status.last_scrape = self.timestamp;
         status.last_duration = elapsed;
-        status.samples = counts.scraped;
+        // The load of a target that yields must still move it, or add a node.
+        let has_yielded = status.failure_kind == Some(FailureKind::Yielded);
+        status.samples = if has_yielded { status.samples.max(counts.scraped) } else { counts.scraped };
+        status.memory_bytes = self.scrape_state.series.claim.demand();
         status.body_size = body_size;
         drop(status);
         self.shared.statuses.invalidate(self.scrape_state.target.key);

@@ -70,6 +70,7 @@ impl<'a> Appender<'a> {
         columns.reset(rows, target.rules.honor_metadata, target.format);
         Self {
             next: target.rows.body_order.first(),
+            admission: Admission::new(target.claim.budget()),
             target,
             columns,
             timestamp,
@@ -81,7 +82,6 @@ impl<'a> Appender<'a> {
             counts: SampleCounts::default(),
             dropped: DroppedCounts::default(),
             max_memory: usize::MAX,
-            admission: Admission::new(memory::budget()),
             overflow: None,
             bucket_limit_error: None,
             first_dropped: None,
@@ -353,9 +353,9 @@ impl Appender<'_> {
         if new_series.bytes() + details.bytes > self.max_memory {
             return Err(SeriesError::Memory { limit: self.max_memory });
         }
-        // Metadata is stored with the series and copied by writers, as labels are.
+        // Metadata is stored with the series, as labels are.
         let label_bytes = new_series.label_bytes() + families.new_bytes;
-        self.admission.reserve(new_series.len(), label_bytes, details.bytes)
+        self.admission.reserve(&mut self.target.claim, new_series.len(), label_bytes, details.bytes)
     }
 
     fn add_series(&mut self, series: Series<'_>) -> Result<u32, SeriesError> {

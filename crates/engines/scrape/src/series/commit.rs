@@ -47,6 +47,7 @@ pub(super) fn commit(mut appender: Appender<'_>) -> ScrapeOutput {
         appender.mark_vanished(&mut stale);
         let plan = LayoutPlan::new(&appender, &is_known);
         appender.apply_plan(plan);
+        appender.target.update_claim();
     }
     appender.mark_inherited_stale(&mut stale);
     let forwarded_until = appender.import_exemplars();

@@ -117,18 +117,9 @@ pub enum SeriesError {
     /// The scrape does not fit the memory budget of the process.
     #[error(transparent)]
     MemoryExhausted(#[from] memory::Exhausted),
-    /// The scrape has many new series while the process rejects new state.
-    #[error(
-        "not enough memory: new series are rejected near the limit; reduce the load, or raise the \
-         container's memory limit or --memory.limit"
-    )]
-    NewSeriesRejected,
-    /// The target is large and the process is shedding scrapes.
-    #[error(
-        "not enough memory: large targets are not scraped near the limit; reduce the load, or raise the \
-         container's memory limit or --memory.limit"
-    )]
-    Shed,
+    /// The series of the target do not fit beside those of the others. The caller must free them.
+    #[error("not enough memory for the target's series; {}", memory::REMEDY)]
+    Yielded,
     /// The number of series exceeds the range of row numbers.
     #[error("the target exposes more than 4294967294 series")]
     TooManySeries,

@@ -112,7 +112,6 @@ impl<'a> Session<'a> {
     /// Returns [`SeriesError`] if the scrape has failed.
     pub fn feed(&mut self, bytes: &[u8]) -> Result<(), SeriesError> {
         let appender = &mut self.appender;
-        appender.admission.check_shedding(appender.target, appender.counts.scraped)?;
         self.parsers.feed(bytes, appender)?;
         // Both buffers double when they grow.
         let extra_bytes = appender.columns.extra_samples.len() * size_of::<ExtraSample>();
@@ -134,7 +133,7 @@ impl<'a> Session<'a> {
         if limit > 0 && counts.accepted > limit {
             return Err((SeriesError::SampleLimit { samples: counts.accepted, limit }, counts));
         }
-        match self.appender.bucket_limit_error {
+        match self.appender.bucket_limit_error.take().or_else(|| self.appender.claim_series().err()) {
             Some(error) => Err((error, counts)),
             None => Ok(commit::commit(self.appender)),
         }

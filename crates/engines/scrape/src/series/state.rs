@@ -4,10 +4,12 @@ use std::sync::Arc;
 
 use exposition::ClassicHistograms;
 use hashbrown::HashMap;
+use memory::Claim;
 use model::{Batch, Labels, Layout, stale::STALE_NAN_BITS};
 
 use super::body_order::BodyOrder;
 use super::comments::CommentCache;
+use super::compaction::Compaction;
 use super::exemplars::{self, ExemplarCache, InheritedExemplars, SentExemplar};
 use super::format::Format;
 use super::index::SeriesIndex;
@@ -71,6 +73,8 @@ pub struct TargetSeries {
     pub(super) inherited: Option<Arc<Layout>>,
     /// Present only if the rules limit the number of series.
     pub(super) limiter: Option<Box<Limiter>>,
+    pub(crate) claim: Claim,
+    pub(super) compaction: Compaction,
 }
 
 impl TargetSeries {
@@ -100,6 +104,8 @@ impl TargetSeries {
             inherited_exemplars: None,
             last_time: i64::MIN,
             inherited: None,
+            claim: Claim::default(),
+            compaction: Compaction::default(),
         }
     }
 
@@ -166,6 +172,7 @@ impl TargetSeries {
     /// Starts a scrape of a body in `format`. `timestamp`, in milliseconds since the epoch, applies to
     /// samples without an explicit one.
     pub fn begin<'a>(&'a mut self, timestamp: i64, format: Format, scratch: &'a mut Scratch) -> Session<'a> {
+        self.compact();
         self.index.begin();
         if std::mem::replace(&mut self.format, format) != format {
             self.clear_texts();
@@ -216,12 +223,6 @@ impl TargetSeries {
         }
         (self.alive, self.last_time) = (false, self.last_time.max(timestamp));
         batches
-    }
-
-    /// Frees the series after [`TargetSeries::end`]. The next scrape treats all series as new.
-    pub fn release(&mut self) {
-        let empty = Self::new(self.source, self.labels.clone(), self.rules.clone());
-        *self = Self { generated: self.generated, last_time: self.last_time, ..empty };
     }
 
     /// Returns the series that have samples and no staleness marker. A new owner needs them to mark them as

@@ -26,6 +26,9 @@ use crate::targets::Targets;
 /// does the same.
 const DEBOUNCE: Duration = Duration::from_millis(30);
 
+/// The memory that a discovered target needs in the components that relabel it.
+const DOWNSTREAM_TARGET_BYTES: usize = 512;
+
 /// A source of targets.
 pub trait Discovery: Sized + Send + 'static {
     /// The component's name.
@@ -86,6 +89,13 @@ pub enum DiscoveredTargets {
 }
 
 impl DiscoveredTargets {
+    fn count(&self) -> usize {
+        match self {
+            Self::Listed(targets) => targets.len(),
+            Self::Incremental(list) => list.len(),
+        }
+    }
+
     /// Returns a list that shares its unchanged chunks with `previous`.
     fn into_list(self, previous: &LabelsList) -> LabelsList {
         match self {
@@ -214,7 +224,13 @@ impl<D: Discovery> Component for DiscoveryComponent<D> {
 
 impl<D: Discovery> DiscoveryComponent<D> {
     fn publish(&mut self, result: RefreshResult, info: &mut DebugInfo, context: &mut Context<Self>) {
-        let RefreshResult { targets, failures, warning } = result;
+        let RefreshResult { mut targets, mut failures, warning } = result;
+        let count = targets.as_ref().map_or(0, DiscoveredTargets::count);
+        if let Err(error) = admit_targets(self.exported.len(), count) {
+            failures.push(error);
+            targets = None;
+        }
+
         // If new arguments produce errors and no targets, keep the targets from the previous source.
         let targets = targets.map(|targets| targets.into_list(&self.exported)).filter(|discovered| {
             info.former_source.is_empty() || failures.is_empty() || !discovered.is_empty()
@@ -316,6 +332,16 @@ async fn wait_for_refresh<D: Discovery>(discovery: &mut D, started: Instant) {
         () = sleep_until(next_interval) => {}
         () = discovery.changed() => sleep_until((Instant::now() + DEBOUNCE).max(earliest).min(next_interval)).await,
     }
+}
+
+/// Checks that a list may grow from `previous` to `count` targets.
+///
+/// # Errors
+/// Fails if the memory budget cannot hold the additional targets.
+pub fn admit_targets(previous: usize, count: usize) -> Result<(), String> {
+    let admitted =
+        memory::budget().admit_growth(previous * DOWNSTREAM_TARGET_BYTES, count * DOWNSTREAM_TARGET_BYTES);
+    admitted.map_err(|error| format!("found at least {count} targets: {error}"))
 }
 
 /// Validates `refresh_interval`.

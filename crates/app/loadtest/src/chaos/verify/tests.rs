@@ -313,7 +313,8 @@ fn suspension_excuses_only_the_gaps_of_its_node() {
 #[test]
 fn target_has_moved_only_if_its_node_stopped_after_the_last_scrape() {
     for (stopped_in, violations) in [(10, 0), (8, 3)] {
-        let mut history = HistoryBuilder::new().scrape("a", 0..10).stop("a", stopped_in).scrape("a", 13..SLOTS).0;
+        let mut history =
+            HistoryBuilder::new().scrape("a", 0..10).stop("a", stopped_in).scrape("a", 13..SLOTS).0;
         let span = TimeRange::new(slot_start_ms(10), slot_start_ms(13));
         history.suspension = Some(ImpairedNode { node: "b".to_owned(), span });
 

@@ -1,41 +1,40 @@
 //! Scrapes near the memory limit of the process.
 
-use memory::Budget;
+use memory::{Budget, ChargeKind};
 
 use super::*;
-use crate::series::admission::Admission;
 
-const LIMIT: usize = 16 << 20;
+const LIMIT: usize = 8 << 20;
 
-/// Scrapes `count` series whose labels take `width` bytes, and returns the number of added series.
-fn scrape(
-    target: &mut Target,
-    budget: &'static Budget,
-    count: usize,
-    width: usize,
-) -> Result<usize, SeriesError> {
-    let padding = "x".repeat(width);
-    let lines: Vec<String> = (0..count).map(|number| format!("m{{a=\"{number}{padding}\"}} 1\n")).collect();
-    scrape_body(target, budget, &lines.concat())
+fn target(budget: &'static Budget, rules: Rules) -> Target {
+    let mut target = Target::new(rules);
+    target.series.claim = budget.claim();
+    target
 }
 
-fn scrape_body(target: &mut Target, budget: &'static Budget, body: &str) -> Result<usize, SeriesError> {
+/// Scrapes `count` series whose labels take `width` bytes, and returns the number of added series.
+fn scrape(target: &mut Target, count: usize, width: usize) -> Result<usize, SeriesError> {
+    let padding = "x".repeat(width);
+    let lines: Vec<String> = (0..count).map(|number| format!("m{{a=\"{number}{padding}\"}} 1\n")).collect();
+    scrape_body(target, &lines.concat())
+}
+
+fn scrape_body(target: &mut Target, body: &str) -> Result<usize, SeriesError> {
     target.now += 1000;
     let mut session = target.series.begin(target.now, Format::PrometheusText, &mut target.scratch);
-    session.appender().admission = Admission::new(budget);
     session.feed(body.as_bytes())?;
     session.finish().map(|output| output.counts.added).map_err(|(error, _)| error)
 }
 
 #[test]
-fn scrape_that_exceeds_the_budget_fails_and_releases_its_reservation() {
+fn scrape_that_exceeds_the_budget_fails_and_releases_its_memory() {
     static BUDGET: Budget = Budget::new(LIMIT);
-    let mut target = Target::new(Rules::default());
+    let mut target = target(&BUDGET, Rules::default());
+
     // These series fit in one chunk.
-    let error = scrape(&mut target, &BUDGET, 400, 10_000).unwrap_err();
-    assert!(matches!(error, SeriesError::MemoryExhausted(_)), "{error}");
-    assert_eq!(BUDGET.reserved(), 0);
-    assert_eq!(scrape(&mut target, &BUDGET, 400, 10), Ok(400));
+    assert_eq!(scrape(&mut target, 400, 10_000), Err(SeriesError::Yielded));
+    assert_eq!((BUDGET.reserved(), BUDGET.charged(ChargeKind::NewSeries)), (0, 0));
+    assert_eq!(scrape(&mut target, 400, 10), Ok(400));
 }
 
 #[test]
@@ -46,31 +45,33 @@ fn new_and_changed_metadata_counts_against_the_budget() {
         let lines: Vec<String> = (0..400).map(|n| format!("# HELP m{n} {help}\nm{n} 1\n")).collect();
         lines.concat()
     };
-    let mut target = Target::new(Rules { honor_metadata: true, ..Rules::default() });
+    let mut target = target(&BUDGET, Rules { honor_metadata: true, ..Rules::default() });
     for added in [400, 0] {
-        let error = scrape_body(&mut target, &BUDGET, &body(10_000)).unwrap_err();
-        assert!(matches!(error, SeriesError::MemoryExhausted(_)), "{error}");
-        assert_eq!(scrape_body(&mut target, &BUDGET, &body(10)), Ok(added));
+        assert_eq!(scrape_body(&mut target, &body(10_000)), Err(SeriesError::Yielded));
+        assert_eq!(scrape_body(&mut target, &body(10)), Ok(added));
     }
 }
 
 #[test]
-fn pressure_rejects_new_series_and_then_large_targets() {
+fn series_stay_charged_after_their_scrape() {
     static BUDGET: Budget = Budget::new(LIMIT);
-    let (mut large, mut small) = (Target::new(Rules::default()), Target::new(Rules::default()));
-    assert_eq!(scrape(&mut large, &BUDGET, 300, 1000), Ok(300));
+    let [mut first, mut second, mut third] = [(); 3].map(|()| target(&BUDGET, Rules::default()));
+    assert_eq!(scrape(&mut first, 250, 10_000), Ok(250));
+    assert_eq!(scrape(&mut second, 250, 10_000), Ok(250));
+    assert_eq!(scrape(&mut third, 250, 10_000), Err(SeriesError::Yielded));
 
-    BUDGET.observe(LIMIT / 100 * 86);
-    assert_eq!(scrape(&mut large, &BUDGET, 300, 1000), Ok(0));
-    assert_eq!(scrape(&mut large, &BUDGET, 400, 1000), Err(SeriesError::NewSeriesRejected));
-    assert_eq!(scrape(&mut small, &BUDGET, 10, 10), Ok(10));
+    drop(first);
+    assert_eq!(scrape(&mut third, 250, 10_000), Ok(250));
+}
 
+#[test]
+fn reservations_of_others_do_not_fail_a_scrape_with_ordinary_churn() {
+    static BUDGET: Budget = Budget::new(LIMIT);
+    let mut target = target(&BUDGET, Rules::default());
+    assert_eq!(scrape(&mut target, 300, 1000), Ok(300));
+
+    let _pushes: Vec<_> = std::iter::from_fn(|| BUDGET.reserve(1024).ok()).collect();
     BUDGET.observe(LIMIT);
-    assert_eq!(scrape(&mut large, &BUDGET, 300, 1000), Err(SeriesError::Shed));
-    assert_eq!(scrape(&mut small, &BUDGET, 10, 10), Ok(0));
-    assert_eq!(large.series.end(large.now).len(), 1);
-    large.series.release();
-
-    BUDGET.observe(0);
-    assert_eq!(scrape(&mut large, &BUDGET, 300, 1000), Ok(300));
+    assert_eq!(scrape(&mut target, 310, 1000), Ok(10));
+    assert_eq!(scrape(&mut target, 600, 1000), Err(SeriesError::Yielded));
 }

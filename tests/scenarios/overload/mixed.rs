@@ -1,8 +1,5 @@
-//! Overloads a collector that has 256 MiB. It must keep running and keep scraping a small target.
-//!
-//! The test saturates the CPU, so `.config/nextest.toml` runs it alone.
+//! Overloads a collector that has 256 MiB in several ways at once. It must miss no scrape of a small target.
 
-use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -15,83 +12,18 @@ use proto::prometheus::WriteRequest;
 use testkit::server::{Server, build_response};
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
-use tokio::process::Command;
 
+use super::cgroup::{Cgroup, limited_collector};
+use super::traffic::{field, post, text_target};
 use crate::rollouts::{counting_target, scrape_numbers};
 use crate::support::deadlines::{expect_on_time, with_deadlines};
-use crate::support::{TIMEOUT, collector, free_port, get, wait_until};
+use crate::support::{TIMEOUT, free_port, get, wait_until};
 
 const LIMIT: u64 = 256 << 20;
 /// The duration of the load on the listeners.
 const LOAD_DURATION: Duration = Duration::from_secs(6);
 /// The scrape interval of the small target.
 const INTERVAL_MS: i64 = 2000;
-
-/// A child of the test's own memory cgroup, which is removed on drop.
-struct Cgroup(PathBuf);
-
-impl Cgroup {
-    /// Returns `None` if the test may not create a cgroup with a memory limit.
-    fn create() -> Option<Self> {
-        let membership = std::fs::read_to_string("/proc/self/cgroup").ok()?;
-        membership.lines().find_map(|line| {
-            let (controller, path) = line.split_once(':')?.1.split_once(':')?;
-            let file = match controller {
-                "" => "memory.max",
-                "memory" => "memory.limit_in_bytes",
-                _ => return None,
-            };
-            let parent = Path::new("/sys/fs/cgroup").join(controller).join(path.trim_start_matches('/'));
-            if !parent.join(file).exists() {
-                return None;
-            }
-            let dir = parent.join(format!("collector-test-{}", std::process::id()));
-            std::fs::create_dir(&dir).ok()?;
-            let group = Self(dir);
-            std::fs::write(group.0.join(file), LIMIT.to_string()).ok()?;
-            Some(group)
-        })
-    }
-}
-
-impl Drop for Cgroup {
-    fn drop(&mut self) {
-        drop(std::fs::remove_dir(&self.0));
-    }
-}
-
-/// Returns a command that runs the collector in `cgroup`, or with the flag if there is none.
-fn limited_collector(cgroup: Option<&Cgroup>) -> Command {
-    let mut command = Command::new(if cgroup.is_some() { PathBuf::from("sh") } else { collector() });
-    match cgroup {
-        Some(Cgroup(dir)) => {
-            command.args(["-c", r#"echo $$ > "$0" && exec "$@""#]);
-            command.arg(dir.join("cgroup.procs")).arg(collector()).arg("run")
-        }
-        None => command.arg("run").arg(format!("--memory.limit={LIMIT}")),
-    };
-    command.env_remove("GOMEMLIMIT");
-    command
-}
-
-/// Returns the response status, or `None` if the connection failed.
-async fn post(port: u16, path: &str, content_type: &str, body: impl Into<Bytes>) -> Option<u16> {
-    let client = net::Client::new(&net::HttpClientConfig::default(), net::ClientOptions::default()).unwrap();
-    let body: Bytes = body.into();
-    let request =
-        http::Request::post(format!("http://127.0.0.1:{port}{path}")).header("content-type", content_type);
-    let response = client.send(request.body(body.into()).unwrap()).await.ok()?;
-    Some(response.status().as_u16())
-}
-
-/// Encodes a length-delimited protobuf field.
-fn field(number: u32, content: &[u8]) -> Vec<u8> {
-    let mut bytes = Vec::new();
-    prost::encoding::encode_varint(u64::from((number << 3) | 2), &mut bytes);
-    prost::encoding::encode_varint(content.len() as u64, &mut bytes);
-    bytes.extend_from_slice(content);
-    bytes
-}
 
 /// Sends spans that all belong to one trace and have distinct long names.
 async fn send_spans(port: u16) {
@@ -162,15 +94,6 @@ fn small_target_up(receiver: &Server, numbers: &mut Vec<u64>) -> Vec<(i64, f64)>
     up
 }
 
-async fn text_target(body: Bytes) -> Server {
-    Server::start(move |_| {
-        let mut response = build_response(200, body.clone());
-        response.headers_mut().insert("content-type", http::HeaderValue::from_static("text/plain"));
-        response
-    })
-    .await
-}
-
 async fn overload() {
     let padding = "x".repeat(4000);
     let lines: Vec<String> = (0..37_000).map(|number| format!("m{{a=\"{number}{padding}\"}} 1\n")).collect();
@@ -181,9 +104,9 @@ async fn overload() {
     let discard = Server::start(|_| build_response(200, "")).await;
     let [admin, loki, syslog, statsd, otlp] = [(); 5].map(|()| free_port());
 
-    let (dir, cgroup) = (tempfile::tempdir().unwrap(), Cgroup::create());
-    std::fs::write(dir.path().join("config.alloy"), include_str!("overload.alloy")).unwrap();
-    let mut command = limited_collector(cgroup.as_ref());
+    let (dir, cgroup) = (tempfile::tempdir().unwrap(), Cgroup::create(LIMIT));
+    std::fs::write(dir.path().join("config.alloy"), include_str!("mixed.alloy")).unwrap();
+    let mut command = limited_collector(cgroup.as_ref(), LIMIT);
     command.arg(format!("--server.http.listen-addr=127.0.0.1:{admin}")).arg("config.alloy");
     command.current_dir(dir.path()).envs([
         ("SMALL_TARGET", small.address().to_string()),

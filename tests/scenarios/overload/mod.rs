@@ -1,0 +1,50 @@
+//! Raises each kind of load to twice what fits into memory. The collector must survive, keep its other pipelines
+//! going, report the shortage and recover.
+//!
+//! These tests saturate the CPU, so `.config/nextest.toml` runs them alone. Most need an optimized build, and
+//! are ignored by default (docs/development/testing.md).
+
+mod cgroup;
+mod cloud;
+mod cluster;
+mod inputs;
+mod mixed;
+mod rig;
+mod scrapes;
+mod traffic;
+
+/// Declares the tests of each dimension. An attribute applies to the one with the smaller limit.
+macro_rules! sweep {
+    ($($(#[$attribute:meta])? $module:ident::$dimension:ident,)+) => {$(
+        mod $dimension {
+            #[tokio::test(flavor = "multi_thread")]
+            $(#[$attribute])?
+            async fn at_128_mib() {
+                super::$module::$dimension(128).await;
+            }
+
+            #[tokio::test(flavor = "multi_thread")]
+            #[ignore = "part of the full sweep"]
+            async fn at_512_mib() {
+                super::$module::$dimension(512).await;
+            }
+        }
+    )+};
+}
+
+sweep! {
+    scrapes::wide_targets,
+    inputs::backlog_in_memory,
+    #[ignore = "part of the full sweep"] scrapes::targets,
+    #[ignore = "part of the full sweep"] scrapes::series_per_target,
+    #[ignore = "part of the full sweep"] scrapes::churn,
+    #[ignore = "part of the full sweep"] scrapes::discovered_targets,
+    #[ignore = "part of the full sweep"] scrapes::aggregation_groups,
+    #[ignore = "part of the full sweep"] scrapes::backlog,
+    #[ignore = "part of the full sweep"] inputs::connections,
+    #[ignore = "part of the full sweep"] inputs::request_size,
+    #[ignore = "part of the full sweep"] inputs::files,
+    #[ignore = "part of the full sweep"] inputs::tenants,
+    #[ignore = "part of the full sweep"] inputs::traces,
+    #[ignore = "part of the full sweep"] cloud::cloud_series,
+}

@@ -1,0 +1,196 @@
+//! A collector with a memory limit, a pipeline to overload, and a scrape, a log file and a listener beside it.
+
+use std::io::Write as _;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU16, AtomicU64, Ordering::Relaxed};
+use std::time::Duration;
+
+use loadtest::process::{Process, Signal};
+use loadtest::stats::ProcessStats;
+use testkit::server::{Server, build_response};
+use tokio::time::{Instant, sleep};
+
+use super::cgroup::{Cgroup, limited_collector};
+use super::traffic::post;
+use crate::rollouts::{counting_target, scrape_numbers};
+use crate::support::node::counter;
+use crate::support::{TIMEOUT, free_port, get, wait_until};
+
+/// How long an overload is kept up. It covers two scrapes of each target, after which templates exist.
+const OVERLOAD_DURATION: Duration = Duration::from_secs(25);
+/// Recovery can include the minute until a target is measured again.
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(180);
+
+pub struct Rig {
+    process: Process,
+    limit: u64,
+    pub dir: tempfile::TempDir,
+    pub admin_port: u16,
+    /// The status with which the outputs of the overloaded pipeline are answered.
+    pub receiver_status: Arc<AtomicU16>,
+    push_port: u16,
+    receiver: Server,
+    discard: Server,
+    scrapes: Arc<AtomicU64>,
+    _target: Server,
+    _cgroup: Option<Cgroup>,
+}
+
+/// What a test adds to the rig.
+#[derive(Default)]
+pub struct Setup<'a> {
+    pub config: &'a str,
+    pub environment: &'a [(&'a str, String)],
+    pub storage: Option<&'a Path>,
+}
+
+impl Rig {
+    pub async fn start(limit_mib: usize, config: &str) -> Self {
+        Self::start_with(limit_mib, Setup { config, ..Setup::default() }).await
+    }
+
+    pub async fn start_with(limit_mib: usize, setup: Setup<'_>) -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::write(dir.path().join("config.alloy"), [include_str!("rig.alloy"), setup.config].concat())
+            .unwrap();
+        std::fs::write(dir.path().join("bystander.log"), "").unwrap();
+        std::fs::write(dir.path().join("targets.json"), "[]").unwrap();
+
+        let (target, scrapes) = counting_target(0).await;
+        let receiver = Server::start(|_| build_response(204, "")).await;
+        let receiver_status = Arc::new(AtomicU16::new(200));
+        let status = receiver_status.clone();
+        let discard = Server::start(move |_| build_response(status.load(Relaxed), "")).await;
+        let [admin_port, push_port] = [(); 2].map(|()| free_port());
+
+        let limit = (limit_mib as u64) << 20;
+        let cgroup = Cgroup::create(limit);
+        let mut command = limited_collector(cgroup.as_ref(), limit);
+        command.arg(format!("--server.http.listen-addr=127.0.0.1:{admin_port}"));
+        command.args(setup.storage.map(|path| format!("--storage.path={}", path.display())));
+        command.args(["--stability.level=experimental", "config.alloy"]).current_dir(dir.path());
+        command.envs(setup.environment.iter().cloned()).envs([
+            ("DIR", dir.path().display().to_string()),
+            ("BYSTANDER_TARGET", target.address().to_string()),
+            ("BYSTANDER_PORT", push_port.to_string()),
+            ("RECEIVER_URL", receiver.url("")),
+            ("DISCARD_URL", discard.url("/")),
+        ]);
+
+        let process = Process::spawn("collector", command, &dir.path().join("log")).unwrap();
+        process.wait_until_ready(&format!("http://127.0.0.1:{admin_port}/-/ready"), TIMEOUT).await.unwrap();
+        Self {
+            process,
+            limit,
+            dir,
+            admin_port,
+            receiver_status,
+            push_port,
+            receiver,
+            discard,
+            scrapes,
+            _target: target,
+            _cgroup: cgroup,
+        }
+    }
+
+    /// Runs `test`, and fails as soon as the collector exceeds its limit.
+    pub async fn run(&self, test: impl Future<Output = ()>) {
+        let mut peak = 0;
+        let watch = async {
+            while self.process.exit_status().is_none() && peak <= self.limit {
+                peak =
+                    peak.max(ProcessStats::read(self.process.pid()).map_or(0, |stats| stats.anonymous_bytes));
+                drop(self.discard.take());
+                sleep(Duration::from_millis(20)).await;
+            }
+        };
+        tokio::select! {
+            () = test => {}
+            () = watch => panic!("the collector exceeded its limit: {}", self.process.log_tail()),
+        }
+
+        println!("peak: {} of {} MiB", peak >> 20, self.limit >> 20);
+        self.process.signal(Signal::Kill);
+        self.process.exited().await;
+    }
+
+    pub async fn get(&self, path: &str) -> String {
+        let (status, body) = get(&format!("http://127.0.0.1:{}{path}", self.admin_port)).await;
+        assert_eq!(status, 200, "{path}: {body}");
+        body
+    }
+
+    /// See [`counter`].
+    pub async fn metric(&self, series: &str) -> f64 {
+        counter(&format!("127.0.0.1:{}", self.admin_port), series).await
+    }
+
+    /// Waits until a problem of `component` mentions `cause`, and then checks the other pipelines for a while.
+    pub async fn endure(&self, component: &str, cause: &str) {
+        self.wait_for_problems(&format!("{component} reports {cause:?}"), |problems| {
+            problems
+                .iter()
+                .any(|problem| problem["component"] == component && problem.to_string().contains(cause))
+        })
+        .await;
+
+        let until = Instant::now() + OVERLOAD_DURATION;
+        while Instant::now() < until {
+            self.assert_progress().await;
+        }
+    }
+
+    /// Waits until there is no problem and no pressure.
+    pub async fn recover(&self) {
+        self.wait_for_problems("there are no problems", <[_]>::is_empty).await;
+        self.assert_progress().await;
+    }
+
+    async fn wait_for_problems(&self, what: &str, is_reached: impl Fn(&[serde_json::Value]) -> bool) {
+        let deadline = Instant::now() + RECOVERY_TIMEOUT;
+        loop {
+            let response: serde_json::Value =
+                serde_json::from_str(&self.get("/api/v1/problems").await).unwrap();
+            if is_reached(response["data"]["problems"].as_array().unwrap()) {
+                return;
+            }
+
+            assert!(Instant::now() < deadline, "timed out waiting until {what}: {response}");
+            sleep(Duration::from_millis(500)).await;
+        }
+    }
+
+    /// Checks that a new scrape, a new line and a new push reach the receiver, and that the UI responds.
+    pub async fn assert_progress(&self) {
+        let scrape = self.scrapes.load(Relaxed);
+        let mut lines = vec![format!("file {scrape}."), format!("push {scrape}.")];
+
+        let mut file =
+            std::fs::File::options().append(true).open(self.dir.path().join("bystander.log")).unwrap();
+        writeln!(file, "{}", lines[0]).unwrap();
+        wait_until("a push is accepted", TIMEOUT, async || {
+            post(self.push_port, "/loki/api/v1/raw", "text/plain", lines[1].clone()).await == Some(204)
+        })
+        .await;
+
+        let mut has_scrape = false;
+        testkit::until("the other pipelines deliver", || {
+            for request in self.receiver.take() {
+                if request.uri().path() == "/samples" {
+                    has_scrape |= scrape_numbers(request.body()).into_iter().any(|number| number >= scrape);
+                } else {
+                    let body = snap::raw::Decoder::new().decompress_vec(request.body()).unwrap();
+                    lines.retain(|line| !String::from_utf8_lossy(&body).contains(line));
+                }
+            }
+            has_scrape && lines.is_empty()
+        })
+        .await;
+
+        for path in ["/", "/api/v1/targets?limit=100", "/api/v0/web/components"] {
+            self.get(path).await;
+        }
+    }
+}

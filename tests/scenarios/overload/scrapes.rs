@@ -1,0 +1,205 @@
+//! The dimensions of scraping, and the sizing guide's formula for them.
+
+use std::collections::HashMap;
+use std::net::SocketAddr;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use testkit::server::Server;
+
+use super::rig::Rig;
+use super::traffic::{page, text_response, text_target};
+use crate::support::{TIMEOUT, sleep_secs, wait_until};
+
+const JOB: &str = "prometheus.scrape.load";
+
+const CONFIG: &str = r#"
+discovery.file "load" {
+    files = [sys.env("DIR") + "/targets.json"]
+}
+prometheus.scrape "load" {
+    targets         = discovery.file.load.targets
+    scrape_interval = "10s"
+    forward_to      = [prometheus.remote_write.load.receiver]
+}
+"#;
+
+/// Writes `targets.json`, with `count` targets at one address.
+pub fn discover(dir: &Path, address: SocketAddr, count: usize) {
+    let group = |number| {
+        format!(
+            r#"{{"targets":["{address}"],"labels":{{"__metrics_path__":"/{number}","pod":"pod-{number}"}}}}"#
+        )
+    };
+    let groups: Vec<String> = (0..count).map(group).collect();
+
+    std::fs::write(dir.join("targets.new"), format!("[{}]", groups.join(","))).unwrap();
+    std::fs::rename(dir.join("targets.new"), dir.join("targets.json")).unwrap();
+}
+
+/// Discovers `count` targets, and then a quarter of them.
+async fn overload(limit_mib: usize, target: Server, count: usize) {
+    let rig = Rig::start(limit_mib, CONFIG).await;
+
+    rig.run(async {
+        discover(rig.dir.path(), target.address(), count);
+        rig.endure(JOB, "of them by").await;
+
+        let yielding = rig.metric("collector_memory_yielding_targets|").await as usize;
+        println!("{yielding} of {count} targets yield");
+        assert!(yielding <= count * 3 / 4);
+
+        discover(rig.dir.path(), target.address(), count / 4);
+        rig.recover().await;
+    })
+    .await;
+}
+
+pub async fn targets(limit_mib: usize) {
+    overload(limit_mib, text_target(page(1000, 50, 0)).await, 14 * limit_mib).await;
+}
+
+/// Few series with long labels take little CPU time, so an unoptimized build can run this.
+pub async fn wide_targets(limit_mib: usize) {
+    overload(limit_mib, text_target(page(100, 2000, 0)).await, 5 * limit_mib).await;
+}
+
+pub async fn churn(limit_mib: usize) {
+    let pages = [0, 1, 2].map(|version| page(300, 1000, version));
+    let scrapes = Mutex::new(HashMap::<String, usize>::new());
+    let target = Server::start(move |request| {
+        let number =
+            *scrapes.lock().entry(request.uri().to_string()).and_modify(|number| *number += 1).or_default();
+        text_response(pages[number % pages.len()].clone())
+    });
+
+    overload(limit_mib, target.await, 3 * limit_mib).await;
+}
+
+pub async fn series_per_target(limit_mib: usize) {
+    let rig = Rig::start(limit_mib, CONFIG).await;
+    let fitting = page(1500 * limit_mib, 100, 0);
+    let current = Arc::new(Mutex::new(fitting.clone()));
+    let served = current.clone();
+    let target = Server::start(move |_| text_response(served.lock().clone())).await;
+
+    rig.run(async {
+        discover(rig.dir.path(), target.address(), 1);
+        sleep_secs(25).await;
+        rig.recover().await;
+
+        *current.lock() = page(6000 * limit_mib, 100, 1);
+        rig.endure(JOB, "not enough memory").await;
+
+        *current.lock() = fitting;
+        rig.recover().await;
+    })
+    .await;
+}
+
+pub async fn discovered_targets(limit_mib: usize) {
+    let rig = Rig::start(limit_mib, &CONFIG.replace("10s", "30s")).await;
+    let target = text_target(page(1, 20, 0)).await;
+
+    rig.run(async {
+        discover(rig.dir.path(), target.address(), 340 * limit_mib);
+        rig.endure(JOB, "fit into memory").await;
+
+        discover(rig.dir.path(), target.address(), 3000 * limit_mib);
+        rig.endure("discovery.file.load", "not enough memory").await;
+
+        discover(rig.dir.path(), target.address(), 10 * limit_mib);
+        rig.recover().await;
+    })
+    .await;
+}
+
+pub async fn aggregation_groups(limit_mib: usize) {
+    let aggregate = r#"prometheus.aggregate "load" {
+        forward_to = [prometheus.remote_write.load.receiver]
+        max_groups = 100000000
+        rule {
+            match    = "requests_total"
+            without  = ["instance"]
+            interval = "10s"
+            outputs  = ["avg"]
+        }
+    }"#;
+    let rig = Rig::start(limit_mib, &(CONFIG.replace("remote_write", "aggregate") + aggregate)).await;
+    let target = text_target(page(1000, 50, 0)).await;
+
+    rig.run(async {
+        discover(rig.dir.path(), target.address(), 3 * limit_mib);
+        rig.endure("prometheus.aggregate.load", "memory").await;
+
+        discover(rig.dir.path(), target.address(), 1);
+        rig.recover().await;
+    })
+    .await;
+}
+
+/// The receiver fails while the series already fill the memory.
+pub async fn backlog(limit_mib: usize) {
+    let rig = Rig::start(limit_mib, CONFIG).await;
+    let target = text_target(page(500, 200, 0)).await;
+
+    rig.run(async {
+        discover(rig.dir.path(), target.address(), 10 * limit_mib);
+        rig.receiver_status.store(503, Relaxed);
+        rig.endure(JOB, "not enough memory").await;
+        rig.endure("prometheus.remote_write.load", "503").await;
+
+        rig.receiver_status.store(200, Relaxed);
+        rig.endure(JOB, "not enough memory").await;
+
+        discover(rig.dir.path(), target.address(), 2 * limit_mib);
+        rig.recover().await;
+    })
+    .await;
+}
+
+/// The formula of docs/operate/sizing.md. `label_bytes` are those that differ between the series of a target.
+fn predicted_bytes(targets: usize, series: usize, label_bytes: usize) -> f64 {
+    ((16 << 20) + targets * (4 << 10) + series * (80 + 2 * label_bytes)) as f64
+}
+
+async fn assert_prediction(targets: usize, series_per_target: usize, label_bytes: usize) {
+    let rig = Rig::start(1024, CONFIG).await;
+    let target = text_target(page(series_per_target, label_bytes, 0)).await;
+    let series = targets * series_per_target;
+
+    rig.run(async {
+        discover(rig.dir.path(), target.address(), targets);
+        wait_until("each series is sent three times", 3 * TIMEOUT, async || {
+            tokio::time::sleep(Duration::from_secs(1)).await;
+            rig.metric("prometheus_remote_storage_samples_total|load").await
+                >= (3 * (series + 5 * targets)) as f64
+        })
+        .await;
+
+        let used = rig.metric("collector_memory_used_bytes|").await;
+        let ratio = predicted_bytes(targets, series, label_bytes) / used;
+        println!(
+            "{targets} targets of {series_per_target} series: {} MiB, predicted {ratio:.2} times that",
+            used as u64 >> 20
+        );
+        assert!((0.75..=1.25).contains(&ratio));
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn sizing_formula_predicts_the_usage() {
+    assert_prediction(200, 1000, 50).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "part of the full sweep"]
+async fn sizing_formula_predicts_the_usage_of_other_shapes() {
+    assert_prediction(1500, 1000, 20).await;
+    assert_prediction(10_000, 20, 20).await;
+    assert_prediction(10, 50_000, 150).await;
+}
