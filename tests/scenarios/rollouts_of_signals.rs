@@ -264,5 +264,5 @@ async fn node_with_a_mistyped_backend_is_not_ready() {
     wait_until_ready(&working.address).await;
 
     let broken = fixture.start_node_with_url("broken", Some(&working), format!("127.0.0.1:{}", free_port()));
-    broken.assert_is_stopped_by("otelcol.exporter.loadbalancing.out").await;
+    broken.assert_is_stopped_by("otelcol.exporter.loadbalancing.out/backends").await;
 }
