@@ -1,5 +1,5 @@
-//! Raises each kind of load to twice what fits into memory. The collector must survive, keep its other pipelines
-//! going, report the shortage and recover.
+//! Raises each kind of load to twice what fits into memory. The collector must survive, keep its other
+//! pipelines going, report the shortage and recover.
 //!
 //! These tests saturate the CPU, so `.config/nextest.toml` runs them alone. Most need an optimized build, and
 //! are ignored by default (docs/development/testing.md).

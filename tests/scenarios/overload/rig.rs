@@ -1,4 +1,5 @@
-//! A collector with a memory limit, a pipeline to overload, and a scrape, a log file and a listener beside it.
+//! A collector with a memory limit, a pipeline to overload, and a scrape, a log file and a listener beside
+//! it.
 
 use std::io::Write as _;
 use std::path::Path;
@@ -127,7 +128,8 @@ impl Rig {
         counter(&format!("127.0.0.1:{}", self.admin_port), series).await
     }
 
-    /// Waits until a problem of `component` mentions `cause`, and then checks the other pipelines for a while.
+    /// Waits until a problem of `component` mentions `cause`, and then checks the other pipelines for a
+    /// while.
     pub async fn endure(&self, component: &str, cause: &str) {
         self.wait_for_problems(&format!("{component} reports {cause:?}"), |problems| {
             problems

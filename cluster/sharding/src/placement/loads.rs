@@ -363,8 +363,8 @@ impl<'a> Loads<'a> {
         self.items_by_weight[node].range((end.min(*weights.start()), 0)..(end, 0)).map(|(_, item)| *item)
     }
 
-    /// Returns whether a node may receive an item: it has the capacity, it is not known to lack the key, and the
-    /// replicas stay as far apart as before.
+    /// Returns whether a node may receive an item: it has the capacity, it is not known to lack the key, and
+    /// the replicas stay as far apart as before.
     pub(super) fn accepts(&self, to: usize, item: &PlacedKey<'_>, planner_state: &PlannerState) -> bool {
         let replicas_in_zone = |node: usize| {
             self.siblings(item).filter(|other| self.proposal.in_same_zone(*other, node)).count()

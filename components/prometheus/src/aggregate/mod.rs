@@ -256,8 +256,8 @@ impl Aggregate {
     }
 }
 
-/// Returns whether the current component may add groups. Closing a window takes about half as much memory again
-/// as they do.
+/// Returns whether the current component may add groups. Closing a window takes about half as much memory
+/// again as they do.
 fn has_memory_for_groups() -> bool {
     let budget = memory::budget();
     let own = attribution::Account::current().usage().live_bytes as usize;

@@ -38,7 +38,8 @@ impl Allowance {
         })
     }
 
-    /// Returns whether the targets should be admitted again, because all or notably more or fewer of them fit.
+    /// Returns whether the targets should be admitted again, because all or notably more or fewer of them
+    /// fit.
     pub(super) fn is_outdated(&self, arguments: &Arguments, setup: &Setup) -> bool {
         let wanted = arguments.targets.0.len();
         let fitting = wanted.min(self.capacity(target_bytes(arguments, setup)));

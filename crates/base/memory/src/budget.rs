@@ -136,8 +136,8 @@ impl Budget {
         self.used().max(new_series).saturating_add(new_series)
     }
 
-    /// Returns by how much a list of targets, objects or files may grow. Caches and series yield to it, but the
-    /// latter only in the course of a scrape interval.
+    /// Returns by how much a list of targets, objects or files may grow. Caches and series yield to it, but
+    /// the latter only in the course of a scrape interval.
     pub fn capacity_for_growth(&self) -> usize {
         let lasting = self.unclaimed().saturating_sub(self.reserved());
         let eventually = self.percent(MAX_STATE_PERCENT).saturating_sub(lasting);

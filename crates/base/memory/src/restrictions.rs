@@ -1,5 +1,5 @@
-//! Decides which sources pause, and records which components the budget restricts. Both apply to the component
-//! that the calling thread is working for.
+//! Decides which sources pause, and records which components the budget restricts. Both apply to the
+//! component that the calling thread is working for.
 
 use std::collections::BTreeMap;
 use std::fmt;

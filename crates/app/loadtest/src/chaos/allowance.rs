@@ -98,8 +98,8 @@ pub(super) fn superseded_scrape(history: &History, target: usize, scrape: &Scrap
     second_owner(history, scrape.at_ms).filter(|_| is_duplicate)
 }
 
-/// Returns whether the target had left its last scraper by the time of the slot. A node that restarts hands its
-/// targets over, although it may get them back before another node has scraped them.
+/// Returns whether the target had left its last scraper by the time of the slot. A node that restarts hands
+/// its targets over, although it may get them back before another node has scraped them.
 fn has_moved(history: &History, slot: &MissedSlot<'_>) -> bool {
     let Some(node) = slot.before.filter(|_| slot.before == slot.after) else { return true };
     let scrapes = history.scrapes[slot.target].iter().filter(|scrape| scrape.client == node);

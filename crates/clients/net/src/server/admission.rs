@@ -300,8 +300,8 @@ impl Usage {
         RequestGuard(self.clone())
     }
 
-    /// Checks data that has been read. Many connections can fill their buffers between two measurements, and only
-    /// closing them frees those. A client retries its request then, whereas a stream would lose data.
+    /// Checks data that has been read. Many connections can fill their buffers between two measurements, and
+    /// only closing them frees those. A client retries its request then, whereas a stream would lose data.
     fn admit_read(&self, bytes: usize) -> io::Result<()> {
         if bytes == 0
             || matches!(self.traffic, Traffic::Stream)

@@ -7,7 +7,8 @@
 //! also reviewed periodically, so that rows that stopped changing become constants again. Both are
 //! rate-limited, so their cost is negligible for any input.
 //!
-//! Templates take about as much memory as the series themselves, so they are the first to yield near the limit.
+//! Templates take about as much memory as the series themselves, so they are the first to yield near the
+//! limit.
 
 use std::ops::RangeInclusive;
 use std::sync::{Arc, Weak};
@@ -201,7 +202,8 @@ impl TemplateCache {
         self.table.lock().put(chunk, timestamp_mode, State::Seen(values.into()));
     }
 
-    /// Evicts the entries of dropped chunks, or all if memory is short. There are no lookups during an outage.
+    /// Evicts the entries of dropped chunks, or all if memory is short. There are no lookups during an
+    /// outage.
     pub fn sweep(&self) {
         match memory::budget().cache_policy() {
             CachePolicy::Grow | CachePolicy::Keep => self.table.lock().sweep(),

@@ -118,7 +118,8 @@ impl ScheduleEntry {
         self.target.status.lock().inventory = None;
     }
 
-    /// Claims memory for the series from the previous owner. If there is none, returns their staleness markers.
+    /// Claims memory for the series from the previous owner. If there is none, returns their staleness
+    /// markers.
     pub(super) fn claim_inherited(&mut self, now: i64, job: &Job) -> Vec<Batch> {
         let Some(handover) = self.handover.as_mut().filter(|handover| !handover.live.is_empty()) else {
             return Vec::new();

@@ -12,8 +12,8 @@ use crate::engine::Shared;
 use crate::engine::task::forward_batches;
 use crate::target::Target;
 
-/// The delays between the checks of waiting markers, in seconds. Together they cover the first scrape of a new
-/// target at the default interval. The markers are sent after the last one.
+/// The delays between the checks of waiting markers, in seconds. Together they cover the first scrape of a
+/// new target at the default interval. The markers are sent after the last one.
 const CHECK_DELAYS: [u64; 9] = [0, 1, 2, 4, 8, 15, 15, 15, 15];
 
 /// Sends the markers of the series that no other target continues. They wait if a target with the same labels

@@ -29,8 +29,8 @@ const RUNNING_SCRAPE_BYTES: usize = 64 << 10;
 /// The running scrapes of a job may use the memory limit divided by this at any usage.
 const GUARANTEED_DIVISOR: usize = 32;
 
-/// Returns whether a job may start a scrape beside `running` others. Thousands pile up if targets are slow or the
-/// node lacks CPU time. The target keeps its series, because skipping a scrape frees this memory.
+/// Returns whether a job may start a scrape beside `running` others. Thousands pile up if targets are slow or
+/// the node lacks CPU time. The target keeps its series, because skipping a scrape frees this memory.
 pub(super) fn admits_concurrent_scrape(running: usize) -> bool {
     let budget = memory::budget();
     if running * RUNNING_SCRAPE_BYTES < budget.share(GUARANTEED_DIVISOR) {

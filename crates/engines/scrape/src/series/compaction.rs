@@ -1,5 +1,6 @@
-//! Copies the labels of the targets that remain after an overload. They are scattered over the pages of the heap,
-//! which the allocator cannot return until they are empty. Copies fill some pages and vacate the others.
+//! Copies the labels of the targets that remain after an overload. They are scattered over the pages of the
+//! heap, which the allocator cannot return until they are empty. Copies fill some pages and vacate the
+//! others.
 
 use std::sync::Arc;
 
@@ -8,7 +9,8 @@ use model::LayoutBuilder;
 
 use super::state::TargetSeries;
 
-/// The number of scrapes that copy the labels. The series of removed targets are still queued during the first.
+/// The number of scrapes that copy the labels. The series of removed targets are still queued during the
+/// first.
 const PASSES: u8 = 3;
 /// A target above the memory limit divided by this has pages of its own, and its copy might not fit.
 const MAX_SIZE_DIVISOR: usize = 32;

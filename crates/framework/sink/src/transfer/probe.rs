@@ -1,8 +1,8 @@
 //! Probes, which are requests without data, and their repetition on a peer.
 //!
 //! Receivers treat such requests in many ways, so only a difference between nodes counts. The peer request
-//! lists the key of the endpoint, and then all keys of its component. The response is the [`ProbeReply`] of the
-//! corresponding endpoint: `state u8 │ is denied u8 │ partition`.
+//! lists the key of the endpoint, and then all keys of its component. The response is the [`ProbeReply`] of
+//! the corresponding endpoint: `state u8 │ is denied u8 │ partition`.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,5 +1,5 @@
-//! Keeps the state of a target with its URL. Targets with equal labels are numbered in key order, so adding or
-//! removing one changes the IDs of others.
+//! Keeps the state of a target with its URL. Targets with equal labels are numbered in key order, so adding
+//! or removing one changes the IDs of others.
 
 use std::sync::Arc;
 
@@ -38,8 +38,8 @@ impl Driver {
         }
     }
 
-    /// Returns whether `target` has the ID of another endpoint, and cannot simply inherit its state and end the
-    /// series that it lacks: another node may scrape it, or a third target may share those series.
+    /// Returns whether `target` has the ID of another endpoint, and cannot simply inherit its state and end
+    /// the series that it lacks: another node may scrape it, or a third target may share those series.
     fn replaces_sibling(&self, target: &Target) -> bool {
         let Some(entry) = self.entries.get(&TargetId::of(target)) else { return false };
         let ended = EndedTarget::new(&entry.target);
