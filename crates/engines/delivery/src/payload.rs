@@ -139,6 +139,21 @@ pub trait Codec: Default + Send + 'static {
     /// # Errors
     /// Fails if the record is malformed or depends on a corrupt record.
     fn decode(&self, content: &[u8]) -> Result<Self::Payload, MalformedRecord>;
+
+    /// Like [`Codec::read`], for the record at an offset of a file. The supporting records of a file can
+    /// exceed the memory, so a codec should keep only their offsets.
+    fn read_stored(&mut self, content: &[u8], _offset: u64) -> Result<Option<RecordHeader>, MalformedRecord> {
+        self.read(content)
+    }
+
+    /// Like [`Codec::decode`], after [`Codec::read_stored`].
+    fn decode_stored(
+        &mut self,
+        content: &[u8],
+        _record_at: &mut dyn FnMut(u64) -> Option<Vec<u8>>,
+    ) -> Result<Self::Payload, MalformedRecord> {
+        self.decode(content)
+    }
 }
 
 /// The payload properties that are available without decoding the record.

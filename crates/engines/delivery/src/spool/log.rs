@@ -394,15 +394,17 @@ impl<P: Payload> Log<P> {
         }
         match entry {
             SegmentEntry::Payload(header, content) if header.record >= self.cursor => {
+                let is_resolved =
+                    self.overtakers.advance_to(header.record) || self.acknowledged.contains(header.record);
+                let payload = if is_resolved { None } else { reader.decode(&content)? };
+
                 let rows = u64::from(header.rows);
                 self.cursor = header.record + 1;
                 self.cursor_samples = if self.cursor == end { end_rows } else { self.cursor_samples + rows };
-                if self.overtakers.advance_to(header.record) || self.acknowledged.contains(header.record) {
-                    return Ok(None);
+                if is_resolved || payload.is_some() {
+                    return Ok(payload.map(|payload| (header.record, payload)));
                 }
-                if let Some(payload) = reader.decode(&content) {
-                    return Ok(Some((header.record, payload)));
-                }
+
                 losses.corrupt_records += 1;
                 let (file, cause, lost) =
                     (segment.path.clone(), DamageCause::Corrupt, LostRows::Exactly(rows));

@@ -51,7 +51,7 @@ impl RecordReader {
     }
 
     /// Returns the content of the record at `position`, if it is intact.
-    fn read_at(&mut self, position: u64, end: u64) -> io::Result<Option<Vec<u8>>> {
+    pub fn read_at(&mut self, position: u64, end: u64) -> io::Result<Option<Vec<u8>>> {
         let remaining = end.saturating_sub(position);
         if remaining < HEADER_LEN as u64 {
             return Ok(None);

@@ -209,7 +209,7 @@ impl<P: Payload> Reader<P> {
                 NextRecord::Corrupt => return Ok(self.record_corruption(start)),
                 NextRecord::Record(content) => content,
             };
-            match self.codec.read(&content) {
+            match self.codec.read_stored(&content, start) {
                 Ok(None) => {}
                 Ok(Some(header)) => return Ok(SegmentEntry::Payload(header, content)),
                 Err(_) => return Ok(self.record_corruption(start)),
@@ -218,8 +218,14 @@ impl<P: Payload> Reader<P> {
     }
 
     /// Decodes a record from this reader. Returns `None` if it, or a record that it depends on, is corrupt.
-    pub fn decode(&self, content: &[u8]) -> Option<P> {
-        self.codec.decode(content).ok()
+    pub fn decode(&mut self, content: &[u8]) -> io::Result<Option<P>> {
+        let end = self.position();
+        let mut failure = None;
+        let payload = self.codec.decode_stored(content, &mut |offset| {
+            self.records.read_at(offset, end).map_err(|error| failure = Some(error)).ok()?
+        });
+
+        failure.map_or(Ok(payload.ok()), Err)
     }
 }
 

@@ -11,6 +11,7 @@ use hashbrown::HashMap;
 use model::Chunk;
 use parking_lot::Mutex;
 
+use super::stored_chunks::StoredChunks;
 use super::{DecompressionBudget, RecordContent, chunk_number, put_batch, put_chunk, put_envelope, read};
 use crate::batch::QueuedBatch;
 
@@ -44,7 +45,8 @@ pub struct ColumnCodec {
     numbers: HashMap<u64, (u32, u32)>,
     /// The same chunks by number, so that readers can reuse those that are still in memory.
     live: Arc<Mutex<Vec<Weak<Chunk>>>>,
-    /// Chunks that were read, by number.
+    stored: StoredChunks,
+    /// The chunks of a stream, which cannot be read again, by number.
     chunks: HashMap<u32, Arc<Chunk>>,
     /// The memory of the chunks that were decoded.
     chunk_bytes: usize,
@@ -96,13 +98,6 @@ impl Codec for ColumnCodec {
         if chunk_number(content).is_some_and(|number| self.chunks.contains_key(&number)) {
             return Ok(None); // a repeated copy
         }
-        let live_chunk = |number: u32| self.live.lock().get(number as usize).and_then(Weak::upgrade);
-        if let Some(number) = chunk_number(content)
-            && let Some(chunk) = live_chunk(number)
-        {
-            self.chunks.insert(number, chunk);
-            return Ok(None);
-        }
         match read(content, &mut self.origin.budget())? {
             RecordContent::Chunk(_, chunk) if self.origin == Origin::Peer && !has_valid_labels(&chunk) => {
                 Err(MalformedRecord)
@@ -122,12 +117,39 @@ impl Codec for ColumnCodec {
     }
 
     fn decode(&self, content: &[u8]) -> Result<QueuedBatch, MalformedRecord> {
-        let mut budget = self.origin.budget();
-        let RecordContent::Batch(encoded) = read(content, &mut budget)? else { return Err(MalformedRecord) };
-        let chunks = encoded.chunks().iter().map(|number| self.chunks.get(number).cloned());
-        let batch = encoded.decompress(chunks.collect::<Option<_>>().ok_or(MalformedRecord)?, &mut budget)?;
-        Ok(QueuedBatch(batch, encoded.envelope))
+        decode_batch(content, self.origin, |number| self.chunks.get(&number).cloned())
     }
+
+    fn read_stored(&mut self, content: &[u8], offset: u64) -> Result<Option<RecordHeader>, MalformedRecord> {
+        let Some(number) = chunk_number(content) else { return self.read(content) };
+
+        self.stored.locate(number, offset);
+        Ok(None)
+    }
+
+    fn decode_stored(
+        &mut self,
+        content: &[u8],
+        record_at: &mut dyn FnMut(u64) -> Option<Vec<u8>>,
+    ) -> Result<QueuedBatch, MalformedRecord> {
+        decode_batch(content, self.origin, |number| {
+            let live = self.live.lock().get(number as usize).and_then(Weak::upgrade);
+            live.or_else(|| self.stored.get(number, record_at))
+        })
+    }
+}
+
+fn decode_batch(
+    content: &[u8],
+    origin: Origin,
+    find_chunk: impl FnMut(u32) -> Option<Arc<Chunk>>,
+) -> Result<QueuedBatch, MalformedRecord> {
+    let mut budget = origin.budget();
+    let RecordContent::Batch(encoded) = read(content, &mut budget)? else { return Err(MalformedRecord) };
+
+    let chunks: Option<Vec<_>> = encoded.chunks().iter().copied().map(find_chunk).collect();
+    let batch = encoded.decompress(chunks.ok_or(MalformedRecord)?, &mut budget)?;
+    Ok(QueuedBatch(batch, encoded.envelope))
 }
 
 /// Returns whether every series has sorted, unique labels with non-empty values. Downstream code relies on

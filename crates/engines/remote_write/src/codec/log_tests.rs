@@ -106,6 +106,21 @@ fn only_batches_not_in_memory_are_read_back() {
 }
 
 #[test]
+fn reader_does_not_keep_the_labels_of_a_removed_target() {
+    let directory = tempfile::tempdir().unwrap();
+    let layout = layout("a", 10);
+    let chunk = Arc::downgrade(&layout.chunks()[0]);
+    let mut log = open(directory.path(), LARGE_QUOTA);
+    (0..5).for_each(|at| assert_eq!(append(&mut log, &batch(&layout, at), false), at as u64));
+
+    assert_eq!(log.read(400, &mut Losses::default()).len(), 2);
+    drop(layout);
+
+    assert_eq!(chunk.strong_count(), 0);
+    assert_eq!(read(&mut log), [(2, 2), (3, 3), (4, 4)]);
+}
+
+#[test]
 fn read_stops_at_size_limit_and_resumes() {
     let directory = tempfile::tempdir().unwrap();
     let layout = layout("a", 10);

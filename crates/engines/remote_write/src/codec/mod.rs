@@ -24,6 +24,7 @@ mod details;
 pub(crate) mod input;
 #[cfg(test)]
 mod log_tests;
+mod stored_chunks;
 #[cfg(test)]
 mod tests;
 

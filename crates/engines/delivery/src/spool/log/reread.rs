@@ -43,7 +43,7 @@ impl<P: Payload> Rereader<P> {
         }
 
         let found = self.current.as_ref().filter(|(current, _)| *current == record);
-        Ok(found.and_then(|(_, content)| self.reader.decode(content)))
+        found.map_or(Ok(None), |(_, content)| self.reader.decode(content))
     }
 }
 
