@@ -19,6 +19,9 @@ use component::discovery::{DurationSummary, counter};
 use pattern::Pattern;
 use scan::ScanResult;
 
+/// The minimum time between scans while memory is short.
+const LOW_MEMORY_INTERVAL: Duration = Duration::from_secs(3);
+
 /// Discovers targets from JSON or YAML files.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
@@ -53,6 +56,7 @@ pub struct FileDiscovery {
     /// Whether watching a directory failed in the last refresh. Only the first failure in a row is counted
     /// and logged.
     had_watch_error: bool,
+    scanned_at: tokio::time::Instant,
 }
 
 /// The metrics that Prometheus exposes for file discovery.
@@ -106,6 +110,7 @@ impl Discovery for FileDiscovery {
             watcher: Watcher::new(),
             last_targets: BTreeMap::new(),
             had_watch_error: false,
+            scanned_at: tokio::time::Instant::now(),
         })
     }
 
@@ -127,6 +132,8 @@ impl Discovery for FileDiscovery {
         let previous = self.last_targets.clone();
         let scanned = attribution::spawn_blocking(move || scan::scan(&patterns, &previous)).await;
         metrics.scan_duration.observe(started.elapsed());
+        self.scanned_at = tokio::time::Instant::now();
+
         match scanned {
             Ok(scan_result) => self.apply_scan(scan_result, metrics),
             Err(error) => RefreshResult::failed(format!("the file scan was interrupted: {error}")),
@@ -134,6 +141,10 @@ impl Discovery for FileDiscovery {
     }
 
     async fn changed(&mut self) {
+        // The allocator returns the memory of a scan after a second, so frequent scans add up.
+        if memory::budget().cache_policy() != memory::CachePolicy::Grow {
+            tokio::time::sleep_until(self.scanned_at + LOW_MEMORY_INTERVAL).await;
+        }
         self.watcher.changed().await;
     }
 }

@@ -19,6 +19,8 @@ pub const MAX_DOCUMENT_BYTES: usize = 1 << 30;
 const BATCH_BYTES: usize = 256 << 10;
 /// The approximate memory of a new target, without the label values of its group.
 const NEW_TARGET_BYTES: usize = 256;
+/// The memory of a group in the index, while that doubles.
+const GROUP_BYTES: usize = 112;
 
 /// The targets of a document.
 #[derive(Debug, Default)]
@@ -197,6 +199,7 @@ impl<'a> JsonParser<'a> {
 
     fn add_group(&mut self, text: &str, buffer_bytes: usize) -> Result<(), String> {
         self.group_count += 1;
+        self.target_bytes += GROUP_BYTES;
         let (hash, start) = (xxh3_128(text.as_bytes()), self.document.targets.len());
         if let Some(range) = self.previous.groups.get(&hash).cloned() {
             self.target_bytes += range.len() * size_of::<Target>();
