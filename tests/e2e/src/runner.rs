@@ -113,7 +113,8 @@ impl<'a> Suite<'a> {
     ) -> impl Iterator<Item = &'static Scenario> {
         let names = &self.options.scenarios;
         lane.iter().filter(move |scenario| {
-            let is_named = names.is_empty() || names.iter().any(|name| name == scenario.name);
+            let is_named =
+                names.is_empty() && !scenario.is_optional || names.iter().any(|name| name == scenario.name);
             is_named && scenario.is_disruptive == disruptive
         })
     }

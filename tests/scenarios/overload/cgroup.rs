@@ -51,6 +51,6 @@ pub fn limited_collector(cgroup: Option<&Cgroup>, limit: u64) -> Command {
         }
         None => command.arg("run").arg(format!("--memory.limit={limit}")),
     };
-    command.env_remove("GOMEMlimit");
+    command.env_remove("GOMEMLIMIT");
     command
 }

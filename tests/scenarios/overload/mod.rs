@@ -48,3 +48,20 @@ sweep! {
     #[ignore = "part of the full sweep"] inputs::traces,
     #[ignore = "part of the full sweep"] cloud::cloud_series,
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn small_limit_is_reported_at_startup_with_the_needed_amount() {
+    let dir = tempfile::tempdir().unwrap();
+    let targets: String = (0..50_000).map(|number| format!("{{a = \"{number}\", b = \"b\"}},\n")).collect();
+    std::fs::write(
+        dir.path().join("config.alloy"),
+        format!("discovery.relabel \"large\" {{ targets = [{targets}] }}"),
+    )
+    .unwrap();
+
+    let mut command = cgroup::limited_collector(None, 64 << 20);
+    command.args(["--server.http.listen-addr=127.0.0.1:0", "config.alloy"]).current_dir(dir.path());
+    let process = loadtest::process::Process::spawn("collector", command, &dir.path().join("log")).unwrap();
+
+    testkit::until("the limit is reported", || process.log_tail().contains("limit=64MiB needed=")).await;
+}

@@ -20,8 +20,8 @@ use crate::support::{TIMEOUT, free_port, get, wait_until};
 
 /// How long an overload is kept up. It covers two scrapes of each target, after which templates exist.
 const OVERLOAD_DURATION: Duration = Duration::from_secs(25);
-/// Recovery can include the minute until a target is measured again.
-const RECOVERY_TIMEOUT: Duration = Duration::from_secs(180);
+/// Groups expire after two minutes, others are retried after one, and their problem is shown for two more.
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(330);
 
 pub struct Rig {
     process: Process,

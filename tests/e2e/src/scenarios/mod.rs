@@ -5,6 +5,7 @@ mod failures;
 mod lifecycle;
 mod logs;
 mod operator;
+mod overload;
 mod procedures;
 
 use anyhow::Result;
@@ -26,6 +27,8 @@ pub struct Scenario {
     pub requirement: Requirement,
     /// Whether it affects other installations, and therefore runs alone.
     pub is_disruptive: bool,
+    /// Whether it needs an optimized build, and therefore runs only if it is named.
+    pub is_optional: bool,
 }
 
 pub enum Requirement {
@@ -116,15 +119,33 @@ pub const LANES: &[&[Scenario]] = &[
         scenario("large-backlog", FAILURES, failures::scale_in_with_backlog, "Scale in with a large backlog")
             .disruptive(),
     ],
+    &[
+        scenario("overload-128", ("small", overload::setup::<128>), overload::run::<128>, "Overload 128Mi")
+            .optional(),
+        scenario("overload-512", ("large", overload::setup::<512>), overload::run::<512>, "Overload 512Mi")
+            .optional(),
+    ],
 ];
 
 const fn scenario(name: &'static str, setup: Setup, run: Step, description: &'static str) -> Scenario {
-    Scenario { name, description, setup, run, requirement: Requirement::None, is_disruptive: false }
+    Scenario {
+        name,
+        description,
+        setup,
+        run,
+        requirement: Requirement::None,
+        is_disruptive: false,
+        is_optional: false,
+    }
 }
 
 impl Scenario {
     const fn requires(self, requirement: Requirement) -> Self {
         Self { requirement, ..self }
+    }
+
+    const fn optional(self) -> Self {
+        Self { is_optional: true, ..self }
     }
 
     const fn disruptive(self) -> Self {
