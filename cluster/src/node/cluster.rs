@@ -208,6 +208,13 @@ impl Cluster {
         self.shared.node.connectivity.during(start, end)
     }
 
+    /// Returns how long this node has not heard from a majority. In a network partition, that grows on all
+    /// sides but one, whatever the policy is. Peers take over this node's keys after 6 s at the earliest.
+    #[must_use]
+    pub fn majority_silence(&self) -> Duration {
+        self.shared.node.connectivity.majority_silence()
+    }
+
     /// Subscribes to join events. The first caller receives all events since the start; later callers receive
     /// only new ones.
     #[must_use]

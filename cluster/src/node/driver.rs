@@ -127,6 +127,7 @@ impl Driver {
                 self.step(|driver| driver.quorum.tick(&mut driver.cx));
                 self.keys.tick(&mut self.cx);
                 self.connectivity.update(&self.cx.members, self.cx.now);
+                self.connectivity.update_voters(&self.cx.me().identity, &self.cx.members, self.cx.now);
             }
             Input::Second => {
                 keys.each_second(cx);

@@ -26,6 +26,7 @@ mod keys;
 mod leadership;
 mod leave;
 mod lost;
+mod majority;
 mod own_record;
 mod peer;
 mod peers;
