@@ -2,6 +2,7 @@
 //! `delivery` crates provide the engines.
 
 pub mod aggregate;
+mod downstream_state;
 pub mod echo;
 pub mod enrich;
 pub mod limit;
@@ -11,6 +12,7 @@ pub mod relabel;
 mod relabel_warnings;
 pub mod remote_write;
 pub mod scrape;
+mod state_file;
 
 use component::{Registration, TransformComponent};
 use operator::{Operator, PodMonitor, Probe, ScrapeConfig, ServiceMonitor};

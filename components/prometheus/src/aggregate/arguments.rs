@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use aggregate::{RuleConfig, Rules, Settings};
+use aggregate::{RuleConfig, Rules, Settings, Timestamps};
 use component::MetricsReceiver;
 use syntax::Block;
 
@@ -28,6 +28,13 @@ pub struct Arguments {
     /// Time between the end of a window and its output, from `"1s"` to `"10m"`. It must exceed the scrape
     /// timeout. Defaults to the longest `interval` plus 5 s, but at most 15 s.
     pub delay: Option<Duration>,
+    /// Timestamp of a window's results: `"window_end"`, or `"output"` for the end plus `delay`. With
+    /// `"window_end"`, `rate()` at the current time is too low.
+    #[syntax(default = "window_end".to_owned())]
+    pub timestamps: String,
+    /// Whether all samples of a pushed series reach the same node, which `total` and `increase` require.
+    /// Defaults to `true` without `--cluster.enabled`, and to `false` with it.
+    pub exclusive_pushes: Option<bool>,
     /// Maximum number of groups of each rule on each node. Samples of further groups are dropped.
     #[syntax(default = 1_000_000)]
     pub max_groups: usize,
@@ -55,7 +62,8 @@ pub struct Rule {
     /// Labels to remove. The remaining labels identify a group.
     pub without: Vec<String>,
     /// Values to compute: `total`, `increase`, `total_prometheus`, `increase_prometheus`, `sum`, `avg`,
-    /// `min`, `max`, `sum_samples`, `count_samples`, `count_series` or `last`.
+    /// `min`, `max`, `sum_samples`, `count_samples`, `count_series` or `last`. `auto` selects `total` or
+    /// `sum` by the type of each metric.
     #[syntax(required)]
     pub outputs: Vec<String>,
     /// Whether the result keeps the metric name of the input. Requires a single output.
@@ -93,7 +101,20 @@ impl Arguments {
                 syntax::format_duration(delay)
             ));
         }
+        self.timestamps()?;
         self.rules().map(drop)
+    }
+
+    fn timestamps(&self) -> Result<Timestamps, String> {
+        match self.timestamps.as_str() {
+            "window_end" => Ok(Timestamps::WindowEnd),
+            "output" => Ok(Timestamps::Output),
+            other => Err(format!("timestamps is {other:?}; use \"window_end\" or \"output\"")),
+        }
+    }
+
+    pub(super) fn wants_clustering(&self) -> bool {
+        self.clustering.as_ref().is_some_and(|clustering| clustering.enabled)
     }
 
     pub(super) fn rules(&self) -> Result<Rules, String> {
@@ -108,8 +129,9 @@ impl Arguments {
             delay: self.delay.map_or(default_delay, |delay| delay.as_millis() as i64),
             max_groups: self.max_groups,
             max_pending_bytes: memory::budget().share(PENDING_MEMORY_DIVISOR),
-            is_clustered: has_cluster
-                && self.clustering.as_ref().is_some_and(|clustering| clustering.enabled),
+            is_clustered: has_cluster && self.wants_clustering(),
+            timestamps: self.timestamps().unwrap_or_default(),
+            has_exclusive_pushes: self.exclusive_pushes.unwrap_or(!has_cluster),
         }
     }
 }

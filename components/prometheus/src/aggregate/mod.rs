@@ -5,7 +5,7 @@ mod arguments;
 mod exchange;
 mod partitions;
 mod shared;
-mod snapshot;
+mod standing;
 mod status;
 #[cfg(test)]
 mod tests;
@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
-use aggregate::Aggregator;
+use aggregate::{Aggregator, Participation, Rules, Settings};
 use arc_swap::ArcSwap;
 use cluster::{ClaimEvent, Clock, Cluster};
 use component::{
@@ -27,14 +27,21 @@ pub use arguments::{Arguments, Clustering, Exports, Rule};
 use exchange::{Exchange, PeerResponse};
 use partitions::Partitions;
 use shared::{Input, Shared};
+use standing::Standing;
 use status::Status;
 
+use crate::state_file::StateFile;
+
+/// The file that keeps the state of a component without clustering across a restart.
+const STATE_FILE: &str = "aggregate.state";
 /// How often partials are sent and due windows are written.
 const TICK: Duration = Duration::from_millis(250);
 /// Status updates and requests that only poll a peer's progress happen once in this many ticks.
 const SLOW_TICKS: u64 = 4;
 /// Up to the memory limit divided by this, other state does not keep a component from adding groups.
 const SMALL_STATE_DIVISOR: usize = 32;
+/// The groups may take this percentage of the memory limit.
+const MAX_STATE_PERCENT: u8 = 40;
 /// How long a node that exits tries to deliver its partials.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a removed component waits for other nodes to take its partitions: 5 s for nodes that still have
@@ -49,6 +56,7 @@ pub struct Aggregate {
     partitions: Partitions,
     exchange: Exchange,
     status: Status,
+    standing: Standing,
     ticks: Interval,
     tick_count: u64,
 }
@@ -70,12 +78,17 @@ impl Component for Aggregate {
         let clock = cluster.as_ref().map_or_else(Clock::system, |cluster| cluster.clock().clone());
         let rules = arguments.rules().map_err(BuildError::new)?;
         let settings = arguments.settings(&rules, cluster.is_some());
+        let mut status = Status::new(setup.metrics())?;
+        status.warning = lone_node_warning(&arguments, &rules, settings);
         let next = Fanout::new(arguments.forward_to, setup).map_err(BuildError::new)?;
-        let status = Status::new(setup.metrics())?;
+
         let now = shared::now_ms(&clock);
         let mut aggregator = Aggregator::new(setup.id(), rand::random(), rules, settings, now);
-        // This cannot wait for `run`: a batch before it would write totals that start from zero.
-        restore(&mut aggregator, setup, settings.is_clustered, now);
+        // This cannot wait for `run`: a batch before it would write totals that start from zero. With
+        // clustering, the state is only deleted, because other nodes may have continued its series.
+        StateFile::new(setup.data_path(), STATE_FILE)
+            .restore(|state| if settings.is_clustered { Some(()) } else { aggregator.restore(state, now) });
+
         let shared = Arc::new(Shared {
             id: setup.id().to_owned(),
             aggregator: Mutex::new(aggregator),
@@ -93,8 +106,17 @@ impl Component for Aggregate {
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let exports = Exports { receiver: receiver.clone() };
         let setup = setup.clone();
-        let mut component =
-            Self { setup, receiver, shared, partitions, exchange, status, ticks, tick_count: 0 };
+        let mut component = Self {
+            setup,
+            receiver,
+            shared,
+            partitions,
+            exchange,
+            status,
+            standing: Standing::Connected,
+            ticks,
+            tick_count: 0,
+        };
         component.report();
         Ok((component, exports))
     }
@@ -119,26 +141,24 @@ impl Component for Aggregate {
     }
 }
 
-/// Restores the state of the last clean stop. With clustering it is only deleted, because other nodes may
-/// have continued its series.
-fn restore(aggregator: &mut Aggregator, setup: &Setup, is_clustered: bool, now: i64) {
-    let error = match snapshot::take(setup.data_path()) {
-        Ok(Some(state)) if !is_clustered => match aggregator.restore(&state, now) {
-            Some(()) => return,
-            None => "the format is not supported".to_owned(),
-        },
-        Ok(_) => return,
-        Err(error) => error.to_string(),
-    };
-    let directory = setup.data_path().display();
-    tracing::warn!(%directory, %error, "failed to restore the aggregation state; totals start from zero");
+/// Returns a warning if `clustering` has no effect, and other collectors could write the same series.
+fn lone_node_warning(arguments: &Arguments, rules: &Rules, settings: Settings) -> Option<String> {
+    let rule =
+        rules.rule_across_targets().filter(|_| arguments.wants_clustering() && !settings.is_clustered)?;
+
+    Some(format!(
+        "clustering has no effect without --cluster.enabled, so other collectors with rule {rule} would \
+         write the same series; set the flag, or remove the block if this is the only one"
+    ))
 }
 
 impl Aggregate {
     fn update(&mut self, arguments: Arguments) -> Result<(), BuildError> {
         let rules = arguments.rules().map_err(BuildError::new)?;
         let settings = arguments.settings(&rules, self.shared.cluster.is_some());
-        let next = Fanout::new(arguments.forward_to, &self.setup).map_err(BuildError::new)?;
+        let next = Fanout::new(arguments.forward_to.clone(), &self.setup).map_err(BuildError::new)?;
+        self.status.warning = lone_node_warning(&arguments, &rules, settings);
+
         let markers = self.shared.aggregator.lock().configure(rules, settings, self.shared.now());
         // The markers belong to the receivers that got the series.
         self.shared.forward(markers);
@@ -174,17 +194,49 @@ impl Aggregate {
         let is_slow_tick = self.tick_count.is_multiple_of(SLOW_TICKS);
         let now = self.shared.now();
         self.shared.check_members();
+        self.update_standing(now);
+
         let mut aggregator = self.shared.aggregator.lock();
-        aggregator.set_has_memory(has_memory_for_groups());
-        aggregator.tick(now);
+        aggregator.set_group_memory(group_memory());
+        let markers = aggregator.tick(now);
         let is_delivered = aggregator.is_delivered();
         drop(aggregator);
-        if self.partitions.is_clustered() && (is_slow_tick || !is_delivered) {
+        self.shared.forward(markers);
+
+        // A node that joins must learn the rules of its peers before it has targets.
+        if self.partitions.is_clustered() && (is_slow_tick || !is_delivered || self.partitions.count() == 0) {
             self.exchange.send();
         }
-        self.partitions.write(now);
+        if self.standing == Standing::Connected {
+            self.partitions.write(now);
+        }
         if is_slow_tick {
             self.report();
+        }
+    }
+
+    /// Follows the loss of other nodes, or of the majority.
+    fn update_standing(&mut self, now: i64) {
+        let cluster = self.shared.cluster.as_ref().filter(|_| self.partitions.is_clustered());
+        for lost in cluster.map(Cluster::lost_nodes).unwrap_or_default() {
+            let time_of = |age: Duration| now - age.as_millis() as i64;
+            self.shared.aggregator.lock().record_gap(&(time_of(lost.silent_for + TICK)..time_of(lost.ago)));
+        }
+
+        let was_excluded = self.standing.is_excluded();
+        self.standing = cluster.map_or(Standing::Connected, |cluster| {
+            self.standing.next(cluster.majority_silence(), Instant::now())
+        });
+        if self.standing.is_excluded() == was_excluded {
+            return;
+        }
+
+        self.partitions.discard_all();
+        if was_excluded {
+            self.shared.aggregator.lock().set_participation(Participation::Active, now);
+            self.partitions = Partitions::new(self.shared.clone(), cluster.is_some());
+        } else {
+            self.shared.aggregator.lock().set_participation(Participation::Excluded, now);
         }
     }
 
@@ -198,6 +250,13 @@ impl Aggregate {
         self.status.record(reports, now);
         self.status.pending_bytes.set(pending_bytes as i64);
         self.status.partitions.set(self.partitions.count() as i64);
+
+        if self.standing.is_excluded() {
+            return self.setup.health().degraded(
+                "not aggregating, because this node has lost contact with the majority of its cluster; check \
+                 the network, or restart this node if the others are gone for good",
+            );
+        }
         let has_peers = self.shared.cluster.as_ref().is_some_and(|cluster| cluster.peers().len() > 1);
         self.status.report_health(self.setup.health(), longest_interval, has_peers, now);
     }
@@ -246,25 +305,20 @@ impl Aggregate {
     async fn save(&mut self) {
         self.tick();
         let state = self.shared.aggregator.lock().snapshot(self.shared.now());
-        let Some(state) = state else { return };
-        let directory = self.setup.data_path().to_owned();
-        let result = attribution::spawn_blocking(move || snapshot::save(&directory, &state)).await;
-        if let Err(error) = result.unwrap_or_else(|error| Err(std::io::Error::other(error))) {
-            let directory = self.setup.data_path().display();
-            tracing::warn!(%directory, %error, "failed to store the aggregation state; totals will reset");
-        }
+        StateFile::new(self.setup.data_path(), STATE_FILE).save(state.unwrap_or_default()).await;
     }
 }
 
-/// Returns whether the current component may add groups. Closing a window takes about half as much memory
-/// again as they do.
-fn has_memory_for_groups() -> bool {
+/// Returns the memory up to which the current component may add groups.
+fn group_memory() -> usize {
     let budget = memory::budget();
-    let own = attribution::Account::current().usage().live_bytes as usize;
-    if own <= budget.share(SMALL_STATE_DIVISOR) {
-        return budget.admits_state();
+    if !budget.admits_state() {
+        return 0;
     }
 
-    let used = budget.used().saturating_sub(budget.charged(memory::ChargeKind::Cache));
-    used + own / 2 < budget.percent(memory::Pressure::Backpressure.threshold())
+    let own = attribution::Account::current().usage().live_bytes as usize;
+    let of_others = budget.used().saturating_sub(own + budget.charged(memory::ChargeKind::Cache));
+    let left = budget.percent(memory::Pressure::Spill.threshold()).saturating_sub(of_others);
+
+    left.clamp(budget.share(SMALL_STATE_DIVISOR), budget.percent(MAX_STATE_PERCENT))
 }

@@ -3,11 +3,14 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use aggregate::PARTITIONS;
+use aggregate::{Aggregator, PARTITIONS};
+use bytes::Bytes;
 use cluster::ownership::{KeySpec, MAX_STATE_BYTES, StartReason};
 use cluster::{ClaimEvent, Claims, KeyKind, Lease, StartEvent, StopCause, StopEvent};
+use model::source_state::SourceId;
 
 use super::shared::Shared;
+use crate::downstream_state;
 
 /// The slot length of a partition's key. Slots do not schedule writes, so it is independent of the rules.
 const KEY_INTERVAL_MS: u64 = 1000;
@@ -88,6 +91,8 @@ impl Partitions {
             queue.pause(key);
             queue.resume(key);
         });
+
+        self.import_downstream(key, state.as_deref().and_then(Aggregator::attachment));
         self.shared.aggregator.lock().acquire(index, state.as_deref(), self.shared.now());
     }
 
@@ -96,7 +101,10 @@ impl Partitions {
         self.held.remove(&index);
         if let Some(handover) = stop.handover {
             let state = self.shared.aggregator.lock().release(index, MAX_STATE_BYTES);
-            if let Some(state) = state {
+            let downstream = downstream_state::export(&**self.shared.next.load(), source_of(stop.key), None);
+
+            if let Some(mut state) = state {
+                Aggregator::attach(&mut state, &downstream.unwrap_or_default(), MAX_STATE_BYTES);
                 handover.with_state(state.into());
             }
             self.shared.for_each_queue(|queue| queue.flush());
@@ -106,7 +114,17 @@ impl Partitions {
             if stop.reason == StopCause::Undiscovered {
                 self.shared.forward(markers);
             }
+            self.import_downstream(stop.key, None);
         }
+    }
+
+    /// Replaces what later components know about a partition, such as the series that a limit has admitted.
+    fn import_downstream(&self, key: u64, state: Option<&[u8]>) {
+        downstream_state::import(
+            &**self.shared.next.load(),
+            source_of(key),
+            state.map(Bytes::copy_from_slice),
+        );
     }
 
     /// Forwards the windows that are due. Handovers run in the same task, so the next owner starts after the
@@ -134,4 +152,8 @@ impl Partitions {
             self.shared.aggregator.lock().discard(index);
         }
     }
+}
+
+fn source_of(key: u64) -> SourceId {
+    SourceId { key, replica: 0 }
 }

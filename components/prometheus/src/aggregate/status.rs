@@ -11,6 +11,8 @@ use prometheus::{GaugeVec, IntCounterVec, IntGauge};
 const MIN_PERIOD: i64 = 120_000;
 /// The maximum number of problems in the health message.
 const MAX_PROBLEMS: usize = 3;
+/// The values of the label `event`.
+const COUNTER_EVENTS: [&str; 3] = ["first_value_counted", "first_value_skipped", "reset"];
 
 struct RuleStatus {
     /// When the rule was loaded, or last had input or output.
@@ -23,7 +25,10 @@ pub(super) struct Status {
     matched: IntCounterVec,
     written: IntCounterVec,
     problems: IntCounterVec,
+    counter_events: IntCounterVec,
     groups: GaugeVec,
+    /// A problem of the configuration.
+    pub(super) warning: Option<String>,
     pub(super) partitions: IntGauge,
     pub(super) pending_bytes: IntGauge,
     rules: BTreeMap<String, RuleStatus>,
@@ -51,6 +56,12 @@ impl Status {
                 "Total number of samples, peer responses or handovers that made a rule's results incomplete.",
                 &["rule", "reason"],
             )?,
+            counter_events: counters(
+                "collector_aggregate_counter_events_total",
+                "Total number of first values and resets of the counters that a rule matched.",
+                &["rule", "event"],
+            )?,
+            warning: None,
             groups: metrics
                 .gauges("collector_aggregate_groups", "Number of groups of a rule on this node.", &["rule"])
                 .map_err(BuildError::new)?,
@@ -79,6 +90,15 @@ impl Status {
             self.matched.with_label_values(&[name]).inc_by(report.matched);
             self.written.with_label_values(&[name]).inc_by(report.written);
             self.groups.with_label_values(&[name]).set(report.groups as f64);
+
+            let events = [
+                report.counters.counted_first_values,
+                report.counters.skipped_first_values,
+                report.counters.resets,
+            ];
+            for (event, count) in COUNTER_EVENTS.into_iter().zip(events) {
+                self.counter_events.with_label_values(&[name, event]).inc_by(count);
+            }
             for (problem, count) in &report.problems {
                 self.problems.with_label_values(&[name, problem.reason()]).inc_by(*count);
                 status.problems.insert(*problem, now);
@@ -90,6 +110,9 @@ impl Status {
             let _ = self.matched.remove_label_values(&[name.as_str()]);
             let _ = self.written.remove_label_values(&[name.as_str()]);
             let _ = self.groups.remove_label_values(&[name.as_str()]);
+            for event in COUNTER_EVENTS {
+                let _ = self.counter_events.remove_label_values(&[name.as_str(), event]);
+            }
             for problem in status.problems.keys() {
                 let _ = self.problems.remove_label_values(&[name.as_str(), problem.reason()]);
             }
@@ -106,7 +129,8 @@ impl Status {
         now: i64,
     ) {
         let since = now - MIN_PERIOD.max(2 * longest_interval);
-        let (mut messages, mut idle) = (Vec::new(), Vec::new());
+        let mut messages = Vec::from_iter(self.warning.clone());
+        let mut idle = Vec::new();
         for (name, status) in &self.rules {
             for (problem, _) in status.problems.iter().filter(|(_, time)| **time >= since) {
                 messages.push(format!("rule {name} {}", problem.description()));

@@ -1,7 +1,8 @@
 //! The admitted series of all sources, and their handover to other nodes.
 //!
 //! The handover state is `1 │ label │ (value │ hashes)*`. Each field after the version starts with its length
-//! in bytes (u32), and `hashes` is a list of u64. Numbers are big-endian.
+//! in bytes (u32), and `hashes` is a list of u64. Numbers are big-endian. The stored state is a list of
+//! `source │ handover state`, where the source is its key (u64) and replica (u32), or empty for pushes.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -13,7 +14,7 @@ use model::Batch;
 use model::source_state::{SourceId, SourceState};
 use parking_lot::Mutex;
 
-use super::accounts::{AccountMetrics, Accounts, Summary};
+use super::accounts::{Account, AccountMetrics, Accounts, Summary};
 use super::source::{Rejection, Source};
 
 const STATE_VERSION: u8 = 1;
@@ -78,6 +79,48 @@ impl Limiter {
         !self.sources.lock().is_empty()
     }
 
+    /// Returns the admitted series of all sources, for the next start.
+    pub(super) fn snapshot(&self) -> Vec<u8> {
+        let mut snapshot = Vec::new();
+        for (id, source) in self.sources.lock().iter() {
+            let id = id.map(|id| [&id.key.to_be_bytes()[..], &id.replica.to_be_bytes()].concat());
+            put_field(&mut snapshot, &id.unwrap_or_default());
+            put_field(&mut snapshot, &self.encode(&source.lock().admitted()));
+        }
+        snapshot
+    }
+
+    /// Continues from a snapshot. Returns `None` if it is malformed.
+    pub(super) fn restore(&self, mut snapshot: &[u8]) -> Option<()> {
+        while !snapshot.is_empty() {
+            let (id, after_id) = split_field(snapshot)?;
+            let (state, after_state) = split_field(after_id)?;
+            snapshot = after_state;
+
+            let id = id.first_chunk().zip(id.last_chunk());
+            let id = id.map(|(key, replica)| SourceId {
+                key: u64::from_be_bytes(*key),
+                replica: u32::from_be_bytes(*replica),
+            });
+            if let Some(source) = self.decode(state) {
+                self.sources.lock().insert(id, Arc::new(Mutex::new(source)));
+            }
+        }
+        Some(())
+    }
+
+    fn encode(&self, admitted: &[(&Account, Vec<u64>)]) -> Vec<u8> {
+        let mut state = vec![STATE_VERSION];
+        put_field(&mut state, self.label.as_bytes());
+
+        for (account, hashes) in admitted {
+            let hashes: Vec<u8> = hashes.iter().flat_map(|hash| hash.to_be_bytes()).collect();
+            put_field(&mut state, account.value.as_bytes());
+            put_field(&mut state, &hashes);
+        }
+        state
+    }
+
     /// Returns `None` if the state is malformed or belongs to another label.
     fn decode(&self, state: &[u8]) -> Option<Source> {
         let (label, mut rest) = split_field(state.strip_prefix(&[STATE_VERSION])?)?;
@@ -110,13 +153,7 @@ impl SourceState for Limiter {
         let shared = self.sources.lock().remove(&Some(id))?;
         let source = shared.lock();
         let admitted = source.admitted();
-        let mut state = vec![STATE_VERSION];
-        put_field(&mut state, self.label.as_bytes());
-        for (account, hashes) in &admitted {
-            let hashes: Vec<u8> = hashes.iter().flat_map(|hash| hash.to_be_bytes()).collect();
-            put_field(&mut state, account.value.as_bytes());
-            put_field(&mut state, &hashes);
-        }
+        let state = self.encode(&admitted);
         if admitted.is_empty() || state.len() > max_bytes {
             return None;
         }

@@ -20,7 +20,7 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use cluster::Cluster;
 use component::{
-    BuildError, Component, Context, Event, Fanout, HealthCell, MetricsReceiver, RunError, Setup, Tap,
+    BuildError, Component, Context, Event, Fanout, HealthCell, MetricsReceiver, RunError, Setup, Stop, Tap,
     TapEvent,
 };
 use model::Batch;
@@ -32,6 +32,10 @@ use accounts::{OVERFLOW, Summary};
 pub use arguments::{Arguments, Clustering, Exports};
 use limiter::Limiter;
 
+use crate::state_file::StateFile;
+
+/// The file that keeps the admitted series across a restart.
+const STATE_FILE: &str = "limit.state";
 /// The interval at which idle series, metrics and health are updated.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 /// The time without a grant after which the component is degraded.
@@ -159,6 +163,8 @@ impl Component for Limit {
 
     fn build(arguments: Arguments, setup: &Setup) -> Result<(Self, Exports), BuildError> {
         let stage = Stage::new(&arguments, None, setup)?;
+        StateFile::new(setup.data_path(), STATE_FILE).restore(|state| stage.limiter.restore(state));
+
         let rounds = stage.join_rounds(setup);
         let stage = Arc::new(ArcSwap::from_pointee(stage));
         let receiver: MetricsReceiver = setup.receiver();
@@ -173,7 +179,7 @@ impl Component for Limit {
 
     async fn run(mut self, mut context: Context<Self>) -> Result<(), RunError> {
         context.health().healthy("limiting");
-        loop {
+        let stop = loop {
             let event = tokio::select! {
                 biased;
                 event = context.next() => event,
@@ -186,10 +192,15 @@ impl Component for Limit {
                     }
                 }
                 Event::Debug(_) => {}
-                Event::Stop(_) => break,
+                Event::Stop(stop) => break stop,
             }
-        }
+        };
+
         self.receiver.close();
+        if matches!(stop, Stop::Exit) {
+            let snapshot = self.stage.load().limiter.snapshot();
+            StateFile::new(context.setup().data_path(), STATE_FILE).save(snapshot).await;
+        }
         Ok(())
     }
 }

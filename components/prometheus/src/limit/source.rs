@@ -159,7 +159,8 @@ impl Source {
         is_enforced: bool,
         now: u64,
     ) -> Option<Rejection> {
-        self.interval = batch.slot.map(|slot| slot.interval.unsigned_abs());
+        // The rules of an aggregation share a source, and can have different intervals.
+        self.interval = self.interval.max(batch.slot.map(|slot| slot.interval.unsigned_abs()));
         let chunks = batch.layout.chunks();
         // The decision for a staleness marker differs from that for a sample, so it is not cached.
         let is_cacheable = !batch.values.iter().any(|value| is_stale(*value));

@@ -6,7 +6,6 @@ mod arguments;
 mod checks;
 mod continuation;
 mod debug;
-mod downstream_state;
 mod handover_order;
 mod identity;
 mod job;
@@ -36,10 +35,9 @@ use local_exporters::LocalExporters;
 pub use operator_settings::OperatorSettings;
 
 #[doc(hidden)]
-pub use self::{
-    downstream_state::fuzz as fuzz_downstream_state, handover_order::fuzz as fuzz_handover_order,
-    identity::fuzz as fuzz_claims,
-};
+pub use self::{handover_order::fuzz as fuzz_handover_order, identity::fuzz as fuzz_claims};
+#[doc(hidden)]
+pub use crate::downstream_state::fuzz as fuzz_downstream_state;
 
 use replica::Replica;
 

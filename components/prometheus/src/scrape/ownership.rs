@@ -13,9 +13,10 @@ use model::source_state::SourceId;
 use parking_lot::{Mutex, RwLock};
 use scrape::{EndedTarget, Engine, KeyAlias, KeyHint, SeriesQuery, Slots, Target};
 
+use super::Arguments;
 use super::continuation::{self, Continuations};
 use super::identity::{ReplicaClaims, ReplicaKeys};
-use super::{Arguments, downstream_state};
+use crate::downstream_state;
 
 /// This node's share of the targets.
 pub(super) struct TargetShare {

@@ -22,7 +22,9 @@ use super::continuation::Continuations;
 use super::handover_order::HandoverOrder;
 use super::identity::{PoolRegistration, ReplicaClaims, ReplicaKeys};
 use super::ownership::{self, TargetShare};
-use super::{Arguments, Sink, downstream_state, job};
+use super::{Arguments, Sink, job};
+use crate::downstream_state;
+use crate::state_file::StateFile;
 
 /// How long a removed component waits for the next event on its keys: 5 s for nodes that still have the
 /// component, plus the time of a handover.
@@ -44,6 +46,7 @@ pub(super) struct Replica {
     registration: Option<Registration>,
     /// The target states that have been logged.
     journal: TargetJournal,
+    limits_file: StateFile,
 }
 
 /// Returns the number of replicas to run: `replication_factor` if clustered, otherwise 1.
@@ -95,6 +98,14 @@ impl Replica {
         let engine =
             Engine::start(job::config(arguments, setup, assigned, rank)?, deps).map_err(BuildError::new)?;
         let engine = Arc::new(engine);
+
+        let file_name = format!("series_limits-{:016x}.state", xxhash_rust::xxh3::xxh3_64(domain.as_bytes()));
+        let limits_file = StateFile::new(setup.data_path(), &file_name);
+        limits_file.restore(|state| {
+            engine.import_limits(state);
+            Some(())
+        });
+
         let source = Arc::new(ReplicaTargets {
             domain: domain.clone(),
             engine: engine.clone(),
@@ -114,6 +125,7 @@ impl Replica {
             handovers: JoinSet::new(),
             registration,
             journal: TargetJournal::default(),
+            limits_file,
         })
     }
 
@@ -265,6 +277,10 @@ impl Replica {
         self.engine.stop(reason).await;
         // No scrapes are in progress, so the handovers finish without waiting.
         while self.handovers.join_next().await.is_some() {}
+
+        if reason == StopReason::Continued {
+            self.limits_file.save(self.engine.export_limits()).await;
+        }
     }
 
     /// Drops all claims and leases. Without clustering, the engine then scrapes all targets.

@@ -22,7 +22,7 @@ pub struct Periods {
     /// Windows that overlap one of these periods are compared exactly, but a CPU shortage explains a result
     /// that is too low or absent.
     pub overloaded: Vec<Range<i64>>,
-    /// Windows that overlap one of these periods are not verified, as in a network partition.
+    /// Windows that overlap one of these periods are verified only in their sum, as in a network partition.
     pub excluded: Vec<Range<i64>>,
 }
 
@@ -145,8 +145,27 @@ fn windows(points: &[Point], setup: Setup, periods: &Periods) -> Vec<Window> {
 }
 
 impl Verdict {
+    /// Checks that `increase()` of the total does not exceed that of the raw series, over all windows. This
+    /// holds even through a partition, in which single windows cannot be compared.
+    fn check_increase(&mut self, name: &str, total: &Series, windows: &[Window]) {
+        let mut verified = windows.iter().skip_while(|window| window.guarantee == Guarantee::None);
+        let actual: f64 =
+            verified.clone().map(|window| window.increase_of(total, window.value_before(total))).sum();
+        let limit: f64 = windows.iter().map(|window| expected::output("total", &window.points, 0)).sum();
+
+        if let Some(excluded) =
+            verified.find(|window| window.guarantee == Guarantee::None).filter(|_| actual > limit)
+        {
+            let message =
+                format!("aggregate of {name}: the total increases by {actual}, its input by {limit}");
+            self.mismatches.push(Mismatch { window_end_ms: excluded.span.end, message });
+        }
+    }
+
     fn check_group(&mut self, name: &str, group: &Group, windows: &[Window]) {
         let absent = Series::new();
+        self.check_increase(name, group.outputs.get("total").unwrap_or(&absent), windows);
+
         let mut deficits = [0.0; OUTPUTS.len()];
         for window in windows {
             let (mut differences, mut faults) = (Vec::<String>::new(), Vec::<String>::new());

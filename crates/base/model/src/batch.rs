@@ -36,12 +36,12 @@ pub struct Batch {
     pub live_layouts: Option<Arc<[Arc<Layout>]>>,
     /// The target of the scrape, if it forwards metadata (`honor_metadata`). Disk queues do not store it.
     pub target: Option<Arc<ScrapedTarget>>,
-    /// The slot of the scrape, or `None` if the samples were not scraped. Disk queues do not store it.
+    /// The slot of the scrape, or `None` if the samples were pushed. Disk queues do not store it.
     pub slot: Option<Slot>,
 }
 
 /// The place of a scrape in its target's schedule. All batches of a scrape have the same slot, except for
-/// [`Slot::is_start_zeros`].
+/// [`Slot::part`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Slot {
     /// The nominal start in milliseconds since the epoch. It is the same on every node, whereas the timestamp
@@ -58,10 +58,26 @@ pub struct Slot {
     pub replica: u32,
     /// Whether the cluster assigns the target to one node. Otherwise, every node that has it scrapes it.
     pub is_assigned: bool,
-    /// Whether the batch holds the zeros that the scraper inserts at start times. They are not observations.
-    pub is_start_zeros: bool,
-    /// The number of series that were not in the target's previous scrape, before relabeling, if known.
-    pub series_added: Option<u32>,
+    /// The XXH3 hash of the name of the label that distinguishes replicas, if there is one.
+    pub replica_label: Option<u64>,
+    /// What the batch holds.
+    pub part: SlotPart,
+    /// The timestamp of the target's previous scrape, here or before a handover.
+    pub previous_scrape: Option<i64>,
+}
+
+/// The role of a batch in its slot. Unlike metric names, relabeling cannot change it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum SlotPart {
+    /// The series that the target exposes.
+    #[default]
+    Body,
+    /// The zeros at the start times of counters. They are not observations.
+    StartZeros,
+    /// `up` and the other series that the scraper adds, even if the scrape has failed.
+    Report,
+    /// The results of an aggregation window. Their source moves between nodes like a target.
+    Window,
 }
 
 /// The properties of a scraped target that are not labels of its series.

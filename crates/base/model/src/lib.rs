@@ -30,7 +30,7 @@ pub mod transform;
 mod truncated;
 pub mod wildcard;
 
-pub use batch::{Batch, ScrapedTarget, Slot};
+pub use batch::{Batch, ScrapedTarget, Slot, SlotPart};
 pub use chunk::{Chunk, ChunkBuilder, ChunkFull, MAX_CHUNK_SERIES, RowSet, SeriesRef, Symbol};
 pub use details::{Details, Exemplar};
 pub use histogram::{

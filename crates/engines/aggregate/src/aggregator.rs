@@ -1,42 +1,39 @@
 //! The aggregator of one node: both stages of all rules.
 
+mod configure;
+mod consume;
 mod exchange;
 mod state;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 
-use model::source_state::SourceId;
 use model::{Batch, Slot};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::first_stage::FirstStage;
-use crate::group_table::Admission;
+use crate::input::is_markers;
 use crate::outbox::Outbox;
-use crate::partition::Partition;
-use crate::rule::{Kind, Rule, Rules};
+use crate::output::Window;
+use crate::partition::{Emit, Partition};
+use crate::replacement::Replacement;
+use crate::rule::{Kind, Rule};
+use crate::rules::{Rules, Scope};
 use crate::stats::{Problem, RuleReport};
-use crate::target::{self, Input};
-use crate::{MIN_RETENTION, PARTITIONS, window_end};
+use crate::{MIN_RETENTION, PARTITIONS, Settings, window_end};
+use exchange::Peer;
 
 /// How often unused state is removed.
 const EXPIRY_INTERVAL: i64 = 60_000;
-/// The number of plan caches for pushed samples. Their sources are connections, which are unbounded.
-const PUSHED_SOURCES: u64 = 256;
-/// The age above which a scrape forwards samples in a separate batch.
-const OLD_SAMPLE_AGE: i64 = 3_600_000;
 
-/// The settings that apply to all rules.
+/// Whether the samples of a node count towards windows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Settings {
-    /// The time between the end of a window and its output, in milliseconds. At most 10 minutes.
-    pub delay: i64,
-    /// The maximum number of groups of a rule in each stage on this node.
-    pub max_groups: usize,
-    /// The maximum size of the partials that wait for their window to be written.
-    pub max_pending_bytes: usize,
-    /// Whether the partitions are distributed across the nodes of a cluster.
-    pub is_clustered: bool,
+pub enum Participation {
+    /// They count.
+    Active,
+    /// Other nodes may scrape the same targets, because this one is or was cut off.
+    Excluded,
 }
 
 /// The state of one rule.
@@ -47,6 +44,8 @@ struct RuleState {
     outboxes: Vec<Outbox>,
     /// The partitions that this node holds, if the rule has a second stage.
     partitions: BTreeMap<usize, Partition>,
+    /// The nodes have selected the same series since this time.
+    agreed_since: i64,
     report: RuleReport,
 }
 
@@ -56,10 +55,10 @@ impl RuleState {
     }
 
     /// Returns staleness markers for all outputs.
-    fn end(&mut self, keys: &[u64]) -> Vec<Batch> {
+    fn end(&mut self, keys: &[u64], settings: Settings) -> Vec<Batch> {
         let mut batches = self.first.end(&self.rule);
         for (index, partition) in &mut self.partitions {
-            batches.extend(partition.output.end(&self.rule, keys[*index]));
+            batches.extend(partition.end(&Emit { rule: &self.rule, source: keys[*index], settings }));
         }
         batches
     }
@@ -75,11 +74,19 @@ pub struct Aggregator {
     held: BTreeSet<usize>,
     /// The peer that holds each partition of another node, if known.
     routes: BTreeMap<usize, String>,
+    peers: BTreeMap<String, Peer>,
+    participation: Participation,
+    replacement: Replacement,
+    /// Staleness markers that the next tick returns.
+    markers: Vec<Batch>,
+    /// The time of the last tick.
+    now: i64,
     sender: u64,
     sequence: u64,
-    /// See [`Input::uncounted_after`].
+    /// See [`crate::input::Input::uncounted_after`].
     uncounted_after: Option<i64>,
-    has_memory: bool,
+    /// The memory for the groups of all rules, in each stage.
+    group_memory: usize,
     next_expiry: i64,
     /// The slot of the last [`Aggregator::evaluate`].
     evaluated: i64,
@@ -91,7 +98,8 @@ impl Aggregator {
     #[must_use]
     pub fn new(name: &str, sender: u64, rules: Rules, settings: Settings, now: i64) -> Self {
         let mut aggregator = Self {
-            rules: Arc::new(rules),
+            rules: Arc::new(rules)
+                .in_scope(Scope { has_exclusive_pushes: settings.has_exclusive_pushes, ..Scope::default() }),
             settings,
             states: Vec::new(),
             keys: (0..PARTITIONS as u64).map(|index| xxh3_64_with_seed(name.as_bytes(), index)).collect(),
@@ -100,7 +108,12 @@ impl Aggregator {
             sender,
             sequence: 0,
             uncounted_after: Some(now),
-            has_memory: true,
+            group_memory: usize::MAX,
+            peers: BTreeMap::new(),
+            participation: Participation::Active,
+            replacement: Replacement::default(),
+            markers: Vec::new(),
+            now,
             next_expiry: now + EXPIRY_INTERVAL,
             evaluated: now,
         };
@@ -112,7 +125,7 @@ impl Aggregator {
     fn new_state(&self, rule: &Arc<Rule>, now: i64) -> RuleState {
         let mut partitions = BTreeMap::new();
         if let Kind::Window(interval) = rule.kind {
-            let new_partition = |index: &usize| (*index, Partition::new(interval, now, self.settings.delay));
+            let new_partition = |index: &usize| (*index, Partition::new(interval, now, self.settings));
             partitions.extend(self.held.iter().map(new_partition));
         }
         RuleState {
@@ -120,28 +133,9 @@ impl Aggregator {
             first: FirstStage::default(),
             outboxes: std::iter::repeat_with(Outbox::default).take(PARTITIONS).collect(),
             partitions,
+            agreed_since: 0,
             report: RuleReport::default(),
         }
-    }
-
-    /// Replaces the rules and settings. Unchanged rules keep their state. Returns staleness markers for the
-    /// outputs of the other rules.
-    pub fn configure(&mut self, rules: Rules, settings: Settings, now: i64) -> Vec<Batch> {
-        let mut previous = std::mem::take(&mut self.states);
-        (self.rules, self.settings) = (Arc::new(rules), settings);
-        let mut states = Vec::new();
-        for rule in &self.rules.rules {
-            states.push(match previous.iter().position(|state| state.rule.hash == rule.hash) {
-                Some(position) => RuleState { rule: rule.clone(), ..previous.swap_remove(position) },
-                None => self.new_state(rule, now),
-            });
-        }
-        self.states = states;
-        if !previous.is_empty() {
-            // A replaced rule may have counted the same samples into the same output.
-            self.record_change(now);
-        }
-        previous.iter_mut().flat_map(|state| state.end(&self.keys)).collect()
     }
 
     /// Returns the current rules.
@@ -162,105 +156,57 @@ impl Aggregator {
         self.uncounted_after = Some(now);
     }
 
-    /// Sets whether there is memory for new groups.
-    pub fn set_has_memory(&mut self, has_memory: bool) {
-        self.has_memory = has_memory;
+    /// Sets the memory up to which groups are added.
+    pub fn set_group_memory(&mut self, bytes: usize) {
+        self.group_memory = bytes;
     }
 
-    fn admission(&self) -> Admission {
-        Admission::new(self.settings.max_groups, self.has_memory)
+    /// Records that the samples of some node are missing in a period, so that its windows are omitted.
+    pub fn record_gap(&mut self, gap: &Range<i64>) {
+        for partition in self.states.iter_mut().flat_map(|state| state.partitions.values_mut()) {
+            partition.record_gap(gap);
+        }
     }
 
-    /// Applies the rules to a batch, and returns the outputs that need no second stage. The caller must also
-    /// forward [`Rules::remainder`].
-    pub fn consume(&mut self, batch: &Batch, now: i64) -> Vec<Batch> {
-        let mut outputs = Vec::new();
-        // The zeros at start times would be mistaken for resets.
-        let is_start_zeros = batch.slot.is_some_and(|slot| slot.is_start_zeros);
-        if batch.is_empty() || batch.is_exemplars_only() || is_start_zeros {
-            return outputs;
+    /// Sets whether this node's samples count. A change discards its partials and baselines, because other
+    /// nodes may count the same increases.
+    pub fn set_participation(&mut self, participation: Participation, now: i64) {
+        if std::mem::replace(&mut self.participation, participation) == participation {
+            return;
         }
-        let (is_report, is_markers) = (target::is_report(batch), target::is_markers(batch));
-        // As in vmagent, pushed samples belong to the window in which they arrive.
-        let slot = batch.slot.unwrap_or(Slot { start: now, ..Slot::default() });
-        let source = match batch.slot {
-            Some(slot) => SourceId { key: batch.source, replica: slot.replica },
-            None => SourceId { key: batch.source % PUSHED_SOURCES, replica: u32::MAX },
-        };
-        let admission = self.admission();
-        for index in 0..self.states.len() {
-            let (before, rest) = self.states.split_at_mut(index);
-            let Some((state, after)) = rest.split_first_mut() else { break };
-            let RuleState { rule, first, report, .. } = state;
-            let rule: &Rule = rule;
-            let earlier = &self.rules.rules[..index];
-            let is_taken = |hash: u64| {
-                let mut others = before.iter().chain(after.iter());
-                others.any(|other| other.rule.shares_output(rule) && other.first.table.contains(hash))
-            };
-            let uncounted_after = self.uncounted_after;
-            let input =
-                Input { batch, slot, is_report, rule, admission, is_taken: &is_taken, uncounted_after };
-            let (matched_before, first_output) = (report.matched, outputs.len());
-            match rule.kind {
-                _ if batch.slot.is_none() && !rule.accepts_pushed() => {
-                    let matched = rule.select(batch, earlier).map_or(0, |selected| selected.len() as u64);
-                    report.matched += matched;
-                    report.count(Problem::Pushed, matched);
-                }
-                // A scrape has one output, which is computed from its current samples.
-                Kind::Scrape if is_old(batch) => {
-                    let matched = rule.select(batch, earlier).map_or(0, |selected| selected.len() as u64);
-                    report.matched += matched;
-                    report.count(Problem::OldTimestamp, matched);
-                }
-                Kind::Scrape => outputs.extend(first.aggregate_scrape(source, &input, report)),
-                // Further replicas would count each sample again.
-                Kind::Window(_) if is_markers || slot.replica > 0 => {}
-                Kind::Window(interval) => {
-                    first.add(source, &input, interval, report);
-                    if slot.is_assigned && !self.settings.is_clustered {
-                        report.count(Problem::NotClustered, report.matched - matched_before);
-                    }
-                }
-                Kind::Downsample(interval) => {
-                    let is_last = slot.start + slot.interval >= window_end(slot.start, interval);
-                    if (is_last || is_markers)
-                        && let Some(selected) = rule.select(batch, earlier)
-                    {
-                        report.matched += selected.len() as u64;
-                        // Series may have been added in a scrape that was not forwarded.
-                        let slot =
-                            Some(Slot { interval: interval.max(slot.interval), series_added: None, ..slot });
-                        outputs.push(Batch { slot, ..selected });
-                    }
-                }
-            }
-            if let Kind::Window(interval) | Kind::Downsample(interval) = rule.kind
-                && interval < slot.interval
-            {
-                report.count(Problem::ShortInterval, report.matched - matched_before);
-            }
-            report.written += count_samples(&outputs[first_output..]);
+
+        self.record_change(now);
+        for state in self.states.iter_mut().filter(|state| matches!(state.rule.kind, Kind::Window(_))) {
+            state.first = FirstStage::default();
+
+            let lost = state.outboxes.iter_mut().map(|outbox| outbox.expire(i64::MAX)).sum();
+            state.report.count(Problem::Undelivered, lost);
         }
-        outputs
     }
 
     /// Prepares the partials of ended windows for delivery, merges those of this node's own partitions, and
     /// removes unused state. Call it several times per [`Settings::delay`].
-    pub fn tick(&mut self, now: i64) {
+    ///
+    /// Returns staleness markers for the groups that the rules of all nodes no longer have in common.
+    pub fn tick(&mut self, now: i64) -> Vec<Batch> {
+        self.now = now;
+        self.follow_peers(now);
+
         self.seal(now);
         self.exchange_locally(now);
         if !(now..=now + EXPIRY_INTERVAL).contains(&self.next_expiry) {
             self.expire(now);
         }
+        std::mem::take(&mut self.markers)
     }
 
     fn expire(&mut self, now: i64) {
         self.next_expiry = now + EXPIRY_INTERVAL;
+        self.replacement.expire(now);
+
         let cutoff = now - self.settings.delay - MIN_RETENTION;
         for state in &mut self.states {
-            state.first.expire(now);
+            state.first.expire(&state.rule, now);
             state.partitions.values_mut().for_each(|partition| partition.expire(now));
             let lost = state.outboxes.iter_mut().map(|outbox| outbox.expire(cutoff)).sum();
             state.report.count(Problem::Undelivered, lost);
@@ -277,11 +223,11 @@ impl Aggregator {
         let mut pending_bytes = self.pending_bytes();
         for state in &mut self.states {
             for payload in state.first.seal(until) {
-                if pending_bytes + payload.bytes.len() > self.settings.max_pending_bytes {
+                if pending_bytes + payload.size() > self.settings.max_pending_bytes {
                     state.report.count(Problem::Memory, payload.samples);
                     continue;
                 }
-                pending_bytes += payload.bytes.len();
+                pending_bytes += payload.size();
                 self.sequence += 1;
                 let partition = payload.partition;
                 state.outboxes[partition].push(self.sequence, payload);
@@ -300,7 +246,8 @@ impl Aggregator {
         let mut outputs = Vec::new();
         for state in &mut self.states {
             if let Some(partition) = state.partitions.get_mut(&index) {
-                let batches = partition.write(&state.rule, self.keys[index], now - self.settings.delay);
+                let emit = Emit { rule: &state.rule, source: self.keys[index], settings: self.settings };
+                let batches = partition.write(&emit, now, &mut state.report);
                 state.report.written += count_samples(&batches);
                 outputs.extend(batches);
             }
@@ -310,7 +257,7 @@ impl Aggregator {
 
     /// Returns staleness markers for all outputs of this node.
     pub fn end(&mut self) -> Vec<Batch> {
-        self.states.iter_mut().flat_map(|state| state.end(&self.keys)).collect()
+        self.states.iter_mut().flat_map(|state| state.end(&self.keys, self.settings)).collect()
     }
 
     /// Treats a batch as the only scrape of a new window, with counters that start from zero, and returns all
@@ -330,10 +277,10 @@ impl Aggregator {
         for state in &mut self.states {
             let window = window_end(now, interval_of(state));
             for (index, partition) in &mut state.partitions {
-                outputs.extend(partition.output.write(&state.rule, self.keys[*index], window, None));
+                outputs.extend(partition.output.write(&state.rule, self.keys[*index], Window::at(window)));
             }
         }
-        outputs.retain(|output| !target::is_markers(output));
+        outputs.retain(|output| !is_markers(output));
         outputs
     }
 
@@ -359,16 +306,19 @@ impl Aggregator {
             groups: state.first.table.count().max(state.partition_groups()),
             ..std::mem::take(&mut state.report)
         };
-        self.states.iter_mut().map(take).collect()
+        let mut reports: Vec<RuleReport> = self.states.iter_mut().map(take).collect();
+
+        reports.dedup_by(|gauges, counters| {
+            let is_same_rule = gauges.name == counters.name;
+            if is_same_rule {
+                counters.add_gauges(gauges);
+            }
+            is_same_rule
+        });
+        reports
     }
 }
 
 fn count_samples(batches: &[Batch]) -> u64 {
     batches.iter().map(|batch| batch.len() as u64).sum()
-}
-
-/// Returns whether a batch holds the samples of a scrape that are too old to be forwarded with the others.
-fn is_old(batch: &Batch) -> bool {
-    let cutoff = batch.timestamp.saturating_sub(OLD_SAMPLE_AGE);
-    batch.timestamps.as_deref().is_some_and(|all| all.iter().all(|time| *time < cutoff))
 }

@@ -1,15 +1,32 @@
 //! The binary encoding of messages and state. Fixed-size numbers are little-endian. Input comes from peers
 //! or from disk, so every read is checked.
 
-/// The first byte of every message and state.
+/// The first byte of every state.
 const VERSION: u8 = 1;
+
+/// The first byte of a message.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Version {
+    /// The messages of 1.0.0.
+    #[default]
+    V1 = 1,
+    /// Adds annotations to frames, and the rules to responses.
+    V2 = 2,
+}
+
+impl Version {
+    pub(crate) fn decode(input: &mut Reader<'_>) -> Option<Self> {
+        let byte = input.byte()?;
+        [Self::V1, Self::V2].into_iter().find(|version| *version as u8 == byte)
+    }
+}
 
 /// The encoded output.
 #[derive(Default)]
 pub(crate) struct Writer(pub(crate) Vec<u8>);
 
 impl Writer {
-    /// Starts a message with the format version.
+    /// Starts a state with the format version.
     pub(crate) fn versioned() -> Self {
         Self(vec![VERSION])
     }
@@ -49,7 +66,7 @@ impl Writer {
 pub(crate) struct Reader<'a>(pub(crate) &'a [u8]);
 
 impl<'a> Reader<'a> {
-    /// Opens a message after checking its version.
+    /// Opens a state after checking its version.
     pub(crate) fn versioned(bytes: &'a [u8]) -> Option<Self> {
         bytes.strip_prefix(&[VERSION]).map(Self)
     }
@@ -58,7 +75,7 @@ impl<'a> Reader<'a> {
         self.0.is_empty()
     }
 
-    fn byte(&mut self) -> Option<u8> {
+    pub(crate) fn byte(&mut self) -> Option<u8> {
         let (byte, rest) = self.0.split_first()?;
         self.0 = rest;
         Some(*byte)
@@ -103,6 +120,10 @@ impl<'a> Reader<'a> {
         Some(head)
     }
 
+    pub(crate) fn text(&mut self) -> Option<&'a str> {
+        std::str::from_utf8(self.bytes()?).ok()
+    }
+
     /// Reads the number of a partition.
     pub(crate) fn partition(&mut self) -> Option<usize> {
         usize::try_from(self.varint()?).ok().filter(|index| *index < crate::PARTITIONS)
@@ -124,8 +145,8 @@ pub(crate) fn decode_labels(bytes: &[u8]) -> Option<Vec<(&str, &str)>> {
     let mut input = Reader(bytes);
     let mut labels: Vec<(&str, &str)> = Vec::new();
     while !input.is_empty() {
-        let name = std::str::from_utf8(input.bytes()?).ok()?;
-        let value = std::str::from_utf8(input.bytes()?).ok()?;
+        let name = input.text()?;
+        let value = input.text()?;
         if value.is_empty() || labels.last().is_some_and(|last| last.0 >= name) {
             return None;
         }

@@ -3,15 +3,19 @@
 use std::collections::BTreeMap;
 
 use hashbrown::HashMap;
+use model::Batch;
 use model::source_state::SourceId;
-use model::{Batch, Slot};
 
+use crate::annotations;
 use crate::codec::{Reader, Writer};
 use crate::group_table::{GroupKey, GroupTable};
-use crate::partial::Partial;
+use crate::input::{Input, is_markers};
+use crate::output::Window;
+use crate::partial::{Partial, Sample};
+use crate::pushed::PushedCounters;
 use crate::rule::{Kind, Rule};
 use crate::stats::RuleReport;
-use crate::target::{Input, Target, is_markers, value_of};
+use crate::target::Target;
 use crate::{PARTITIONS, window_end};
 
 /// A frame is completed when it reaches this size.
@@ -24,6 +28,45 @@ pub(crate) struct Payload {
     pub(crate) window: i64,
     pub(crate) samples: u64,
     pub(crate) bytes: Vec<u8>,
+    /// See [`annotations`].
+    pub(crate) annotations: Vec<u8>,
+}
+
+impl Payload {
+    /// Encodes the first groups of `entries` that fit into one frame, and removes them.
+    fn take_from(entries: &mut &[(&GroupKey, &Partial)], window: i64) -> Option<Self> {
+        let partition = partition_of(entries.first()?.0);
+        let mut out = Writer::default();
+        let mut count = 0;
+
+        // A classic histogram stays in one frame, so that it is merged whole or not at all.
+        for family in entries.chunk_by(|first, second| first.0.family == second.0.family) {
+            if partition_of(family[0].0) != partition || out.0.len() >= FRAME_BYTES {
+                break;
+            }
+            for (key, partial) in family {
+                out.fixed(key.hash);
+                out.fixed(key.family);
+                out.bytes(&key.labels);
+                partial.encode(&mut out);
+            }
+            count += family.len();
+        }
+
+        let taken = entries.split_off(..count)?;
+        out.0.shrink_to_fit();
+        Some(Self {
+            partition,
+            window,
+            samples: taken.iter().map(|(_, partial)| partial.samples()).sum(),
+            bytes: out.0,
+            annotations: annotations::encode(taken.iter().map(|(key, _)| (key.hash, &key.annotation))),
+        })
+    }
+
+    pub(crate) fn size(&self) -> usize {
+        self.bytes.len() + self.annotations.len()
+    }
 }
 
 #[derive(Default)]
@@ -32,6 +75,7 @@ pub(crate) struct FirstStage {
     /// The partials by window end and group number.
     windows: BTreeMap<i64, Vec<Partial>>,
     targets: HashMap<SourceId, Vec<Target>>,
+    pushed: PushedCounters,
 }
 
 /// Returns the state of a target, which is created if necessary.
@@ -44,7 +88,44 @@ fn find_target(targets: &mut Vec<Target>, id: u64) -> &mut Target {
     &mut targets[position]
 }
 
+#[inline]
+fn add_sample(partials: &mut Vec<Partial>, group: u32, sample: Sample<'_>, is_last: bool) {
+    let group = group as usize;
+    if group >= partials.len() {
+        partials.resize_with(group + 1, Partial::default);
+    }
+    partials[group].add(sample, is_last);
+}
+
 impl FirstStage {
+    /// Returns the memory that the groups and the pushed series are charged.
+    pub(crate) fn bytes(&self) -> usize {
+        self.table.bytes + self.pushed.bytes()
+    }
+
+    /// Returns the state of the target of a batch.
+    pub(crate) fn target(&mut self, source: SourceId, input: &Input<'_>) -> &mut Target {
+        find_target(self.targets.entry(source).or_default(), input.slot.target)
+    }
+
+    /// Adapts to a rule that selects other series. The remaining ones keep their baselines and partials.
+    pub(crate) fn reselect(&mut self, rule: &Rule) {
+        self.targets.values_mut().flatten().for_each(Target::discard_plans);
+
+        let groups = (0..self.table.capacity()).map(|number| self.table.get(number));
+        let is_kept: Vec<bool> =
+            groups.map(|group| group.is_some_and(|group| rule.may_produce(&group.labels))).collect();
+        self.table.retain(&is_kept);
+
+        for (partial, is_kept) in
+            self.windows.values_mut().flat_map(|partials| partials.iter_mut().zip(&is_kept))
+        {
+            if !is_kept {
+                *partial = Partial::default();
+            }
+        }
+    }
+
     /// Adds a batch to the window that contains its slot.
     pub(crate) fn add(
         &mut self,
@@ -53,16 +134,18 @@ impl FirstStage {
         interval: i64,
         report: &mut RuleReport,
     ) {
+        if input.batch.slot.is_none() && input.rule.has_counters() {
+            return self.pushed.read(input, interval, &mut self.table, report, |time, group, sample| {
+                add_sample(self.windows.entry(window_end(time, interval)).or_default(), group, sample, false);
+            });
+        }
+
         let window = window_end(input.slot.start, interval);
         let is_last = input.slot.start + input.slot.interval >= window;
         let target = find_target(self.targets.entry(source).or_default(), input.slot.target);
         let partials = self.windows.entry(window).or_default();
         target.read(input, &mut self.table, report, |group, sample| {
-            let group = group as usize;
-            if group >= partials.len() {
-                partials.resize_with(group + 1, Partial::default);
-            }
-            partials[group].add(sample, is_last);
+            add_sample(partials, group, sample, is_last)
         });
     }
 
@@ -77,29 +160,30 @@ impl FirstStage {
         let target = find_target(self.targets.entry(source).or_default(), input.slot.target);
         // The markers of a failed scrape end the body's series. Those of a removed target also end `up`.
         let is_affected = if is_markers(batch) {
-            [true, value_of(batch, "up").is_some()]
+            [true, batch.live_layouts.is_none()]
         } else {
             let mut partials: HashMap<u32, Partial> = HashMap::new();
             target.read(input, &mut self.table, report, |group, sample| {
                 partials.entry(group).or_default().add(sample, true);
             });
-            let output = &mut target.lanes[usize::from(input.is_report)].output;
+            let output = &mut target.lanes[usize::from(input.is_report())].output;
             for (group, partial) in partials {
-                if let Some(key) = self.table.get(group as usize) {
+                if let Some(key) = self.table.get_mut(group) {
                     output.insert(key.hash, || key.labels.clone());
                     output.merge(key.hash, batch.timestamp, partial);
+                    output.annotate(key.hash, key.annotation.take());
                 }
             }
-            [!input.is_report, input.is_report]
+            [!input.is_report(), input.is_report()]
         };
         let mut batches = Vec::new();
         for (lane, is_affected) in target.lanes.iter_mut().zip(is_affected) {
             if is_affected && lane.output.written != batch.timestamp {
-                batches.extend(lane.output.write(input.rule, batch.source, batch.timestamp, None));
+                batches.extend(lane.output.write(input.rule, batch.source, Window::at(batch.timestamp)));
             }
         }
         for output in &mut batches {
-            output.slot = batch.slot.map(|slot| Slot { series_added: None, ..slot });
+            output.slot = batch.slot;
             output.target.clone_from(&batch.target);
         }
         batches
@@ -117,39 +201,24 @@ impl FirstStage {
                 .filter_map(|(number, partial)| Some((self.table.get(number)?, partial)))
                 .collect();
             entries.sort_unstable_by_key(|(key, _)| (partition_of(key), key.family));
-            // A classic histogram stays in one frame, so that it is merged whole or not at all.
-            for family in entries.chunk_by(|first, second| first.0.family == second.0.family) {
-                let partition = partition_of(family[0].0);
-                let is_open = |payload: &mut Payload| {
-                    payload.partition == partition
-                        && payload.window == window
-                        && payload.bytes.len() < FRAME_BYTES
-                };
-                let mut payload = payloads.pop_if(is_open).unwrap_or(Payload {
-                    partition,
-                    window,
-                    samples: 0,
-                    bytes: Vec::new(),
-                });
-                let mut out = Writer(payload.bytes);
-                for (key, partial) in family {
-                    out.fixed(key.hash);
-                    out.fixed(key.family);
-                    out.bytes(&key.labels);
-                    partial.encode(&mut out);
-                    payload.samples += partial.samples();
+
+            let mut remaining = entries.as_slice();
+            payloads.extend(std::iter::from_fn(|| Payload::take_from(&mut remaining, window)));
+
+            for (number, _) in (0..).zip(&partials).filter(|(_, partial)| partial.samples() > 0) {
+                if let Some(key) = self.table.get_mut(number) {
+                    key.annotation.exemplar = None;
                 }
-                payload.bytes = out.0;
-                payloads.push(payload);
             }
         }
         payloads
     }
 
     /// Removes the targets, baselines and groups that are no longer in use.
-    pub(crate) fn expire(&mut self, now: i64) {
+    pub(crate) fn expire(&mut self, rule: &Rule, now: i64) {
+        self.pushed.expire(now);
         self.targets.retain(|_, targets| {
-            targets.retain_mut(|target| target.expire(now));
+            targets.retain_mut(|target| target.expire(rule, now));
             !targets.is_empty()
         });
         let mut is_used = vec![false; self.table.capacity()];
@@ -182,7 +251,7 @@ impl FirstStage {
     /// Removes the state of a source, and returns it if the next owner needs it.
     pub(crate) fn export(&mut self, rule: &Rule, source: SourceId) -> Option<Vec<u8>> {
         let targets = self.targets.remove(&source)?;
-        if !rule.has_counters() && rule.kind != Kind::Scrape {
+        if !rule.has_counters() && matches!(rule.kind, Kind::Window(_)) {
             return None;
         }
         let mut out = Writer::default();

@@ -3,11 +3,13 @@
 use std::sync::Arc;
 
 use hashbrown::HashMap;
-use model::SeriesRef;
 use model::labels::{METRIC_NAME, hash_pairs};
+use model::{Batch, Exemplar, SeriesRef};
 
+use crate::admission::{Admission, group_bytes};
+use crate::annotations::Annotation;
 use crate::codec::encode_labels;
-use crate::rule::Rule;
+use crate::input::Input;
 use crate::stats::Problem;
 
 /// The identity of a group.
@@ -18,35 +20,7 @@ pub(crate) struct GroupKey {
     pub(crate) family: u64,
     /// The encoded labels, with the metric name of the input.
     pub(crate) labels: Arc<[u8]>,
-}
-
-/// Decides whether new groups are created.
-#[derive(Clone, Copy)]
-pub(crate) struct Admission {
-    max_groups: usize,
-    has_memory: bool,
-    last_family: Option<u64>,
-}
-
-impl Admission {
-    pub(crate) fn new(max_groups: usize, has_memory: bool) -> Self {
-        Self { max_groups, has_memory, last_family: None }
-    }
-
-    /// Checks whether a group can be added to `groups` existing ones. The consecutive groups of a classic
-    /// histogram are admitted together, even if that exceeds the limit.
-    pub(crate) fn admit(&mut self, family: u64, groups: usize) -> Result<(), Problem> {
-        if self.last_family != Some(family) {
-            if groups >= self.max_groups {
-                return Err(Problem::GroupLimit);
-            }
-            if !self.has_memory {
-                return Err(Problem::Memory);
-            }
-        }
-        self.last_family = Some(family);
-        Ok(())
-    }
+    pub(crate) annotation: Annotation,
 }
 
 #[derive(Default)]
@@ -54,6 +28,8 @@ pub(crate) struct GroupTable {
     groups: Vec<Option<GroupKey>>,
     by_hash: HashMap<u64, u32>,
     free: Vec<u32>,
+    /// The sum of [`group_bytes`].
+    pub(crate) bytes: usize,
 }
 
 impl GroupTable {
@@ -75,21 +51,37 @@ impl GroupTable {
         self.groups.get(number)?.as_ref()
     }
 
-    /// Returns the number of a series' group, which is created if necessary. `is_taken` returns whether
-    /// another rule writes the group with a given hash.
+    pub(crate) fn get_mut(&mut self, number: u32) -> Option<&mut GroupKey> {
+        self.groups.get_mut(number as usize)?.as_mut()
+    }
+
+    /// Gives a group the last exemplar of a row, if that has any.
+    pub(crate) fn keep_exemplar(&mut self, number: u32, batch: &Batch, row: usize) {
+        let last = batch.details.as_deref().and_then(|details| details.exemplars(row as u32).last());
+
+        if let Some(((_, exemplar), group)) = last.zip(self.get_mut(number)) {
+            let timestamp = exemplar.timestamp.or(Some(batch.timestamp_of(row)));
+            group.annotation.exemplar = Some(Box::new(Exemplar { timestamp, ..exemplar.clone() }));
+        }
+    }
+
+    /// Returns the number of a series' group, which is created if necessary.
     pub(crate) fn resolve(
         &mut self,
-        rule: &Rule,
+        input: &Input<'_>,
         series: SeriesRef<'_>,
-        admission: &mut Admission,
-        is_taken: &dyn Fn(u64) -> bool,
+        admission: &mut Admission<'_>,
     ) -> Result<u32, Problem> {
-        let labels = || series.iter().filter(|(name, _)| rule.keeps_label(name));
+        let labels = || series.iter().filter(|(name, _)| input.keeps_label(name));
         let hash = hash_pairs(labels());
-        if let Some(number) = self.by_hash.get(&hash) {
-            return Ok(*number);
+        if let Some(&number) = self.by_hash.get(&hash) {
+            if let Some((metadata, group)) = series.metadata().zip(self.get_mut(number)) {
+                group.annotation.metadata = Some(metadata.clone());
+            }
+            return Ok(number);
         }
-        if is_taken(hash) {
+
+        if (input.is_taken)(hash) {
             return Err(Problem::Conflict);
         }
         let family = hash_pairs(
@@ -97,13 +89,16 @@ impl GroupTable {
                 .filter(|(name, _)| *name != "le")
                 .map(|(name, value)| (name, if name == METRIC_NAME { family_name(value) } else { value })),
         );
-        admission.admit(family, self.count())?;
+        let labels = encode_labels(labels());
+        admission.admit(family, &labels, self.count())?;
+        self.bytes += group_bytes(&labels);
+
+        let annotation = Annotation { metadata: series.metadata().cloned(), exemplar: None };
         let number = self.free.pop().unwrap_or_else(|| {
             self.groups.push(None);
             self.groups.len() as u32 - 1
         });
-        self.groups[number as usize] =
-            Some(GroupKey { hash, family, labels: encode_labels(labels()).into() });
+        self.groups[number as usize] = Some(GroupKey { hash, family, labels: labels.into(), annotation });
         self.by_hash.insert(hash, number);
         Ok(number)
     }
@@ -113,6 +108,7 @@ impl GroupTable {
         for (number, (group, is_used)) in self.groups.iter_mut().zip(is_used).enumerate() {
             if let Some(key) = group.take_if(|_| !is_used) {
                 self.by_hash.remove(&key.hash);
+                self.bytes -= group_bytes(&key.labels);
                 self.free.push(number as u32);
             }
         }

@@ -79,7 +79,8 @@ impl HistogramSum {
     pub(crate) fn increase_since(&self, mut previous: Self) -> Self {
         let mut increase = self.clone();
         if !increase.align(&mut previous) {
-            return increase;
+            // The scraper's settings can change the kind of buckets without a reset.
+            return self.cleared();
         }
         increase.add_scaled(&previous, -1.0);
         let is_reset = increase.count < 0.0
@@ -92,7 +93,12 @@ impl HistogramSum {
         increase
     }
 
-    fn has_layout_of(&self, other: &Self) -> bool {
+    /// The number of observations.
+    pub(crate) fn count(&self) -> f64 {
+        self.count
+    }
+
+    pub(crate) fn has_layout_of(&self, other: &Self) -> bool {
         self.schema == other.schema
             && self.zero_threshold == other.zero_threshold
             && self.bounds == other.bounds

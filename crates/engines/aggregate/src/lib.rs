@@ -9,25 +9,38 @@
 //! its requests and its state, and forwards the batches that it returns. All times are in milliseconds since
 //! the epoch.
 
+mod admission;
 mod aggregator;
+mod annotations;
 mod codec;
+mod counters;
+mod directory;
 mod first_stage;
 mod group_table;
 mod histogram;
+mod input;
 mod outbox;
 mod output;
 mod partial;
 mod partition;
+mod plan;
+mod pushed;
+mod replacement;
 mod rule;
+mod rules;
 mod selector;
+mod series_type;
+mod settings;
 mod stats;
 mod target;
 #[cfg(test)]
 mod tests;
 
-pub use aggregator::{Aggregator, Settings};
-pub use rule::{RuleConfig, Rules};
-pub use stats::{Problem, RuleReport};
+pub use aggregator::{Aggregator, Participation};
+pub use rule::RuleConfig;
+pub use rules::Rules;
+pub use settings::{Settings, Timestamps};
+pub use stats::{CounterEvents, Problem, RuleReport};
 
 /// The number of partitions of an aggregator. All nodes must use the same number.
 pub const PARTITIONS: usize = 64;

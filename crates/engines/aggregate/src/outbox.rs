@@ -1,7 +1,7 @@
 //! The frames of one rule for one partition. They are kept until their window is written, so that they can
 //! be sent again if the partition's owner crashes.
 
-use crate::codec::Writer;
+use crate::codec::{Version, Writer};
 use crate::first_stage::Payload;
 
 struct Frame {
@@ -29,7 +29,7 @@ impl Outbox {
     }
 
     pub(crate) fn bytes(&self) -> usize {
-        self.frames.iter().map(|frame| frame.payload.bytes.len()).sum()
+        self.frames.iter().map(|frame| frame.payload.size()).sum()
     }
 
     /// Whether there are frames that the owner can merge and has not merged.
@@ -38,7 +38,7 @@ impl Outbox {
     }
 
     /// Encodes the owner's presumed mark and the frames after it, until `out` has `max_bytes`.
-    pub(crate) fn encode(&self, out: &mut Writer, max_bytes: usize) {
+    pub(crate) fn encode(&self, out: &mut Writer, version: Version, max_bytes: usize) {
         out.varint(self.merged);
         for frame in self.frames.iter().filter(|frame| frame.sequence > self.merged) {
             if out.0.len() >= max_bytes {
@@ -48,6 +48,9 @@ impl Outbox {
             out.varint(frame.sequence);
             out.time(frame.payload.window);
             out.bytes(&frame.payload.bytes);
+            if version == Version::V2 {
+                out.bytes(&frame.payload.annotations);
+            }
         }
         out.flag(false);
     }

@@ -6,9 +6,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use hashbrown::HashMap;
+use model::labels::METRIC_NAME;
 use model::stale::STALE_NAN;
-use model::{Batch, Details, Histogram, LabelsBuilder, Layout, LayoutBuilder, ResetHint};
+use model::{Batch, Details, Exemplar, Histogram, LabelsBuilder, Layout, LayoutBuilder, ResetHint};
 
+use crate::admission::group_bytes;
+use crate::annotations::{self, Annotation};
 use crate::codec::{Reader, Writer, decode_labels};
 use crate::histogram::{self, HistogramSum, OptionalHistogram};
 use crate::partial::{Partial, Value};
@@ -22,6 +25,7 @@ type SeriesId = (u64, usize);
 
 struct Group {
     labels: Arc<[u8]>,
+    annotation: Annotation,
     total: f64,
     histogram_total: OptionalHistogram,
     /// One bit for each output whose last sample is not a staleness marker.
@@ -37,10 +41,28 @@ pub(crate) struct OutputGroups {
     groups: BTreeMap<u64, Group>,
     /// The partials of unwritten windows, by window end and group.
     open: BTreeMap<i64, HashMap<u64, Partial>>,
+    /// The sum of [`group_bytes`].
+    pub(crate) bytes: usize,
     /// The end of the last written window.
     pub(crate) written: i64,
     /// The last layout. Reusing it keeps the caches of downstream components valid.
     layout: Option<(Vec<SeriesId>, Arc<Layout>)>,
+}
+
+/// A window to write.
+#[derive(Clone, Copy)]
+pub(crate) struct Window {
+    pub(crate) end: i64,
+    /// If set, a new total first gets the value 0 at this time, so that `rate()` includes its first window.
+    pub(crate) zero_at: Option<i64>,
+    /// Whether samples are known to be missing. Only totals are written, because omitting one hides nothing.
+    pub(crate) is_incomplete: bool,
+}
+
+impl Window {
+    pub(crate) fn at(end: i64) -> Self {
+        Self { end, zero_at: None, is_incomplete: false }
+    }
 }
 
 /// The rows of an output batch.
@@ -49,6 +71,7 @@ struct Rows {
     series: Vec<SeriesId>,
     values: Vec<f64>,
     histograms: Vec<(u32, Histogram)>,
+    exemplars: Vec<(u32, Exemplar)>,
 }
 
 impl Rows {
@@ -64,7 +87,11 @@ impl Rows {
     }
 
     fn into_batch(self, source: u64, layout: Arc<Layout>, timestamp: i64) -> Batch {
-        let details = Details { histograms: self.histograms.into(), ..Details::default() };
+        let details = Details {
+            histograms: self.histograms.into(),
+            exemplars: self.exemplars.into(),
+            ..Details::default()
+        };
         Batch::new(source, layout, timestamp, self.values).with_details(details)
     }
 }
@@ -77,7 +104,16 @@ impl Group {
         }
         self.total += partial.increase;
         let Some(increase) = &partial.histogram_increase else { return Value::Float(self.total) };
-        histogram::accumulate(&mut self.histogram_total, increase);
+
+        // Additions only ever lose resolution, so the total regains it with a reset.
+        if !self
+            .histogram_total
+            .as_mut()
+            .is_some_and(|total| total.add(increase) && total.has_layout_of(increase))
+        {
+            self.histogram_total = Some(increase.clone());
+            self.is_new = true;
+        }
         counter_value(self.histogram_total.as_deref(), self.total)
     }
 }
@@ -109,14 +145,33 @@ impl OutputGroups {
 
     /// Creates a group unless it exists. The labels must be valid.
     pub(crate) fn insert(&mut self, hash: u64, labels: impl FnOnce() -> Arc<[u8]>) {
-        self.groups.entry(hash).or_insert_with(|| Group {
-            labels: labels(),
-            total: 0.0,
-            histogram_total: None,
-            live: 0,
-            is_new: true,
-            seen: 0,
+        self.groups.entry(hash).or_insert_with(|| {
+            let labels = labels();
+            self.bytes += group_bytes(&labels);
+            Group {
+                labels,
+                annotation: Annotation::default(),
+                total: 0.0,
+                histogram_total: None,
+                live: 0,
+                is_new: true,
+                seen: 0,
+            }
         });
+    }
+
+    /// Updates the metadata and the exemplar of a group.
+    pub(crate) fn annotate(&mut self, hash: u64, new: Annotation) {
+        let Some(Group { annotation, .. }) = self.groups.get_mut(&hash) else { return };
+        annotation.exemplar = new.exemplar.or(annotation.exemplar.take());
+
+        // Help texts can differ between targets, and must not replace the layout in each window.
+        if let Some(metadata) = new.metadata
+            && annotation.metadata.as_ref().is_none_or(|known| known.kind != metadata.kind)
+        {
+            annotation.metadata = Some(metadata);
+            self.layout = None;
+        }
     }
 
     /// Adds a partial to an existing group. If its window is already written, only the counter increase is
@@ -132,16 +187,9 @@ impl OutputGroups {
         self.open.entry(window).or_default().entry(hash).or_default().merge(&partial);
     }
 
-    /// Writes the windows up to `timestamp` as one sample per series, and marks series without data as stale.
-    /// With `zero_at`, a new total first gets the value 0 at that time, so that `rate()` includes its first
-    /// window.
-    pub(crate) fn write(
-        &mut self,
-        rule: &Rule,
-        source: u64,
-        timestamp: i64,
-        zero_at: Option<i64>,
-    ) -> Vec<Batch> {
+    /// Writes the windows up to this one as one sample per series, and marks series without data as stale.
+    pub(crate) fn write(&mut self, rule: &Rule, source: u64, window: Window) -> Vec<Batch> {
+        let timestamp = window.end;
         let due = self.take_due(timestamp);
         let (mut zeros, mut samples, mut markers) = (Rows::default(), Rows::default(), Rows::default());
         for (hash, group) in &mut self.groups {
@@ -149,12 +197,20 @@ impl OutputGroups {
             for (index, output) in rule.outputs.iter().enumerate() {
                 let value = match partial {
                     Some(partial) if *output == Output::Total => {
-                        if std::mem::take(&mut group.is_new) && zero_at.is_some() {
+                        let total = group.advance_total(partial);
+                        if std::mem::take(&mut group.is_new) && window.zero_at.is_some() {
                             let empty = partial.histogram_increase.as_deref().map(HistogramSum::cleared);
                             zeros.push((*hash, index), counter_value(empty.as_ref(), 0.0));
                         }
-                        Some(group.advance_total(partial))
+
+                        let row = samples.series.len() as u32;
+                        samples
+                            .exemplars
+                            .extend(group.annotation.exemplar.take().map(|exemplar| (row, *exemplar)));
+                        Some(total)
                     }
+                    // Without a marker, queries return the last complete value.
+                    _ if window.is_incomplete => continue,
                     Some(partial) => partial.value(*output),
                     None => None,
                 };
@@ -170,7 +226,7 @@ impl OutputGroups {
         }
         let mut batches = Vec::new();
         if let Some(layout) = self.build_layout(rule, &zeros.series) {
-            batches.push(zeros.into_batch(source, layout, zero_at.unwrap_or(timestamp)));
+            batches.push(zeros.into_batch(source, layout, window.zero_at.unwrap_or(timestamp)));
         }
         if self.layout.as_ref().is_none_or(|(series, _)| *series != samples.series) {
             self.layout =
@@ -192,7 +248,18 @@ impl OutputGroups {
     /// Discards unwritten windows and returns staleness markers for all series.
     pub(crate) fn end(&mut self, rule: &Rule, source: u64) -> Vec<Batch> {
         self.open.clear();
-        self.write(rule, source, self.written + 1, None)
+        self.write(rule, source, Window::at(self.written + 1))
+    }
+
+    /// Removes the groups that the rule no longer selects, and returns their staleness markers.
+    pub(crate) fn reselect(&mut self, rule: &Rule, source: u64) -> Vec<Batch> {
+        let groups = self.groups.extract_if(.., |_, group| !rule.may_produce(&group.labels)).collect();
+        Self { groups, ..Self::starting_after(self.written) }.end(rule, source)
+    }
+
+    /// Returns the number of samples in an unwritten window.
+    pub(crate) fn samples_in(&self, window: i64) -> u64 {
+        self.open.get(&window).map_or(0, |partials| partials.values().map(Partial::samples).sum())
     }
 
     fn take_due(&mut self, timestamp: i64) -> HashMap<u64, Partial> {
@@ -213,18 +280,29 @@ impl OutputGroups {
         }
         let mut layout = LayoutBuilder::default();
         for (hash, output) in series {
-            let mut labels: LabelsBuilder =
-                decode_labels(&self.groups.get(hash)?.labels)?.into_iter().collect();
+            let group = self.groups.get(hash)?;
+            let mut labels: LabelsBuilder = decode_labels(&group.labels)?.into_iter().collect();
+            let metric = labels.get(METRIC_NAME).unwrap_or_default();
+            let metadata =
+                group.annotation.metadata.as_ref().map(|input| rule.output_metadata(input, metric, *output));
+
             rule.rename(&mut labels, *output);
-            layout.push(labels.iter()).ok()?;
+            layout.push_with_metadata(labels.iter(), metadata.as_ref()).ok()?;
         }
         Some(Arc::new(layout.finish()))
     }
 
-    /// Removes the stale groups that have had no data since `cutoff`.
+    /// Removes the stale groups, except those whose total has had data since `cutoff`.
     pub(crate) fn expire(&mut self, cutoff: i64) {
         let written = self.written;
-        self.groups.retain(|_, group| group.live != 0 || group.seen >= cutoff || group.seen > written);
+        let has_recent_total = |group: &Group| !group.is_new && group.seen >= cutoff;
+
+        self.groups.retain(|_, group| group.live != 0 || has_recent_total(group) || group.seen > written);
+        self.bytes = self.groups.values().map(|group| group_bytes(&group.labels)).sum();
+    }
+
+    pub(crate) fn encode_annotations(&self) -> Vec<u8> {
+        annotations::encode(self.groups.iter().map(|(hash, group)| (*hash, &group.annotation)))
     }
 
     pub(crate) fn encode(&self, out: &mut Writer) {
@@ -257,12 +335,14 @@ impl OutputGroups {
             decode_labels(labels)?;
             let group = Group {
                 labels: labels.into(),
+                annotation: Annotation::default(),
                 total: input.float()?,
                 histogram_total: histogram::decode_optional(input)?,
                 live: input.varint()?,
                 is_new: input.flag()?,
                 seen: input.time()?,
             };
+            decoded.bytes += group_bytes(labels);
             decoded.groups.insert(hash, group);
         }
         for _ in 0..input.count()? {

@@ -1,16 +1,18 @@
 //! The second stage of a rule: one partition, which merges each frame once and writes the windows.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
-use model::Batch;
+use model::{Batch, Slot, SlotPart};
 
-use crate::codec::{Reader, Writer, decode_labels};
-use crate::group_table::Admission;
-use crate::output::OutputGroups;
+use crate::admission::Admission;
+use crate::codec::{Reader, Writer};
+use crate::input::is_markers;
+use crate::output::{OutputGroups, Window};
 use crate::partial::Partial;
-use crate::rule::Rule;
+use crate::rule::{Output, Rule};
 use crate::stats::{Problem, RuleReport};
-use crate::{MIN_RETENTION, retention, window_end};
+use crate::{MIN_RETENTION, Settings, annotations, counters, retention, window_end};
 
 /// How long the mark of an idle sender is kept. It exceeds the time for which a sender keeps a frame.
 const MARK_RETENTION: i64 = 3_600_000;
@@ -24,13 +26,30 @@ const ZERO_OFFSET: i64 = 2;
 pub(crate) struct Merge<'a> {
     pub(crate) rule: &'a Rule,
     pub(crate) now: i64,
-    pub(crate) admission: Admission,
+    pub(crate) admission: Admission<'a>,
+    /// The nodes have selected the same series since this time.
+    pub(crate) agreed_since: i64,
     /// The rule's number of groups in all partitions of this node.
     pub(crate) groups: usize,
     /// Returns whether another rule writes the group with this hash. The first stage only detects conflicts
     /// between the series of one node.
     pub(crate) is_taken: &'a dyn Fn(u64) -> bool,
     pub(crate) report: &'a mut RuleReport,
+}
+
+/// The partials of one sender for one window.
+pub(crate) struct ReceivedFrame<'a> {
+    pub(crate) sequence: u64,
+    pub(crate) window: i64,
+    pub(crate) entries: &'a [u8],
+    pub(crate) annotations: &'a [u8],
+}
+
+/// The context in which a partition writes.
+pub(crate) struct Emit<'a> {
+    pub(crate) rule: &'a Rule,
+    pub(crate) source: u64,
+    pub(crate) settings: Settings,
 }
 
 /// A partial in a frame.
@@ -48,14 +67,27 @@ pub(crate) struct Partition {
     floor: i64,
     /// For each sender, the highest merged sequence number and the time of that merge.
     marks: BTreeMap<u64, (u64, i64)>,
+    /// The last timestamp that was used, or that an earlier owner or rule may have used. A total that is
+    /// written before it would look like a reset.
+    last_timestamp: i64,
+    /// The periods in which the samples of some node are missing, as far as they affect unwritten windows.
+    gaps: Vec<Range<i64>>,
     pub(crate) output: OutputGroups,
 }
 
 impl Partition {
-    /// Creates a partition without state, whose windows are written `delay` after their end.
-    pub(crate) fn new(interval: i64, now: i64, delay: i64) -> Self {
+    /// Creates a partition without state.
+    pub(crate) fn new(interval: i64, now: i64, settings: Settings) -> Self {
+        let delay = settings.delay;
         let floor = last_window(now - delay + MAX_SKEW.min(delay / 2), interval);
-        Self { interval, floor, marks: BTreeMap::new(), output: OutputGroups::starting_after(floor) }
+        Self {
+            interval,
+            floor,
+            marks: BTreeMap::new(),
+            last_timestamp: now - delay + settings.shift(),
+            gaps: Vec::new(),
+            output: OutputGroups::starting_after(floor),
+        }
     }
 
     /// Returns the highest sequence number of `sender` that is merged.
@@ -66,18 +98,21 @@ impl Partition {
     /// Merges a frame unless it was merged before. Returns `None` if it is malformed.
     pub(crate) fn merge(
         &mut self,
-        (sender, sequence): (u64, u64),
-        window: i64,
-        payload: &[u8],
+        sender: u64,
+        frame: &ReceivedFrame<'_>,
         context: &mut Merge<'_>,
     ) -> Option<()> {
+        let ReceivedFrame { sequence, window, .. } = *frame;
         if sequence <= self.mark(sender) {
             return Some(());
         }
-        let entries = decode_entries(payload)?;
+        let entries = decode_entries(frame.entries)?;
         self.marks.insert(sender, (sequence, context.now));
+
+        // A late increase falls into the next window, so many of them would make it too high.
+        let floor = self.floor.max(self.output.written - counters::max_gap(self.interval));
         // The upper limit bounds the open windows if the sender's clock is wrong.
-        let is_in_range = window > self.floor && window <= context.now + self.interval + MIN_RETENTION;
+        let is_in_range = window > floor && window <= context.now + self.interval + MIN_RETENTION;
         let is_late = window <= self.output.written;
         let has_only_counters = context.rule.outputs.iter().all(|output| output.is_counter());
         for Entry { hash, family, labels, partial } in entries {
@@ -89,40 +124,101 @@ impl Partition {
                 context.report.count(Problem::Late, partial.samples());
             }
             if !self.output.contains(hash) {
+                if !context.rule.may_produce(labels) || window - self.interval < context.agreed_since {
+                    context.report.count(Problem::Incomplete, partial.samples());
+                    continue;
+                }
                 if (context.is_taken)(hash) {
                     context.report.count(Problem::Conflict, partial.samples());
                     continue;
                 }
-                if let Err(problem) = context.admission.admit(family, context.groups) {
+                if let Err(problem) = context.admission.admit(family, labels, context.groups) {
                     context.report.count(problem, partial.samples());
                     continue;
                 }
-                decode_labels(labels)?;
                 self.output.insert(hash, || labels.into());
                 context.groups += 1;
             }
             self.output.merge(hash, window, partial);
         }
+
+        self.annotate(frame.annotations);
         Some(())
     }
 
-    /// Writes the windows that have ended by `until`.
-    pub(crate) fn write(&mut self, rule: &Rule, source: u64, until: i64) -> Vec<Batch> {
-        let last = last_window(until, self.interval);
+    fn annotate(&mut self, encoded: &[u8]) {
+        annotations::decode(encoded).for_each(|(hash, annotation)| self.output.annotate(hash, annotation));
+    }
+
+    /// Records that the samples of some node are missing in a period.
+    pub(crate) fn record_gap(&mut self, gap: &Range<i64>) {
+        match self.gaps.iter_mut().find(|known| known.start <= gap.end && gap.start <= known.end) {
+            Some(known) => *known = known.start.min(gap.start)..known.end.max(gap.end),
+            None if gap.end > self.output.written => self.gaps.push(gap.clone()),
+            None => {}
+        }
+    }
+
+    /// Writes the windows that are due.
+    pub(crate) fn write(&mut self, emit: &Emit<'_>, now: i64, report: &mut RuleReport) -> Vec<Batch> {
+        let last = last_window(now - emit.settings.delay, self.interval);
         if self.output.written > last + self.interval + MIN_RETENTION {
             // The clock was corrected. Waiting for it to catch up would stop the output.
-            (self.output.written, self.floor) = (last, last);
+            self.output.written = last;
+            self.floor = last;
+            self.last_timestamp = last;
         }
+
         let mut batches = Vec::new();
         while self.output.written < last {
             let next = self.next_open().filter(|window| *window > self.output.written);
-            let window = next.map_or(last, |window| window.min(last));
-            batches.extend(self.output.write(
-                rule,
-                source,
-                window,
-                Some(window - self.interval + ZERO_OFFSET),
-            ));
+            let end = next.map_or(last, |window| window.min(last));
+            let start = end - self.interval;
+
+            self.gaps.retain(|gap| gap.end > start);
+            let is_incomplete = self.gaps.iter().any(|gap| gap.start < end);
+            if is_incomplete && emit.rule.outputs != [Output::Total] {
+                report.count(Problem::Incomplete, self.output.samples_in(end));
+            }
+
+            let window = Window { end, zero_at: Some(start + ZERO_OFFSET), is_incomplete };
+            let written = self.output.write(emit.rule, emit.source, window);
+            batches.extend(self.finish(written, emit));
+        }
+        batches
+    }
+
+    /// Returns staleness markers for all series.
+    pub(crate) fn end(&mut self, emit: &Emit<'_>) -> Vec<Batch> {
+        let markers = self.output.end(emit.rule, emit.source);
+        self.finish(markers, emit)
+    }
+
+    /// See [`OutputGroups::reselect`].
+    pub(crate) fn reselect(&mut self, emit: &Emit<'_>) -> Vec<Batch> {
+        let markers = self.output.reselect(emit.rule, emit.source);
+        self.finish(markers, emit)
+    }
+
+    /// Gives the batches of one window their timestamps, and a slot, so that the state of later components
+    /// moves with the partition.
+    fn finish(&mut self, mut batches: Vec<Batch>, emit: &Emit<'_>) -> Vec<Batch> {
+        for simultaneous in batches.chunk_by_mut(|first, second| first.timestamp == second.timestamp) {
+            let time = simultaneous[0].timestamp;
+            let is_zeros = time < self.output.written && !is_markers(&simultaneous[0]);
+            self.last_timestamp = (time + emit.settings.shift()).max(self.last_timestamp + 1);
+
+            for batch in simultaneous {
+                batch.timestamp = self.last_timestamp;
+                batch.slot = Some(Slot {
+                    start: self.output.written + emit.settings.delay,
+                    interval: self.interval,
+                    target: emit.rule.id.hash,
+                    is_assigned: emit.settings.is_clustered,
+                    part: if is_zeros { SlotPart::StartZeros } else { SlotPart::Window },
+                    ..Slot::default()
+                });
+            }
         }
         batches
     }
@@ -147,6 +243,11 @@ impl Partition {
             out.time(*merged_at);
         }
         self.output.encode(&mut out);
+
+        out.time(self.last_timestamp);
+        out.count(self.gaps.len());
+        self.gaps.iter().flat_map(|gap| [gap.start, gap.end]).for_each(|time| out.time(time));
+        out.bytes(&self.output.encode_annotations());
         out.0
     }
 
@@ -157,7 +258,19 @@ impl Partition {
         for _ in 0..input.count()? {
             marks.insert(input.fixed()?, (input.varint()?, input.time()?));
         }
-        Some(Self { interval, floor, marks, output: OutputGroups::decode(&mut input)? })
+        let output = OutputGroups::decode(&mut input)?;
+        let mut partition =
+            Self { interval, floor, marks, last_timestamp: output.written, gaps: Vec::new(), output };
+
+        // The state of 1.0.0 ends here.
+        if !input.is_empty() {
+            partition.last_timestamp = input.time()?;
+            for _ in 0..input.count()? {
+                partition.gaps.push(input.time()?..input.time()?);
+            }
+            partition.annotate(input.bytes()?);
+        }
+        Some(partition)
     }
 }
 

@@ -1,4 +1,4 @@
-//! Aggregation rules: their validation, the names of their outputs, and the series that they leave unchanged.
+//! An aggregation rule: its validation, the series that it selects and the names of its outputs.
 //!
 //! Names and restrictions follow vmagent (`newAggregator` in `lib/streamaggr/streamaggr.go`).
 
@@ -6,10 +6,14 @@ use std::sync::Arc;
 
 use model::labels::METRIC_NAME;
 use model::transform::LayoutMapper;
-use model::{Batch, LabelsBuilder};
+use model::{Batch, LabelsBuilder, Metadata, MetricType, SeriesRef};
 use xxhash_rust::xxh3::xxh3_64;
 
+use crate::codec::decode_labels;
+use crate::directory::RuleId;
 use crate::selector::Selector;
+use crate::series_type::{BatchTypes, SeriesType, is_bucket};
+use crate::stats::Problem;
 
 /// The shortest window.
 const MIN_INTERVAL: i64 = 1000;
@@ -87,11 +91,23 @@ pub(crate) enum Kind {
     Downsample(i64),
 }
 
+/// The selectors of a peer that does not have exactly this rule.
+pub(crate) struct PeerRules {
+    pub(crate) selectors: Arc<[Selector]>,
+    /// The position of the rule with the same output.
+    pub(crate) counterpart: Option<usize>,
+}
+
 /// A validated rule.
 pub(crate) struct Rule {
     pub(crate) name: String,
-    /// Identifies the rule's state across reloads and nodes.
-    pub(crate) hash: u64,
+    pub(crate) id: RuleId,
+    /// Restricts the input, if the rule is one half of the output `auto`.
+    pub(crate) input_type: Option<SeriesType>,
+    /// Empty, except while a change of the rule is rolled out.
+    pub(crate) peers: Vec<PeerRules>,
+    /// Whether this node receives all samples of each pushed series.
+    pub(crate) has_exclusive_pushes: bool,
     pub(crate) selector: Selector,
     pub(crate) kind: Kind,
     pub(crate) outputs: Vec<Output>,
@@ -106,7 +122,11 @@ pub(crate) struct Rule {
 }
 
 impl Rule {
-    fn new(config: &RuleConfig, name: String) -> Result<Self, String> {
+    pub(crate) fn new(
+        config: &RuleConfig,
+        name: String,
+        input_type: Option<SeriesType>,
+    ) -> Result<Self, String> {
         let selector = Selector::parse(&config.selector)
             .map_err(|error| format!("match is not a valid series selector: {error}"))?;
         let (by, without) = (sorted(&config.by), sorted(&config.without));
@@ -159,11 +179,17 @@ impl Rule {
             names.join("\0"),
             config.keep_metric_names.to_string(),
         ];
-        let hash = xxh3_64(identity.join("\u{1}").as_bytes());
+        let hash =
+            |parts: &[String]| xxh3_64(parts.join("\u{1}").as_bytes()) ^ u64::from(input_type.is_some());
+        let id = RuleId { hash: hash(&identity), output: hash(&identity[1..]) };
+
         let selection = LayoutMapper::new(usize::MAX);
         Ok(Self {
             name,
-            hash,
+            id,
+            input_type,
+            peers: Vec::new(),
+            has_exclusive_pushes: false,
             selector,
             kind,
             outputs,
@@ -189,11 +215,63 @@ impl Rule {
         self.outputs.iter().any(|output| output.is_counter())
     }
 
-    /// Whether the rule applies to samples that were not scraped. Their series have no single owner and no
-    /// schedule, so only outputs that treat each sample independently are exact.
+    /// Whether the rule applies to pushed samples. They have no schedule, so the last one of a window is
+    /// unknown.
     pub(crate) fn accepts_pushed(&self) -> bool {
-        matches!(self.kind, Kind::Window(_))
-            && self.outputs.iter().all(|output| output.needs_floats() || *output == Output::CountSamples)
+        let is_exact = |output: &Output| {
+            output.needs_floats()
+                || *output == Output::CountSamples
+                || output.is_counter() && self.has_exclusive_pushes
+        };
+        matches!(self.kind, Kind::Window(_)) && self.outputs.iter().all(is_exact)
+    }
+
+    /// Whether the output is a gauge under the name of the input.
+    pub(crate) fn replaces_gauges(&self) -> bool {
+        !self.has_counters() && self.suffixes[0].is_empty()
+    }
+
+    /// Returns why the rule gives a meaningless result for a series, if it does.
+    pub(crate) fn contradiction(&self, series: SeriesRef<'_>) -> Option<Problem> {
+        if !self.has_counters() && !self.outputs.contains(&Output::Sum) {
+            return None;
+        }
+
+        match SeriesType::of(series) {
+            _ if is_bucket(series) && !self.keeps_label("le") => Some(Problem::MergedBuckets),
+            SeriesType::Quantile => Some(Problem::Quantile),
+            SeriesType::Gauge if self.has_counters() => Some(Problem::WrongType),
+            SeriesType::Counter if self.replaces_gauges() => Some(Problem::WrongType),
+            _ => None,
+        }
+    }
+
+    /// Returns the metadata of the output with this index, for an input with the name `metric`.
+    pub(crate) fn output_metadata(
+        &self,
+        input: &Arc<Metadata>,
+        metric: &str,
+        output: usize,
+    ) -> Arc<Metadata> {
+        let suffix = &self.suffixes[output];
+        let is_native = matches!(input.kind, MetricType::Histogram | MetricType::GaugeHistogram)
+            && *input.family == *metric;
+
+        let (kind, unit) = match self.outputs[output] {
+            Output::Total | Output::Sum if suffix.is_empty() => return input.clone(),
+            Output::CountSamples | Output::CountSeries => (MetricType::Gauge, ""),
+            Output::Total if is_native => (MetricType::Histogram, &*input.unit),
+            Output::Total => (MetricType::Counter, &*input.unit),
+            _ if is_native => (MetricType::GaugeHistogram, &*input.unit),
+            _ => (MetricType::Gauge, &*input.unit),
+        };
+        Metadata {
+            family: format!("{metric}{suffix}").into(),
+            kind,
+            help: input.help.clone(),
+            unit: unit.into(),
+        }
+        .shared()
     }
 
     /// Whether the rules give equal groups the same metric name.
@@ -210,11 +288,16 @@ impl Rule {
     /// Returns the matching samples under the name of the first output. Series for which one of the `earlier`
     /// rules has the same output are omitted.
     pub(crate) fn select(&self, batch: &Batch, earlier: &[Arc<Self>]) -> Option<Batch> {
+        let types = BatchTypes::new(batch);
+
         self.selection.map(batch.clone(), &mut |labels: &mut LabelsBuilder| {
             let is_duplicate = |rule: &Arc<Self>| {
-                matches!(rule.kind, Kind::Downsample(_)) && rule.shares_output(self) && rule.matches(labels)
+                matches!(rule.kind, Kind::Downsample(_))
+                    && rule.shares_output(self)
+                    && rule.matches(|name| labels.get(name), &types)
             };
-            let is_selected = self.matches(labels) && !earlier.iter().any(is_duplicate);
+            let is_selected =
+                self.matches(|name| labels.get(name), &types) && !earlier.iter().any(is_duplicate);
             if is_selected {
                 self.rename(labels, 0);
             }
@@ -222,8 +305,38 @@ impl Rule {
         })
     }
 
-    fn matches(&self, labels: &LabelsBuilder) -> bool {
-        self.selector.matches(|name| labels.get(name))
+    fn matches<'a>(&self, get: impl Fn(&str) -> Option<&'a str> + Copy, types: &BatchTypes<'_>) -> bool {
+        self.selector.matches(get) && self.input_type.is_none_or(|wanted| wanted == types.of(get))
+    }
+
+    /// Whether the rule removes a series from the stream. A series passes as long as any node lets it pass.
+    pub(crate) fn consumes<'a>(
+        &self,
+        get: impl Fn(&str) -> Option<&'a str> + Copy,
+        types: &BatchTypes<'_>,
+    ) -> bool {
+        self.matches(get, types)
+            && self.peers.iter().all(|peer| peer.selectors.iter().any(|selector| selector.matches(get)))
+    }
+
+    /// Whether a series counts towards the outputs. Unless it does so on all nodes, they would be partial.
+    pub(crate) fn aggregates(&self, series: SeriesRef<'_>, types: &BatchTypes<'_>) -> bool {
+        let get = |name: &str| series.get(name);
+        self.matches(get, types) && self.all_counterparts(|selector| selector.matches(get))
+    }
+
+    /// Whether the group with these encoded labels can have input.
+    pub(crate) fn may_produce(&self, labels: &[u8]) -> bool {
+        let Some(labels) = decode_labels(labels) else { return false };
+        let get = |wanted: &str| labels.iter().find(|(name, _)| *name == wanted).map(|(_, value)| *value);
+
+        self.selector.may_match(get) && self.all_counterparts(|selector| selector.may_match(get))
+    }
+
+    fn all_counterparts(&self, holds: impl Fn(&Selector) -> bool) -> bool {
+        self.peers
+            .iter()
+            .all(|peer| peer.counterpart.and_then(|at| peer.selectors.get(at)).is_some_and(&holds))
     }
 }
 
@@ -237,7 +350,10 @@ fn sorted(names: &[String]) -> Vec<String> {
 fn parse_output(name: &str) -> Result<Output, String> {
     let known = OUTPUTS.iter().find(|(known, _)| *known == name).map(|(_, output)| *output);
     known.ok_or_else(|| {
-        format!("output {name:?} is not supported; use one of {}", OUTPUTS.map(|(name, _)| name).join(", "))
+        format!(
+            "output {name:?} is not supported; use one of {}, or auto alone",
+            OUTPUTS.map(|(name, _)| name).join(", ")
+        )
     })
 }
 
@@ -272,71 +388,4 @@ fn parse_kind(config: &RuleConfig, outputs: &[Output]) -> Result<Kind, String> {
             format!("interval is {:?}; use a duration from 1s to 24h, such as \"1m\"", config.interval)
         })?;
     Ok(if is_downsampling { Kind::Downsample(interval) } else { Kind::Window(interval) })
-}
-
-/// The validated rules of an aggregator.
-pub struct Rules {
-    pub(crate) rules: Vec<Arc<Rule>>,
-    keep_input: bool,
-    scraped: LayoutMapper,
-    pushed: LayoutMapper,
-}
-
-impl Rules {
-    /// Validates rules. With `keep_input`, matching series are forwarded in addition to the outputs.
-    ///
-    /// # Errors
-    /// Returns a message that names the invalid rule and the remedy.
-    pub fn new(configs: &[RuleConfig], keep_input: bool) -> Result<Self, String> {
-        let mut rules: Vec<Arc<Rule>> = Vec::new();
-        for (index, config) in configs.iter().enumerate() {
-            let name = if config.name.is_empty() { (index + 1).to_string() } else { config.name.clone() };
-            let rule = Rule::new(config, name.clone()).map_err(|error| format!("rule {name}: {error}"))?;
-            if keep_input && config.keep_metric_names {
-                return Err(format!(
-                    "rule {name}: keep_metric_names cannot be combined with keep_input, because input and \
-                     output would have the same name; remove one of them"
-                ));
-            }
-            if rules.iter().any(|other| other.name == name) {
-                return Err(format!("rule {name}: another rule has this name; choose a unique name"));
-            }
-            let is_duplicate = |other: &&Arc<Rule>| {
-                other.shares_output(&rule) && other.selector.normalized() == rule.selector.normalized()
-            };
-            if let Some(other) = rules.iter().find(is_duplicate) {
-                return Err(format!(
-                    "rule {name}: rule {} matches the same series and has the same output name; remove one of \
-                     the rules or change its outputs",
-                    other.name
-                ));
-            }
-            rules.push(Arc::new(rule));
-        }
-        let (scraped, pushed) = (LayoutMapper::new(usize::MAX), LayoutMapper::new(usize::MAX));
-        Ok(Self { rules, keep_input, scraped, pushed })
-    }
-
-    /// Returns the longest interval of the rules in milliseconds, or 0 if no rule has one.
-    #[must_use]
-    pub fn longest_interval(&self) -> i64 {
-        let intervals = self.rules.iter().map(|rule| match rule.kind {
-            Kind::Window(interval) | Kind::Downsample(interval) => interval,
-            Kind::Scrape => 0,
-        });
-        intervals.max().unwrap_or(0)
-    }
-
-    /// Returns the part of a batch that is forwarded unchanged, if any.
-    #[must_use]
-    pub fn remainder(&self, batch: Batch) -> Option<Batch> {
-        if self.keep_input {
-            return Some(batch);
-        }
-        let is_scraped = batch.slot.is_some();
-        let mapper = if is_scraped { &self.scraped } else { &self.pushed };
-        mapper.map(batch, &mut |labels: &mut LabelsBuilder| {
-            !self.rules.iter().any(|rule| (is_scraped || rule.accepts_pushed()) && rule.matches(labels))
-        })
-    }
 }

@@ -64,8 +64,13 @@ impl Selector {
 
     /// Returns whether the series with the labels that `get` returns matches.
     pub(crate) fn matches<'a>(&self, get: impl Fn(&str) -> Option<&'a str>) -> bool {
+        self.may_match(|name| get(name).or(Some("")))
+    }
+
+    /// Like [`Selector::matches`], but a missing label may have had any value.
+    pub(crate) fn may_match<'a>(&self, get: impl Fn(&str) -> Option<&'a str>) -> bool {
         self.0.iter().all(|matcher| {
-            let value = get(&matcher.label).unwrap_or_default();
+            let Some(value) = get(&matcher.label) else { return true };
             let is_match = match &matcher.regex {
                 Some(regex) => regex.is_match(value),
                 None => matcher.value == value,

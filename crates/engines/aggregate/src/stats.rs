@@ -21,14 +21,24 @@ pub enum Problem {
     Histogram,
     /// Samples arrived after their window was written.
     Late,
-    /// Samples with old timestamps were ignored by a rule without interval.
+    /// Samples with old timestamps were ignored.
     OldTimestamp,
     /// Samples could not be delivered to the owner of their partition.
     Undelivered,
-    /// Responses came from a partition owner that does not have the rule.
+    /// Responses came from a peer that does not have the same rule.
     MissingOnPeer,
     /// Targets or partitions moved without their state.
     StateTooLarge,
+    /// Samples belong to a window that is known to lack those of another node.
+    Incomplete,
+    /// Samples of gauges were treated as counters, or the reverse.
+    WrongType,
+    /// Samples were not aggregated by the output `auto`, because their type is unknown.
+    UnknownType,
+    /// Samples of quantiles were added up.
+    Quantile,
+    /// Samples of different buckets were added up.
+    MergedBuckets,
 }
 
 impl Problem {
@@ -48,6 +58,11 @@ impl Problem {
             Self::Undelivered => "undelivered",
             Self::MissingOnPeer => "missing_on_peer",
             Self::StateTooLarge => "state_too_large",
+            Self::Incomplete => "incomplete",
+            Self::WrongType => "wrong_type",
+            Self::UnknownType => "unknown_type",
+            Self::Quantile => "quantile",
+            Self::MergedBuckets => "merged_buckets",
         }
     }
 
@@ -72,8 +87,9 @@ impl Problem {
                  = true in the clustering block"
             }
             Self::Pushed => {
-                "forwards pushed series unchanged; they need a rule with interval and only the outputs avg, \
-                 count_samples, max, min and sum_samples"
+                "forwards pushed series unchanged; they need a rule with interval and without the outputs sum, \
+                 count_series and last. Counters would be counted by each node that receives them, so set \
+                 exclusive_pushes = true only if all samples of a series reach one node"
             }
             Self::Histogram => {
                 "ignores native histograms in avg, max, min and sum_samples; use total, increase or sum"
@@ -82,19 +98,44 @@ impl Problem {
                 "drops samples that arrive after their window was written; set delay above the scrape timeout"
             }
             Self::OldTimestamp => {
-                "drops samples with timestamps that are over an hour old; set honor_timestamps = false"
+                "drops samples with old timestamps; set honor_timestamps = false, or check the sender's clock and \
+                 backlog"
             }
             Self::Undelivered => {
                 "lost samples because the owner of their groups failed or was unreachable; check the cluster"
             }
             Self::MissingOnPeer => {
-                "is missing or different on a node that owns some of its groups; use the same rules on all nodes"
+                "is missing or different on another node, so it aggregates only the series that all nodes \
+                 aggregate; use the same rules on all nodes"
             }
+            Self::Incomplete => {
+                "omitted windows that lack the samples of a node that failed or had other rules; check the cluster"
+            }
+            Self::WrongType => {
+                "treats gauges as counters, or counters as gauges; use total for counters, sum for gauges, or auto"
+            }
+            Self::UnknownType => {
+                "forwards series of unknown type unchanged; set honor_metadata = true in prometheus.scrape, or \
+                 replace auto with total or sum"
+            }
+            Self::Quantile => "adds up the quantiles of a summary; add quantile=\"\" to match",
+            Self::MergedBuckets => "adds up the buckets of a histogram; keep the label le",
             Self::StateTooLarge => {
                 "lost state that exceeded 4 MiB in a move between nodes; match fewer series or keep fewer labels"
             }
         }
     }
+}
+
+/// The samples of counters whose increase is not the difference from the previous sample.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct CounterEvents {
+    /// First values that counted in full, because the counter had just been created.
+    pub counted_first_values: u64,
+    /// First values, also after a gap, that only set the baseline.
+    pub skipped_first_values: u64,
+    /// Values below the previous one.
+    pub resets: u64,
 }
 
 /// The activity of a rule since the previous report.
@@ -108,11 +149,21 @@ pub struct RuleReport {
     pub written: u64,
     /// The current number of groups on this node, in the stage that has more.
     pub groups: usize,
+    /// The irregular samples of counters.
+    pub counters: CounterEvents,
     /// How often each problem occurred, in the unit that the problem documents.
     pub problems: BTreeMap<Problem, u64>,
 }
 
 impl RuleReport {
+    /// Adds the report on the gauges of the same rule.
+    pub(crate) fn add_gauges(&mut self, other: &Self) {
+        self.matched += other.matched;
+        self.written += other.written;
+        self.groups += other.groups;
+        other.problems.iter().for_each(|(problem, count)| self.count(*problem, *count));
+    }
+
     pub(crate) fn count(&mut self, problem: Problem, count: u64) {
         if count > 0 {
             *self.problems.entry(problem).or_default() += count;

@@ -1,77 +1,29 @@
-//! The state of one rule for one target: which rows belong to which group, and the counters' baselines.
+//! The state of one rule for one target: the plans of its chunks, and the counters' baselines.
 //!
-//! Labels are only examined when a chunk is new. A baseline is stored beside its row, and is carried over by
-//! the series' hash when the chunk is replaced.
+//! A baseline is stored beside its row, and is carried over by the series' hash when the chunk is replaced.
+
+use std::sync::{Arc, Weak};
 
 use hashbrown::{HashMap, HashSet};
-use model::stale::is_stale;
-use model::{Batch, Chunk, Slot};
+use model::{Batch, Layout, Slot};
 
 use crate::codec::{Reader, Writer};
-use crate::group_table::{Admission, GroupTable};
+use crate::counters::{self, StartTimes, UNKNOWN};
+use crate::group_table::GroupTable;
 use crate::histogram::HistogramSum;
+use crate::input::{Input, is_markers};
 use crate::output::OutputGroups;
 use crate::partial::Sample;
-use crate::retention;
-use crate::rule::Rule;
+use crate::plan::{NO_GROUP, Plan, Planner, Row};
+use crate::rule::{Kind, Rule};
+use crate::series_type::SeriesType;
 use crate::stats::{Problem, RuleReport};
+use crate::{retention, window_end};
 
-/// The group of a series whose group was rejected.
-const NO_GROUP: u32 = u32::MAX;
 /// How often rejected groups are tried again.
 const RETRY_INTERVAL: i64 = 60_000;
-/// More series than any scrape report has.
-const MAX_REPORT_SERIES: usize = 16;
-
-/// A batch and the context in which a rule reads it.
-pub(crate) struct Input<'a> {
-    pub(crate) batch: &'a Batch,
-    pub(crate) slot: Slot,
-    /// Whether the batch holds the series that the scraper adds, such as `up`.
-    pub(crate) is_report: bool,
-    pub(crate) rule: &'a Rule,
-    pub(crate) admission: Admission,
-    /// Returns whether another rule writes the group with this hash.
-    pub(crate) is_taken: &'a dyn Fn(u64) -> bool,
-    /// A counter that started after this time cannot have been counted by another node or process. `None`
-    /// means that no counter was counted before.
-    pub(crate) uncounted_after: Option<i64>,
-}
-
-/// Returns whether a batch is the report of a scrape, which exists even if the scrape failed.
-pub(crate) fn is_report(batch: &Batch) -> bool {
-    let is_report_name = |name: &str| name == "up" || name.starts_with("scrape_");
-    batch.len() <= MAX_REPORT_SERIES && batch.layout.iter().all(|series| is_report_name(series.metric_name()))
-}
-
-/// Returns whether a batch consists of staleness markers. A scrape never mixes them with samples.
-pub(crate) fn is_markers(batch: &Batch) -> bool {
-    batch.values.iter().copied().all(is_stale)
-}
-
-/// Returns the value of the first series with this name.
-pub(crate) fn value_of(batch: &Batch, name: &str) -> Option<f64> {
-    batch.iter().find(|(series, ..)| series.metric_name() == name).map(|(_, _, value)| value)
-}
-
-/// A matching series.
-struct Row {
-    hash: u64,
-    /// The previous float value, or NaN if there is none.
-    baseline: f64,
-    group: u32,
-    /// The row in the chunk.
-    row: u16,
-}
-
-/// The matching series of a chunk.
-struct Plan {
-    /// The chunk's ID, or `None` if series were skipped and the plan must not be reused.
-    chunk: Option<u64>,
-    rows: Box<[Row]>,
-    /// Why some rows have no group.
-    rejection: Option<Problem>,
-}
+/// A series of unknown type is taken for a gauge after this many [`Row::dips`].
+const GAUGE_DIPS: u8 = 3;
 
 /// The state for one of the two batches of a scrape: the body's samples, or the report.
 #[derive(Default)]
@@ -79,12 +31,12 @@ pub(crate) struct Lane {
     /// One plan for each chunk of the last layout.
     plans: Vec<Plan>,
     retry_at: i64,
-    /// The start of the last batch's slot.
+    /// The start of the last batch's slot, or 0.
     slot: i64,
     /// The series of the earlier batches in that slot. A body that repeats a series produces several batches.
     earlier_series: HashSet<u64>,
-    /// Whether the last batch had matching series.
-    has_series: bool,
+    /// The last layout in which a rule that downsamples has looked for returning series.
+    searched: Weak<Layout>,
     /// The outputs of a rule that aggregates within each scrape.
     pub(crate) output: OutputGroups,
 }
@@ -95,11 +47,12 @@ pub(crate) struct Target {
     /// The start of the latest slot.
     seen: i64,
     interval: i64,
-    /// The starts of the last two slots with a successful scrape, latest first, or 0.
-    successes: [i64; 2],
+    /// Whether the target exposes timestamps. Its series then have samples only when those advance.
+    has_timestamps: bool,
     /// Indexed by [`Input::is_report`].
     pub(crate) lanes: [Lane; 2],
-    /// The baselines of series that are in no plan, with the time when they left it.
+    /// The baselines of series that are in no plan, with the time of their last sample. For a rule that
+    /// downsamples, these are the series that are marked as stale.
     detached: HashMap<u64, (f64, i64)>,
     /// The baselines of native histograms, with the time of their last sample.
     histograms: HashMap<u64, (HistogramSum, i64)>,
@@ -110,6 +63,11 @@ impl Target {
         Self { id, ..Self::default() }
     }
 
+    /// Returns the time of the oldest baseline that may be used at `now`.
+    fn oldest_baseline(&self, now: i64) -> i64 {
+        now - if self.has_timestamps { retention(self.interval) } else { counters::max_gap(self.interval) }
+    }
+
     /// Calls `add` with the group and the sample of each matching series.
     pub(crate) fn read(
         &mut self,
@@ -118,154 +76,187 @@ impl Target {
         report: &mut RuleReport,
         mut add: impl FnMut(u32, Sample<'_>),
     ) {
-        let (batch, slot) = (input.batch, input.slot);
-        (self.seen, self.interval) = (slot.start, slot.interval);
-        let is_success = !input.is_report || value_of(batch, "up") == Some(1.0);
-        if is_success && self.successes[0] != slot.start {
-            self.successes = [slot.start, self.successes[0]];
-        }
-        self.update_plans(input, table);
+        let batch = input.batch;
+        self.seen = input.slot.start;
+        self.interval = input.slot.interval;
+        self.has_timestamps |= batch.timestamps.is_some();
+        self.update_plans(input, table, report);
+
+        let oldest = self.oldest_baseline(self.seen);
         let has_counters = input.rule.has_counters();
         let needs_floats = input.rule.outputs.iter().any(|output| output.needs_floats());
+        let has_exemplars =
+            has_counters && batch.details.as_deref().is_some_and(|details| !details.exemplars.is_empty());
         let details = batch.details.as_deref().filter(|details| !details.histograms.is_empty());
+
         let mut offset = 0;
-        let plans = &mut self.lanes[usize::from(input.is_report)].plans;
+        let plans = &mut self.lanes[usize::from(input.is_report())].plans;
         for (plan, chunk) in plans.iter_mut().zip(batch.layout.chunks()) {
-            let mut rejected = 0;
+            // Baselines advance without a group too, so that a later admission causes no spike.
             for row in &mut *plan.rows {
                 let index = offset + usize::from(row.row);
-                rejected += u64::from(row.group == NO_GROUP);
-                // Baselines advance without a group too, so that a later admission causes no spike.
+                if has_exemplars {
+                    table.keep_exemplar(row.group, batch, index);
+                }
+
                 if let Some(histogram) = details.and_then(|details| details.histogram(index as u32)) {
                     let value = HistogramSum::new(histogram);
-                    let previous = if has_counters {
-                        self.histograms.insert(row.hash, (value.clone(), slot.start))
+                    let increase = if has_counters {
+                        let previous = self.histograms.insert(row.hash, (value.clone(), self.seen));
+                        let previous =
+                            previous.filter(|(_, time)| *time >= oldest).map(|(previous, _)| previous);
+                        counters::advance_histogram(&mut row.baseline, previous, &value, &mut report.counters)
                     } else {
-                        None
+                        value.cleared()
                     };
-                    let increase = match previous {
-                        Some((previous, _)) => value.increase_since(previous),
-                        None if row.baseline == 0.0 => value.clone(),
-                        None => value.cleared(),
-                    };
-                    let increase = increase.with_finite_sum();
-                    row.baseline = f64::NAN;
+
                     report.count(Problem::Histogram, u64::from(needs_floats));
                     if row.group != NO_GROUP {
                         add(row.group, Sample::Histogram { value: &value, increase: &increase });
                     }
-                } else if !batch.values[index].is_nan() {
-                    let value = batch.values[index];
-                    let increase = if has_counters { advance(&mut row.baseline, value) } else { 0.0 };
-                    if row.group != NO_GROUP {
-                        add(row.group, Sample::Float { value, increase });
-                    }
+                    continue;
+                }
+
+                let value = batch.values[index];
+                if value < row.baseline && value > row.baseline / 2.0 {
+                    row.dips = row.dips.saturating_add(1);
+                    let is_untyped =
+                        SeriesType::of(chunk.series(usize::from(row.row))) == SeriesType::Unknown;
+                    report.count(Problem::WrongType, u64::from(is_untyped && row.dips >= GAUGE_DIPS));
+                }
+
+                let increase = if has_counters {
+                    counters::advance(&mut row.baseline, value, &mut report.counters)
+                } else {
+                    0.0
+                };
+                if row.group != NO_GROUP && !value.is_nan() {
+                    add(row.group, Sample::Float { value, increase });
                 }
             }
-            report.matched += plan.rows.len() as u64;
-            if let Some(problem) = plan.rejection {
-                report.count(problem, rejected);
-            }
+
+            count_samples(plan, report);
             offset += chunk.len();
         }
     }
 
     /// Replaces the plans of chunks that have changed.
-    fn update_plans(&mut self, input: &Input<'_>, table: &mut GroupTable) {
-        let (chunks, now) = (input.batch.layout.chunks(), input.slot.start);
-        let lane = &mut self.lanes[usize::from(input.is_report)];
-        if std::mem::replace(&mut lane.slot, now) != now {
+    fn update_plans(&mut self, input: &Input<'_>, table: &mut GroupTable, report: &mut RuleReport) {
+        let chunks = input.batch.layout.chunks();
+        let now = input.slot.start;
+        let oldest = self.oldest_baseline(now);
+
+        let lane = &mut self.lanes[usize::from(input.is_report())];
+        let previous = std::mem::replace(&mut lane.slot, now);
+        if previous != now {
             lane.earlier_series = HashSet::new();
         } else if input.batch.slot.is_some() {
             lane.earlier_series
                 .extend(lane.plans.iter().flat_map(|plan| plan.rows.iter()).map(|row| row.hash));
         }
+
         let should_retry = now >= lane.retry_at;
-        let is_valid = |plan: &Plan| plan.rejection.is_none() || !should_retry;
-        if lane.plans.len() == chunks.len()
-            && lane
-                .plans
-                .iter()
-                .zip(chunks)
-                .all(|(plan, chunk)| plan.chunk == Some(chunk.id()) && is_valid(plan))
-        {
+        let valid_chunk = |plan: &Plan| {
+            plan.chunk.filter(|_| previous >= oldest && (plan.rejection.is_none() || !should_retry))
+        };
+        if lane.plans.iter().map(valid_chunk).eq(chunks.iter().map(|chunk| Some(chunk.id()))) {
             return;
-        }
-        let has_counters = input.rule.has_counters();
-        let positions: HashMap<u64, usize> =
-            chunks.iter().enumerate().map(|(position, chunk)| (chunk.id(), position)).collect();
-        let mut reused: HashMap<usize, Plan> = HashMap::new();
-        for plan in std::mem::take(&mut lane.plans) {
-            if let Some(position) = plan.chunk.and_then(|id| positions.get(&id)).filter(|_| is_valid(&plan)) {
-                reused.insert(*position, plan);
-            } else if has_counters {
-                self.detached.extend(plan.rows.iter().map(|row| (row.hash, (row.baseline, now))));
-            }
-        }
-        let mut admission = input.admission;
-        // The position of each new series' plan, its index in the plan, and its row in the batch.
-        let mut new_series: Vec<(usize, usize, usize)> = Vec::new();
-        let mut offset = 0;
-        for (position, chunk) in chunks.iter().enumerate() {
-            let plan = reused.remove(&position).unwrap_or_else(|| {
-                let mut plan = plan_chunk(chunk, input, &lane.earlier_series, table, &mut admission);
-                for (index, row) in plan.rows.iter_mut().enumerate().filter(|_| has_counters) {
-                    match self.detached.remove(&row.hash) {
-                        Some((baseline, _)) => row.baseline = baseline,
-                        None => new_series.push((position, index, offset + usize::from(row.row))),
-                    }
-                }
-                plan
-            });
-            lane.plans.push(plan);
-            offset += chunk.len();
         }
         if should_retry {
             lane.retry_at = now + RETRY_INTERVAL;
         }
-        let series: usize = lane.plans.iter().map(|plan| plan.rows.len()).sum();
-        // If no series continues, or more are new than the target has added, a component before this one has
-        // probably renamed them or stopped dropping them.
-        let is_replaced = std::mem::replace(&mut lane.has_series, series > 0) && new_series.len() == series;
-        let is_renamed =
-            is_replaced || input.slot.series_added.is_some_and(|added| new_series.len() > added as usize);
-        if input.is_report || new_series.is_empty() {
-            return;
-        }
-        let previous =
-            Some(self.successes[1]).filter(|time| *time > 0 && now - time <= retention(self.interval));
-        let process_start = if previous.is_none() || is_renamed {
-            value_of(input.batch, "process_start_time_seconds").map(|seconds| (seconds * 1000.0) as i64)
-        } else {
-            None
-        };
-        for (position, index, row) in new_series {
-            let created = input.batch.details.as_deref().and_then(|details| details.created(row as u32));
-            let start = created.or(process_start);
-            let counts_from_zero = match (input.uncounted_after, previous) {
-                (None, _) => true,
-                _ if input.rule.ignores_first_sample => false,
-                (_, Some(previous)) if is_renamed => start.is_some_and(|start| start > previous),
-                // One interval of tolerance covers the target's clock skew.
-                (_, Some(previous)) => created.is_none_or(|created| created > previous - self.interval),
-                (Some(after), None) => start.is_some_and(|start| start > after.max(now - 2 * self.interval)),
-            };
-            if counts_from_zero {
-                lane.plans[position].rows[index].baseline = 0.0;
+
+        let has_counters = input.rule.has_counters();
+        let mut reused: HashMap<u64, Option<Plan>> = chunks.iter().map(|chunk| (chunk.id(), None)).collect();
+        for plan in std::mem::take(&mut lane.plans) {
+            if let Some(entry) = valid_chunk(&plan).and_then(|id| reused.get_mut(&id)) {
+                *entry = Some(plan);
+            } else if has_counters {
+                self.detached.extend(plan.rows.iter().map(|row| (row.hash, (row.baseline, previous))));
             }
+        }
+
+        // A counter that existed at the previous scrape may have been counted under other labels.
+        let counted_until = if previous > 0 { previous } else { input.uncounted_after.unwrap_or(0) };
+        let earliest_start = counted_until.max(oldest);
+        let starts = StartTimes::new(input.batch);
+        let mut planner = Planner::new(input);
+
+        let mut offset = 0;
+        for chunk in chunks {
+            let plan = reused.remove(&chunk.id()).flatten().unwrap_or_else(|| {
+                let mut plan = planner.plan(chunk, &lane.earlier_series, table);
+                for row in plan.rows.iter_mut().filter(|_| has_counters) {
+                    row.baseline = match self.detached.remove(&row.hash) {
+                        Some((baseline, time)) if time >= oldest => baseline,
+                        _ => input.first_baseline(
+                            offset + usize::from(row.row),
+                            &starts,
+                            earliest_start,
+                            &mut report.counters,
+                        ),
+                    };
+                }
+                plan
+            });
+
+            lane.plans.push(plan);
+            offset += chunk.len();
         }
     }
 
+    /// Discards the plans and keeps the baselines, because the rule selects other series.
+    pub(crate) fn discard_plans(&mut self) {
+        for lane in &mut self.lanes {
+            let rows = lane.plans.drain(..).flat_map(|plan| plan.rows).filter(|row| !row.baseline.is_nan());
+            self.detached.extend(rows.map(|row| (row.hash, (row.baseline, lane.slot))));
+        }
+    }
+
+    /// Returns what a rule that downsamples forwards of the `selected` samples: the last scrape of a window,
+    /// staleness markers, and the first sample after a marker.
+    pub(crate) fn downsample(&mut self, input: &Input<'_>, selected: Batch, interval: i64) -> Option<Batch> {
+        let slot = input.slot;
+        self.seen = slot.start;
+        self.interval = interval.max(slot.interval);
+
+        if is_markers(&selected) {
+            self.detached
+                .extend(selected.layout.iter().map(|series| (series.stable_hash(), (UNKNOWN, slot.start))));
+            self.lanes.iter_mut().for_each(|lane| lane.searched = Weak::new());
+            return Some(selected);
+        }
+
+        let layout = Arc::downgrade(&selected.layout);
+        let searched =
+            std::mem::replace(&mut self.lanes[usize::from(input.is_report())].searched, layout.clone());
+        let continuing: Option<Vec<u32>> =
+            (!self.detached.is_empty() && !searched.ptr_eq(&layout)).then(|| {
+                let rows = (0..).zip(selected.layout.iter());
+                rows.filter(|(_, series)| self.detached.remove(&series.stable_hash()).is_none())
+                    .map(|(row, _)| row)
+                    .collect()
+            });
+
+        if slot.start + slot.interval >= window_end(slot.start, interval) {
+            return Some(Batch { slot: Some(Slot { interval: self.interval, ..slot }), ..selected });
+        }
+        let continuing = continuing.filter(|rows| rows.len() < selected.len())?;
+        let returning = selected.layout.without_rows(&continuing);
+        Some(selected.without_rows(&continuing, returning))
+    }
+
     /// Removes old baselines and outputs. Returns whether the target itself is still in use.
-    pub(crate) fn expire(&mut self, now: i64) -> bool {
-        let cutoff = now - retention(self.interval);
-        self.detached.retain(|_, (_, seen)| *seen >= cutoff);
+    pub(crate) fn expire(&mut self, rule: &Rule, now: i64) -> bool {
+        // A running scrape has a slot that started earlier.
+        let oldest = self.oldest_baseline(now - self.interval);
+        self.detached.retain(|_, (_, time)| *time >= oldest);
         self.detached.shrink_to_fit();
-        // Like the rows of a plan, histograms are kept through failed scrapes.
-        let histogram_cutoff = self.successes[0] - retention(self.interval);
-        self.histograms.retain(|_, (_, seen)| *seen >= histogram_cutoff);
+        self.histograms.retain(|_, (_, time)| *time >= oldest);
+
+        let cutoff = now - retention(self.interval);
         self.lanes.iter_mut().for_each(|lane| lane.output.expire(cutoff));
-        self.seen >= cutoff
+        self.seen >= if rule.kind == Kind::Scrape { cutoff } else { oldest }
     }
 
     /// Iterates over the numbers of the groups that the target's series belong to.
@@ -278,90 +269,65 @@ impl Target {
     }
 
     pub(crate) fn encode(&self, rule: &Rule, out: &mut Writer) {
+        // The last time and the flags are read only by 1.0.0.
         out.fixed(self.id);
-        for time in [self.seen, self.interval, self.successes[0], self.successes[1]] {
+        for time in [self.seen, self.interval, self.lanes[0].slot, 0] {
             out.time(time);
         }
         for lane in &self.lanes {
-            out.flag(lane.has_series);
+            out.flag(true);
             lane.output.encode(out);
         }
+
+        // Baselines are stored without their times, so those that are too old must not move.
+        let oldest = self.oldest_baseline(self.seen);
         let planned = self.rows().filter(|_| rule.has_counters()).map(|row| (row.hash, row.baseline));
-        let detached = self.detached.iter().map(|(hash, (baseline, _))| (*hash, *baseline));
-        let baselines: Vec<(u64, f64)> = detached.chain(planned).collect();
+        let detached = self.detached.iter().filter(|(_, (_, time))| *time >= oldest);
+        let baselines: Vec<_> =
+            detached.map(|(hash, (baseline, _))| (*hash, *baseline)).chain(planned).collect();
         out.count(baselines.len());
         for (hash, baseline) in baselines {
             out.fixed(hash);
             out.float(baseline);
         }
-        out.count(self.histograms.len());
-        for (hash, (histogram, _)) in &self.histograms {
+
+        let histograms = self.histograms.iter().filter(|(_, (_, time))| *time >= oldest);
+        out.count(histograms.clone().count());
+        for (hash, (histogram, _)) in histograms {
             out.fixed(*hash);
             histogram.encode(out);
         }
     }
 
     pub(crate) fn decode(input: &mut Reader<'_>) -> Option<Self> {
-        let mut target = Self {
-            id: input.fixed()?,
-            seen: input.time()?,
-            interval: input.time()?,
-            successes: [input.time()?, input.time()?],
-            ..Self::default()
-        };
+        let mut target =
+            Self { id: input.fixed()?, seen: input.time()?, interval: input.time()?, ..Self::default() };
+        let [last_success, _] = [input.time()?, input.time()?];
         for lane in &mut target.lanes {
-            lane.has_series = input.flag()?;
+            input.flag()?;
+            lane.slot = last_success;
             lane.output = OutputGroups::decode(input)?;
         }
+
+        let time = if last_success > 0 { last_success } else { target.seen };
         for _ in 0..input.count()? {
-            target.detached.insert(input.fixed()?, (input.float()?, target.seen));
+            target.detached.insert(input.fixed()?, (input.float()?, time));
         }
         for _ in 0..input.count()? {
-            target.histograms.insert(input.fixed()?, (HistogramSum::decode(input)?, target.seen));
+            target.histograms.insert(input.fixed()?, (HistogramSum::decode(input)?, time));
         }
         Some(target)
     }
 }
 
-/// Plans the matching series of a chunk, except those in `skipped`.
-fn plan_chunk(
-    chunk: &Chunk,
-    input: &Input<'_>,
-    skipped: &HashSet<u64>,
-    table: &mut GroupTable,
-    admission: &mut Admission,
-) -> Plan {
-    let (mut rows, mut rejection, mut id) = (Vec::new(), None, Some(chunk.id()));
-    for (row, series) in chunk.iter().enumerate() {
-        if !input.rule.selector.matches(|name| series.get(name)) {
-            continue;
-        }
-        let hash = series.stable_hash();
-        if skipped.contains(&hash) {
-            id = None;
-            continue;
-        }
-        let group = table.resolve(input.rule, series, admission, input.is_taken).unwrap_or_else(|problem| {
-            rejection = Some(problem);
-            NO_GROUP
-        });
-        rows.push(Row { hash, baseline: f64::NAN, group, row: row as u16 });
-    }
-    Plan { chunk: id, rows: rows.into(), rejection }
-}
+/// Counts the samples of one use of a plan.
+fn count_samples(plan: &Plan, report: &mut RuleReport) {
+    report.matched += plan.rows.len() as u64;
 
-/// Stores a counter's value as its baseline, and returns the increase. A lower value is a reset.
-#[inline]
-fn advance(baseline: &mut f64, value: f64) -> f64 {
-    if value.is_infinite() {
-        return 0.0;
+    if let Some(problem) = plan.rejection {
+        report.count(problem, plan.rows.iter().filter(|row| row.group == NO_GROUP).count() as u64);
     }
-    let previous = std::mem::replace(baseline, value);
-    if value >= previous {
-        value - previous
-    } else if previous.is_nan() {
-        0.0
-    } else {
-        value.max(0.0)
+    for equal in plan.warnings.chunk_by(PartialEq::eq) {
+        report.count(equal[0], equal.len() as u64);
     }
 }

@@ -21,6 +21,7 @@ mod release;
 mod schedule;
 mod set;
 mod statuses;
+mod stored_limits;
 mod target_list;
 mod task;
 #[cfg(test)]
@@ -173,6 +174,7 @@ struct Shared {
     pool: &'static BufferPool,
     inbox: Inbox,
     deferred: DeferredFailures,
+    stored_limits: stored_limits::StoredLimits,
     /// Cancels the running scrapes.
     cancel: CancellationToken,
     /// Locked after `current`.
@@ -222,6 +224,7 @@ impl Engine {
             deps,
             pool: BufferPool::shared(),
             inbox: Inbox::default(),
+            stored_limits: <_>::default(),
             deferred: DeferredFailures::default(),
             cancel: CancellationToken::new(),
             statuses: StatusCache::default(),

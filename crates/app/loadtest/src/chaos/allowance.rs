@@ -252,6 +252,8 @@ pub(super) fn aggregation_periods(history: &History, setup: Setup) -> Periods {
     }
     for ImpairedNode { span, .. } in history.partition.iter().chain(&history.suspension) {
         periods.excluded.push(span.from_ms - undelivered_ms..span.to_ms + RECOVERY_MS + history.interval_ms);
+        // A node that was cut off contributes again only when no target can have two owners.
+        periods.lossy.push(span.to_ms..span.to_ms + 2 * RECOVERY_MS);
     }
     for stall in &history.stalls {
         let (from_ms, to_ms) = (stall.span.from_ms - undelivered_ms, stall.span.to_ms);

@@ -4,41 +4,108 @@
 //! frames. A response is a bit set of the partitions that the node holds and then, for each of them and each
 //! rule, the sender's mark and the last written window. A request without frames therefore finds the owners.
 //! Requests can be lost or repeated without effect on the results.
+//!
+//! The first outbox is a greeting without frames, which 1.0.0 skips as an unknown rule. Later releases
+//! respond with version 2, which adds whether the node is excluded, and its rules if they differ.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 
-use super::Aggregator;
+use super::configure::PROPAGATION_TIME;
+use super::{Aggregator, Participation};
 use crate::PARTITIONS;
-use crate::codec::{Reader, Writer};
-use crate::partition::Merge;
+use crate::admission::Admission;
+use crate::codec::{Reader, Version, Writer};
+use crate::directory::Directory;
+use crate::partition::{Merge, ReceivedFrame};
 use crate::rule::Rule;
 use crate::stats::Problem;
 
 /// No further frame is added to a request of this size.
 const REQUEST_BYTES: usize = 8 << 20;
+/// The same for this node's own partitions, where more requests cost nothing.
+const LOCAL_REQUEST_BYTES: usize = 256 << 10;
+/// The rule hash of the greeting, whose mark is the hash of the sender's rules.
+const GREETING: u64 = 0;
+/// The minimum time between requests that only poll the rules of a peer.
+const POLL_INTERVAL: i64 = 500;
+
+/// What a peer has last reported.
+#[derive(Default)]
+pub(super) struct Peer {
+    version: Version,
+    /// `None` for 1.0.0.
+    pub(super) directory: Option<Directory>,
+    pub(super) responded_at: i64,
+}
+
+/// The frames of one rule and partition in a request.
+struct Delivery<'a> {
+    rule: u64,
+    partition: usize,
+    presumed_mark: u64,
+    frames: Vec<ReceivedFrame<'a>>,
+}
+
+impl<'a> Delivery<'a> {
+    fn decode(input: &mut Reader<'a>, version: Version) -> Option<Self> {
+        let mut delivery = Self {
+            rule: input.fixed()?,
+            partition: input.partition()?,
+            presumed_mark: input.varint()?,
+            frames: Vec::new(),
+        };
+        while input.flag()? {
+            delivery.frames.push(ReceivedFrame {
+                sequence: input.varint()?,
+                window: input.time()?,
+                entries: input.bytes()?,
+                annotations: if version == Version::V2 { input.bytes()? } else { &[] },
+            });
+        }
+        Some(delivery)
+    }
+}
 
 impl Aggregator {
     /// Returns the request to send to a peer now, if any.
     #[must_use]
-    pub fn request(&self, peer: &str) -> Option<Vec<u8>> {
+    pub fn request(&self, name: &str) -> Option<Vec<u8>> {
         let is_needed = |index: usize| {
             !self.held.contains(&index)
-                && self.routes.get(&index).is_none_or(|owner| owner == peer)
+                && self.routes.get(&index).is_none_or(|owner| owner == name)
                 && self.states.iter().any(|state| !state.outboxes[index].is_empty())
         };
-        let is_owner = |index: usize| self.routes.get(&index).is_some_and(|owner| owner == peer);
-        (0..PARTITIONS).any(is_needed).then(|| self.encode_request(is_owner))
+        let is_owner = |index: usize| self.routes.get(&index).is_some_and(|owner| owner == name);
+
+        let unknown = Peer::default();
+        let peer = self.peers.get(name).unwrap_or(&unknown);
+        let is_poll_due = (self.now - peer.responded_at).abs() >= POLL_INTERVAL;
+
+        (is_poll_due || (0..PARTITIONS).any(is_needed))
+            .then(|| self.encode_request(peer, REQUEST_BYTES, is_owner))
     }
 
-    fn encode_request(&self, is_included: impl Fn(usize) -> bool) -> Vec<u8> {
-        let mut out = Writer::versioned();
+    /// Returns the hash under which a peer has each rule.
+    fn hashes_on(&self, peer: &Peer) -> Vec<u64> {
+        self.rules.hashes_among(peer.directory.as_ref().map_or(&[], |directory| &directory.ids))
+    }
+
+    fn encode_request(&self, peer: &Peer, max_bytes: usize, is_included: impl Fn(usize) -> bool) -> Vec<u8> {
+        let mut out = Writer(vec![peer.version as u8]);
         out.fixed(self.sender);
-        for state in &self.states {
+
+        out.fixed(GREETING);
+        out.count(0);
+        out.varint(self.rules.directory.hash());
+        out.flag(false);
+
+        for (state, hash) in self.states.iter().zip(self.hashes_on(peer)) {
             for (index, outbox) in state.outboxes.iter().enumerate() {
                 if outbox.has_unmerged() && is_included(index) {
-                    out.fixed(state.rule.hash);
+                    out.fixed(hash);
                     out.count(index);
-                    outbox.encode(&mut out, REQUEST_BYTES);
+                    outbox.encode(&mut out, peer.version, max_bytes);
                 }
             }
         }
@@ -52,68 +119,126 @@ impl Aggregator {
     }
 
     fn merge_request(&mut self, request: &[u8], now: i64) -> Option<Vec<u8>> {
-        let mut input = Reader::versioned(request)?;
+        let mut input = Reader(request);
+        let version = Version::decode(&mut input)?;
         let sender = input.fixed()?;
-        let admission = self.admission();
+
+        let partitions = self.states.iter().flat_map(|state| state.partitions.values());
+        let used: usize = partitions.map(|partition| partition.output.bytes).sum();
+        let free_bytes = Cell::new(self.group_memory.saturating_sub(used));
+
+        let mut senders_rules = None;
         while !input.is_empty() {
-            let (hash, index, presumed_mark) = (input.fixed()?, input.partition()?, input.varint()?);
-            let mut frames = Vec::new();
-            while input.flag()? {
-                frames.push((input.varint()?, input.time()?, input.bytes()?));
-            }
-            let Some(position) = self.states.iter().position(|state| state.rule.hash == hash) else {
-                continue;
-            };
-            let (before, rest) = self.states.split_at_mut(position);
-            let Some((state, after)) = rest.split_first_mut() else { continue };
-            let groups = state.partition_groups();
-            let Some(partition) = state.partitions.get_mut(&index) else { continue };
-            // If earlier frames were lost with a previous owner, the response makes the sender repeat them.
-            if partition.mark(sender) < presumed_mark {
-                continue;
-            }
-            let rule: &Rule = &state.rule;
-            let is_taken = |group: u64| {
-                before.iter().chain(after.iter()).any(|other| {
-                    other.rule.shares_output(rule)
-                        && other.partitions.get(&index).is_some_and(|other| other.output.contains(group))
-                })
-            };
-            let mut context =
-                Merge { rule, now, admission, groups, is_taken: &is_taken, report: &mut state.report };
-            for (sequence, window, payload) in frames {
-                partition.merge((sender, sequence), window, payload, &mut context)?;
+            let delivery = Delivery::decode(&mut input, version)?;
+            if delivery.rule == GREETING {
+                senders_rules = Some(delivery.presumed_mark);
+            } else {
+                self.merge_delivery(sender, &delivery, &free_bytes, now)?;
             }
         }
-        let mut out = Writer::versioned();
+        Some(self.encode_response(sender, senders_rules))
+    }
+
+    /// Returns `None` if a frame is malformed.
+    fn merge_delivery(
+        &mut self,
+        sender: u64,
+        delivery: &Delivery<'_>,
+        free_bytes: &Cell<usize>,
+        now: i64,
+    ) -> Option<()> {
+        let index = delivery.partition;
+        let position = self.states.iter().take_while(|state| state.rule.id.hash != delivery.rule).count();
+        let (before, rest) = self.states.split_at_mut(position);
+        let Some((state, after)) = rest.split_first_mut() else { return Some(()) };
+
+        let groups = state.partition_groups();
+        let Some(partition) = state.partitions.get_mut(&index) else { return Some(()) };
+        // If earlier frames were lost with a previous owner, the response makes the sender repeat them.
+        if partition.mark(sender) < delivery.presumed_mark {
+            return Some(());
+        }
+
+        let rule: &Rule = &state.rule;
+        let is_taken = |group: u64| {
+            before.iter().chain(after.iter()).any(|other| {
+                other.rule.shares_output(rule)
+                    && other.partitions.get(&index).is_some_and(|other| other.output.contains(group))
+            })
+        };
+        let mut context = Merge {
+            rule,
+            now,
+            admission: Admission::new(self.settings.max_groups, free_bytes),
+            agreed_since: state.agreed_since,
+            groups,
+            is_taken: &is_taken,
+            report: &mut state.report,
+        };
+        delivery.frames.iter().try_for_each(|frame| partition.merge(sender, frame, &mut context))
+    }
+
+    fn encode_response(&self, sender: u64, senders_rules: Option<u64>) -> Vec<u8> {
+        let mut out = Writer(vec![senders_rules.map_or(Version::V1, |_| Version::V2) as u8]);
+        if let Some(senders_rules) = senders_rules {
+            let hash = self.rules.directory.hash();
+            out.flag(self.participation == Participation::Excluded);
+            out.fixed(hash);
+            out.flag(hash != senders_rules);
+            if hash != senders_rules {
+                self.rules.directory.encode(&mut out);
+            }
+        }
+
         out.fixed(self.held.iter().map(|index| 1_u64 << index).sum());
         for state in &self.states {
             for (index, partition) in &state.partitions {
-                out.fixed(state.rule.hash);
+                out.fixed(state.rule.id.hash);
                 out.count(*index);
                 out.varint(partition.mark(sender));
                 out.time(partition.output.written);
             }
         }
-        Some(out.0)
+        out.0
     }
 
     /// Applies a peer's response. `None` means that the request failed.
-    pub fn handle_response(&mut self, peer: &str, response: Option<&[u8]>) {
-        self.routes.retain(|_, owner| owner.as_str() != peer);
-        let Some(response) = response.and_then(Response::decode) else { return };
+    pub fn handle_response(&mut self, name: &str, response: Option<&[u8]>) {
+        self.routes.retain(|_, owner| owner.as_str() != name);
+        let Some(mut response) = response.and_then(|bytes| Response::decode(bytes, &self.rules.directory))
+        else {
+            // The peer may have been rolled back.
+            self.peers.entry(name.to_owned()).and_modify(|peer| peer.version = Version::V1);
+            return;
+        };
+
+        if response.version == Version::V1 {
+            self.replacement.old_peers_until = self.now + crate::MIN_RETENTION;
+        }
+        if response.is_excluded {
+            self.record_gap(&(self.now - PROPAGATION_TIME..self.now + PROPAGATION_TIME));
+        }
+        for state in self.states.iter_mut().filter(|state| !state.rule.peers.is_empty()) {
+            state.report.count(Problem::MissingOnPeer, 1);
+        }
+
+        let peer =
+            Peer { version: response.version, directory: response.directory.take(), responded_at: self.now };
+        let hashes = self.hashes_on(&peer);
+        self.peers.insert(name.to_owned(), peer);
+
         for index in (0..PARTITIONS).filter(|index| response.held & (1_u64 << index) != 0) {
             if !self.held.contains(&index) {
-                self.routes.insert(index, peer.to_owned());
-                self.acknowledge(index, &response);
+                self.routes.insert(index, name.to_owned());
+                self.acknowledge(index, &response, &hashes);
             }
         }
     }
 
-    fn acknowledge(&mut self, index: usize, response: &Response) {
-        for state in &mut self.states {
+    fn acknowledge(&mut self, index: usize, response: &Response, hashes: &[u64]) {
+        for (state, hash) in self.states.iter_mut().zip(hashes) {
             let outbox = &mut state.outboxes[index];
-            match response.progress.get(&(state.rule.hash, index)) {
+            match response.progress.get(&(*hash, index)) {
                 Some((merged, written)) => outbox.acknowledge(*merged, *written),
                 None if outbox.is_empty() => {}
                 None => {
@@ -127,6 +252,7 @@ impl Aggregator {
     /// Forgets the owners that are not among `peers`.
     pub fn retain_peers(&mut self, peers: &[String]) {
         self.routes.retain(|_, owner| peers.contains(owner));
+        self.peers.retain(|name, _| peers.contains(name));
     }
 
     /// Returns whether the owners have merged all partials that they can merge.
@@ -141,14 +267,20 @@ impl Aggregator {
 
     /// Delivers the frames for this node's own partitions.
     pub(super) fn exchange_locally(&mut self, now: i64) {
+        let local = Peer { version: Version::V2, ..Peer::default() };
+        let hashes = self.hashes_on(&local);
+
         while self.pending_bytes() > 0 {
-            let request = self.encode_request(|index| self.held.contains(&index));
-            let Some(response) = self.merge_request(&request, now).and_then(|bytes| Response::decode(&bytes))
+            let request =
+                self.encode_request(&local, LOCAL_REQUEST_BYTES, |index| self.held.contains(&index));
+            let Some(response) = self
+                .merge_request(&request, now)
+                .and_then(|bytes| Response::decode(&bytes, &self.rules.directory))
             else {
                 return;
             };
             for index in self.held.clone() {
-                self.acknowledge(index, &response);
+                self.acknowledge(index, &response, &hashes);
             }
             if !self.held.iter().any(|index| self.has_unmerged(*index)) {
                 return;
@@ -157,7 +289,11 @@ impl Aggregator {
     }
 }
 
+#[derive(Default)]
 struct Response {
+    version: Version,
+    is_excluded: bool,
+    directory: Option<Directory>,
     /// One bit for each partition that the node holds.
     held: u64,
     /// The sender's mark and the last written window, by rule hash and partition.
@@ -165,9 +301,23 @@ struct Response {
 }
 
 impl Response {
-    fn decode(bytes: &[u8]) -> Option<Self> {
-        let mut input = Reader::versioned(bytes)?;
-        let mut response = Self { held: input.fixed()?, progress: BTreeMap::new() };
+    /// Also returns `None` if the response refers to rules that this node had before `own`.
+    fn decode(bytes: &[u8], own: &Directory) -> Option<Self> {
+        let mut input = Reader(bytes);
+        let mut response = Self { version: Version::decode(&mut input)?, ..Self::default() };
+
+        if response.version == Version::V2 {
+            response.is_excluded = input.flag()?;
+            let hash = input.fixed()?;
+            let directory = if input.flag()? {
+                Directory::decode(&mut input)
+            } else {
+                (hash == own.hash()).then(|| own.clone())
+            };
+            response.directory = Some(directory?);
+        }
+
+        response.held = input.fixed()?;
         while !input.is_empty() {
             response.progress.insert((input.fixed()?, input.partition()?), (input.varint()?, input.time()?));
         }

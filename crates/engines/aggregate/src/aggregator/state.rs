@@ -12,41 +12,81 @@ use model::source_state::SourceId;
 use super::{Aggregator, RuleState};
 use crate::PARTITIONS;
 use crate::codec::{Reader, Writer};
-use crate::partition::Partition;
+use crate::directory::RuleId;
+use crate::partition::{Emit, Partition};
 use crate::rule::Kind;
 use crate::stats::Problem;
 
 /// The maximum size of a rule's hash and the length of its state.
 const ENTRY_BYTES: usize = 18;
+/// The rule hash of the entry that lists the [`RuleId`] of each rule. 1.0.0 ignores it as an unknown rule.
+const RULE_IDS: u64 = 0;
+/// The same for the entry of [`Aggregator::attach`].
+const ATTACHMENT: u64 = 1;
 
 impl Aggregator {
+    /// Adds the state of later components to that of a partition, if the result fits into `max_bytes`.
+    pub fn attach(state: &mut Vec<u8>, attachment: &[u8], max_bytes: usize) {
+        if state.len() + ENTRY_BYTES + attachment.len() <= max_bytes {
+            let mut entry = Writer::default();
+            entry.fixed(ATTACHMENT);
+            entry.bytes(attachment);
+            state.extend(entry.0);
+        }
+    }
+
+    /// Returns what [`Aggregator::attach`] has added.
+    #[must_use]
+    pub fn attachment(state: &[u8]) -> Option<&[u8]> {
+        decode_by_rule(state)?.remove(&ATTACHMENT)
+    }
+
+    /// Returns the part of a state that each rule continues.
+    fn split_by_rule<'a>(&self, state: Option<&'a [u8]>) -> Vec<Option<&'a [u8]>> {
+        let by_rule = state.and_then(decode_by_rule).unwrap_or_default();
+        let mut listed = Reader(by_rule.get(&RULE_IDS).copied().unwrap_or_default());
+        let theirs: Vec<RuleId> = std::iter::from_fn(|| RuleId::decode(&mut listed)).collect();
+
+        self.rules.hashes_among(&theirs).iter().map(|hash| by_rule.get(hash).copied()).collect()
+    }
+
     /// Removes the state of a source, and returns it in at most `max_bytes`.
     pub fn export_source(&mut self, source: SourceId, max_bytes: usize) -> Option<Vec<u8>> {
-        self.encode_by_rule(max_bytes, |state| state.first.export(&state.rule, source))
+        let state = self.encode_by_rule(max_bytes, |state| state.first.export(&state.rule, source));
+
+        // Even an empty state shows that the series are already replaced.
+        state.or(self.replacement.remove(source).then(|| Writer::versioned().0))
     }
 
     /// Replaces the state of a source. Missing or malformed state removes it.
     pub fn import_source(&mut self, source: SourceId, state: Option<&[u8]>) {
-        let by_rule = state.and_then(decode_by_rule).unwrap_or_default();
-        for state in &mut self.states {
-            state.first.import(source, by_rule.get(&state.rule.hash).copied());
+        self.replacement.remove(source);
+        if state.is_some() {
+            self.replacement.inherit(source, self.now);
+        }
+
+        for (part, state) in self.split_by_rule(state).into_iter().zip(&mut self.states) {
+            state.first.import(source, part);
         }
     }
 
     /// Starts to hold a partition, with the result of [`Aggregator::release`] on the previous owner. Without
     /// valid state, its totals start from zero.
     pub fn acquire(&mut self, index: usize, state: Option<&[u8]>, now: i64) {
-        let by_rule = state.and_then(decode_by_rule).unwrap_or_default();
         self.held.insert(index);
         self.routes.remove(&index);
-        for state in &mut self.states {
-            if let Kind::Window(interval) = state.rule.kind {
-                let inherited =
-                    by_rule.get(&state.rule.hash).and_then(|bytes| Partition::decode(bytes, interval));
-                let partition =
-                    inherited.unwrap_or_else(|| Partition::new(interval, now, self.settings.delay));
-                state.partitions.insert(index, partition);
-            }
+
+        for (part, state) in self.split_by_rule(state).into_iter().zip(&mut self.states) {
+            let Kind::Window(interval) = state.rule.kind else { continue };
+            let inherited = part.and_then(|bytes| Partition::decode(bytes, interval));
+            let mut partition = inherited.unwrap_or_else(|| Partition::new(interval, now, self.settings));
+
+            self.markers.extend(partition.reselect(&Emit {
+                rule: &state.rule,
+                source: self.keys[index],
+                settings: self.settings,
+            }));
+            state.partitions.insert(index, partition);
         }
     }
 
@@ -74,7 +114,11 @@ impl Aggregator {
         let mut markers = Vec::new();
         for state in &mut self.states {
             if let Some(mut partition) = state.partitions.remove(&index) {
-                markers.extend(partition.output.end(&state.rule, self.keys[index]));
+                markers.extend(partition.end(&Emit {
+                    rule: &state.rule,
+                    source: self.keys[index],
+                    settings: self.settings,
+                }));
             }
         }
         markers
@@ -129,7 +173,13 @@ impl Aggregator {
         max_bytes: usize,
         mut take: impl FnMut(&mut RuleState) -> Option<Vec<u8>>,
     ) -> Option<Vec<u8>> {
+        let mut ids = Writer::default();
+        self.states.iter().for_each(|state| state.rule.id.encode(&mut ids));
+
         let mut out = Writer::versioned();
+        out.fixed(RULE_IDS);
+        out.bytes(&ids.0);
+
         let header_bytes = out.0.len();
         for state in &mut self.states {
             let Some(bytes) = take(state) else { continue };
@@ -137,7 +187,7 @@ impl Aggregator {
                 state.report.count(Problem::StateTooLarge, 1);
                 continue;
             }
-            out.fixed(state.rule.hash);
+            out.fixed(state.rule.id.hash);
             out.bytes(&bytes);
         }
         (out.0.len() > header_bytes).then_some(out.0)

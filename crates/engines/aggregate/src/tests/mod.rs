@@ -1,20 +1,29 @@
 //! Tests of the aggregator through its public interface, and their helpers.
 
+mod counters;
+mod rollouts;
 mod rules;
 mod simulation;
 mod single_node;
+mod types;
 
 use std::sync::Arc;
 
 use model::{Batch, LabelsBuilder, LayoutBuilder, Slot};
 
-use crate::{Aggregator, PARTITIONS, RuleConfig, Rules, Settings};
+use crate::{Aggregator, PARTITIONS, RuleConfig, Rules, Settings, Timestamps};
 
 /// The start of a window for all intervals that the tests use.
 const START: i64 = 1_200_000_000;
 const SCRAPE_INTERVAL: i64 = 1000;
-const SETTINGS: Settings =
-    Settings { delay: 4000, max_groups: 1000, max_pending_bytes: 1 << 20, is_clustered: true };
+const SETTINGS: Settings = Settings {
+    delay: 4000,
+    max_groups: 1000,
+    max_pending_bytes: 1 << 20,
+    is_clustered: true,
+    timestamps: Timestamps::WindowEnd,
+    has_exclusive_pushes: true,
+};
 
 /// An output sample: the series in the notation of [`scrape`], the timestamp and the value.
 type Sample = (String, i64, f64);
@@ -66,6 +75,32 @@ fn samples(batches: &[Batch]) -> Vec<Sample> {
 
 /// Returns the output of all held partitions that is due at `now`.
 fn write_due(aggregator: &mut Aggregator, now: i64) -> Vec<Batch> {
-    aggregator.tick(now);
-    (0..PARTITIONS).flat_map(|index| aggregator.write(index, now)).collect()
+    let markers = aggregator.tick(now);
+    markers.into_iter().chain((0..PARTITIONS).flat_map(|index| aggregator.write(index, now))).collect()
+}
+
+const TOTAL: &str = "m:2s_without_instance_total";
+
+fn standalone(configs: &[RuleConfig]) -> Aggregator {
+    let mut aggregator = new_aggregator(configs, 1, START);
+    aggregator.acquire_all(START);
+    aggregator
+}
+
+fn feed(aggregator: &mut Aggregator, target: u64, offset: i64, series: &[(&str, f64)]) -> Vec<Batch> {
+    aggregator.consume(&scrape(target, START + offset, series), START + offset)
+}
+
+/// Returns the timestamps and values of one series.
+fn series(batches: &[Batch], name: &str) -> Vec<(i64, f64)> {
+    samples(batches)
+        .into_iter()
+        .filter(|sample| sample.0 == name)
+        .map(|sample| (sample.1, sample.2))
+        .collect()
+}
+
+/// Writes the windows up to the one that ends at `offset`.
+fn write_until(aggregator: &mut Aggregator, offset: i64) -> Vec<Batch> {
+    write_due(aggregator, START + offset + SETTINGS.delay)
 }

@@ -2,37 +2,13 @@
 
 use model::source_state::SourceId;
 use model::stale::is_stale;
-use model::{Batch, Details, ResetHint, Slot};
+use model::{Batch, Details, ResetHint, Slot, SlotPart};
 
-use super::{SETTINGS, START, new_aggregator, rule, samples, scrape, write_due};
+use super::{
+    SETTINGS, START, TOTAL, feed, new_aggregator, rule, samples, scrape, series, standalone, write_until,
+};
 use crate::histogram::HistogramSum;
-use crate::{Aggregator, Problem, RuleConfig, Rules, Settings};
-
-const TOTAL: &str = "m:2s_without_instance_total";
-
-fn standalone(configs: &[RuleConfig]) -> Aggregator {
-    let mut aggregator = new_aggregator(configs, 1, START);
-    aggregator.acquire_all(START);
-    aggregator
-}
-
-fn feed(aggregator: &mut Aggregator, target: u64, offset: i64, series: &[(&str, f64)]) -> Vec<Batch> {
-    aggregator.consume(&scrape(target, START + offset, series), START + offset)
-}
-
-/// Returns the timestamps and values of one series.
-fn series(batches: &[Batch], name: &str) -> Vec<(i64, f64)> {
-    samples(batches)
-        .into_iter()
-        .filter(|sample| sample.0 == name)
-        .map(|sample| (sample.1, sample.2))
-        .collect()
-}
-
-/// Writes the windows up to the one that ends at `offset`.
-fn write_until(aggregator: &mut Aggregator, offset: i64) -> Vec<Batch> {
-    write_due(aggregator, START + offset + SETTINGS.delay)
-}
+use crate::{Problem, RuleConfig, Rules, Settings};
 
 #[test]
 fn outputs_combine_targets_and_scrapes() {
@@ -58,16 +34,6 @@ fn outputs_combine_targets_and_scrapes() {
     }
     let markers = samples(&write_until(&mut aggregator, 4000));
     assert!(markers.len() == expected.len() && markers.iter().all(|marker| is_stale(marker.2)));
-}
-
-#[test]
-fn new_series_of_known_target_counts_from_zero() {
-    let mut aggregator = standalone(&[rule(&["total"])]);
-    feed(&mut aggregator, 1, 0, &[("m", 100.0)]);
-    feed(&mut aggregator, 1, 1000, &[("m", 101.0), ("m code=500", 3.0)]);
-    let batches = write_until(&mut aggregator, 2000);
-    assert_eq!(series(&batches, TOTAL), [(2, 0.0), (2000, 1.0)]);
-    assert_eq!(series(&batches, &format!("{TOTAL} code=500")), [(2, 0.0), (2000, 3.0)]);
 }
 
 #[test]
@@ -159,7 +125,7 @@ fn problems_are_reported_for_their_rule() {
     let mut aggregator = standalone(&[rule(&["total"]), overlapping]);
     let slot = Some(Slot { start: START, interval: 60_000, ..Slot::default() });
     aggregator.consume(&Batch { slot, ..scrape(1, START, &[("m", 1.0)]) }, START);
-    aggregator.set_has_memory(false);
+    aggregator.set_group_memory(0);
     feed(&mut aggregator, 2, 0, &[("n", 1.0)]);
     let problems: Vec<Vec<Problem>> =
         aggregator.take_reports().into_iter().map(|report| report.problems.into_keys().collect()).collect();
@@ -226,27 +192,66 @@ fn prometheus_outputs_ignore_the_first_sample_of_a_new_series() {
 }
 
 #[test]
-fn series_that_the_target_did_not_add_only_sets_its_baseline() {
-    let mut aggregator = standalone(&[rule(&["total"])]);
-    feed(&mut aggregator, 1, 0, &[("m", 100.0)]);
-    for (offset, value) in [(1000, 5000.0), (2000, 5003.0)] {
-        let mut batch = scrape(1, START + offset, &[("m", 100.0), ("m code=500", value)]);
-        batch.slot = batch.slot.map(|slot| Slot { series_added: Some(0), ..slot });
-        aggregator.consume(&batch, START + offset);
-    }
-    let totals = series(&write_until(&mut aggregator, 4000), &format!("{TOTAL} code=500"));
-    assert_eq!(totals, [(2, 0.0), (2000, 0.0), (4000, 3.0)]);
-}
-
-#[test]
 fn zeros_with_timestamps_count_unless_the_scraper_inserted_them() {
     let mut aggregator = standalone(&[rule(&["count_samples"])]);
-    for (target, is_start_zeros) in [(1, true), (2, false)] {
+    for (target, part) in [(1, SlotPart::StartZeros), (2, SlotPart::Body)] {
         let mut batch = scrape(target, START, &[("m", 0.0)]);
         batch.timestamps = Some(vec![START - 5000].into());
-        batch.slot = batch.slot.map(|slot| Slot { is_start_zeros, ..slot });
+        batch.slot = batch.slot.map(|slot| Slot { part, ..slot });
         aggregator.consume(&batch, START);
     }
     let batches = write_until(&mut aggregator, 2000);
     assert_eq!(series(&batches, "m:2s_without_instance_count_samples"), [(2000, 1.0)]);
+}
+
+#[test]
+fn downsampling_forwards_the_first_sample_after_a_marker() {
+    let mut aggregator =
+        standalone(&[RuleConfig { without: Vec::new(), interval: "1m".to_owned(), ..rule(&["last"]) }]);
+    let body = [("m id=1", 1.0), ("m id=2", 2.0)];
+
+    assert_eq!(feed(&mut aggregator, 1, 0, &[("m id=2", model::stale::STALE_NAN)]).len(), 1);
+    assert_eq!(
+        samples(&feed(&mut aggregator, 1, 1000, &body)),
+        [("m:1m_last id=2 instance=1".to_owned(), 1000, 2.0)]
+    );
+    assert!(feed(&mut aggregator, 1, 2000, &body).is_empty());
+}
+
+#[test]
+fn timestamps_increase_when_their_shift_is_removed() {
+    let mut aggregator = standalone(&[]);
+    let mut written = Vec::new();
+
+    for (offset, timestamps) in [(0, crate::Timestamps::Output), (2000, crate::Timestamps::WindowEnd)] {
+        let rules = Rules::new(&[rule(&["total"])], false).unwrap();
+        aggregator.configure(rules, Settings { timestamps, ..SETTINGS }, START + offset);
+        feed(&mut aggregator, 1, offset, &[("m", offset as f64)]);
+        written.extend(write_until(&mut aggregator, offset + 2000));
+    }
+    assert_eq!(series(&written, TOTAL), [(4002, 0.0), (6000, 0.0), (6001, 2000.0)]);
+}
+
+#[test]
+fn windows_have_no_replica_label() {
+    let mut aggregator = standalone(&[rule(&["total"])]);
+    let mut batch = scrape(1, START, &[("m copy=r0", 1.0)]);
+    batch.slot.as_mut().unwrap().replica_label = Some(xxhash_rust::xxh3::xxh3_64(b"copy"));
+
+    aggregator.consume(&batch, START);
+    assert_eq!(series(&write_until(&mut aggregator, 2000), TOTAL).len(), 2);
+}
+
+#[test]
+fn window_that_lacks_a_node_has_only_totals() {
+    let mut aggregator = standalone(&[rule(&["min", "total"])]);
+    for offset in [1000, 3000, 5000] {
+        feed(&mut aggregator, 1, offset, &[("m", 7.0)]);
+    }
+    aggregator.record_gap(&(START + 2500..START + 3500));
+
+    let written = write_until(&mut aggregator, 6000);
+    assert_eq!(series(&written, "m:2s_without_instance_min"), [(2000, 7.0), (6000, 7.0)]);
+    assert_eq!(series(&written, TOTAL).len(), 4);
+    assert_eq!(aggregator.take_reports()[0].problems[&Problem::Incomplete], 1);
 }

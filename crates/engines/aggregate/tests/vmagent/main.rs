@@ -76,7 +76,7 @@ fn scrape(input: &Table, target: usize, number: usize) -> Batch {
 fn replay() -> Vec<Batch> {
     let rules: Vec<_> = INPUT.lines().filter_map(|line| line.strip_prefix("rule ")).map(parse_rule).collect();
     let settings =
-        Settings { delay: DELAY, max_groups: 1000, max_pending_bytes: 1 << 20, is_clustered: false };
+        Settings { delay: DELAY, max_groups: 1000, max_pending_bytes: 1 << 20, ..Settings::default() };
     let mut aggregator = Aggregator::new("test", 1, Rules::new(&rules, false).unwrap(), settings, START);
     (0..PARTITIONS).for_each(|partition| aggregator.acquire(partition, None, START));
     let (input, mut outputs) = (parse_series(INPUT), Vec::new());

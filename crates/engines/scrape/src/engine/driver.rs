@@ -526,6 +526,9 @@ impl Driver {
         }
 
         let mut scrape_state = entry.take_scrape_state(&self.job);
+        if let Some(state) = self.shared.stored_limits.take(entry.target.id) {
+            scrape_state.series.inherit_limit_state(state);
+        }
         scrape_state.is_new |= self.new_targets.take(id, now);
         let nominal = entry.timetable.slot_start_ms(slot);
         let tolerance = TOLERANCE_MS.min(entry.timetable.interval_ms() / TOLERANCE_DIVISOR);
@@ -607,6 +610,13 @@ impl Driver {
     fn finish(mut self) {
         self.shared.inbox.close();
         self.shared.deferred.flush_all(&self.shared);
+
+        let stored = &self.shared.stored_limits;
+        let limits = self.entries.values().filter_map(|entry| {
+            Some((entry.target.id, entry.limit_state().or_else(|| stored.take(entry.target.id))?))
+        });
+        stored.replace(limits.collect());
+
         if self.stopping == Some(StopReason::Removed) {
             // No target of this job continues any series.
             self.shared.current.lock().builder = <_>::default();

@@ -6,10 +6,11 @@ use std::time::Duration;
 use hashbrown::HashMap;
 use http::Uri;
 use memory::{CachePolicy, Claim};
-use model::{Batch, Layout, Slot};
+use model::{Batch, Layout, Slot, SlotPart};
 use prometheus::Histogram;
 use tokio::task::Id;
 use tokio::time::Instant;
+use xxhash_rust::xxh3::xxh3_64;
 
 use crate::engine::Ownership;
 use crate::engine::ids::{ClaimKey, Generation, TargetId};
@@ -138,6 +139,18 @@ impl ScheduleEntry {
         markers
     }
 
+    /// Returns the admitted series, if the target has a series limit.
+    pub(super) fn limit_state(&self) -> Option<crate::series::LimitState> {
+        let handover = match &self.scrape_state {
+            Some(state) if state.series.rules().limits_series() => &state.handover(),
+            _ => self.handover.as_deref()?,
+        };
+
+        let mut state = handover.limit.clone()?;
+        state.admitted.extend(handover.live.iter().map(|series| series.stable_hash()));
+        Some(state)
+    }
+
     /// Returns whether the target has no local scrape state.
     pub(super) fn is_fresh(&self) -> bool {
         self.scrape_state.is_none() && self.running_task.is_none()
@@ -186,17 +199,22 @@ fn job_slot(start: i64, target: u64, job: &Job) -> Slot {
         timeout: millis(job.config.scrape_timeout),
         target,
         replica: job.config.replica_rank,
+        replica_label: job.config.replica.as_ref().map(|(name, _)| xxh3_64(name.as_bytes())),
         is_assigned: job.config.ownership == Ownership::Assigned,
         ..Slot::default()
     }
 }
 
-/// Completes the slots of a scrape's batches, of which the first `zero_batches` hold start time zeros.
-pub(super) fn describe_scrape(batches: &mut [Batch], zero_batches: usize, series_added: usize) {
-    for (index, batch) in batches.iter_mut().enumerate() {
-        if let Some(slot) = &mut batch.slot {
-            slot.is_start_zeros = index < zero_batches;
-            slot.series_added = u32::try_from(series_added).ok();
+/// Completes the slots of a scrape's batches. The first `zero_batches` hold start time zeros, and the last
+/// holds the report.
+pub(super) fn describe_scrape(batches: &mut [Batch], zero_batches: usize, previous_scrape: Option<i64>) {
+    let count = batches.len();
+    for (index, slot) in batches.iter_mut().filter_map(|batch| batch.slot.as_mut()).enumerate() {
+        slot.previous_scrape = previous_scrape;
+        if index < zero_batches {
+            slot.part = SlotPart::StartZeros;
+        } else if index + 1 == count {
+            slot.part = SlotPart::Report;
         }
     }
 }

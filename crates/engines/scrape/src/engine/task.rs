@@ -80,9 +80,10 @@ impl ScrapeTask {
         }
         self.scrape_state.stalled_scrapes = 0;
 
+        let previous_scrape = Some(self.scrape_state.last_timestamp).filter(|time| *time > i64::MIN);
         self.record_interval(start);
         self.scrape_state.last_timestamp = self.timestamp;
-        self.publish(outcome, start);
+        self.publish(outcome, start, previous_scrape);
         self.scrape_state
     }
 
@@ -132,7 +133,7 @@ impl ScrapeTask {
         }
     }
 
-    fn publish(&mut self, outcome: FetchOutcome, start: Instant) {
+    fn publish(&mut self, outcome: FetchOutcome, start: Instant, previous_scrape: Option<i64>) {
         let elapsed = start.elapsed();
         let FetchOutcome { result, counts, body_size } = outcome;
         let shared = self.shared.clone();
@@ -162,7 +163,7 @@ impl ScrapeTask {
         }
         attach_live_layouts(&mut batches);
         attach_slot(&mut batches, self.slot_start, &self.scrape_state.target, &self.scrape_state.job);
-        describe_scrape(&mut batches, zero_batches, counts.added);
+        describe_scrape(&mut batches, zero_batches, previous_scrape);
         if self.scrape_state.job.rules.honor_metadata {
             self.scrape_state.target.attach_to(&mut batches);
         }

@@ -387,7 +387,7 @@ impl Appender<'_> {
         if self.target.generated.contains(name, merged.iter(), &self.target.labels) {
             return Err(SeriesError::Generated { series: labels::describe(merged.iter()) });
         }
-        if let Some(limiter) = self.target.limiter.as_deref()
+        if let Some(limiter) = self.target.limiter.as_deref_mut()
             && new_series.len() >= limiter.max_candidates(rules, self.seen, self.timestamp)
         {
             let layout = &self.target.layout;

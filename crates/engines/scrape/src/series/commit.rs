@@ -30,6 +30,7 @@ pub(super) fn commit(mut appender: Appender<'_>) -> ScrapeOutput {
         let unknown = new_series.zip(&is_known).filter(|(_, is_known)| !**is_known);
         output.churn = count_by_metric(unknown.map(|(series, _)| series.metric_name()));
     }
+    appender.record_absent_series();
     appender.drop_outdated_implicit();
     output.dropped_samples = appender.dropped_samples();
     appender.update_metadata();

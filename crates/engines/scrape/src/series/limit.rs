@@ -14,6 +14,8 @@ use super::rules::Rules;
 use super::state::TargetSeries;
 
 const HOUR_MS: i64 = 3_600_000;
+/// How long an absent series keeps its place while other series wait for one.
+const RESERVATION_MS: i64 = 600_000;
 /// The number of candidates per unit of capacity. The surplus replaces histograms that do not fit.
 const CANDIDATE_FACTOR: usize = 2;
 
@@ -50,12 +52,44 @@ pub(super) struct Limiter {
     inherited: HashSet<u64>,
     /// Whether the target has its initial series, which are exempt from the hourly limit.
     is_initialized: bool,
+    /// The admitted series that vanished in the last hour, and when. They are not new if they return.
+    absent: HashMap<u64, i64>,
+    /// Whether the previous scrape rejected series.
+    was_exceeded: bool,
+    offender: Offender,
+}
+
+/// Finds the metric that has most of a scrape's rejected series, by the Boyer-Moore majority vote.
+#[derive(Debug, Default)]
+struct Offender {
+    metric: String,
+    lead: usize,
+}
+
+impl Offender {
+    fn count(&mut self, metric: &str) {
+        if self.lead == 0 {
+            metric.clone_into(&mut self.metric);
+        }
+        self.lead = if self.metric == metric { self.lead + 1 } else { self.lead - 1 };
+    }
 }
 
 impl Limiter {
     /// Treats the series of a predecessor as admitted.
     pub(super) fn inherit(&mut self, layout: &Layout) {
         self.inherited.extend(layout.iter().map(|series| series.stable_hash()));
+    }
+
+    fn was_admitted(&self, hash: u64) -> bool {
+        self.inherited.contains(&hash) || self.absent.contains_key(&hash)
+    }
+
+    /// Returns the capacity that absent series keep, of which `vanishing` are missing for the first time.
+    /// Otherwise, one incomplete scrape would give their places to the series that exceed the limit.
+    fn reserved(&self, vanishing: usize, timestamp: i64) -> usize {
+        let recent = self.absent.values().filter(|since| timestamp - **since < RESERVATION_MS);
+        if self.was_exceeded { vanishing + recent.count() } else { 0 }
     }
 
     /// Returns the number of candidates that a scrape may store after it has seen `known` known series.
@@ -101,9 +135,12 @@ impl Overflow {
     }
 
     /// Returns whether a series was admitted earlier. If not, its group is rejected with it.
-    pub(super) fn admits(&mut self, limiter: &Limiter, labels: &LabelBuffer) -> bool {
+    pub(super) fn admits(&mut self, limiter: &mut Limiter, labels: &LabelBuffer) -> bool {
         let hash = hash_pairs(labels.iter());
-        let is_admitted = self.known.contains(&hash) || limiter.inherited.contains(&hash);
+        let is_admitted = self.known.contains(&hash) || limiter.was_admitted(hash);
+        if !is_admitted {
+            limiter.offender.count(labels.get(METRIC_NAME).unwrap_or_default());
+        }
         if !is_admitted && !self.complete_groups.is_empty() {
             self.complete_groups.remove(&group_hash(labels.iter()));
         }
@@ -116,17 +153,27 @@ impl Appender<'_> {
     pub(super) fn apply_series_limits(&mut self, is_excluded: &mut [bool]) {
         let Some(limiter) = self.target.limiter.as_deref_mut() else { return };
         let (rules, new_series) = (&*self.target.rules, &self.columns.new_series);
-        let inherited = std::mem::take(&mut limiter.inherited);
+        let hash_of = |number: &u32| new_series.series(*number).stable_hash();
         let (mut continued, mut candidates): (Vec<u32>, Vec<u32>) = (0..is_excluded.len() as u32)
             .filter(|number| !is_excluded[*number as usize])
-            .partition(|number| inherited.contains(&new_series.series(*number).stable_hash()));
-        if rules.series_limit > 0 && continued.len() > rules.series_limit {
-            // The limit was lowered, so all series are admitted again.
+            .partition(|number| limiter.was_admitted(hash_of(number)));
+
+        limiter
+            .absent
+            .extend(std::mem::take(&mut limiter.inherited).into_iter().map(|hash| (hash, self.timestamp)));
+        for number in &continued {
+            limiter.absent.remove(&hash_of(number));
+        }
+
+        if rules.series_limit > 0 && self.seen + continued.len() > rules.series_limit {
+            // The limit was lowered or their places are taken, so they are admitted again.
             candidates.append(&mut continued);
             candidates.sort_unstable();
         }
         limiter.is_initialized |= !continued.is_empty();
-        let mut capacity = limiter.capacity(rules, self.seen + continued.len(), self.timestamp);
+
+        let reserved = limiter.reserved(self.rows - self.seen, self.timestamp);
+        let mut capacity = limiter.capacity(rules, self.seen + continued.len() + reserved, self.timestamp);
         let groups: Vec<u64> =
             candidates.iter().map(|number| group_hash(new_series.series(*number).iter())).collect();
         let mut sizes: HashMap<u64, usize> = HashMap::new();
@@ -148,11 +195,32 @@ impl Appender<'_> {
             });
             if !is_admitted {
                 is_excluded[*number as usize] = true;
+                limiter.offender.count(new_series.series(*number).metric_name());
                 rejected += 1;
             }
         }
         limiter.record_added(candidates.len() - rejected, self.timestamp);
         self.counts.limited += rejected;
+    }
+
+    /// Remembers the admitted series that this scrape lacks.
+    pub(super) fn record_absent_series(&mut self) {
+        let Some(limiter) = self.target.limiter.as_deref_mut() else { return };
+        limiter.offender.lead = 0;
+        limiter.was_exceeded = self.counts.limited > 0;
+        limiter.absent.retain(|_, since| self.timestamp - *since < HOUR_MS);
+        if self.seen == self.rows {
+            return;
+        }
+
+        // Without an hourly limit, nothing else bounds the series that come and go.
+        let rules = &self.target.rules;
+        if rules.new_series_per_hour_limit == 0 && limiter.absent.len() > rules.series_limit {
+            limiter.absent.clear();
+        }
+
+        let missing = self.target.layout.iter().enumerate().filter(|(row, _)| !self.columns.is_seen(*row));
+        limiter.absent.extend(missing.map(|(_, series)| (series.stable_hash(), self.timestamp)));
     }
 
     /// Describes why the scrape dropped new series.
@@ -162,7 +230,8 @@ impl Appender<'_> {
             (0, hourly) => format!("new_series_per_hour_limit ({hourly})"),
             (total, hourly) => format!("series_limit ({total}) or new_series_per_hour_limit ({hourly})"),
         };
-        format!("new series exceed {limits}; reduce the target's series or raise the limit").into()
+        let metric = self.target.limiter.as_ref().map_or("", |limiter| &limiter.offender.metric);
+        format!("new series exceed {limits}, such as those of {metric:.200}; reduce the target's series or raise the limit").into()
     }
 }
 
@@ -175,7 +244,7 @@ impl TargetSeries {
             self.layout.iter().enumerate().filter(|(row, _)| !self.alive || !self.is_tracked(*row));
         let mut admitted: Vec<u64> = not_live.map(|(_, series)| series.stable_hash()).collect();
         let Some(limiter) = &self.limiter else { return LimitState { admitted, ..LimitState::default() } };
-        admitted.extend(limiter.inherited.iter().copied());
+        admitted.extend(limiter.inherited.iter().chain(limiter.absent.keys()));
         LimitState { hour: limiter.hour, added: limiter.added, admitted }
     }
 

@@ -42,6 +42,19 @@ fn vanished_series_free_capacity_in_the_same_scrape() {
     let mut target = limited(2, 0);
     assert_eq!(admitted(&mut target, "a 1\nb 1\n"), "a b");
     assert_eq!(admitted(&mut target, "x 1\ny 1\nb 1\n"), "b x");
+}
+
+#[test]
+fn vanished_series_keep_their_places_for_a_while_if_others_are_rejected() {
+    let mut target = limited(2, 0);
+    assert_eq!(admitted(&mut target, "a 1\nb 1\nc 1\n"), "a b");
+    assert_eq!(admitted(&mut target, "c 1\nd 1\n"), "");
+    assert_eq!(admitted(&mut target, "c 1\nd 1\nb 1\n"), "b");
+
+    let warning = target.scrape("c 1\nd{id=\"1\"} 1\nd{id=\"2\"} 1\n").dropped_samples.unwrap().to_string();
+    assert!(warning.contains("such as those of d;"), "{warning}");
+
+    target.now += 600_000;
     assert_eq!(admitted(&mut target, "c 1\nd 1\n"), "c d");
 }
 

@@ -1,4 +1,4 @@
-//! Adds the state of downstream components to the handover state of a target.
+//! Adds the state of downstream components to the handover state of a target or a partition.
 //!
 //! The format is `3 │ count u32 │ count × (name length u32 │ name │ state length u32 │ state) │ the engine's
 //! state`, with big-endian numbers. Without downstream state, the engine's state (version 2) is sent alone,
@@ -19,7 +19,7 @@ const ENTRY_BYTES: usize = 8;
 type Entry<'a> = (&'a str, &'a [u8]);
 
 /// Removes the state of `source` from the components behind `sink`, and combines it with the engine's.
-pub(super) fn export(
+pub(crate) fn export(
     sink: &dyn Consume<Samples>,
     source: SourceId,
     engine_state: Option<Bytes>,
@@ -34,7 +34,7 @@ pub(super) fn export(
 
 /// Passes their parts of `state` to the components behind `sink`, and returns the engine's part. Components
 /// without a part remove their state of `source`.
-pub(super) fn import(sink: &dyn Consume<Samples>, source: SourceId, state: Option<Bytes>) -> Option<Bytes> {
+pub(crate) fn import(sink: &dyn Consume<Samples>, source: SourceId, state: Option<Bytes>) -> Option<Bytes> {
     let Some(combined) = state.as_ref().filter(|state| state.first() == Some(&VERSION)) else {
         source_state::import(sink, source, &[]);
         return state;

@@ -1,0 +1,89 @@
+//! A file that keeps the state of a component across a clean restart.
+//!
+//! It contains the state, followed by its XXH3 hash as a little-endian u64.
+
+use std::fs::File;
+use std::io::{self, Write as _};
+use std::path::{Path, PathBuf};
+
+use xxhash_rust::xxh3::xxh3_64;
+
+/// The location of a state.
+#[derive(Clone)]
+pub(crate) struct StateFile {
+    directory: PathBuf,
+    path: PathBuf,
+}
+
+impl StateFile {
+    pub(crate) fn new(directory: &Path, name: &str) -> Self {
+        Self { directory: directory.to_owned(), path: directory.join(name) }
+    }
+
+    /// Writes a state unless it is empty, and logs a failure. An incomplete file fails its checksum.
+    pub(crate) async fn save(&self, state: Vec<u8>) {
+        if state.is_empty() {
+            return;
+        }
+
+        let file = self.clone();
+        let result = attribution::spawn_blocking(move || file.write(&state)).await;
+        if let Err(error) = result.unwrap_or_else(|error| Err(io::Error::other(error))) {
+            tracing::warn!(path = %self.path.display(), %error, "failed to store state; the next start will be without it");
+        }
+    }
+
+    /// Deletes the file and passes its state to `apply`, which returns `None` for a malformed one.
+    pub(crate) fn restore(&self, apply: impl FnOnce(&[u8]) -> Option<()>) {
+        let result = self
+            .take()
+            .and_then(|state| apply(&state).ok_or_else(|| io::Error::other("the format is not supported")));
+
+        if let Err(error) = result
+            && !matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory)
+        {
+            tracing::warn!(path = %self.path.display(), %error, "failed to restore state; starting without it");
+        }
+    }
+
+    fn write(&self, state: &[u8]) -> io::Result<()> {
+        std::fs::create_dir_all(&self.directory)?;
+
+        let mut file = File::create(&self.path)?;
+        file.write_all(state)?;
+        file.write_all(&xxh3_64(state).to_le_bytes())?;
+        file.sync_all()
+    }
+
+    /// The deletion must be durable first: restoring totals again after a crash would set them back, which
+    /// `rate()` reads as a large increase.
+    fn take(&self) -> io::Result<Vec<u8>> {
+        let mut bytes = std::fs::read(&self.path)?;
+        std::fs::remove_file(&self.path)?;
+        platform::fs::sync_directory(&self.directory)?;
+
+        let checksum = bytes.split_off(bytes.len().saturating_sub(8));
+        if checksum != xxh3_64(&bytes).to_le_bytes() {
+            return Err(io::Error::other("the checksum does not match"));
+        }
+        Ok(bytes)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn state_is_read_once_and_only_if_intact() {
+        let directory = tempfile::tempdir().unwrap();
+        let file = StateFile::new(directory.path(), "test.state");
+
+        file.write(b"state").unwrap();
+        assert_eq!(file.take().unwrap(), b"state");
+        assert_eq!(file.take().unwrap_err().kind(), io::ErrorKind::NotFound);
+
+        std::fs::write(&file.path, "a truncated state").unwrap();
+        assert!(file.take().is_err() && !file.path.exists());
+    }
+}

@@ -1,0 +1,124 @@
+//! Passes each batch to the first stage of each rule.
+
+use std::cell::Cell;
+use std::sync::Arc;
+
+use model::source_state::SourceId;
+use model::{Batch, Slot, SlotPart};
+
+use super::{Aggregator, Participation, RuleState, count_samples};
+use crate::admission::Admission;
+use crate::input::{Input, is_markers};
+use crate::rule::{Kind, Rule};
+use crate::stats::{Problem, RuleReport};
+
+/// The number of plan caches for pushed samples. Their sources are connections, which are unbounded.
+const PUSHED_SOURCES: u64 = 256;
+/// The age above which a scrape forwards samples in a separate batch.
+const OLD_SAMPLE_AGE: i64 = 3_600_000;
+
+impl Aggregator {
+    /// Applies the rules to a batch, and returns the outputs that need no second stage. The caller must also
+    /// forward [`Rules::remainder`](crate::Rules::remainder).
+    pub fn consume(&mut self, batch: &Batch, now: i64) -> Vec<Batch> {
+        // As in vmagent, pushed samples belong to the window in which they arrive.
+        let slot = batch.slot.unwrap_or(Slot { start: now, ..Slot::default() });
+        // The zeros at start times would be mistaken for resets.
+        if batch.is_empty() || batch.is_exemplars_only() || slot.part == SlotPart::StartZeros {
+            return Vec::new();
+        }
+
+        let mut outputs =
+            Vec::from_iter(batch.slot.and_then(|slot| self.replacement.markers(&self.rules, batch, slot)));
+
+        let used: usize = self.states.iter().map(|state| state.first.bytes()).sum();
+        let free_bytes = Cell::new(self.group_memory.saturating_sub(used));
+        for index in 0..self.states.len() {
+            let written = self.apply_rule(index, batch, slot, &free_bytes);
+            self.states[index].report.written += count_samples(&written);
+            outputs.extend(written);
+        }
+        outputs
+    }
+
+    fn apply_rule(
+        &mut self,
+        index: usize,
+        batch: &Batch,
+        slot: Slot,
+        free_bytes: &Cell<usize>,
+    ) -> Vec<Batch> {
+        let (before, rest) = self.states.split_at_mut(index);
+        let Some((RuleState { rule, first, report, .. }, after)) = rest.split_first_mut() else {
+            return Vec::new();
+        };
+        let rule: &Rule = rule;
+        let earlier = &self.rules.rules[..index];
+
+        let is_taken = |hash: u64| {
+            let mut others = before.iter().chain(after.iter());
+            others.any(|other| other.rule.shares_output(rule) && other.first.table.contains(hash))
+        };
+        let admission = Admission::new(self.settings.max_groups, free_bytes);
+        let input = Input {
+            batch,
+            slot,
+            rule,
+            admission,
+            is_taken: &is_taken,
+            uncounted_after: self.uncounted_after,
+        };
+        let source = match batch.slot {
+            Some(slot) => SourceId { key: batch.source, replica: slot.replica },
+            None => SourceId { key: batch.source % PUSHED_SOURCES, replica: u32::MAX },
+        };
+
+        let matched_before = report.matched;
+        let mut outputs = Vec::new();
+        match rule.kind {
+            _ if batch.slot.is_none() && !rule.accepts_pushed() => {
+                skip(&input, earlier, Problem::Pushed, report)
+            }
+            // A scrape has one output, which is computed from its current samples.
+            Kind::Scrape if is_old(batch) => skip(&input, earlier, Problem::OldTimestamp, report),
+            Kind::Scrape => outputs = first.aggregate_scrape(source, &input, report),
+            // Further replicas would count each sample again.
+            Kind::Window(_) if is_markers(batch) || slot.replica > 0 => {}
+            Kind::Window(_) if self.participation == Participation::Excluded => {
+                skip(&input, earlier, Problem::Undelivered, report)
+            }
+            Kind::Window(interval) => {
+                first.add(source, &input, interval, report);
+                if slot.is_assigned && !self.settings.is_clustered {
+                    report.count(Problem::NotClustered, report.matched - matched_before);
+                }
+            }
+            Kind::Downsample(interval) => {
+                if let Some(selected) = rule.select(batch, earlier) {
+                    outputs.extend(first.target(source, &input).downsample(&input, selected, interval));
+                    report.matched += count_samples(&outputs);
+                }
+            }
+        }
+
+        if let Kind::Window(interval) | Kind::Downsample(interval) = rule.kind
+            && interval < slot.interval
+        {
+            report.count(Problem::ShortInterval, report.matched - matched_before);
+        }
+        outputs
+    }
+}
+
+/// Counts the matching samples of a batch that a rule cannot use.
+fn skip(input: &Input<'_>, earlier: &[Arc<Rule>], problem: Problem, report: &mut RuleReport) {
+    let matched = input.rule.select(input.batch, earlier).map_or(0, |selected| selected.len() as u64);
+    report.matched += matched;
+    report.count(problem, matched);
+}
+
+/// Returns whether a batch holds the samples of a scrape that are too old to be forwarded with the others.
+fn is_old(batch: &Batch) -> bool {
+    let cutoff = batch.timestamp.saturating_sub(OLD_SAMPLE_AGE);
+    batch.timestamps.as_deref().is_some_and(|all| all.iter().all(|time| *time < cutoff))
+}

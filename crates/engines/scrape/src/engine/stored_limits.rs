@@ -1,0 +1,48 @@
+//! Keeps the series that the limits of targets have admitted across a restart.
+//!
+//! For each target, the state has its ID, the hour, the series added in that hour, the number of admitted
+//! series and their hashes. All are little-endian u64.
+
+use hashbrown::HashMap;
+use parking_lot::Mutex;
+
+use super::Engine;
+use crate::series::LimitState;
+
+/// The limits of the targets that have no scrape state, by target ID.
+#[derive(Default)]
+pub(super) struct StoredLimits(Mutex<HashMap<u64, LimitState>>);
+
+impl StoredLimits {
+    pub(super) fn take(&self, target: u64) -> Option<LimitState> {
+        self.0.lock().remove(&target)
+    }
+
+    pub(super) fn replace(&self, states: HashMap<u64, LimitState>) {
+        *self.0.lock() = states;
+    }
+}
+
+impl Engine {
+    /// Returns the admitted series after [`Engine::stop`]. The result is empty if no target has a limit.
+    pub fn export_limits(&self) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        for (id, state) in self.shared.stored_limits.0.lock().drain() {
+            let header = [id, state.hour.cast_unsigned(), state.added as u64, state.admitted.len() as u64];
+            bytes.extend(header.into_iter().chain(state.admitted).flat_map(u64::to_le_bytes));
+        }
+        bytes
+    }
+
+    /// Continues from [`Engine::export_limits`]. Call this before setting the targets.
+    pub fn import_limits(&self, bytes: &[u8]) {
+        let mut words = bytes.as_chunks().0.iter().copied().map(u64::from_le_bytes);
+        let read_target = || {
+            let [id, hour, added, count] = [words.next()?, words.next()?, words.next()?, words.next()?];
+            let admitted = words.by_ref().take(count as usize).collect();
+            Some((id, LimitState { hour: hour.cast_signed(), added: added as usize, admitted }))
+        };
+
+        self.shared.stored_limits.replace(std::iter::from_fn(read_target).collect());
+    }
+}
