@@ -155,7 +155,9 @@ impl App {
         let targets = TargetRegistry::default();
         let gate = admin::gate::Gate::with_prefix(&self.options.flags.ui_path_prefix);
         let access_control = AccessControl { gate, ..AccessControl::default() };
-        let controller = self.controller(address, cluster.clone(), &metrics, &targets, &access_control)?;
+        let cardinality = admin::Cardinality::default();
+        let registries = Services::default().with(targets.clone()).with(cardinality.writers.clone());
+        let controller = self.controller(address, cluster.clone(), &metrics, registries, &access_control)?;
         let flags = &self.options.flags;
         let node = Node::new(targets.clone(), cluster.is_some(), flags.scale_series, flags.scale_samples);
         metrics.registry().register(Box::new(LoadMetric::new(node.clone())?))?;
@@ -171,7 +173,7 @@ impl App {
             targets,
             rates: Rates::default(),
             flows: Flows::default(),
-            cardinality: admin::Cardinality::default(),
+            cardinality,
             node,
             metrics,
             phase: phase.clone(),
@@ -334,7 +336,7 @@ impl App {
         address: std::net::SocketAddr,
         cluster: Option<cluster::Cluster>,
         metrics: &Arc<Metrics>,
-        targets: &TargetRegistry,
+        registries: Services,
         access_control: &AccessControl,
     ) -> Result<Controller> {
         let flags = &self.options.flags;
@@ -349,9 +351,8 @@ impl App {
         let local_handler = net::InternalHandler::new(move |request| {
             admin::call_component(handler_controller.get()?, &data, request)
         });
-        let mut services = Services::default()
+        let mut services = registries
             .with(SelfMetrics { exposition, memory_addr: flags.memory_addr.as_str().into() })
-            .with(targets.clone())
             .with(net::InternalAddress {
                 name: flags.memory_addr.clone(),
                 dial: loopback_address(address),

@@ -29,6 +29,8 @@ mod scenario;
 mod service;
 mod test;
 mod tools;
+#[cfg(feature = "usage")]
+mod usage;
 mod validate;
 
 use std::ffi::OsString;
@@ -78,6 +80,9 @@ enum Command {
     Cluster(cluster::Cluster),
     /// Show series by job, target, metric and label, and print rules that drop or aggregate them
     Cardinality(cluster::Cardinality),
+    /// Derive drop and aggregation rules from dashboards, rules and query logs
+    #[cfg(feature = "usage")]
+    Usage(usage::Usage),
     /// Run a local demo cluster with targets and a receiver, change its nodes, and verify every sample
     Demo(demo::Demo),
     /// Run a scenario on a local cluster and verify every sample, to size a cluster or measure a change
@@ -190,6 +195,8 @@ fn execute(Cli { command, warnings }: Cli) -> ExitCode {
         Command::Service(service) => service.execute(),
         Command::Cluster(cluster) => cluster.execute(),
         Command::Cardinality(cardinality) => cardinality.execute(),
+        #[cfg(feature = "usage")]
+        Command::Usage(usage) => usage.execute(),
         Command::Demo(demo) => demo.execute(),
         Command::Loadtest(loadtest) => loadtest.execute(),
         Command::Fmt(fmt) => fmt.execute(),

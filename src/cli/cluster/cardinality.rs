@@ -33,6 +33,9 @@ pub struct Cardinality {
     /// Sort by current series, or by series that appeared in the last hour
     #[arg(long, default_value = "series", value_parser = ["series", "churn"])]
     sort: String,
+    /// Count what prometheus.remote_write sends, after relabeling, aggregation and limits
+    #[arg(long)]
+    sent: bool,
     /// Maximum number of rows in each list
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u16).range(1..=1000))]
     limit: u16,
@@ -62,6 +65,9 @@ impl Cardinality {
             }
         }
         query.append_pair("without", &self.without.join(","));
+        if self.sent {
+            query.append_pair("stage", "sent");
+        }
         query.append_pair("sort", &self.sort);
         query.append_pair("limit", &self.limit.to_string());
         format!("/api/v1/cluster/cardinality?{}", query.finish())
@@ -92,7 +98,13 @@ fn render(report: &Value) -> String {
     let (series, total, nodes) = (&report["series"], &report["totalSeries"], &report["nodes"]);
     let selected = if series == total { series.to_string() } else { format!("{series} of {total}") };
     let plural = if nodes.as_u64() == Some(1) { "" } else { "s" };
-    let mut text = format!("{selected} series on {nodes} node{plural}, before relabeling and aggregation\n");
+    let stage = if report["sent"] == true { "after" } else { "before" };
+    let mut text = format!("{selected} series on {nodes} node{plural}, {stage} relabeling and aggregation\n");
+    if let Some(seconds) = report["pushesObservedSeconds"].as_u64() {
+        text.push_str(&format!(
+            "Pushed series are those of the last {seconds} s; a later request includes more\n"
+        ));
+    }
     let has_churn = !report["newSeries"].is_null();
     if has_churn {
         text.push_str(&format!("{} appeared in the last hour\n", report["newSeries"]));

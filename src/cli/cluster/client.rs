@@ -21,7 +21,7 @@ const HEADER_TIMEOUT: Duration = Duration::from_secs(5);
 const BODY_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[derive(Args, Clone)]
-pub(super) struct ClientArgs {
+pub(in crate::cli) struct ClientArgs {
     /// Any node of the cluster: HOST, HOST:PORT, or the URL of its UI
     #[arg(long, default_value = "127.0.0.1:12345", value_name = "HOST:PORT|URL", env = "COLLECTOR_SERVER")]
     pub(super) server: String,
@@ -40,7 +40,7 @@ pub(super) enum Output {
 
 impl ClientArgs {
     /// Formats a response as a table or as JSON, according to `--output`.
-    pub(super) fn format_output<T: Serialize + ?Sized>(
+    pub(in crate::cli) fn format_output<T: Serialize + ?Sized>(
         &self,
         response: &T,
         table: impl FnOnce(&T) -> String,
@@ -62,15 +62,28 @@ impl ClientArgs {
 
     /// Fetches JSON from `path`. Errors omit the given address, because a URL may contain a password.
     pub(super) async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T> {
+        self.send(http::Method::GET, path, Bytes::new(), HEADER_TIMEOUT).await
+    }
+
+    /// Like [`Self::get`], with a body and a timeout for the response headers.
+    pub(in crate::cli) async fn send<T: DeserializeOwned>(
+        &self,
+        method: http::Method,
+        path: &str,
+        body: Bytes,
+        timeout: Duration,
+    ) -> Result<T> {
         let url = format!("{}{path}", base_url(&self.server));
-        let request = http::Request::get(&url)
-            .body(Bytes::new().into())
+        let request = http::Request::builder()
+            .method(method)
+            .uri(&url)
+            .body(body.into())
             .context("--server must be HOST:PORT or a URL")?;
         let client = Client::new(&HttpClientConfig::default(), ClientOptions::default())?;
-        let response = tokio::time::timeout(HEADER_TIMEOUT, client.send(request)).await;
+        let response = tokio::time::timeout(timeout, client.send(request)).await;
         let response = response.map_err(|_| {
             anyhow!(
-                "the node did not respond within {HEADER_TIMEOUT:?}: it is unresponsive, or --server is the \
+                "the node did not respond within {timeout:?}: it is unresponsive, or --server is the \
                  wrong address"
             )
         })?;

@@ -1,7 +1,7 @@
 //! `collector cluster`: inspects a cluster through any of its nodes.
 
 mod cardinality;
-mod client;
+pub(super) mod client;
 mod delivery;
 mod explain;
 mod nodes;

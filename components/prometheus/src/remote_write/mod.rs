@@ -8,6 +8,7 @@ mod destination;
 mod ordering;
 mod post;
 mod relay;
+pub mod sent;
 mod series;
 mod tenant;
 
@@ -39,6 +40,7 @@ pub use ordering::BacklogWait;
 use ordering::{OrderingRegistration, SampleOrdering};
 use post::Poster;
 use relay::{Relay, RelayIdentity};
+use sent::{SentSeries, WriterRegistry};
 use series::ActiveSeries;
 
 /// Exports of `prometheus.remote_write`.
@@ -53,6 +55,7 @@ pub struct Exports {
 pub struct RemoteWrite {
     metrics: Metrics,
     series: Arc<ActiveSeries>,
+    sent: Arc<SentSeries>,
     /// Set only in a cluster.
     transfers: Option<Arc<Transfers<QueuedBatch>>>,
     /// Set only in a cluster.
@@ -97,7 +100,7 @@ impl Writer for RemoteWrite {
     }
 
     fn new(
-        _: &Arguments,
+        arguments: &Arguments,
         setup: &Setup,
         outputs: Arc<Outputs<Samples>>,
     ) -> Result<(Self, impl Consume<Samples> + 'static), BuildError> {
@@ -108,9 +111,16 @@ impl Writer for RemoteWrite {
         let ordering =
             cluster.as_deref().map(|cluster| SampleOrdering::new(cluster.clone(), setup.id(), wait));
         let transfers = Transfers::for_samples(setup);
+
+        let sent = Arc::new(SentSeries::default());
+        sent.configure(arguments);
+        if let Some(registry) = setup.services().get::<WriterRegistry>() {
+            registry.register(setup.id(), &sent);
+        }
+
         Ok((
-            Self { metrics, series: series.clone(), transfers, ordering },
-            RemoteWriteInput { series, outputs },
+            Self { metrics, series: series.clone(), sent: sent.clone(), transfers, ordering },
+            RemoteWriteInput { series, sent, outputs },
         ))
     }
 
@@ -170,7 +180,12 @@ impl Writer for RemoteWrite {
         Ok(StartedEndpoint { delivery: RunningEndpoint { delivery, transfer, ordering, relay }, consumer })
     }
 
+    fn update(&self, arguments: &Arguments) {
+        self.sent.configure(arguments);
+    }
+
     fn tick(&self) {
+        self.sent.sweep();
         self.series.update_gauge();
     }
 
@@ -305,6 +320,7 @@ fn config(
 /// The component's input.
 struct RemoteWriteInput {
     series: Arc<ActiveSeries>,
+    sent: Arc<SentSeries>,
     outputs: Arc<Outputs<Samples>>,
 }
 
@@ -312,6 +328,7 @@ impl Consume<Samples> for RemoteWriteInput {
     fn consume(&self, batch: Batch) {
         if !batch.is_exemplars_only() {
             self.series.record(&batch.layout);
+            self.sent.record(&batch);
         }
         self.outputs.consume(batch);
     }

@@ -158,6 +158,7 @@ pub fn routes(api: Api, prefix: &str, pprof: bool) -> Router {
         .route("/api/v1/targets", get(targets::list))
         .route("/api/v1/dropped", get(dropped::list))
         .route("/api/v1/cluster/cardinality", get(cardinality::get_report))
+        .route("/api/v1/cluster/inventory", axum::routing::post(cardinality::inventory::post_inventory))
         .route("/api/v1/cluster/moves", get(moves::list))
         .route("/api/v1/cluster/nodes", get(nodes::list))
         .route("/api/v1/cluster/explain", get(explain::explain))

@@ -1,4 +1,4 @@
-//! `/cardinality`: the scraped series of all nodes by job, target, metric and label, with a drill-down.
+//! `/cardinality`: the series of all nodes by job, target, metric and label, with a drill-down.
 
 use std::time::Duration;
 
@@ -23,6 +23,7 @@ pub(super) async fn page(api: &Api, request: &PageRequest) -> Page {
         // The parameter remains in the URL when the last filter is removed.
         without: if has_rules { parameter("without") } else { String::new() },
         sort: parameter("sort"),
+        stage: parameter("stage"),
     };
     let limit = request.get("limit").parse().unwrap_or(DEFAULT_LIMIT);
     let api = &Api { peer_timeout: api.peer_timeout.max(PEER_TIMEOUT), ..api.clone() };
@@ -71,7 +72,15 @@ fn summary(report: &Report, is_complete: bool, request: &PageRequest) -> Part {
     if !is_complete {
         title.push_str(", on the nodes that responded");
     }
-    let mut scope = format!("Scraped by {}, before relabeling and aggregation.", count(report.nodes, "node"));
+    let nodes = count(report.nodes, "node");
+    let mut scope = if report.sent {
+        format!("Sent by {nodes}, after relabeling, aggregation and limits.")
+    } else {
+        format!("Scraped by {nodes}, before relabeling and aggregation.")
+    };
+    if let Some(seconds) = report.pushes_observed_seconds {
+        scope.push_str(&format!(" Pushed series are those of the last {seconds} s."));
+    }
     if let Some(new_series) = report.new_series {
         scope.push_str(&format!(" {} appeared in the last hour.", number(new_series)));
     }
@@ -183,6 +192,8 @@ fn form(request: &PageRequest) -> Form {
     };
     let orders = [("", "most series"), ("churn", "most new series")];
     let orders = orders.map(|(value, label)| (value.to_owned(), label.to_owned()));
+    let stages =
+        [("", "scraped"), ("sent", "sent")].map(|(value, label)| (value.to_owned(), label.to_owned()));
     // With a label filter, the default is that label.
     let default_without =
         if request.get("label").is_empty() { "instance, pod" } else { "the selected label" };
@@ -195,6 +206,7 @@ fn form(request: &PageRequest) -> Form {
             field("label", "", Control::Hidden),
             field("metric", "Metric name", Control::Search("")),
             field("without", "Aggregate without", Control::Search(default_without)),
+            field("stage", "Series", Control::Select(stages.into())),
             field("sort", "Sort by", Control::Select(orders.into())),
             field("limit", "Rows", Control::Number),
         ],

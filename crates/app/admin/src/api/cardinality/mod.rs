@@ -1,6 +1,7 @@
-//! `/api/v1/cluster/cardinality`: the scraped series of all nodes by job, target, metric and label, and the
+//! `/api/v1/cluster/cardinality`: the series of all nodes by job, target, metric and label, and the
 //! rules that reduce them (`docs/development/adr/0043-cardinality-is-counted-on-demand.md`).
 
+pub(crate) mod inventory;
 mod report;
 mod rules;
 mod scan;
@@ -21,6 +22,7 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use cluster::Cluster;
 use parking_lot::Mutex;
+use prometheus_components::remote_write::sent::WriterRegistry;
 use scrape::TargetRegistry;
 use serde::Deserialize;
 use serde_json::json;
@@ -35,6 +37,8 @@ use summary::{MAX_ROWS, Summary};
 
 /// The kind of the peer request.
 const REQUEST_KIND: &str = "cardinality";
+/// The same for sent series. 1.0.0 would ignore the stage, and count other series.
+const SENT_REQUEST_KIND: &str = "cardinality.sent";
 /// The default length of each list.
 pub(crate) const DEFAULT_LIMIT: usize = 20;
 /// The approximate memory of a large peer response.
@@ -49,7 +53,11 @@ const QUEUE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Runs this node's cardinality scans one at a time, and caches their results. Clones share the cache.
 #[derive(Clone, Default)]
-pub struct Cardinality(Arc<Mutex<VecDeque<Cached>>>);
+pub struct Cardinality {
+    /// The components whose input counts as sent.
+    pub writers: WriterRegistry,
+    cache: Arc<Mutex<VecDeque<Cached>>>,
+}
 
 struct Cached {
     selection: Selection,
@@ -60,7 +68,7 @@ struct Cached {
 impl Cardinality {
     /// Returns this node's counts. It blocks, so it must not run on an asynchronous worker.
     fn local(&self, targets: &TargetRegistry, selection: &Selection) -> Result<Summary, String> {
-        let Some(mut cache) = self.0.try_lock_for(QUEUE_TIMEOUT) else {
+        let Some(mut cache) = self.cache.try_lock_for(QUEUE_TIMEOUT) else {
             return Err("the node is busy with other cardinality requests; retry later".to_owned());
         };
         let start = Instant::now();
@@ -68,8 +76,15 @@ impl Cardinality {
         if let Some(cached) = cache.iter().find(|cached| cached.selection == *selection) {
             return Ok(cached.summary.clone());
         }
-        let summary = scan::scan(&targets.pools(), selection, memory::budget())
-            .map_err(|error| format!("{error}; select a job or a metric to count fewer series"))?;
+
+        let result = if selection.is_sent() {
+            let snapshots: Vec<_> = self.writers.writers().values().map(|writer| writer.snapshot()).collect();
+            scan::scan_sent(&snapshots, selection, memory::budget())
+        } else {
+            scan::scan(&targets.pools(), selection, memory::budget())
+        };
+        let summary =
+            result.map_err(|error| format!("{error}; select a job or a metric to count fewer series"))?;
         let expires = Instant::now() + (start.elapsed() * CACHE_TIME_FACTOR).min(MAX_CACHE_TIME);
         cache.truncate(MAX_CACHED - 1);
         cache.push_front(Cached { selection: selection.clone(), summary: summary.clone(), expires });
@@ -81,7 +96,7 @@ impl Cardinality {
 pub(crate) fn register_peer_handlers(api: &Api, cluster: &Cluster) {
     let (cardinality, targets) = (api.cardinality.clone(), api.targets.clone());
     let data = api.data_runtime.clone();
-    cluster.on_request(REQUEST_KIND, move |request: Bytes| {
+    let handler = move |request: Bytes| {
         let (cardinality, targets, data) = (cardinality.clone(), targets.clone(), data.clone());
         async move {
             let respond = move || -> Result<Bytes, String> {
@@ -92,7 +107,11 @@ pub(crate) fn register_peer_handlers(api: &Api, cluster: &Cluster) {
             };
             data.spawn_blocking(respond).await.map_err(|error| error.to_string())?
         }
-    });
+    };
+
+    cluster.on_request(REQUEST_KIND, handler.clone());
+    cluster.on_request(SENT_REQUEST_KIND, handler);
+    inventory::register_peer_handler(api, cluster);
 }
 
 /// The reason why there is no report.
@@ -113,6 +132,42 @@ pub(crate) async fn cluster_wide(
     if !(1..=MAX_ROWS).contains(&limit) {
         return Err(Error::Invalid(format!("limit must be between 1 and {MAX_ROWS}")));
     }
+    let report_of = |count: Count, selection: &Selection| {
+        let context = Context { limit, nodes: count.nodes, is_clustered: api.cluster.is_some() };
+        (Report::new(count.summary, selection, &context), count.warnings)
+    };
+
+    // Both counts run at once, so that a silent peer delays the response only once.
+    let as_sent = selection.as_sent();
+    let count_savings = async {
+        if selection.has_rules() && !selection.is_sent() { count(api, &as_sent).await.ok() } else { None }
+    };
+    let (selected, sent) = tokio::join!(count(api, selection), count_savings);
+    let (mut report, warnings) = report_of(selected?, selection);
+
+    let is_gateway = selection.stage.is_empty() && report.total_series == 0 && warnings.is_empty();
+    if is_gateway
+        && let Ok(sent) = count(api, &as_sent).await
+        && sent.summary.pushes_observed.is_some()
+    {
+        return Ok(report_of(sent, &as_sent));
+    }
+
+    if let Some(sent) = sent.filter(|sent| sent.summary.has_writers && sent.nodes == report.nodes) {
+        report.limit_savings_to(report_of(sent, &as_sent).0);
+    }
+    Ok((report, warnings))
+}
+
+/// The merged counts of the nodes that responded, and a warning for each other one.
+struct Count {
+    summary: Summary,
+    nodes: usize,
+    warnings: Vec<String>,
+}
+
+async fn count(api: &Api, selection: &Selection) -> Result<Count, Error> {
+    let kind = if selection.is_sent() { SENT_REQUEST_KIND } else { REQUEST_KIND };
     let peers = api.cluster.as_ref().map_or(0, |cluster| cluster.peers().len().saturating_sub(1));
     let _reservation = response_memory::reserve(memory::budget(), peers * PEER_RESPONSE_BYTES)
         .map_err(|error| Error::Unavailable(error.to_string()))?;
@@ -121,14 +176,14 @@ pub(crate) async fn cluster_wide(
     let (cardinality, targets, own) = (api.cardinality.clone(), api.targets.clone(), selection.clone());
     let local = api.data_runtime.spawn_blocking(move || cardinality.local(&targets, &own));
     let (responses, warnings) =
-        peer_query::query_others::<Summary>(api, REQUEST_KIND, body.into(), "its series").await;
+        peer_query::query_others::<Summary>(api, kind, body.into(), "its series").await;
     let local = local.await.map_err(|error| Error::Unavailable(error.to_string()))?;
     let mut summary = local.map_err(Error::Unavailable)?;
-    let context = Context { limit, nodes: responses.len() + 1, is_clustered: api.cluster.is_some() };
+    let nodes = responses.len() + 1;
     for (_, response) in responses {
         summary.merge(response);
     }
-    Ok((Report::new(summary, selection, &context), warnings))
+    Ok(Count { summary, nodes, warnings })
 }
 
 /// The query parameters that are not part of the selection.

@@ -12,6 +12,10 @@ use super::summary::{LabelSummary, Row, Summary};
 pub(crate) struct Report {
     /// The number of nodes whose series are counted.
     pub nodes: usize,
+    /// Whether the series are those that are sent, instead of those that are scraped.
+    pub sent: bool,
+    /// For how many seconds pushed series have been recorded, if any are counted.
+    pub pushes_observed_seconds: Option<u64>,
     /// All series, selected or not.
     pub total_series: u64,
     /// The selected series.
@@ -71,6 +75,19 @@ pub(super) struct Context {
 }
 
 impl Report {
+    /// Replaces the savings with those among the `sent` series. Series that are already dropped save nothing.
+    pub(super) fn limit_savings_to(&mut self, sent: Self) {
+        for (saving, actual) in [(&mut self.drop, sent.drop), (&mut self.aggregate, sent.aggregate)] {
+            let nothing = saving.take().map(|saving| Saving {
+                saved_series: 0,
+                remaining_series: 0,
+                estimated: false,
+                ..saving
+            });
+            *saving = actual.or(nothing);
+        }
+    }
+
     pub(super) fn new(mut summary: Summary, selection: &Selection, context: &Context) -> Self {
         summary.sort(selection);
         let mut labels: Vec<LabelRow> = summary.labels.iter().map(label_row).collect();
@@ -101,9 +118,11 @@ impl Report {
         let first = |rows: &[Row]| rows.iter().take(context.limit).cloned().collect::<Vec<Row>>();
         Self {
             nodes: context.nodes,
+            sent: selection.is_sent(),
+            pushes_observed_seconds: summary.pushes_observed,
             total_series: summary.total_series,
             series: summary.series,
-            new_series: selection.label.is_empty().then_some(summary.new_series),
+            new_series: (selection.label.is_empty() && !selection.is_sent()).then_some(summary.new_series),
             jobs: first(&summary.jobs),
             targets: first(&summary.targets),
             metrics: first(&summary.metrics),

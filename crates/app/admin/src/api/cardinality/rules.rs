@@ -51,8 +51,10 @@ pub(super) fn aggregate_rule(selection: &Selection, summary: &Summary, is_cluste
         matchers.push(format!("{QUANTILE}=\"\""));
     }
     let matchers = matchers.join(", ");
-    // Counters and gauges need different outputs, so a selection of several metrics needs two rules.
-    let rules = if selection.metric.is_empty() {
+    // Counters and gauges need different outputs, so several metrics without metadata need two rules.
+    let rules = if selection.metric.is_empty() && summary.typed_series > summary.series / 2 {
+        vec![(format!("{{{matchers}}}"), "auto")]
+    } else if selection.metric.is_empty() {
         let counters = quoted(&format!(".+({})", COUNTER_SUFFIXES.join("|")));
         vec![
             (format!("{{{METRIC_NAME}=~{counters}, {matchers}}}"), "total"),
@@ -67,6 +69,7 @@ pub(super) fn aggregate_rule(selection: &Selection, summary: &Summary, is_cluste
     let minutes = summary.interval_ms.div_ceil(60_000).max(1);
     let without = list(&selection.removed_labels());
     let mut text = format!("{RENAME_HINT}prometheus.aggregate \"default\" {{\n{FORWARD_TO}");
+    text.push_str("\ttimestamps = \"output\"\n");
     for (selector, output) in rules {
         let needs_escapes = selector.contains(|c: char| c == '`' || c.is_control());
         let selector = if needs_escapes { quoted(&selector) } else { format!("`{selector}`") };

@@ -3,10 +3,11 @@
 //! Each string of a chunk is hashed once, and the work per series uses only integers. The hash of a series is
 //! the sum of its labels' hashes, so a subtraction gives its identity without a label.
 
-use hashbrown::HashMap;
+use hashbrown::{HashMap, HashSet};
 use memory::{Budget, Exhausted, Reservation};
 use model::labels::METRIC_NAME;
-use model::{Chunk, MetricType, SeriesRef};
+use model::{Chunk, MetricType, RowSet, SeriesRef};
+use prometheus_components::remote_write::sent::SentSnapshot;
 use scrape::{Inventory, PoolTargets, Target, redact_label};
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -40,6 +41,52 @@ pub(super) fn scan(
             if let Some(inventory) = status.inventory.as_deref().filter(|_| status.owned) {
                 scan.add_target(target, inventory)?;
             }
+        }
+    }
+    Ok(scan.finish())
+}
+
+/// Counts the selected series that any `prometheus.remote_write` of this node sends.
+pub(super) fn scan_sent(
+    writers: &[SentSnapshot],
+    selection: &Selection,
+    budget: &'static Budget,
+) -> Result<Summary, Exhausted> {
+    let mut scan = Scan::new(selection, budget);
+    scan.summary.has_writers = !writers.is_empty();
+    scan.summary.pushes_observed =
+        writers.iter().filter_map(|writer| Some(writer.pushes_observed?.as_secs())).min();
+
+    // A chunk that several components receive counts once.
+    let chunk_ids = |writer: &SentSnapshot| -> HashSet<u64> {
+        writer.layouts.iter().flat_map(|sent| sent.layout.chunks()).map(|chunk| chunk.id()).collect()
+    };
+    let mut uncounted: Vec<_> = writers.iter().map(|writer| (&writer.endpoints, chunk_ids(writer))).collect();
+
+    for sent in writers.iter().flat_map(|writer| &writer.layouts) {
+        let before = scan.summary.series;
+        for chunk in sent.layout.chunks() {
+            let endpoints: Vec<_> = uncounted
+                .iter_mut()
+                .filter_map(|(endpoints, ids)| ids.remove(&chunk.id()).then_some(*endpoints))
+                .collect();
+            if endpoints.iter().any(|endpoints| !endpoints.has_rules()) {
+                scan.add_charged(chunk)?;
+                continue;
+            }
+
+            let is_kept = |row: &usize| {
+                endpoints.iter().any(|endpoints| endpoints.relabel(chunk.series(*row)).next().is_some())
+            };
+            let mut kept = RowSet::default();
+            (0..chunk.len()).filter(is_kept).for_each(|row| kept.insert(row));
+            if !kept.is_empty() {
+                scan.add_charged(&chunk.select(kept))?;
+            }
+        }
+
+        if let Some(slot) = sent.slot.filter(|_| scan.summary.series > before) {
+            scan.summary.interval_ms = scan.summary.interval_ms.max(slot.interval.unsigned_abs());
         }
     }
     Ok(scan.finish())
@@ -156,15 +203,21 @@ impl<'a> Scan<'a> {
         let before = self.summary.series;
         self.add_churn(target, inventory);
         for chunk in inventory.layouts().flat_map(|layout| layout.chunks()) {
-            self.add_chunk(chunk);
-            let tables = self.jobs.bytes + self.targets.bytes + self.metrics.bytes + self.values.bytes;
-            let labels = self.summary.labels.len() * (2 * SKETCH_BYTES + ROW_BYTES);
-            self.reservation.resize((tables + labels).saturating_sub(FREE_BYTES))?;
+            self.add_charged(chunk)?;
         }
         if self.summary.series > before {
             self.summary.interval_ms = self.summary.interval_ms.max(target.interval_ms());
         }
         Ok(())
+    }
+
+    /// Counts a chunk, and reserves the memory that the tables have afterwards.
+    fn add_charged(&mut self, chunk: &Chunk) -> Result<(), Exhausted> {
+        self.add_chunk(chunk);
+
+        let tables = self.jobs.bytes + self.targets.bytes + self.metrics.bytes + self.values.bytes;
+        let labels = self.summary.labels.len() * (2 * SKETCH_BYTES + ROW_BYTES);
+        self.reservation.resize((tables + labels).saturating_sub(FREE_BYTES))
     }
 
     /// Churn is recorded by target and metric, so it is unknown for a selection by label.
@@ -234,7 +287,7 @@ impl<'a> Scan<'a> {
                 }
                 if selected > 0 {
                     self.count(job, instance, metric, (selected, 0));
-                    self.record_type(chunk.series(row));
+                    self.record_type(chunk.series(row), selected);
                 }
             }
             row = end;
@@ -249,7 +302,10 @@ impl<'a> Scan<'a> {
         }
     }
 
-    fn record_type(&mut self, series: SeriesRef<'_>) {
+    fn record_type(&mut self, series: SeriesRef<'_>, count: u64) {
+        if series.metadata().is_some_and(|metadata| metadata.kind != MetricType::Unknown) {
+            self.summary.typed_series += count;
+        }
         if self.summary.is_counter.is_none() && !self.selection.metric.is_empty() {
             self.summary.is_counter = series.metadata().and_then(|metadata| match metadata.kind {
                 MetricType::Counter | MetricType::Histogram | MetricType::Summary => Some(true),

@@ -6,6 +6,8 @@ use serde::{Deserialize, Serialize};
 const REPLICA_LABELS: [&str; 2] = ["instance", "pod"];
 /// The label of a summary's quantiles, which cannot be added up.
 pub(super) const QUANTILE: &str = "quantile";
+/// The stage after relabeling, aggregation and limits.
+const SENT: &str = "sent";
 
 /// The parameters of a request. Empty fields select everything.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Serialize)]
@@ -23,12 +25,17 @@ pub(crate) struct Selection {
     pub without: String,
     /// `series` (the default) or `churn`.
     pub sort: String,
+    /// `scraped` or `sent`. The default is `scraped`, unless nothing is scraped.
+    pub stage: String,
 }
 
 impl Selection {
     pub(super) fn validate(&self) -> Result<(), String> {
         if !["", "series", "churn"].contains(&self.sort.as_str()) {
             return Err(format!("unknown sort {:?}; use \"series\" or \"churn\"", self.sort));
+        }
+        if !["", "scraped", SENT].contains(&self.stage.as_str()) {
+            return Err(format!("unknown stage {:?}; use \"scraped\" or \"sent\"", self.stage));
         }
         if !self.without.is_empty() && !self.has_rules() {
             return Err("without needs a metric or a label that selects the series to aggregate".to_owned());
@@ -39,6 +46,15 @@ impl Selection {
     /// Whether the response includes savings and rules.
     pub(super) fn has_rules(&self) -> bool {
         !self.metric.is_empty() || !self.label.is_empty()
+    }
+
+    pub(super) fn is_sent(&self) -> bool {
+        self.stage == SENT
+    }
+
+    /// Returns the same selection among the series that are sent.
+    pub(super) fn as_sent(&self) -> Self {
+        Self { stage: SENT.to_owned(), ..self.clone() }
     }
 
     pub(super) fn sorts_by_churn(&self) -> bool {

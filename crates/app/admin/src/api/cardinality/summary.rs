@@ -58,6 +58,12 @@ pub(super) struct Summary {
     pub has_quantiles: bool,
     /// Whether the selected metric is a counter, if its metadata is known.
     pub is_counter: Option<bool>,
+    /// The selected series whose metadata has a type.
+    pub typed_series: u64,
+    /// Whether a `prometheus.remote_write` was examined.
+    pub has_writers: bool,
+    /// For how many seconds pushed series have been recorded, if there are any.
+    pub pushes_observed: Option<u64>,
     /// The longest scrape interval of the selected series.
     pub interval_ms: u64,
     /// Whether rows were omitted.
@@ -108,6 +114,9 @@ impl Summary {
             }
         }
         self.remaining.merge(&other.remaining);
+        self.typed_series = self.typed_series.saturating_add(other.typed_series);
+        self.has_writers |= other.has_writers;
+        self.pushes_observed = self.pushes_observed.into_iter().chain(other.pushes_observed).min();
         self.has_quantiles |= other.has_quantiles;
         self.is_counter = self.is_counter.or(other.is_counter);
         self.interval_ms = self.interval_ms.max(other.interval_ms);

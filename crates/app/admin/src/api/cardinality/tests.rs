@@ -109,6 +109,7 @@ fn metric_gets_savings_and_rules() {
     assert_eq!((dropped.saved_series, aggregated.saved_series, aggregated.remaining_series), (12, 6, 6));
     let expected = r#"prometheus.aggregate "default" {
 	forward_to = [prometheus.remote_write.default.receiver]
+	timestamps = "output"
 
 	rule {
 		match    = `{__name__="requests_total"}`

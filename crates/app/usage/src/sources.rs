@@ -1,0 +1,361 @@
+//! Finds the queries in dashboards and rules, at any depth, so that every kind of wrapper works.
+
+use std::collections::{BTreeMap, HashSet};
+use std::sync::{Arc, LazyLock};
+use std::time::Duration;
+
+use regex::Regex;
+use serde_json::Value;
+
+use crate::query::{Consumer, Query};
+use crate::variables::{self, Variables, pattern};
+
+/// Parts of the types of data sources that have no PromQL. An unknown type may have it.
+const OTHER_LANGUAGES: [&str; 14] = [
+    "loki",
+    "logs",
+    "tempo",
+    "jaeger",
+    "zipkin",
+    "pyroscope",
+    "search",
+    "influx",
+    "graphite",
+    "sql",
+    "postgres",
+    "clickhouse",
+    "cloudwatch",
+    "testdata",
+];
+
+/// The variable query `label_values([selector,] label)`.
+static LABEL_VALUES: LazyLock<Regex> = LazyLock::new(|| pattern(r"(?s)^(?:(.*),)?\s*([^,]+?)\s*$"));
+/// An action of a rule's template.
+static TEMPLATE_ACTION: LazyLock<Regex> = LazyLock::new(|| pattern(r"(?s)\{\{.*?\}\}"));
+
+/// The queries that have been read.
+#[derive(Default)]
+pub struct Sources {
+    pub(crate) queries: Vec<Query>,
+    /// The users of each library panel, by its UID.
+    used_library_panels: BTreeMap<String, Vec<Context>>,
+    /// The models of the library panels.
+    library_panels: BTreeMap<String, Value>,
+    /// The times of the first and the last logged query.
+    pub(crate) logged: Option<[jiff::Timestamp; 2]>,
+    pub(crate) logged_queries: HashSet<(String, Consumer)>,
+}
+
+/// What an object inherits from those around it.
+#[derive(Clone, Default)]
+struct Context {
+    /// Everything but the text.
+    query: Query,
+    /// The types of the data sources that variables and inputs stand for.
+    data_sources: Arc<BTreeMap<String, String>>,
+    has_other_language: bool,
+}
+
+impl Sources {
+    /// Returns the number of queries, including repeated ones.
+    #[must_use]
+    pub fn count(&self) -> usize {
+        self.queries.len()
+    }
+
+    /// Adds the dashboards and rules in a JSON or YAML text.
+    ///
+    /// # Errors
+    /// Fails if the text, or a file inside it, is malformed.
+    pub fn add_document(&mut self, origin: &str, text: &str) -> Result<(), String> {
+        let text = text.trim_start_matches('\u{feff}');
+        let documents: Result<Vec<Value>, String> = match serde_json::from_str(text) {
+            Ok(document) => Ok(vec![document]),
+            Err(error) if origin.ends_with(".json") => Err(error.to_string()),
+            Err(_) => {
+                serde_saphyr::from_str_multiple(text).map_err(|error| error.without_snippet().to_string())
+            }
+        };
+
+        let documents = documents.map_err(|error| format!("{origin}: {error}; fix or remove it"))?;
+        documents.iter().try_for_each(|document| self.add_value(origin, document))
+    }
+
+    /// Like [`Sources::add_document`], for a parsed one.
+    ///
+    /// # Errors
+    /// Fails if a file inside it is malformed.
+    pub fn add_value(&mut self, origin: &str, document: &Value) -> Result<(), String> {
+        if document.is_string() {
+            return Err(format!("{origin}: it is neither a dashboard nor a rule file; fix or remove it"));
+        }
+
+        let query = Query { origin: origin.to_owned(), ..Query::default() };
+        self.visit(document, &Context { query, ..Context::default() })?;
+        self.resolve_library_panels()
+    }
+
+    /// Adds one query for each line that is not empty or a comment.
+    pub fn add_lines(&mut self, origin: &str, text: &str) {
+        for (number, line) in (1..).zip(text.lines().map(str::trim)) {
+            if !line.is_empty() && !line.starts_with('#') {
+                self.queries.push(Query {
+                    text: line.to_owned(),
+                    origin: format!("{origin}:{number}"),
+                    ..Query::default()
+                });
+            }
+        }
+    }
+
+    /// Reads library panels with the variables of each dashboard that uses them.
+    fn resolve_library_panels(&mut self) -> Result<(), String> {
+        let resolved: Vec<_> =
+            self.used_library_panels.extract_if(.., |uid, _| self.library_panels.contains_key(uid)).collect();
+
+        for (uid, users) in resolved {
+            let model = self.library_panels[&uid].clone();
+            users.iter().try_for_each(|context| self.visit(&model, context))?;
+            // A model can refer to itself.
+            self.used_library_panels.remove(&uid);
+        }
+        Ok(())
+    }
+
+    pub(crate) fn missing_library_panels(&self, ignored: &HashSet<String>) -> Vec<String> {
+        let missing = self.used_library_panels.iter().filter(|(uid, _)| !ignored.contains(*uid));
+        let describe = |(uid, users): (&String, &Vec<Context>)| {
+            let origin = users[0].query.origin.escape_debug();
+            format!(
+                "{origin}: the library panel {uid:?} was not read; use --grafana, or pass --ignore {uid:?}"
+            )
+        };
+        missing.map(describe).collect()
+    }
+
+    fn visit(&mut self, value: &Value, outer: &Context) -> Result<(), String> {
+        let Value::Object(fields) = value else {
+            return items(value).iter().try_for_each(|item| self.visit(item, outer));
+        };
+        if let Some(uid) =
+            value["uid"].as_str().filter(|_| value["model"].is_object() && value["name"].is_string())
+        {
+            self.library_panels.insert(uid.to_owned(), value["model"].clone());
+            return Ok(());
+        }
+
+        let context = outer.within(value);
+        if let Some(uid) = value["libraryPanel"]["uid"].as_str() {
+            self.used_library_panels.entry(uid.to_owned()).or_default().push(context.clone());
+        }
+
+        for text in queries_of(value)
+            .into_iter()
+            .filter(|text| !context.has_other_language && !text.trim().is_empty())
+        {
+            self.queries.push(Query { text, ..context.query.clone() });
+        }
+        self.visit_embedded(value, &context.query.origin)?;
+        fields.values().try_for_each(|field| self.visit(field, &context))
+    }
+
+    /// Reads the files inside a Kubernetes object.
+    fn visit_embedded(&mut self, object: &Value, origin: &str) -> Result<(), String> {
+        let unreadable = || {
+            format!(
+                "{origin}: the content of {} is not included as text; export it",
+                object["metadata"]["name"]
+            )
+        };
+
+        match object["kind"].as_str() {
+            Some("GrafanaDashboard") => {
+                self.add_document(origin, object["spec"]["json"].as_str().ok_or_else(unreadable)?)
+            }
+            _ if object["binaryData"].as_object().is_some_and(|files| !files.is_empty()) => Err(unreadable()),
+            // The items of a list can omit their kind.
+            Some("ConfigMap") | None if object["metadata"].is_object() => {
+                for (name, text) in object["data"].as_object().into_iter().flatten() {
+                    if let Some(text) =
+                        text.as_str().filter(|text| name.ends_with(".json") || text.contains("expr"))
+                    {
+                        self.add_document(&format!("{origin} > {name}"), text)?;
+                    }
+                }
+                Ok(())
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+impl Context {
+    /// Returns the context of an object's own queries and of its fields.
+    fn within(&self, object: &Value) -> Self {
+        let mut context = self.clone();
+        if let Some(name) =
+            ["title", "alert", "record", "name"].into_iter().find_map(|key| object[key].as_str())
+        {
+            context.query.origin = format!("{} > {name}", self.query.origin);
+        }
+
+        let has_any = |keys: &[&str]| keys.iter().any(|key| !object[key].is_null());
+        if object["templating"].is_object() || object["variables"].is_array() {
+            context.read_variables(object);
+        } else if has_any(&["panels", "targets", "condition", "refId"]) {
+            context.query.variables.get_or_insert_default();
+        }
+
+        let is_rule = has_any(&["alert", "record", "condition"])
+            && !matches!(self.query.consumer, Consumer::Rule { .. });
+        if object["rules"].is_array() || is_rule {
+            let offset =
+                object["query_offset"].as_str().and_then(model::duration::parse).unwrap_or(Duration::ZERO);
+            context.query.consumer = Consumer::Rule { offset };
+        } else if object["exemplar"] == true {
+            context.query.consumer = Consumer::Explorer;
+        }
+
+        let source = &object["datasource"];
+        if !source.is_null() {
+            let by_variable = || {
+                context.data_sources.get(variables::first_name(source.as_str().or(source["uid"].as_str())?)?)
+            };
+            let kind =
+                by_variable().map(String::as_str).or(source["type"].as_str()).or(object["group"].as_str());
+            let is_other = kind.is_some_and(|kind| OTHER_LANGUAGES.iter().any(|part| kind.contains(part)));
+            context.has_other_language = is_other;
+        }
+        context
+    }
+
+    fn read_variables(&mut self, dashboard: &Value) {
+        let mut known = Variables::default();
+        let mut data_sources = BTreeMap::new();
+
+        let lists = [&dashboard["__inputs"], &dashboard["templating"]["list"], &dashboard["variables"]];
+        for variable in lists.into_iter().flat_map(items) {
+            // Schema version 2 has kinds such as `CustomVariable`, with the fields in `spec`.
+            let kind =
+                variable["type"].as_str().or(variable["kind"].as_str()).unwrap_or_default().to_lowercase();
+            let variable = variable.get("spec").unwrap_or(variable);
+            let name = variable["name"].as_str().unwrap_or_default().to_owned();
+            let definition =
+                ["query", "pluginId", "value"].into_iter().find_map(|key| variable[key].as_str());
+
+            let options = match (kind.trim_end_matches("variable"), definition) {
+                ("constant", Some(value)) => vec![value.to_owned()],
+                ("textbox" | "text", Some(number)) if number.parse::<f64>().is_ok() => {
+                    vec![number.to_owned()]
+                }
+                ("custom" | "interval", Some(list)) => options(list, variable),
+                ("datasource", Some(kind)) => {
+                    data_sources.insert(name, kind.to_owned());
+                    continue;
+                }
+                ("adhoc" | "groupby", _) => {
+                    self.query.consumer = Consumer::Explorer;
+                    continue;
+                }
+                _ => continue,
+            };
+            known.0.insert(name, options);
+        }
+
+        self.query.variables = Some(Arc::new(known));
+        self.data_sources = Arc::new(data_sources);
+    }
+}
+
+fn items(value: &Value) -> &[Value] {
+    value.as_array().map_or(&[], Vec::as_slice)
+}
+
+/// Returns the values of a custom variable, whose `list` has entries such as `value` and `text : value`.
+fn options(list: &str, variable: &Value) -> Vec<String> {
+    let escaped = list.replace("\\,", "\0");
+    let listed = escaped
+        .split(',')
+        .filter_map(|entry| entry.rsplit(" : ").next())
+        .map(|value| value.trim().replace('\0', ","));
+
+    let stored =
+        items(&variable["options"]).iter().map(|option| &option["value"]).chain([&variable["allValue"]]);
+    let stored =
+        stored.filter_map(Value::as_str).filter(|value| !value.is_empty() && !value.starts_with("$__"));
+
+    let mut options: Vec<String> = listed.chain(stored.map(str::to_owned)).collect();
+    options.sort_unstable();
+    options.dedup();
+    options
+}
+
+/// Returns the queries that an object has by itself.
+fn queries_of(object: &Value) -> Vec<String> {
+    let mut queries = Vec::from_iter(object["expr"].as_str().map(str::to_owned));
+    let query = &object["query"];
+
+    match object["type"].as_str().or(object["kind"].as_str()) {
+        Some("alerting" | "recording") => queries.extend(query.as_str().map(str::to_owned)),
+        Some("query") => queries.extend(
+            query.as_str().or(query["query"].as_str()).or(object["definition"].as_str()).map(variable_query),
+        ),
+        Some("QueryVariable") => {
+            let query = &object["spec"]["query"]["spec"];
+            queries.extend(
+                query["query"].as_str().or(query["__legacyStringValue"].as_str()).map(variable_query),
+            );
+        }
+        _ => {}
+    }
+
+    if !queries.is_empty() {
+        let templates =
+            ["annotations", "labels"].into_iter().filter_map(|key| object[key].as_object()).flatten();
+        queries.extend(templates.filter_map(|(_, template)| template.as_str()).flat_map(template_queries));
+    }
+    queries
+}
+
+/// Returns PromQL that needs the same series as the query of a variable.
+fn variable_query(query: &str) -> String {
+    const EVERYTHING: &str = r#"{__name__!=""}"#;
+    let call = query.trim().strip_suffix(')').and_then(|call| call.split_once('('));
+
+    match call.map(|(function, arguments)| (function.trim(), arguments.trim())) {
+        Some(("label_names", "")) => EVERYTHING.to_owned(),
+        Some(("query_result" | "label_names", inner)) => inner.to_owned(),
+        Some(("metrics", part)) => format!("group({{__name__=~`.*(?:{part}).*`, __name__!=\"\"}})"),
+        Some(("label_values", arguments)) => {
+            LABEL_VALUES.captures(arguments).map_or_else(String::new, |parts| {
+                format!(
+                    "group by ({}) ({})",
+                    &parts[2],
+                    parts.get(1).map_or(EVERYTHING, |selector| selector.as_str())
+                )
+            })
+        }
+        _ => query.to_owned(),
+    }
+}
+
+/// Returns the strings in the actions of a template that calls `query`, with variables for their verbs.
+fn template_queries(template: &str) -> Vec<String> {
+    let actions: Vec<&str> = TEMPLATE_ACTION.find_iter(template).map(|action| action.as_str()).collect();
+    let calls_query = |action: &&str| {
+        action.split(|char: char| char.is_whitespace() || "({|}".contains(char)).any(|word| word == "query")
+    };
+    if !actions.iter().any(calls_query) {
+        return Vec::new();
+    }
+
+    let strings = actions.iter().flat_map(|action| variables::OPAQUE.find_iter(action));
+    let unquoted = strings
+        .filter_map(|string| string.as_str().get(1..string.len() - 1))
+        .filter(|text| !text.starts_with('%'));
+    unquoted
+        .map(|text| {
+            variables::as_wildcards(&text.replace("\\\"", "\"").replace("%s", "${s}").replace("%v", "${v}"))
+        })
+        .collect()
+}

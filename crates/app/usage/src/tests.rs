@@ -1,0 +1,231 @@
+//! Tests from documents to rules, on a fixed inventory. `tests/scenarios/promql` verifies the results.
+
+use metric_inventory::{Metric, Names, Trait};
+use serde_json::{Value, json};
+
+use super::*;
+
+const METRICS: [&str; 3] = ["app_total", "db_total", "http.size"];
+
+fn inventory() -> Inventory {
+    let mut metric = Metric {
+        series: 1000,
+        kept_series: 900,
+        remaining_series: 10,
+        intervals: [15_000].into(),
+        ..Metric::default()
+    };
+    metric.labels.extend(["__name__", "job", "instance"].map(|label| (label.to_owned(), Names::new())));
+    metric.labels.insert("mode".to_owned(), ["idle", "a|b"].map(str::to_owned).into());
+
+    let metrics = METRICS.into_iter().chain(["up"]).map(|name| (name.to_owned(), metric.clone())).collect();
+    Inventory { component: "prometheus.remote_write.default".to_owned(), metrics, ..Inventory::default() }
+}
+
+fn dashboard(query: &str) -> Value {
+    json!({
+        "title": "Shop",
+        "templating": {"list": [{"type": "custom", "name": "prefix", "query": "Application : app, other"}]},
+        "panels": [{"panels": [{"title": "Orders", "targets": [{"expr": query}]}]}],
+    })
+}
+
+fn read(document: impl ToString, ignore: &[String]) -> Result<Usage, String> {
+    let mut sources = Sources::default();
+    sources.add_document("file", &document.to_string())?;
+    Usage::new(sources, &[], ignore)
+}
+
+/// Also checks that the printed rules pass their own check.
+fn plan_for(usage: &Usage, inventory: &Inventory) -> Plan {
+    let mut plan = Plan::new(usage, inventory);
+    plan.aggregate(usage, inventory);
+    plan.measure(inventory);
+
+    assert_eq!(check(usage, "usage.alloy", &plan.render()), Ok([].into()));
+    plan
+}
+
+fn plan(document: impl ToString) -> Plan {
+    plan_for(&read(document, &[]).unwrap(), &inventory())
+}
+
+fn kept(plan: &Plan) -> String {
+    assert!(!plan.dropped_metrics.contains_key("up"));
+    METRICS.into_iter().filter(|name| !plan.dropped_metrics.contains_key(*name)).collect::<Vec<_>>().join(" ")
+}
+
+fn aggregation(plan: &Plan) -> Option<String> {
+    let aggregation = plan.reduced_metrics.get("app_total")?.aggregation.clone()?;
+    Some(format!("{} without {}", aggregation.output.name(), Vec::from_iter(aggregation.without).join(" ")))
+}
+
+#[test]
+fn queries_keep_every_metric_that_they_might_use() {
+    let all = METRICS.join(" ");
+    for (query, expected, is_parsed) in [
+        (
+            "topk($n, rate(app_total{pod=~\"$pod\"}[[[window]]] offset $shift)) / $__range_s",
+            "app_total",
+            true,
+        ),
+        ("max_over_time(app_total[${__range_s}s:$__interval]) # db_total's", "app_total", true),
+        ("topk(scalar(db_total), app_total)", "app_total db_total", true),
+        ("${prefix}_total", "app_total", true),
+        ("{__name__=~\"${unknown}_total\"}", "app_total db_total", true),
+        ("{\"http.size\"}", "http.size", true),
+        ("{job=\"a\"}", &all, true),
+        ("${unknown}_total", "app_total db_total", false),
+        ("$function by ($label) (app_total{$filters})", "app_total", false),
+        ("rollup(http.size) default {__name__=~\"d.+\"}", "db_total http.size", false),
+        ("app_total or {$filters}", &all, false),
+        (&format!("{}app_total", "-".repeat(100_000)), "app_total", false),
+    ] {
+        let usage = read(dashboard(query), &[]).unwrap();
+        assert_eq!(
+            (kept(&plan_for(&usage, &inventory())).as_str(), usage.unparsed.is_empty()),
+            (expected, is_parsed),
+            "{query:.99}"
+        );
+    }
+}
+
+#[test]
+fn queries_are_found_in_every_wrapper() {
+    let bare = dashboard("app_total");
+    let library = json!({"uid": "u", "name": "n", "model": {"targets": [{"expr": "app_total"}]}});
+    let template = "{{ with printf \"app_total{pod='%s'}\" .Labels.pod | query }}{{ end }}";
+
+    for document in [
+        format!("\u{feff}{:#}", json!({"dashboard": bare})).replace('\n', "\r\n"),
+        format!("kind: Service\n---\nkind: ConfigMap\nmetadata: {{}}\ndata:\n  a.json: |\n    {bare}\n"),
+        "kind: PrometheusRule\r\nspec:\r\n  groups:\r\n  - rules:\r\n    - {record: r, expr: app_total}\r\n".to_owned(),
+        json!({"groups": [{"rules": [{"type": "alerting", "query": "up", "annotations": {"a": template}}]}]}).to_string(),
+        json!({"templating": {"list": [{"type": "query", "query": {"query": "label_values(app_total{a=\"1\",b=\"2\"}, pod)"}}]}}).to_string(),
+        json!({"__elements": {"u": library}, "panels": [{"libraryPanel": {"uid": "u"}}]}).to_string(),
+        json!([bare, {"datasource": {"type": "loki"}, "targets": [{"expr": "{job=\"a\"} |= `x`"}]}]).to_string(),
+    ] {
+        assert_eq!(kept(&plan(&document)), "app_total", "{document}");
+    }
+}
+
+#[test]
+fn incomplete_knowledge_is_an_error_unless_it_is_ignored() {
+    for (document, ignored) in
+        [(dashboard("sum($metric)"), "sum($metric)"), (json!({"libraryPanel": {"uid": "u"}}), "u")]
+    {
+        assert!(read(&document, &[]).err().unwrap().contains("--ignore"));
+        assert!(read(&document, &[ignored.to_owned()]).is_ok());
+    }
+
+    let broken = json!({"kind": "ConfigMap", "metadata": {}, "data": {"a.json": "{\"panels\": ["}});
+    assert!(read(broken, &[]).err().unwrap().starts_with("file > a.json: "));
+    assert!(
+        read(dashboard("count({job=\"$job\"})"), &["{ job = '$x' }".to_owned()]).unwrap().broad.is_empty()
+    );
+}
+
+#[test]
+fn logged_label_values_count_as_variables() {
+    let mut sources = Sources::default();
+    for line in [
+        r#"{"params":{"query":"app_total{mode=\"idle\"}"},"ts":"2026-01-01T00:00:00Z"}"#,
+        r#"ts=2026-01-02T00:00:00Z msg="query stats" param_query="db_total{mode=\"idle\"}""#,
+    ] {
+        assert_eq!(sources.add_log_line("log", line), Ok(true));
+        assert!(sources.add_log_line("log", &line[..line.len() - 3]).is_err());
+    }
+    assert_eq!(sources.logged_period().as_secs(), 86_400);
+
+    let plan = plan_for(&Usage::new(sources, &[], &[]).unwrap(), &inventory());
+    assert_eq!((kept(&plan).as_str(), plan.reduced_metrics.len()), ("app_total db_total", 0));
+}
+
+#[test]
+fn only_forms_that_commute_are_aggregated() {
+    for (query, expected) in [
+        ("sum by (mode) (8 * rate(app_total[$__rate_interval]) / 2)", "total without instance"),
+        ("sum without (mode) (app_total) or absent(app_total)", "sum without mode"),
+        ("max(app_total{instance=~\".*\"})", "max without mode"),
+    ] {
+        assert_eq!(aggregation(&plan(dashboard(query))).as_deref(), Some(expected), "{query}");
+    }
+
+    for form in [
+        "M",
+        "avg(M)",
+        "count(M)",
+        "topk(1, M)",
+        "max(rate(M[5m]))",
+        "max(M * -1)",
+        "sum(1 / M)",
+        "sum(M > 1)",
+        "sum(M + 1)",
+        "sum(irate(M[5m]))",
+        "sum(rate(M[59s]))",
+        "sum(rate(M[$__interval]))",
+        "sum(rate(M[5m:]))",
+        "sum(max_over_time(M[5m]))",
+        "sum(M * on (instance) up)",
+        "sum(M) / max(M)",
+    ] {
+        assert_eq!(aggregation(&plan(dashboard(&form.replace('M', "app_total")))), None, "{form}");
+    }
+}
+
+#[test]
+fn consumers_and_origins_can_forbid_aggregation() {
+    let query = "sum(rate(app_total[5m]))";
+    let rule = |offset| json!({"query_offset": offset, "rules": [{"alert": "A", "expr": query}]});
+
+    assert!(aggregation(&plan(rule("30s"))).is_some());
+    for document in [
+        rule("29s"),
+        json!({"expr": query, "exemplar": true}),
+        json!({"templating": {"list": [{"type": "adhoc"}]}, "panels": [{"expr": query}]}),
+    ] {
+        assert_eq!(aggregation(&plan(&document)), None, "{document}");
+    }
+
+    for forbidding in [
+        Trait::Gauge,
+        Trait::Unscheduled,
+        Trait::Replicated,
+        Trait::Unassigned,
+        Trait::Relabeled,
+        Trait::Renamed,
+    ] {
+        let mut inventory = Inventory { is_clustered: true, ..inventory() };
+        inventory.metrics.values_mut().for_each(|metric| metric.traits = [forbidding].into());
+
+        let plan = plan_for(&read(dashboard(query), &[]).unwrap(), &inventory);
+        assert_eq!(
+            (aggregation(&plan), plan.dropped_metrics.is_empty()),
+            (None, forbidding == Trait::Renamed)
+        );
+    }
+}
+
+#[test]
+fn check_names_the_panel_that_needs_more() {
+    let rules = plan(dashboard("sum(app_total{mode=\"idle\"})")).render();
+
+    for (query, problem) in [
+        ("{__name__=~\"http.*\"}", "needs the dropped metric http.size"),
+        ("sum(app_total)", "needs the dropped series app_total{mode=\"a|b\"}"),
+        (
+            "sum by (instance) (app_total{mode=\"idle\"})",
+            "needs the label instance, but app_total is aggregated",
+        ),
+        ("avg(app_total{mode=\"idle\"})", "needs the raw series, but app_total is aggregated"),
+    ] {
+        let findings = check(&read(dashboard(query), &[]).unwrap(), "usage.alloy", &rules).unwrap();
+        assert_eq!(
+            Vec::from_iter(findings.iter().map(Finding::to_string)),
+            [format!("file > Shop > Orders: {problem}\n    {query}")]
+        );
+    }
+
+    let error = check(&Usage::default(), "usage.alloy", &rules.replace("db_total", "db_.*")).unwrap_err();
+    assert!(error.starts_with("usage.alloy:6: this rule cannot be checked"), "{error}");
+}
