@@ -39,6 +39,7 @@ mod overload;
 mod peer_discovery;
 mod pod_logs;
 mod profiling;
+mod promql;
 mod pushed_metrics;
 mod queue;
 mod real_prometheus;

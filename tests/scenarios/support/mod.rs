@@ -239,6 +239,40 @@ impl Prometheus {
         results.first().map(|result| result["value"][1].as_str().unwrap().parse().unwrap())
     }
 
+    /// Evaluates an expression at 50 times in a period. Returns the values by label set.
+    pub async fn evaluate_range(
+        &self,
+        expression: &str,
+        period_ms: &Range<i64>,
+    ) -> BTreeMap<String, Vec<f64>> {
+        let query: String = url::form_urlencoded::byte_serialize(expression.as_bytes()).collect();
+        let [start, end] = [period_ms.start, period_ms.end].map(|time| time as f64 / 1000.0);
+        let step = (period_ms.end - period_ms.start) / 50 + 1;
+
+        let url = format!(
+            "http://{}/api/v1/query_range?query={query}&start={start}&end={end}&step={step}ms",
+            self.address
+        );
+        let (status, body) = get(&url).await;
+        assert_eq!(status, 200, "{expression}: {body}");
+
+        let body: Value = serde_json::from_str(&body).unwrap();
+        let values = |series: &Value| {
+            series["values"]
+                .as_array()
+                .unwrap()
+                .iter()
+                .map(|pair| pair[1].as_str().unwrap().parse().unwrap())
+                .collect()
+        };
+        body["data"]["result"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .map(|series| (series["metric"].to_string(), values(series)))
+            .collect()
+    }
+
     /// One of Prometheus' own counters.
     pub async fn counter(&self, name: &str) -> f64 {
         let (_, text) = get(&format!("http://{}/metrics", self.address)).await;

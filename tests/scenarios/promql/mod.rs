@@ -1,0 +1,8 @@
+//! Writes the raw series to one Prometheus and the reduced series to another, and compares the results of the
+//! same queries.
+
+mod aggregates;
+mod limits;
+mod rig;
+#[cfg(feature = "usage")]
+mod usage;

@@ -1,0 +1,179 @@
+//! A cluster that scrapes a real node_exporter and mock applications, and the two databases.
+
+use std::fmt::Write as _;
+use std::ops::Range;
+use std::sync::Arc;
+
+use loadtest::clock::now_ms;
+use loadtest::local_cluster::{ClusterOptions, LocalCluster};
+use loadtest::process::Process;
+use parking_lot::Mutex;
+use serde_json::json;
+use tempfile::TempDir;
+use testkit::server::{Server, build_response};
+use tokio::time::Instant;
+
+use crate::support::{Prometheus, TIMEOUT, collector, node_exporter, sleep_secs};
+
+const PODS: usize = 8;
+
+/// What the applications expose. Their counters are decades old and grow at constant rates.
+#[derive(Clone, Copy, Default)]
+pub enum Behavior {
+    #[default]
+    Normal,
+    Failing,
+    /// They lack the counters, like an exporter whose backend is down.
+    Incomplete,
+    /// They have more series than the namespace may have.
+    Flooding,
+}
+
+impl Behavior {
+    fn page(self, pod: usize) -> String {
+        let mut page = format!("workers {pod}\n");
+        let age = now_ms();
+
+        match self {
+            Self::Normal => {}
+            Self::Failing => return "{".to_owned(),
+            Self::Incomplete => return page,
+            Self::Flooding => (0..50).for_each(|id| writeln!(page, "sessions{{id=\"{id}\"}} 1").unwrap()),
+        }
+        for user in 0..20 {
+            writeln!(page, "requests_total{{path=\"/user/{user}\",code=\"{}\"}} {age}", 200 + user % 2)
+                .unwrap();
+            writeln!(page, "queue_length{{queue=\"{user}\"}} {}", pod + user).unwrap();
+        }
+        for (bound, factor) in [("0.1", 1), ("1", 4), ("+Inf", 5)] {
+            writeln!(page, "wait_seconds_bucket{{le=\"{bound}\"}} {}", age * factor).unwrap();
+        }
+        page
+    }
+}
+
+pub struct Rig {
+    pub cluster: LocalCluster,
+    pub raw: Prometheus,
+    pub reduced: Prometheus,
+    pub behavior: Arc<Mutex<Behavior>>,
+    applications: Server,
+    exporter: Option<Process>,
+    dirs: [TempDir; 2],
+}
+
+/// Adds the scrape and the writers to a pipeline that starts with `prometheus.relabel.usage`.
+pub fn config(pipeline: &str) -> String {
+    [include_str!("rig.alloy"), pipeline].concat()
+}
+
+impl Rig {
+    pub async fn start(nodes: usize, replicas: usize, pipeline: &str) -> Self {
+        let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        let (raw, reduced) =
+            tokio::join!(Prometheus::start(dirs[0].path()), Prometheus::start(dirs[1].path()));
+
+        let behavior = Arc::<Mutex<Behavior>>::default();
+        let current = behavior.clone();
+        let applications = Server::start(move |request| {
+            let mut response =
+                build_response(200, current.lock().page(request.uri().path()[1..].parse().unwrap()));
+            response.headers_mut().insert("content-type", http::HeaderValue::from_static("text/plain"));
+            response
+        })
+        .await;
+
+        let environment = [
+            ("TARGETS_FILE", dirs[0].path().join("targets.json").display().to_string()),
+            ("REPLICAS", replicas.to_string()),
+            ("RAW_URL", raw.write_url()),
+            ("REDUCED_URL", reduced.write_url()),
+        ];
+        let environment = environment.map(|(name, value)| (name.to_owned(), value)).into();
+        let options = ClusterOptions {
+            nodes,
+            relays: true,
+            environment,
+            ..ClusterOptions::new(collector(), config(pipeline))
+        };
+
+        let cluster = LocalCluster::start(options).await.unwrap();
+        let mut rig = Self { cluster, raw, reduced, behavior, applications, exporter: None, dirs };
+        rig.replace_exporter().await;
+        rig
+    }
+
+    /// Starts a node_exporter under a new name, with the counters of the same host.
+    pub async fn replace_exporter(&mut self) {
+        let dir = self.dirs[0].path();
+        let (exporter, address) = node_exporter(dir).await;
+        self.exporter = Some(exporter);
+
+        let pod = |number| {
+            let labels = json!({"__metrics_path__": format!("/{number}"), "instance": format!("pod-{number}"), "namespace": "shop"});
+            json!({"targets": [self.applications.address().to_string()], "labels": labels})
+        };
+        let groups: Vec<_> = (1..=PODS).map(pod).chain([json!({"targets": [address]})]).collect();
+        std::fs::write(dir.join("targets.new"), json!(groups).to_string()).unwrap();
+        std::fs::rename(dir.join("targets.new"), dir.join("targets.json")).unwrap();
+    }
+
+    /// Reloads one node after the other.
+    pub async fn roll_out(&self, pipeline: &str) {
+        self.cluster.set_config(&config(pipeline));
+
+        for node in self.cluster.nodes() {
+            node.reconfigure(&config(pipeline)).await.unwrap();
+            sleep_secs(3).await;
+        }
+    }
+
+    /// Waits until both databases give the same results at the current time.
+    pub async fn wait_for_agreement(&self, queries: &[&str]) {
+        let deadline = Instant::now() + 3 * TIMEOUT;
+
+        for query in queries {
+            while let Some(difference) = self.difference(query, &(now_ms()..now_ms()), 0.02).await {
+                assert!(Instant::now() < deadline, "{difference}");
+                sleep_secs(1).await;
+            }
+        }
+    }
+
+    /// Describes the results if they are empty, or differ in their labels or by more than a fraction.
+    pub async fn difference(&self, query: &str, period: &Range<i64>, tolerance: f64) -> Option<String> {
+        let (raw, reduced) =
+            tokio::join!(self.raw.evaluate_range(query, period), self.reduced.evaluate_range(query, period));
+        let is_close = |(raw, reduced): (&Vec<f64>, &Vec<f64>)| {
+            raw.len() == reduced.len()
+                && raw
+                    .iter()
+                    .zip(reduced)
+                    .all(|(raw, reduced)| (raw - reduced).abs() <= tolerance * raw.abs())
+        };
+
+        let is_equal = !raw.is_empty()
+            && raw.keys().eq(reduced.keys())
+            && raw.values().zip(reduced.values()).all(is_close);
+        (!is_equal).then(|| format!("{query}\nraw: {raw:.2?}\nreduced: {reduced:.2?}"))
+    }
+
+    /// Checks that no result since a time is too high. The tolerance covers an increase that is one or two
+    /// windows late.
+    pub async fn assert_no_spikes(&self, queries: &[&str], since_ms: i64) {
+        let period = since_ms..now_ms();
+
+        for query in queries {
+            let raw = self.raw.evaluate_range(query, &period).await;
+            let reduced = self.reduced.evaluate_range(query, &period).await;
+            let [raw_peak, peak] =
+                [&raw, &reduced].map(|result| result.values().flatten().copied().fold(0.0, f64::max));
+
+            let tolerance = if query.contains("rate(") { 1.5 } else { 1.0 };
+            assert!(
+                0.0 < peak && peak <= tolerance * raw_peak,
+                "{query}\nraw: {raw:.2?}\nreduced: {reduced:.2?}"
+            );
+        }
+    }
+}
