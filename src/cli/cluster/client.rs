@@ -61,7 +61,7 @@ impl ClientArgs {
     }
 
     /// Fetches JSON from `path`. Errors omit the given address, because a URL may contain a password.
-    pub(super) async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T> {
+    pub(in crate::cli) async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T> {
         self.send(http::Method::GET, path, Bytes::new(), HEADER_TIMEOUT).await
     }
 

@@ -41,6 +41,9 @@ struct Recommend {
     /// The ID of the prometheus.remote_write whose series are reduced, if there are several
     #[arg(long, value_name = "ID")]
     component: Option<String>,
+    /// The printed rules that are in effect; they are kept as far as the queries allow
+    #[arg(long, value_name = "FILE")]
+    previous: Option<PathBuf>,
     /// Also aggregate away the labels that no query needs
     #[arg(long)]
     aggregate: bool,
@@ -90,6 +93,20 @@ impl Recommend {
             plan.aggregate(&usage, &inventory);
         }
         plan.measure(&self.inventory(&plan.measurement_request()).await?);
+
+        if let Some(path) = &self.previous {
+            plan.keep_previous(&usage, &path.to_string_lossy(), &sources::read_text(path)?)
+                .map_err(Error::msg)?;
+        } else if self
+            .client
+            .get::<serde_json::Value>("/api/v0/web/components/prometheus.relabel.usage")
+            .await
+            .is_ok()
+        {
+            eprintln!(
+                "Warning: prometheus.relabel.usage is running, and the output lacks its rules; pass --previous."
+            );
+        }
 
         let rules = plan.render();
         let report = json!({

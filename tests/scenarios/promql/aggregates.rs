@@ -92,22 +92,23 @@ async fn pushed_counters_are_aggregated_and_counted() {
         }"#;
     let pipeline = GUIDE
         .replace("[prometheus.aggregate.default.", "[otelcol.receiver.prometheus.in.")
+        .replacen("rule {", "rule {\ntarget_label = \"via\"\nreplacement = \"otlp\"\n}\nrule {", 1)
         .replace("\ttimestamps", "exclusive_pushes = true\ntimestamps");
 
     let rig = Rig::start(1, 1, &(pipeline + through_otlp)).await;
-    let explorer = rig.cluster.node(0).unwrap().url("/api/v1/cluster/cardinality?stage=sent&metric=workers");
+    let explorer =
+        rig.cluster.node(0).unwrap().url("/api/v1/cluster/cardinality?stage=sent&metric=workers&label=via");
     get(&explorer).await;
 
     rig.wait_for_agreement(&QUERIES).await;
     assert_eq!(rig.reduced.evaluate("count(requests_total)", now_ms()).await, Some(2.0));
 
-    // Eight are scraped for the raw database, and eight pass through OTLP.
+    // Only the pushed copies have this label.
     crate::support::wait_until(
         "the explorer counts the pushed series",
         crate::support::TIMEOUT,
         async || {
-            serde_json::from_str::<serde_json::Value>(&get(&explorer).await.1).unwrap()["data"]["series"]
-                == 16
+            serde_json::from_str::<serde_json::Value>(&get(&explorer).await.1).unwrap()["data"]["series"] == 8
         },
     )
     .await;

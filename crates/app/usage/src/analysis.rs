@@ -122,7 +122,7 @@ impl Usage {
         }
 
         let mut errors = sources.missing_library_panels(&ignored);
-        let mut seen = HashSet::new();
+        let mut distinct = HashSet::new();
         for query in sources.queries.into_iter().filter(|query| !ignored.contains(&one_line(&query.text))) {
             let query = Arc::new(query);
             let texts = query
@@ -130,9 +130,9 @@ impl Usage {
                 .as_ref()
                 .map_or_else(|| vec![query.text.clone()], |known| known.expand(&query.text));
 
-            for text in
-                texts.iter().filter(|text| seen.insert(((*text).clone(), query.consumer, query.is_logged)))
-            {
+            distinct.insert(query.text.clone());
+
+            for text in &texts {
                 if unparsed::has_unknown_metric(text) {
                     let problem = "a variable without fixed options may be a metric name; pass the query to \
                                    --ignore, and its metrics to --keep";
@@ -148,14 +148,16 @@ impl Usage {
             }
         }
 
-        usage.queries = seen.len();
+        usage.queries = distinct.len();
         usage.unparsed.dedup();
         usage.broad.dedup();
         if errors.is_empty() { Ok(usage) } else { Err(errors.join("\n")) }
     }
 
     fn needs_of(&mut self, query: &Arc<Query>, text: &str, patterns: &mut Patterns) -> Vec<Need> {
-        let need = |mut selector: Selector, form| {
+        let need = |mut selector: Selector, form: Option<Form>| {
+            // Functions remove the name, so the aggregates of several metrics could have equal labels.
+            let form = form.filter(|_| selector.metric().is_some());
             if query.is_logged {
                 selector.forget_values();
             }

@@ -10,9 +10,11 @@ mod forms;
 mod plan;
 mod query;
 mod query_log;
+mod removals;
 mod render;
 mod selector;
 mod sources;
+mod templates;
 #[cfg(test)]
 mod tests;
 mod unparsed;

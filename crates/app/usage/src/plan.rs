@@ -7,10 +7,10 @@ use metric_inventory::{Inventory, MAX_VALUES, Metric, Names, Reduction, Request,
 use serde::Serialize;
 
 use crate::analysis::{Need, Usage};
+use crate::check::conflict;
 use crate::forms::Output;
+use crate::removals::{self, DEFAULT_DELAY, Removal};
 
-/// The longest default `delay` of `prometheus.aggregate`.
-pub(crate) const DEFAULT_DELAY: Duration = Duration::from_secs(15);
 /// An aggregation must save this many series, and a tenth of its metric.
 const MIN_SAVED_SERIES: u64 = 100;
 /// The prefixes of the metrics that scrapes add, and of those that describe the collector.
@@ -166,6 +166,43 @@ impl Plan {
             self.savings.by_aggregation += reduced.savings.by_aggregation;
             reduced.has_effect()
         });
+    }
+
+    /// Adds the rules that are in effect, as far as no query needs what they remove. The inventory lacks
+    /// their series, so they would otherwise be lost.
+    ///
+    /// # Errors
+    /// See [`check`](crate::check()).
+    pub fn keep_previous(&mut self, usage: &Usage, file_name: &str, text: &str) -> Result<(), String> {
+        for (name, removal) in removals::parse(file_name, text)? {
+            if usage.of(&name).iter().any(|need| conflict(need, &name, &removal).is_some()) {
+                continue;
+            }
+
+            match removal {
+                Removal::Metric => {
+                    self.dropped_metrics.entry(name).or_default();
+                }
+                Removal::Series { label, value } => {
+                    self.reduced_metrics
+                        .entry(name)
+                        .or_default()
+                        .dropped_values
+                        .entry(label)
+                        .or_default()
+                        .insert(value);
+                }
+                Removal::Labels { without, output, interval, .. } => {
+                    let aggregation = Aggregation {
+                        output,
+                        interval: model::duration::format(interval),
+                        without: without.into_iter().collect(),
+                    };
+                    self.reduced_metrics.entry(name).or_default().aggregation = Some(aggregation);
+                }
+            }
+        }
+        Ok(())
     }
 }
 

@@ -29,7 +29,14 @@ impl Sources {
         let entry = entry.map_err(|error| format!("{origin}: {error}; fix or remove the line"))?;
 
         let fields = [&entry["params"]["query"], &entry["param_query"], &entry["param_match[]"]];
-        let Some(text) = fields.into_iter().find_map(Value::as_str) else { return Ok(false) };
+        let Some(text) = fields.into_iter().find_map(Value::as_str) else {
+            if line.contains("param_query") || line.contains("param_match") {
+                return Err(format!(
+                    "{origin}: the query cannot be read; remove any prefix or wrapper, or the line"
+                ));
+            }
+            return Ok(false);
+        };
 
         if let Some(time) =
             ["ts", "time"].into_iter().find_map(|key| entry[key].as_str()?.parse::<Timestamp>().ok())

@@ -27,7 +27,7 @@ impl Plan {
 
         for metrics in Vec::from_iter(&self.dropped_metrics).chunks(METRICS_PER_RULE) {
             let series: u64 = metrics.iter().map(|(_, series)| **series).sum();
-            text += &format!("\n// No query uses these metrics. Saves {series} series.\n");
+            text += &format!("\n// No query uses these metrics. {series} of their series are being sent.\n");
             text += &drop_rule("\"__name__\"", &alternatives(metrics.iter().map(|(name, _)| *name)));
         }
 
@@ -83,7 +83,9 @@ impl Plan {
 }
 
 fn comment(name: &str, saved: u64, metric: &ReducedMetric) -> String {
-    let first = metric.used_by.first().map_or("", String::as_str);
+    let Some(first) = metric.used_by.first() else {
+        return format!("// Already in effect for {}.\n", one_line(name));
+    };
     let others = match metric.used_by.len() {
         0 | 1 => String::new(),
         count => format!(" and {} more", count - 1),

@@ -44,6 +44,8 @@ struct Matcher {
 impl Matcher {
     fn new(label: &str, operator: &MatchOp, value: &str, patterns: &mut Patterns) -> Self {
         let is_negated = matches!(operator, MatchOp::NotEqual | MatchOp::NotRe(_));
+        // The file may be a template, such as that of a Helm chart.
+        let value = if value.contains("{{") { VARIABLE } else { value };
         let has_variable = value.contains(VARIABLE);
 
         let values = match operator {

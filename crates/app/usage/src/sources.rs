@@ -30,8 +30,6 @@ const OTHER_LANGUAGES: [&str; 14] = [
 
 /// The variable query `label_values([selector,] label)`.
 static LABEL_VALUES: LazyLock<Regex> = LazyLock::new(|| pattern(r"(?s)^(?:(.*),)?\s*([^,]+?)\s*$"));
-/// An action of a rule's template.
-static TEMPLATE_ACTION: LazyLock<Regex> = LazyLock::new(|| pattern(r"(?s)\{\{.*?\}\}"));
 
 /// The queries that have been read.
 #[derive(Default)]
@@ -40,7 +38,7 @@ pub struct Sources {
     /// The users of each library panel, by its UID.
     used_library_panels: BTreeMap<String, Vec<Context>>,
     /// The models of the library panels.
-    library_panels: BTreeMap<String, Value>,
+    library_panels: BTreeMap<String, Vec<Value>>,
     /// The times of the first and the last logged query.
     pub(crate) logged: Option<[jiff::Timestamp; 2]>,
     pub(crate) logged_queries: HashSet<(String, Consumer)>,
@@ -54,6 +52,8 @@ struct Context {
     /// The types of the data sources that variables and inputs stand for.
     data_sources: Arc<BTreeMap<String, String>>,
     has_other_language: bool,
+    /// Whether it is a panel of Prometheus, whose targets can have outdated data sources.
+    is_prometheus_panel: bool,
 }
 
 impl Sources {
@@ -86,8 +86,11 @@ impl Sources {
     /// # Errors
     /// Fails if a file inside it is malformed.
     pub fn add_value(&mut self, origin: &str, document: &Value) -> Result<(), String> {
-        if document.is_string() {
-            return Err(format!("{origin}: it is neither a dashboard nor a rule file; fix or remove it"));
+        let is_error = |value: &Value| value["message"].is_string() || value["error"].is_string();
+        if document.is_string() || is_error(document) || items(document).iter().any(is_error) {
+            return Err(format!(
+                "{origin}: it is plain text or the error of a failed export; fix or remove it"
+            ));
         }
 
         let query = Query { origin: origin.to_owned(), ..Query::default() };
@@ -102,6 +105,7 @@ impl Sources {
                 self.queries.push(Query {
                     text: line.to_owned(),
                     origin: format!("{origin}:{number}"),
+                    variables: Some(Arc::default()),
                     ..Query::default()
                 });
             }
@@ -114,7 +118,7 @@ impl Sources {
             self.used_library_panels.extract_if(.., |uid, _| self.library_panels.contains_key(uid)).collect();
 
         for (uid, users) in resolved {
-            let model = self.library_panels[&uid].clone();
+            let model = Value::Array(self.library_panels[&uid].clone());
             users.iter().try_for_each(|context| self.visit(&model, context))?;
             // A model can refer to itself.
             self.used_library_panels.remove(&uid);
@@ -140,7 +144,7 @@ impl Sources {
         if let Some(uid) =
             value["uid"].as_str().filter(|_| value["model"].is_object() && value["name"].is_string())
         {
-            self.library_panels.insert(uid.to_owned(), value["model"].clone());
+            self.library_panels.entry(uid.to_owned()).or_default().push(value["model"].clone());
             return Ok(());
         }
 
@@ -159,33 +163,36 @@ impl Sources {
         fields.values().try_for_each(|field| self.visit(field, &context))
     }
 
-    /// Reads the files inside a Kubernetes object.
+    /// Reads the files inside an object, such as a ConfigMap or the values of a chart.
     fn visit_embedded(&mut self, object: &Value, origin: &str) -> Result<(), String> {
-        let unreadable = || {
-            format!(
-                "{origin}: the content of {} is not included as text; export it",
-                object["metadata"]["name"]
-            )
+        let has_files = |key: &str| {
+            object[key].as_object().is_some_and(|files| files.keys().any(|name| name.contains(".json")))
         };
-
-        match object["kind"].as_str() {
-            Some("GrafanaDashboard") => {
-                self.add_document(origin, object["spec"]["json"].as_str().ok_or_else(unreadable)?)
-            }
-            _ if object["binaryData"].as_object().is_some_and(|files| !files.is_empty()) => Err(unreadable()),
-            // The items of a list can omit their kind.
-            Some("ConfigMap") | None if object["metadata"].is_object() => {
-                for (name, text) in object["data"].as_object().into_iter().flatten() {
-                    if let Some(text) =
-                        text.as_str().filter(|text| name.ends_with(".json") || text.contains("expr"))
-                    {
-                        self.add_document(&format!("{origin} > {name}"), text)?;
-                    }
-                }
-                Ok(())
-            }
-            _ => Ok(()),
+        let is_reference = object["gnetId"].is_number() && object["title"].is_null()
+            || object["kind"] == "GrafanaDashboard" && !object["spec"]["json"].is_string();
+        let unreadable =
+            || format!("{origin}: a dashboard is encoded or only referred to; export it as JSON");
+        if is_reference || has_files("binaryData") || object["kind"] == "Secret" && has_files("data") {
+            return Err(unreadable());
         }
+
+        for (name, value) in object.as_object().into_iter().flatten() {
+            let Some(text) = value.as_str().map(|text| text.trim_start_matches('\u{feff}').trim_start())
+            else {
+                continue;
+            };
+            let is_dashboard = text.starts_with('{') && text.contains("\"expr\"");
+            let is_rule_file = text.contains("rules:")
+                && text.contains("expr:")
+                && !matches!(name.as_str(), "content" | "description");
+
+            if name.ends_with(".json.url") {
+                return Err(unreadable());
+            } else if name.ends_with(".json") || is_dashboard || is_rule_file {
+                self.add_document(&format!("{origin} > {name}"), text)?;
+            }
+        }
+        Ok(())
     }
 }
 
@@ -224,7 +231,8 @@ impl Context {
             let kind =
                 by_variable().map(String::as_str).or(source["type"].as_str()).or(object["group"].as_str());
             let is_other = kind.is_some_and(|kind| OTHER_LANGUAGES.iter().any(|part| kind.contains(part)));
-            context.has_other_language = is_other;
+            context.has_other_language = is_other && !self.is_prometheus_panel;
+            context.is_prometheus_panel = kind == Some("prometheus") && object["panels"].is_null();
         }
         context
     }
@@ -279,8 +287,10 @@ fn options(list: &str, variable: &Value) -> Vec<String> {
         .filter_map(|entry| entry.rsplit(" : ").next())
         .map(|value| value.trim().replace('\0', ","));
 
-    let stored =
-        items(&variable["options"]).iter().map(|option| &option["value"]).chain([&variable["allValue"]]);
+    let stored = items(&variable["options"])
+        .iter()
+        .map(|option| &option["value"])
+        .chain([&variable["allValue"], &variable["current"]["value"]]);
     let stored =
         stored.filter_map(Value::as_str).filter(|value| !value.is_empty() && !value.starts_with("$__"));
 
@@ -298,7 +308,12 @@ fn queries_of(object: &Value) -> Vec<String> {
     match object["type"].as_str().or(object["kind"].as_str()) {
         Some("alerting" | "recording") => queries.extend(query.as_str().map(str::to_owned)),
         Some("query") => queries.extend(
-            query.as_str().or(query["query"].as_str()).or(object["definition"].as_str()).map(variable_query),
+            query
+                .as_str()
+                .or(query["query"].as_str())
+                .into_iter()
+                .chain(object["definition"].as_str())
+                .map(variable_query),
         ),
         Some("QueryVariable") => {
             let query = &object["spec"]["query"]["spec"];
@@ -312,7 +327,9 @@ fn queries_of(object: &Value) -> Vec<String> {
     if !queries.is_empty() {
         let templates =
             ["annotations", "labels"].into_iter().filter_map(|key| object[key].as_object()).flatten();
-        queries.extend(templates.filter_map(|(_, template)| template.as_str()).flat_map(template_queries));
+        queries.extend(
+            templates.filter_map(|(_, template)| template.as_str()).flat_map(crate::templates::queries),
+        );
     }
     queries
 }
@@ -337,25 +354,4 @@ fn variable_query(query: &str) -> String {
         }
         _ => query.to_owned(),
     }
-}
-
-/// Returns the strings in the actions of a template that calls `query`, with variables for their verbs.
-fn template_queries(template: &str) -> Vec<String> {
-    let actions: Vec<&str> = TEMPLATE_ACTION.find_iter(template).map(|action| action.as_str()).collect();
-    let calls_query = |action: &&str| {
-        action.split(|char: char| char.is_whitespace() || "({|}".contains(char)).any(|word| word == "query")
-    };
-    if !actions.iter().any(calls_query) {
-        return Vec::new();
-    }
-
-    let strings = actions.iter().flat_map(|action| variables::OPAQUE.find_iter(action));
-    let unquoted = strings
-        .filter_map(|string| string.as_str().get(1..string.len() - 1))
-        .filter(|text| !text.starts_with('%'));
-    unquoted
-        .map(|text| {
-            variables::as_wildcards(&text.replace("\\\"", "\"").replace("%s", "${s}").replace("%v", "${v}"))
-        })
-        .collect()
 }

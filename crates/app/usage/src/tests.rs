@@ -102,6 +102,7 @@ fn queries_are_found_in_every_wrapper() {
         "kind: PrometheusRule\r\nspec:\r\n  groups:\r\n  - rules:\r\n    - {record: r, expr: app_total}\r\n".to_owned(),
         json!({"groups": [{"rules": [{"type": "alerting", "query": "up", "annotations": {"a": template}}]}]}).to_string(),
         json!({"templating": {"list": [{"type": "query", "query": {"query": "label_values(app_total{a=\"1\",b=\"2\"}, pod)"}}]}}).to_string(),
+        json!({"dashboards": {"default": {"shop": {"json": bare.to_string()}}}}).to_string(),
         json!({"__elements": {"u": library}, "panels": [{"libraryPanel": {"uid": "u"}}]}).to_string(),
         json!([bare, {"datasource": {"type": "loki"}, "targets": [{"expr": "{job=\"a\"} |= `x`"}]}]).to_string(),
     ] {
@@ -116,6 +117,12 @@ fn incomplete_knowledge_is_an_error_unless_it_is_ignored() {
     {
         assert!(read(&document, &[]).err().unwrap().contains("--ignore"));
         assert!(read(&document, &[ignored.to_owned()]).is_ok());
+    }
+
+    for unreadable in
+        [json!({"message": "Unauthorized"}), json!({"kind": "Secret", "data": {"a.json": "e30="}})]
+    {
+        assert!(read(unreadable, &[]).is_err());
     }
 
     let broken = json!({"kind": "ConfigMap", "metadata": {}, "data": {"a.json": "{\"panels\": ["}});
@@ -168,6 +175,7 @@ fn only_forms_that_commute_are_aggregated() {
         "sum(max_over_time(M[5m]))",
         "sum(M * on (instance) up)",
         "sum(M) / max(M)",
+        "sum(rate({__name__=~'M|db_total'}[5m]))",
     ] {
         assert_eq!(aggregation(&plan(dashboard(&form.replace('M', "app_total")))), None, "{form}");
     }
@@ -228,4 +236,16 @@ fn check_names_the_panel_that_needs_more() {
 
     let error = check(&Usage::default(), "usage.alloy", &rules.replace("db_total", "db_.*")).unwrap_err();
     assert!(error.starts_with("usage.alloy:6: this rule cannot be checked"), "{error}");
+}
+
+#[test]
+fn previous_rules_stay_unless_a_query_needs_their_series() {
+    let previous = plan(dashboard("sum(app_total{mode=\"idle\"})"));
+    let usage = read(dashboard("sum(app_total{mode=\"idle\"}) + db_total"), &[]).unwrap();
+
+    let mut next = Plan::new(&usage, &Inventory::default());
+    next.keep_previous(&usage, "usage.alloy", &previous.render()).unwrap();
+
+    assert_eq!((kept(&next).as_str(), aggregation(&next)), ("app_total db_total", aggregation(&previous)));
+    assert_eq!(next.reduced_metrics["app_total"].dropped_values["mode"].len(), 1);
 }

@@ -14,9 +14,9 @@ const MAX_ROUNDS: usize = 16;
 /// Grafana makes these ranges at least four scrape intervals long.
 const LONG_RANGES: [&str; 2] = ["__rate_interval", "__range"];
 
-/// `${name:format}`, `[[name:format]]` or `$name`. `$1` belongs to `label_replace`.
+/// `${name:format}`, `[[name:format]]` or `$name`.
 static REFERENCE: LazyLock<Regex> =
-    LazyLock::new(|| pattern(r"\$\{(\w+)[^}]*\}|\[\[(\w+)(?::\w+)?\]\]|\$([^\W\d]\w*)"));
+    LazyLock::new(|| pattern(r"\$\{(\w+)[^}]*\}|\[\[(\w+)(?::\w+)?\]\]|\$(\w+)"));
 /// A string or a comment.
 pub(crate) static OPAQUE: LazyLock<Regex> =
     LazyLock::new(|| pattern(r#"(?s)"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'|`[^`]*`|#[^\n]*"#));
@@ -81,7 +81,12 @@ impl Variables {
         let with_option = |option: &String| {
             let mut expanded = query.to_owned();
             for reference in references.iter().rev().filter(|reference| reference.name == name) {
-                expanded.replace_range(reference.span.clone(), option);
+                // A number in a name may be the default of a text box, and a format can select other text.
+                let is_suffix =
+                    query[..reference.span.start].ends_with(|char: char| char.is_alphabetic() || char == '_');
+                let is_unknown = is_suffix && option.parse::<f64>().is_ok()
+                    || query[reference.span.clone()].contains(":text");
+                expanded.replace_range(reference.span.clone(), if is_unknown { VARIABLE } else { option });
             }
             expanded
         };

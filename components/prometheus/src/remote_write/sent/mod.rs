@@ -97,14 +97,20 @@ impl Endpoints {
         self.rules.iter().any(|rules| !rules.is_empty())
     }
 
-    /// Returns the labels of a series for each endpoint that sends it.
+    /// Returns the labels of a series for each endpoint that sends it, without the external ones.
     pub fn relabel(&self, series: SeriesRef<'_>) -> impl Iterator<Item = LabelsBuilder> {
         self.rules.iter().filter_map(move |rules| {
             let mut labels: LabelsBuilder = series.iter().collect();
             for (name, value) in self.external_labels.iter().filter(|(name, _)| series.get(name).is_none()) {
                 labels.set(name, value);
             }
-            rules.apply(&mut labels).then_some(labels)
+
+            let is_sent = rules.apply(&mut labels);
+            labels.retain(|name, value| {
+                series.get(name).is_some()
+                    || self.external_labels.get(name).is_none_or(|external| external != value)
+            });
+            is_sent.then_some(labels)
         })
     }
 }

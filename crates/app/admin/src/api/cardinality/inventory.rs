@@ -220,6 +220,7 @@ fn record_relabeling(metric: &mut Metric, series: SeriesRef<'_>, endpoints: &End
     let mut is_sent = false;
     for labels in endpoints.relabel(series) {
         is_sent = true;
+        metric.traits.extend((labels.len() != series.iter().len()).then_some(Trait::Relabeled));
 
         let changed = series.iter().filter(|(label, value)| labels.get(label) != Some(*value));
         metric.traits.extend(

@@ -57,26 +57,26 @@ pub(super) fn scan_sent(
     scan.summary.pushes_observed =
         writers.iter().filter_map(|writer| Some(writer.pushes_observed?.as_secs())).min();
 
-    // A chunk that several components receive counts once.
-    let chunk_ids = |writer: &SentSnapshot| -> HashSet<u64> {
-        writer.layouts.iter().flat_map(|sent| sent.layout.chunks()).map(|chunk| chunk.id()).collect()
-    };
-    let mut uncounted: Vec<_> = writers.iter().map(|writer| (&writer.endpoints, chunk_ids(writer))).collect();
+    // A series that several components send counts once.
+    let mut counted = (writers.len() > 1).then(HashSet::<u64>::new);
+    let mut reservation = budget.empty_reservation();
 
-    for sent in writers.iter().flat_map(|writer| &writer.layouts) {
+    for (endpoints, sent) in
+        writers.iter().flat_map(|writer| writer.layouts.iter().map(|sent| (&writer.endpoints, sent)))
+    {
         let before = scan.summary.series;
         for chunk in sent.layout.chunks() {
-            let endpoints: Vec<_> = uncounted
-                .iter_mut()
-                .filter_map(|(endpoints, ids)| ids.remove(&chunk.id()).then_some(*endpoints))
-                .collect();
-            if endpoints.iter().any(|endpoints| !endpoints.has_rules()) {
+            if counted.is_none() && !endpoints.has_rules() {
                 scan.add_charged(chunk)?;
                 continue;
             }
 
+            // The set exists twice while it doubles.
+            reservation.resize(counted.as_ref().map_or(0, |counted| 3 * counted.allocation_size()))?;
             let is_kept = |row: &usize| {
-                endpoints.iter().any(|endpoints| endpoints.relabel(chunk.series(*row)).next().is_some())
+                let series = chunk.series(*row);
+                (!endpoints.has_rules() || endpoints.relabel(series).next().is_some())
+                    && counted.as_mut().is_none_or(|counted| counted.insert(series.stable_hash()))
             };
             let mut kept = RowSet::default();
             (0..chunk.len()).filter(is_kept).for_each(|row| kept.insert(row));
