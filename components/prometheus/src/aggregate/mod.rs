@@ -41,7 +41,9 @@ const SLOW_TICKS: u64 = 4;
 /// Up to the memory limit divided by this, other state does not keep a component from adding groups.
 const SMALL_STATE_DIVISOR: usize = 32;
 /// The groups may take this percentage of the memory limit.
-const MAX_STATE_PERCENT: u8 = 40;
+const MAX_STATE_PERCENT: u8 = 30;
+/// The usual time from the loss of a node until its targets are scraped again, in milliseconds.
+const TAKEOVER_MS: i64 = 2000;
 /// How long a node that exits tries to deliver its partials.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a removed component waits for other nodes to take its partitions: 5 s for nodes that still have
@@ -219,8 +221,9 @@ impl Aggregate {
     fn update_standing(&mut self, now: i64) {
         let cluster = self.shared.cluster.as_ref().filter(|_| self.partitions.is_clustered());
         for lost in cluster.map(Cluster::lost_nodes).unwrap_or_default() {
-            let time_of = |age: Duration| now - age.as_millis() as i64;
-            self.shared.aggregator.lock().record_gap(&(time_of(lost.silent_for + TICK)..time_of(lost.ago)));
+            // The node also had samples of earlier windows, in its own partitions.
+            let lost_at = now - lost.ago.as_millis() as i64;
+            self.shared.aggregator.lock().record_gap(&(0..lost_at + TAKEOVER_MS));
         }
 
         let was_excluded = self.standing.is_excluded();
@@ -236,6 +239,7 @@ impl Aggregate {
             self.shared.aggregator.lock().set_participation(Participation::Active, now);
             self.partitions = Partitions::new(self.shared.clone(), cluster.is_some());
         } else {
+            tracing::warn!(component_id = self.setup.id(), "lost contact with the majority; not aggregating");
             self.shared.aggregator.lock().set_participation(Participation::Excluded, now);
         }
     }

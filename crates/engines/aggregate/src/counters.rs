@@ -12,7 +12,7 @@ use crate::stats::CounterEvents;
 /// The baseline of a counter whose previous value is unknown.
 pub(crate) const UNKNOWN: f64 = f64::NAN;
 /// The lower bound of [`max_gap`], which covers the restart of a node.
-const MIN_GAP: i64 = 60_000;
+const MIN_GAP: i64 = 15_000;
 
 /// Returns the age up to which a baseline is used. The increase since then falls into one window, so an older
 /// one would make `rate()` too high.

@@ -141,8 +141,8 @@ impl FirstStage {
         }
 
         let window = window_end(input.slot.start, interval);
-        let is_last = input.slot.start + input.slot.interval >= window;
         let target = find_target(self.targets.entry(source).or_default(), input.slot.target);
+        let is_last = target.closes(input, window);
         let partials = self.windows.entry(window).or_default();
         target.read(input, &mut self.table, report, |group, sample| {
             add_sample(partials, group, sample, is_last)

@@ -14,6 +14,7 @@ mod aggregator;
 mod annotations;
 mod codec;
 mod counters;
+mod coverage;
 mod directory;
 mod first_stage;
 mod group_table;

@@ -262,7 +262,8 @@ impl OutputGroups {
         self.open.get(&window).map_or(0, |partials| partials.values().map(Partial::samples).sum())
     }
 
-    fn take_due(&mut self, timestamp: i64) -> HashMap<u64, Partial> {
+    /// Closes the windows up to `timestamp`, and returns their partials by group.
+    pub(crate) fn take_due(&mut self, timestamp: i64) -> HashMap<u64, Partial> {
         self.written = timestamp;
         let later = self.open.split_off(&timestamp.saturating_add(1));
         let mut windows = std::mem::replace(&mut self.open, later).into_values();

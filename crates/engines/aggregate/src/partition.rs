@@ -175,6 +175,13 @@ impl Partition {
             let end = next.map_or(last, |window| window.min(last));
             let start = end - self.interval;
 
+            // After a change to earlier timestamps, the windows in between would be squeezed together.
+            if end + emit.settings.shift() <= self.last_timestamp {
+                report.count(Problem::Incomplete, self.output.samples_in(end));
+                self.output.take_due(end);
+                continue;
+            }
+
             self.gaps.retain(|gap| gap.end > start);
             let is_incomplete = self.gaps.iter().any(|gap| gap.start < end);
             if is_incomplete && emit.rule.outputs != [Output::Total] {

@@ -7,13 +7,10 @@ use crate::admission::Admission;
 use crate::counters::UNKNOWN;
 use crate::group_table::GroupTable;
 use crate::input::Input;
-use crate::series_type::{BatchTypes, SeriesType};
+use crate::series_type::BatchTypes;
 use crate::stats::Problem;
 
-/// The group of a series whose group was rejected.
-pub(crate) const NO_GROUP: u32 = u32::MAX;
-
-/// A matching series.
+/// A series that has a group.
 pub(crate) struct Row {
     pub(crate) hash: u64,
     /// The previous float value.
@@ -30,8 +27,8 @@ pub(crate) struct Plan {
     /// The chunk's ID, or `None` if series were skipped and the plan must not be reused.
     pub(crate) chunk: Option<u64>,
     pub(crate) rows: Box<[Row]>,
-    /// Why some rows have no group.
-    pub(crate) rejection: Option<Problem>,
+    /// The number of series that have no row because their group was rejected, and the reason.
+    pub(crate) rejection: Option<(u64, Problem)>,
     /// The problem of each series whose type does not suit the rule.
     pub(crate) warnings: Box<[Problem]>,
 }
@@ -58,11 +55,7 @@ impl<'a> Planner<'a> {
 
         for (row, series) in (0..).zip(chunk.iter()) {
             if !rule.aggregates(series, &self.types) {
-                let get = |name: &str| series.get(name);
-                let needs_type = rule.input_type == Some(SeriesType::Counter) && rule.selector.matches(get);
-                if needs_type && self.types.of(get) == SeriesType::Unknown {
-                    warnings.push(Problem::UnknownType);
-                }
+                warnings.extend(rule.lacks_type(series, &self.types).then_some(Problem::UnknownType));
                 continue;
             }
 
@@ -72,10 +65,11 @@ impl<'a> Planner<'a> {
                 continue;
             }
 
-            let group = table.resolve(self.input, series, &mut self.admission);
-            rejection = group.err().or(rejection);
             warnings.extend(rule.contradiction(series));
-            rows.push(Row { hash, baseline: UNKNOWN, group: group.unwrap_or(NO_GROUP), row, dips: 0 });
+            match table.resolve(self.input, series, &mut self.admission) {
+                Ok(group) => rows.push(Row { hash, baseline: UNKNOWN, group, row, dips: 0 }),
+                Err(problem) => rejection.get_or_insert((0, problem)).0 += 1,
+            }
         }
         Plan { chunk: id, rows: rows.into(), rejection, warnings: warnings.into() }
     }

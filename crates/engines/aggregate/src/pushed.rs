@@ -15,12 +15,14 @@ use crate::stats::{Problem, RuleReport};
 
 /// The memory of a series, including the spare capacity of the table and its copy while it grows.
 const SERIES_BYTES: usize = 160;
+/// Samples may be this old, which covers batching and clock skew.
+const MIN_AGE_LIMIT: i64 = 60_000;
 
 struct PushedSeries {
     /// The timestamp of the last sample.
     time: i64,
-    /// The longest gap after that sample, derived from the sender's interval.
-    max_gap: i64,
+    /// The time between the last two samples, or the rule's interval.
+    gap: i64,
     baseline: f64,
     histogram: OptionalHistogram,
 }
@@ -44,7 +46,7 @@ impl PushedCounters {
         mut add: impl FnMut(i64, u32, Sample<'_>),
     ) {
         let now = input.slot.start;
-        let max_age = counters::max_gap(interval);
+        let max_age = counters::max_gap(interval).max(MIN_AGE_LIMIT);
         let earliest_start = input.uncounted_after.unwrap_or(0).max(now - max_age);
         let types = input.types();
         let starts = StartTimes::new(input.batch);
@@ -52,6 +54,7 @@ impl PushedCounters {
 
         for (row, (labels, time, value)) in input.batch.iter().enumerate() {
             if is_stale(value) || !input.rule.aggregates(labels, &types) {
+                report.count(Problem::UnknownType, u64::from(input.rule.lacks_type(labels, &types)));
                 continue;
             }
             report.matched += 1;
@@ -66,10 +69,10 @@ impl PushedCounters {
             let series = match self.0.entry(labels.stable_hash()) {
                 // A repeated request would look like a reset.
                 Entry::Occupied(entry) if time <= entry.get().time => continue,
-                Entry::Occupied(entry) => entry.into_mut().advance_to(time, interval),
+                Entry::Occupied(entry) => entry.into_mut().advance_to(time, interval, report),
                 Entry::Vacant(entry) if admission.take_memory(SERIES_BYTES) => {
                     let baseline = input.first_baseline(row, &starts, earliest_start, &mut report.counters);
-                    entry.insert(PushedSeries { time, max_gap: max_age, baseline, histogram: None })
+                    entry.insert(PushedSeries { time, gap: interval, baseline, histogram: None })
                 }
                 Entry::Vacant(_) => {
                     report.count(Problem::Memory, 1);
@@ -105,21 +108,22 @@ impl PushedCounters {
     }
 
     pub(crate) fn expire(&mut self, now: i64) {
-        self.0.retain(|_, series| now - series.time <= retention(series.max_gap));
+        self.0.retain(|_, series| now - series.time <= retention(series.gap));
         self.0.shrink_to(2 * self.0.len());
     }
 }
 
 impl PushedSeries {
     /// Records the time of a sample, and forgets a baseline that is too old for it.
-    fn advance_to(&mut self, time: i64, interval: i64) -> &mut Self {
+    fn advance_to(&mut self, time: i64, interval: i64, report: &mut RuleReport) -> &mut Self {
         let gap = time - std::mem::replace(&mut self.time, time);
-        if gap > self.max_gap {
+        if gap > counters::max_gap(self.gap).min(retention(interval)) {
             self.baseline = UNKNOWN;
             self.histogram = None;
         }
 
-        self.max_gap = counters::max_gap(gap).min(retention(interval));
+        report.count(Problem::ShortInterval, u64::from(gap.min(self.gap) > interval + interval / 4));
+        self.gap = gap;
         self
     }
 }

@@ -325,6 +325,14 @@ impl Rule {
         self.matches(get, types) && self.all_counterparts(|selector| selector.matches(get))
     }
 
+    /// Whether the output `auto` lets a series pass because its type is unknown. One half reports that.
+    pub(crate) fn lacks_type(&self, series: SeriesRef<'_>, types: &BatchTypes<'_>) -> bool {
+        let get = |name: &str| series.get(name);
+        self.input_type == Some(SeriesType::Counter)
+            && self.selector.matches(get)
+            && types.of(get) == SeriesType::Unknown
+    }
+
     /// Whether the group with these encoded labels can have input.
     pub(crate) fn may_produce(&self, labels: &[u8]) -> bool {
         let Some(labels) = decode_labels(labels) else { return false };

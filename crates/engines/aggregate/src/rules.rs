@@ -6,6 +6,7 @@ use std::sync::Arc;
 use model::transform::LayoutMapper;
 use model::{Batch, LabelsBuilder, SeriesRef};
 
+use crate::coverage::Coverage;
 use crate::directory::{Directory, RuleId, counterparts};
 use crate::rule::{Kind, PeerRules, Rule, RuleConfig};
 use crate::selector::Selector;
@@ -24,6 +25,7 @@ pub struct Rules {
     pub(crate) rules: Vec<Arc<Rule>>,
     pub(crate) directory: Directory,
     pub(crate) scope: Scope,
+    pub(crate) coverage: Arc<Coverage>,
     configs: Vec<RuleConfig>,
     keep_input: bool,
     scraped: LayoutMapper,
@@ -52,6 +54,7 @@ impl Rules {
     fn build(configs: &[RuleConfig], keep_input: bool, scope: Scope) -> Result<Self, String> {
         let mut rules: Vec<Rule> = Vec::new();
         let mut directory = Directory::default();
+        let mut local_selectors = Vec::new();
 
         for (index, config) in configs.iter().enumerate() {
             let name = if config.name.is_empty() { (index + 1).to_string() } else { config.name.clone() };
@@ -62,6 +65,8 @@ impl Rules {
                 if matches!(rule.kind, Kind::Window(_)) {
                     directory.ids.push(rule.id);
                     directory.selectors.push(config.selector.clone());
+                } else {
+                    local_selectors.push(config.selector.clone());
                 }
                 rule.has_exclusive_pushes = scope.has_exclusive_pushes;
                 rules.push(rule);
@@ -71,7 +76,14 @@ impl Rules {
         for peer in &scope.peers {
             restrict_to_peer(&mut rules, &directory, peer);
         }
+
+        let nodes = scope.peers.iter().chain([&directory]);
+        let mut consumed: Vec<_> =
+            nodes.map(|node| [&node.selectors[..], &local_selectors].concat()).collect();
+        consumed.extend(keep_input.then(Vec::new));
+
         Ok(Self {
+            coverage: Arc::new(Coverage::new(&consumed)),
             rules: rules.into_iter().map(Arc::new).collect(),
             directory,
             scope,

@@ -53,9 +53,11 @@ impl<'a> BatchTypes<'a> {
         let by_name = self.by_name.get_or_init(|| self.collect());
         let name = get(METRIC_NAME).unwrap_or_default();
 
-        // Many gauges end in `_count`, but only histograms and summaries have both suffixes.
+        // Many gauges end in `_count`, but only histograms and summaries have both suffixes. A sender may
+        // split them across requests, and a type must not depend on that.
         let has_sibling = |own: &str, other: &str| {
             name.strip_suffix(own)
+                .filter(|_| self.batch.slot.is_some())
                 .is_some_and(|family| by_name.contains_key(format!("{family}{other}").as_str()))
         };
         match by_name.get(name).copied().unwrap_or(SeriesType::Unknown) {

@@ -80,7 +80,7 @@ impl Problem {
                 "drops groups that another rule writes under the same name; make the selectors disjoint"
             }
             Self::ShortInterval => {
-                "has gaps because its interval is shorter than the scrape interval; use a longer interval"
+                "has gaps because its interval is shorter than that of its input; use a longer interval"
             }
             Self::NotClustered => {
                 "covers only this node's share of the targets, so the outputs of the nodes collide; set enabled \

@@ -14,15 +14,14 @@ use crate::histogram::HistogramSum;
 use crate::input::{Input, is_markers};
 use crate::output::OutputGroups;
 use crate::partial::Sample;
-use crate::plan::{NO_GROUP, Plan, Planner, Row};
+use crate::plan::{Plan, Planner, Row};
 use crate::rule::{Kind, Rule};
-use crate::series_type::SeriesType;
 use crate::stats::{Problem, RuleReport};
 use crate::{retention, window_end};
 
 /// How often rejected groups are tried again.
 const RETRY_INTERVAL: i64 = 60_000;
-/// A series of unknown type is taken for a gauge after this many [`Row::dips`].
+/// A series without metadata is taken for a gauge after this many [`Row::dips`].
 const GAUGE_DIPS: u8 = 3;
 
 /// The state for one of the two batches of a scrape: the body's samples, or the report.
@@ -35,6 +34,8 @@ pub(crate) struct Lane {
     slot: i64,
     /// The series of the earlier batches in that slot. A body that repeats a series produces several batches.
     earlier_series: HashSet<u64>,
+    /// The last window that has had its last scrape, and the start of that slot.
+    closed: (i64, i64),
     /// The last layout in which a rule that downsamples has looked for returning series.
     searched: Weak<Layout>,
     /// The outputs of a rule that aggregates within each scrape.
@@ -68,6 +69,15 @@ impl Target {
         now - if self.has_timestamps { retention(self.interval) } else { counters::max_gap(self.interval) }
     }
 
+    /// Returns whether a scrape is the last of its window. A shorter scrape interval can give a second one.
+    pub(crate) fn closes(&mut self, input: &Input<'_>, window: i64) -> bool {
+        let closed = &mut self.lanes[usize::from(input.is_report())].closed;
+        if closed.0 != window && input.slot.start + input.slot.interval >= window {
+            *closed = (window, input.slot.start);
+        }
+        *closed == (window, input.slot.start)
+    }
+
     /// Calls `add` with the group and the sample of each matching series.
     pub(crate) fn read(
         &mut self,
@@ -92,7 +102,6 @@ impl Target {
         let mut offset = 0;
         let plans = &mut self.lanes[usize::from(input.is_report())].plans;
         for (plan, chunk) in plans.iter_mut().zip(batch.layout.chunks()) {
-            // Baselines advance without a group too, so that a later admission causes no spike.
             for row in &mut *plan.rows {
                 let index = offset + usize::from(row.row);
                 if has_exemplars {
@@ -111,17 +120,16 @@ impl Target {
                     };
 
                     report.count(Problem::Histogram, u64::from(needs_floats));
-                    if row.group != NO_GROUP {
-                        add(row.group, Sample::Histogram { value: &value, increase: &increase });
-                    }
+                    add(row.group, Sample::Histogram { value: &value, increase: &increase });
                     continue;
                 }
 
                 let value = batch.values[index];
                 if value < row.baseline && value > row.baseline / 2.0 {
                     row.dips = row.dips.saturating_add(1);
+                    let series = chunk.series(usize::from(row.row));
                     let is_untyped =
-                        SeriesType::of(chunk.series(usize::from(row.row))) == SeriesType::Unknown;
+                        series.metadata().is_none() && input.rule.contradiction(series).is_none();
                     report.count(Problem::WrongType, u64::from(is_untyped && row.dips >= GAUGE_DIPS));
                 }
 
@@ -130,7 +138,7 @@ impl Target {
                 } else {
                     0.0
                 };
-                if row.group != NO_GROUP && !value.is_nan() {
+                if !value.is_nan() {
                     add(row.group, Sample::Float { value, increase });
                 }
             }
@@ -148,6 +156,13 @@ impl Target {
 
         let lane = &mut self.lanes[usize::from(input.is_report())];
         let previous = std::mem::replace(&mut lane.slot, now);
+
+        // Repeated timestamps explain the absence of a whole body only if all samples have their own.
+        let has_implicit =
+            || input.batch.timestamps.as_ref().is_none_or(|all| all.contains(&input.batch.timestamp));
+        let was_down = previous > 0 && now - previous > counters::max_gap(self.interval) && has_implicit();
+        let oldest = if was_down { now - self.interval } else { oldest };
+
         if previous != now {
             lane.earlier_series = HashSet::new();
         } else if input.batch.slot.is_some() {
@@ -261,7 +276,7 @@ impl Target {
 
     /// Iterates over the numbers of the groups that the target's series belong to.
     pub(crate) fn groups(&self) -> impl Iterator<Item = usize> {
-        self.rows().filter(|row| row.group != NO_GROUP).map(|row| row.group as usize)
+        self.rows().map(|row| row.group as usize)
     }
 
     fn rows(&self) -> impl Iterator<Item = &Row> {
@@ -324,8 +339,9 @@ impl Target {
 fn count_samples(plan: &Plan, report: &mut RuleReport) {
     report.matched += plan.rows.len() as u64;
 
-    if let Some(problem) = plan.rejection {
-        report.count(problem, plan.rows.iter().filter(|row| row.group == NO_GROUP).count() as u64);
+    if let Some((count, problem)) = plan.rejection {
+        report.matched += count;
+        report.count(problem, count);
     }
     for equal in plan.warnings.chunk_by(PartialEq::eq) {
         report.count(equal[0], equal.len() as u64);

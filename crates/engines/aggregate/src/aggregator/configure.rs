@@ -86,6 +86,5 @@ impl Aggregator {
 
         // A replaced rule may have counted the same samples into the same output.
         self.record_change(now);
-        self.replacement.record_change(previous, now);
     }
 }

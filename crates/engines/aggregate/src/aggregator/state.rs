@@ -23,9 +23,11 @@ const ENTRY_BYTES: usize = 18;
 const RULE_IDS: u64 = 0;
 /// The same for the entry of [`Aggregator::attach`].
 const ATTACHMENT: u64 = 1;
+/// The first source of a snapshot, whose attachment is the coverage of all others.
+const ALL_SOURCES: SourceId = SourceId { key: u64::MAX, replica: u32::MAX };
 
 impl Aggregator {
-    /// Adds the state of later components to that of a partition, if the result fits into `max_bytes`.
+    /// Adds bytes to a state, such as the state of later components, if the result fits into `max_bytes`.
     pub fn attach(state: &mut Vec<u8>, attachment: &[u8], max_bytes: usize) {
         if state.len() + ENTRY_BYTES + attachment.len() <= max_bytes {
             let mut entry = Writer::default();
@@ -54,15 +56,23 @@ impl Aggregator {
     pub fn export_source(&mut self, source: SourceId, max_bytes: usize) -> Option<Vec<u8>> {
         let state = self.encode_by_rule(max_bytes, |state| state.first.export(&state.rule, source));
 
-        // Even an empty state shows that the series are already replaced.
-        state.or(self.replacement.remove(source).then(|| Writer::versioned().0))
+        let Some(coverage) = self.replacement.remove(source) else { return state };
+
+        // Even an empty state shows that the series are already replaced. The selectors can be long, so they
+        // are sent only while rules change.
+        let mut state = state.unwrap_or_else(|| Writer::versioned().0);
+        if !self.rules.scope.peers.is_empty() || coverage.encoded != self.rules.coverage.encoded {
+            Self::attach(&mut state, &coverage.encoded, max_bytes);
+        }
+        Some(state)
     }
 
     /// Replaces the state of a source. Missing or malformed state removes it.
     pub fn import_source(&mut self, source: SourceId, state: Option<&[u8]>) {
         self.replacement.remove(source);
-        if state.is_some() {
-            self.replacement.inherit(source, self.now);
+        if let Some(state) = state {
+            let coverage = Self::attachment(state).unwrap_or(&self.rules.coverage.encoded);
+            self.replacement.inherit(source, coverage, self.now);
         }
 
         for (part, state) in self.split_by_rule(state).into_iter().zip(&mut self.states) {
@@ -134,11 +144,17 @@ impl Aggregator {
         let mut out = Writer::versioned();
         let sources: BTreeSet<SourceId> =
             self.states.iter().flat_map(|state| state.first.sources()).collect();
-        out.count(sources.len());
-        for source in sources {
+        let mut common = Writer::versioned().0;
+        Self::attach(&mut common, &self.rules.coverage.encoded, usize::MAX);
+
+        out.count(sources.len() + 1);
+        let states = sources
+            .into_iter()
+            .map(|source| (source, self.export_source(source, usize::MAX).unwrap_or_default()));
+        for (source, state) in [(ALL_SOURCES, common)].into_iter().chain(states) {
             out.fixed(source.key);
             out.varint(u64::from(source.replica));
-            out.bytes(&self.export_source(source, usize::MAX).unwrap_or_default());
+            out.bytes(&state);
         }
         for index in self.held.clone() {
             out.count(index);
@@ -157,9 +173,18 @@ impl Aggregator {
 
     fn decode_snapshot(&mut self, snapshot: &[u8], now: i64) -> Option<()> {
         let mut input = Reader::versioned(snapshot)?;
+        let mut coverage = None;
+
         for _ in 0..input.count()? {
             let source = SourceId { key: input.fixed()?, replica: u32::try_from(input.varint()?).ok()? };
-            self.import_source(source, Some(input.bytes()?));
+            let state = input.bytes()?;
+            self.import_source(source, Some(state));
+
+            if source == ALL_SOURCES {
+                coverage = Self::attachment(state);
+            } else if let Some(coverage) = Self::attachment(state).or(coverage) {
+                self.replacement.inherit(source, coverage, now);
+            }
         }
         while !input.is_empty() {
             self.acquire(input.partition()?, Some(input.bytes()?), now);

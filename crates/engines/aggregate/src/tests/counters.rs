@@ -37,7 +37,7 @@ fn increase_of_a_long_gap_is_skipped_and_counted() {
     let mut aggregator = standalone(&[rule(&["total"])]);
     let layout = scrape(1, START, &[("m", 0.0)]).layout;
 
-    for (offset, value) in [(0, 10.0), (30_000, 12.0), (100_000, 900.0), (101_000, 3.0)] {
+    for (offset, value) in [(0, 10.0), (10_000, 12.0), (100_000, 900.0), (101_000, 3.0)] {
         let batch = Batch { layout: layout.clone(), ..scrape(1, START + offset, &[("m", value)]) };
         aggregator.consume(&batch, START + offset);
     }

@@ -106,3 +106,23 @@ fn gauges_get_markers_only_if_their_previous_scrape_bypassed_the_aggregator() {
     assert_eq!(markers(&mut next_owner, 3000, Some(START + 2000)), 0);
     assert_eq!(markers(&mut restarted, 3000, None), 0);
 }
+
+#[test]
+fn series_that_another_process_has_forwarded_get_markers() {
+    let source = model::source_state::SourceId { key: 1, replica: 0 };
+    let body = [("a", 1.0), ("b", 1.0)];
+    let [mut reloaded, mut stopped] = [(); 2].map(|()| standalone(&[sum_of("a")]));
+    let [mut next_owner, mut restarted] = [(); 2].map(|()| standalone(&[sum_of("a|b")]));
+
+    feed(&mut reloaded, 1, 0, &body);
+    reloaded.configure(Rules::new(&[sum_of("a|b")], false).unwrap(), SETTINGS, START);
+    next_owner.import_source(source, reloaded.export_source(source, usize::MAX).as_deref());
+
+    feed(&mut stopped, 1, 0, &body);
+    restarted.restore(&stopped.snapshot(START).unwrap(), START).unwrap();
+
+    for mut successor in [next_owner, restarted] {
+        let markers = samples(&[1000, 2000].map(|offset| feed(&mut successor, 1, offset, &body)).concat());
+        assert_eq!(Vec::from_iter(markers.iter().map(|marker| &marker.0)), ["b instance=1"]);
+    }
+}

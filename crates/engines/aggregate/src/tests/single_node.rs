@@ -219,17 +219,21 @@ fn downsampling_forwards_the_first_sample_after_a_marker() {
 }
 
 #[test]
-fn timestamps_increase_when_their_shift_is_removed() {
+fn windows_are_not_squeezed_when_their_shift_is_removed() {
     let mut aggregator = standalone(&[]);
     let mut written = Vec::new();
 
-    for (offset, timestamps) in [(0, crate::Timestamps::Output), (2000, crate::Timestamps::WindowEnd)] {
+    for (offset, timestamps) in [
+        (0, crate::Timestamps::Output),
+        (2000, crate::Timestamps::WindowEnd),
+        (6000, crate::Timestamps::WindowEnd),
+    ] {
         let rules = Rules::new(&[rule(&["total"])], false).unwrap();
         aggregator.configure(rules, Settings { timestamps, ..SETTINGS }, START + offset);
         feed(&mut aggregator, 1, offset, &[("m", offset as f64)]);
         written.extend(write_until(&mut aggregator, offset + 2000));
     }
-    assert_eq!(series(&written, TOTAL), [(4002, 0.0), (6000, 0.0), (6001, 2000.0)]);
+    assert_eq!(series(&written, TOTAL), [(4002, 0.0), (6000, 0.0), (8000, 4000.0)]);
 }
 
 #[test]
@@ -254,4 +258,15 @@ fn window_that_lacks_a_node_has_only_totals() {
     assert_eq!(series(&written, "m:2s_without_instance_min"), [(2000, 7.0), (6000, 7.0)]);
     assert_eq!(series(&written, TOTAL).len(), 4);
     assert_eq!(aggregator.take_reports()[0].problems[&Problem::Incomplete], 1);
+}
+
+#[test]
+fn shorter_scrape_interval_counts_a_gauge_once() {
+    let mut aggregator = standalone(&[rule(&["sum"])]);
+    let mut slow = scrape(1, START, &[("m", 5.0)]);
+    slow.slot.as_mut().unwrap().interval = 2000;
+
+    aggregator.consume(&slow, START);
+    feed(&mut aggregator, 1, 1000, &[("m", 5.0)]);
+    assert_eq!(series(&write_until(&mut aggregator, 2000), "m:2s_without_instance_sum"), [(2000, 5.0)]);
 }

@@ -61,7 +61,7 @@ fn metadata_and_exemplar_survive_a_move_of_the_partition() {
 fn contradictions_are_reported() {
     for (output, name, problem) in [
         ("total", "gauge", Some(Problem::WrongType)),
-        ("total", "untyped", Some(Problem::WrongType)),
+        ("total", "untyped_total", Some(Problem::WrongType)),
         ("sum", "counter", Some(Problem::WrongType)),
         ("total", "wait quantile=1", Some(Problem::Quantile)),
         ("total", "wait_bucket le=1", Some(Problem::MergedBuckets)),
