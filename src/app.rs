@@ -202,7 +202,9 @@ impl App {
         );
         let server = tokio::spawn(listener.serve(socket, stopped));
         tracing::info!(address = %address, version = VERSION, "listening");
-        monitor.start(allocator::release_freed_memory).context("failed to start the memory monitor")?;
+        monitor
+            .start(allocator::release_expired_memory, allocator::release_free_memory)
+            .context("failed to start the memory monitor")?;
 
         let code = match self.load(&controller, &source).await {
             Err(code) => code,

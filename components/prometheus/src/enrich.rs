@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 
 use component::{BuildError, Fanout, MetricsReceiver, Setup, Stability, Target, Transform};
-use model::flow::{Consume as _, Samples};
+use model::flow::{Consume as _, CopyCost, Samples};
 use model::transform::LayoutMapper;
 use model::{Batch, Labels, LabelsBuilder};
 use syntax::Block;
@@ -120,6 +120,10 @@ impl Transform for Enrich {
         if let Some(batch) = batch {
             next.consume(batch);
         }
+    }
+
+    fn copy_cost(&self) -> CopyCost {
+        CopyCost { label_copies: 1, series_bytes: 0 }
     }
 }
 

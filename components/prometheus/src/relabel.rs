@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use component::{BuildError, Fanout, Metrics, MetricsReceiver, RelabelRules, RuleBlock, Setup, Transform};
-use model::flow::{Consume as _, Samples};
+use model::flow::{Consume as _, CopyCost, Samples};
 use model::relabel::{NameScheme, Rules};
 use model::transform::{LayoutMapper, MapperStats};
 use model::{Batch, LabelsBuilder};
@@ -140,6 +140,12 @@ impl Transform for Relabel {
             self.written.inc_by(batch.len() as u64);
             next.consume(batch);
         }
+    }
+
+    fn copy_cost(&self) -> CopyCost {
+        // The scrape leaves enough for a copy that only omits series.
+        let rewrites = self.rules.configs().any(|rule| !matches!(rule.action.as_str(), "drop" | "keep"));
+        CopyCost { label_copies: usize::from(rewrites), series_bytes: 0 }
     }
 }
 

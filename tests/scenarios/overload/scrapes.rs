@@ -100,6 +100,25 @@ pub async fn series_per_target(limit_mib: usize) {
     .await;
 }
 
+/// A target that fits by itself, but not together with its relabeled copy.
+pub async fn relabeled_target(limit_mib: usize) {
+    let relabel = r#"prometheus.relabel "load" {
+        forward_to = [prometheus.remote_write.load.receiver]
+        rule {
+            source_labels = ["route", "code"]
+            target_label  = "path"
+        }
+    }"#;
+    let rig = Rig::start(limit_mib, &(CONFIG.replace("remote_write", "relabel") + relabel)).await;
+    let target = text_target(page(780 * limit_mib, 400, 0)).await;
+
+    rig.run(async {
+        discover(rig.dir.path(), target.address(), 1);
+        rig.endure(JOB, "not enough memory").await;
+    })
+    .await;
+}
+
 pub async fn discovered_targets(limit_mib: usize) {
     let rig = Rig::start(limit_mib, &CONFIG.replace("10s", "30s")).await;
     let target = text_target(page(1, 20, 0)).await;
@@ -163,7 +182,7 @@ pub async fn backlog(limit_mib: usize) {
 
 /// The formula of docs/operate/sizing.md. `label_bytes` are those that differ between the series of a target.
 fn predicted_bytes(targets: usize, series: usize, label_bytes: usize) -> f64 {
-    ((16 << 20) + targets * (4 << 10) + series * (80 + 2 * label_bytes)) as f64
+    ((16 << 20) + targets * (6 << 10) + series * (80 + 3 * label_bytes / 2)) as f64
 }
 
 async fn assert_prediction(targets: usize, series_per_target: usize, label_bytes: usize) {

@@ -124,7 +124,19 @@ pub(super) fn fetch(
         gix::hash::Kind::Sha1,
         options,
     );
-    written.map(drop).map_err(|error| server_error.take().unwrap_or_else(|| describe(error)))
+    written.map(drop).map_err(|error| server_error.take().unwrap_or_else(|| with_remedy(describe(error))))
+}
+
+/// Completes the library's error for an object above [`max_object_bytes`].
+fn with_remedy(error: String) -> String {
+    if !error.contains("too large to fit in memory") {
+        return error;
+    }
+
+    let limit = max_object_bytes() >> 20;
+    format!(
+        "a file, or a file and a similar one, exceeds {limit} MiB; remove it or raise --memory.limit: {error}"
+    )
 }
 
 /// Returns the size of the largest object that can be inflated now. Indexing a pack inflates all of them.

@@ -11,7 +11,7 @@ use std::net::IpAddr;
 
 use component::{Bridge, BuildError, Fanout, MetricsReceiver, Setup};
 use hashbrown::HashMap;
-use model::flow::{Consume as _, Samples};
+use model::flow::{Consume as _, CopyCost, Samples};
 use model::{Batch, CUSTOM_BUCKETS_SCHEMA, MetricType, SeriesRef};
 use otlp::{Kind, MetricKind, Otlp, Part, Telemetry};
 use proto::write;
@@ -55,6 +55,8 @@ pub struct Prometheus {
 
 impl Bridge for Prometheus {
     const NAME: &'static str = "otelcol.receiver.prometheus";
+    /// The points, their encoding, and a processor or an exporter that decodes them.
+    const COPY_COST: CopyCost = CopyCost { label_copies: 4, series_bytes: 1200 };
     type From = Samples;
     type To = Otlp;
     type Arguments = Arguments;

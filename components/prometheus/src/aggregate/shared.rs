@@ -8,7 +8,7 @@ use aggregate::Aggregator;
 use arc_swap::ArcSwap;
 use cluster::{Clock, Cluster};
 use component::Fanout;
-use model::flow::{Consume, Downstream as _, QueueControl, Samples};
+use model::flow::{Consume, CopyCost, Downstream as _, QueueControl, Samples};
 use model::source_state::{SourceId, SourceState, visit_with_state};
 use model::{Batch, Slot};
 use parking_lot::Mutex;
@@ -102,5 +102,9 @@ impl Consume<Samples> for Input {
     fn queues(&self, (): (), visit: &mut dyn FnMut(&dyn QueueControl)) {
         let next: Arc<Fanout> = self.0.next.load_full();
         visit_with_state(&*self.0, &*next, visit);
+    }
+
+    fn copy_cost(&self) -> CopyCost {
+        self.0.next.load().copy_cost()
     }
 }

@@ -24,7 +24,7 @@ use component::{
     TapEvent,
 };
 use model::Batch;
-use model::flow::{Consume, QueueControl, Samples};
+use model::flow::{Consume, CopyCost, QueueControl, Samples};
 use model::source_state::visit_with_state;
 use tokio::time::Instant;
 
@@ -252,5 +252,9 @@ impl Consume<Samples> for Input {
     fn queues(&self, (): (), visit: &mut dyn FnMut(&dyn QueueControl)) {
         let stage = self.0.load();
         visit_with_state(&*stage.limiter, &stage.next, visit);
+    }
+
+    fn copy_cost(&self) -> CopyCost {
+        self.0.load().next.copy_cost()
     }
 }

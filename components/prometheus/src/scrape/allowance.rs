@@ -9,7 +9,7 @@ use super::{Arguments, replica};
 /// The memory of a target on every node.
 const KNOWN_BYTES: usize = 1024;
 /// The additional memory of a target on its owner, while it yields or is down.
-const OWNED_BYTES: usize = 2048;
+const OWNED_BYTES: usize = 3072;
 /// All targets together may use the memory limit divided by this.
 const LIMIT_DIVISOR: usize = 2;
 

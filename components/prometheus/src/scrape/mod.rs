@@ -24,7 +24,7 @@ use component::{
 };
 use futures_util::future::join_all;
 use model::Batch;
-use model::flow::{Consume, Downstream as _, QueueControl, Samples};
+use model::flow::{Consume, CopyCost, Downstream as _, QueueControl, Samples};
 use scrape::{JobOverview, Metrics, StopReason};
 use tokio::task::JoinSet;
 
@@ -292,6 +292,10 @@ impl Consume<Samples> for Sink {
 
     fn queues(&self, (): (), visit: &mut dyn FnMut(&dyn QueueControl)) {
         self.0.load().queues((), visit);
+    }
+
+    fn copy_cost(&self) -> CopyCost {
+        self.0.load().copy_cost()
     }
 }
 

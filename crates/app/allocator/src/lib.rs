@@ -5,7 +5,7 @@ mod release;
 
 // Links the replacements for musl's comparison functions into every program that uses this allocator.
 use memcmp as _;
-pub use release::release_freed_memory;
+pub use release::{release_expired_memory, release_free_memory};
 
 /// Most memory is in columns and templates that live either for one scrape or for hours. mimalloc returns
 /// freed memory to the system and uses less CPU than the system allocator.

@@ -100,8 +100,11 @@ impl Budget {
     /// Records a measurement of the process's own memory and updates the pressure level.
     pub fn observe(&self, measured: usize) {
         let used = measured.saturating_add(self.charged(ChargeKind::Kernel));
-        self.used.store(used, Relaxed);
-        self.measured_reserved.store(self.reserved(), Relaxed);
+        let growth = used.saturating_sub(self.used.swap(used, Relaxed));
+
+        // Reserved memory is allocated later, so only growth shows that the measurement includes it.
+        let included = self.measured_reserved.load(Relaxed).saturating_add(growth);
+        self.measured_reserved.store(included.min(self.reserved()), Relaxed);
         self.pressure.store(self.pressure().next(used, self.limit()) as u8, Relaxed);
     }
 

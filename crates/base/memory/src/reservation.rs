@@ -194,4 +194,16 @@ mod tests {
         assert!(!BUDGET.admits_state() && BUDGET.reserve(1).is_err());
         assert!(held.resize(MIB).is_ok() && BUDGET.reserve(0).is_ok());
     }
+
+    #[test]
+    fn reservation_counts_until_its_memory_is_measured() {
+        static BUDGET: Budget = Budget::new(1000);
+        BUDGET.observe(600);
+        let _pending = BUDGET.reserve(250).unwrap();
+
+        for measured in [600, 850] {
+            BUDGET.observe(measured);
+            assert!(BUDGET.reserve(51).is_err() && BUDGET.reserve(50).is_ok());
+        }
+    }
 }

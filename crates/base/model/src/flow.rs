@@ -79,6 +79,32 @@ pub trait Consume<S: Signal>: Send + Sync {
     fn fingerprint(&self) -> Option<u64> {
         None
     }
+
+    /// Returns the memory that this consumer and those behind it need for the series of one batch.
+    fn copy_cost(&self) -> CopyCost {
+        CopyCost::default()
+    }
+}
+
+/// The memory that a pipeline needs to process series. A consumer cannot reject a batch, so the scrape of a
+/// large target must leave that much.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct CopyCost {
+    /// How often the labels are copied.
+    pub label_copies: usize,
+    /// The further memory of each series.
+    pub series_bytes: usize,
+}
+
+impl std::ops::Add for CopyCost {
+    type Output = Self;
+
+    fn add(self, other: Self) -> Self {
+        Self {
+            label_copies: self.label_copies + other.label_copies,
+            series_bytes: self.series_bytes + other.series_bytes,
+        }
+    }
 }
 
 /// The control interface of a queue. Only types that buffer data implement it.

@@ -29,6 +29,8 @@ use crate::worker::{Undelivered, UnstartedQueue, Worker};
 
 /// The maximum number of tenant partitions per endpoint. Each has up to three open files.
 pub(crate) const MAX_TENANTS: usize = 128;
+/// There is one partition per this much of the memory limit. Each holds a payload, its request and buffers.
+const LIMIT_PER_TENANT: usize = 8 << 20;
 /// The bytes that the first partition reads ahead while requests succeed; the `n`th gets `1/n` of that.
 const FRONT_BYTES: usize = 16 << 20;
 /// The minimum read-ahead of a partition.
@@ -170,7 +172,8 @@ impl<P: Payload> Partitions<P> {
         let mut workers = self.workers.lock().await;
         if !workers.contains_key(&key) {
             if key != PartitionKey::Isolation
-                && workers.range(..PartitionKey::Isolation).count() >= MAX_TENANTS
+                && workers.range(..PartitionKey::Isolation).count()
+                    >= MAX_TENANTS.min(memory::budget().share(LIMIT_PER_TENANT))
             {
                 return None;
             }

@@ -92,12 +92,17 @@ impl Payload for QueuedBatch {
     fn bytes(&self) -> usize {
         let batch = &self.0;
         let columns = size_of::<f64>() * batch.len() * if batch.timestamps.is_some() { 2 } else { 1 };
-        let chunks = batch.layout.chunks().iter().filter(|chunk| Arc::strong_count(chunk) == 1);
-        let series: usize = if Arc::strong_count(&batch.layout) == 1 {
-            chunks.map(|chunk| chunk.heap_bytes()).sum()
-        } else {
-            0
-        };
+
+        // A cache, such as that of relabeling, may share pushed series now and forget them soon.
+        let is_pushed = !Self::can_move(batch.source);
+        let is_unshared = Arc::strong_count(&batch.layout) == 1;
+        let chunks = batch
+            .layout
+            .chunks()
+            .iter()
+            .filter(|chunk| is_pushed || is_unshared && Arc::strong_count(chunk) == 1);
+        let series: usize = chunks.map(|chunk| chunk.heap_bytes()).sum();
+
         let details = batch.details.as_ref().map_or(0, |details| details.heap_bytes());
         OVERHEAD + columns + details + series
     }

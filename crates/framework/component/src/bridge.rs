@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use model::flow::{Consume, QueueControl, Signal};
+use model::flow::{Consume, CopyCost, QueueControl, Signal};
 use syntax::{Block, Stability};
 
 use crate::component::{BuildError, Component, RunError};
@@ -23,6 +23,8 @@ pub trait Bridge: Sized + Send + Sync + 'static {
     const NAME: &'static str;
     /// The component's stability level.
     const STABILITY: Stability = Stability::GenerallyAvailable;
+    /// See [`Consume::copy_cost`].
+    const COPY_COST: CopyCost = CopyCost { label_copies: 0, series_bytes: 0 };
     /// The input signal.
     type From: Signal;
     /// The output signal.
@@ -137,5 +139,9 @@ impl<B: Bridge> Consume<B::From> for BridgeInput<B> {
         if let Some(kind) = B::output_kind(kind) {
             self.0.load().next.queues(kind, visit);
         }
+    }
+
+    fn copy_cost(&self) -> CopyCost {
+        B::COPY_COST + self.0.load().next.copy_cost()
     }
 }

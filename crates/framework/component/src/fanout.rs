@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
 use model::Item;
-use model::flow::{Capacity, Consume, Downstream as _, Owned, QueueControl, Samples, Signal};
+use model::flow::{Capacity, Consume, CopyCost, Downstream as _, Owned, QueueControl, Samples, Signal};
 use parking_lot::Mutex;
 use prometheus::{Histogram, IntCounter, IntCounterVec};
 use self_metrics::Error;
@@ -194,6 +194,10 @@ impl<S: Signal> Consume<S> for Fanout<S> {
 
     fn queues(&self, kind: S::Kind, visit: &mut dyn FnMut(&dyn QueueControl)) {
         self.receivers.iter().for_each(|receiver| receiver.queues(kind, visit));
+    }
+
+    fn copy_cost(&self) -> CopyCost {
+        self.receivers.iter().fold(CopyCost::default(), |sum, receiver| sum + receiver.copy_cost())
     }
 }
 

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwapOption;
 use attribution::Account;
-use model::flow::{Capacity, Consume, QueueControl, Samples, Signal};
+use model::flow::{Capacity, Consume, CopyCost, QueueControl, Samples, Signal};
 use parking_lot::Mutex;
 use syntax::{Capsule, FromValue, ToValue, Value, ValueError};
 
@@ -223,6 +223,10 @@ impl<S: Signal> Consume<S> for Receiver<S> {
         }
         // Also if the consumer has no queue: without one, the closed slot would appear to have capacity.
         visit(&ClosedQueue { since: self.slot.closed_since().unwrap_or_else(Instant::now), queue: None });
+    }
+
+    fn copy_cost(&self) -> CopyCost {
+        self.slot.consumer.load().as_ref().map(|consumer| consumer.copy_cost()).unwrap_or_default()
     }
 }
 

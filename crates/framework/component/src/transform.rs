@@ -10,7 +10,9 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use model::LabelsBuilder;
-use model::flow::{Capacity, Consume, Downstream as _, NoQueue, QueueControl, Signal, TransientBuffer};
+use model::flow::{
+    Capacity, Consume, CopyCost, Downstream as _, NoQueue, QueueControl, Signal, TransientBuffer,
+};
 use syntax::{Block, Stability};
 
 use crate::backlog::RETRY_INTERVAL;
@@ -79,6 +81,11 @@ pub trait Transform: Sized + Send + Sync + 'static {
     /// Returns a hash of the settings, if they alone determine the output. See [`Consume::fingerprint`].
     fn fingerprint(&self) -> Option<u64> {
         None
+    }
+
+    /// See [`Consume::copy_cost`].
+    fn copy_cost(&self) -> CopyCost {
+        CopyCost::default()
     }
 
     /// Returns [`Transform::TICK`] for the current arguments, or `None` if they do not enable buffering.
@@ -290,6 +297,11 @@ impl<T: Transform> Consume<T::Signal> for TransformInput<T> {
         if is_blocked {
             visit(&BlockingQueue(&|items| stage.transform.count_rejected(kind, items)));
         }
+    }
+
+    fn copy_cost(&self) -> CopyCost {
+        let stage = self.0.load();
+        stage.transform.copy_cost() + stage.next.copy_cost()
     }
 }
 

@@ -14,6 +14,24 @@ use parking_lot::Mutex;
 use prometheus::{IntCounter, IntGauge, Registry};
 use tokio::sync::Notify;
 
+/// The number of evictable connections that fit at any memory usage.
+const GUARANTEED_CONNECTIONS: usize = 64;
+/// The memory that a connection can take before the next measurement, for the head of its request.
+const CONNECTION_BYTES: usize = 400 << 10;
+
+/// Returns whether the memory budget admits another evictable connection.
+fn has_memory_beside(evictable: usize) -> bool {
+    if evictable < GUARANTEED_CONNECTIONS {
+        return true;
+    }
+
+    let fits = memory::budget().cache_policy() == memory::CachePolicy::Grow;
+    if fits {
+        memory::budget().anticipate(CONNECTION_BYTES);
+    }
+    fits
+}
+
 /// A cloneable connection limiter.
 #[derive(Clone)]
 pub struct ConnectionLimiter {
@@ -97,7 +115,7 @@ impl ConnectionLimiter {
     /// Acquires a slot, evicting a connection if needed. Returns `None` if cluster streams hold all slots.
     pub fn acquire(&self) -> Option<Arc<ConnectionPermit>> {
         let mut occupancy = self.inner.occupancy.lock();
-        if occupancy.count >= self.inner.limit {
+        if occupancy.count >= self.inner.limit || !has_memory_beside(occupancy.evictable.len()) {
             self.inner.evictions.inc();
             // The slot is freed immediately, because the connection closes promptly.
             let (_, close) = occupancy.evictable.pop_first()?;

@@ -14,7 +14,7 @@ pub use limit::MIN_LIMIT;
 const RELAXED_INTERVAL: Duration = Duration::from_millis(100);
 /// The measurement interval otherwise.
 const BUSY_INTERVAL: Duration = Duration::from_millis(20);
-/// Freed memory is returned to the system once per this many measurements.
+/// Without pressure, freed memory is returned to the system once per this many measurements.
 const MEASUREMENTS_PER_RELEASE: u32 = 10;
 /// Recovery is logged after this long without pressure, so that fluctuating usage does not flood the log.
 const RECOVERY_DELAY: Duration = Duration::from_secs(10);
@@ -100,17 +100,19 @@ impl Monitor {
     }
 
     /// Runs the monitor until the process exits. It has its own thread, because the runtimes are busiest when
-    /// measurements matter most. `release` returns freed memory to the system.
+    /// measurements matter most. The two functions return freed memory to the system.
     ///
     /// # Errors
     /// Fails if the thread cannot be started.
-    pub fn start(mut self, release: fn()) -> std::io::Result<()> {
+    pub fn start(mut self, release_expired: fn(), release_all: fn()) -> std::io::Result<()> {
         tracing::info!(limit_bytes = self.budget.limit(), source = self.source, "monitoring memory usage");
         let run = move || {
             for round in (0..MEASUREMENTS_PER_RELEASE).cycle() {
                 self.record(anonymous_memory_bytes(), Instant::now());
-                if round == 0 {
-                    release();
+                if self.budget.pressure() > Pressure::Normal {
+                    release_all();
+                } else if round == 0 {
+                    release_expired();
                 }
                 let is_busy = self.budget.used() > self.budget.share(2);
                 std::thread::sleep(if is_busy { BUSY_INTERVAL } else { RELAXED_INTERVAL });

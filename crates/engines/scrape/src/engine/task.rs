@@ -99,6 +99,7 @@ impl ScrapeTask {
             return FetchOutcome::failed(SeriesError::Yielded.into());
         }
 
+        series.copy_cost = self.shared.deps.sink.copy_cost();
         fetch::scrape(
             &*job.transport,
             request,

@@ -2,6 +2,7 @@
 
 use memory::{Budget, Charge, ChargeKind, Claim, Reservation};
 use model::Layout;
+use model::flow::CopyCost;
 
 use super::appender::Appender;
 use super::error::SeriesError;
@@ -30,6 +31,7 @@ pub(crate) fn claim_size(layout: &Layout) -> usize {
 pub(super) struct Admission {
     new_series: Charge,
     buffers: Reservation,
+    copy_cost: CopyCost,
     /// The memory of buffered input and repeated samples.
     pub(super) buffered_bytes: usize,
     /// The first failure. It is final, because data may have been skipped since.
@@ -37,9 +39,9 @@ pub(super) struct Admission {
 }
 
 impl Admission {
-    pub(super) fn new(budget: &'static Budget) -> Self {
+    pub(super) fn new(budget: &'static Budget, copy_cost: CopyCost) -> Self {
         let new_series = budget.charge(ChargeKind::NewSeries, 0);
-        Self { new_series, buffers: budget.empty_reservation(), buffered_bytes: 0, error: None }
+        Self { new_series, copy_cost, buffers: budget.empty_reservation(), buffered_bytes: 0, error: None }
     }
 
     /// Charges the new series and the details of the scrape so far.
@@ -52,7 +54,8 @@ impl Admission {
     ) -> Result<(), SeriesError> {
         let series_bytes = NEW_ROW_BYTES * new_series + label_bytes;
         if series_bytes > self.new_series.bytes() + STEP_BYTES && self.error.is_none() {
-            self.error = self.charge_new_series(claim, series_bytes).err();
+            let copies = self.copy_cost.label_copies * label_bytes + self.copy_cost.series_bytes * new_series;
+            self.error = self.charge_new_series(claim, series_bytes, copies).err();
         }
 
         // Small buffers need no reservation, so that pushes cannot starve ordinary scrapes.
@@ -64,21 +67,26 @@ impl Admission {
         self.error.clone().map_or(Ok(()), Err)
     }
 
-    fn charge_new_series(&mut self, claim: &mut Claim, bytes: usize) -> Result<(), SeriesError> {
+    fn charge_new_series(
+        &mut self,
+        claim: &mut Claim,
+        bytes: usize,
+        copies: usize,
+    ) -> Result<(), SeriesError> {
         let budget = claim.budget();
         self.new_series.resize(bytes);
 
         let fits = if bytes <= budget.small_reservation() {
             budget.used() < budget.percent(MAX_USED_PERCENT)
         } else {
-            budget.projected_usage() < budget.percent(MAX_PROJECTED_PERCENT)
+            budget.projected_usage() + copies < budget.percent(MAX_PROJECTED_PERCENT)
         };
         if fits {
             return Ok(());
         }
 
         // The size is unknown, but another attempt needs more than this one had.
-        claim.give_up(claim.demand().max(claim.held() + 2 * bytes));
+        claim.give_up(claim.demand().max(claim.held() + 2 * bytes + copies));
         Err(SeriesError::Yielded)
     }
 }

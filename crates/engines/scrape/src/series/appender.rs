@@ -70,7 +70,7 @@ impl<'a> Appender<'a> {
         columns.reset(rows, target.rules.honor_metadata, target.format);
         Self {
             next: target.rows.body_order.first(),
-            admission: Admission::new(target.claim.budget()),
+            admission: Admission::new(target.claim.budget(), target.copy_cost),
             target,
             columns,
             timestamp,

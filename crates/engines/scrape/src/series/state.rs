@@ -5,6 +5,7 @@ use std::sync::Arc;
 use exposition::ClassicHistograms;
 use hashbrown::HashMap;
 use memory::Claim;
+use model::flow::CopyCost;
 use model::{Batch, Labels, Layout, stale::STALE_NAN_BITS};
 
 use super::body_order::BodyOrder;
@@ -74,6 +75,8 @@ pub struct TargetSeries {
     /// Present only if the rules limit the number of series.
     pub(super) limiter: Option<Box<Limiter>>,
     pub(crate) claim: Claim,
+    /// What the components behind the scrape need for its series.
+    pub(crate) copy_cost: CopyCost,
     pub(super) compaction: Compaction,
 }
 
@@ -105,6 +108,7 @@ impl TargetSeries {
             last_time: i64::MIN,
             inherited: None,
             claim: Claim::default(),
+            copy_cost: CopyCost::default(),
             compaction: Compaction::default(),
         }
     }
