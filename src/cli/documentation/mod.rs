@@ -16,6 +16,11 @@ const IMPLIED_COMPONENTS: &[(&str, &str, &str)] = &[
     ("discovery.relabel", "pods", "targets = []"),
     ("loki.write", "out", r#"endpoint { url = "http://localhost/push" }"#),
     ("otelcol.exporter.otlp", "tempo", r#"client { endpoint = "localhost:4317" }"#),
+    (
+        "prometheus.aggregate",
+        "default",
+        "forward_to = []\nrule {\nmatch = \"m\"\ninterval = \"1m\"\noutputs = [\"sum\"]\n}",
+    ),
     ("prometheus.exporter.blackbox", "sites", r#"config = "modules: {page: {prober: http}}""#),
     ("prometheus.remote_write", "default", r#"endpoint { url = "http://localhost/write" }"#),
 ];

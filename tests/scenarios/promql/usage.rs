@@ -32,7 +32,9 @@ async fn recommend(rig: &Rig, queries: &[&str], flags: &[&str]) -> Value {
         let stored = rig.raw.evaluate("count({job!=\"\"}) and sum(up) == 9", now_ms()).await;
         let latest: Value = serde_json::from_slice(&usage(&arguments).await.stdout).unwrap_or_default();
 
-        let is_complete = stored.is_some() && latest["plan"]["savings"]["series"].as_f64() == stored;
+        // A target that is moving is missing from an inventory.
+        let has_exporter = latest["plan"]["droppedMetrics"]["node_load1"].is_number();
+        let is_complete = has_exporter && latest["plan"]["savings"]["series"].as_f64() == stored;
         *report.lock() = latest;
         is_complete
     })
@@ -113,7 +115,7 @@ async fn aggregation_keeps_the_allowed_forms_and_check_rejects_the_others() {
         "sum(queue_length > 20)",
         "sum(queue_length * on (instance) group_left up)",
         "max(rate(requests_total[10s]))",
-        "sum(requests_total)",
+        "sum(last_over_time(requests_total[6s]))",
         "count_over_time(workers[6s])",
     ] {
         assert!(rig.difference(excluded, &(now_ms()..now_ms()), 0.1).await.is_some(), "{excluded}");

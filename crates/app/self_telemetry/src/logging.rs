@@ -57,6 +57,7 @@ const WORKSPACE_CRATES: &[&str] = &[
     "local_components",
     "loki_components",
     "memory",
+    "metric_inventory",
     "mimir_components",
     "model",
     "net",
@@ -84,6 +85,7 @@ const WORKSPACE_CRATES: &[&str] = &[
     "tail",
     "target_groups",
     "transfer",
+    "usage",
 ];
 
 /// A crate that warns about every invalid peer message, which would let a peer flood the log. `cluster`

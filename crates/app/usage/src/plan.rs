@@ -145,6 +145,10 @@ impl Plan {
 
     /// Records the savings from the response to that request, and omits the aggregations that save little.
     pub fn measure(&mut self, inventory: &Inventory) {
+        for (name, series) in &mut self.dropped_metrics {
+            *series = inventory.metrics.get(name).map_or(0, |metric| metric.series);
+        }
+
         self.savings = Savings {
             series: inventory.metrics.values().map(|metric| metric.series).sum(),
             by_metric: self.dropped_metrics.values().sum(),
