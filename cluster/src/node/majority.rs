@@ -12,8 +12,10 @@ use crate::{
     ownership::Name,
 };
 
-/// A lost voter is removed when the majority has been heard this long after it.
-const REMOVAL_DELAY: Duration = Duration::from_secs(15);
+/// A lost voter is removed when the majority has been heard this long after it. This is two heartbeats, so
+/// that peers which fall silent together stay voters together. A longer delay lets successive losses add up
+/// to a majority.
+const REMOVAL_DELAY: Duration = Duration::from_secs(6);
 
 /// The last contact with a voter.
 #[derive(Clone, Copy)]
@@ -98,5 +100,26 @@ mod tests {
             assert_eq!(after_split(winner, loser), (true, winner.len() - 1));
             assert_eq!(after_split(loser, winner), (false, winner.len() + loser.len() - 1));
         }
+    }
+
+    #[test]
+    fn successive_losses_do_not_add_up() {
+        let start = Instant::now();
+        let mut voters = Voters::default();
+
+        // Three of five nodes fall silent, nine seconds apart.
+        for second in 0..=60 {
+            for (name, lost_at) in [("a", 0), ("b", 9), ("c", 18), ("d", 60)] {
+                let heard_at = start + Duration::from_secs(second.min(lost_at));
+                let is_alive = second < lost_at + 7;
+                if is_alive || voters.peers.contains_key(name) {
+                    voters.peers.insert(name.into(), Contact { heard_at, is_alive });
+                }
+            }
+
+            voters.count(&"e".into(), start + Duration::from_secs(second));
+        }
+
+        assert_eq!(voters.majority_heard, Some(start + Duration::from_secs(60)));
     }
 }
