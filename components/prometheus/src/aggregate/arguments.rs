@@ -33,8 +33,7 @@ pub struct Arguments {
     #[syntax(default = "window_end".to_owned())]
     pub timestamps: String,
     /// Whether all samples of a pushed series reach the same node, which `total` and `increase` require.
-    /// Defaults to `true` without `--cluster.enabled`, and to `false` with it.
-    pub exclusive_pushes: Option<bool>,
+    pub exclusive_pushes: bool,
     /// Maximum number of groups of each rule on each node. Samples of further groups are dropped.
     #[syntax(default = 1_000_000)]
     pub max_groups: usize,
@@ -131,7 +130,7 @@ impl Arguments {
             max_pending_bytes: memory::budget().share(PENDING_MEMORY_DIVISOR),
             is_clustered: has_cluster && self.wants_clustering(),
             timestamps: self.timestamps().unwrap_or_default(),
-            has_exclusive_pushes: self.exclusive_pushes.unwrap_or(!has_cluster),
+            has_exclusive_pushes: self.exclusive_pushes,
         }
     }
 }
