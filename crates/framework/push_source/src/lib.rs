@@ -2,6 +2,7 @@
 
 mod datagrams;
 mod expansion;
+mod json_item;
 mod listeners;
 mod push;
 mod rejection;
@@ -9,6 +10,7 @@ mod working_memory;
 
 pub use datagrams::DatagramSocket;
 pub use expansion::{check_repeated_labels, count_json_items};
+pub use json_item::JsonItem;
 pub use listeners::{Listener, Listeners};
 pub use push::{Push, PushComponent, PushHealth, PushState};
 pub use rejection::{Rejection, text_response};

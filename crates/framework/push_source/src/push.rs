@@ -114,6 +114,12 @@ pub trait Push: Sized + Send + Sync + 'static {
         Box::pin(std::future::pending())
     }
 
+    /// Waits at shutdown until [`Push::background`] can be canceled without losing or repeating data. The
+    /// background work keeps running in the same task meanwhile.
+    fn drain_background(_state: Arc<PushState<Self>>) -> BoxFuture<'static, ()> {
+        Box::pin(std::future::ready(()))
+    }
+
     /// Returns the health of work other than serving requests. It replaces the listen addresses in the
     /// component's health message.
     fn health(&self) -> Option<PushHealth> {
@@ -323,7 +329,12 @@ impl<P: Push> Component for PushComponent<P> {
                 _ = health_ticks.tick() => self.report_health(context.setup(), rejected.as_ref()),
             }
         }
-        drop(background);
+
+        tokio::select! {
+            () = P::drain_background(self.state.clone()) => {}
+            never = background => match never {},
+        }
+
         let timeout = self.shutdown_timeout();
         self.listeners.close(timeout).await;
         drop(self.sockets.set_addresses(&[]).await);
