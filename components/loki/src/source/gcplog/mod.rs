@@ -19,7 +19,7 @@ use parking_lot::Mutex;
 use prometheus::{GaugeVec, IntCounter, IntCounterVec};
 use push_source::{Push, PushHealth, PushState};
 use syntax::{Block, ByteSize};
-use tokio::sync::watch;
+use tokio::sync::{RwLock, watch};
 
 use crate::LogsReceiver;
 
@@ -117,6 +117,9 @@ pub struct GcpLog {
     environment: Environment,
     /// The error of the latest pull cycle, if it failed.
     pull_error: Mutex<Option<String>>,
+    /// Each batch holds a read guard until Pub/Sub knows its outcome. A shutdown takes the write guard, which
+    /// waits for these batches and admits no new ones.
+    deliveries: RwLock<()>,
     pulled: IntCounterVec,
     pull_errors: IntCounterVec,
     last_pull: GaugeVec,
@@ -161,6 +164,7 @@ impl Push for GcpLog {
             arguments: watch::Sender::new(Arc::new(arguments.clone())),
             environment: super::environment(setup),
             pull_error: Mutex::default(),
+            deliveries: RwLock::default(),
             pulled: pulled.map_err(BuildError::new)?,
             pull_errors: pull_errors.map_err(BuildError::new)?,
             last_pull: last_pull.map_err(BuildError::new)?,
@@ -197,6 +201,10 @@ impl Push for GcpLog {
     fn background(state: Arc<PushState<Self>>) -> BoxFuture<'static, Infallible> {
         let environment = state.push.environment.clone();
         Box::pin(pull::run(state, environment))
+    }
+
+    fn drain_background(state: Arc<PushState<Self>>) -> BoxFuture<'static, ()> {
+        Box::pin(pull::drain(state))
     }
 
     fn health(&self) -> Option<PushHealth> {

@@ -22,6 +22,7 @@ use prost::Message;
 use push_source::PushState;
 use stages::Warning;
 use tokio::sync::{oneshot, watch};
+use tokio::time::Instant;
 
 use super::{Arguments, GcpLog, Limit, PullConfig, entry};
 use crate::source::remote::Batch;
@@ -40,6 +41,11 @@ const IDLE_DELAY: Duration = Duration::from_millis(250);
 /// Leases are extended at this interval, which is below the shortest acknowledgment deadline of 10 seconds.
 const EXTENSION_INTERVAL: Duration = Duration::from_secs(5);
 const LEASE_SECONDS: i32 = 60;
+/// How long an acknowledgment is retried. After the lease, Pub/Sub resends the messages in any case.
+const ACKNOWLEDGE_RETRY_PERIOD: Duration = Duration::from_secs(LEASE_SECONDS as u64);
+/// How long a shutdown waits for forwarded batches to become durable and to be acknowledged. The writers need
+/// the rest of the shutdown deadline.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 const DEADLINE_EXCEEDED: u16 = 4;
 
 /// Returns the full resource name of the subscription.
@@ -84,6 +90,21 @@ pub(super) async fn run(state: Arc<PushState<GcpLog>>, environment: Environment)
         }
         // `state` owns the sender, so this cannot fail.
         let _ = updates.changed().await;
+    }
+}
+
+/// Waits until the forwarded batches are acknowledged, because Pub/Sub would resend them after a restart.
+pub(super) async fn drain(state: Arc<PushState<GcpLog>>) {
+    if state.push.deliveries.try_write().is_ok() {
+        return;
+    }
+
+    state.downstream().for_each_queue((), |queue| queue.flush());
+    if tokio::time::timeout(DRAIN_TIMEOUT, state.push.deliveries.write()).await.is_err() {
+        tracing::warn!(
+            component_id = &*state.id,
+            "stopped before all forwarded Pub/Sub messages were acknowledged; they will be sent again"
+        );
     }
 }
 
@@ -175,6 +196,8 @@ impl<'a> Subscriber<'a> {
 
     /// Forwards the messages, and acknowledges them if they are delivered. Otherwise releases them.
     async fn deliver(&self, messages: Vec<ReceivedMessage>) -> Result<(), String> {
+        let _delivery = self.state.push.deliveries.read().await;
+
         let ids: Vec<String> = messages.iter().map(|received| received.ack_id.clone()).collect();
         let (sender, mut completion) = oneshot::channel();
         let receipt = Receipt::new(move |is_delivered| {
@@ -199,12 +222,22 @@ impl<'a> Subscriber<'a> {
                         and the components in forward_to"
                 .to_owned());
         }
+        self.acknowledge(ids).await
+    }
+
+    /// Acknowledges delivered messages. Giving up causes duplicates, so it retries through a short outage.
+    async fn acknowledge(&self, ids: Vec<String>) -> Result<(), String> {
         let request = AcknowledgeRequest { subscription: self.name.clone(), ack_ids: ids };
-        // One retry covers a connection that closed during the delivery.
-        if self.call("Acknowledge", request.encode_to_vec(), CALL_TIMEOUT).await.is_err() {
-            self.call("Acknowledge", request.encode_to_vec(), CALL_TIMEOUT).await?;
+        let deadline = Instant::now() + ACKNOWLEDGE_RETRY_PERIOD;
+        let mut backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(2));
+
+        loop {
+            match self.call("Acknowledge", request.encode_to_vec(), CALL_TIMEOUT).await {
+                Err(error) if Instant::now() < deadline => *self.state.push.pull_error.lock() = Some(error),
+                result => return result.map(drop),
+            }
+            tokio::time::sleep(backoff.next_delay(None, rand::random())).await;
         }
-        Ok(())
     }
 
     /// Converts and forwards the messages. Returns false if there is no capacity for them.
@@ -229,8 +262,13 @@ impl<'a> Subscriber<'a> {
             return false;
         }
         receipt.acknowledge();
-        // The worker is idle until the delivery, so a writer must not wait for more lines.
-        downstream.for_each_queue((), |queue| queue.flush());
+        // The worker is idle until the delivery, so a writer must not wait for more lines. Flushing a stage
+        // would split the incomplete records of all its sources.
+        downstream.for_each_queue((), |queue| {
+            if !queue.is_transient_buffer() {
+                queue.flush();
+            }
+        });
         let pulled = self.state.push.pulled.with_label_values(&[self.config.project_id.as_str()]);
         pulled.inc_by(batch.lines.len() as u64);
         true

@@ -8,7 +8,7 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use component::{Component as _, Services};
 use http_body_util::Full;
-use model::flow::{Capacity, Consume, QueueControl};
+use model::flow::{Capacity, Consume, NoQueue, QueueControl, TransientBuffer};
 use model::logs::Lines;
 use model::{LabelsBuilder, Receipt};
 use push_source::PushComponent;
@@ -73,7 +73,7 @@ fn workers_stay_within_limits() {
     }
 }
 
-/// A receiver that leaves the completion of receipts to the test.
+/// A stage that holds its receipts until it is flushed, or until the test completes them.
 #[derive(Clone, Default)]
 struct HeldReceipts(Arc<Mutex<Vec<Receipt>>>);
 
@@ -82,7 +82,11 @@ impl Consume<Logs> for HeldReceipts {
         self.0.lock().push(lines.receipt.clone());
     }
 
-    fn queues(&self, (): (), _: &mut dyn FnMut(&dyn QueueControl)) {}
+    fn queues(&self, (): (), visit: &mut dyn FnMut(&dyn QueueControl)) {
+        let flush = || self.0.lock().drain(..).for_each(Receipt::acknowledge);
+        visit(&TransientBuffer { is_blocked: false, flush: &flush });
+        visit(&NoQueue(Capacity::Available));
+    }
 }
 
 /// Encodes a short length-delimited Protocol Buffers field.
@@ -126,4 +130,44 @@ async fn pull_acknowledges_only_delivered_messages() {
     testkit::until("the acknowledgment", || settled.lock().len() == 2).await;
     assert_eq!(*settled.lock(), ["ModifyAckDeadline", "Acknowledge"]);
     task.abort();
+}
+
+#[tokio::test]
+async fn shutdown_acknowledges_held_messages_despite_failed_calls() {
+    const FAILED_CALLS: usize = 3;
+
+    let acknowledge_calls = Arc::new(AtomicUsize::new(0));
+    let calls = acknowledge_calls.clone();
+    let server = Server::start(move |request| {
+        let is_acknowledge = request.uri().path().ends_with("/Acknowledge");
+        let is_unavailable = is_acknowledge && calls.fetch_add(1, Ordering::Relaxed) < FAILED_CALLS;
+
+        let message = field(1, &[field(1, b"id"), field(2, &field(1, ENTRY.as_bytes()))].concat());
+        let mut response = build_response(200, net::grpc::frame(&message));
+        let status = if is_unavailable { "14" } else { "0" };
+        response.headers_mut().insert("grpc-status", status.parse().unwrap());
+        response
+    })
+    .await;
+
+    let held = HeldReceipts::default();
+    let receiver = LogsReceiver::new("to");
+    receiver.fill(held.clone());
+    let block =
+        "pull {\nproject_id = \"p\"\nsubscription = \"s\"\nlimit {\nmax_outstanding_messages = 1\n}\n}";
+    let (component, _setup) = build(&receiver, block);
+
+    let host = server.address().to_string();
+    let environment = Environment::from_pairs([("PUBSUB_EMULATOR_HOST", host.as_str())]);
+    let shutdown = async {
+        testkit::until("the delivery", || !held.0.lock().is_empty()).await;
+        GcpLog::drain_background(component.state()).await;
+    };
+    tokio::select! {
+        () = shutdown => {}
+        never = pull::run(component.state(), environment) => match never {},
+    }
+
+    assert_eq!(acknowledge_calls.load(Ordering::Relaxed), FAILED_CALLS + 1);
+    assert!(held.0.lock().is_empty(), "a batch was forwarded during the shutdown");
 }
