@@ -1,9 +1,11 @@
 //! `loki.source.cloudflare`: pulls a zone's request logs from the Cloudflare Logpull API
 //! (<https://developers.cloudflare.com/logs/logpull/requesting-logs/>).
-//!
-//! The position is the start of the next time range, in nanoseconds since the epoch.
+
+mod lines;
+mod position;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
@@ -17,12 +19,13 @@ use model::Labels;
 use net::{Client, ClientOptions, Http2Use, HttpClientConfig, ProxyConfig, ResponseBody};
 use parking_lot::Mutex;
 use prometheus::IntGauge;
-use serde::Deserialize;
 use stages::Warning;
 use syntax::{Block, Secret};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use super::remote::{Batch, Cursor, Line, LogTarget, Remote, RemoteLog};
+use self::lines::{Download, SortedLines};
+use self::position::{Position, Progress};
+use super::remote::{Batch, Cursor, LogTarget, Remote, RemoteLog};
 use crate::LogsReceiver;
 
 const API_URL: &str = "https://api.cloudflare.com/client/v4";
@@ -40,7 +43,6 @@ const MAX_WORKERS: u32 = 5;
 const THROTTLE_DELAY: Duration = Duration::from_secs(60);
 /// The timeout for the response headers and for each part of the body.
 const TIMEOUT: Duration = Duration::from_secs(120);
-const MAX_LINE_BYTES: usize = 4 << 20;
 const MAX_ERROR_BYTES: usize = 64 << 10;
 
 /// The fields that `default`, `minimal`, `extended` and `all` each add to the previous set.
@@ -140,6 +142,7 @@ impl Arguments {
 /// The component's state.
 pub struct Cloudflare {
     api_url: String,
+    data_path: Arc<Path>,
     last_end: IntGauge,
     oversized: Warning,
 }
@@ -164,6 +167,7 @@ impl Remote for Cloudflare {
         let api_url = super::environment(setup).get("ALLOY_CLOUDFLARE_API_URL");
         Ok(Self {
             api_url: api_url.unwrap_or_else(|| API_URL.to_owned()),
+            data_path: setup.data_path().into(),
             last_end: last_end.map_err(BuildError::new)?,
             oversized: Warning::new(oversized.map_err(BuildError::new)?, setup.id(), message),
         })
@@ -207,6 +211,7 @@ impl Remote for Cloudflare {
             range: arguments.range_nanos(),
             workers: arguments.workers.min(MAX_WORKERS).into(),
             labels: labels.clone(),
+            data_path: self.data_path.clone(),
             last_end: self.last_end.clone(),
             oversized: self.oversized.clone(),
             throttled_until: Mutex::new(Instant::now()),
@@ -237,6 +242,7 @@ struct Zone {
     range: i64,
     workers: i64,
     labels: Labels,
+    data_path: Arc<Path>,
     last_end: IntGauge,
     oversized: Warning,
     throttled_until: Mutex<Instant>,
@@ -259,18 +265,13 @@ impl RemoteLog for ZoneLog {
     async fn open(&mut self, from: &Cursor) -> Result<Option<Self::Open>, String> {
         let throttled_until = *self.0.throttled_until.lock();
         sleep_until(throttled_until).await;
-        let stored: Option<i64> = from.token.parse().ok();
-        let start = stored.unwrap_or_else(|| first_position(from, crate::now(), self.0.range));
+
+        let stored = Position::parse(&from.token);
+        let next = stored.unwrap_or_else(|| Position::at(first_position(from, crate::now(), self.0.range)));
         // Store the initial position, so that no range is skipped if the first requests fail.
-        let initial =
-            stored.is_none().then(|| Batch { token: Some(start.to_string().into()), ..Batch::default() });
-        let pull = Pull {
-            zone: self.0.clone(),
-            start,
-            responses: VecDeque::new(),
-            partial_line: Vec::new(),
-            is_skipping_line: false,
-        };
+        let initial = stored.is_none().then(|| Batch { token: Some(next.token()), ..Batch::default() });
+
+        let pull = Pull { zone: self.0.clone(), next, responses: VecDeque::new(), lines: None };
         let batches = stream::unfold(pull, |mut pull: Pull| async move {
             let batch = pull.next_batch().await;
             Some((batch, pull))
@@ -325,105 +326,98 @@ fn timed_out() -> String {
     format!("no data from the Logpull API within {TIMEOUT:?}")
 }
 
-/// Reads consecutive time ranges. Requests run concurrently, but responses are read in order, so that the
-/// position advances after each one.
+/// Runs work that may block on the disk.
+async fn run_blocking<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, String> + Send + 'static,
+) -> Result<T, String> {
+    attribution::spawn_blocking(work).await.map_err(|error| error.to_string())?
+}
+
+/// Reads consecutive time ranges. Requests run concurrently, but responses are read in order, so that every
+/// batch has a position.
 struct Pull {
     zone: Arc<Zone>,
-    /// The start of the next pull.
-    start: i64,
+    next: Position,
     /// The unread responses, each with the end of its range.
     responses: VecDeque<(i64, RangeResponse)>,
-    partial_line: Vec<u8>,
-    /// Whether the bytes up to the next newline belong to an oversized line.
-    is_skipping_line: bool,
+    /// The lines of the range at `next` and the end of that range, once they are received.
+    lines: Option<(i64, SortedLines)>,
 }
 
 impl Pull {
-    /// Waits until the next range is available and requests its parts.
-    async fn request_next_range(&mut self) {
-        let zone = self.zone.clone();
-        if self.start < crate::now() - RETENTION {
-            tracing::warn!(position = self.start, "skipping Cloudflare logs that are older than seven days");
-            self.start = crate::now() - RETENTION;
+    async fn next_batch(&mut self) -> Result<Batch, String> {
+        let (end, mut sorted) = match self.lines.take() {
+            Some(received) => received,
+            None => self.receive_next_range().await?,
+        };
+
+        // If the requested fields have changed, the lines have another order and must all be forwarded.
+        let fingerprint = sorted.fingerprint();
+        let progress = self.next.progress.filter(|progress| progress.fingerprint == fingerprint);
+        let first = progress.map_or(0, |progress| progress.lines);
+        let (lines, sorted) = run_blocking(move || Ok((sorted.read_batch(first)?, sorted))).await?;
+
+        let forwarded = first + lines.len();
+        if forwarded < sorted.count() {
+            self.next.progress = Some(Progress { end, lines: forwarded, fingerprint });
+            self.lines = Some((end, sorted));
+        } else {
+            self.next = Position::at(end);
+            self.zone.last_end.set(end / SECOND);
         }
-        let start = self.start;
-        let wait = start.saturating_add(zone.range + MIN_AGE) - crate::now();
-        sleep(Duration::from_nanos(u64::try_from(wait).unwrap_or(0))).await;
-        let (mut ends, mut requests) = (Vec::new(), Vec::new());
-        for part in 1..=zone.workers {
-            let end = start + zone.range * part / zone.workers;
-            requests.push(zone.request(self.start, end));
-            ends.push(end);
-            self.start = end;
-        }
-        let responses = join_all(requests).await;
-        self.responses = ends.into_iter().zip(responses).collect();
+        Ok(Batch { lines, streams: vec![self.zone.labels.clone()], token: Some(self.next.token()) })
     }
 
-    async fn next_batch(&mut self) -> Result<Batch, String> {
-        loop {
-            let Some((end, response)) = self.responses.front_mut() else {
-                self.request_next_range().await;
-                continue;
-            };
-            let end = *end;
-            let frame = match response {
-                Ok(Some(body)) => timeout(TIMEOUT, body.frame()).await.map_err(|_| timed_out())?,
-                Ok(None) => None,
-                Err(error) => return Err(error.clone()),
-            };
-            let Some(frame) = frame else {
-                self.responses.pop_front();
-                self.is_skipping_line = false;
-                self.zone.last_end.set(end / SECOND);
-                let batch = self.take_lines(self.partial_line.len());
-                return Ok(Batch { token: Some(end.to_string().into()), ..batch });
-            };
-            let frame = frame.map_err(|error| format!("failed to read the response: {error}"))?;
-            let Ok(data) = frame.into_data() else { continue };
-            if let Some(len) = self.buffer(&data) {
-                return Ok(self.take_lines(len));
+    /// Receives the whole response for the range at the position. Returns the end of the range and its lines.
+    async fn receive_next_range(&mut self) -> Result<(i64, SortedLines), String> {
+        let (end, response) = loop {
+            match self.responses.pop_front() {
+                Some(response) => break response,
+                None => self.request_ranges().await,
+            }
+        };
+
+        let mut download = Download::new(self.zone.data_path.clone(), self.zone.oversized.clone());
+        if let Some(mut body) = response? {
+            while let Some(frame) = timeout(TIMEOUT, body.frame()).await.map_err(|_| timed_out())? {
+                let frame = frame.map_err(|error| format!("failed to read the response: {error}"))?;
+                let Ok(data) = frame.into_data() else { continue };
+                download = run_blocking(move || download.append(&data).map(|()| download)).await?;
             }
         }
+        Ok((end, run_blocking(move || download.finish()).await?))
     }
 
-    /// Buffers a part of a response. Returns the length of the complete lines, if there are any.
-    fn buffer(&mut self, data: &[u8]) -> Option<usize> {
-        let first_newline = memchr::memchr(b'\n', data);
-
-        // The range would have the same line if it were requested again, so an error would stop the zone.
-        if !self.is_skipping_line
-            && self.partial_line.len() + first_newline.unwrap_or(data.len()) > MAX_LINE_BYTES
-        {
-            self.zone.oversized.add(1);
-            self.partial_line = Vec::new();
-            self.is_skipping_line = true;
+    /// Waits until the next pull is available and requests its parts.
+    async fn request_ranges(&mut self) {
+        let zone = self.zone.clone();
+        let oldest = crate::now() - RETENTION;
+        if self.next.start < oldest {
+            let position = self.next.start;
+            tracing::warn!(position, "skipping Cloudflare logs that are older than seven days");
+            self.next = Position::at(oldest);
         }
-        let data = if self.is_skipping_line { &data[first_newline?..] } else { data };
-        self.is_skipping_line = false;
 
-        let offset = self.partial_line.len();
-        self.partial_line.extend_from_slice(data);
-        memchr::memrchr(b'\n', data).map(|newline| offset + newline + 1)
-    }
+        let start = self.next.start;
+        let ends: Vec<i64> = match self.next.progress {
+            // The count of forwarded lines applies only to the same range, whatever the settings are now.
+            Some(progress) => vec![progress.end],
+            None => {
+                let wait = start.saturating_add(zone.range + MIN_AGE) - crate::now();
+                sleep(Duration::from_nanos(u64::try_from(wait).unwrap_or(0))).await;
+                (1..=zone.workers).map(|part| start + zone.range * part / zone.workers).collect()
+            }
+        };
 
-    /// Converts the first `len` buffered bytes to lines.
-    fn take_lines(&mut self, len: usize) -> Batch {
-        #[derive(Deserialize)]
-        struct Timestamp {
-            #[serde(rename = "EdgeStartTimestamp")]
-            nanos: i64,
+        let mut requests = Vec::new();
+        let mut part_start = start;
+        for end in &ends {
+            requests.push(zone.request(part_start, *end));
+            part_start = *end;
         }
-        let mut lines = Vec::new();
-        for text in String::from_utf8_lossy(&self.partial_line[..len]).lines().filter(|text| !text.is_empty())
-        {
-            let time =
-                serde_json::from_str::<Timestamp>(text).map_or_else(|_| crate::now(), |time| time.nanos);
-            lines.push(Line { time, text: text.to_owned(), stream: 0 });
-        }
-        self.partial_line.drain(..len);
-        // A batch with its own streams and no token leaves the position unchanged.
-        Batch { lines, streams: vec![self.zone.labels.clone()], token: None }
+
+        let responses = join_all(requests).await;
+        self.responses = ends.into_iter().zip(responses).collect();
     }
 }
 
@@ -436,13 +430,15 @@ mod tests {
 
     fn source(api_url: String) -> Cloudflare {
         let oversized = Warning::new(prometheus::IntCounter::new("a", "a").unwrap(), "x", "oversized");
-        Cloudflare { api_url, last_end: IntGauge::new("end", "End.").unwrap(), oversized }
+        let data_path = Path::new("/nowhere").into();
+        Cloudflare { api_url, data_path, last_end: IntGauge::new("end", "End.").unwrap(), oversized }
     }
 
     /// Serves one response per connection, and returns the request heads.
-    async fn mock_api(listener: TcpListener, responses: Vec<(u16, &'static str)>) -> Vec<String> {
+    async fn mock_api(listener: TcpListener, responses: Vec<(u16, impl Into<String>)>) -> Vec<String> {
         let mut heads = Vec::new();
         for (status, body) in responses {
+            let body: String = body.into();
             let (mut socket, mut head) = (BufReader::new(listener.accept().await.unwrap().0), String::new());
             while socket.read_line(&mut head).await.unwrap() > 2 {}
             heads.push(head);
@@ -517,5 +513,75 @@ mod tests {
         for head in &api.await.unwrap()[..2] {
             assert!(head.starts_with(&request) && head.contains("Bearer token"), "{head}");
         }
+    }
+
+    /// Returns lines of 1 kB, of which ten share each timestamp.
+    fn numbered_lines(count: usize) -> Vec<String> {
+        let line = |number| format!(r#"{{"EdgeStartTimestamp":{},"RayID":"{number:01000}"}}"#, number / 10);
+        (0..count).map(line).collect()
+    }
+
+    /// Reads one batch of a range, restarts with other settings, and reads the rest of the range. Returns
+    /// the lines from before and after the restart.
+    async fn read_across_restart(bodies: [String; 2]) -> [Vec<String>; 2] {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let api_url = format!("http://{}", listener.local_addr().unwrap());
+        let api = attribution::spawn(mock_api(listener, bodies.map(|body| (200, body)).into()));
+
+        let directory = tempfile::tempdir().unwrap();
+        let mut source = Cloudflare { data_path: directory.path().into(), ..source(api_url) };
+        let mut log_with = |settings: &str| {
+            let text = format!("api_token = \"token\"\nzone_id = \"z\"\nforward_to = []\n{settings}");
+            let arguments: Arguments = syntax::decode_str(&text, &syntax::Scope::new()).unwrap();
+            source.logs(&arguments, &mut Vec::new()).unwrap().remove(0).log
+        };
+        let start = crate::now() - 600 * SECOND;
+        let end = start + 60 * SECOND;
+
+        let cursor = Cursor::from_token(&start.to_string());
+        let mut open = log_with("workers = 1").open(&cursor).await.unwrap().unwrap();
+        let first = ZoneLog::read(&mut open).await.unwrap().unwrap();
+
+        let mut token = first.token.unwrap();
+        let cursor = Cursor::parse(&Cursor::from_token(&token).encode()).unwrap();
+        let mut open = log_with("pull_range = \"5s\"").open(&cursor).await.unwrap().unwrap();
+        let mut rest = Vec::new();
+        while token != Position::at(end).token() {
+            let batch = ZoneLog::read(&mut open).await.unwrap().unwrap();
+            rest.extend(batch.lines);
+            token = batch.token.unwrap();
+        }
+
+        for head in api.await.unwrap() {
+            assert!(head.contains(&format!("?start={start}&end={end}&")), "{head}");
+        }
+        [first.lines, rest].map(|lines| lines.into_iter().map(|line| line.text).collect())
+    }
+
+    #[tokio::test]
+    async fn restart_within_a_reordered_response_forwards_each_line_once() {
+        // The larger response needs a temporary file.
+        for count in [1000, 5000] {
+            let mut lines = numbered_lines(count);
+            let ascending = lines.join("\n");
+            lines.reverse();
+
+            let [before, after] = read_across_restart([ascending, lines.join("\n")]).await;
+            assert!(!before.is_empty() && !after.is_empty());
+
+            let mut forwarded = [before, after].concat();
+            forwarded.sort();
+            lines.sort();
+            assert!(forwarded == lines, "{} of {count} lines were forwarded", forwarded.len());
+        }
+    }
+
+    #[tokio::test]
+    async fn range_with_other_content_is_forwarded_in_full() {
+        let body = numbered_lines(1000).join("\n");
+        let other_fields = body.replace("RayID", "ZoneID");
+
+        let [_, after] = read_across_restart([body, other_fields]).await;
+        assert_eq!(after.len(), 1000);
     }
 }

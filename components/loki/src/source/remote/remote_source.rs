@@ -30,8 +30,10 @@ const SAVE_INTERVAL: Duration = Duration::from_millis(250);
 const CLEANUP_INTERVAL: Duration = Duration::from_secs(3600);
 /// The number of unused positions to keep. A stopped container needs its position when it restarts.
 const MAX_IDLE_POSITIONS: usize = 10_000;
-/// How long shutdown waits for in-flight lines to become durable.
-const ACK_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long a log that is no longer discovered may read its last lines before a handover.
+const LAST_LINES_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long shutdown waits for in-flight lines to become durable, as for files.
+const ACK_TIMEOUT: Duration = Duration::from_millis(2500);
 /// The same before a handover, where the next owner would read these lines again. It covers the default
 /// `max_wait_time` of `stage.multiline` plus the time to reach the disk.
 const HANDOVER_ACK_TIMEOUT: Duration = Duration::from_secs(5);
@@ -264,7 +266,7 @@ impl<R: Remote> RemoteSource<R> {
             let deadline = Instant::now() + HANDOVER_ACK_TIMEOUT.min(HANDOVER_TIMEOUT.mul_f64(0.8));
             attribution::spawn(async move {
                 if let Some(mut task) = task
-                    && timeout(ACK_TIMEOUT, &mut task).await.is_err()
+                    && timeout(LAST_LINES_TIMEOUT, &mut task).await.is_err()
                 {
                     task.abort();
                     let _ = task.await; // it was aborted
