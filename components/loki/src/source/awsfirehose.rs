@@ -17,7 +17,7 @@ use model::{Labels, LabelsBuilder, Receipt};
 use net::server::{HttpServerConfig, ReadError, Reply, RequestBody, ServerConfig};
 use net::{BodyEncoding, Encoding};
 use prometheus::{Histogram, IntCounter, IntCounterVec};
-use push_source::{Push, PushState, Rejection, WorkingMemory, text_response};
+use push_source::{JsonItem, Push, PushState, Rejection, WorkingMemory, text_response};
 use ring::digest::{SHA256, digest};
 use serde::Deserialize;
 use serde_json::json;
@@ -63,7 +63,7 @@ pub struct Arguments {
 struct FirehoseRequest {
     /// Milliseconds since the epoch.
     timestamp: i64,
-    records: Option<Vec<Record>>,
+    records: Option<Vec<JsonItem<Record>>>,
 }
 
 #[derive(Default, Deserialize)]
@@ -81,7 +81,7 @@ struct CloudWatchRecord {
     log_stream: Option<String>,
     subscription_filters: Option<Vec<String>>,
     message_type: Option<String>,
-    log_events: Option<Vec<CloudWatchEvent>>,
+    log_events: Option<Vec<JsonItem<CloudWatchEvent>>>,
 }
 
 #[derive(Default, Deserialize)]
@@ -103,6 +103,8 @@ pub struct Firehose {
     arguments: ArcSwap<Arguments>,
     written: IntCounter,
     request_errors: IntCounterVec,
+    invalid_record: Warning,
+    invalid_event: Warning,
     invalid_base64: Warning,
     invalid_gzip: Warning,
     invalid_json: Warning,
@@ -141,6 +143,8 @@ impl Push for Firehose {
                 .counter("loki_source_awsfirehose_entries_written", "Total number of entries written.")
                 .map_err(BuildError::new)?,
             request_errors: counters("request_errors", "Requests that could not be decoded.", "reason")?,
+            invalid_record: warning("record-format", "dropped a record whose data is not a string"),
+            invalid_event: warning("cw-event-format", "dropped a malformed CloudWatch Logs event"),
             invalid_base64: warning("base64-decode", "dropped a record that is not valid base64"),
             invalid_gzip: warning("gzip-deflate", "dropped a gzip record that is corrupt or too large"),
             invalid_json: warning(
@@ -265,7 +269,9 @@ impl Firehose {
         let encoding = if is_gzip { GZIP } else { BodyEncoding::Http(Encoding::Identity) };
         let body = working.decompress(encoding, body, MAX_BYTES).inspect_err(|_| count_error("pre_read"))?;
         reserve_decoded(working, &body)?;
-        let request: FirehoseRequest = serde_json::from_slice(&body).map_err(|error| {
+        // Invalid UTF-8 must affect only its own record.
+        let body = String::from_utf8_lossy(&body);
+        let request: FirehoseRequest = serde_json::from_str(&body).map_err(|error| {
             count_error("read_or_format");
             Rejection::Malformed(format!("the body is not a Firehose request: {error}"))
         })?;
@@ -279,7 +285,11 @@ impl Firehose {
             now += 1; // Loki merges equal lines with the same timestamp
             if arguments.use_incoming_timestamp { millis.saturating_mul(1_000_000) } else { now }
         };
-        for record in records {
+        for JsonItem(record) in records {
+            let Some(record) = record else {
+                self.invalid_record.add(1);
+                continue;
+            };
             let mut encoded = record.data.into_bytes();
             encoded.retain(|byte| !matches!(byte, b'\r' | b'\n')); // Some encoders wrap lines.
             let Ok(data) = STANDARD.decode(&encoded) else {
@@ -313,7 +323,11 @@ impl Firehose {
                 batch.streams.push(labels);
             }
             let stream = batch.streams.len() - 1;
-            for event in record.log_events.unwrap_or_default() {
+            for JsonItem(event) in record.log_events.unwrap_or_default() {
+                let Some(event) = event else {
+                    self.invalid_event.add(1);
+                    continue;
+                };
                 let text = event.message.unwrap_or_default();
                 batch.lines.push(Line { time: timestamp(event.timestamp), text, stream });
             }
@@ -457,6 +471,25 @@ mod tests {
         let errors = setup.metrics().counters(name, help, &["reason"]).unwrap();
         assert_eq!(errors.with_label_values(&["base64-decode"]).get(), 1);
         assert!(firehose.decode(&headers, b"{", &mut WorkingMemory::new(0)).is_err());
+    }
+
+    #[test]
+    fn record_or_event_of_the_wrong_type_costs_only_itself() {
+        let (firehose, setup) = firehose("");
+        let events = br#"{"logEvents":[{"message":"b"},{"message":7},{"message":"c\ud83d"}]}"#;
+        let mut compressed = Vec::new();
+        GZIP.compress(events, None, &mut compressed).unwrap();
+
+        let records =
+            json!([{"data": STANDARD.encode("a")}, {"data": 7}, null, {"data": STANDARD.encode(compressed)}]);
+        let body = json!({"records": records}).to_string();
+        let batch = firehose.decode(&HeaderMap::new(), body.as_bytes(), &mut WorkingMemory::new(0)).unwrap();
+        assert_eq!(batch.lines.iter().map(|line| &*line.text).collect::<String>(), "abc\u{fffd}");
+
+        let metrics = setup.metrics().text();
+        for expected in ["{reason=\"record-format\"} 2\n", "{reason=\"cw-event-format\"} 1\n"] {
+            assert!(metrics.contains(expected), "{metrics}");
+        }
     }
 
     #[test]

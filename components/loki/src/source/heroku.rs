@@ -13,7 +13,7 @@ use model::flow::Consume as _;
 use model::logs::{Entry, Lines, Logs, TENANT};
 use model::{Labels, LabelsBuilder, Receipt};
 use net::server::{HttpServerConfig, Reply, ReplyBody, RequestBody, ServerConfig};
-use prometheus::IntCounter;
+use prometheus::{IntCounter, IntCounterVec};
 use push_source::{Push, PushState, Rejection, WorkingMemory};
 use stages::Warning;
 use syntax::Block;
@@ -61,6 +61,8 @@ pub struct Heroku {
     arguments: ArcSwap<Arguments>,
     entries: IntCounter,
     errors: Warning,
+    /// Counts the invalid messages of requests, by cause.
+    skipped: IntCounterVec,
 }
 
 /// The component's debug information.
@@ -81,7 +83,13 @@ impl Push for Heroku {
         let counter = |name: &str, help: &str| setup.metrics().counter(name, help).map_err(BuildError::new);
         let errors =
             counter("loki_source_heroku_drain_parsing_errors_total", "Number of malformed requests.")?;
+        let skipped = setup.metrics().counters(
+            "collector_source_heroku_invalid_messages_total",
+            "Messages that were skipped because their header or their length prefix is invalid, by reason.",
+            &["reason"],
+        );
         Ok(Self {
+            skipped: skipped.map_err(BuildError::new)?,
             arguments: ArcSwap::from_pointee(arguments.clone()),
             entries: counter("loki_source_heroku_drain_entries_total", "Number of forwarded log lines.")?,
             errors: Warning::new(errors, setup.id(), "a Heroku drain request was fully or partly rejected"),
@@ -151,10 +159,7 @@ async fn ingest(state: &Arc<PushState<Heroku>>, request: Request<RequestBody>) -
 fn forward(state: &PushState<Heroku>, request: &Parts, body: &[u8]) -> Result<(), Rejection> {
     let mut memory = WorkingMemory::new(body.len());
     memory.reserve(body.len() * 6)?; // The parsed form of a short message is several times its size.
-    let Drain { messages, skipped } = syslog::logplex::parse(body).map_err(|error| {
-        state.push.errors.add_with_detail(error);
-        Rejection::Malformed(error.to_owned())
-    })?;
+    let Drain { messages, invalid_headers, wrong_lengths } = syslog::logplex::parse(body);
     let arguments = state.push.arguments.load();
     let shared = request_labels(request);
     let mut stream_by_header: HashMap<[&str; 4], Option<u32>> = HashMap::new();
@@ -185,8 +190,13 @@ fn forward(state: &PushState<Heroku>, request: &Parts, body: &[u8]) -> Result<()
         state.push.entries.inc_by(entries.len() as u64);
     }
 
-    if skipped > 0 {
-        let error = format!("skipped {skipped} messages without the header <PRI>1 TIME HOST APP PROC ID");
+    state.push.skipped.with_label_values(&["header"]).inc_by(invalid_headers);
+    state.push.skipped.with_label_values(&["length"]).inc_by(wrong_lengths);
+    if invalid_headers + wrong_lengths > 0 {
+        let error = format!(
+            "skipped {invalid_headers} messages without the header <PRI>1 TIME HOST APP PROC ID, and \
+             {wrong_lengths} that do not match their length prefix"
+        );
         state.push.errors.add_with_detail(&error);
         return Err(Rejection::Malformed(error));
     }

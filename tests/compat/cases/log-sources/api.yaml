@@ -316,7 +316,7 @@ differences:
       encodings. Alloy responds with 400.'
     reason: These requests are unambiguous, and clients do not retry after 400.
     cases: [json-repaired]
-  - summary: '`loki.source.api` forwards the other entries of a JSON request in which a timestamp string is not a number, and responds with 400. Alloy
+  - summary: '`loki.source.api` forwards the other entries of a JSON request in which an entry or a stream is malformed, and responds with 400. Alloy
       rejects them all.'
     reason: Clients do not retry after 400, so the valid entries would be lost.
     cases: [json-rejected]

@@ -33,3 +33,7 @@ cases:
       - http: {method: GET, path: /heroku/api/v1/drain}
       - http: {method: GET, path: /healthy}
       - http: {path: /heroku/api/v1/drain, body: '40 <40>1 2021-11-30T06:45:32Z h a p - valid'}
+differences:
+  - summary: '`loki.source.heroku` forwards the other messages of a request in which one is malformed, and responds with 400. Alloy rejects them all.'
+    reason: A retry would fail again, so the valid messages would be lost.
+    cases: [malformed-requests]

@@ -12,7 +12,8 @@ use net::server::{Reply, ReplyBody, RequestBody};
 use push_source::{PushState, Rejection};
 use stages::Warning;
 
-use super::request::{self, Format, Stream};
+use super::request::{self, Decoded, Format, Stream};
+use super::skipped::Cause;
 use super::{Api, Options};
 use crate::labels::apply_relabel_rules;
 
@@ -103,10 +104,18 @@ async fn ingest(
     let result = state.process(body, size, move |state, body| {
         let mut working = push_source::WorkingMemory::new(body.len());
         let body = request::decompress(body, format, options.max_bytes, &mut working)?;
-        let (streams, error) = request::streams(&body, format)?;
+        let Decoded { streams, skipped } = request::streams(&body, format)?;
         state.check_capacity(())?;
-        forward(state, &options, &streams, tenant)?;
-        error.map_or(Ok(()), |error| Err(Rejection::Malformed(error)))
+        let forwarded = forward(state, &options, &streams, tenant);
+
+        // A request that the client retries is counted when it is accepted.
+        if !matches!(forwarded, Err(Rejection::Downstream(_))) {
+            for cause in Cause::ALL {
+                state.push.skipped.with_label_values(&[cause.label()]).inc_by(skipped.count(cause) as u64);
+            }
+        }
+        forwarded?;
+        skipped.first_error.map_or(Ok(()), |error| Err(Rejection::Malformed(error)))
     });
     result.await?;
     let mut reply = Response::new(ReplyBody::default());

@@ -2,7 +2,9 @@
 //! and `request` decodes the bodies.
 
 mod handler;
+mod json;
 mod request;
+mod skipped;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -66,6 +68,8 @@ pub struct Api {
     rejected: IntCounterVec,
     /// Increments `rejected` and logs, for each reason that has occurred.
     rejections: Mutex<HashMap<&'static str, Warning>>,
+    /// Counts the invalid entries of requests, by cause.
+    skipped: IntCounterVec,
     /// Counts lines dropped because they have no labels.
     unlabeled: IntCounter,
 }
@@ -120,7 +124,13 @@ impl Push for Api {
             "collector_source_api_unlabelled_entries_total",
             "Lines dropped because they had no labels after relabeling, which Loki requires.",
         );
+        let skipped = metrics.counters(
+            "collector_source_api_invalid_entries_total",
+            "Entries that were skipped because they or their stream are invalid, by reason.",
+            &["reason"],
+        );
         Ok(Self {
+            skipped: skipped.map_err(BuildError::new)?,
             unlabeled: unlabeled.map_err(BuildError::new)?,
             options: ArcSwap::from_pointee(arguments.into()),
             written: written.map_err(BuildError::new)?,

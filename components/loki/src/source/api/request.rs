@@ -2,17 +2,15 @@
 //! body where possible.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
-use std::fmt;
 
 use http::{HeaderMap, header};
 use model::LabelsBuilder;
 use net::{BodyEncoding, Encoding};
 use proto::wire::{Malformed, Reader, Value};
 use push_source::{Rejection, WorkingMemory};
-use serde::de::{Error as _, IgnoredAny, SeqAccess, Visitor};
-use serde::{Deserialize, Deserializer};
-use serde_json::value::RawValue;
+
+use super::json;
+use super::skipped::{Cause, SkippedEntries};
 
 /// The maximum number of lines in a request, since even short lines use memory. At this limit, the lines of a
 /// 100 MiB request average 50 bytes.
@@ -162,8 +160,12 @@ fn count_protobuf_items(mut message: Reader<'_>, field: u32) -> usize {
     items
 }
 
-/// The valid streams, and an error if others were skipped.
-type Decoded<'a> = (Vec<Stream<'a>>, Option<String>);
+/// The valid streams of a request, and the entries that were skipped.
+#[derive(Default)]
+pub(super) struct Decoded<'a> {
+    pub streams: Vec<Stream<'a>>,
+    pub skipped: SkippedEntries,
+}
 
 /// Decodes the streams of a body.
 ///
@@ -172,27 +174,27 @@ type Decoded<'a> = (Vec<Stream<'a>>, Option<String>);
 pub(super) fn streams(body: &[u8], format: Format) -> Result<Decoded<'_>, Rejection> {
     let decoded = match format {
         Format::Raw if memchr::memchr_iter(b'\n', body).count() > MAX_LINES => Err(Error::TooManyItems),
-        Format::Raw => Ok((vec![decode_raw(body)], None)),
+        Format::Raw => Ok(Decoded { streams: vec![decode_raw(body)], ..Decoded::default() }),
         // Each item takes at least one byte, so ordinary requests need no counting pass.
         Format::Json(_) if body.len() > MAX_ITEMS && push_source::count_json_items(body) > MAX_ITEMS => {
             Err(Error::TooManyItems)
         }
-        Format::Json(_) => decode_json(body).map_err(Error::Malformed),
+        Format::Json(_) => json::decode(body).map_err(Error::Malformed),
         Format::Protobuf(_) => decode_protobuf(body),
     };
-    let (streams, label_error) = decoded.map_err(|error| match error {
+    let decoded = decoded.map_err(|error| match error {
         Error::Malformed(error) => Rejection::Malformed(error),
         Error::TooManyItems => Rejection::ExpansionLimit(format!(
             "the request has more than {MAX_LINES} lines, or more than {MAX_ITEMS} lines, streams, labels \
              and structured metadata pairs; send smaller requests"
         )),
     })?;
-    let sizes = streams.iter().map(|stream| {
+    let sizes = decoded.streams.iter().map(|stream| {
         let labels = stream.labels.iter().flat_map(LabelsBuilder::iter);
         (labels.map(|(name, value)| name.len() + value.len()).sum(), stream.entries.len())
     });
     push_source::check_repeated_labels(body.len(), sizes)?;
-    Ok((streams, label_error))
+    Ok(decoded)
 }
 
 fn decode_raw(body: &[u8]) -> Stream<'_> {
@@ -206,38 +208,62 @@ fn decode_raw(body: &[u8]) -> Stream<'_> {
 /// `PushRequest` of Loki's `pkg/push/push.proto`.
 fn decode_protobuf(body: &[u8]) -> Result<Decoded<'_>, Error> {
     let mut request = Reader::new(body);
-    let mut streams = Vec::new();
-    let mut label_error = None;
-    let (mut lines, mut items) = (ItemBudget(MAX_LINES), ItemBudget(MAX_ITEMS));
+    let mut decoded = Decoded::default();
+    let mut lines = ItemBudget(MAX_LINES);
+    let mut items = ItemBudget(MAX_ITEMS);
+
     while let Some((number, value)) = request.field()? {
         if number != 1 {
             continue;
         }
-        let mut stream = value.bytes()?;
-        let mut labels = Cow::default();
-        let mut entries = Vec::new();
-        while let Some((number, value)) = stream.field()? {
-            match number {
-                1 => labels = text(value)?,
-                2 => {
-                    lines.consume(1)?;
-                    items.consume(1)?;
-                    entries.push(entry(value.bytes()?, &mut items)?);
-                }
-                _ => {}
-            }
-        }
-        let labels = crate::labels::parse(&labels);
-        items.consume(1 + labels.as_ref().map_or(0, LabelsBuilder::len))?;
-        match labels {
-            Ok(labels) => streams.push(Stream { labels: Some(labels), entries }),
-            Err(error) => label_error = Some(error),
+
+        items.consume(1)?;
+        match add_stream(value, &mut lines, &mut items, &mut decoded) {
+            Err(Error::Malformed(error)) => decoded.skipped.add(Cause::Stream, 1, &error),
+            other => other?,
         }
     }
-    Ok((streams, label_error))
+    Ok(decoded)
 }
 
-fn entry<'a>(mut entry: Reader<'a>, items: &mut ItemBudget) -> Result<PushedEntry<'a>, Error> {
+/// Adds the valid entries of a stream, and counts the others.
+fn add_stream<'a>(
+    stream: Value<'a>,
+    lines: &mut ItemBudget,
+    items: &mut ItemBudget,
+    decoded: &mut Decoded<'a>,
+) -> Result<(), Error> {
+    let mut stream = stream.bytes()?;
+    let mut labels = Cow::default();
+    let mut entries = Vec::new();
+
+    while let Some((number, value)) = stream.field()? {
+        match number {
+            1 => labels = text(value)?,
+            2 => {
+                lines.consume(1)?;
+                items.consume(1)?;
+                match entry(value, items) {
+                    Err(Error::Malformed(error)) => decoded.skipped.add(Cause::Entry, 1, &error),
+                    other => entries.push(other?),
+                }
+            }
+            _ => {}
+        }
+    }
+
+    match crate::labels::parse(&labels) {
+        Ok(labels) => {
+            items.consume(labels.len())?;
+            decoded.streams.push(Stream { labels: Some(labels), entries });
+        }
+        Err(error) => decoded.skipped.add(Cause::Labels, entries.len(), &error),
+    }
+    Ok(())
+}
+
+fn entry<'a>(entry: Value<'a>, items: &mut ItemBudget) -> Result<PushedEntry<'a>, Error> {
+    let mut entry = entry.bytes()?;
     let mut pushed = PushedEntry { time: Some(0), line: Cow::default(), metadata: Vec::new() };
     while let Some((number, value)) = entry.field()? {
         match number {
@@ -283,121 +309,6 @@ fn text(value: Value<'_>) -> Result<Cow<'_, str>, Malformed> {
     Ok(String::from_utf8_lossy(value.bytes()?.rest()))
 }
 
-/// The message as JSON: <https://grafana.com/docs/loki/latest/reference/loki-http-api/#ingest-logs>.
-#[derive(Deserialize)]
-struct Message<'a> {
-    #[serde(borrow, default, alias = "Streams")]
-    streams: Option<Vec<JsonStream<'a>>>,
-}
-
-#[derive(Deserialize)]
-struct JsonStream<'a> {
-    #[serde(borrow, default)]
-    stream: BTreeMap<Text<'a>, &'a RawValue>,
-    #[serde(borrow, default)]
-    values: Option<Vec<Option<JsonEntry<'a>>>>,
-    /// Identifies the pre-1.0 format, which is rejected instead of read as empty.
-    entries: Option<IgnoredAny>,
-}
-
-/// Encoded as an array. As in Loki, only the timestamp is required, and further elements are ignored.
-struct JsonEntry<'a> {
-    time: Text<'a>,
-    line: Text<'a>,
-    metadata: BTreeMap<Text<'a>, Text<'a>>,
-}
-
-impl<'de: 'a, 'a> Deserialize<'de> for JsonEntry<'a> {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let entry: JsonEntry<'de> = deserializer.deserialize_seq(EntryVisitor)?;
-        Ok(entry)
-    }
-}
-
-struct EntryVisitor;
-
-impl<'de> Visitor<'de> for EntryVisitor {
-    type Value = JsonEntry<'de>;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("an array of a timestamp, a line and optional structured metadata")
-    }
-
-    fn visit_seq<A: SeqAccess<'de>>(self, mut array: A) -> Result<JsonEntry<'de>, A::Error> {
-        let time: Text<'de> = array.next_element()?.ok_or_else(|| A::Error::missing_field("timestamp"))?;
-        let line: Text<'de> = array.next_element()?.unwrap_or(Text(Cow::Borrowed("")));
-        let metadata: BTreeMap<Text<'de>, Text<'de>> = array.next_element()?.unwrap_or_default();
-        while array.next_element::<IgnoredAny>()?.is_some() {}
-        Ok(JsonEntry { time, line, metadata })
-    }
-}
-
-/// A JSON string, borrowed unless it contains escapes.
-#[derive(Deserialize, PartialEq, Eq, PartialOrd, Ord)]
-struct Text<'a>(#[serde(borrow)] Cow<'a, str>);
-
-fn decode_json(body: &[u8]) -> Result<Decoded<'_>, String> {
-    let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
-    // A derived struct would also accept an array.
-    if body.trim_ascii_start().starts_with(b"[") {
-        return Err("expected an object with the field `streams`, found an array".to_owned());
-    }
-    let mut deserializer = serde_json::Deserializer::from_slice(body);
-    let message = Option::<Message<'_>>::deserialize(&mut deserializer).map_err(|error| error.to_string())?;
-    let mut streams = Vec::new();
-    // As in Alloy, the first document is forwarded. The response reports the data after it.
-    let mut skipped =
-        deserializer.end().err().map(|error| format!("{error}; send one JSON document per request"));
-    for stream in message.and_then(|message| message.streams).unwrap_or_default() {
-        match crate::labels::check_names(stream.stream.keys().map(|name| &*name.0)) {
-            Ok(()) => streams.push(decode_json_stream(stream, &mut skipped)?),
-            Err(error) => skipped = Some(error),
-        }
-    }
-    Ok((streams, skipped))
-}
-
-/// Decodes a label value. As in Loki, a value that is not a string becomes its JSON text.
-fn label_value(json: &str) -> Result<Cow<'_, str>, String> {
-    if !json.starts_with('"') {
-        return Ok(Cow::Borrowed(json));
-    }
-    serde_json::from_str::<Text<'_>>(json).map(|text| text.0).map_err(|error| error.to_string())
-}
-
-/// Decodes the valid entries of a stream. `skipped` gets the error of an invalid one.
-fn decode_json_stream<'a>(
-    stream: JsonStream<'a>,
-    skipped: &mut Option<String>,
-) -> Result<Stream<'a>, String> {
-    if stream.values.is_none() && stream.entries.is_some() {
-        return Err("missing field `values`; the legacy format with `entries` is not supported".to_owned());
-    }
-    let mut labels = LabelsBuilder::default();
-    for (name, value) in &stream.stream {
-        labels.set(&name.0, &label_value(value.get())?);
-    }
-
-    let values = stream.values.unwrap_or_default();
-    let mut entries = Vec::with_capacity(values.len());
-    for value in values.into_iter().flatten() {
-        match decode_json_entry(value) {
-            Ok(entry) => entries.push(entry),
-            Err(error) => *skipped = Some(error),
-        }
-    }
-    Ok(Stream { labels: Some(labels), entries })
-}
-
-fn decode_json_entry(entry: JsonEntry<'_>) -> Result<PushedEntry<'_>, String> {
-    let time = entry.time.0.parse();
-    let time =
-        time.map_err(|_| format!("invalid nanosecond timestamp {:.50?}", model::Truncated(&entry.time.0)))?;
-
-    let metadata = entry.metadata.into_iter().map(|(name, value)| (name.0, value.0)).collect();
-    Ok(PushedEntry { time: Some(time), line: entry.line.0, metadata })
-}
-
 /// Fuzzing entry point for uncompressed push requests in all formats.
 pub fn fuzz(data: &[u8]) {
     let encoding = BodyEncoding::Http(Encoding::Identity);
@@ -415,10 +326,15 @@ mod tests {
     const PROTOBUF: Format = Format::Protobuf(BodyEncoding::Http(Encoding::Identity));
 
     /// Labels, timestamp, text and number of metadata pairs.
-    type Decoded = (String, Option<i64>, String, usize);
+    type DecodedLine = (String, Option<i64>, String, usize);
 
-    fn lines(body: &[u8], format: Format) -> Result<Vec<Decoded>, String> {
-        let (streams, _) = streams(body, format).map_err(|rejection| rejection.to_string())?;
+    fn lines(body: &[u8], format: Format) -> Result<Vec<DecodedLine>, String> {
+        let Decoded { streams, skipped } =
+            streams(body, format).map_err(|rejection| rejection.to_string())?;
+        if let Some(error) = skipped.first_error {
+            return Err(error);
+        }
+
         let labels = |stream: &Stream<'_>| {
             stream.labels.as_ref().map_or_else(String::new, |labels| crate::labels::text(labels.iter()))
         };
@@ -454,12 +370,60 @@ mod tests {
         }
     }
 
-    #[test]
-    fn entry_with_an_invalid_timestamp_is_skipped_and_reported() {
-        let (streams, error) = streams(br#"{"streams":[{"values":[["x","y"],["1","z"]]}]}"#, JSON).unwrap();
+    /// Returns the valid lines, and the numbers of skipped entries in the order of [`Cause::ALL`].
+    fn valid_and_skipped(body: &[u8], format: Format) -> (String, [usize; 3]) {
+        let Decoded { streams, skipped } = streams(body, format).unwrap();
+        assert!(skipped.first_error.is_some());
 
-        assert_eq!(streams[0].entries.iter().map(|entry| &*entry.line).collect::<Vec<_>>(), ["z"]);
-        assert!(error.unwrap().contains("invalid nanosecond timestamp"));
+        let entries = streams.iter().flat_map(|stream| &stream.entries);
+        (entries.map(|entry| &*entry.line).collect(), Cause::ALL.map(|cause| skipped.count(cause)))
+    }
+
+    #[test]
+    fn invalid_json_entry_costs_only_itself() {
+        let entries = [
+            r#"["x","y"]"#,
+            r#"[1,"y"]"#,
+            r#"["1",2]"#,
+            r#"["1","y",{"a":1}]"#,
+            r#"["1","y",[]]"#,
+            "[]",
+            "{}",
+            "7",
+        ];
+
+        for entry in entries {
+            let body = format!(r#"{{"streams":[{{"values":[["1","a"],{entry},["1","b"]]}}]}}"#);
+            assert_eq!(valid_and_skipped(body.as_bytes(), JSON), ("ab".to_owned(), [1, 0, 0]), "{entry}");
+        }
+    }
+
+    #[test]
+    fn invalid_json_stream_costs_only_itself() {
+        for (stream, skipped) in [
+            (r#"{"stream":{"a-b":"c"},"values":[["1","x"],["1","y"]]}"#, [0, 2, 0]),
+            (r#"{"stream":[],"values":[["1","x"],["1","y"]]}"#, [0, 0, 2]),
+            (r#"{"values":"x"}"#, [0, 0, 1]),
+            (r#"{"entries":[{"line":"x"}]}"#, [0, 0, 1]),
+            ("null", [0, 0, 1]),
+            ("7", [0, 0, 1]),
+        ] {
+            let body =
+                format!(r#"{{"streams":[{{"values":[["1","a"]]}},{stream},{{"values":[["1","b"]]}}]}}"#);
+            assert_eq!(valid_and_skipped(body.as_bytes(), JSON), ("ab".to_owned(), skipped), "{stream}");
+        }
+    }
+
+    #[test]
+    fn invalid_protobuf_entry_or_stream_costs_only_itself() {
+        // The line of the second entry is a number.
+        let stream = b"\x0a\x07{a=\"b\"}\x12\x03\x12\x01a\x12\x02\x10\x01\x12\x03\x12\x01b";
+        let truncated_stream = b"\x12\x7f";
+
+        let mut body = Vec::new();
+        proto::write::bytes(1, truncated_stream, &mut body);
+        proto::write::bytes(1, stream, &mut body);
+        assert_eq!(valid_and_skipped(&body, PROTOBUF), ("ab".to_owned(), [1, 0, 1]));
     }
 
     #[test]
@@ -497,7 +461,7 @@ mod tests {
         #[test]
         fn arbitrary_bytes_do_not_panic(body in proptest::collection::vec(any::<u8>(), 0..200)) {
             let _ = decode_protobuf(&body);
-            let _ = decode_json(&body);
+            let _ = json::decode(&body);
             let format = Format::Protobuf(BodyEncoding::Http(Encoding::Gzip));
             let _ = decompress(&body, format, 1000, &mut WorkingMemory::new(0));
         }

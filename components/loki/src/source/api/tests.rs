@@ -112,6 +112,18 @@ async fn lone_surrogate_does_not_drop_lines() {
 }
 
 #[tokio::test]
+async fn entry_of_the_wrong_type_is_counted_and_others_are_forwarded() {
+    let fixture = Fixture::new("");
+
+    let (status, text) = fixture.push(&TWO_LINES.replacen("[[", r#"[[5,"b"],["#, 1)).await;
+    assert!(status == 400 && text.contains("line 1 column"), "{status} {text}");
+    assert_eq!(fixture.lines.len(), 2);
+
+    let metrics = fixture.setup.metrics().text();
+    assert!(metrics.contains("invalid_entries_total{reason=\"malformed_entry\"} 1\n"), "{metrics}");
+}
+
+#[tokio::test]
 async fn unlabeled_stream_is_rejected_and_others_are_forwarded() {
     let fixture = Fixture::new("");
     let (status, text) =
