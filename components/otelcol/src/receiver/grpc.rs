@@ -1,4 +1,4 @@
-//! Responses to unary gRPC calls: an empty message followed by the status in trailers, or an error status
+//! Responses to unary gRPC calls: a message followed by the status in trailers, or an error status
 //! (<https://github.com/grpc/grpc/blob/master/doc/PROTOCOL-HTTP2.md>).
 
 use base64::Engine as _;
@@ -40,6 +40,15 @@ const RETRY_DELAY_SECS: u64 = 1;
 
 /// Builds a gRPC response: an empty message on success, or the error status.
 pub(crate) fn reply(code: Code, message: &str) -> Reply {
+    build_reply(code, message, &[])
+}
+
+/// Builds the response to a successful call from its encoded message.
+pub(crate) fn success(response: &[u8]) -> Reply {
+    build_reply(Code::Ok, "", response)
+}
+
+fn build_reply(code: Code, message: &str, response: &[u8]) -> Reply {
     let mut status = HeaderMap::new();
     status.insert("grpc-status", HeaderValue::from(code as u16));
     if !message.is_empty() {
@@ -52,7 +61,7 @@ pub(crate) fn reply(code: Code, message: &str) -> Reply {
         );
     }
     let mut reply = if code == Code::Ok {
-        Response::new(ReplyBody::from(net::grpc::frame(&[])).with_trailers(status))
+        Response::new(ReplyBody::from(net::grpc::frame(response)).with_trailers(status))
     } else {
         let mut reply = Response::new(ReplyBody::default());
         reply.headers_mut().extend(status);

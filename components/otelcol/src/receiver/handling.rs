@@ -290,21 +290,9 @@ impl TransportOptions {
         }
     }
 
-    /// Handles an export request. `read` decodes the decompressed body.
+    /// Handles an export request, and returns the invalid items that were skipped and counted. `read` decodes
+    /// the decompressed body. A request with only invalid items is rejected.
     pub async fn handle<R: TelemetryReceiver>(
-        &self,
-        push_state: &Arc<PushState<R>>,
-        kind: Kind,
-        request: Request<RequestBody>,
-        read: impl FnOnce(&HeaderMap, Bytes) -> Result<Telemetry, Rejection> + Send + 'static,
-    ) -> Result<(), RequestError> {
-        let read = move |headers: &HeaderMap, body| read(headers, body).map(Decoded::from);
-        self.handle_partial(push_state, kind, request, read).await.map(drop)
-    }
-
-    /// Like [`TransportOptions::handle`], for a decoder that skips invalid items. It counts and returns them.
-    /// A request with only invalid items is rejected.
-    pub async fn handle_partial<R: TelemetryReceiver>(
         &self,
         push_state: &Arc<PushState<R>>,
         kind: Kind,
@@ -354,10 +342,10 @@ impl TransportOptions {
 
         let items = telemetry.items();
         if items == 0
-            && let Some(error) = skipped.first_error
+            && let Some(error) = &skipped.first_error
         {
-            state.invalid.add(InvalidReason::Malformed, skipped.count);
-            return Err(Rejection::Malformed(error).into());
+            skipped.report(&state.invalid);
+            return Err(Rejection::Malformed(error.clone()).into());
         }
 
         let outcome = Self::forward(push_state, telemetry, origin, hash, ack_timeout).await;
@@ -365,7 +353,7 @@ impl TransportOptions {
         outcome?;
 
         // A rejected request is retried, so its invalid items are counted only now.
-        state.invalid.add(InvalidReason::Malformed, skipped.count);
+        skipped.report(&state.invalid);
         if let Some(error) = &skipped.first_error {
             tracing::debug!(component_id = &*push_state.id, error, "skipped invalid items of a request");
         }

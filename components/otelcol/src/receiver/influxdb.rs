@@ -106,13 +106,12 @@ async fn write(
         return text_response(StatusCode::BAD_REQUEST, "precision must be one of ns, us, ms, s, m, h");
     };
     let options = TransportOptions::http("http", &arguments.server);
-    let result = options.handle_partial(push_state, Kind::Metrics, request, move |_, body| {
-        convert::request(&body, unit_nanos)
-    });
+    let result = options
+        .handle(push_state, Kind::Metrics, request, move |_, body| convert::request(&body, unit_nanos));
     match result.await {
         Ok(SkippedItems { first_error: None, .. }) => no_content(),
         // InfluxDB responds in the same way, and its clients do not resend such a request.
-        Ok(SkippedItems { count, first_error: Some(error) }) => {
+        Ok(SkippedItems { count, first_error: Some(error), .. }) => {
             text_response(StatusCode::BAD_REQUEST, &format!("partial write: {error}; dropped={count}"))
         }
         Err(error) => text_response(error.codes().1, &error.message()),

@@ -22,6 +22,7 @@ use super::grpc::{self, Code};
 use super::handling::{ReceiverState, TelemetryReceiver, TransportOptions, no_output_message};
 use super::invalid_input::InvalidReason;
 use super::otlp::DebugInfo;
+use super::partial::Decoded;
 use super::thrift::Protocol;
 use crate::auth::Handler;
 use crate::output::DebugMetrics;
@@ -211,7 +212,10 @@ impl Push for Jaeger {
         let decoded = thrift::call(protocol, datagram);
         push_state.push.state.invalid.add(InvalidReason::Malformed, decoded.is_err().into());
         match decoded {
-            Ok(traces) => push_state.push.state.forward_datagram(push_state, transport, traces),
+            Ok(Decoded { telemetry, skipped }) => {
+                skipped.report(&push_state.push.state.invalid);
+                push_state.push.state.forward_datagram(push_state, transport, telemetry);
+            }
             Err(error) if !push_state.push.has_warned.swap(true, Ordering::Relaxed) => {
                 let likely_protocol =
                     if is_binary { "compact (use thrift_compact)" } else { "binary (use thrift_binary)" };
@@ -261,10 +265,10 @@ async fn handle_grpc(
         return grpc::reply(Code::Unimplemented, &format!("unknown gRPC method {}", request.uri().path()));
     }
     match TransportOptions::grpc(server)
-        .handle(push_state, Kind::Traces, request, |_, body| protobuf::request(&body))
+        .handle(push_state, Kind::Traces, request, |_, body| protobuf::valid_spans(&body))
         .await
     {
-        Ok(()) => grpc::reply(Code::Ok, ""),
+        Ok(_) => grpc::reply(Code::Ok, ""),
         Err(error) => grpc::reply(error.codes().0, &error.message()),
     }
 }
@@ -297,7 +301,8 @@ async fn handle_http(
         thrift::batch(&body)
     });
     match result.await {
-        Ok(()) => {
+        // The response cannot report skipped spans, and a client may resend all spans after an error.
+        Ok(_) => {
             let mut response = Response::new(net::server::ReplyBody::default());
             *response.status_mut() = StatusCode::ACCEPTED;
             response

@@ -17,6 +17,7 @@ pub mod kafka;
 pub mod loki;
 pub mod nginx;
 pub mod otlp;
+mod otlp_salvage;
 mod partial;
 mod pending;
 pub(crate) mod polling;

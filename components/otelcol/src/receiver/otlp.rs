@@ -9,7 +9,7 @@ use component::{BuildError, Setup};
 use futures_util::future::BoxFuture;
 use http::{HeaderValue, Method, Request, Response, StatusCode, header};
 use net::server::{HttpServerConfig, Reply, RequestBody};
-use otlp::{Kind, Otlp, Telemetry};
+use otlp::{Kind, Otlp};
 use percent_encoding::percent_decode_str;
 use proto::write;
 use push_source::{Push, PushState, Rejection};
@@ -18,6 +18,8 @@ use syntax::Block;
 use super::exchange::{Exchange, media_type};
 use super::grpc::{self, Code};
 use super::handling::{ReceiverState, TelemetryReceiver, TransportOptions, no_output_message};
+use super::otlp_salvage::{self, Encoding};
+use super::partial::SkippedItems;
 use crate::auth::Handler;
 use crate::output::DebugMetrics;
 use crate::rpc::{Call, RpcMetrics};
@@ -211,14 +213,24 @@ async fn handle_grpc(
     let size_slot = size.clone();
     let read = move |_: &_, bytes: bytes::Bytes| {
         size_slot.get_or_init(|| bytes.len());
-        decode_request(kind, bytes, false)
+        otlp_salvage::decode(kind, Encoding::Protobuf, bytes)
     };
     let result = options.handle(push_state, kind, request, read).await;
-    let (code, text) =
-        result.map_or_else(|error| (error.codes().0, error.message()), |()| (Code::Ok, String::new()));
-    let sizes = [size.get().copied(), (code == Code::Ok).then_some(0)];
+
+    let (code, response_size, reply) = match result {
+        Ok(skipped) => {
+            let response = if skipped.count == 0 { Vec::new() } else { protobuf_response(&skipped) };
+            (Code::Ok, Some(response.len()), grpc::success(&response))
+        }
+        Err(error) => {
+            let (code, _) = error.codes();
+            (code, None, grpc::reply(code, &error.message()))
+        }
+    };
+
+    let sizes = [size.get().copied(), response_size];
     push_state.push.calls.observe(&Call { kind, code: code as u16, duration: started.elapsed(), sizes });
-    grpc::reply(code, &text)
+    reply
 }
 
 /// Handles an HTTP request.
@@ -247,18 +259,17 @@ async fn handle_http(
     let result = if request.method() != Method::POST {
         Err(Rejection::MethodNotAllowed.into())
     } else if is_json || media_type == "application/x-protobuf" {
-        options.handle(push_state, kind, request, move |_, bytes| decode_request(kind, bytes, is_json)).await
+        let encoding = if is_json { Encoding::Json } else { Encoding::Protobuf };
+        options
+            .handle(push_state, kind, request, move |_, bytes| otlp_salvage::decode(kind, encoding, bytes))
+            .await
     } else {
         let text = format!("Content-Type {media_type:?} is not application/x-protobuf or application/json");
         Err(Rejection::Unsupported(text).into())
     };
     match result {
-        // Both forms hold an empty `partial_success`.
-        Ok(()) => body(
-            is_json,
-            StatusCode::OK,
-            if is_json { b"{\"partialSuccess\":{}}".to_vec() } else { vec![0x0a, 0] },
-        ),
+        Ok(skipped) if is_json => body(is_json, StatusCode::OK, json_response(kind, &skipped)),
+        Ok(skipped) => body(is_json, StatusCode::OK, protobuf_response(&skipped)),
         Err(error) => {
             let (code, status) = error.codes();
             let mut response = body(is_json, status, rpc_status(is_json, code, &error.message()));
@@ -268,6 +279,36 @@ async fn handle_http(
             response
         }
     }
+}
+
+/// Encodes an export response, whose `partial_success` is empty unless items were skipped
+/// (<https://opentelemetry.io/docs/specs/otlp/#partial-success>).
+fn protobuf_response(skipped: &SkippedItems) -> Vec<u8> {
+    const PARTIAL_SUCCESS: u32 = 1;
+    const REJECTED_ITEMS: u32 = 1;
+    const ERROR_MESSAGE: u32 = 2;
+
+    let mut response = Vec::new();
+    write::message(PARTIAL_SUCCESS, &mut response, |out| {
+        if let Some(error) = &skipped.first_error {
+            write::number(REJECTED_ITEMS, skipped.count, out);
+            write::bytes(ERROR_MESSAGE, error.as_bytes(), out);
+        }
+    });
+    response
+}
+
+/// Like [`protobuf_response`], in JSON.
+fn json_response(kind: Kind, skipped: &SkippedItems) -> Vec<u8> {
+    let Some(error) = &skipped.first_error else { return br#"{"partialSuccess":{}}"#.to_vec() };
+
+    let rejected_field = match kind {
+        Kind::Traces => "rejectedSpans",
+        Kind::Metrics => "rejectedDataPoints",
+        Kind::Logs => "rejectedLogRecords",
+    };
+    let details = serde_json::json!({ rejected_field: skipped.count.to_string(), "errorMessage": error });
+    serde_json::json!({ "partialSuccess": details }).to_string().into_bytes()
 }
 
 /// Encodes a `google.rpc.Status` as JSON or protobuf.
@@ -289,8 +330,20 @@ fn body(is_json: bool, status: StatusCode, body: Vec<u8>) -> Reply {
     response
 }
 
-fn decode_request(kind: Kind, bytes: bytes::Bytes, is_json: bool) -> Result<Telemetry, Rejection> {
-    let bytes =
-        if is_json { otlp::from_json(kind, &bytes).map_err(Rejection::Malformed)?.into() } else { bytes };
-    Telemetry::validate(kind, bytes).map_err(|error| Rejection::Malformed(error.to_string()))
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn responses_report_skipped_items_as_a_partial_success() {
+        let mut skipped = SkippedItems::default();
+        assert_eq!(protobuf_response(&skipped), b"\x0a\0");
+
+        skipped.add(|| "why".to_owned()).unwrap();
+        assert_eq!(protobuf_response(&skipped), b"\x0a\x07\x08\x01\x12\x03why");
+
+        let json: serde_json::Value = serde_json::from_slice(&json_response(Kind::Logs, &skipped)).unwrap();
+        let details = serde_json::json!({"rejectedLogRecords": "1", "errorMessage": "why"});
+        assert_eq!(json["partialSuccess"], details);
+    }
 }

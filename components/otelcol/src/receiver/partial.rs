@@ -3,6 +3,8 @@
 use otlp::Telemetry;
 use push_source::Rejection;
 
+use super::invalid_input::{InvalidCounter, InvalidReason};
+
 /// The maximum number of invalid items in a request. They can take a byte each and produce no output, so the
 /// size limits do not bound the time that decoding them takes.
 const MAX_SKIPPED_ITEMS: u64 = 100_000;
@@ -11,6 +13,8 @@ const MAX_SKIPPED_ITEMS: u64 = 100_000;
 #[derive(Debug, Default)]
 pub(super) struct SkippedItems {
     pub count: u64,
+    /// The part of `count` that exceeds a limit instead of being malformed.
+    pub oversized: u64,
     pub first_error: Option<String>,
 }
 
@@ -26,6 +30,12 @@ impl SkippedItems {
             return Err(Rejection::Malformed(message));
         }
         Ok(())
+    }
+
+    /// Adds the items to the counter of a receiver, by cause.
+    pub fn report(&self, counter: &InvalidCounter) {
+        counter.add(InvalidReason::Malformed, self.count - self.oversized);
+        counter.add(InvalidReason::TooLarge, self.oversized);
     }
 }
 

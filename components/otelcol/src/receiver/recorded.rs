@@ -5,6 +5,7 @@ use otlp::{Kind, Telemetry, to_json};
 use push_source::Rejection;
 use serde_json::{Value, json};
 
+use super::partial::Decoded;
 use super::{jaeger, thrift::Protocol, zipkin};
 
 fn read(telemetry: Result<Telemetry, Rejection>) -> Value {
@@ -28,9 +29,11 @@ fn attributes(message: &Value) -> Vec<String> {
 
 #[test]
 fn all_formats_decode_to_the_same_spans() {
+    let thrift = jaeger::thrift::batch(include_bytes!("recorded/jaeger.thrift"));
+    let compact = jaeger::thrift::call(Protocol::Compact, include_bytes!("recorded/jaeger.compact"));
     let decoded = [
-        ("thrift", jaeger::thrift::batch(include_bytes!("recorded/jaeger.thrift"))),
-        ("compact", jaeger::thrift::call(Protocol::Compact, include_bytes!("recorded/jaeger.compact"))),
+        ("thrift", thrift.and_then(Decoded::into_complete)),
+        ("compact", compact.and_then(Decoded::into_complete)),
         ("gRPC", jaeger::protobuf::request(include_bytes!("recorded/jaeger.pb"))),
         ("JSON", zipkin::json::request(include_bytes!("recorded/zipkin.json"), true)),
         ("protobuf", zipkin::protobuf::request(include_bytes!("recorded/zipkin.pb"), true)),

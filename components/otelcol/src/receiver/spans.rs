@@ -10,6 +10,7 @@ use proto::write;
 use push_source::Rejection;
 
 use super::partial::{Decoded, SkippedItems};
+use super::thrift::ReadError;
 use crate::expansion;
 
 /// The maximum number of tags, events or links of one span. An empty one takes a byte or two in a request,
@@ -17,9 +18,7 @@ use crate::expansion;
 pub(super) const MAX_PER_SPAN: usize = 10_000;
 
 /// The error for a span that exceeds [`MAX_PER_SPAN`].
-pub(super) fn too_many_fields() -> Rejection {
-    Rejection::Malformed(format!("a span has more than {MAX_PER_SPAN} tags, events or references"))
-}
+pub(super) const TOO_MANY_FIELDS: &str = "a span has more than 10000 tags, events or references";
 
 /// The maximum size of the converted spans of one request. A span of a few bytes takes at least fifty in
 /// OTLP.
@@ -70,6 +69,8 @@ pub(super) fn nanos(micros: i64) -> u64 {
 pub(super) enum SpanError {
     /// The span is invalid, which does not affect the others.
     Invalid(String),
+    /// The span exceeds [`MAX_PER_SPAN`], which does not affect the others either.
+    TooManyFields,
     /// The request has exceeded a limit.
     Limit(Rejection),
 }
@@ -77,6 +78,15 @@ pub(super) enum SpanError {
 impl From<String> for SpanError {
     fn from(message: String) -> Self {
         Self::Invalid(message)
+    }
+}
+
+impl From<ReadError> for SpanError {
+    fn from(error: ReadError) -> Self {
+        match error {
+            ReadError::Malformed => Self::Invalid("a span has a field of the wrong Thrift type".to_owned()),
+            ReadError::TooManyElements => Self::TooManyFields,
+        }
     }
 }
 
@@ -122,6 +132,10 @@ impl SpanCollector {
     pub fn skip(&mut self, error: SpanError) -> Result<(), Rejection> {
         match error {
             SpanError::Invalid(message) => self.skipped.add(|| message),
+            SpanError::TooManyFields => {
+                self.skipped.oversized += 1;
+                self.skipped.add(|| TOO_MANY_FIELDS.to_owned())
+            }
             SpanError::Limit(rejection) => Err(rejection),
         }
     }
@@ -155,13 +169,8 @@ impl SpanCollector {
         Ok(())
     }
 
-    /// Like [`SpanCollector::finish`], for a decoder that calls [`SpanCollector::skip`].
-    pub fn finish_partial(mut self) -> Decoded {
-        let skipped = std::mem::take(&mut self.skipped);
-        Decoded { telemetry: self.finish(), skipped }
-    }
-
-    pub fn finish(self) -> Telemetry {
+    /// Returns the added spans, and those that were skipped.
+    pub fn finish(self) -> Decoded {
         let mut out = Vec::with_capacity(self.bytes + 1024);
         for (resource_bytes, scopes) in self.resources {
             write::message(1, &mut out, |out| {
@@ -174,6 +183,8 @@ impl SpanCollector {
                 }
             });
         }
-        Telemetry::from_part(Kind::Traces, Part { bytes: out.into(), items: self.items, ..Part::default() })
+
+        let part = Part { bytes: out.into(), items: self.items, ..Part::default() };
+        Decoded { telemetry: Telemetry::from_part(Kind::Traces, part), skipped: self.skipped }
     }
 }

@@ -3,11 +3,18 @@
 
 use std::borrow::Cow;
 
-/// The input is not valid Thrift or is truncated.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Malformed;
+use ReadError::Malformed;
 
-type Result<T> = std::result::Result<T, Malformed>;
+/// Why a value cannot be decoded.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum ReadError {
+    /// The input is not valid Thrift, is truncated or has the wrong type.
+    Malformed,
+    /// A list exceeds a limit. Empty elements are small on the wire but large once decoded.
+    TooManyElements,
+}
+
+pub(super) type Result<T> = std::result::Result<T, ReadError>;
 
 /// The maximum nesting depth of structs and lists. Valid requests stay below it.
 const MAX_DEPTH: usize = 16;
@@ -108,6 +115,14 @@ impl<'a> Reader<'a> {
         })
     }
 
+    /// Returns the type of the elements of a list or a map, in which each bool has its own byte.
+    fn element_type(&self, code: u8) -> Result<Type> {
+        Ok(match self.type_of(code)? {
+            Type::Bool(_) => Type::Bool(None),
+            kind => kind,
+        })
+    }
+
     fn nested<T>(&mut self, read: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
         if self.depth == MAX_DEPTH {
             return Err(Malformed);
@@ -160,15 +175,37 @@ impl<'a> Reader<'a> {
         };
         self.nested(|reader| {
             for _ in 0..count {
-                // In a list, each bool has its own byte.
-                let kind = match reader.type_of(code)? {
-                    Type::Bool(_) => Type::Bool(None),
-                    kind => kind,
-                };
+                let kind = reader.element_type(code)?;
                 visit(reader, kind)?;
             }
             Ok(())
         })
+    }
+
+    /// Calls `visit` for each element of a list of at most `max` structs.
+    pub fn structs(&mut self, max: usize, visit: &mut dyn FnMut(&mut Self) -> Result<()>) -> Result<()> {
+        let mut count = 0;
+        self.list(&mut |reader, kind| {
+            count += 1;
+            match kind {
+                _ if count > max => Err(ReadError::TooManyElements),
+                Type::Struct => visit(reader),
+                _ => Err(Malformed),
+            }
+        })
+    }
+
+    /// Reads a struct, and skips it if `read` fails. The outer error means that the struct has no valid end,
+    /// so that nothing after it can be read.
+    pub fn read_or_skip<T>(&mut self, read: impl FnOnce(&mut Self) -> Result<T>) -> Result<Result<T>> {
+        let start = self.clone();
+
+        let result = read(self);
+        if result.is_err() {
+            *self = start;
+            self.skip(Type::Struct)?;
+        }
+        Ok(result)
     }
 
     /// Reads an integer, or a bool as 0 or 1.
@@ -207,9 +244,28 @@ impl<'a> Reader<'a> {
             Type::Bytes => self.bytes().map(drop),
             Type::Struct => self.fields(&mut |reader, _, kind| reader.skip(kind)),
             Type::List => self.list(&mut |reader, kind| reader.skip(kind)),
-            Type::Map => Err(Malformed), // Jaeger uses no maps.
+            Type::Map => self.skip_map(),
             kind => self.int(kind).map(drop),
         }
+    }
+
+    fn skip_map(&mut self) -> Result<()> {
+        let (codes, count) = match self.protocol {
+            Protocol::Binary => ([self.byte()?, self.byte()?], self.length()?),
+            Protocol::Compact => {
+                let count = self.length()?;
+                let codes = if count == 0 { 0 } else { self.byte()? };
+                ([codes >> 4, codes & 0xf], count)
+            }
+        };
+
+        self.nested(|reader| {
+            for code in std::iter::repeat_n(codes, count).flatten() {
+                let kind = reader.element_type(code)?;
+                reader.skip(kind)?;
+            }
+            Ok(())
+        })
     }
 
     /// Reads a message header and returns the method name. The arguments follow as a struct.

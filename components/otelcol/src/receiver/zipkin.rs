@@ -97,7 +97,7 @@ async fn handle_http(
     let is_v1 = request.uri().path().contains("api/v1/spans");
     let media_type = media_type(request.headers());
     let (transport, decode) = match (is_v1, media_type.as_str()) {
-        (true, "application/x-thrift") => ("http_v1_thrift", thrift_spans as Decoder),
+        (true, "application/x-thrift") => ("http_v1_thrift", v1::thrift::valid_spans as Decoder),
         (true, _) => ("http_v1_json", v1::json::valid_spans as Decoder),
         (false, "application/x-protobuf") => ("http_v2_proto", protobuf::valid_spans as Decoder),
         (false, _) => ("http_v2_json", json::valid_spans as Decoder),
@@ -107,8 +107,7 @@ async fn handle_http(
     }
     let parse_tags = arguments.parse_string_tags;
     let options = TransportOptions::http(transport, &arguments.server);
-    let result =
-        options.handle_partial(push_state, Kind::Traces, request, move |_, body| decode(&body, parse_tags));
+    let result = options.handle(push_state, Kind::Traces, request, move |_, body| decode(&body, parse_tags));
     match result.await {
         // The API specifies status 202: <https://zipkin.io/zipkin-api/#/default/post_spans>.
         // It also applies if some spans were skipped, because a client may resend all spans after an error.
@@ -121,13 +120,9 @@ async fn handle_http(
     }
 }
 
-fn thrift_spans(body: &[u8], parse_tags: bool) -> Result<Decoded, Rejection> {
-    v1::thrift::request(body, parse_tags).map(Decoded::from)
-}
-
-/// Decodes a Thrift list of v1 spans.
+/// Decodes a Thrift list of v1 spans that must all be valid.
 pub(super) fn decode_thrift(body: &[u8]) -> Result<Telemetry, Rejection> {
-    v1::thrift::request(body, false)
+    v1::thrift::valid_spans(body, false)?.into_complete()
 }
 
 /// Fuzzing entry point for all Zipkin formats. Returns the results of the decoders that succeed.
@@ -135,7 +130,7 @@ pub(super) fn decode_thrift(body: &[u8]) -> Result<Telemetry, Rejection> {
 #[must_use]
 pub fn fuzz(data: &[u8]) -> Vec<Telemetry> {
     let decoders: [Decoder; 4] =
-        [thrift_spans, v1::json::valid_spans, protobuf::valid_spans, json::valid_spans];
+        [v1::thrift::valid_spans, v1::json::valid_spans, protobuf::valid_spans, json::valid_spans];
     decoders
         .into_iter()
         .filter_map(|decode| decode(data, true).ok())
@@ -163,6 +158,28 @@ mod tests {
         ];
         for decoded in results.map(Result::unwrap) {
             assert_eq!((decoded.telemetry.items(), decoded.skipped.count), (2, 2));
+        }
+    }
+
+    #[test]
+    fn oversized_span_is_skipped_and_counted_as_such() {
+        const TOO_MANY: usize = 10_001;
+
+        let ids = r#""traceId":"00000000000000a1","id":"00000000000000a2""#;
+        let annotations = vec![r#"{"timestamp":1}"#; TOO_MANY].join(",");
+        let json = format!(r#"[{{{ids}}},{{{ids},"annotations":[{annotations}]}},{{{ids}}}]"#);
+
+        // A list of three structs. Field 6 of the second one is a list of empty structs.
+        let annotations = [&b"\x0f\0\x06\x0c"[..], &(TOO_MANY as u32).to_be_bytes(), &[0; TOO_MANY]].concat();
+        let thrift = [&b"\x0c\0\0\0\x03\0"[..], &annotations, b"\0\0"].concat();
+
+        let results = [
+            json::valid_spans(json.as_bytes(), false),
+            v1::json::valid_spans(json.as_bytes(), false),
+            v1::thrift::valid_spans(&thrift, false),
+        ];
+        for Decoded { telemetry, skipped } in results.map(Result::unwrap) {
+            assert_eq!((telemetry.items(), skipped.count, skipped.oversized), (2, 1, 1));
         }
     }
 }

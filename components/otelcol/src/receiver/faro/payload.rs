@@ -14,6 +14,8 @@ use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 use xxhash_rust::xxh3::xxh3_64;
 
+use crate::receiver::otlp_salvage::{self, Encoding};
+
 /// The maximum number of logs, of exceptions, of measurements and of events in a request. The SDK sends 50.
 pub(super) const MAX_ENTRIES: usize = 50_000;
 
@@ -33,7 +35,7 @@ pub(super) struct Payload {
     pub meta: Meta,
     #[serde(deserialize_with = "traces")]
     pub traces: Option<Telemetry>,
-    /// The number of entries that were skipped as invalid. The traces count as one.
+    /// The number of entries and spans that were skipped as invalid.
     #[serde(skip)]
     pub invalid_entries: u64,
 }
@@ -301,14 +303,16 @@ impl Payload {
             + remove_invalid::<Exception>(fields.get_mut("exceptions"))
             + remove_invalid::<Measurement>(fields.get_mut("measurements"))
             + remove_invalid::<Event>(fields.get_mut("events"));
-        if fields.get("traces").is_some_and(|json| traces(json).is_err()) {
-            fields.remove("traces");
-            invalid_entries += 1;
+
+        let mut traces = None;
+        if let Some(json) = fields.remove("traces") {
+            let decoded = otlp_salvage::decode(Kind::Traces, Encoding::Json, json.to_string().into());
+            invalid_entries += decoded.as_ref().map_or(1, |decoded| decoded.skipped.count);
+            traces = decoded.ok().map(|decoded| decoded.telemetry).filter(|traces| traces.items() > 0);
         }
 
-        let payload = Self { invalid_entries, ..Self::deserialize(value).ok()? };
-        let has_spans = payload.traces.as_ref().is_some_and(|traces| traces.items() > 0);
-        (has_spans || payload.counts() != [0; 4]).then_some(payload)
+        let payload = Self { invalid_entries, traces, ..Self::deserialize(value).ok()? };
+        (payload.traces.is_some() || payload.counts() != [0; 4]).then_some(payload)
     }
 
     /// Returns the numbers of logs, exceptions, measurements and events. Each becomes one line.
@@ -455,5 +459,14 @@ mod tests {
         let payload: Payload = serde_json::from_str(json).unwrap();
         let frame = &payload.exceptions[0].stacktrace.as_ref().unwrap().frames[0];
         assert_eq!((frame.lineno, frame.colno), (-1, -1));
+    }
+
+    #[test]
+    fn invalid_span_costs_only_itself() {
+        let json =
+            br#"{"traces":{"resourceSpans":[{"scopeSpans":[{"spans":[{"traceId":"x"},{"name":"a"}]}]}]}}"#;
+
+        let payload = Payload::read(json).unwrap();
+        assert_eq!((payload.traces.unwrap().items(), payload.invalid_entries), (1, 1));
     }
 }

@@ -81,6 +81,13 @@ pub(super) struct Event<'a> {
 }
 
 impl Event<'_> {
+    /// Returns an event that is skipped as a whole. It has no chunk ID that could be acknowledged.
+    fn unreadable(message: &'static str) -> Self {
+        let mut event = Self::default();
+        event.skip(message.into());
+        event
+    }
+
     fn skip(&mut self, cause: Invalid) {
         match self.skipped.iter_mut().find(|skipped| skipped.cause == cause) {
             Some(skipped) => skipped.count += 1,
@@ -93,9 +100,12 @@ impl Event<'_> {
 ///
 /// Fails if the client should keep the event, because a later attempt or other settings can deliver it.
 pub(super) fn decode<'a>(mut input: &'a [u8], memory: &mut WorkingMemory) -> Result<Event<'a>, Invalid> {
-    let header = (msgpack::token(&mut input), msgpack::token(&mut input));
-    let (Some(Token::Array(2..=4)), Some(Token::Bytes(tag))) = header else {
-        return Err("the event is not an array that starts with a tag; use the Forward protocol".into());
+    const NO_TAG: &str = "the event is not an array that starts with a tag; use the Forward protocol";
+
+    // Other protocols are rarely arrays. A malformed array must not cost the later events of its connection.
+    let Some(Token::Array(length)) = msgpack::token(&mut input) else { return Err(NO_TAG.into()) };
+    let (2..=4, Some(Token::Bytes(tag))) = (length, msgpack::token(&mut input)) else {
+        return Ok(Event::unreadable(NO_TAG));
     };
 
     let second = msgpack::value(&mut input).ok_or(TRUNCATED)?;
@@ -104,7 +114,12 @@ pub(super) fn decode<'a>(mut input: &'a [u8], memory: &mut WorkingMemory) -> Res
     let is_message_mode = !matches!(mode, Some(Token::Array(_) | Token::Bytes(_)));
     let record = if is_message_mode { msgpack::value(&mut input).unwrap_or_default() } else { &[] };
 
-    let options = if matches!(input, [] | [0xc0]) { BTreeMap::new() } else { read_map(input)? };
+    let options = if matches!(input, [] | [0xc0]) { Ok(BTreeMap::new()) } else { read_map(input) };
+    let options = match options {
+        Ok(options) => options,
+        Err(message) => return Ok(Event::unreadable(message)),
+    };
+
     let event = Event { chunk: text_option(&options, "chunk"), ..Event::default() };
     let mut converter =
         Converter { tag: String::from_utf8_lossy(tag), is_message_mode, event, memory, reserved: 0 };
@@ -400,14 +415,18 @@ mod tests {
 
     #[test]
     fn input_in_another_protocol_is_rejected() {
-        for event in [&b"\x92\x01\x02"[..], b"\x92\xa1t\xdd\xff\xff\xff\xff"] {
+        for event in [&b"{"[..], b"\x92\xa1t\xdd\xff\xff\xff\xff"] {
             assert!(convert(event).is_err(), "{event:?}");
         }
     }
 
     #[test]
     fn malformed_entries_are_skipped() {
-        for input in [&b"\x93\xa1t\xc3\x80"[..], b"\x92\xa1t\x01", b"\x92\xa1t\xc4\x02\x92\x01"] {
+        let entries = [&b"\x93\xa1t\xc3\x80"[..], b"\x92\xa1t\x01", b"\x92\xa1t\xc4\x02\x92\x01"];
+        // The tag and the options are numbers.
+        let events = [&b"\x92\x01\x02"[..], b"\x93\xa1t\x90\x01"];
+
+        for input in entries.into_iter().chain(events) {
             let event = decode(input, &mut WorkingMemory::new(0)).unwrap();
 
             assert_eq!((event.records.count, event.records.bytes.len()), (0, 0), "{input:?}");

@@ -5,12 +5,16 @@ use otlp::{FieldValue, Message, Telemetry, Value};
 use push_source::Rejection;
 
 use super::span::{self, Reference};
-use crate::receiver::spans::{
-    Attributes, MAX_PER_SPAN, Span, SpanCollector, check, take_text, too_many_fields,
-};
+use crate::receiver::partial::Decoded;
+use crate::receiver::spans::{Attributes, MAX_PER_SPAN, Span, SpanCollector, SpanError, check, take_text};
 
-/// Decodes a `PostSpansRequest`.
+/// Decodes a `PostSpansRequest` whose spans must all be valid.
 pub(in crate::receiver) fn request(body: &[u8]) -> Result<Telemetry, Rejection> {
+    valid_spans(body)?.into_complete()
+}
+
+/// Decodes the valid spans of a `PostSpansRequest`.
+pub(super) fn valid_spans(body: &[u8]) -> Result<Decoded, Rejection> {
     check(body)?;
     let mut spans = SpanCollector::new(body.len());
     let request = Message::new(body);
@@ -23,11 +27,12 @@ pub(in crate::receiver) fn request(body: &[u8]) -> Result<Telemetry, Rejection> 
         let batch_service = process.text(1);
         let batch_resource = span::resource(&batch_service, tags(&process, 2));
         for content in repeated_messages(&batch, 1) {
-            check(&content)?;
-            let message = Message::new(&content);
-            if has_too_many_fields(&message) {
-                return Err(too_many_fields());
+            if let Err(error) = check_span(&content) {
+                spans.skip(error)?;
+                continue;
             }
+
+            let message = Message::new(&content);
             let mut span = read(&message);
             if span::is_blank(&span) {
                 spans.skip_blank()?;
@@ -53,16 +58,20 @@ pub(in crate::receiver) fn request(body: &[u8]) -> Result<Telemetry, Rejection> 
     Ok(spans.finish())
 }
 
-/// Whether a span has too many references, tags or logs.
-fn has_too_many_fields(span: &Message<'_>) -> bool {
+/// Checks that a span is well-formed and does not have too many references, tags or logs.
+fn check_span(span: &[u8]) -> Result<(), SpanError> {
+    check(span).map_err(|rejection| rejection.to_string())?;
+
     let mut counts = [0; 3];
-    span.for_each_field(&mut |number, _| {
+    Message::new(span).for_each_field(&mut |number, _| {
         if let Some(at) = [4, 8, 9].iter().position(|field| *field == number) {
             counts[at] += 1;
         }
         true
     });
-    counts.into_iter().any(|count: usize| count > MAX_PER_SPAN)
+
+    let is_oversized = counts.into_iter().any(|count: usize| count > MAX_PER_SPAN);
+    if is_oversized { Err(SpanError::TooManyFields) } else { Ok(()) }
 }
 
 /// Returns the messages in a repeated field.
@@ -144,5 +153,22 @@ mod tests {
         let mut body = Vec::new();
         proto::write::bytes(1, &batch, &mut body);
         assert_eq!(request(&body).unwrap().items(), 10_000);
+    }
+
+    #[test]
+    fn oversized_or_malformed_span_costs_only_itself() {
+        let named: &[u8] = b"\x1a\x01n";
+        let too_many_tags = b"\x42\0".repeat(MAX_PER_SPAN + 1);
+        let truncated: &[u8] = b"\x1a\x7f";
+
+        let mut body = Vec::new();
+        proto::write::message(1, &mut body, |out| {
+            for span in [named, &too_many_tags, truncated, named] {
+                proto::write::bytes(1, span, out);
+            }
+        });
+
+        let Decoded { telemetry, skipped } = valid_spans(&body).unwrap();
+        assert_eq!((telemetry.items(), skipped.count, skipped.oversized), (2, 2, 1));
     }
 }

@@ -7,26 +7,23 @@ use otlp::{Telemetry, Value};
 use push_source::Rejection;
 
 use super::span::{self, Reference};
+use crate::receiver::partial::Decoded;
 use crate::receiver::spans::{Attributes, Event, MAX_PER_SPAN, Span, SpanCollector, nanos};
-use crate::receiver::thrift::{Malformed, Protocol, Reader, Type};
-
-type Result<T> = std::result::Result<T, Malformed>;
-
-/// Limits the number of tags, logs or references of a span. Empty elements are small on the wire but large
-/// once decoded.
-fn check_count(count: usize) -> Result<()> {
-    if count <= MAX_PER_SPAN { Ok(()) } else { Err(Malformed) }
-}
+use crate::receiver::thrift::ReadError::{self, Malformed, TooManyElements};
+use crate::receiver::thrift::{Protocol, Reader, Result, Type};
 
 /// The maximum number of fields in all logs of one span.
 const MAX_LOG_FIELDS: usize = 10 * MAX_PER_SPAN;
 
-fn invalid_batch(Malformed: Malformed) -> Rejection {
-    Rejection::Malformed("the body is not a Thrift-encoded Jaeger batch".to_owned())
+fn invalid_batch(error: ReadError) -> Rejection {
+    Rejection::Malformed(match error {
+        Malformed => "the body is not a Thrift-encoded Jaeger batch".to_owned(),
+        TooManyElements => format!("the process of the batch has more than {MAX_PER_SPAN} tags"),
+    })
 }
 
 /// Decodes a batch that was sent over HTTP.
-pub(in crate::receiver) fn batch(body: &[u8]) -> std::result::Result<Telemetry, Rejection> {
+pub(in crate::receiver) fn batch(body: &[u8]) -> std::result::Result<Decoded, Rejection> {
     read_batch(&mut Reader::new(Protocol::Binary, body), body.len())
 }
 
@@ -34,7 +31,7 @@ pub(in crate::receiver) fn batch(body: &[u8]) -> std::result::Result<Telemetry, 
 pub(in crate::receiver) fn call(
     protocol: Protocol,
     datagram: &[u8],
-) -> std::result::Result<Telemetry, Rejection> {
+) -> std::result::Result<Decoded, Rejection> {
     let mut reader = Reader::new(protocol, datagram);
     let name = reader.call().map_err(invalid_batch)?;
     if name != "emitBatch" {
@@ -52,13 +49,14 @@ pub(in crate::receiver) fn call(
     decoded.unwrap_or(Err(invalid_batch(Malformed)))
 }
 
-fn read_batch<'a>(reader: &mut Reader<'a>, size: usize) -> std::result::Result<Telemetry, Rejection> {
+fn read_batch<'a>(reader: &mut Reader<'a>, size: usize) -> std::result::Result<Decoded, Rejection> {
     let (mut spans, mut outcome) = (SpanCollector::new(size), Ok(()));
     let mut read_spans = |reader: &mut Reader<'_>, resource: &Attributes<'_>| {
-        reader.list(&mut |reader, kind| {
-            outcome = match read_span(reader, kind)? {
-                Some(span) => spans.add(resource, ["", ""], &span),
-                None => spans.skip_blank(),
+        reader.structs(usize::MAX, &mut |reader| {
+            outcome = match reader.read_or_skip(read_span)? {
+                Ok(Some(span)) => spans.add(resource, ["", ""], &span),
+                Ok(None) => spans.skip_blank(),
+                Err(error) => spans.skip(error.into()),
             };
             if outcome.is_ok() { Ok(()) } else { Err(Malformed) }
         })
@@ -103,10 +101,7 @@ fn process(reader: &mut Reader<'_>) -> Result<Attributes<'static>> {
 }
 
 /// Decodes a span, whose fields may be in any order. Returns `None` if the span is blank.
-fn read_span<'a>(reader: &mut Reader<'a>, kind: Type) -> Result<Option<Span<'a>>> {
-    if kind != Type::Struct {
-        return Err(Malformed);
-    }
+fn read_span<'a>(reader: &mut Reader<'a>) -> Result<Option<Span<'a>>> {
     let (mut span, mut references) = (Span::default(), Vec::new());
     let (mut start, mut duration) = (0_i64, 0_i64);
     let mut log_fields = 0;
@@ -117,18 +112,18 @@ fn read_span<'a>(reader: &mut Reader<'a>, kind: Type) -> Result<Option<Span<'a>>
             (3, Type::Int) => span.id = reader.int(kind)? as u64,
             (4, Type::Int) => span.parent = reader.int(kind)? as u64,
             (5, Type::Bytes) => span.name = reader.text()?,
-            (6, Type::List) => reader.list(&mut |reader, _| {
+            (6, Type::List) => reader.structs(MAX_PER_SPAN - references.len(), &mut |reader| {
                 references.push(read_reference(reader)?);
-                check_count(references.len())
+                Ok(())
             })?,
             (8, Type::Int) => start = reader.int(kind)?,
             (9, Type::Int) => duration = reader.int(kind)?,
             (10, Type::List) => span.attributes = read_tags(reader)?,
-            (11, Type::List) => reader.list(&mut |reader, _| {
+            (11, Type::List) => reader.structs(MAX_PER_SPAN - span.events.len(), &mut |reader| {
                 let event = read_log(reader)?;
                 log_fields += event.attributes.len();
                 span.events.push(event);
-                if log_fields > MAX_LOG_FIELDS { Err(Malformed) } else { check_count(span.events.len()) }
+                if log_fields > MAX_LOG_FIELDS { Err(TooManyElements) } else { Ok(()) }
             })?,
             _ => reader.skip(kind)?,
         }
@@ -170,7 +165,7 @@ fn read_log<'a>(reader: &mut Reader<'a>) -> Result<Event<'a>> {
 
 fn read_tags<'a>(reader: &mut Reader<'a>) -> Result<Attributes<'a>> {
     let mut tags = Attributes::new();
-    reader.list(&mut |reader, _| {
+    reader.structs(MAX_PER_SPAN, &mut |reader| {
         let (mut name, mut text) = (Cow::default(), Cow::default());
         let (mut tag_type, mut double, mut flag, mut long) = (0_i64, 0.0_f64, false, 0_i64);
         let mut bytes: &'a [u8] = &[];
@@ -195,7 +190,6 @@ fn read_tags<'a>(reader: &mut Reader<'a>) -> Result<Attributes<'a>> {
             4 => Value::Bytes(bytes.into()),
             _ => Value::Text(text),
         };
-        check_count(tags.len())?;
         tags.push((name, value));
         Ok(())
     })?;
@@ -209,14 +203,37 @@ pub fn fuzz(data: &[u8]) -> Vec<Telemetry> {
         batch(data),
         call(Protocol::Binary, data),
         call(Protocol::Compact, data),
-        super::protobuf::request(data),
+        super::protobuf::valid_spans(data),
     ];
-    results.into_iter().flatten().collect()
+    results.into_iter().flatten().map(|decoded| decoded.telemetry).collect()
 }
 
 #[cfg(test)]
 mod tests {
-    use super::batch;
+    use super::*;
+
+    /// Encodes a field that is a list (15) of structs (12).
+    fn struct_list(number: u8, structs: &[&[u8]]) -> Vec<u8> {
+        [&[15, 0, number, 12][..], &(structs.len() as u32).to_be_bytes(), &structs.concat()].concat()
+    }
+
+    #[test]
+    fn oversized_or_malformed_span_costs_only_itself() {
+        const END: &[u8] = &[0];
+        let named: &[u8] = b"\x0b\0\x05\0\0\0\x01n\0";
+        // Field 99 is a map from one byte to another, which is unknown but valid.
+        let with_map = [&b"\x0d\0\x63\x03\x03\0\0\0\x01kv"[..], named].concat();
+
+        let too_many = |field| [&struct_list(field, &[END; MAX_PER_SPAN + 1])[..], named].concat();
+        let tags_are_bytes = [&b"\x0f\0\x0a\x03\0\0\0\x01x"[..], named].concat();
+        let invalid_spans = [(too_many(6), 1), (too_many(10), 1), (too_many(11), 1), (tags_are_bytes, 0)];
+
+        for (span, oversized) in invalid_spans {
+            let body = [&struct_list(2, &[named, &span, &with_map])[..], END].concat();
+            let Decoded { telemetry, skipped } = batch(&body).unwrap();
+            assert_eq!((telemetry.items(), skipped.count, skipped.oversized), (2, 1, oversized));
+        }
+    }
 
     #[test]
     fn batch_with_too_many_blank_spans_is_rejected() {

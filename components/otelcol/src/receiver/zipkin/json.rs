@@ -13,10 +13,7 @@ use serde_json::value::RawValue;
 
 use super::span::{self, Endpoint};
 use crate::receiver::partial::Decoded;
-use crate::receiver::spans::{Event, Span, SpanCollector, SpanError, nanos};
-
-/// The maximum number of tags or annotations of one span.
-const MAX_ELEMENTS: usize = 10_000;
+use crate::receiver::spans::{Event, MAX_PER_SPAN, Span, SpanCollector, SpanError, TOO_MANY_FIELDS, nanos};
 
 #[derive(serde::Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -83,12 +80,16 @@ pub(super) fn decode_list(
     let read = reader.deserialize_any(SpanListVisitor(&mut add_or_skip)).and_then(|()| reader.end());
     read.map_err(|error| Rejection::Malformed(format!("the body is not a list of Zipkin spans: {error}")))?;
 
-    Ok(spans.finish_partial())
+    Ok(spans.finish())
 }
 
 /// Parses one element of the list.
-pub(super) fn parse_span<'de, T: Deserialize<'de>>(text: &'de [u8]) -> Result<T, String> {
-    serde_json::from_slice(text).map_err(|error| format!("an element is not a Zipkin span: {error}"))
+pub(super) fn parse_span<'de, T: Deserialize<'de>>(text: &'de [u8]) -> Result<T, SpanError> {
+    // The errors of a deserializer can carry only text.
+    serde_json::from_slice(text).map_err(|error| match error.to_string() {
+        error if error.starts_with(TOO_MANY_FIELDS) => SpanError::TooManyFields,
+        error => SpanError::Invalid(format!("an element is not a Zipkin span: {error}")),
+    })
 }
 
 struct SpanListVisitor<'f>(&'f mut dyn FnMut(&[u8]) -> Result<(), Rejection>);
@@ -163,14 +164,14 @@ impl<'de, T: Deserialize<'de>> Deserialize<'de> for BoundedList<T> {
             type Value = BoundedList<T>;
 
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                write!(f, "a list of up to {MAX_ELEMENTS} elements")
+                write!(f, "a list of up to {MAX_PER_SPAN} elements")
             }
 
             fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<BoundedList<T>, A::Error> {
                 let mut items = Vec::new();
                 while let Some(item) = list.next_element()? {
-                    if items.len() == MAX_ELEMENTS {
-                        return Err(serde::de::Error::invalid_length(MAX_ELEMENTS + 1, &self));
+                    if items.len() == MAX_PER_SPAN {
+                        return Err(serde::de::Error::custom(TOO_MANY_FIELDS));
                     }
                     items.push(item);
                 }
@@ -191,14 +192,14 @@ impl<'de: 'a, 'a> Deserialize<'de> for Tags<'a> {
             type Value = Tags<'de>;
 
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                write!(f, "up to {MAX_ELEMENTS} tags with string values")
+                write!(f, "up to {MAX_PER_SPAN} tags with string values")
             }
 
             fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Tags<'de>, A::Error> {
                 let mut tags = Vec::new();
                 while let Some((Text(name), value)) = map.next_entry::<Text<'de>, Option<Text<'de>>>()? {
-                    if tags.len() == MAX_ELEMENTS {
-                        return Err(serde::de::Error::invalid_length(MAX_ELEMENTS + 1, &self));
+                    if tags.len() == MAX_PER_SPAN {
+                        return Err(serde::de::Error::custom(TOO_MANY_FIELDS));
                     }
                     tags.push((name, Value::Text(value.map(|text| text.0).unwrap_or_default())));
                 }

@@ -7,7 +7,7 @@ use push_source::Rejection;
 
 use super::span::{self, Endpoint};
 use crate::receiver::partial::Decoded;
-use crate::receiver::spans::{MAX_PER_SPAN, Span, SpanCollector, SpanError, check, too_many_fields};
+use crate::receiver::spans::{MAX_PER_SPAN, Span, SpanCollector, SpanError, check};
 
 /// Decodes a `ListOfSpans` whose spans must all be valid.
 pub(in crate::receiver) fn request(body: &[u8], parse_tags: bool) -> Result<Telemetry, Rejection> {
@@ -26,7 +26,7 @@ pub(super) fn valid_spans(body: &[u8], parse_tags: bool) -> Result<Decoded, Reje
         }
         outcome.is_ok()
     });
-    outcome.map(|()| spans.finish_partial())
+    outcome.map(|()| spans.finish())
 }
 
 fn add(spans: &mut SpanCollector, content: &[u8], parse_tags: bool) -> Result<(), SpanError> {
@@ -64,7 +64,7 @@ fn add(spans: &mut SpanCollector, content: &[u8], parse_tags: bool) -> Result<()
         is_within_limit(&span)
     });
     if !is_within_limit(&span) {
-        return Err(SpanError::Invalid(too_many_fields().to_string()));
+        return Err(SpanError::TooManyFields);
     }
     let [local, remote] = [8, 9].map(|field| endpoint(&Message::new(&message.bytes(field))));
     span::add(spans, span, message.number(7).saturating_mul(1000), [&local, &remote], parse_tags)

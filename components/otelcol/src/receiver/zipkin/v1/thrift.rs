@@ -6,33 +6,35 @@ use std::net::{Ipv4Addr, Ipv6Addr};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use otlp::{Telemetry, Value};
+use otlp::Value;
 use push_source::Rejection;
 
 use super::{Annotation, Endpoint, V1Span};
+use crate::receiver::partial::Decoded;
 use crate::receiver::spans::{MAX_PER_SPAN, SpanCollector};
-use crate::receiver::thrift::{Malformed, Protocol, Reader, Type};
+use crate::receiver::thrift::{Protocol, ReadError, Reader, Type};
 
-/// Decodes a list of spans. Binary annotations have types, so `parse_string_tags` does not apply.
-pub(in crate::receiver::zipkin) fn request(body: &[u8], _parse_tags: bool) -> Result<Telemetry, Rejection> {
-    let (mut spans, mut outcome) = (SpanCollector::new(body.len()), Ok(()));
-    let read = Reader::new(Protocol::Binary, body).list(&mut |reader, kind| {
-        if kind != Type::Struct {
-            return Err(Malformed);
-        }
-        let (span, resource) = read_span(reader)?.translate();
-        outcome = spans.add(&resource, ["", ""], &span);
-        if outcome.is_ok() { Ok(()) } else { Err(Malformed) }
+/// Decodes the valid spans of a list. Binary annotations have types, so `parse_string_tags` does not apply.
+pub(in crate::receiver::zipkin) fn valid_spans(body: &[u8], _parse_tags: bool) -> Result<Decoded, Rejection> {
+    let mut spans = SpanCollector::new(body.len());
+    let mut outcome = Ok(());
+
+    let read = Reader::new(Protocol::Binary, body).structs(usize::MAX, &mut |reader| {
+        outcome = match reader.read_or_skip(read_span)?.map(V1Span::translate) {
+            Ok((span, resource)) => spans.add(&resource, ["", ""], &span),
+            Err(error) => spans.skip(error.into()),
+        };
+        if outcome.is_ok() { Ok(()) } else { Err(ReadError::Malformed) }
     });
+
     outcome?;
-    read.map_err(|Malformed| {
+    read.map_err(|_| {
         Rejection::Malformed("the body is not a Thrift-encoded list of Zipkin spans".to_owned())
     })?;
     Ok(spans.finish())
 }
 
-fn read_span<'a>(reader: &mut Reader<'a>) -> Result<V1Span<'a>, Malformed> {
-    let check_count = |count: usize| if count <= MAX_PER_SPAN { Ok(()) } else { Err(Malformed) };
+fn read_span<'a>(reader: &mut Reader<'a>) -> Result<V1Span<'a>, ReadError> {
     let mut decoded = V1Span::default();
     reader.fields(&mut |reader, number, kind| {
         match (number, kind) {
@@ -40,14 +42,14 @@ fn read_span<'a>(reader: &mut Reader<'a>) -> Result<V1Span<'a>, Malformed> {
             (3, Type::Bytes) => decoded.span.name = reader.text()?,
             (4, Type::Int) => decoded.span.id = reader.int(kind)? as u64,
             (5, Type::Int) => decoded.span.parent = reader.int(kind)? as u64,
-            (6, Type::List) => reader.list(&mut |reader, _| {
+            (6, Type::List) => reader.structs(MAX_PER_SPAN - decoded.annotations.len(), &mut |reader| {
                 decoded.annotations.push(read_annotation(reader)?);
-                check_count(decoded.annotations.len())
+                Ok(())
             })?,
-            (8, Type::List) => reader.list(&mut |reader, _| {
-                read_binary_annotation(reader, &mut decoded)?;
-                check_count(decoded.span.attributes.len())
-            })?,
+            (8, Type::List) => {
+                let max = MAX_PER_SPAN.saturating_sub(decoded.span.attributes.len());
+                reader.structs(max, &mut |reader| read_binary_annotation(reader, &mut decoded))?;
+            }
             (10, Type::Int) => decoded.timestamp = Some(reader.int(kind)?),
             (11, Type::Int) => decoded.duration = reader.int(kind)?,
             (12, Type::Int) => decoded.span.trace |= u128::from(reader.int(kind)? as u64) << 64,
@@ -58,7 +60,7 @@ fn read_span<'a>(reader: &mut Reader<'a>) -> Result<V1Span<'a>, Malformed> {
     Ok(decoded)
 }
 
-fn read_annotation<'a>(reader: &mut Reader<'a>) -> Result<Annotation<'a>, Malformed> {
+fn read_annotation<'a>(reader: &mut Reader<'a>) -> Result<Annotation<'a>, ReadError> {
     let mut annotation = Annotation::default();
     reader.fields(&mut |reader, number, kind| {
         match (number, kind) {
@@ -72,7 +74,7 @@ fn read_annotation<'a>(reader: &mut Reader<'a>) -> Result<Annotation<'a>, Malfor
     Ok(annotation)
 }
 
-fn read_binary_annotation<'a>(reader: &mut Reader<'a>, span: &mut V1Span<'a>) -> Result<(), Malformed> {
+fn read_binary_annotation<'a>(reader: &mut Reader<'a>, span: &mut V1Span<'a>) -> Result<(), ReadError> {
     let (mut key, mut value_type, mut endpoint) = (Cow::default(), 0_i64, Endpoint::default());
     let mut bytes: &'a [u8] = &[];
     reader.fields(&mut |reader, number, kind| {
@@ -107,7 +109,7 @@ fn typed_value(value_type: i64, bytes: &[u8]) -> Value<'_> {
     value.unwrap_or(Value::Text(Cow::Borrowed("<not enough bytes representing the number>")))
 }
 
-fn read_endpoint(reader: &mut Reader<'_>) -> Result<Endpoint, Malformed> {
+fn read_endpoint(reader: &mut Reader<'_>) -> Result<Endpoint, ReadError> {
     let mut endpoint = Endpoint::default();
     reader.fields(&mut |reader, number, kind| {
         match (number, kind) {
