@@ -10,6 +10,7 @@ pub mod java;
 mod linux_only;
 mod messages;
 mod names;
+mod partial_push;
 mod pprof;
 #[cfg(target_os = "linux")]
 mod process_target;

@@ -15,7 +15,7 @@ use model::profiles::{Profile, Profiles, Upload};
 use model::{Labels, LabelsBuilder};
 use net::BodyEncoding;
 use net::server::{HttpServerConfig, Reply, ReplyBody, RequestBody, ServerConfig};
-use prometheus::IntCounterVec;
+use prometheus::{IntCounter, IntCounterVec};
 use prost::Message as _;
 use proto::wire::{Malformed, Reader};
 use push_source::{Push, PushState, Rejection, WorkingMemory};
@@ -23,6 +23,7 @@ use syntax::Block;
 
 use crate::messages::PushRequest;
 use crate::names::{self, NAME, SERVICE};
+use crate::partial_push::PartialPush;
 use crate::{ProfilesReceiver, now};
 
 /// The maximum size of a request, before and after decompression. Profiles have a few megabytes at most.
@@ -53,6 +54,14 @@ pub struct Arguments {
 /// The `pyroscope.receive_http` component.
 pub struct ReceiveHttp {
     rejected: IntCounterVec,
+    malformed: IntCounter,
+}
+
+/// The valid profiles of a request, and the number of those that were skipped.
+#[derive(Debug)]
+struct Decoded {
+    profiles: Vec<Profile>,
+    skipped: u64,
 }
 
 /// The supported endpoints.
@@ -85,7 +94,14 @@ impl Push for ReceiveHttp {
             "Total number of rejected requests, by reason.",
             &["reason"],
         );
-        Ok(Self { rejected: rejected.map_err(BuildError::new)? })
+        let malformed = setup.metrics().counter(
+            "collector_receive_http_malformed_profiles_total",
+            "Profiles that were skipped because they or their series are malformed.",
+        );
+        Ok(Self {
+            rejected: rejected.map_err(BuildError::new)?,
+            malformed: malformed.map_err(BuildError::new)?,
+        })
     }
 
     fn servers(arguments: &Arguments) -> Vec<HttpServerConfig> {
@@ -189,15 +205,19 @@ async fn accept_request(
         // One owned copy of the body, and one of the decoded profiles.
         working.reserve(2 * body.len())?;
         let body = Bytes::from(body.into_owned());
-        let profiles = match route {
+        let Decoded { profiles, skipped } = match route {
             Route::Push => decode_push(&parts.headers, body)?,
             Route::Ingest => {
-                vec![decode_ingest(parts.uri.query().unwrap_or_default(), &parts.headers, body)?]
+                let profile = decode_ingest(parts.uri.query().unwrap_or_default(), &parts.headers, body)?;
+                Decoded { profiles: vec![profile], skipped: 0 }
             }
         };
         push_state.check_capacity(())?;
         let next = push_state.downstream();
         profiles.into_iter().for_each(|profile| next.consume(profile));
+
+        // The response is a success, because a client may resend all profiles after an error.
+        push_state.push.malformed.inc_by(skipped);
         Ok(())
     });
     processing.await
@@ -207,8 +227,8 @@ fn content_type(headers: &HeaderMap) -> &str {
     headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or_default()
 }
 
-/// Decodes the profiles of a push request.
-fn decode_push(headers: &HeaderMap, body: Bytes) -> Result<Vec<Profile>, Rejection> {
+/// Decodes the valid profiles of a push request. A malformed request without any is rejected.
+fn decode_push(headers: &HeaderMap, body: Bytes) -> Result<Decoded, Rejection> {
     let media_type = content_type(headers).split(';').next().unwrap_or_default().trim();
     let malformed = |error: &dyn Display| Rejection::Malformed(format!("invalid push request: {error}"));
     let size = body.len();
@@ -221,10 +241,16 @@ fn decode_push(headers: &HeaderMap, body: Bytes) -> Result<Vec<Profile>, Rejecti
         let text = format!("more than {MAX_ITEMS} series, labels and profiles; send smaller requests");
         return Err(Rejection::ExpansionLimit(text));
     }
-    let request: PushRequest = match media_type {
-        JSON => serde_json::from_slice(&body).map_err(|error| malformed(&error))?,
+    let PartialPush { request, skipped } = match media_type {
+        JSON => match serde_json::from_slice::<PushRequest>(&body) {
+            Ok(request) => request.into(),
+            Err(error) => PartialPush::from_json(&body).ok_or_else(|| malformed(&error))?,
+        },
         "application/proto" | "application/protobuf" | "application/x-protobuf" | "" => {
-            PushRequest::decode(body).map_err(|error| malformed(&error))?
+            match PushRequest::decode(body.clone()) {
+                Ok(request) => request.into(),
+                Err(error) => PartialPush::from_protobuf(body).ok_or_else(|| malformed(&error))?,
+            }
         }
         other => {
             let text = format!("unsupported Content-Type {other:?}: send application/proto or {JSON}");
@@ -247,7 +273,7 @@ fn decode_push(headers: &HeaderMap, body: Bytes) -> Result<Vec<Profile>, Rejecti
             upload: None,
         }));
     }
-    Ok(profiles)
+    Ok(Decoded { profiles, skipped })
 }
 
 /// Counts the series of a push request and their fields, up to the first count above [`MAX_ITEMS`].
@@ -259,7 +285,8 @@ fn protobuf_items(body: &[u8]) -> Result<usize, Malformed> {
         items += 1;
         if number == 1 {
             let mut series = value.bytes()?;
-            while items <= MAX_ITEMS && series.field()?.is_some() {
+            // A malformed series is skipped later.
+            while items <= MAX_ITEMS && matches!(series.field(), Ok(Some(_))) {
                 items += 1;
             }
         }
@@ -325,9 +352,23 @@ mod tests {
     #[test]
     fn push_accepts_json() {
         let body = r#"{"series": [{"labels": [{"name": "__name__", "value": "cpu"}], "samples": [{"rawProfile": "cHByb2Y=", "ID": "7"}]}]}"#;
-        let profiles = decode_push(&headers("application/json; charset=utf-8"), Bytes::from(body)).unwrap();
+        let Decoded { profiles, .. } =
+            decode_push(&headers("application/json; charset=utf-8"), Bytes::from(body)).unwrap();
         assert_eq!((&profiles[0].body[..], &*profiles[0].id), (&b"pprof"[..], "7"));
         assert_eq!(profiles[0].labels.get(SERVICE), Some("cpu"));
+    }
+
+    #[test]
+    fn malformed_profile_or_series_costs_only_itself() {
+        let json = br#"{"series":[{"labels":7},{"samples":[{"rawProfile":"?"},{"rawProfile":"cA=="}]}]}"#;
+        // A label name and a profile ID are not UTF-8.
+        let protobuf = b"\x0a\x05\x0a\x03\x0a\x01\xff\x0a\x0a\x12\x03\x12\x01\xff\x12\x03\x0a\x01p";
+
+        for (content_type, body) in [(JSON, &json[..]), ("application/proto", &protobuf[..])] {
+            let Decoded { profiles, skipped } =
+                decode_push(&headers(content_type), Bytes::from_static(body)).unwrap();
+            assert_eq!((profiles.len(), &profiles[0].body[..], skipped), (1, &b"p"[..], 2), "{content_type}");
+        }
     }
 
     #[test]
@@ -355,7 +396,8 @@ mod tests {
             format!(r#"{{"series":[{{"labels":{labels},"samples":[{}{{}}]}}]}}"#, "{},".repeat(999));
         let empty_series = b"\x0a\x00".repeat(MAX_ITEMS + 1);
         for (content_type, body) in [(JSON, repeated.into_bytes()), ("application/proto", empty_series)] {
-            let rejection = decode_push(&headers(content_type), body.into()).map(|profiles| profiles.len());
+            let rejection =
+                decode_push(&headers(content_type), body.into()).map(|decoded| decoded.profiles.len());
             assert_eq!(rejection.unwrap_err().to_response().status(), 413, "{content_type}");
         }
     }
