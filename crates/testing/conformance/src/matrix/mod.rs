@@ -5,6 +5,7 @@ mod behavior;
 mod outage;
 mod receiver;
 mod slow_link;
+mod unreachable;
 mod writer;
 
 use std::collections::BTreeSet;
@@ -80,11 +81,13 @@ impl Suite {
         std::thread::scope(|scope| {
             let runs: Vec<_> =
                 cases.iter().map(|case| scope.spawn(|| case.run(&harness, self.timeout))).collect();
+            let health_failure =
+                self.check_unreachable(writer).err().map(|failure| format!("{writer:?}, health: {failure}"));
             let failures = runs.into_iter().zip(&cases).filter_map(|(run, case)| {
                 let failure = run.join().unwrap_or_else(|_| Err("panicked".to_owned())).err()?;
                 Some(format!("{writer:?}, {:?}, {:?}: {failure}", case.behavior, case.scope))
             });
-            failures.collect()
+            failures.chain(health_failure).collect()
         })
     }
 }

@@ -54,7 +54,7 @@ pub(super) trait Peer {
     }
 
     /// Returns whether the source has confirmed all items, if the protocol has confirmations. A source may
-    /// read unconfirmed items again after a restart or an outage.
+    /// read unconfirmed items again after an outage.
     fn is_caught_up(&self) -> bool {
         true
     }

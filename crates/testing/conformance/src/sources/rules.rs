@@ -42,16 +42,23 @@ pub(super) static RULES: [Rule; 6] = [
 
 fn held_record_survives_a_stop(case: Case<'_>) -> Result<(), Unverified> {
     let held = case.driver.held?;
+    let record = case.driver.record;
     let mut run = Run::start(case, Timeouts::Long)?;
 
     // The arrival of the first record proves that the source has read the second one.
-    run.send(&[&(case.driver.record)("first"), &(held.record)()])?;
+    run.send(&[&record("first"), &(held.record)()])?;
     run.wait_for("first")?;
     run.stop()?;
 
     if held.at_stop == AtStop::ReadAgain {
         run.restart()?;
         run.wait_for(HELD)?;
+        run.stop()?;
+    } else if case.driver.input.keeps_records().is_ok() {
+        // If the position has stayed before the forwarded record, that record precedes the next one.
+        run.restart()?;
+        run.send(&[&record("next"), &record("last")])?;
+        run.wait_for("next")?;
         run.stop()?;
     }
     Ok(run.expect_once(&["first", HELD])?)

@@ -98,9 +98,8 @@ impl<'a> Run<'a> {
         self.wait_for_peer()
     }
 
+    /// Stops the source at once, even if it has not confirmed its last records to its peer.
     pub fn stop(&mut self) -> Result<(), String> {
-        self.wait_for_peer()?;
-
         let harness = self.harness.take().ok_or("the source is not running")?;
         let items = harness.items.clone();
         let failure = harness.shut_down();

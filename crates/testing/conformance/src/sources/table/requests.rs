@@ -46,8 +46,8 @@ pub(super) const DRIVERS: &[Driver] = &[
         record: items::loki_entry,
         held: Err(WHOLE_RECORDS),
         invalid: Ok(Invalid {
-            item: || br#"["yesterday","x"]"#.to_vec(),
-            counter: "collector_source_api_rejected_requests_total",
+            item: || br#"[1,"x"]"#.to_vec(),
+            counter: "collector_source_api_invalid_entries_total",
         }),
     },
     Driver {
@@ -68,7 +68,7 @@ pub(super) const DRIVERS: &[Driver] = &[
         record: items::firehose_record,
         held: Err(WHOLE_RECORDS),
         invalid: Ok(Invalid {
-            item: || br#"{"data":"?"}"#.to_vec(),
+            item: || br#"{"data":7}"#.to_vec(),
             counter: "loki_source_awsfirehose_record_errors",
         }),
     },
@@ -110,8 +110,8 @@ pub(super) const DRIVERS: &[Driver] = &[
         record: items::heroku_message,
         held: Err(WHOLE_RECORDS),
         invalid: Ok(Invalid {
-            item: || b"9 no header".to_vec(),
-            counter: "loki_source_heroku_drain_parsing_errors_total",
+            item: || b"70 <40>1 2026-01-02T03:04:05Z host app web.1 - too short\n".to_vec(),
+            counter: "collector_source_heroku_invalid_messages_total",
         }),
     },
     Driver {
@@ -144,9 +144,7 @@ pub(super) const DRIVERS: &[Driver] = &[
             }"#,
         record: items::otlp_log_record,
         held: Err(WHOLE_RECORDS),
-        invalid: Err(Exemption(
-            "OTLP rejects an undecodable request as a whole, and accepts every item of others",
-        )),
+        invalid: Ok(Invalid { item: || br#"{"traceId":"01"}"#.to_vec(), counter: INVALID_MESSAGES }),
     },
     Driver {
         component: "otelcol.receiver.prometheus",
@@ -217,6 +215,9 @@ pub(super) const DRIVERS: &[Driver] = &[
             }"#,
         record: items::profile_series,
         held: Err(WHOLE_RECORDS),
-        invalid: Err(Exemption("profiles are forwarded without being decoded")),
+        invalid: Ok(Invalid {
+            item: || br#"{"samples":[{"rawProfile":"?"}]}"#.to_vec(),
+            counter: "collector_receive_http_malformed_profiles_total",
+        }),
     },
 ];

@@ -48,8 +48,11 @@ pub(super) const DRIVERS: &[Driver] = &[
             }"#,
         record: items::forward_event,
         held: Err(WHOLE_RECORDS),
-        // The time is a boolean.
-        invalid: Ok(Invalid { item: || b"\x93\xa1t\xc3\x80".to_vec(), counter: INVALID_MESSAGES }),
+        // The time of the first event and the tag of the second one are booleans.
+        invalid: Ok(Invalid {
+            item: || b"\x93\xa1t\xc3\x80\x93\xc3\x01\x80".to_vec(),
+            counter: INVALID_MESSAGES,
+        }),
     },
     Driver {
         component: "otelcol.receiver.jaeger",
