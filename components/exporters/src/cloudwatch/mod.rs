@@ -10,6 +10,7 @@ mod lookups;
 mod names;
 mod services;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
@@ -17,7 +18,7 @@ use std::time::Instant;
 use cluster::Cluster;
 use component::exporter::{Exporter, Families, Scrape};
 use component::{BuildError, Setup};
-use futures_util::{StreamExt as _, stream};
+use futures_util::{FutureExt as _, StreamExt as _};
 use sha2::{Digest as _, Sha256};
 
 pub use arguments::Arguments;
@@ -26,8 +27,11 @@ use aws::{Aws, RegionRole};
 use decoupled::{Decoupled, LatestResult};
 use jobs::{Job, Series};
 
-/// Jobs that run at the same time.
-const MAX_CONCURRENCY: usize = 5;
+use crate::cloud_api::run_queries;
+
+/// The maximum number of jobs that run at once, counting each region and role. Alloy runs all at once. At
+/// 300 ms per request, this allows about 1,500 discovery jobs within the default scrape timeout.
+const MAX_CONCURRENT_JOBS: usize = 200;
 
 /// The series and errors of one collection.
 type CollectionResult = (Vec<Series>, Vec<String>);
@@ -123,9 +127,20 @@ impl CloudWatch {
                 Vec::new()
             })
         };
-        let result = stream::iter(runs).map(run).buffered(MAX_CONCURRENCY).concat().await;
+        let result = run_concurrently(runs.into_iter().map(run).collect()).await;
         (result, std::mem::take(&mut self.aws.errors.lock()))
     }
+}
+
+/// Concatenates the results of jobs in the order of the configuration, which selects among duplicate series.
+async fn run_concurrently<T, F: Future<Output = Vec<T>>>(jobs: Vec<F>) -> Vec<T> {
+    let mut numbered = Vec::new();
+    for (number, job) in jobs.into_iter().enumerate() {
+        numbered.push(job.map(move |series| (number, series)));
+    }
+
+    let results: BTreeMap<usize, Vec<T>> = run_queries(numbered, MAX_CONCURRENT_JOBS).collect().await;
+    results.into_values().flatten().collect()
 }
 
 #[cfg(test)]
@@ -141,5 +156,20 @@ mod tests {
         );
         let arguments: Arguments = syntax::decode_str(&source, &syntax::Scope::new()).unwrap();
         assert_eq!(hash(&arguments), "1cff47a89179f845fc7b2ff95c42af4b", "{arguments:?}");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn jobs_of_many_regions_finish_within_the_scrape_timeout() {
+        const JOBS: u64 = 300;
+        let timeout = std::time::Duration::from_secs(10);
+
+        // Each job takes about as long as four requests of 300 ms, and later ones finish first.
+        let jobs = (0..JOBS).map(|number| async move {
+            tokio::time::sleep(std::time::Duration::from_millis(1500 - number)).await;
+            vec![number]
+        });
+
+        let results = tokio::time::timeout(timeout, run_concurrently(jobs.collect())).await;
+        assert_eq!(results.unwrap(), Vec::from_iter(0..JOBS));
     }
 }
