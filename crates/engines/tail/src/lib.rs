@@ -26,6 +26,7 @@ mod recovery;
 mod rewind;
 mod skipped;
 mod slots;
+mod split_characters;
 mod start;
 
 pub use code_page::CodePage;

@@ -7,6 +7,7 @@ use memchr::{memchr, memchr_iter, memrchr};
 use model::logs::Entry;
 
 use crate::code_page::CodePage;
+use crate::split_characters::SplitCharacters;
 
 /// A problem with a file's encoding or line endings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -133,8 +134,8 @@ impl TextEncoding {
         Cow::Owned(bytes.as_chunks::<4>().0.iter().map(character).collect::<String>())
     }
 
-    /// Decodes complete lines, and keeps the offset of each.
-    pub fn split(self, bytes: &[u8]) -> DecodedText<'_> {
+    /// Decodes complete lines, and keeps the offset of each. `characters` is the state of the file.
+    pub fn split<'a>(self, bytes: &'a [u8], characters: &mut SplitCharacters) -> DecodedText<'a> {
         if self.encoding == UTF_8
             && let Ok(text) = simdutf8::basic::from_utf8(bytes)
         {
@@ -151,7 +152,9 @@ impl TextEncoding {
         };
         for newline in ends.into_iter().chain([bytes.len()]) {
             if start < newline {
-                lines.push((start, self.decode(&bytes[start..newline])));
+                let line = &bytes[start..newline];
+                let text = if self.encoding == UTF_8 { characters.decode(line) } else { self.decode(line) };
+                lines.push((start, text));
             }
             start = newline;
         }
@@ -218,7 +221,7 @@ fn trim_line(line: &str, keeps_carriage_return: bool) -> Option<&str> {
 pub fn fuzz(data: &[u8]) {
     let encoding = TextEncoding::detect(data, UTF_8);
     for length in [encoding.complete_len(data), encoding.split_point(data)] {
-        drop(encoding.split(&data[..length]).entries(0, false));
+        drop(encoding.split(&data[..length], &mut SplitCharacters::default()).entries(0, false));
     }
 }
 
@@ -230,7 +233,7 @@ mod tests {
     fn read(bytes: &[u8], configured: &'static Encoding) -> Vec<(i64, String)> {
         let encoding = TextEncoding::detect(bytes, configured);
         let bom_len = TextEncoding::bom_len(bytes);
-        let text = encoding.split(&bytes[bom_len..]);
+        let text = encoding.split(&bytes[bom_len..], &mut SplitCharacters::default());
         text.entries(0, false).iter().map(|entry| (entry.time, entry.line.to_owned())).collect()
     }
 
@@ -257,7 +260,8 @@ mod tests {
     fn dos_code_page_applies_to_files_without_a_byte_order_mark() {
         let first_line = |bytes: &[u8], name: &str| -> String {
             let encoding = TextEncoding::detect(bytes, UTF_8).with_code_page(bytes, CodePage::for_name(name));
-            let text = encoding.split(&bytes[TextEncoding::bom_len(bytes)..]);
+            let text =
+                encoding.split(&bytes[TextEncoding::bom_len(bytes)..], &mut SplitCharacters::default());
             let entries = text.entries(0, false);
             entries[0].line.to_owned()
         };
@@ -282,7 +286,7 @@ mod tests {
             let encoding = TextEncoding::detect(&[], UTF_8);
             let complete_len = encoding.complete_len(&bytes[..split.min(bytes.len())]);
             let lines = |bytes: &[u8]| -> Vec<String> {
-                encoding.split(bytes).entries(0, false).iter().map(|entry| entry.line.to_owned()).collect()
+                encoding.split(bytes, &mut SplitCharacters::default()).entries(0, false).iter().map(|entry| entry.line.to_owned()).collect()
             };
             let mut pieces = lines(&bytes[..complete_len]);
             pieces.extend(lines(&bytes[complete_len..]));

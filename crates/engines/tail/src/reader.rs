@@ -21,6 +21,7 @@ use crate::options::Options;
 use crate::position_index::PositionClaim;
 use crate::positions::Positions;
 use crate::rewind::RewindBackoff;
+use crate::split_characters::SplitCharacters;
 
 /// The number of bytes that are read and forwarded at a time.
 const PIECE_BYTES: usize = 128 << 10;
@@ -107,6 +108,7 @@ pub(crate) struct FileReader {
     encoding: Option<TextEncoding>,
     configured_encoding: &'static Encoding,
     code_page: Option<CodePage>,
+    split_characters: SplitCharacters,
     pub at_end: bool,
     /// When the path stopped referring to this file.
     pub rotated_at: Option<Instant>,
@@ -135,6 +137,7 @@ impl FileReader {
             encoding: None,
             configured_encoding,
             code_page,
+            split_characters: SplitCharacters::default(),
             at_end: false,
             rotated_at: None,
             last_stat: (0, 0),
@@ -294,7 +297,7 @@ impl FileReader {
             self.extend_head()?;
         }
         self.update_position(positions);
-        let text = encoding.split(&round.buffer[..length]);
+        let text = encoding.split(&round.buffer[..length], &mut self.split_characters);
         if self.text_problem.is_none() && text.has_invalid_bytes() {
             self.text_problem = Some(TextProblem::InvalidBytes);
         }
