@@ -139,7 +139,7 @@ impl FileWriter {
 
     fn append(&mut self, path: &Path, record: &[u8]) -> io::Result<()> {
         let mut file = match self.open.take() {
-            Some((open_path, file)) if open_path == path => file,
+            Some((open_path, file)) if open_path == path && is_at_path(&file, path) => file,
             _ => {
                 let modified = fs::metadata(path).and_then(|metadata| metadata.modified());
                 let is_stale = modified.is_ok_and(|modified| modified < self.stale_before);
@@ -177,6 +177,15 @@ impl FileWriter {
         }
         Ok(file)
     }
+}
+
+/// Returns whether a path still refers to an open file. Data in a deleted file would be lost unnoticed.
+fn is_at_path(file: &File, path: &Path) -> bool {
+    let Ok(open) = platform::fs::fstat(file) else { return true };
+
+    // Reopening a pipe would end the input of its reader.
+    !open.is_file()
+        || platform::fs::stat(path).is_ok_and(|named| (named.dev(), named.ino()) == (open.dev(), open.ino()))
 }
 
 /// Truncates a file that is open for appending. On Windows, such a handle lacks the access right to do so.
@@ -247,6 +256,25 @@ mod tests {
         let (line, length) =
             (otlp::to_json(Kind::Logs, request) + "\n", (request.len() as u32).to_be_bytes());
         assert_eq!(fs::read(&path).unwrap(), [line.as_bytes(), &length[..], request].concat());
+    }
+
+    #[test]
+    fn deleted_or_replaced_file_is_opened_again() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("a.json");
+        let mut writer = start(&path, "");
+        let mut lines_after_write = || {
+            write(&mut writer, &logs("a", "b")).unwrap();
+            fs::read_to_string(&path).unwrap().lines().count()
+        };
+        assert_eq!(lines_after_write(), 1);
+
+        fs::remove_file(&path).unwrap();
+        assert_eq!(lines_after_write(), 1);
+
+        fs::rename(&path, directory.path().join("a.json.1")).unwrap();
+        fs::write(&path, "new\n").unwrap();
+        assert_eq!(lines_after_write(), 2);
     }
 
     #[test]
