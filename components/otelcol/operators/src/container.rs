@@ -125,8 +125,8 @@ impl Framing {
 
 /// Entries without a path count as one log.
 fn line_key(entry: &Entry, framing: Framing) -> (String, Stream) {
-    let path = entry.attribute("log.file.path").and_then(Value::as_text).unwrap_or_default();
-    (path.to_owned(), framing.stream)
+    let path = entry.file.as_deref().or_else(|| entry.attribute("log.file.path").and_then(Value::as_text));
+    (path.unwrap_or_default().to_owned(), framing.stream)
 }
 
 fn combine(line: JoinedLine<Entry>) -> Combined {

@@ -1,6 +1,7 @@
 //! The log entry that operators edit.
 
 use std::borrow::Cow;
+use std::sync::Arc;
 
 /// The estimated size of an entry without its values.
 const ENTRY_BYTES: usize = 1024;
@@ -36,6 +37,8 @@ pub struct Entry {
     pub span_id: Option<[u8; 8]>,
     /// The W3C trace flags.
     pub trace_flags: u8,
+    /// The path of the file that the entry was read from, whichever attributes it has. It is not exported.
+    pub file: Option<Arc<str>>,
 }
 
 impl Entry {
@@ -54,6 +57,7 @@ impl Entry {
             trace_id: None,
             span_id: None,
             trace_flags: 0,
+            file: None,
         }
     }
 

@@ -86,9 +86,9 @@ impl Recombine {
         self.boundary.matches(entry)
     }
 
-    /// Entries without the source field share one batch.
+    /// Entries without the source field share one batch for each file.
     fn source<'a>(&self, entry: &'a Entry) -> &'a str {
-        self.source.get(entry).and_then(Value::as_text).unwrap_or_default()
+        self.source.get(entry).and_then(Value::as_text).or(entry.file.as_deref()).unwrap_or_default()
     }
 
     /// Returns whether a boundary entry is a batch by itself, and so needs no buffering.

@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::fs;
 use std::io::Read as _;
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use model::Receipt;
@@ -74,6 +75,7 @@ impl Format {
 
 /// The state of one path.
 struct Source {
+    path: Arc<str>,
     /// The attributes from the file's metadata and header.
     attributes: Vec<(String, Value)>,
     /// The offset of the last read.
@@ -180,6 +182,7 @@ impl Converter {
 impl Emitter {
     fn open(&self, path: &str, offset: u64) -> Source {
         let mut source = Source {
+            path: path.into(),
             attributes: file_attributes(path, &self.arguments),
             offset,
             is_in_header: offset <= MAX_BOM_BYTES,
@@ -314,6 +317,8 @@ impl Emitter {
 
     fn entry(&mut self, body: &str, source: &Source, now: u64) -> Entry {
         let mut entry = Entry::new(body.to_owned().into(), now);
+        entry.file = Some(source.path.clone());
+
         let attributes = self.format.attributes.set_attributes(&mut entry);
         if let Err(error) = attributes.and(self.format.resource.set_resource(&mut entry))
             && !std::mem::replace(&mut self.has_logged_error, true)

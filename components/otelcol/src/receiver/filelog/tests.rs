@@ -122,6 +122,42 @@ fn partial_container_line_is_read_again_after_a_crash() {
 }
 
 #[test]
+fn operators_do_not_join_different_files_without_the_path_attribute() {
+    let container = r#"{type = "container", add_metadata_from_filepath = false}"#;
+    let recombine = r#"{type = "recombine", combine_field = "body", combine_with = "", is_last_entry = "body endsWith '2'"}"#;
+    let cri_headers = ["2026-01-02T03:04:05Z stdout P ", "2026-01-02T03:04:05Z stdout F "];
+
+    for (operator, headers) in [(container, cri_headers), (recombine, ["", ""])] {
+        let mut fixture = Fixture::new();
+        let mut receiver = fixture.start(&format!("start_at = \"beginning\"\noperators = [{operator}]"));
+
+        let mut records = Vec::new();
+        for (header, number) in headers.into_iter().zip(1..) {
+            fixture.append("a.log", &format!("{header}a{number}\n"));
+            fixture.append("b.log", &format!("{header}b{number}\n"));
+            records.extend(fixture.round(&mut receiver, ""));
+        }
+
+        records.sort();
+        assert_eq!(records, ["a1a2|", "b1b2|"], "{operator}");
+    }
+}
+
+#[test]
+fn character_that_the_runtime_has_split_is_restored() {
+    let mut fixture = Fixture::new();
+    let name = "shop_web_0a/app/0.log";
+    fixture.append(name, "");
+    let mut file = fs::OpenOptions::new().append(true).open(fixture.path(name)).unwrap();
+    let mut receiver = fixture.start(CONTAINER);
+
+    file.write_all(b"2026-01-02T03:04:05Z stdout P caf\xc3\n").unwrap();
+    assert_eq!(fixture.round(&mut receiver, ""), NOTHING);
+    file.write_all(b"2026-01-02T03:04:05Z stdout F \xa9 au lait\n").unwrap();
+    assert_eq!(fixture.round(&mut receiver, ""), ["café au lait|"]);
+}
+
+#[test]
 fn multiline_record_and_header_survive_a_crash() {
     let settings = r#"start_at = "beginning"
         force_flush_period = "1h"
