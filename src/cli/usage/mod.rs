@@ -116,11 +116,11 @@ impl Recommend {
         print!("{}", self.client.format_output(&report, |_| rules)?);
 
         summarize(plan.savings, logged_days);
-        if let untyped @ [first, ..] = plan.untyped_aggregations(&inventory).as_slice() {
+        if let Some(first) = plan.untyped_metrics.first() {
             eprintln!(
-                "Warning: the types of {} aggregated metrics, such as {first}, are inferred from their names; \
-                 set honor_metadata = true in prometheus.scrape to use their # TYPE lines.",
-                untyped.len()
+                "Warning: {} metrics, such as {first}, are not aggregated because their types are unknown; set \
+                 honor_metadata = true in prometheus.scrape to use their # TYPE lines.",
+                plan.untyped_metrics.len()
             );
         }
         Ok(ExitCode::SUCCESS)

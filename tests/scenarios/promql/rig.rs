@@ -40,10 +40,13 @@ impl Behavior {
             Self::Incomplete => return page,
             Self::Flooding => (0..50).for_each(|id| writeln!(page, "sessions{{id=\"{id}\"}} 1").unwrap()),
         }
+        page += "# TYPE queue_length gauge\n";
+        (0..20).for_each(|user| writeln!(page, "queue_length{{queue=\"{user}\"}} {}", pod + user).unwrap());
+
+        page += "# TYPE requests_total counter\n";
         for user in 0..20 {
             writeln!(page, "requests_total{{path=\"/user/{user}\",code=\"{}\"}} {age}", 200 + user % 2)
                 .unwrap();
-            writeln!(page, "queue_length{{queue=\"{user}\"}} {}", pod + user).unwrap();
         }
         for (bound, factor) in [("0.1", 1), ("1", 4), ("+Inf", 5)] {
             writeln!(page, "wait_seconds_bucket{{le=\"{bound}\"}} {}", age * factor).unwrap();

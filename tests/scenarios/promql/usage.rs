@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use testkit::server::{Server, build_response};
 use tokio::process::Command;
 
-use super::rig::Rig;
+use super::rig::{self, Rig};
 use crate::support::{TIMEOUT, collector, sleep_secs, wait_until};
 
 const UNCHANGED: &str =
@@ -92,6 +92,19 @@ async fn drops_change_no_result() {
 async fn aggregation_keeps_the_allowed_forms_and_check_rejects_the_others() {
     let queries = ["sum by (code) (rate(requests_total[10s]) * 60)", "sum by (queue) (queue_length)"];
     let rig = Rig::start(2, 1, UNCHANGED).await;
+    let untyped = recommend(&rig, &queries, &["--aggregate"]).await;
+    assert_eq!(untyped["plan"]["savings"]["byAggregation"], 0);
+    assert_eq!(untyped["plan"]["untypedMetrics"], json!(["queue_length", "requests_total"]));
+
+    let with_types =
+        rig::config(UNCHANGED).replace("scrape_timeout", "honor_metadata = true\nscrape_timeout");
+    for node in rig.cluster.nodes() {
+        node.reconfigure(&with_types).await.unwrap();
+    }
+    wait_until("the types are known", TIMEOUT, async || {
+        recommend(&rig, &queries, &["--aggregate"]).await["plan"]["untypedMetrics"] == json!([])
+    })
+    .await;
     let report = recommend(&rig, &queries, &["--aggregate"]).await;
 
     apply(&rig, &report).await;

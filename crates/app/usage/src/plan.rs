@@ -34,6 +34,8 @@ pub struct Plan {
     /// The series of each metric that no query uses.
     pub(crate) dropped_metrics: BTreeMap<String, u64>,
     pub(crate) reduced_metrics: BTreeMap<String, ReducedMetric>,
+    /// The metrics whose queries would allow an aggregation, but whose type is unknown.
+    pub untyped_metrics: Names,
     /// The effect of the rules. [`Plan::measure`] sets it.
     pub savings: Savings,
 }
@@ -93,6 +95,7 @@ impl Plan {
             is_clustered: inventory.is_clustered,
             dropped_metrics: BTreeMap::new(),
             reduced_metrics: BTreeMap::new(),
+            untyped_metrics: Names::new(),
             savings: Savings::default(),
         };
 
@@ -121,23 +124,15 @@ impl Plan {
     /// Also aggregates the labels away that every query aggregates away.
     pub fn aggregate(&mut self, usage: &Usage, inventory: &Inventory) {
         for (name, reduced) in &mut self.reduced_metrics {
-            reduced.aggregation = inventory
-                .metrics
-                .get(name)
-                .and_then(|metric| aggregation(name, &usage.of(name), metric, inventory));
+            let Some(metric) = inventory.metrics.get(name) else { continue };
+            let candidate = aggregation(&usage.of(name), metric, inventory);
+
+            if declared_type(metric).is_some() {
+                reduced.aggregation = candidate;
+            } else if candidate.is_some() && metric.series > MIN_SAVED_SERIES {
+                self.untyped_metrics.insert(name.clone());
+            }
         }
-    }
-
-    /// Returns the aggregated metrics whose type is not declared in the inventory.
-    #[must_use]
-    pub fn untyped_aggregations(&self, inventory: &Inventory) -> Vec<&str> {
-        let is_untyped = |metric: &Metric| metric.traits.is_disjoint(&[Trait::Counter, Trait::Gauge].into());
-        let aggregated = self.reduced_metrics.iter().filter(|(_, reduced)| reduced.aggregation.is_some());
-
-        aggregated
-            .map(|(name, _)| name.as_str())
-            .filter(|name| inventory.metrics.get(*name).is_some_and(is_untyped))
-            .collect()
     }
 
     /// Returns the request that counts what the plan leaves.
@@ -171,6 +166,10 @@ impl Plan {
             let Some(metric) = inventory.metrics.get(name) else { return false };
             let aggregated = metric.kept_series.saturating_sub(metric.remaining_series);
             reduced.aggregation.take_if(|_| aggregated < MIN_SAVED_SERIES.max(metric.kept_series / 10));
+
+            // The total of such a series would get an additional label.
+            let has_unreduced = metric.traits.contains(&Trait::Unreduced);
+            reduced.aggregation.take_if(|aggregation| has_unreduced && aggregation.output == Output::Total);
 
             reduced.savings = Savings {
                 series: metric.series,
@@ -250,19 +249,16 @@ fn excluded_values(needs: &[&Need], metric: &Metric, inventory: &Inventory) -> B
     excluded
 }
 
-/// Applies the conventions by which `prometheus.aggregate` recognizes counters without metadata.
-fn is_named_like_a_counter(name: &str, inventory: &Inventory) -> bool {
-    // Many gauges end in `_count`, but only histograms and summaries have both suffixes.
-    let is_half_of_a_pair = [("_count", "_sum"), ("_sum", "_count")].into_iter().any(|(own, other)| {
-        name.strip_suffix(own)
-            .is_some_and(|family| inventory.metrics.contains_key(&format!("{family}{other}")))
-    });
+/// Returns the type that the metadata of all series of a metric declares. A name is no evidence of a type.
+fn declared_type(metric: &Metric) -> Option<Trait> {
+    let types = [Trait::Counter, Trait::Gauge, Trait::Untyped];
+    let mut declared = types.into_iter().filter(|declared| metric.traits.contains(declared));
 
-    name.ends_with("_total") || name.ends_with("_bucket") || is_half_of_a_pair
+    declared.next().filter(|only| *only != Trait::Untyped && declared.next().is_none())
 }
 
-/// Returns the aggregation that suits all queries of a metric, if there is one.
-fn aggregation(name: &str, needs: &[&Need], metric: &Metric, inventory: &Inventory) -> Option<Aggregation> {
+/// Returns the aggregation that suits all queries of a metric and does not contradict its type, if any.
+fn aggregation(needs: &[&Need], metric: &Metric, inventory: &Inventory) -> Option<Aggregation> {
     let has = |wanted: Trait| metric.traits.contains(&wanted);
     let is_scraped_once = !(has(Trait::Unscheduled)
         || has(Trait::Replicated)
@@ -274,11 +270,9 @@ fn aggregation(name: &str, needs: &[&Need], metric: &Metric, inventory: &Invento
     let interval =
         Duration::from_millis(metric.intervals.first()?.unsigned_abs()).max(Duration::from_secs(1));
     let output = needs.iter().find_map(|need| need.form.as_ref()?.output);
-    let is_counter = has(Trait::Counter) || !has(Trait::Gauge) && is_named_like_a_counter(name, inventory);
-    let output = output.unwrap_or(if is_counter { Output::Total } else { Output::Sum });
+    let output = output.unwrap_or(if has(Trait::Counter) { Output::Total } else { Output::Sum });
 
-    let contradicts_type =
-        if output == Output::Total { !is_counter || has(Trait::Gauge) } else { is_counter };
+    let contradicts_type = has(if output == Output::Total { Trait::Gauge } else { Trait::Counter });
     if contradicts_type || needs.iter().any(|need| need.objection(output, interval, DEFAULT_DELAY).is_some())
     {
         return None;

@@ -13,6 +13,7 @@ fn inventory() -> Inventory {
         kept_series: 900,
         remaining_series: 10,
         intervals: [15_000].into(),
+        traits: [Trait::Counter].into(),
         ..Metric::default()
     };
     metric.labels.extend(["__name__", "job", "instance"].map(|label| (label.to_owned(), Names::new())));
@@ -295,22 +296,18 @@ fn only_forms_that_commute_are_aggregated() {
 }
 
 #[test]
-fn names_determine_the_types_that_are_not_declared() {
-    let mut inventory = inventory();
-    let metric = inventory.metrics["app_total"].clone();
-    for name in ["queue", "threads_count", "wait_count", "wait_sum"] {
-        inventory.metrics.insert(name.to_owned(), metric.clone());
+fn only_declared_types_allow_an_aggregation() {
+    for query in ["sum(rate(app_total[5m]))", "sum(app_total)", "max(app_total)", "group(app_total)"] {
+        let mut inventory = inventory();
+        inventory.metrics.values_mut().for_each(|metric| metric.traits = [Trait::Untyped].into());
+
+        let plan = plan_for(&read(dashboard(query), &[]).unwrap(), &inventory);
+        assert_eq!(aggregation(&plan), None, "{query}");
+        assert_eq!(Vec::from_iter(plan.untyped_metrics), ["app_total"], "{query}");
     }
 
-    for (name, is_counter) in
-        [("app_total", true), ("wait_count", true), ("queue", false), ("threads_count", false)]
-    {
-        for (form, needs_counter) in [("sum(rate(M[5m]))", true), ("sum(M)", false)] {
-            let plan = plan_for(&read(dashboard(&form.replace('M', name)), &[]).unwrap(), &inventory);
-            let expected = Vec::from_iter((is_counter == needs_counter).then_some(name));
-            assert_eq!(plan.untyped_aggregations(&inventory), expected, "{form}");
-        }
-    }
+    assert_eq!(aggregation(&plan(dashboard("sum(app_total)"))), None);
+    assert_eq!(aggregation(&plan_gauges(dashboard("sum(rate(app_total[5m]))"))), None);
 }
 
 #[test]
@@ -329,6 +326,8 @@ fn consumers_and_origins_can_forbid_aggregation() {
 
     for forbidding in [
         Trait::Gauge,
+        Trait::Untyped,
+        Trait::Unreduced,
         Trait::Unscheduled,
         Trait::Replicated,
         Trait::Unassigned,
@@ -336,7 +335,7 @@ fn consumers_and_origins_can_forbid_aggregation() {
         Trait::Renamed,
     ] {
         let mut inventory = Inventory { is_clustered: true, ..inventory() };
-        inventory.metrics.values_mut().for_each(|metric| metric.traits = [forbidding].into());
+        inventory.metrics.values_mut().for_each(|metric| metric.traits = [Trait::Counter, forbidding].into());
 
         let plan = plan_for(&read(dashboard(query), &[]).unwrap(), &inventory);
         assert_eq!(

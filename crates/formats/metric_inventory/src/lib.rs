@@ -76,6 +76,10 @@ pub enum Trait {
     Counter,
     /// Its metadata declares a gauge.
     Gauge,
+    /// It has no metadata, or a type that is neither of these.
+    Untyped,
+    /// It has none of the labels in [`Reduction::without`].
+    Unreduced,
     /// It is pushed, has its own timestamps, or is an aggregate.
     Unscheduled,
     /// Its target has several replicas.

@@ -172,6 +172,9 @@ impl Share {
                 }
                 metric.kept_series += 1;
                 if let Some(aggregates) = &mut aggregates {
+                    if reduction.without.iter().all(|label| series.get(label).is_none()) {
+                        metric.traits.insert(Trait::Unreduced);
+                    }
                     aggregates.insert(mix(hash_pairs(
                         series.iter().filter(|(label, _)| !reduction.without.contains(*label)),
                     )));
@@ -200,10 +203,11 @@ fn record_label(metric: &mut Metric, label: &str, value: &str, request: &Request
 }
 
 fn record_origin(metric: &mut Metric, series: SeriesRef<'_>, sent: &SentLayout) {
-    metric.traits.extend(match series.metadata().map(|metadata| metadata.kind).unwrap_or_default() {
-        MetricType::Unknown => None,
-        MetricType::Counter | MetricType::Histogram | MetricType::Summary => Some(Trait::Counter),
-        _ => Some(Trait::Gauge),
+    metric.traits.insert(match series.metadata().map(|metadata| metadata.kind).unwrap_or_default() {
+        MetricType::Counter | MetricType::Histogram | MetricType::Summary => Trait::Counter,
+        MetricType::Gauge | MetricType::Info | MetricType::StateSet => Trait::Gauge,
+        // `min` and `max` ignore native histograms.
+        MetricType::Unknown | MetricType::GaugeHistogram => Trait::Untyped,
     });
 
     let Some(slot) = sent.slot.filter(|slot| slot.part != SlotPart::Window && !sent.has_timestamps) else {
