@@ -134,6 +134,9 @@ pub(super) struct Source {
     interval: Option<u64>,
     /// Whether the series are from the previous process, and the source has had no batch here since.
     pub(super) is_stored: bool,
+    /// Whether any series was admitted or rejected. Until then, a staleness marker can only end a series that
+    /// was sent before this limit knew the source, such as by a process that has crashed.
+    has_decided: bool,
     purge_at: usize,
     last_sweep: u64,
     charge: StateCharge,
@@ -147,6 +150,7 @@ impl Source {
             generation: 0,
             interval: None,
             is_stored: false,
+            has_decided: false,
             purge_at: MIN_PURGE_PLANS,
             last_sweep: now,
             charge,
@@ -240,7 +244,8 @@ impl Source {
                     (admitted.last_seen, admitted.is_stale) = (now, is_stale(values[row]));
                     plan.admitted.push(hash);
                 } else if is_stale(values[row]) {
-                    plan.rejected.push(row as u16);
+                    let is_rejected = self.has_decided || batch.slot.is_none();
+                    plan.rejected.extend(is_rejected.then_some(row as u16));
                 } else {
                     let rank = batch.layout.ranks().map(|ranks| ranks[start + row]);
                     let group =
@@ -278,6 +283,7 @@ impl Source {
                 plan.add_excess(group);
             }
         }
+        self.has_decided |= !groups.is_empty();
         self.generation += u64::from(groups.iter().any(|group| group.is_admitted));
         for (index, rejected) in previously_rejected {
             let plan = &mut plans[index];
@@ -354,6 +360,8 @@ impl Source {
                 AdmittedSeries::new(account, now)
             });
         }
+
+        self.has_decided = true;
 
         // Plans may have rejected these series.
         self.generation += 1;

@@ -135,6 +135,16 @@ async fn only_admitted_series_get_staleness_markers() {
 }
 
 #[tokio::test]
+async fn markers_pass_until_their_source_has_had_samples() {
+    let harness = Harness::new("max_series = 1");
+    let markers = Batch { slot: Some(Slot::default()), ..Batch::markers(TARGET.key, layout("a/x b/x"), 500) };
+
+    assert_eq!(harness.send(markers.clone()), "a b");
+    assert_eq!(harness.send(scraped("c/x b/x")), "c");
+    assert_eq!(harness.send(markers), "");
+}
+
+#[tokio::test]
 async fn removed_target_releases_its_budget() {
     let limiter = Harness::new("max_series = 2").limiter();
     let markers =
