@@ -5,6 +5,7 @@
 //! targets, flush, leave the cluster, close the listener.
 
 mod admission;
+mod aggregates;
 pub mod clustering;
 mod credentials;
 pub(crate) mod discovery;
@@ -212,12 +213,18 @@ impl App {
             .start(heap::ProcessHeap { data: self.data.clone() })
             .context("failed to start the memory monitor")?;
 
+        let started = std::time::SystemTime::now();
         let code = match self.load(&controller, &source).await {
             Err(code) => code,
             Ok(()) => {
                 self_telemetry::budget::check_limit();
                 gate.sync_with_config(&controller);
                 self.data.spawn(gate.watch_config(controller.clone()));
+                self.data.spawn_blocking({
+                    let controller = controller.clone();
+                    let storage = flags.storage_path.clone();
+                    move || aggregates::end_orphans(&controller, &storage, started)
+                });
                 self.admit(&api);
                 phase.set_ready();
                 let delivery_logger = self
@@ -373,6 +380,7 @@ impl App {
                 handler: local_handler,
             })
             .with(access_control.gate.clone())
+            .with(aggregates::final_receivers(controller_cell.clone()))
             .with(prometheus_components::operator::DiscoveryComponents(discovery_components::COMPONENTS))
             .with(scrape::ScrapeLimits { max_body_size: flags.scrape_max_body_size });
         if let Some(cluster) = cluster {

@@ -49,6 +49,35 @@ async fn refused_connections_and_a_restart_in_the_minority_cause_no_spike() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn split_causes_no_spike_in_totals_within_a_scrape() {
+    let pipeline = r#"
+        prometheus.relabel "usage" { forward_to = [prometheus.aggregate.default.receiver] }
+        prometheus.aggregate "default" {
+            forward_to = [prometheus.remote_write.reduced.receiver]
+            rule {
+                match             = "requests_total"
+                without           = ["path"]
+                outputs           = ["total"]
+                keep_metric_names = true
+            }
+        }"#;
+    let rig = Rig::start(2, 1, pipeline).await;
+    rig.wait_for_agreement(&QUERIES[..1]).await;
+    let start = now_ms();
+
+    let minority = rig.cluster.node(1).unwrap();
+    let partition = rig.cluster.partition(std::slice::from_ref(&minority), PartitionMode::Refuse);
+    sleep_secs(RANGE_SECS).await;
+    let (_, health) = get(&minority.url(HEALTH_PATH)).await;
+    assert!(health.contains("lost contact with the majority"), "{health}");
+
+    rig.cluster.heal(partition);
+    sleep_secs(RANGE_SECS).await;
+    rig.wait_for_agreement(&QUERIES[..1]).await;
+    rig.assert_no_spikes(&QUERIES[..1], start).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn second_of_two_nodes_resumes_after_the_first_has_vanished() {
     let rig =
         Rig::start_with_arguments(2, 1, &forgetting_lost_nodes(), &["--cluster.forget-after=10s"]).await;

@@ -4,9 +4,15 @@ use loadtest::clock::now_ms;
 
 use super::aggregates::{GUIDE, QUERIES};
 use super::rig::{self, Behavior, Rig};
-use crate::support::sleep_secs;
+use crate::support::{TIMEOUT, sleep_secs, wait_until};
 
 const WORKERS: &str = "sum(workers)";
+
+/// Returns the guide's pipeline without the aggregation and the limit.
+fn without_aggregation() -> String {
+    let (relabeling, _) = GUIDE.split_once("prometheus.aggregate \"default\"").unwrap();
+    relabeling.replace("prometheus.aggregate.default", "prometheus.remote_write.reduced")
+}
 
 async fn restart_with(rig: &Rig, nodes: usize, pipeline: &str) {
     rig.cluster.set_config(&rig::config(pipeline));
@@ -27,9 +33,7 @@ async fn assert_restarts_count_no_series_twice(nodes: usize) {
         .await;
     rig.wait_for_agreement(&[WORKERS]).await;
 
-    let (relabeling, _) = GUIDE.split_once("prometheus.aggregate \"default\"").unwrap();
-    let direct = relabeling.replace("prometheus.aggregate.default", "prometheus.remote_write.reduced");
-    restart_with(&rig, nodes, &direct).await;
+    restart_with(&rig, nodes, &without_aggregation()).await;
     rig.wait_for_agreement(&[WORKERS, "count(workers)"]).await;
 
     rig.assert_no_spikes(&[WORKERS], start).await;
@@ -43,6 +47,30 @@ async fn restart_with_fewer_rules_counts_no_series_twice() {
 #[tokio::test(flavor = "multi_thread")]
 async fn rolling_restart_with_fewer_rules_counts_no_series_twice() {
     assert_restarts_count_no_series_twice(2).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn rules_that_change_across_crashes_count_no_series_twice() {
+    let rig = Rig::start(1, 1, &without_aggregation()).await;
+    rig.wait_for_agreement(&[WORKERS]).await;
+    let start = now_ms();
+
+    let without_rule = GUIDE.replace("=~\"workers\"", "=~\"other\"");
+    for (pipeline, series) in
+        [(GUIDE, 1.0), (&without_rule, 8.0), (GUIDE, 1.0), (&without_aggregation(), 8.0)]
+    {
+        rig.cluster.node(0).unwrap().kill();
+        rig.cluster.set_config(&rig::config(pipeline));
+        rig.cluster.restart(0).await.unwrap();
+
+        wait_until(&format!("the sum has {series} series"), TIMEOUT, async || {
+            let complete = "count(workers) and sum(workers) == 36";
+            rig.reduced.evaluate(complete, now_ms()).await == Some(series)
+        })
+        .await;
+    }
+
+    rig.assert_no_spikes(&[WORKERS], start).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -22,6 +22,8 @@ pub(super) enum Outcome {
     Response(Bytes),
     /// The peer scrapes targets, but does not send their samples to the owners of the partitions.
     Absent,
+    /// The peer has no targets, and does not aggregate with this node.
+    Idle,
     Failed,
 }
 
@@ -96,6 +98,7 @@ impl Exchange {
         match outcome {
             Outcome::Response(response) => aggregator.handle_response(&peer, Some(&response)),
             Outcome::Absent => aggregator.handle_absence(&peer),
+            Outcome::Idle => aggregator.handle_idle_peer(&peer),
             Outcome::Failed => aggregator.handle_response(&peer, None),
         }
     }
@@ -106,9 +109,13 @@ async fn send_to(cluster: Cluster, peer: Peer, kind: String, request: Vec<u8>) -
         Ok(response) => Outcome::Response(response),
         Err(RequestError::Failed(error))
             if (error.contains(NO_HANDLER) || error == NOT_CLUSTERED)
-                && has_been_scraping(&cluster, &peer) =>
+                && has_been_working(&cluster, &peer) =>
         {
-            Outcome::Absent
+            if peer.target_keys == Some(0) {
+                Outcome::Idle
+            } else {
+                Outcome::Absent
+            }
         }
         Err(error) => {
             tracing::debug!(peer = %peer.name, %error, "failed to send partial aggregates");
@@ -118,11 +125,11 @@ async fn send_to(cluster: Cluster, peer: Peer, kind: String, request: Vec<u8>) -
     (peer.name, outcome)
 }
 
-/// Returns whether the same process has had targets since `before`. A starting node has no handlers yet.
-fn has_been_scraping(cluster: &Cluster, before: &Peer) -> bool {
+/// Returns whether the same process has participated since `before`. A starting node has no handlers yet.
+fn has_been_working(cluster: &Cluster, before: &Peer) -> bool {
     let is_same = |peer: &Peer| peer.name == before.name && peer.started == before.started;
 
-    before.state == State::Participant && before.target_keys != Some(0) && cluster.peers().iter().any(is_same)
+    before.state == State::Participant && cluster.peers().iter().any(is_same)
 }
 
 fn respond(shared: &Weak<Shared>, request: &[u8]) -> Result<Bytes, String> {

@@ -2,8 +2,11 @@
 //! connects it to the pipeline, the clock, the cluster and the disk.
 
 mod arguments;
+mod background_file;
 mod electorate;
 mod exchange;
+mod gauge_file;
+mod orphans;
 mod partitions;
 mod shared;
 #[cfg(test)]
@@ -17,7 +20,7 @@ mod voter_file;
 use std::sync::Arc;
 use std::time::Duration;
 
-use aggregate::{Aggregator, Rules, Settings};
+use aggregate::{Aggregator, GaugeRecord, Participation, Rules, Settings};
 use arc_swap::ArcSwap;
 use cluster::{ClaimEvent, Clock, Cluster};
 use component::{
@@ -28,6 +31,9 @@ use tokio::time::{Instant, Interval, MissedTickBehavior};
 
 pub use arguments::{Arguments, Clustering, Exports, Rule};
 use exchange::{Exchange, PeerResponse};
+pub use gauge_file::FinalReceivers;
+use gauge_file::GaugeFile;
+pub use orphans::end_orphaned_gauges;
 use partitions::Partitions;
 use shared::{Input, Shared};
 use standing::{PeerReports, Standing};
@@ -67,6 +73,7 @@ pub struct Aggregate {
     standing: Standing,
     /// `None` without a cluster.
     voter_file: Option<VoterFile>,
+    gauge_file: GaugeFile,
     ticks: Interval,
     tick_count: u64,
 }
@@ -98,6 +105,9 @@ impl Component for Aggregate {
             aggregator.set_node_name(cluster.node_name());
         }
 
+        let (gauge_file, record) = GaugeFile::open(setup, &arguments.forward_to);
+        let markers = record.map(|record| aggregator.recall_gauges(record, now));
+
         // This cannot wait for `run`: a batch before it would write totals that start from zero. With
         // clustering, the state is only deleted, because other nodes may have continued its series.
         StateFile::new(setup.data_path(), STATE_FILE)
@@ -115,6 +125,8 @@ impl Component for Aggregate {
             clock,
             is_test: setup.services().get::<TestDoubles>().is_some(),
         });
+        shared.forward(markers.unwrap_or_default());
+
         let partitions = Partitions::new(shared.clone(), settings.is_clustered);
         let exchange = Exchange::new(shared.clone());
         let receiver: MetricsReceiver = setup.receiver();
@@ -132,6 +144,7 @@ impl Component for Aggregate {
             status,
             standing,
             voter_file,
+            gauge_file,
             ticks,
             tick_count: 0,
         };
@@ -182,6 +195,7 @@ impl Aggregate {
         // The markers belong to the receivers that got the series.
         self.shared.forward(markers);
         self.shared.next.store(Arc::new(next));
+        self.gauge_file.set_receivers(&arguments.forward_to);
         if settings.is_clustered != self.partitions.is_clustered() {
             self.partitions.discard_all();
             self.partitions = Partitions::new(self.shared.clone(), settings.is_clustered);
@@ -228,7 +242,11 @@ impl Aggregate {
         if self.partitions.is_clustered() {
             self.exchange.send();
         }
-        if self.standing.may_write() {
+        if is_slow_tick && self.gauge_file.is_due() {
+            let record = self.shared.aggregator.lock().gauge_record();
+            self.gauge_file.update(record);
+        }
+        if self.standing.may_write() || !self.partitions.is_clustered() {
             self.partitions.write(now);
         }
         if is_slow_tick {
@@ -241,20 +259,29 @@ impl Aggregate {
 
     /// Follows the loss and the return of the majority.
     fn update_standing(&mut self, now: i64) {
-        let cluster = self.shared.cluster.as_ref().filter(|_| self.partitions.is_clustered());
-        let was_excluded = self.standing.participation().is_excluded();
+        let is_clustered = self.partitions.is_clustered();
+        let rules = self.shared.aggregator.lock().rules();
         let peers = PeerReports::of(&self.shared.aggregator.lock());
+
+        // The totals of a rule without interval move with their targets, even without `clustering`.
+        let needs_majority = is_clustered || rules.has_scrape_totals();
+        let cluster = self.shared.cluster.as_ref().filter(|_| needs_majority);
+        let was_excluded = self.standing.participation().is_excluded();
         self.standing.update(cluster, peers);
 
-        let participation = self.standing.participation();
-        self.shared.aggregator.lock().set_participation(participation, now);
-        if participation.is_excluded() == was_excluded {
+        let participation = if is_clustered { self.standing.participation() } else { Participation::Active };
+        let mut aggregator = self.shared.aggregator.lock();
+        aggregator.set_participation(participation, now);
+        aggregator.set_cut_off(!self.standing.may_write());
+        drop(aggregator);
+
+        if !is_clustered || participation.is_excluded() == was_excluded {
             return;
         }
 
         self.partitions.discard_all();
         if was_excluded {
-            self.partitions = Partitions::new(self.shared.clone(), cluster.is_some());
+            self.partitions = Partitions::new(self.shared.clone(), true);
         } else {
             tracing::warn!(component_id = self.setup.id(), "lost contact with the majority; not aggregating");
         }
@@ -294,6 +321,11 @@ impl Aggregate {
         self.partitions.discard_all();
         self.shared.for_each_queue(|queue| queue.flush());
 
+        // The results have ended, or moved to other nodes. A removed component has no rules and no record.
+        if !matches!(stop, Stop::Restart) && !self.shared.is_test {
+            let record = self.shared.aggregator.lock().gauge_record();
+            self.gauge_file.close(record.map(GaugeRecord::without_results)).await;
+        }
         if let Some(voter_file) = self.voter_file.take() {
             voter_file.close(self.standing.electorate.voters()).await;
         }

@@ -12,6 +12,8 @@ use model::source_state::{SourceId, SourceState, visit_with_state};
 use model::{Batch, Slot};
 use parking_lot::Mutex;
 
+use super::standing;
+
 pub(super) struct Shared {
     pub(super) id: String,
     /// Never locked while batches are forwarded.
@@ -64,6 +66,16 @@ impl Shared {
         }
     }
 
+    /// Records how long the previous owner of a target may still write its totals.
+    fn follow_lost_nodes(&self) {
+        let Some(cluster) = &self.cluster else { return };
+
+        let overlap = standing::time_until_lost_nodes_stop(cluster);
+        if !overlap.is_zero() {
+            self.aggregator.lock().set_lost_node_stop(self.now() + overlap.as_millis() as i64);
+        }
+    }
+
     /// Whether another node has a different configuration, as during a rollout.
     fn has_differing_peer(&self) -> bool {
         let Some(cluster) = &self.cluster else { return false };
@@ -100,6 +112,11 @@ pub(super) struct Input(pub(super) Arc<Shared>);
 impl Consume<Samples> for Input {
     fn consume(&self, mut batch: Batch) {
         let shared = &*self.0;
+        // The first scrape after a takeover can precede the next tick.
+        if batch.slot.is_some_and(|slot| slot.is_assigned && slot.previous_scrape.is_none()) {
+            shared.follow_lost_nodes();
+        }
+
         let now = shared.now();
         let mut aggregator = shared.aggregator.lock();
         let outputs = if shared.is_test {
@@ -110,10 +127,12 @@ impl Consume<Samples> for Input {
         };
         let rules = aggregator.rules();
         drop(aggregator);
+
+        // Once a limit has had samples of a target, it drops the markers of those that it does not know.
+        shared.forward(outputs);
         if let Some(remainder) = rules.remainder(batch) {
             shared.next.load().consume(remainder);
         }
-        shared.forward(outputs);
     }
 
     fn queues(&self, (): (), visit: &mut dyn FnMut(&dyn QueueControl)) {

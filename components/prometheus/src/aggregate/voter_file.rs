@@ -2,21 +2,20 @@
 //!
 //! The file has one name per line: first that of the node, and then those of its voters.
 
-use std::fs::File;
-use std::io::{self, Write as _};
-use std::path::{Path, PathBuf};
+use std::io;
+use std::path::Path;
 
 use cluster::Cluster;
-use tokio::task::JoinHandle;
+
+use super::background_file::BackgroundFile;
 
 const FILE_NAME: &str = "aggregate.voters";
 
 /// The file and its content.
 pub(super) struct VoterFile {
-    path: PathBuf,
+    file: BackgroundFile,
     node_name: String,
     stored: Vec<String>,
-    pending_write: Option<JoinHandle<()>>,
 }
 
 impl VoterFile {
@@ -33,7 +32,7 @@ impl VoterFile {
         });
         cluster.recall_voters(&stored);
 
-        Self { path, node_name, stored, pending_write: None }
+        Self { file: BackgroundFile::new(path), node_name, stored }
     }
 
     /// Returns the voters of the last read or write.
@@ -43,33 +42,20 @@ impl VoterFile {
 
     /// Starts to write the voters if they have changed, unless a write is in progress.
     pub(super) fn update(&mut self, voters: Vec<String>) {
-        let is_writing = self.pending_write.as_ref().is_some_and(|write| !write.is_finished());
-        if voters == self.stored || is_writing {
+        if voters == self.stored || self.file.is_busy() {
             return;
         }
 
         let text = format!("{}\n{}", self.node_name, voters.join("\n"));
-        let path = self.path.clone();
         self.stored = voters;
-        self.pending_write = Some(attribution::spawn_blocking(move || {
-            if let Err(error) = replace(&path, &text) {
-                tracing::warn!(path = %path.display(), %error, "failed to store the voters");
-            }
-        }));
+        self.file.replace(|| Ok(text.into_bytes()));
     }
 
     /// Writes the final voters, and waits for that.
     pub(super) async fn close(mut self, voters: Vec<String>) {
-        self.wait_for_write().await;
+        self.file.wait().await;
         self.update(voters);
-        self.wait_for_write().await;
-    }
-
-    async fn wait_for_write(&mut self) {
-        if let Some(write) = self.pending_write.take() {
-            // The task logs its own failure.
-            let _ = write.await;
-        }
+        self.file.wait().await;
     }
 }
 
@@ -82,18 +68,4 @@ fn read(path: &Path, node_name: &str) -> io::Result<Vec<String>> {
         return Ok(Vec::new());
     }
     Ok(lines.map(str::to_owned).collect())
-}
-
-/// Replaces the file atomically, because a truncated list would make a minority look larger.
-fn replace(path: &Path, text: &str) -> io::Result<()> {
-    if let Some(directory) = path.parent() {
-        std::fs::create_dir_all(directory)?;
-    }
-
-    let temporary = path.with_extension("tmp");
-    let mut file = File::create(&temporary)?;
-    file.write_all(text.as_bytes())?;
-    file.sync_all()?;
-
-    std::fs::rename(&temporary, path)
 }

@@ -3,7 +3,9 @@
 mod configure;
 mod consume;
 mod exchange;
+mod gauges;
 mod merge;
+mod ownership;
 mod response;
 mod state;
 
@@ -28,6 +30,7 @@ use crate::{MIN_RETENTION, PARTITIONS, Settings, window_end};
 use configure::PROPAGATION_TIME;
 use consume::FirstScrapes;
 use exchange::Peer;
+use ownership::Rivals;
 
 /// How often unused state is removed.
 const EXPIRY_INTERVAL: i64 = 60_000;
@@ -97,6 +100,7 @@ pub struct Aggregator {
     announced_rules: BTreeMap<u64, i64>,
     first_scrapes: Option<FirstScrapes>,
     participation: Participation,
+    rivals: Rivals,
     replacement: Replacement,
     /// Staleness markers that the next tick returns.
     markers: Vec<Batch>,
@@ -152,7 +156,8 @@ impl Aggregator {
             announced_rules: BTreeMap::new(),
             first_scrapes: None,
             participation: Participation::Active,
-            replacement: Replacement::default(),
+            rivals: Rivals::default(),
+            replacement: Replacement::new(now),
             markers: Vec::new(),
             now,
             next_expiry: now + EXPIRY_INTERVAL,

@@ -1,6 +1,8 @@
 //! The binary encoding of messages and state. Fixed-size numbers are little-endian. Input comes from peers
 //! or from disk, so every read is checked.
 
+use model::source_state::SourceId;
+
 /// The first byte of every state.
 const VERSION: u8 = 1;
 
@@ -54,6 +56,11 @@ impl Writer {
 
     pub(crate) fn float(&mut self, number: f64) {
         self.fixed(number.to_bits());
+    }
+
+    pub(crate) fn source(&mut self, source: SourceId) {
+        self.fixed(source.key);
+        self.varint(source.replica.into());
     }
 
     pub(crate) fn bytes(&mut self, bytes: &[u8]) {
@@ -122,6 +129,10 @@ impl<'a> Reader<'a> {
 
     pub(crate) fn text(&mut self) -> Option<&'a str> {
         std::str::from_utf8(self.bytes()?).ok()
+    }
+
+    pub(crate) fn source(&mut self) -> Option<SourceId> {
+        Some(SourceId { key: self.fixed()?, replica: u32::try_from(self.varint()?).ok()? })
     }
 
     /// Reads the number of a partition.

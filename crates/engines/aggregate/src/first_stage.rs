@@ -11,7 +11,7 @@ use crate::codec::{Reader, Writer};
 use crate::group_table::GroupTable;
 use crate::input::{Input, is_markers};
 use crate::open_window::{CombinedPartial, Contributor, OpenWindow, Payload};
-use crate::output::Window;
+use crate::output::{OutputGroups, Window};
 use crate::partial::{Omission, Partial};
 use crate::pushed::{PushedSample, PushedState};
 use crate::rule::Rule;
@@ -198,6 +198,22 @@ impl FirstStage {
         outputs.flat_map(|output| output.interrupt(rule, source.key, time.max(output.written + 1))).collect()
     }
 
+    /// Iterates over the outputs of all targets.
+    pub(crate) fn outputs(&self) -> impl Iterator<Item = (SourceId, &OutputGroups)> {
+        self.targets.iter().flat_map(|(source, targets)| {
+            targets.iter().flat_map(|target| &target.lanes).map(|lane| (*source, &lane.output))
+        })
+    }
+
+    /// Whether the series with this hash has recently been pushed.
+    pub(crate) fn has_pushed(&self, series: u64) -> bool {
+        self.pushed.contains(series)
+    }
+
+    pub(crate) fn has_source(&self, source: SourceId) -> bool {
+        self.targets.contains_key(&source)
+    }
+
     pub(crate) fn sources(&self) -> impl Iterator<Item = SourceId> {
         self.targets.keys().copied()
     }
@@ -264,7 +280,9 @@ fn add_scrape(target: &mut Target, input: &Input<'_>, table: &mut GroupTable, re
     let output = &mut target.lanes[usize::from(input.is_report())].output;
     for (group, partial) in partials {
         if let Some(key) = table.get_mut(group) {
-            output.insert(key.hash, || key.labels.clone());
+            if !output.update_labels(key.hash, &key.labels) {
+                output.insert(key.hash, || key.labels.clone());
+            }
             output.merge(key.hash, input.batch.timestamp, partial);
             output.annotate(key.hash, key.annotation.take());
         }

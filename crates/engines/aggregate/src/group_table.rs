@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use hashbrown::HashMap;
 use model::labels::{METRIC_NAME, hash_pairs};
-use model::{Batch, Exemplar, SeriesRef};
+use model::{Batch, Exemplar, LabelsBuilder, SeriesRef};
 
 use crate::admission::{Admission, group_bytes};
 use crate::annotations::Annotation;
@@ -12,13 +12,17 @@ use crate::codec::encode_labels;
 use crate::input::Input;
 use crate::stats::Problem;
 
+/// Distinguishes a total from an input with the same name and labels. Otherwise the raw counter would
+/// continue the total when its rule is removed, and `rate()` would read their difference as an increase.
+const DISTINGUISHING_LABEL: &str = "aggregated";
+
 /// The identity of a group.
 pub(crate) struct GroupKey {
     /// The stable hash of the labels.
     pub(crate) hash: u64,
     /// A hash that the groups of a classic histogram share. It selects the partition.
     pub(crate) family: u64,
-    /// The encoded labels, with the metric name of the input.
+    /// The encoded labels, with the metric name of the input. The hashes ignore [`DISTINGUISHING_LABEL`].
     pub(crate) labels: Arc<[u8]>,
     pub(crate) annotation: Annotation,
 }
@@ -78,7 +82,13 @@ impl GroupTable {
 
         let labels = || series.iter().filter(|(name, _)| input.keeps_label(name));
         let hash = hash_pairs(labels());
+        let distinguished = input.has_identity_of_total(series).then(|| distinguish(labels()));
+
         if let Some(&number) = self.by_hash.get(&hash) {
+            if let Some((labels, group)) = distinguished.zip(self.groups[number as usize].as_mut()) {
+                self.bytes = self.bytes + group_bytes(&labels) - group_bytes(&group.labels);
+                group.labels = labels.into();
+            }
             if let Some((metadata, group)) = series.metadata().zip(self.get_mut(number)) {
                 group.annotation.metadata = Some(metadata.clone());
             }
@@ -93,7 +103,7 @@ impl GroupTable {
                 .filter(|(name, _)| *name != "le")
                 .map(|(name, value)| (name, if name == METRIC_NAME { family_name(value) } else { value })),
         );
-        let labels = encode_labels(labels());
+        let labels = distinguished.unwrap_or_else(|| encode_labels(labels()));
         admission.admit(family, &labels, self.count())?;
         self.bytes += group_bytes(&labels);
 
@@ -117,6 +127,16 @@ impl GroupTable {
             }
         }
     }
+}
+
+/// Encodes the labels together with [`DISTINGUISHING_LABEL`].
+fn distinguish<'a>(labels: impl Iterator<Item = (&'a str, &'a str)>) -> Vec<u8> {
+    let mut labels: LabelsBuilder = labels.collect();
+
+    // The input may itself be such a total.
+    let value = labels.get(DISTINGUISHING_LABEL).map_or("total".to_owned(), |own| format!("{own}_total"));
+    labels.set(DISTINGUISHING_LABEL, &value);
+    encode_labels(labels.iter())
 }
 
 fn family_name(name: &str) -> &str {

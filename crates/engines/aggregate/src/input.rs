@@ -1,7 +1,7 @@
 //! A batch and the context in which a rule reads it.
 
 use model::stale::is_stale;
-use model::{Batch, Slot, SlotPart};
+use model::{Batch, SeriesRef, Slot, SlotPart};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::admission::Admission;
@@ -47,8 +47,19 @@ impl Input<'_> {
     /// Whether a label is part of a series' group. A window has no replicas, and a receiver that has elected
     /// the second replica would discard it.
     pub(crate) fn keeps_label(&self, name: &str) -> bool {
-        let is_replica = self.slot.replica_label.is_some_and(|hash| hash == xxh3_64(name.as_bytes()));
-        self.rule.keeps_label(name) && !(is_replica && matches!(self.rule.kind, Kind::Window(_)))
+        self.rule.keeps_label(name)
+            && !(self.is_replica_label(name) && matches!(self.rule.kind, Kind::Window(_)))
+    }
+
+    fn is_replica_label(&self, name: &str) -> bool {
+        self.slot.replica_label.is_some_and(|hash| hash == xxh3_64(name.as_bytes()))
+    }
+
+    /// Whether a database would store the total of a series' group as that series itself.
+    pub(crate) fn has_identity_of_total(&self, series: SeriesRef<'_>) -> bool {
+        self.rule.keeps_metric_names()
+            && self.rule.has_total()
+            && series.iter().all(|(name, _)| self.rule.keeps_label(name) || self.is_replica_label(name))
     }
 
     /// Whether a float sample is added to its group.

@@ -20,6 +20,7 @@ mod directory;
 mod duplicates;
 mod ending;
 mod first_stage;
+mod gauge_record;
 mod group_table;
 mod histogram;
 mod input;
@@ -46,6 +47,7 @@ mod tests;
 
 pub use aggregator::{Aggregator, Participation};
 pub use attendance::PeerProcess;
+pub use gauge_record::GaugeRecord;
 pub use rule::RuleConfig;
 pub use rules::Rules;
 pub use settings::{Settings, Timestamps};

@@ -210,6 +210,30 @@ impl OutputGroups {
         });
     }
 
+    /// Gives a group the labels of a partial if they are longer, and returns whether the group exists.
+    ///
+    /// Only some partials of a total have the label that distinguishes it from one of its inputs. With that
+    /// label it is another series, which starts from zero.
+    pub(crate) fn update_labels(&mut self, hash: u64, labels: &[u8]) -> bool {
+        let Some(group) = self.groups.get_mut(&hash) else { return false };
+
+        if labels.len() > group.labels.len() && decode_labels(labels).is_some() {
+            self.bytes = self.bytes + group_bytes(labels) - group_bytes(&group.labels);
+            self.layout = None;
+
+            group.labels = labels.into();
+            group.total = 0.0;
+            group.histogram_total = None;
+            group.is_new = true;
+        }
+        true
+    }
+
+    /// Iterates over the encoded labels of all groups.
+    pub(crate) fn labels(&self) -> impl Iterator<Item = &Arc<[u8]>> {
+        self.groups.values().map(|group| &group.labels)
+    }
+
     /// Updates the metadata and the exemplar of a group.
     pub(crate) fn annotate(&mut self, hash: u64, new: Annotation) {
         let Some(Group { annotation, .. }) = self.groups.get_mut(&hash) else { return };

@@ -182,7 +182,7 @@ impl Partition {
 
     /// Creates the group of an entry unless it exists.
     fn admit(&mut self, entry: &Entry<'_>, window: i64, context: &mut Merge<'_>) -> Result<(), Problem> {
-        if self.output.contains(entry.hash) {
+        if self.output.update_labels(entry.hash, entry.labels) {
             return Ok(());
         }
         if !context.rule.may_produce(entry.labels) || window - self.interval < context.agreed_since {

@@ -64,6 +64,10 @@ impl PushedState {
         SERIES_BYTES * self.series.len()
     }
 
+    pub(crate) fn contains(&self, series: u64) -> bool {
+        self.series.contains_key(&series)
+    }
+
     /// Takes the hashes of groups and the ends of their restored windows. Those may already hold increases of
     /// the pushed series, whose lags are not restored, so further shares would overlap them.
     pub(crate) fn reserve_windows(&mut self, windows: impl Iterator<Item = (u64, i64)>) {

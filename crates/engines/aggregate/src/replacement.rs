@@ -1,23 +1,30 @@
 //! Ends the series that an aggregate starts to replace. Without staleness markers, a sum would include both
-//! for five minutes. But a marker for a series that was never sent creates it, which the rules must avoid.
+//! for five minutes. But a marker for a series that was never sent creates it, so there are none where the
+//! previous scrape is known to have been replaced too.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use hashbrown::HashMap;
 use model::source_state::SourceId;
-use model::{Batch, LayoutBuilder, SeriesRef, Slot};
+use model::{Batch, LayoutBuilder, SeriesRef, Slot, SlotPart};
 
 use crate::coverage::Coverage;
-use crate::retention;
 use crate::rule::Rule;
 use crate::rules::Rules;
 use crate::series_type::BatchTypes;
+use crate::{LOOKBACK, retention};
+
+/// Stands for all senders of pushed series.
+const SENDERS: SourceId = SourceId { key: 0, replica: u32::MAX };
 
 /// A source whose scrapes pass through the aggregator.
 struct KnownSource {
     /// The start of its latest slot.
     slot: i64,
-    /// What was removed in that slot, and in the one before. `None` if that bypassed the aggregator.
+    /// Whether that slot has had more than the report of a failed scrape.
+    has_body: bool,
+    /// What was removed in that slot, and in the one before. `None` if that may have bypassed the aggregator.
     latest: Option<Arc<Coverage>>,
     previous: Option<Arc<Coverage>>,
     expires_at: i64,
@@ -25,7 +32,7 @@ struct KnownSource {
 
 impl KnownSource {
     fn new(latest: Option<Arc<Coverage>>, now: i64) -> Self {
-        Self { slot: i64::MIN, latest, previous: None, expires_at: now + retention(0) }
+        Self { slot: i64::MIN, has_body: false, latest, previous: None, expires_at: now + retention(0) }
     }
 }
 
@@ -35,11 +42,36 @@ pub(crate) struct Replacement {
     sources: HashMap<SourceId, KnownSource>,
     /// The last coverage from another process. Most sources of a handover share it.
     inherited: Option<Arc<Coverage>>,
+    /// Until this time, queries can return series that were forwarded before the current rules applied.
+    doubtful_until: i64,
+    /// The sources that the current rules have applied to, with the time at which each entry expires. Unlike
+    /// `sources`, it outlasts a move and a restart.
+    replaced: BTreeMap<SourceId, i64>,
     /// Until this time, a source without state may come from 1.0.0, which hands over none for gauges.
     pub(crate) old_peers_until: i64,
 }
 
 impl Replacement {
+    pub(crate) fn new(now: i64) -> Self {
+        Self { doubtful_until: now + LOOKBACK, ..Self::default() }
+    }
+
+    /// Records that the rules replace other series from now on.
+    pub(crate) fn change_coverage(&mut self, now: i64) {
+        self.doubtful_until = now + LOOKBACK;
+        self.replaced.clear();
+    }
+
+    /// Iterates over the sources that the current rules have recently applied to.
+    pub(crate) fn replaced(&self) -> impl Iterator<Item = SourceId> {
+        self.replaced.keys().copied()
+    }
+
+    /// Takes the result of [`Replacement::replaced`] in a previous process with the same coverage.
+    pub(crate) fn recall(&mut self, sources: &[SourceId]) {
+        self.replaced.extend(sources.iter().map(|source| (*source, self.doubtful_until)));
+    }
+
     /// Records the encoded coverage of a source's last scrape in another process.
     pub(crate) fn inherit(&mut self, source: SourceId, encoded: &[u8], now: i64) {
         if self.inherited.as_ref().is_none_or(|known| known.encoded != encoded) {
@@ -55,19 +87,18 @@ impl Replacement {
 
     pub(crate) fn expire(&mut self, now: i64) {
         self.sources.retain(|_, source| source.expires_at > now);
+        self.replaced.retain(|_, expires_at| *expires_at > now);
+
+        // The clock may have been set back.
+        self.doubtful_until = self.doubtful_until.min(now + LOOKBACK);
     }
 
-    /// Returns the markers for the series of a scrape that were forwarded before and no longer are.
+    /// Returns the markers for the series of a scrape that may have been forwarded before and no longer are.
     pub(crate) fn markers(&mut self, rules: &Rules, batch: &Batch, slot: Slot) -> Option<Batch> {
-        let id = SourceId { key: batch.source, replica: slot.replica };
-        let source = self.sources.entry(id).or_insert(KnownSource::new(None, slot.start));
-        if std::mem::replace(&mut source.slot, slot.start) != slot.start {
-            source.previous = source.latest.replace(rules.coverage.clone());
-            source.expires_at = slot.start + retention(slot.interval);
-        }
-
+        let previous = self.advance(SourceId { key: batch.source, replica: slot.replica }, slot, rules);
         let types = BatchTypes::new(batch);
-        match &source.previous {
+
+        match &previous {
             Some(previous)
                 if Arc::ptr_eq(previous, &rules.coverage) || previous.encoded == rules.coverage.encoded =>
             {
@@ -76,10 +107,61 @@ impl Replacement {
             Some(previous) => markers_for(batch, |series| {
                 rules.replacing(series, &types).next().is_some() && !previous.covers(series)
             }),
-            None if slot.previous_scrape.is_none() || slot.start <= self.old_peers_until => None,
-            // This evidence is weaker, so only the series that would make a sum too high are marked.
+            // This is only a possibility, so only the series that would make a sum too high are marked.
             None => markers_for(batch, |series| rules.replacing(series, &types).any(Rule::replaces_gauges)),
         }
+    }
+
+    /// Like [`Replacement::markers`], for a pushed batch. `is_new` is whether a rule has not had a series.
+    pub(crate) fn pushed_markers(
+        &mut self,
+        rules: &Rules,
+        batch: &Batch,
+        now: i64,
+        is_new: impl Fn(&Rule, SeriesRef<'_>) -> bool,
+    ) -> Option<Batch> {
+        if !rules.rules.iter().any(|rule| rule.replaces_gauges()) {
+            return None;
+        }
+        if now >= self.doubtful_until || self.replaced.contains_key(&SENDERS) {
+            self.replaced.insert(SENDERS, now + retention(0));
+            return None;
+        }
+
+        let types = BatchTypes::new(batch);
+        let markers = markers_for(batch, |series| {
+            let mut replacing = rules.replacing(series, &types);
+            replacing.any(|rule| rule.replaces_gauges() && rule.accepts_pushed() && is_new(rule, series))
+        });
+        markers.map(|markers| Batch { timestamp: now, ..markers })
+    }
+
+    /// Records a batch of a source, and returns the coverage of its previous scrape, if that is known.
+    fn advance(&mut self, id: SourceId, slot: Slot, rules: &Rules) -> Option<Arc<Coverage>> {
+        let is_doubtful = slot.start < self.doubtful_until;
+
+        let source = self.sources.entry(id).or_insert_with(|| {
+            let may_have_bypassed =
+                slot.previous_scrape.is_some() || is_doubtful && !self.replaced.contains_key(&id);
+            let is_covered = !may_have_bypassed || slot.start <= self.old_peers_until;
+
+            KnownSource::new(is_covered.then(|| rules.coverage.clone()), slot.start)
+        });
+
+        if std::mem::replace(&mut source.slot, slot.start) != slot.start {
+            source.previous = source.latest.replace(rules.coverage.clone());
+            source.has_body = false;
+            source.expires_at = slot.start + retention(slot.interval);
+        }
+
+        if slot.part != SlotPart::Report {
+            source.has_body = true;
+            self.replaced.insert(id, source.expires_at);
+        } else if !source.has_body && source.previous.is_none() && is_doubtful {
+            // A failed scrape does not end the series of a previous process, so the next one must.
+            source.latest = None;
+        }
+        source.previous.clone()
     }
 }
 

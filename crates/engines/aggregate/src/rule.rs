@@ -244,6 +244,16 @@ impl Rule {
         self.outputs.iter().any(|output| output.is_counter())
     }
 
+    /// Whether an output depends on all earlier windows, so that it must have one writer.
+    pub(crate) fn has_total(&self) -> bool {
+        self.outputs.contains(&Output::Total)
+    }
+
+    /// Whether the rule has a total that belongs to a target.
+    pub(crate) fn has_scrape_total(&self) -> bool {
+        self.kind == Kind::Scrape && self.has_total()
+    }
+
     /// Whether the rule applies to pushed samples. They have no schedule, so the last one of a window is
     /// unknown.
     pub(crate) fn accepts_pushed(&self) -> bool {

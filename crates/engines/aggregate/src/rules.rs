@@ -134,6 +134,12 @@ impl Rules {
         intervals.max().unwrap_or(0)
     }
 
+    /// Returns whether a rule without interval has a total.
+    #[must_use]
+    pub fn has_scrape_totals(&self) -> bool {
+        self.rules.iter().any(|rule| rule.has_scrape_total())
+    }
+
     /// Returns the name of a rule whose outputs do not identify their target.
     #[must_use]
     pub fn rule_across_targets(&self) -> Option<&str> {

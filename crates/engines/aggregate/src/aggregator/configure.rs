@@ -94,6 +94,10 @@ impl Aggregator {
         let previous = std::mem::replace(&mut self.rules, rules.in_scope(scope));
         self.inherit_states(&previous, now);
 
+        if self.rules.coverage.encoded != previous.coverage.encoded {
+            self.replacement.change_coverage(now);
+        }
+
         let unfinished = previous.endings().clone();
         *self.rules.endings() = unfinished;
         if self.rules.has_effect_of(&previous) {

@@ -38,8 +38,7 @@ impl Aggregator {
         }
 
         self.record_scrape(slot);
-        let mut outputs =
-            Vec::from_iter(batch.slot.and_then(|slot| self.replacement.markers(&self.rules, batch, slot)));
+        let mut outputs = Vec::from_iter(self.end_replaced_series(batch, now));
 
         let used: usize = self.states.iter().map(|state| state.first.bytes()).sum();
         let free_bytes = Cell::new(self.group_memory.saturating_sub(used));
@@ -49,6 +48,18 @@ impl Aggregator {
             outputs.extend(written);
         }
         outputs
+    }
+
+    /// Returns staleness markers for the series of a batch that were forwarded until now.
+    fn end_replaced_series(&mut self, batch: &Batch, now: i64) -> Option<Batch> {
+        if let Some(slot) = batch.slot {
+            return self.replacement.markers(&self.rules, batch, slot);
+        }
+
+        self.replacement.pushed_markers(&self.rules, batch, now, |rule, series| {
+            let mut states = self.states.iter().filter(|state| state.rule.id == rule.id);
+            !states.any(|state| state.first.has_pushed(series.stable_hash()))
+        })
     }
 
     /// Omits the windows that end before each target can have had its first scrape. Discovery can take long.
@@ -129,6 +140,9 @@ impl Aggregator {
             }
             // A scrape has one output, which is computed from its current samples.
             Kind::Scrape if is_old(batch) => skip(&input, earlier, Problem::OldTimestamp, report),
+            Kind::Scrape if rule.has_total() && self.rivals.may_write(batch, first.has_source(source)) => {
+                skip(&input, earlier, Problem::Incomplete, report)
+            }
             Kind::Scrape => outputs = first.aggregate_scrape(source, &input, report),
             // Further replicas would count each sample again.
             Kind::Window(_) if is_markers(batch) || slot.replica > 0 => {}

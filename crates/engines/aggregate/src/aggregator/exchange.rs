@@ -285,6 +285,12 @@ impl Aggregator {
         self.peers.insert(name.to_owned(), peer);
     }
 
+    /// Records that a peer has neither the component nor targets, so that no window lacks its samples.
+    pub fn handle_idle_peer(&mut self, name: &str) {
+        self.handle_response(name, None);
+        self.attendance.confirm(name, None, [self.now; PARTITIONS]);
+    }
+
     fn acknowledge(&mut self, index: usize, response: &Response, hashes: &[u64]) {
         for (state, hash) in self.states.iter_mut().zip(hashes) {
             let outbox = &mut state.outboxes[index];

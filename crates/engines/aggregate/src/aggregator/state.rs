@@ -146,35 +146,6 @@ impl Aggregator {
         })
     }
 
-    /// Returns staleness markers for the gauges that have the names of their inputs. For a node that stops
-    /// without a successor: the next process may forward the inputs, and a sum would then include both.
-    pub fn interrupt_gauges(&mut self, now: i64) -> Vec<Batch> {
-        let mut markers = Vec::new();
-
-        for RuleState { rule, first, partitions, .. } in &mut self.states {
-            if !rule.replaces_gauges() {
-                continue;
-            }
-
-            for source in Vec::from_iter(first.sources()) {
-                markers.extend(first.interrupt(rule, source, now));
-            }
-            for (index, partition) in partitions {
-                let emit = Emit { rule, source: self.keys[*index], settings: self.settings };
-                markers.extend(partition.interrupt(&emit));
-            }
-        }
-        markers
-    }
-
-    /// Like [`Aggregator::interrupt_gauges`], for a source whose next owner may lack its rules without
-    /// interval. The next tick returns the markers.
-    pub fn interrupt_gauges_of(&mut self, source: SourceId, now: i64) {
-        for state in self.states.iter_mut().filter(|state| state.rule.replaces_gauges()) {
-            self.markers.extend(state.first.interrupt(&state.rule, source, now));
-        }
-    }
-
     /// Stops holding a partition and discards its state. Returns staleness markers for its series, which must
     /// be forwarded only if no other node continues them.
     pub fn discard(&mut self, index: usize) -> Vec<Batch> {
@@ -219,8 +190,7 @@ impl Aggregator {
             .into_iter()
             .map(|source| (source, self.export_source(source, usize::MAX).unwrap_or_default()));
         for (source, state) in [(ALL_SOURCES, common)].into_iter().chain(states) {
-            out.fixed(source.key);
-            out.varint(u64::from(source.replica));
+            out.source(source);
             out.bytes(&state);
         }
         for index in self.held.clone() {
@@ -257,7 +227,7 @@ impl Aggregator {
         let mut coverage = None;
 
         for _ in 0..input.count()? {
-            let source = SourceId { key: input.fixed()?, replica: u32::try_from(input.varint()?).ok()? };
+            let source = input.source()?;
             let state = input.bytes()?;
             self.import_source(source, Some(state));
 

@@ -66,3 +66,22 @@ fn crash_with_an_immediate_restart_omits_the_open_windows() {
 fn clean_restart_omits_nothing() {
     assert_eq!(complete_windows(Incident::CleanRestart), Vec::from_iter((2..=24).step_by(2)));
 }
+
+#[test]
+fn peer_without_the_component_and_without_targets_omits_nothing() {
+    let mut node = standalone(&[rule(&["sum"])]);
+
+    let mut written = Vec::new();
+    for offset in (0..=8000).step_by(1000) {
+        node.set_peers(
+            &[PeerProcess { name: "peer".to_owned(), incarnation: 1, is_working: true }],
+            START + offset,
+        );
+        feed(&mut node, 0, offset, &[("m", 1.0)]);
+
+        written.extend(write_due(&mut node, START + offset));
+        node.handle_idle_peer("peer");
+    }
+
+    assert_eq!(series(&written, "m:2s_without_instance_sum"), [(2000, 1.0), (4000, 1.0)]);
+}

@@ -5,11 +5,13 @@ mod counters;
 mod duplicates;
 mod gaps;
 mod periods;
+mod restarts;
 mod rollouts;
 mod rules;
 mod simulation;
 mod single_node;
 mod types;
+mod writers;
 
 use std::sync::Arc;
 

@@ -138,23 +138,6 @@ fn total_continues_through_a_restart_with_another_selector() {
 }
 
 #[test]
-fn gauges_get_markers_only_if_their_previous_scrape_bypassed_the_aggregator() {
-    let source = model::source_state::SourceId { key: 1, replica: 0 };
-    let [mut added, mut next_owner, mut restarted] = [(); 3].map(|()| standalone(&[sum_of("a")]));
-    let markers = |aggregator: &mut Aggregator, offset, previous_scrape| {
-        let mut batch = scrape(1, START + offset, &[("a", 1.0), ("b", 1.0)]);
-        batch.slot.as_mut().unwrap().previous_scrape = previous_scrape;
-        samples(&aggregator.consume(&batch, START + offset)).len()
-    };
-
-    assert_eq!([1000, 2000].map(|offset| markers(&mut added, offset, Some(START))), [1, 0]);
-
-    next_owner.import_source(source, added.export_source(source, usize::MAX).as_deref());
-    assert_eq!(markers(&mut next_owner, 3000, Some(START + 2000)), 0);
-    assert_eq!(markers(&mut restarted, 3000, None), 0);
-}
-
-#[test]
 fn series_that_another_process_has_forwarded_get_markers() {
     let source = model::source_state::SourceId { key: 1, replica: 0 };
     let body = [("a", 1.0), ("b", 1.0)];
