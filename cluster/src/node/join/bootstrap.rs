@@ -218,7 +218,8 @@ impl Bootstrap {
             .is_some_and(|(_, known)| matches!(known, Resolution::Addrs(known) if known == addrs))
     }
 
-    fn targets(&self) -> BTreeSet<SocketAddr> {
+    /// Returns the resolved join addresses.
+    pub(super) fn targets(&self) -> BTreeSet<SocketAddr> {
         let addrs = self.addresses.iter().filter_map(|(_, resolution)| match resolution {
             Resolution::Addrs(addrs) => Some(addrs),
             _ => None,

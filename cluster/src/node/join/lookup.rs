@@ -12,6 +12,10 @@ use crate::node::{context::Context, effect::Action};
 /// merge, targets are scraped twice.
 const MISSED_PEERS_INTERVAL: Duration = Duration::from_secs(10);
 
+/// The interval between searches while all seed nodes are gone. A seed without join addresses cannot find its
+/// cluster after a restart, so it scrapes and aggregates as a second writer until another node dials it.
+const SEED_INTERVAL: Duration = Duration::from_secs(1);
+
 /// Whether there is an open stream to an address.
 pub(super) type IsConnected<'a> = &'a dyn Fn(SocketAddr) -> bool;
 
@@ -29,15 +33,48 @@ pub(super) struct Lookup {
     next: Instant,
     /// Whether this node started a cluster although peers may exist at join addresses that did not respond.
     may_have_missed_peers: bool,
+    /// Whether a member has had one of the join addresses, which is never true for a load balancer.
+    has_seen_seed: bool,
+    next_seed_check: Instant,
 }
 
 impl Lookup {
     pub(super) fn new(cx: &Context) -> Self {
-        Self { round: Round::Idle, next: cx.now, may_have_missed_peers: false }
+        Self {
+            round: Round::Idle,
+            next: cx.now,
+            may_have_missed_peers: false,
+            has_seen_seed: false,
+            next_seed_check: cx.now,
+        }
+    }
+
+    /// Makes a round due once per [`SEED_INTERVAL`] while all seed nodes are gone.
+    fn watch_seeds(&mut self, cx: &Context, bootstrap: &Bootstrap) {
+        if cx.now < self.next_seed_check {
+            return;
+        }
+        self.next_seed_check = cx.now + SEED_INTERVAL;
+
+        // Join addresses that include this node are shared by the cluster, so a restarted node uses them too.
+        let addrs = bootstrap.targets();
+        if addrs.contains(&cx.me().identity.addr) {
+            return;
+        }
+
+        if cx.members.alive().any(|record| addrs.contains(&record.identity.addr)) {
+            self.has_seen_seed = true;
+        } else if self.has_seen_seed {
+            self.schedule_now(cx);
+        }
     }
 
     /// Starts a round if one is due. Returns whether it did.
     pub(super) fn begin_round(&mut self, cx: &mut Context, bootstrap: &Bootstrap) -> bool {
+        if cx.has_joined() {
+            self.watch_seeds(cx, bootstrap);
+        }
+
         let rejoin_disabled =
             cx.has_joined() && cx.config.rejoin_interval.is_zero() && !self.may_have_missed_peers;
         if self.round != Round::Idle || cx.now < self.next || rejoin_disabled {

@@ -84,6 +84,25 @@ fn configured_node_joins_and_reports_each_step() {
 }
 
 #[test]
+fn seed_that_has_left_is_dialed_every_second_until_it_returns() {
+    let mut node = Fixture::new();
+    node.round(accepted());
+    assert!(node.after(1_000).is_empty());
+
+    let left = Record { left: true, counter: 2, ..Record::named("seed") };
+    node.cx.members.merge_direct(left, node.cx.now);
+    for _ in 0..3 {
+        node.cx.advance(1_000);
+        node.round(Err(ConnectError::ConnectionRefused.into()));
+    }
+
+    let mut restarted = Record::named("seed");
+    restarted.identity.generation += 1;
+    node.cx.members.merge_direct(restarted, node.cx.now);
+    assert!(node.after(1_000).is_empty());
+}
+
+#[test]
 fn silent_address_is_retried_even_with_rejoin_disabled() {
     let mut node = Fixture::new();
     node.cx.configure().rejoin_interval = Duration::ZERO;
