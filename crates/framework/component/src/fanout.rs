@@ -79,11 +79,6 @@ impl<S: Signal> Fanout<S> {
         self.receivers.is_empty()
     }
 
-    /// Returns the number of items that all of the component's fan-outs have forwarded.
-    pub(crate) fn forwarded(&self) -> u64 {
-        self.forwarded.get()
-    }
-
     /// Returns the fingerprint of each receiver.
     pub fn fingerprints(&self) -> impl Iterator<Item = u64> {
         self.receivers.iter().map(Receiver::pipeline_fingerprint)

@@ -5,7 +5,6 @@
 
 use std::future::pending;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
@@ -19,7 +18,6 @@ use crate::backlog::RETRY_INTERVAL;
 use crate::component::{BuildError, Component, RunError};
 use crate::context::{Context, Event, Setup};
 use crate::fanout::Fanout;
-use crate::health::HealthCell;
 use crate::permission::Permission;
 use crate::receiver::Receiver;
 use crate::tap::Tap;
@@ -119,52 +117,18 @@ pub struct TransformComponent<T: Transform> {
     stage: Arc<ArcSwap<Stage<T>>>,
 }
 
-/// The suffix of the health message of a component that drops all of its input.
-const NONE_FORWARDED_SUFFIX: &str = " in the last minute but forwarded none";
-/// The interval between checks for whether any data passes.
-const THROUGHPUT_CHECK_INTERVAL: Duration = Duration::from_secs(60);
-
 /// A transform and its outputs. They are replaced together, so that data edited by old rules never goes to
 /// new receivers.
 struct Stage<T: Transform> {
     transform: T,
     next: Fanout<T::Signal>,
     tap: Tap,
-    /// The number of items received since the last check.
-    received: AtomicU64,
 }
 
 impl<T: Transform> Stage<T> {
     fn new(arguments: &T::Arguments, setup: &Setup) -> Result<Self, BuildError> {
         let next = Fanout::new(T::outputs(arguments), setup).map_err(BuildError::new)?;
-        Ok(Self {
-            transform: T::new(arguments, setup)?,
-            next,
-            tap: setup.tap().clone(),
-            received: AtomicU64::new(0),
-        })
-    }
-
-    /// Reports degraded health if items arrived since the last check but none was forwarded. `forwarded`
-    /// holds the forwarded count at the last check.
-    fn check_throughput(&self, forwarded: &mut u64, health: &HealthCell) {
-        let (received, before) = (self.received.swap(0, Ordering::Relaxed), *forwarded);
-        *forwarded = self.next.forwarded();
-        // Do not overwrite a health message that the transform set itself.
-        let is_generic_message =
-            |message: &str| message == T::ACTIVITY || message.ends_with(NONE_FORWARDED_SUFFIX);
-        if self.next.is_empty() || !is_generic_message(&health.get().message) {
-            return;
-        }
-        if received > 0 && *forwarded == before && !self.transform.has_buffered_data() {
-            health.degraded(format!(
-                "{}: received {received} {}{NONE_FORWARDED_SUFFIX}",
-                T::ACTIVITY,
-                T::Signal::ITEMS
-            ));
-        } else if received > 0 {
-            health.healthy(T::ACTIVITY);
-        }
+        Ok(Self { transform: T::new(arguments, setup)?, next, tap: setup.tap().clone() })
     }
 
     fn release(&self, all: bool) {
@@ -194,7 +158,6 @@ impl<T: Transform> Component for TransformComponent<T> {
 
     async fn run(self, mut context: Context<Self>) -> Result<(), RunError> {
         context.health().healthy(T::ACTIVITY);
-        let (mut checks, mut forwarded) = (tokio::time::interval(THROUGHPUT_CHECK_INTERVAL), 0);
         loop {
             let tick = self.stage.load().transform.tick();
             let tick = if self.stage.load().next.backlog.is_empty() { tick } else { Some(RETRY_INTERVAL) };
@@ -207,10 +170,6 @@ impl<T: Transform> Component for TransformComponent<T> {
             let event = tokio::select! {
                 biased;
                 event = context.next() => event,
-                _ = checks.tick() => {
-                    self.stage.load().check_throughput(&mut forwarded, context.health());
-                    continue;
-                }
                 () = tick => {
                     context.setup().supervisor().catch(|| self.stage.load().release(false));
                     continue;
@@ -275,7 +234,6 @@ impl<T: Transform> Consume<T::Signal> for TransformInput<T> {
 
     fn consume(&self, data: <T::Signal as Signal>::Data<'_>) {
         let stage = self.0.load();
-        stage.received.fetch_add(T::Signal::count(&data) as u64, Ordering::Relaxed);
         if stage.tap.has_viewers() {
             tapped::apply(&stage.transform, data, &stage.next, &stage.tap);
         } else {
