@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use syntax::ast::{Attribute, BinaryOp, Body, Expr, ExprKind, ObjectField};
 use syntax::{Diagnostic, Fix, Span, expression_text, interpolated, masked, may_hold_secret, quoted};
 
-use crate::{string_attribute, warning};
+use crate::{corrections, string_attribute, warning};
 
 /// The attributes whose text is in another language, in which `$` can have a meaning.
 const EMBEDDED_LANGUAGES: [&str; 10] = [
@@ -89,6 +89,13 @@ fn added_lists(expr: &Expr) -> Option<Diagnostic> {
 }
 
 fn lint_parts(expr: &Expr, warnings: &mut Vec<Diagnostic>) {
+    // Validation reports only that the variable is not set, which hides this error until it is.
+    if let Some(correction) = corrections::variable_with_fallback(expr) {
+        let mut finding = warning(expr, "`sys.env` has only one argument, so this call fails");
+        correction.apply_to(&mut finding);
+        warnings.push(finding);
+    }
+
     match &expr.kind {
         ExprKind::Object(fields) => lint_duplicate_keys(fields, warnings),
         ExprKind::Call(function, arguments) => warnings.extend(decorated_variable(function, arguments)),

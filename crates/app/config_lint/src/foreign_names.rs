@@ -1,7 +1,7 @@
 //! Explains the errors for names from Prometheus, Promtail, the OpenTelemetry Collector and Terraform. Their
 //! equivalents are not similar in spelling, so the generic suggestions miss them.
 
-use syntax::ast::{Body, Stmt};
+use syntax::ast::{Block, Body, Stmt};
 use syntax::{Diagnostic, Severity};
 
 /// The equivalent of a name from another program.
@@ -48,6 +48,13 @@ fn equivalent(parent: &str, name: &str) -> Option<Equivalent> {
         ("", "variable" | "locals") => Other(
             "the language has no variables; use `sys.env(\"NAME\")`, or an `argument` of a `declare` block",
         ),
+        ("", "service") => {
+            Other("there are no pipelines to declare; connect the components through their `output` blocks")
+        }
+        ("", "clients") => Other("write `loki.write \"name\" { endpoint { url = \"…\" } }`"),
+        ("", "rule_files" | "alerting") => Other(
+            "the collector does not evaluate rules; load them into the backend, such as Prometheus or Mimir",
+        ),
         ("", "module") => Other("load a module with `import.file`, and use the components that it declares"),
         ("", "discovery.static") => {
             Other("write the targets directly: `targets = [{ \"__address__\" = \"host:port\" }]`")
@@ -91,6 +98,16 @@ fn equivalent(parent: &str, name: &str) -> Option<Equivalent> {
             Other("write each stage as a block of `loki.process`, such as `stage.json { … }`")
         }
         ("loki.process", _) if PROMTAIL_STAGES.contains(&name) => Prefixed("stage."),
+        ("loki.process", "stage") => Other("join the two block names with a dot, as in `stage.json { … }`"),
+        ("stage.regex", "regex") => Renamed("expression"),
+        ("output", "spans") => Renamed("traces"),
+        ("client", "tls_config") => Renamed("tls"),
+        ("otelcol.receiver.otlp", "protocols") => {
+            Other("write `grpc { … }` and `http { … }` directly in the component")
+        }
+        ("otelcol.processor.memory_limiter", "limit_mib" | "spike_limit_mib") => {
+            Other("remove `_mib` from the name, and write a size, as in `limit = \"512MiB\"`")
+        }
         (_, "forward_to") if parent.starts_with("otelcol.") => Argument(
             "output",
             "write `output { metrics = […] }`, with `logs` and `traces` for the other signals",
@@ -116,19 +133,29 @@ fn explain_in_module(body: &Body, diagnostics: &mut Vec<Diagnostic>) {
         let name = block.full_name();
         if ["declare", "foreach", "template"].contains(&name.as_str()) {
             explain_in_module(&block.body, diagnostics);
-            continue;
+        } else {
+            explain_in_block(block, diagnostics);
         }
+    }
+}
 
-        for argument in &block.body.statements {
-            let Some(required) = explain_statement(&name, argument, body, diagnostics) else { continue };
-            // The argument is missing only because it has the foreign name.
-            let quoted = format!("{required:?}");
-            diagnostics.retain(|error| {
-                error.file != body.file
-                    || error.span != block.header_span()
-                    || !error.message.ends_with(&quoted)
-            });
-        }
+/// Explains the statements of a component's block, or of a block that is nested in it.
+fn explain_in_block(block: &Block, diagnostics: &mut Vec<Diagnostic>) {
+    let name = block.full_name();
+    let body = &block.body;
+
+    for argument in &body.statements {
+        let Some(required) = explain_statement(&name, argument, body, diagnostics) else { continue };
+
+        // The argument is missing only because it has the foreign name.
+        let quoted = format!("{required:?}");
+        diagnostics.retain(|error| {
+            error.file != body.file || error.span != block.header_span() || !error.message.ends_with(&quoted)
+        });
+    }
+
+    for nested in body.blocks() {
+        explain_in_block(nested, diagnostics);
     }
 }
 
@@ -155,5 +182,5 @@ fn explain_statement(
         }
         Argument(_, help) | Other(help) => error.help = Some(help.to_owned()),
     }
-    if let Argument(required, _) = equivalent { Some(required) } else { None }
+    if let Argument(required, _) | Renamed(required) = equivalent { Some(required) } else { None }
 }

@@ -4,6 +4,7 @@
 //! because configurations that load must keep loading. Lints read only the syntax tree, so they also apply
 //! inside modules and in an editor.
 
+mod corrections;
 mod expressions;
 mod foreign_names;
 mod relabel;
@@ -31,6 +32,7 @@ pub fn review(mut diagnostics: Diagnostics, sources: &Sources) -> Diagnostics {
 pub fn review_file(diagnostics: Diagnostics, file: &File) -> Diagnostics {
     let mut diagnostics: Vec<Diagnostic> = diagnostics.into_iter().collect();
     foreign_names::explain(&file.body, &mut diagnostics);
+    corrections::explain(&file.body, &mut diagnostics);
 
     // One mistake gets one diagnostic. An error takes precedence over a lint, which in turn explains a
     // warning such as the one about an unset variable.
@@ -67,6 +69,7 @@ fn lint_module(body: &Body, warnings: &mut Vec<Diagnostic>) {
             "declare" | "foreach" | "template" => lint_module(&block.body, warnings),
             component => {
                 targets::lint(component, block, warnings);
+                warnings.extend(urls::lint_scheme(component, block));
                 lint_block(component, block, warnings);
             }
         }

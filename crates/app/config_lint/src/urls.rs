@@ -31,3 +31,13 @@ pub(crate) fn lint(component: &str, endpoint: &Block) -> Option<Diagnostic> {
         "use the backend's URL for this data, such as `…{own_path}`, or `{writer}`"
     ))))
 }
+
+/// Warns about the `scheme` of a scrape that is written as the start of a URL.
+pub(crate) fn lint_scheme(component: &str, block: &Block) -> Option<Diagnostic> {
+    let (expr, scheme) =
+        string_attribute(&block.body, "scheme").filter(|_| component.ends_with(".scrape"))?;
+    let (name, _) = scheme.split_once(':').filter(|(name, _)| ["http", "https"].contains(name))?;
+
+    let finding = warning(expr, "a scheme is only the name of a protocol, so every scrape fails");
+    Some(finding.with_replacement(expr.span, Some(&syntax::quoted(name))))
+}

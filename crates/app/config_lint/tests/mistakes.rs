@@ -122,6 +122,11 @@ fn wrong_names_and_connections() {
 }
 
 #[test]
+fn wrong_forms_of_values() {
+    check_file("values.txt", 30);
+}
+
+#[test]
 fn similar_literals_that_work_cause_no_warning() {
     let text = r#"
 discovery.relabel "probes" {
