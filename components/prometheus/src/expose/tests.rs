@@ -134,7 +134,7 @@ async fn only_newer_samples_and_markers_take_effect() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn expired_series_make_room_within_the_series_limit() {
+async fn expired_series_free_capacity_within_the_series_limit() {
     let harness = Harness::new("series_limit = 2\nexpiration = \"1m\"");
     harness.store.insert(&untyped(1, &[("a", 1.0), ("b", 1.0)]));
 
