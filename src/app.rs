@@ -250,8 +250,7 @@ impl App {
     async fn load(&self, controller: &Controller, source: &Source) -> Result<(), ExitCode> {
         let error = match controller.load(source.clone()).await {
             Ok(report) => {
-                let warnings = config_lint::review(report.warnings.diagnostics, &report.warnings.sources);
-                warnings.iter().for_each(runtime::log_diagnostic);
+                report.warnings.diagnostics.iter().for_each(runtime::log_diagnostic);
                 return Ok(());
             }
             Err(error) => error,
@@ -402,7 +401,8 @@ impl App {
             removal_deadline: flags.component_shutdown_deadline,
             data: self.data.clone(),
             on_logging: Arc::new(move |config| logging.apply(&config)),
-        })?;
+        })?
+        .with_review(config_lint::review);
         let _ = controller_cell.set(controller.clone()); // only set here
         Ok(controller)
     }

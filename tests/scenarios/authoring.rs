@@ -50,6 +50,25 @@ prometheus.remote_write "w" {
 }
 
 #[tokio::test]
+async fn lints_are_logged_when_the_file_changes() {
+    let directory = tempfile::tempdir().unwrap();
+    let components = r#"
+discovery.relabel "r" {
+	targets = [{ __address__ = "db:9187", region = "${FIRST}" }]
+}
+"#;
+    let process = start(directory.path(), components);
+    let has_warning_about = |variable| has_record(&process, "configuration warning", variable);
+    wait_until("the lint is logged at startup", TIMEOUT, async || has_warning_about("FIRST")).await;
+
+    let path = directory.path().join("config.alloy");
+    let changed = std::fs::read_to_string(&path).unwrap().replace("FIRST", "SECOND");
+    std::fs::write(&path, changed).unwrap();
+
+    wait_until("the lint is logged on reload", TIMEOUT, async || has_warning_about("SECOND")).await;
+}
+
+#[tokio::test]
 async fn failure_to_build_a_component_is_logged_as_a_record() {
     let directory = tempfile::tempdir().unwrap();
     let process = start(directory.path(), r#"local.file "f" { filename = "missing" }"#);

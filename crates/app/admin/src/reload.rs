@@ -25,19 +25,11 @@ impl Reloader {
     pub async fn reload(&self, trigger: &str) -> Result<LoadReport, LoadError> {
         let outcome = self.controller.reload().await;
         let config = &*self.config;
+        runtime::log_reload_warnings(&outcome, config, Some(trigger));
+
         match &outcome {
             Ok(report) => {
                 tracing::info!(trigger, config, components = report.components, "configuration reloaded");
-                for warning in &report.warnings.diagnostics {
-                    let help = warning.help.as_deref();
-                    tracing::warn!(
-                        trigger,
-                        config,
-                        warning = warning.to_string(),
-                        help,
-                        "configuration warning"
-                    );
-                }
             }
             // The process is shutting down.
             Err(LoadError::Stopped) => {}

@@ -3,22 +3,22 @@
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime};
 
 use component::{ComponentHttp, Health, HealthState, Services, Tap};
 use parking_lot::RwLock;
 use prometheus::proto::MetricFamily;
 use serde_json::Value as Json;
-use syntax::{Stability, StdlibOptions};
+use syntax::{Diagnostics, Sources, Stability, StdlibOptions};
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::catalog::{Catalog, Families};
 use crate::discoveries::{self, PendingDiscovery};
 use crate::engine::{Command, Engine, LoadTrigger};
-use crate::error::{Findings, LoadError};
+use crate::error::{LoadError, LoadReport};
 use crate::evaluate::{Evaluator, ExportChanges, Logging};
 use crate::graph::{Graph, Node};
 use crate::info::{ComponentDetail, ComponentInfo};
@@ -52,14 +52,8 @@ pub struct Options {
     pub on_logging: Arc<dyn Fn(LoggingConfig) + Send + Sync>,
 }
 
-/// The result of a successful load.
-#[derive(Clone, Debug, Default)]
-pub struct LoadReport {
-    /// Problems that did not prevent the load.
-    pub warnings: Findings,
-    /// How many components the configuration has.
-    pub components: usize,
-}
+/// Extends the diagnostics of a load by advice about its source texts.
+pub type Review = fn(Diagnostics, &Sources) -> Diagnostics;
 
 /// The status of the last load.
 #[derive(Clone, Debug, Default)]
@@ -103,6 +97,7 @@ pub(crate) struct Shared {
     pub status: watch::Sender<LoadStatus>,
     pub metrics: Arc<Metrics>,
     pub data: Handle,
+    pub review: OnceLock<Review>,
 }
 
 impl Controller {
@@ -120,6 +115,7 @@ impl Controller {
             status: watch::Sender::new(LoadStatus::default()),
             metrics: metrics.clone(),
             data: options.data.clone(),
+            review: OnceLock::new(),
         });
         let evaluator = Evaluator {
             storage: options.storage,
@@ -137,6 +133,13 @@ impl Controller {
         let (commands, command_receiver) = mpsc::channel(COMMAND_QUEUE_CAPACITY);
         options.data.spawn(engine.run(command_receiver));
         Ok(Self { shared, commands })
+    }
+
+    /// Applies `review` to the findings of every later load and reload. Only the first call has an effect.
+    #[must_use]
+    pub fn with_review(self, review: Review) -> Self {
+        self.shared.review.get_or_init(|| review);
+        self
     }
 
     /// Replaces the running configuration and remembers its source for [`Controller::reload`]. Returns once
@@ -255,6 +258,18 @@ impl Controller {
         node.live.arguments()
     }
 
+    /// Returns whether the source of a component's block, including its comments, contains `text`.
+    #[must_use]
+    pub fn block_contains(&self, id: &str, text: &str) -> bool {
+        let graph = self.graph();
+        let source = graph.get(id).and_then(|node| {
+            let file = graph.sources.get(node.block.file())?;
+            file.get(node.block.span().range())
+        });
+
+        source.is_some_and(|source| source.contains(text))
+    }
+
     /// Returns a component's exports by global ID.
     #[must_use]
     pub fn exports(&self, id: &str) -> Option<syntax::Value> {
@@ -366,7 +381,7 @@ impl Controller {
     /// Returns the source of the running configuration and its imports, with each byte of a secret replaced
     /// by `x`.
     #[must_use]
-    pub fn sources(&self) -> syntax::Sources {
+    pub fn sources(&self) -> Sources {
         let graph = self.graph();
         let secrets = |name: &str| graph.secrets.get(name).map_or(&[][..], Vec::as_slice);
         let redact =

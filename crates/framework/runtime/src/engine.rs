@@ -23,9 +23,9 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use self::imports::ImportMonitor;
 use self::propagation::Propagation;
-use crate::controller::{LoadReport, Shared};
+use crate::controller::Shared;
 use crate::drain::{abort, drain};
-use crate::error::LoadError;
+use crate::error::{LoadError, LoadReport};
 use crate::evaluate::Evaluator;
 use crate::graph::{Graph, Node};
 use crate::plan::PlanRules;

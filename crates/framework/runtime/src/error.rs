@@ -1,8 +1,17 @@
-//! Errors and findings from loading a configuration.
+//! The results, errors and findings of loading a configuration.
 
 use syntax::{Diagnostic, Diagnostics, Severity, Sources};
 
 use crate::source::SourceError;
+
+/// The result of a successful load.
+#[derive(Clone, Debug, Default)]
+pub struct LoadReport {
+    /// Problems that did not prevent the load.
+    pub warnings: Findings,
+    /// How many components the configuration has.
+    pub components: usize,
+}
 
 /// An error from loading a configuration.
 #[derive(Debug, thiserror::Error)]
@@ -58,6 +67,19 @@ pub fn log_diagnostic(diagnostic: &Diagnostic) {
         Severity::Error => tracing::error!(error = text, help, "configuration error"),
         Severity::Warning => tracing::warn!(warning = text, help, "configuration warning"),
         Severity::Note => tracing::info!(note = text, help, "configuration note"),
+    }
+}
+
+/// Logs the warnings about a configuration that a reload has applied, with or without errors. `trigger` is
+/// the signal or HTTP path that triggered the reload.
+pub fn log_reload_warnings(outcome: &Result<LoadReport, LoadError>, config: &str, trigger: Option<&str>) {
+    let (Ok(LoadReport { warnings: findings, .. }) | Err(LoadError::Degraded(findings))) = outcome else {
+        return;
+    };
+
+    for warning in findings.diagnostics.iter().filter(|found| found.severity != Severity::Error) {
+        let help = warning.help.as_deref();
+        tracing::warn!(trigger, config, warning = warning.to_string(), help, "configuration warning");
     }
 }
 

@@ -60,10 +60,10 @@ mod watching;
 
 pub use alloy::UNIMPLEMENTED_COMPONENTS;
 pub use catalog::Families;
-pub use controller::{Controller, LoadReport, LoadStatus, Options};
+pub use controller::{Controller, LoadStatus, Options, Review};
 pub use definition::Definition;
 pub use discoveries::PendingDiscovery;
-pub use error::{Findings, LoadError, log_diagnostic};
+pub use error::{Findings, LoadError, LoadReport, log_diagnostic, log_reload_warnings};
 pub use info::{ComponentDetail, ComponentInfo, diagnostic_json};
 pub use notices::Notice;
 pub use plan::{ComponentPermissions, Isolation, builtin_blocks, permissions, validate, validate_isolated};

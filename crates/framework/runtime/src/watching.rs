@@ -13,7 +13,7 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::controller::{Controller, WeakController};
-use crate::error::LoadError;
+use crate::error::{LoadError, log_reload_warnings};
 use crate::source::{Source, SourceError};
 
 /// The timing of the watcher.
@@ -154,13 +154,12 @@ impl ConfigWatcher {
 
 async fn load(controller: &Controller, source: Source, path: &Path) {
     let config = path.display().to_string();
-    match controller.load_changed(source).await {
+    let outcome = controller.load_changed(source).await;
+    log_reload_warnings(&outcome, &config, None);
+
+    match outcome {
         Ok(report) => {
             tracing::info!(config, components = report.components, "configuration changed and was reloaded");
-            for warning in &report.warnings.diagnostics {
-                let help = warning.help.as_deref();
-                tracing::warn!(config, warning = warning.to_string(), help, "configuration warning");
-            }
         }
         Err(LoadError::Stopped) => {}
         Err(error @ LoadError::Emptied { .. }) => {

@@ -12,9 +12,8 @@ use tokio::time::{Instant, timeout};
 use super::confirm::CONFIRM_TIMEOUT;
 use super::planning::PlanOutcome;
 use super::{Engine, LoadTrigger, RemovedComponents, imports};
-use crate::controller::LoadReport;
 use crate::drain::{abort, drain};
-use crate::error::{Findings, LoadError};
+use crate::error::{Findings, LoadError, LoadReport};
 use crate::evaluate::GraphEvaluation;
 use crate::graph::{Graph, Node};
 use crate::live::Task;
@@ -61,7 +60,8 @@ impl Engine {
         self.wait_for_evaluations().await;
         self.source = Some(source.clone());
         let hash = source.hash().to_owned();
-        let outcome = self.replace(source, trigger).await;
+        let mut outcome = self.replace(source, trigger).await;
+        self.review(&mut outcome).await;
         self.shared.metrics.loaded(outcome.is_ok());
         let is_applied = outcome.as_ref().map_or_else(LoadError::is_applied, |_| true);
         self.shared.status.send_modify(|status| {
@@ -74,6 +74,21 @@ impl Engine {
             }
         });
         outcome
+    }
+
+    /// Applies the controller's [`Review`](crate::Review) to the findings of a load.
+    async fn review(&self, outcome: &mut Result<LoadReport, LoadError>) {
+        let Some(&review) = self.shared.review.get() else { return };
+        let findings = match outcome {
+            Ok(report) => &mut report.warnings,
+            Err(LoadError::Rejected(findings) | LoadError::Degraded(findings)) => findings,
+            Err(_) => return,
+        };
+
+        let Findings { diagnostics, sources } = findings.clone();
+        if let Ok(reviewed) = self.run_blocking(move || review(diagnostics, &sources)).await {
+            findings.diagnostics = reviewed;
+        }
     }
 
     /// Reloads the running source with its newest imported definitions and `foreach` items.

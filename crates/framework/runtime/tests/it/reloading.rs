@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use runtime::{LoadError, Source};
-use syntax::ToValue as _;
+use syntax::{Diagnostic, Diagnostics, Sources, Span, ToValue as _};
 
 use crate::support::{FakeCommand, Harness};
 
@@ -253,4 +253,31 @@ async fn renamed_component_takes_over_its_port() {
     harness.director.wait_for("run fake.node.a").await;
     harness.reload(&format!("fake.node \"b\" {{ port = {port} }}")).await.unwrap();
     harness.director.wait_for("run fake.node.b").await;
+}
+
+#[tokio::test]
+async fn review_extends_the_findings_of_every_load() {
+    fn quote_sources(mut diagnostics: Diagnostics, sources: &Sources) -> Diagnostics {
+        for (name, text) in sources.iter() {
+            diagnostics.push(Diagnostic::warning(&name.into(), Span::default(), text));
+        }
+        diagnostics
+    }
+
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("config.alloy");
+    std::fs::write(&path, CHAIN).unwrap();
+
+    let harness = Harness::new();
+    let controller = harness.controller.clone().with_review(quote_sources);
+    let loaded = controller.load(Source::read(&path).unwrap()).await.unwrap();
+    assert!(loaded.warnings.to_string().contains("value = 1"));
+
+    std::fs::write(&path, CHAIN.replace('1', "2")).unwrap();
+    let reloaded = controller.reload().await.unwrap();
+    assert!(reloaded.warnings.to_string().contains("value = 2"));
+
+    std::fs::write(&path, "fake.typo \"a\" { }").unwrap();
+    let Err(LoadError::Rejected(findings)) = controller.reload().await else { panic!("not rejected") };
+    assert_eq!(findings.diagnostics.len(), 2);
 }
