@@ -8,7 +8,7 @@ use testkit::server::{Server, build_response};
 
 use crate::support::{TIMEOUT, free_port, get, wait_until};
 
-/// Each source has its own mistake, except for the last two, whose data reaches a destination.
+/// Each source has its own mistake, except for the last four, which reach a destination or are marked.
 const CONFIG: &str = r#"
 discovery.relabel "targets" {
 	targets = [{ __address__ = "SERVER" }]
@@ -74,6 +74,41 @@ otelcol.exporter.otlphttp "out" {
 	client { endpoint = "http://SERVER" }
 }
 
+loki.relabel "rules" {
+	forward_to = []
+	KEEP_NOTHING
+}
+loki.source.api "own_rules" {
+	http {
+		listen_address = "127.0.0.1"
+		listen_port    = PUSH_PORT
+	}
+	relabel_rules = loki.relabel.rules.rules
+	forward_to    = [loki.echo.out.receiver]
+}
+
+scrape "unconnected" { to = [] }
+
+loki.process "shared" {
+	forward_to = [loki.echo.out.receiver]
+	stage.match {
+		selector = `{job="dropped"}`
+		action   = "drop"
+	}
+}
+loki.source.file "dropped" {
+	targets    = [{ __path__ = `LOG`, job = "dropped" }]
+	forward_to = [loki.process.shared.receiver]
+}
+loki.source.file "kept" {
+	targets    = [{ __path__ = `LOG`, job = "kept" }]
+	forward_to = [loki.process.shared.receiver]
+}
+
+scrape "marked" {
+	// collector:allow-no-output
+	to = []
+}
 scrape "split" { to = [prometheus.relabel.branch.receiver, prometheus.remote_write.out.receiver] }
 prometheus.relabel "branch" {
 	forward_to = [prometheus.remote_write.out.receiver]
@@ -99,7 +134,7 @@ async fn push(url: &str, body: &Value) -> bool {
     let request = http::Request::post(url).header("content-type", "application/json");
     let request = request.body(Bytes::from(body.to_string()).into()).unwrap();
 
-    client.send(request).await.is_ok_and(|response| response.status() == 200)
+    client.send(request).await.is_ok_and(|response| response.status().is_success())
 }
 
 /// Returns the message of each component at which a pipeline ends.
@@ -119,6 +154,7 @@ async fn every_signal_names_the_component_and_rule_at_which_it_ends() {
     let dir = tempfile::tempdir().unwrap();
     let server = Server::start(|_| build_response(200, "orders_total 4\n")).await;
     let otlp = format!("127.0.0.1:{}", free_port());
+    let push_port = free_port();
     let log = dir.path().join("shop.log");
     std::fs::write(&log, "order paid\n").unwrap();
 
@@ -126,6 +162,7 @@ async fn every_signal_names_the_component_and_rule_at_which_it_ends() {
         .replace("KEEP_NOTHING", KEEP_NOTHING)
         .replace("SERVER", server.url("").trim_start_matches("http://"))
         .replace("OTLP", &otlp)
+        .replace("PUSH_PORT", &push_port.to_string())
         .replace("LOG", &log.display().to_string());
     let (_process, address) = crate::logs::start(dir.path(), "node", &config);
 
@@ -138,7 +175,15 @@ async fn every_signal_names_the_component_and_rule_at_which_it_ends() {
         wait_until("the data is accepted", TIMEOUT, || push(&url, &body)).await;
     }
 
+    let now = std::time::UNIX_EPOCH.elapsed().unwrap().as_nanos().to_string();
+    let lines = json!({ "streams": [{ "stream": { "job": "shop" }, "values": [[now, "order paid"]] }] });
+    let url = format!("http://127.0.0.1:{push_port}/loki/api/v1/push");
+    wait_until("the lines are accepted", TIMEOUT, || push(&url, &lines)).await;
+
     let expected = BTreeMap::from([
+        ("loki.source.api.own_rules", "relabel_rules rule 1 (keep where job matches \"typo\")"),
+        ("scrape.unconnected/prometheus.scrape.orders", "forward_to is empty"),
+        ("loki.process.shared", "no log entries from loki.source.file.dropped"),
         ("discovery.relabel.targets", KEEP_RULE),
         ("prometheus.relabel.samples", KEEP_RULE),
         (

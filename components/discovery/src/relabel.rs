@@ -137,7 +137,7 @@ impl Relabel {
         self.info = DebugInfo { targets: input.len(), dropped: input.len() - output.len() };
         self.dropping_rule = if output.is_empty() { self.find_dropping_rule(input) } else { None };
 
-        Exports { output: Targets(output), rules: RelabelRules(self.rules.clone()) }
+        Exports { output: Targets(output), rules: RelabelRules::new(self.rules.clone()) }
     }
 
     fn find_dropping_rule(&mut self, input: &LabelsList) -> Option<DroppingRule> {

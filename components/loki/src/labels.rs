@@ -24,7 +24,7 @@ pub(crate) fn apply_relabel_rules(
     mut labels: LabelsBuilder,
     rules: Option<&RelabelRules>,
 ) -> Option<LabelsBuilder> {
-    if rules.is_some_and(|rules| !rules.0.apply(&mut labels)) || labels.is_empty() {
+    if rules.is_some_and(|rules| !rules.apply(&mut labels)) || labels.is_empty() {
         return None;
     }
     labels.retain(|name, _| !name.starts_with(INTERNAL_PREFIX));

@@ -73,7 +73,7 @@ impl Transform for Relabel {
     }
 
     fn exports(&self, receiver: LogsReceiver) -> Exports {
-        Exports { receiver, rules: RelabelRules(self.rules.clone()) }
+        Exports { receiver, rules: RelabelRules::new(self.rules.clone()) }
     }
 
     fn apply(&self, lines: Lines<'_>, next: &Fanout<Logs>) {

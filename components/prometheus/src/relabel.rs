@@ -143,7 +143,7 @@ impl Transform for Relabel {
     }
 
     fn exports(&self, receiver: MetricsReceiver) -> Exports {
-        Exports { receiver, rules: RelabelRules(self.rules.clone()) }
+        Exports { receiver, rules: RelabelRules::new(self.rules.clone()) }
     }
 
     fn fingerprint(&self) -> Option<u64> {

@@ -76,7 +76,7 @@ impl Transform for Relabel {
     }
 
     fn exports(&self, receiver: ProfilesReceiver) -> Exports {
-        Exports { receiver, rules: RelabelRules(self.rules.clone()) }
+        Exports { receiver, rules: RelabelRules::new(self.rules.clone()) }
     }
 
     fn apply(&self, profile: Profile, next: &Fanout<Profiles>) {

@@ -399,7 +399,7 @@ fn reserve_decoded(working: &mut WorkingMemory, json: &[u8]) -> Result<(), Rejec
 /// Applies the rules and removes internal labels except the tenant. Returns `None` if the rules drop the
 /// line. An empty result is valid, because a later component can add labels.
 fn relabel(mut labels: LabelsBuilder, arguments: &Arguments) -> Option<Labels> {
-    if arguments.relabel_rules.as_ref().is_some_and(|rules| !rules.0.apply(&mut labels)) {
+    if arguments.relabel_rules.as_ref().is_some_and(|rules| !rules.apply(&mut labels)) {
         return None;
     }
     labels.retain(|name, _| name == TENANT || (!name.starts_with("__") && is_name(name)));

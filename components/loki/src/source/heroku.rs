@@ -223,7 +223,7 @@ fn stream_labels(arguments: &Arguments, shared: &LabelsBuilder, header: [&str; 4
     for (name, value) in HEADER_LABELS.into_iter().zip(header) {
         internal.set(name, value);
     }
-    if arguments.relabel_rules.as_ref().is_some_and(|rules| !rules.0.apply(&mut internal)) {
+    if arguments.relabel_rules.as_ref().is_some_and(|rules| !rules.apply(&mut internal)) {
         return None;
     }
     let mut labels = LabelsBuilder::default();

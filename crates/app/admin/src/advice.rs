@@ -7,8 +7,9 @@ pub(crate) const MEMORY: &str =
     "Raise the container's memory limit or --memory.limit, add nodes to the cluster, or reduce the load.";
 
 /// The advice for a pipeline that sends nothing.
-pub(crate) const DEAD_END: &str = "No data passes this component, and no other branch sends it. Compare the \
-     component's rules with its input. A relabeling regex must match the whole value.";
+pub(crate) const DEAD_END: &str = "The data of a source ends at this component, and no other branch sends \
+     it. Compare the component's rules with its input; a relabeling regex must match the whole value. If this is \
+     intended, add the comment // collector:allow-no-output inside the component's block.";
 
 /// Returns the advice for a scrape failure.
 pub(crate) const fn for_scrape(kind: FailureKind) -> &'static str {

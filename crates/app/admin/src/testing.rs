@@ -9,7 +9,7 @@ use axum::http::{Request, StatusCode};
 use component::{Health, MetricsReceiver, Registration, Services};
 use model::flow::Consume as _;
 use model::{Batch, LayoutBuilder};
-use runtime::{Controller, Source};
+use runtime::{Controller, Families, Source};
 use scrape::TargetRegistry;
 use syntax::Stability;
 use tokio::runtime::Handle;
@@ -21,8 +21,12 @@ static FAMILIES: [&[Registration]; 2] = [prometheus_components::COMPONENTS, disc
 
 /// Creates the state of a node without a configuration and without a cluster.
 pub fn api(name: &str, storage: &Path, targets: TargetRegistry) -> Api {
+    api_with(&FAMILIES, name, storage, targets)
+}
+
+fn api_with(families: Families, name: &str, storage: &Path, targets: TargetRegistry) -> Api {
     let options = runtime::Options {
-        families: &FAMILIES,
+        families,
         services: Services::default().with(targets.clone()),
         storage: storage.to_owned(),
         stability: Stability::GenerallyAvailable,
@@ -35,7 +39,7 @@ pub fn api(name: &str, storage: &Path, targets: TargetRegistry) -> Api {
     let controller = Controller::start(options).unwrap();
 
     Api {
-        registrations: FAMILIES.into_iter().flatten().collect(),
+        registrations: families.iter().copied().flatten().collect(),
         name: name.into(),
         reloader: Reloader::new(controller.clone(), Path::new("")),
         controller,
@@ -66,8 +70,15 @@ pub struct TestNode {
 impl TestNode {
     /// Starts a node with this configuration.
     pub async fn start(config: &str) -> Self {
+        Self::start_with(config, &FAMILIES).await
+    }
+
+    /// Starts a node that has only these components.
+    pub async fn start_with(config: &str, families: Families) -> Self {
         let storage = tempfile::tempdir().unwrap();
-        let node = Self { api: api("node", storage.path(), TargetRegistry::default()), _storage: storage };
+        let api = api_with(families, "node", storage.path(), TargetRegistry::default());
+
+        let node = Self { api, _storage: storage };
         node.load(config).await;
         node
     }

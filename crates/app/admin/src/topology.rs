@@ -95,9 +95,14 @@ pub(crate) fn output_attribute(kind: ItemKind) -> &'static str {
     }
 }
 
+/// Whether the family of the component with this name lists its receivers in an `output` block.
+pub(crate) fn has_output_block(name: &str) -> bool {
+    FAMILIES_WITH_OUTPUT.iter().any(|family| name.starts_with(family))
+}
+
 /// Returns the routes of a component's `output` block, or `None` if it has no such block.
 fn output_routes(controller: &Controller, component: &ComponentInfo) -> Option<Vec<Route>> {
-    if !FAMILIES_WITH_OUTPUT.iter().any(|family| component.name.starts_with(family)) {
+    if !has_output_block(&component.name) {
         return None;
     }
 

@@ -11,6 +11,7 @@ use syntax::{Block, Stability};
 
 use crate::component::{BuildError, Component, RunError};
 use crate::context::{Context, Event, Setup};
+use crate::drop_trace;
 use crate::fanout::Fanout;
 use crate::receiver::Receiver;
 
@@ -126,7 +127,13 @@ impl<B: Bridge> Consume<B::From> for BridgeInput<B> {
     fn consume(&self, data: <B::From as Signal>::Data<'_>) {
         let stage = self.0.load();
         if B::output_kind(B::From::kind(&data)).is_some() {
-            return stage.bridge.convert(data, &stage.next);
+            // A batch without output may have only updated the bridge's state, as metadata does.
+            let may_keep = |has_forwarded: bool| !has_forwarded;
+            return drop_trace::process(
+                &stage.next.owner,
+                || stage.bridge.convert(data, &stage.next),
+                may_keep,
+            );
         }
         if !stage.warned.swap(true, Ordering::Relaxed) {
             let (component_id, items) = (&*stage.id, B::From::ITEMS);

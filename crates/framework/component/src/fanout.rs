@@ -12,16 +12,21 @@ use self_metrics::Error;
 
 use crate::backlog::Backlog;
 use crate::context::Setup;
+use crate::drop_trace::{self, Outcome, OutputTracker};
 use crate::receiver::{Receiver, detect_rejection};
 use crate::tap::Tap;
 
 /// Sends data to several receivers. A receiver that is full drops the data and counts the loss.
 pub struct Fanout<S: Signal = Samples> {
+    /// The ID of the component that sends.
+    pub(crate) owner: Arc<str>,
     receivers: Vec<Receiver<S>>,
     latency: Histogram,
     forwarded: IntCounter,
     /// The forwarded count for each kind of data, for the web UI. Empty if there are no receivers.
     forwarded_by_kind: Arc<[Arc<AtomicU64>]>,
+    /// The outcomes for each kind of data, from which dead ends are found.
+    trackers: Arc<[Arc<OutputTracker>]>,
     rejected: IntCounterVec,
     debug_sink: DebugSink,
     observer: Option<Observer<S::Kind>>,
@@ -53,6 +58,8 @@ impl<S: Signal> Fanout<S> {
         let metrics = setup.metrics();
         let kinds = if receivers.is_empty() { &[] } else { S::ITEMS_BY_KIND };
         let fanout = Self {
+            owner: setup.id().into(),
+            trackers: S::ITEMS_BY_KIND.iter().map(|items| setup.tap().tracker(items)).collect(),
             receivers,
             forwarded_by_kind: kinds.iter().map(|items| setup.tap().counter(items)).collect(),
             latency: metrics
@@ -103,17 +110,46 @@ impl<S: Signal> Fanout<S> {
         copy
     }
 
-    /// Passes data to a receiver, and counts it if the receiver has ended or fails.
-    fn deliver(&self, receiver: &Receiver<S>, data: S::Data<'_>, count: u64) {
-        if !receiver.deliver(data) {
-            self.rejected.with_label_values(&[receiver.owner()]).inc_by(count);
+    /// Passes `count` items to all receivers that accept their kind.
+    fn deliver_to_all(&self, data: S::Data<'_>, count: u64) -> Outcome {
+        let kind = S::kind(&data);
+        let mut receivers = self.receivers.iter().filter(|receiver| receiver.accepts(kind));
+
+        // The last receiver takes ownership of the data, which saves a clone.
+        let Some(last) = receivers.next_back() else {
+            S::acknowledge(data);
+            drop_trace::record_site(&self.owner);
+            return Outcome::Dropped;
+        };
+
+        let start = Instant::now();
+        let mut outcome = Outcome::Dropped;
+        for receiver in receivers {
+            outcome = outcome.max(self.deliver(receiver, data.clone(), count));
         }
+        outcome = outcome.max(self.deliver(last, data, count));
+
+        self.latency.observe(start.elapsed().as_secs_f64());
+        self.forwarded.inc_by(count);
+        self.forwarded_by_kind[S::kind_index(kind)].fetch_add(count, Ordering::Relaxed);
+        outcome
+    }
+
+    /// Passes data to a receiver, and counts it if the receiver has ended or fails.
+    fn deliver(&self, receiver: &Receiver<S>, data: S::Data<'_>, count: u64) -> Outcome {
+        drop_trace::deliver(|| {
+            if !receiver.deliver(data) {
+                self.rejected.with_label_values(&[receiver.owner()]).inc_by(count);
+            }
+        })
     }
 
     fn with_debug_sink(&self, debug_sink: DebugSink) -> Self {
         let Self { receivers, latency, forwarded, forwarded_by_kind, rejected, .. } = self;
         let (receivers, latency) = (receivers.clone(), latency.clone());
         Self {
+            owner: self.owner.clone(),
+            trackers: self.trackers.clone(),
             receivers,
             latency,
             forwarded: forwarded.clone(),
@@ -169,22 +205,14 @@ impl<S: Signal> Consume<S> for Fanout<S> {
                 recorded.lock().extend(S::items(&data).map(|item| item.to_item()))
             }
         }
+
         let kind = S::kind(&data);
-        if let Some(observer) = &self.observer {
-            observer(kind, S::count(&data) as u64);
-        }
-        let mut receivers = self.receivers.iter().filter(|receiver| receiver.accepts(kind));
-        // The last receiver takes ownership of the data, which saves a clone.
-        let Some(last) = receivers.next_back() else { return S::acknowledge(data) };
-        let start = Instant::now();
         let count = S::count(&data) as u64;
-        for receiver in receivers {
-            self.deliver(receiver, data.clone(), count);
+        if let Some(observer) = &self.observer {
+            observer(kind, count);
         }
-        self.deliver(last, data, count);
-        self.latency.observe(start.elapsed().as_secs_f64());
-        self.forwarded.inc_by(count);
-        self.forwarded_by_kind[S::kind_index(kind)].fetch_add(count, Ordering::Relaxed);
+
+        self.trackers[S::kind_index(kind)].track(count, || self.deliver_to_all(data, count));
     }
 
     fn queues(&self, kind: S::Kind, visit: &mut dyn FnMut(&dyn QueueControl)) {

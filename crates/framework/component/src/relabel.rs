@@ -2,14 +2,19 @@
 
 use std::any::Any;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use model::relabel::{
     Action, Config, DEFAULT_REGEX, DEFAULT_REPLACEMENT, DEFAULT_SEPARATOR, NameScheme, Rules,
 };
+use model::{Labels, LabelsBuilder};
+use parking_lot::Mutex;
 use syntax::{Block, Capsule, FromValue, ToValue, Value, ValueError};
 
 /// The name of the capsule in messages.
 const CAPSULE_NAME: &str = "RelabelRules";
+/// The number of inputs that a [`RuleUsage`] samples. Several are needed to find the last rule that drops any.
+const MAX_SAMPLED_INPUTS: usize = 16;
 
 /// A relabeling rule, equivalent to Prometheus' `relabel_config`.
 #[derive(Block, Clone, Debug, PartialEq, Hash)]
@@ -88,8 +93,69 @@ impl RuleBlock {
 }
 
 /// Compiled rules that are exported for other components to apply.
-#[derive(Clone, Debug, PartialEq)]
-pub struct RelabelRules(pub Arc<Rules>);
+///
+/// Each argument that is decoded from the export records its own usage, which its clones share.
+#[derive(Clone, Debug)]
+pub struct RelabelRules(pub Arc<Rules>, Arc<UsageRecorder>);
+
+/// What one component's [`RelabelRules`] did with their inputs during a period.
+#[derive(Debug)]
+pub struct RuleUsage {
+    /// Whether the rules kept any input.
+    pub has_kept: bool,
+    /// The first inputs of the period, as far as the rules dropped them or removed all their labels.
+    pub dropped: Vec<Labels>,
+}
+
+/// Accumulates a [`RuleUsage`].
+#[derive(Debug, Default)]
+struct UsageRecorder {
+    has_kept: AtomicBool,
+    sampled: AtomicUsize,
+    dropped: Mutex<Vec<Labels>>,
+}
+
+impl RelabelRules {
+    /// Wraps compiled rules.
+    #[must_use]
+    pub fn new(rules: Arc<Rules>) -> Self {
+        Self(rules, Arc::default())
+    }
+
+    /// Applies the rules and records the result. Returns `false` if they drop the labels.
+    pub fn apply(&self, labels: &mut LabelsBuilder) -> bool {
+        let Self(rules, usage) = self;
+
+        // The rules edit in place, so only a copy can show later which rule dropped the input.
+        let is_sampled = usage.sampled.load(Ordering::Relaxed) < MAX_SAMPLED_INPUTS
+            && usage.sampled.fetch_add(1, Ordering::Relaxed) < MAX_SAMPLED_INPUTS;
+        let input = is_sampled.then(|| labels.clone());
+
+        let is_kept = rules.apply(labels);
+        if is_kept && !labels.is_empty() {
+            usage.has_kept.store(true, Ordering::Relaxed);
+        } else if let Some(input) = input {
+            usage.dropped.lock().push(input.build());
+        }
+        is_kept
+    }
+
+    /// Returns the usage since the previous call.
+    #[must_use]
+    pub fn take_usage(&self) -> RuleUsage {
+        let usage = &self.1;
+        let dropped = std::mem::take(&mut *usage.dropped.lock());
+        usage.sampled.store(0, Ordering::Relaxed);
+
+        RuleUsage { has_kept: usage.has_kept.swap(false, Ordering::Relaxed), dropped }
+    }
+}
+
+impl PartialEq for RelabelRules {
+    fn eq(&self, other: &Self) -> bool {
+        self.0 == other.0
+    }
+}
 
 impl Capsule for RelabelRules {
     fn type_name(&self) -> &str {
@@ -107,7 +173,7 @@ impl Capsule for RelabelRules {
 
 impl FromValue for RelabelRules {
     fn from_value(value: &Value) -> Result<Self, ValueError> {
-        syntax::capsule_from_value::<Self>(value, CAPSULE_NAME).map(|rules| (*rules).clone())
+        syntax::capsule_from_value::<Self>(value, CAPSULE_NAME).map(|rules| Self::new(rules.0.clone()))
     }
 
     fn type_name() -> String {
@@ -115,7 +181,7 @@ impl FromValue for RelabelRules {
     }
 
     fn placeholder() -> Option<Self> {
-        Some(Self(Arc::default()))
+        Some(Self::new(Arc::default()))
     }
 }
 

@@ -10,6 +10,8 @@ use model::{Item, ItemRef};
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
+use crate::drop_trace::{OutputReport, OutputTracker};
+
 /// The maximum number of items sent to a viewer per second, which is as many as a person can read.
 const MAX_PUBLISHED_PER_SECOND: u32 = 20;
 /// The maximum number of items traced through the component per viewer and second. A viewer that filters for
@@ -101,6 +103,8 @@ struct Inner {
     sample_offset: AtomicUsize,
     /// The number of forwarded items, by kind.
     sent: Mutex<Vec<(&'static str, Arc<AtomicU64>)>>,
+    /// The outcomes of the component's output, by kind.
+    trackers: Mutex<Vec<(&'static str, Arc<OutputTracker>)>>,
 }
 
 struct Viewer {
@@ -181,13 +185,19 @@ impl Tap {
 
     /// Returns the counter of forwarded items of a kind. The counter survives argument updates.
     pub(crate) fn counter(&self, kind: &'static str) -> Arc<AtomicU64> {
-        let mut sent = self.0.sent.lock();
-        if let Some((_, counter)) = sent.iter().find(|(existing, _)| *existing == kind) {
-            return counter.clone();
-        }
-        let counter = Arc::<AtomicU64>::default();
-        sent.push((kind, counter.clone()));
-        counter
+        entry_for_kind(&mut self.0.sent.lock(), kind)
+    }
+
+    /// Returns the outcomes of each kind of output since the previous call. The list is empty for a component
+    /// that cannot forward data.
+    #[must_use]
+    pub fn take_output_reports(&self) -> Vec<(&'static str, OutputReport)> {
+        self.0.trackers.lock().iter().map(|(kind, tracker)| (*kind, tracker.take_report())).collect()
+    }
+
+    /// Returns the tracker for a kind of output. The tracker survives argument updates.
+    pub(crate) fn tracker(&self, kind: &'static str) -> Arc<OutputTracker> {
+        entry_for_kind(&mut self.0.trackers.lock(), kind)
     }
 
     /// Publishes data that the component produced itself.
@@ -252,6 +262,17 @@ impl Tap {
         });
         self.0.viewer_count.store(viewers.len(), Ordering::Relaxed);
     }
+}
+
+/// Returns the entry for a kind of item, which is added if it is missing.
+fn entry_for_kind<T: Default>(entries: &mut Vec<(&'static str, Arc<T>)>, kind: &'static str) -> Arc<T> {
+    if let Some((_, entry)) = entries.iter().find(|(existing, _)| *existing == kind) {
+        return entry.clone();
+    }
+
+    let entry = Arc::<T>::default();
+    entries.push((kind, entry.clone()));
+    entry
 }
 
 #[cfg(test)]

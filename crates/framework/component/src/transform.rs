@@ -17,6 +17,7 @@ use syntax::{Block, Stability};
 use crate::backlog::RETRY_INTERVAL;
 use crate::component::{BuildError, Component, RunError};
 use crate::context::{Context, Event, Setup};
+use crate::drop_trace;
 use crate::fanout::Fanout;
 use crate::permission::Permission;
 use crate::receiver::Receiver;
@@ -131,6 +132,23 @@ impl<T: Transform> Stage<T> {
         Ok(Self { transform: T::new(arguments, setup)?, next, tap: setup.tap().clone() })
     }
 
+    fn apply(&self, data: <T::Signal as Signal>::Data<'_>) {
+        if self.tap.has_viewers() {
+            tapped::apply(&self.transform, data, &self.next, &self.tap);
+        } else {
+            self.transform.apply(data, &self.next);
+        }
+    }
+
+    /// Whether a batch that was just applied may still lead to output.
+    fn may_keep_input(&self, has_forwarded: bool) -> bool {
+        // Many transforms use their tick only for housekeeping, and forward their input immediately.
+        let may_buffer =
+            self.transform.tick().is_some() && (!has_forwarded || self.transform.has_buffered_data());
+
+        may_buffer || T::EMITS.is_some()
+    }
+
     fn release(&self, all: bool) {
         self.next.backlog.retry(&self.next);
         self.transform.release(all, &self.next);
@@ -234,11 +252,8 @@ impl<T: Transform> Consume<T::Signal> for TransformInput<T> {
 
     fn consume(&self, data: <T::Signal as Signal>::Data<'_>) {
         let stage = self.0.load();
-        if stage.tap.has_viewers() {
-            tapped::apply(&stage.transform, data, &stage.next, &stage.tap);
-        } else {
-            stage.transform.apply(data, &stage.next);
-        }
+        let may_keep = |has_forwarded| stage.may_keep_input(has_forwarded);
+        drop_trace::process(&stage.next.owner, || stage.apply(data), may_keep);
     }
 
     fn queues(&self, kind: <T::Signal as Signal>::Kind, visit: &mut dyn FnMut(&dyn QueueControl)) {

@@ -8,7 +8,7 @@ mod relabel;
 
 use std::time::{Duration, Instant};
 
-use component::{HealthCell, HealthState};
+use component::{HealthCell, HealthState, drop_trace};
 use parking_lot::Mutex;
 
 pub use relabel::{RuleFinder, describe_rule};
@@ -32,8 +32,12 @@ impl DropReporter {
     }
 
     /// Returns whether the caller should search the current batch for the dropping rule. This is true for
-    /// the first call, and then at most every ten seconds.
+    /// the first call, and then every ten seconds, or if the batch's sender needs the rule.
     pub fn should_sample(&self) -> bool {
+        if drop_trace::is_rule_requested() {
+            return true;
+        }
+
         // Concurrent senders must not wait for each other.
         let Some(mut sampled_at) = self.sampled_at.try_lock() else { return false };
 
@@ -46,6 +50,8 @@ impl DropReporter {
 
     /// Reports that nothing of a batch was left after `rule`, such as `stage 2 (stage.drop)`.
     pub fn report(&self, rule: &str) {
+        drop_trace::report_rule(rule);
+
         let mut suffix = self.suffix.lock();
 
         // A failure is more important than this note.

@@ -61,7 +61,7 @@ pub(super) fn add(
     labels.set("__gcp_severity", &entry.severity.unwrap_or_default());
     set_all(&mut labels, "__gcp_resource_labels_", resource.labels);
     set_all(&mut labels, "__gcp_labels_", entry.labels);
-    if rules.is_some_and(|rules| !rules.0.apply(&mut labels)) {
+    if rules.is_some_and(|rules| !rules.apply(&mut labels)) {
         return Ok(());
     }
     labels.retain(|name, _| !name.starts_with("__") || name == TENANT);

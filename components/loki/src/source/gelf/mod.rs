@@ -213,7 +213,7 @@ impl Gelf {
             labels.set(name, value.unwrap_or_default());
         }
         // A message may have none of these fields, so an empty set of labels does not drop it.
-        if self.arguments.relabel_rules.as_ref().is_some_and(|rules| !rules.0.apply(&mut labels)) {
+        if self.arguments.relabel_rules.as_ref().is_some_and(|rules| !rules.apply(&mut labels)) {
             return Ok(0);
         }
         labels.retain(|name, _| !name.starts_with("__"));

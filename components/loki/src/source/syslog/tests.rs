@@ -119,7 +119,7 @@ async fn relabel_rules_see_message_and_sender_labels() {
         rule("__syslog_connection_ip_address", "from"),
         rule("__syslog_message_sd_x_1_y", "y"),
     ];
-    let rules = component::RelabelRules(Arc::new(component::RuleBlock::compile(&rules).unwrap()));
+    let rules = component::RelabelRules::new(Arc::new(component::RuleBlock::compile(&rules).unwrap()));
     let new = Arguments { relabel_rules: Some(rules), ..fixture.syslog.arguments.clone() };
     fixture.syslog.update(new, &fixture.setup).await.unwrap();
     let mut stream = TcpStream::connect(fixture.syslog.listeners[0].address).await.unwrap();
@@ -179,7 +179,7 @@ async fn backpressure_drops_datagrams_and_pauses_connections() {
 #[tokio::test]
 async fn oversized_messages_and_structured_data_are_counted() {
     let fixture = Fixture::new("listener {\naddress = \"127.0.0.1:0\"\nlabel_structured_data = true\n}");
-    let rules = component::RelabelRules(Arc::new(component::RuleBlock::compile(&[]).unwrap()));
+    let rules = component::RelabelRules::new(Arc::new(component::RuleBlock::compile(&[]).unwrap()));
     fixture.syslog.processor.rules.store(Arc::new(Some(rules)));
     let mut stream = TcpStream::connect(fixture.syslog.listeners[0].address).await.unwrap();
     let parameters: String = (0..100).map(|number| format!(" p{number}=\"v\"")).collect();

@@ -240,7 +240,7 @@ impl DebugStream {
 
     /// Recompiles the rules if they have changed.
     fn refresh_rules(&mut self) {
-        let rules = origin::exported_rules(&self.api.controller, &self.id).map(RelabelRules);
+        let rules = origin::exported_rules(&self.api.controller, &self.id).map(RelabelRules::new);
         if rules.as_ref() != self.rules.as_ref().map(|(current, _)| current) {
             let with_compiled = |rules: RelabelRules| {
                 let compiled = origin::compile_each(rules.0.configs().cloned());

@@ -2,6 +2,10 @@
 //! destination on any other branch (`docs/development/adr/0059-dead-ends.md`).
 
 mod graph;
+mod reading;
+mod senders;
+mod silence;
+mod source_rules;
 mod streams;
 mod targets;
 #[cfg(test)]
@@ -16,6 +20,8 @@ use parking_lot::Mutex;
 use runtime::Controller;
 use scrape::TargetRegistry;
 
+use reading::Reading;
+use source_rules::SourceRuleMonitor;
 use streams::StreamMonitor;
 use targets::TargetMonitor;
 
@@ -28,6 +34,24 @@ const MIN_SILENCE: Duration = Duration::from_secs(20);
 /// The description of each dead end, by component ID.
 type Reasons = BTreeMap<String, String>;
 
+/// The length beyond which a description gets no further reasons. A filter can have thousands of senders.
+const MAX_DESCRIPTION_BYTES: usize = 1000;
+/// Replaces the reasons that do not fit.
+const OMITTED_REASONS: &str = "; and more";
+
+/// Adds a reason to the description of a dead end.
+fn add_reason(reasons: &mut Reasons, id: &str, reason: &str) {
+    let description = reasons.entry(id.to_owned()).or_default();
+
+    if description.is_empty() {
+        description.push_str(reason);
+    } else if description.len() < MAX_DESCRIPTION_BYTES {
+        description.extend(["; ", reason]);
+    } else if !description.ends_with(OMITTED_REASONS) {
+        description.push_str(OMITTED_REASONS);
+    }
+}
+
 /// A cloneable handle to the current dead ends.
 #[derive(Clone, Default)]
 pub struct DeadEnds(Arc<Mutex<Reasons>>);
@@ -36,6 +60,7 @@ pub struct DeadEnds(Arc<Mutex<Reasons>>);
 #[derive(Default)]
 struct Monitors {
     streams: StreamMonitor,
+    source_rules: SourceRuleMonitor,
     targets: TargetMonitor,
 }
 
@@ -78,8 +103,12 @@ impl DeadEnds {
         now: Instant,
     ) {
         let components = controller.components();
-        let mut current = monitors.streams.observe(controller, &components, targets, now);
+        let reading = Reading::new(controller, &components, targets, now);
+
+        let mut current = monitors.streams.observe(&reading);
+        monitors.source_rules.observe(&reading, &mut current);
         current.extend(monitors.targets.observe(controller, &components, now));
+        current.retain(|id, _| !reading.allows_no_output(id));
 
         let previous = std::mem::replace(&mut *self.0.lock(), current.clone());
 

@@ -1,5 +1,7 @@
 //! Tests dead ends with real components, and with readings at simulated times.
 
+mod sources;
+
 use std::time::{Duration, Instant};
 
 use super::{Monitors, READING_INTERVAL};
@@ -7,6 +9,8 @@ use crate::testing::TestNode;
 
 const SOURCE: &str = "prometheus.relabel.source";
 const FILTER: &str = "prometheus.relabel.filter";
+const DESTINATION: &str = "prometheus.echo \"out\" { }\n";
+const ALLOW_NO_OUTPUT: &str = "// collector:allow-no-output\n";
 
 /// A node, and the simulated time of its readings.
 struct Observer {
@@ -17,18 +21,29 @@ struct Observer {
 
 impl Observer {
     async fn start(config: &str) -> Self {
-        Self { node: TestNode::start(config).await, monitors: Monitors::default(), now: Instant::now() }
+        Self::of(TestNode::start(config).await)
+    }
+
+    fn of(node: TestNode) -> Self {
+        Self { node, monitors: Monitors::default(), now: Instant::now() }
     }
 
     /// Takes readings for some seconds, and sends these metrics before each.
     fn run(&mut self, seconds: u64, metrics: &[&str]) {
+        self.run_with(seconds, |node| {
+            if !metrics.is_empty() {
+                node.send(SOURCE, metrics);
+            }
+        });
+    }
+
+    /// Takes readings for some seconds, and calls `send` before each.
+    fn run_with(&mut self, seconds: u64, send: impl Fn(&TestNode)) {
         let api = &self.node.api;
         let end = self.now + Duration::from_secs(seconds);
 
         while self.now < end {
-            if !metrics.is_empty() {
-                self.node.send(SOURCE, metrics);
-            }
+            send(&self.node);
             self.now += READING_INTERVAL;
             api.dead_ends.update(&mut self.monitors, &api.controller, &api.targets, self.now);
         }
@@ -47,16 +62,21 @@ fn keep(label: &str, regex: &str) -> String {
     format!("rule {{\nsource_labels = [\"{label}\"]\nregex = \"{regex}\"\naction = \"keep\"\n}}\n")
 }
 
+/// Refers to [`DESTINATION`] for the label `out`, and otherwise to a `prometheus.relabel`.
+fn receiver(label: &str) -> String {
+    let name = if label == "out" { "prometheus.echo" } else { "prometheus.relabel" };
+    format!("{name}.{label}.receiver")
+}
+
 fn relabel(label: &str, receivers: &[&str], rules: &str) -> String {
-    let receivers: Vec<String> =
-        receivers.iter().map(|to| format!("prometheus.relabel.{to}.receiver")).collect();
+    let receivers: Vec<String> = receivers.iter().map(|label| receiver(label)).collect();
     format!("prometheus.relabel \"{label}\" {{\nforward_to = [{}]\n{rules}}}\n", receivers.join(", "))
 }
 
 /// A source that forwards to `branches`, a filter that keeps `regex`, and a destination.
 fn pipeline(branches: &[&str], regex: &str) -> String {
     let filter = relabel("filter", &["out"], &(keep("__name__", ".+") + &keep("__name__", regex)));
-    relabel("source", branches, "") + &filter + &relabel("out", &[], "")
+    relabel("source", branches, "") + &filter + DESTINATION
 }
 
 fn target_filter(label: &str, targets: &str, regex: &str) -> String {
@@ -202,9 +222,52 @@ async fn empty_job_in_a_module_is_healthy_while_another_job_uses_the_discovery()
     assert_eq!(observer.degraded(), [""; 0]);
 }
 
+#[tokio::test]
+async fn empty_forward_to_within_a_pipeline_is_a_dead_end() {
+    let mut observer =
+        Observer::start(&(relabel("source", &["filter"], "") + &relabel("filter", &[], ""))).await;
+
+    observer.run(25, &["orders_total"]);
+
+    assert_eq!(observer.degraded(), [FILTER]);
+    assert_eq!(
+        observer.node.health(FILTER).message,
+        "relabeling; forwarded no samples in 20s (5 received), because forward_to is empty"
+    );
+}
+
+#[tokio::test]
+async fn comment_in_the_filter_or_its_source_silences_the_report() {
+    let config = pipeline(&["filter"], "orders");
+    let mut observer = Observer::start(&config).await;
+
+    for header in ["\"filter\" {\n", "\"source\" {\n"] {
+        observer.node.load(&config).await;
+        observer.run(30, &["orders_total"]);
+        assert_eq!(observer.degraded(), [FILTER]);
+
+        observer.node.load(&config.replace(header, &format!("{header}{ALLOW_NO_OUTPUT}"))).await;
+        observer.run(30, &["orders_total"]);
+        assert_eq!(observer.degraded(), [""; 0], "{header}");
+    }
+}
+
+#[tokio::test]
+async fn comment_in_a_custom_component_covers_only_that_instance() {
+    let config = format!(
+        "declare \"job\" {{\n{}}}\njob \"marked\" {{\n{ALLOW_NO_OUTPUT}}}\njob \"other\" {{ }}\n",
+        target_filter("inner", r#"[{ __address__ = "a:1" }]"#, "typo")
+    );
+    let mut observer = Observer::start(&config).await;
+
+    observer.run(30, &[]);
+
+    assert_eq!(observer.degraded(), ["job.other/discovery.relabel.inner"]);
+}
+
 #[test]
 fn metrics_stage_is_found_at_any_depth() {
-    use super::streams::has_metrics_stage;
+    use super::reading::has_metrics_stage;
 
     let block = |name: &str, body| syntax::Statement::Block { name: name.to_owned(), label: None, body };
 
