@@ -140,7 +140,8 @@ def main() -> int:
     for name, old, new, expected_diagnostics in CASES:
         # Each text is new to the server.
         replacements = [new.replace("EDIT", str(edit)) for edit in range(1, arguments.edits + 1)]
-        times = measure(client, [text.replace(old, edited, 1) for edited in replacements], expected_diagnostics)
+        texts = [text.replace(old, replacement, 1) for replacement in replacements]
+        times = measure(client, texts, expected_diagnostics)
 
         medians.append(statistics.median(times))
         print(f"{name}: median {medians[-1]:.0f} ms, maximum {max(times):.0f} ms")

@@ -8,8 +8,8 @@ pub(crate) const MEMORY: &str =
 
 /// The advice for a pipeline that sends nothing.
 pub(crate) const DEAD_END: &str = "The data of a source ends at this component, and no other branch sends \
-     it. Compare the component's rules with its input; a relabeling regex must match the whole value. If this is \
-     intended, add the comment // collector:allow-no-output inside the component's block.";
+     it. Compare the component's rules with its input; a relabeling regex must match the whole value. If \
+     this is intended, add the comment // collector:allow-no-output inside the component's block.";
 
 /// Returns the advice for a scrape failure.
 pub(crate) const fn for_scrape(kind: FailureKind) -> &'static str {

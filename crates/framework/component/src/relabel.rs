@@ -13,7 +13,7 @@ use syntax::{Block, Capsule, FromValue, ToValue, Value, ValueError};
 
 /// The name of the capsule in messages.
 const CAPSULE_NAME: &str = "RelabelRules";
-/// The number of inputs that a [`RuleUsage`] samples. Several are needed to find the last rule that drops any.
+/// The number of inputs that a [`RuleUsage`] samples. Finding the last dropping rule needs several.
 const MAX_SAMPLED_INPUTS: usize = 16;
 
 /// A relabeling rule, equivalent to Prometheus' `relabel_config`.

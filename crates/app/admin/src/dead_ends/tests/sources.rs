@@ -176,8 +176,8 @@ async fn shared_filter_names_the_source_that_it_drops_and_the_rule() {
     assert_eq!(observer.degraded(), [FILTER]);
 
     let message = observer.node.health(FILTER).message;
-    let reason = "batch; forwarded no samples from test.source.shop in 20s (5 dropped), because of rule 2 (keep \
-                  where __name__ matches \"loans\")";
+    let reason = "batch; forwarded no samples from test.source.shop in 20s (5 dropped), because of rule 2 \
+                  (keep where __name__ matches \"loans\")";
     assert!(message.ends_with(reason), "{message}");
     observer.node.get("/-/healthy").await;
 
