@@ -2,6 +2,7 @@
 
 mod access;
 mod arithmetic;
+mod budget;
 mod error;
 mod operators;
 
@@ -13,6 +14,7 @@ use crate::scope::Scope;
 use crate::suggest::closest;
 use crate::value::{CallError, Number, Object, Value};
 
+pub use budget::Budget;
 pub(crate) use error::{EvalError, conversion_error, secret_error, static_error};
 use error::{error_at, expression_error};
 
@@ -31,6 +33,13 @@ pub fn eval(expr: &Expr, scope: &Scope) -> Result<Value, Diagnostics> {
 
 /// Like [`eval`]. The parser limits the height of trees, which bounds the recursion.
 pub(crate) fn evaluate(expr: &Expr, scope: &Scope) -> Result<Value, EvalError> {
+    match scope.budget() {
+        Some(budget) => budget.meter(expr, || evaluate_kind(expr, scope)),
+        None => evaluate_kind(expr, scope),
+    }
+}
+
+fn evaluate_kind(expr: &Expr, scope: &Scope) -> Result<Value, EvalError> {
     match &expr.kind {
         ExprKind::Literal(literal) => self::literal(expr, literal),
         ExprKind::Identifier(name) => identifier(expr, name, scope),
@@ -47,9 +56,9 @@ pub(crate) fn evaluate(expr: &Expr, scope: &Scope) -> Result<Value, EvalError> {
                 .collect();
             fields.map(Value::object)
         }
-        ExprKind::Access(value, name) => access::field(value, &evaluate(value, scope)?, name),
+        ExprKind::Access(value, name) => access::field(value, &container(value, scope)?, name),
         ExprKind::Index(value, index) => {
-            access::index((value, &evaluate(value, scope)?), (index, &evaluate(index, scope)?))
+            access::index((value, &container(value, scope)?), (index, &evaluate(index, scope)?))
         }
         ExprKind::Call(function, arguments) => call(function, arguments, scope),
         ExprKind::Unary(operator, operand) => unary(*operator, operand, &evaluate(operand, scope)?),
@@ -57,6 +66,15 @@ pub(crate) fn evaluate(expr: &Expr, scope: &Scope) -> Result<Value, EvalError> {
             let (left, right) = (evaluate(&binary.left, scope)?, evaluate(&binary.right, scope)?);
             operators::binary(binary, left, right)
         }
+    }
+}
+
+/// Evaluates the operand of `.name` or `[index]`. The prefix of a reference is not charged to the budget,
+/// because only the selected part is used, and a prefix such as `discovery` can hold thousands of exports.
+fn container(expr: &Expr, scope: &Scope) -> Result<Value, EvalError> {
+    match expr.kind {
+        ExprKind::Identifier(_) | ExprKind::Access(..) => evaluate_kind(expr, scope),
+        _ => evaluate(expr, scope),
     }
 }
 

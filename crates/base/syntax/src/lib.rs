@@ -130,7 +130,7 @@ pub use convert::{
 };
 pub use diagnostics::{Diagnostic, Diagnostics, Severity, Sources};
 pub use encoding::{EncodingError, decode_text};
-pub use eval::eval;
+pub use eval::{Budget, eval};
 pub use fix::{Edit, Fix};
 pub use format::{expression_text, format};
 pub use interpolation::interpolated;

@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use crate::ast::Expr;
 use crate::diagnostics::{Diagnostic, Diagnostics};
+use crate::eval::Budget;
 use crate::references::references;
 use crate::value::{Object, Value};
 
@@ -16,6 +17,7 @@ pub struct Scope {
     warnings: Option<Warnings>,
     pending: Option<Arc<HashSet<Arc<str>>>>,
     skips_validation: bool,
+    budget: Option<Budget>,
 }
 
 #[derive(Clone, Debug)]
@@ -35,7 +37,20 @@ impl Scope {
     /// Creates an empty child of this scope.
     #[must_use]
     pub fn child(&self) -> Self {
-        Self { parent: Some(Arc::new(self.clone())), ..Self::default() }
+        Self { parent: Some(Arc::new(self.clone())), budget: self.budget.clone(), ..Self::default() }
+    }
+
+    /// Charges all evaluations in this scope and its later children to `budget`.
+    #[must_use]
+    pub fn with_budget(mut self, budget: &Budget) -> Self {
+        self.budget = Some(budget.clone());
+        self
+    }
+
+    /// Returns the budget that limits the evaluations in this scope.
+    #[must_use]
+    pub const fn budget(&self) -> Option<&Budget> {
+        self.budget.as_ref()
     }
 
     /// Marks dotted names, such as `prometheus.remote_write.default`, as pending: their values are not known

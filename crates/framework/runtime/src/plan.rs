@@ -405,10 +405,15 @@ impl Draft {
                 continue;
             }
 
-            let mut scope = values.scope(node).with_warnings(warnings);
+            let mut scope = values.scope(node);
+            if scope.budget().is_some_and(|budget| budget.exhaustion().is_some()) {
+                break;
+            }
             if let Some(isolation) = context.isolation {
                 scope = isolation.restrict(scope, node.kind, &node.block, &mut patterns);
             }
+
+            let scope = scope.with_warnings(warnings);
             let errors = match node.decoded {
                 Some(_) => Diagnostics::new(),
                 None => node.kind.decode(&node.block, &scope, minimum).err().unwrap_or_default(),

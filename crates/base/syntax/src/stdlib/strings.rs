@@ -1,5 +1,7 @@
 //! `string.*`: string functions with Go's semantics.
 
+use std::collections::BTreeSet;
+
 use super::{Arguments, sprintf};
 use crate::eval::MAX_TEXT_BYTES;
 use crate::value::{CallError, Secret, Value};
@@ -92,7 +94,10 @@ pub(super) fn to_upper(arguments: Arguments<'_>) -> Result<Value, CallError> {
 /// `trim(text, cutset)`: removes all characters in `cutset` from both ends.
 pub(super) fn trim(arguments: Arguments<'_>) -> Result<Value, CallError> {
     let [input, cutset] = arguments.strings()?;
-    Ok(text(input.trim_matches(|character| cutset.contains(character))))
+
+    // Searching the text of a long cutset for each character would take quadratic time.
+    let cutset: BTreeSet<char> = cutset.chars().collect();
+    Ok(text(input.trim_matches(|character| cutset.contains(&character))))
 }
 
 /// `trim_prefix(text, prefix)`: removes the prefix once.

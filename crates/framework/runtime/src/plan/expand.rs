@@ -45,6 +45,8 @@ pub(super) struct Expansion<'a> {
     importing: Vec<Arc<ImportContent>>,
     /// The number of modules created. Some modules have no nodes.
     modules: usize,
+    /// The size of the text of all module instances.
+    expanded_bytes: usize,
     /// Whether a limit was reached, which stops the expansion.
     limit_reached: bool,
 }
@@ -90,6 +92,7 @@ impl<'a> Expansion<'a> {
             declares: Vec::new(),
             importing: Vec::new(),
             modules: 0,
+            expanded_bytes: 0,
             limit_reached: false,
         }
     }
@@ -214,7 +217,8 @@ impl<'a> Expansion<'a> {
 
     /// Whether a module inside `outer` is left unchecked to keep an editor responsive.
     fn exceeds_isolated_limits(&self, outer: &Module) -> bool {
-        let is_too_large = self.nodes.len().max(self.modules) >= isolation::MAX_NODES;
+        let is_too_large = self.nodes.len().max(self.modules) >= isolation::MAX_NODES
+            || self.expanded_bytes >= isolation::MAX_EXPANDED_BYTES;
         self.context.isolation.is_some()
             && (is_too_large || outer.instantiations().count() >= isolation::MAX_DEPTH)
     }
@@ -394,6 +398,7 @@ impl<'a> Expansion<'a> {
             return None;
         }
         self.modules += 1;
+        self.expanded_bytes += template.span().range().len();
         let message = if outer.instantiations().any(|(_, body)| Arc::ptr_eq(body, template)) {
             format!("{} contains itself", template.id())
         } else if outer.instantiations().count() >= MAX_DEPTH {

@@ -6,15 +6,17 @@
 use std::sync::Arc;
 
 use syntax::ast::Block;
-use syntax::{CallError, Diagnostics, Function, Scope, Stability, Value, stdlib};
+use syntax::{
+    Budget, CallError, Diagnostic, Diagnostics, Function, Scope, Severity, Stability, Value, stdlib,
+};
 
 use super::pattern_budget::PatternBudget;
 use super::{Kind, PlanContext, PlanRules};
 use crate::Families;
 use crate::source::Source;
 
-/// The functions that are evaluated. They do not read the environment, and nested calls do not multiply the
-/// size of their input. The results of all other functions are unknown.
+/// The functions that are evaluated. They do not read the environment, and one call takes time and memory in
+/// proportion to its input, so the [`Budget`] bounds them. The results of all other functions are unknown.
 const EVALUATED_FUNCTIONS: [&str; 15] = [
     "array.concat",
     "coalesce",
@@ -37,6 +39,8 @@ const EVALUATED_FUNCTIONS: [&str; 15] = [
 pub(super) const MAX_FOREACH_ITEMS: usize = 8;
 /// The number of blocks after which no further module is expanded.
 pub(super) const MAX_NODES: usize = 10_000;
+/// The amount of module text after which no further module is expanded. Each instance copies its syntax tree.
+pub(super) const MAX_EXPANDED_BYTES: usize = 4 << 20;
 /// The depth below which modules are not expanded.
 pub(super) const MAX_DEPTH: usize = 8;
 
@@ -59,7 +63,8 @@ impl Isolation {
     ) -> Scope {
         let Kind::Component(registration) = kind else { return scope };
 
-        let runs_hooks = (self.has_pure_validation)(registration.name) && budget.try_spend(&block.body);
+        let runs_hooks =
+            (self.has_pure_validation)(registration.name) && budget.try_spend(&block.body, &scope);
         if runs_hooks { scope } else { scope.without_validation() }
     }
 }
@@ -84,6 +89,8 @@ pub fn validate_isolated(
     isolation: Isolation,
 ) -> Diagnostics {
     let mut rules = PlanRules::new(families, stability, "");
+    let budget = Budget::default();
+    rules.stdlib = rules.stdlib.with_budget(&budget);
 
     // The arguments of modules and of `foreach` are evaluated during expansion, where a failure means that
     // the value is known only at run time.
@@ -94,5 +101,20 @@ pub fn validate_isolated(
     }
 
     let context = PlanContext { isolation: Some(isolation), ..PlanContext::for_validation() };
-    super::validate_with(&Source::unhashed(files), &rules, &context).diagnostics
+    let diagnostics = super::validate_with(&Source::unhashed(files), &rules, &context).diagnostics;
+
+    match budget.exhaustion() {
+        Some(error) => with_exhaustion_warning(diagnostics, error),
+        None => diagnostics,
+    }
+}
+
+/// Replaces the errors of an exhausted budget with one warning, because the configuration may well be valid.
+fn with_exhaustion_warning(diagnostics: Diagnostics, error: &Diagnostic) -> Diagnostics {
+    let help = "the remaining arguments are not checked in the editor; run `collector validate`";
+    let warning = Diagnostic { severity: Severity::Warning, ..error.clone() }.with_help(Some(help));
+
+    let others =
+        diagnostics.into_iter().filter(|found| (&found.file, found.span) != (&error.file, error.span));
+    others.chain([warning]).collect()
 }

@@ -6,7 +6,7 @@ use component::RuleBlock;
 use model::relabel::{Config, NameScheme, Rule};
 use serde::Serialize;
 use syntax::ast::{self, Stmt};
-use syntax::{Block as _, Diagnostic, Scope, Severity, Span, Warnings, mask_passwords, quoted};
+use syntax::{Block as _, Budget, Diagnostic, Scope, Severity, Span, Warnings, mask_passwords, quoted};
 
 use super::input::HIDDEN;
 
@@ -54,7 +54,7 @@ pub(super) fn parse(text: &str, names: NameScheme, deadline: Instant) -> ParsedR
         diagnostics.iter().filter(|found| is_error(found)).map(|found| found.span.start.offset).min();
 
     let warnings = Warnings::new();
-    let scope = Scope::new().with_warnings(&warnings);
+    let scope = Scope::new().with_warnings(&warnings).with_budget(&Budget::default());
     let mut rules = Vec::new();
 
     for statement in &file.body.statements {
