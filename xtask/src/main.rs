@@ -43,7 +43,8 @@ cargo xtask COMMAND
   compat [ARGS] replay the differential suite, or record it with --alloy PATH; see `cargo xtask compat --help`
   e2e [ARGS]    test the Helm chart on real Kubernetes; see `cargo xtask e2e --help`
   upgrade       test a rolling upgrade from a release; see `cargo xtask upgrade --help`
-  windows       build the Windows executable, or take --binary EXE, and test it under Wine
+  windows       build the Windows executable, or take --binary EXE, and test it under Wine;
+                --exporter tests only the system calls of prometheus.exporter.windows
   release       build and verify the release artifacts; see `cargo xtask release --help`
   cross-check   run Clippy on the collector for the named targets, or for all supported targets
   reference     generate docs/reference from the component schemas

@@ -1,4 +1,4 @@
-//! `cargo xtask windows`: builds the Windows executable and runs its scenarios under Wine.
+//! `cargo xtask windows`: builds for Windows and runs the tests that need Wine.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -22,21 +22,40 @@ BOOLEAN NTAPI SystemFunction036(PVOID, ULONG);
 __declspec(dllexport) BOOL WINAPI ProcessPrng(PBYTE data, SIZE_T size) { return SystemFunction036(data, size); }
 ";
 
-/// Runs the scenarios in `tests/scenarios/windows.rs`.
+/// Runs the tests of the exporter's system calls and the scenarios, or only one of them.
 ///
 /// # Errors
 ///
-/// Fails if a required program is missing, or if the build or a scenario fails.
+/// Fails if a required program is missing, or if the build or a test fails.
 pub fn run(arguments: &[String]) -> Result<()> {
-    let binary = match arguments {
-        [] => None,
-        [flag, path] if flag == "--binary" => Some(PathBuf::from(path)),
-        _ => bail!("usage: cargo xtask windows [--binary EXE]"),
-    };
+    match arguments {
+        [] => test_exporter().and_then(|()| test_scenarios(&build()?)),
+        [flag] if flag == "--exporter" => test_exporter(),
+        [flag, path] if flag == "--binary" => test_scenarios(Path::new(path)),
+        _ => bail!("usage: cargo xtask windows [--binary EXE | --exporter]"),
+    }
+}
+
+/// Runs the tests in `components/exporters/windows_host/tests/wine`.
+fn test_exporter() -> Result<()> {
+    const PACKAGE: &str = "--package=windows_host";
+
     check_tools()?;
-    let binary = binary.map_or_else(build, Ok)?;
+    run::succeed(crate::cross::cargo("build", TARGET)?.args([PACKAGE, "--example=print_metrics"]))?;
+    let example = run::target_dir().join(TARGET).join("debug/examples/print_metrics.exe").canonicalize()?;
+
+    let wine = Wine::start()?;
+    let mut test = run::cargo();
+    test.args(["test", PACKAGE, "--test=wine", "--", "--ignored", "--test-threads=1", "--show-output"]);
+    run::succeed(wine.configure(&mut test).env("COLLECTOR_TEST_PRINT_METRICS", example))
+}
+
+/// Runs the scenarios in `tests/scenarios/windows.rs`.
+fn test_scenarios(binary: &Path) -> Result<()> {
+    check_tools()?;
     let binary = binary.canonicalize().with_context(|| format!("cannot find {}", binary.display()))?;
-    let wine = Wine::start(std::path::absolute(run::target_dir().join("wine"))?)?;
+
+    let wine = Wine::start()?;
     let mut test = run::cargo();
     test.args([
         "test",
@@ -74,7 +93,8 @@ struct Wine {
 }
 
 impl Wine {
-    fn start(prefix: PathBuf) -> Result<Self> {
+    fn start() -> Result<Self> {
+        let prefix = std::path::absolute(run::target_dir().join("wine"))?;
         fs::create_dir_all(&prefix)?;
         let wine = Self { prefix };
         // An interrupted run leaves its server behind.

@@ -65,7 +65,7 @@ pub static COMPONENTS: &[Registration] = &[
     Registration::of::<ExporterComponent<statsd::Statsd>>(),
     Registration::of::<ExporterComponent<text::ExporterStatic>>(),
     linux_only::UNIX
-        .requires_linux("run node_exporter on macOS or windows_exporter on Windows, and scrape it"),
+        .requires_linux("use prometheus.exporter.windows on Windows, or scrape node_exporter on macOS"),
     Registration::of::<ExporterComponent<Placeholder<unsupported::Catchpoint>>>(),
     Registration::of::<ExporterComponent<Placeholder<unsupported::Databricks>>>(),
     Registration::of::<ExporterComponent<Placeholder<unsupported::MsSql>>>(),

@@ -90,6 +90,7 @@ const WORKSPACE_CRATES: &[&str] = &[
     "target_groups",
     "transfer",
     "usage",
+    "windows_host",
 ];
 
 /// A crate that warns about every invalid peer message, which would let a peer flood the log. `cluster`
