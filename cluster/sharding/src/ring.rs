@@ -73,21 +73,24 @@ impl Ring {
         let Some(Tokens { sorted, .. }) = self.tokens.get() else {
             return Self::with_tokens(nodes, tokens_per_node);
         };
+
         nodes.sort_unstable();
         nodes.dedup();
         let new_index =
             |name: &Name| nodes.binary_search(name).ok().and_then(|index| u32::try_from(index).ok());
         let new_indices: Vec<Option<u32>> = self.nodes.iter().map(new_index).collect();
+
         // Rebuild if a hash collision removed a token, or if no node remains.
-        if sorted.len() != self.nodes.len() * tokens_per_node as usize
-            || new_indices.iter().all(Option::is_none)
-        {
+        let has_lost_tokens = sorted.len() != self.nodes.len() * tokens_per_node as usize;
+        if has_lost_tokens || new_indices.iter().all(Option::is_none) {
             return Self::with_tokens(nodes, tokens_per_node);
         }
+
         let retained = sorted
             .iter()
             .filter_map(|token| Some(Token { node: new_indices[token.node as usize]?, ..*token }));
         let mut tokens: Vec<Token> = retained.collect();
+
         let newcomers = nodes.iter().zip(0..).filter(|(name, _)| self.nodes.binary_search(name).is_err());
         for (name, node) in newcomers {
             let mut own: Vec<Token> =
@@ -95,6 +98,7 @@ impl Ring {
             own.sort_unstable_by_key(|token| token.hash);
             tokens.extend(own);
         }
+
         // Stable sorting merges runs that are in order.
         tokens.sort_by_key(|token| (token.hash, token.node));
         tokens.dedup_by_key(|token| token.hash);

@@ -118,10 +118,11 @@ impl SteadyClock {
         let elapsed = mono.saturating_sub(self.mono);
         self.mono = self.mono.max(mono);
         self.steady += elapsed;
+
         let mut jumped_ms = 0;
-        if wall > self.steady + JUMP_THRESHOLD
-            || self.steady > wall + Duration::from_millis(MAX_SLEWED_BACK_MS)
-        {
+        let has_jumped_ahead = wall > self.steady + JUMP_THRESHOLD;
+        let has_jumped_back = self.steady > wall + Duration::from_millis(MAX_SLEWED_BACK_MS);
+        if has_jumped_ahead || has_jumped_back {
             jumped_ms = signed_millis(wall) - signed_millis(self.steady);
             self.steady = wall;
         } else if wall >= self.steady {
@@ -131,6 +132,7 @@ impl SteadyClock {
             let divisor = if behind > JUMP_THRESHOLD { STEEP_SLEW_DIVISOR } else { SLEW_DIVISOR };
             self.steady -= behind.min(fraction(elapsed, divisor));
         }
+
         Reading {
             now_ms: millis(self.steady),
             offset_ms: signed_millis(wall) - signed_millis(self.steady),

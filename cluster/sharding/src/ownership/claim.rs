@@ -166,6 +166,7 @@ impl PendingClaim {
     fn retry_requests(&mut self, cx: &mut Context<'_>, domain: &Name, key: u64) {
         let now = cx.now.mono_ms;
         let timeout = if cx.status.responses_required { u64::MAX } else { cx.settings.response_timeout_ms };
+
         let before = self.pending.len();
         self.pending.retain(|request| {
             request.inconclusive_since().is_none_or(|since| now.saturating_sub(since) < timeout)
@@ -173,6 +174,7 @@ impl PendingClaim {
         if self.pending.is_empty() && before > 0 {
             cx.counters.claims_forced += 1;
         }
+
         let is_retry_due = self.due_ms <= now;
         for request in self.pending.iter_mut().filter(|request| request.is_due(now, is_retry_due)) {
             if !request.is_silent() {
@@ -242,10 +244,12 @@ impl Domain {
         for key in &response.free {
             self.on_free(cx, from, response.claim, *key, last.get(key).copied(), pointers);
         }
+
         for key in &response.busy {
             cx.counters.busy_received += 1;
             self.on_rejection(cx, from, response.claim, *key, RequestState::Rejected);
         }
+
         for key in &response.granting {
             self.on_rejection(cx, from, response.claim, *key, RequestState::Granting { at: cx.now.mono_ms });
         }
@@ -264,6 +268,7 @@ impl Domain {
             return;
         };
         let Some(position) = want.pending_from(from, claim) else { return };
+
         let actions = pointers.get(&key).map_or(&[][..], Vec::as_slice);
         want.last_ms = want.last_ms.max(last_ms);
         if actions.contains(&PointerAction::Disputed) {
@@ -274,11 +279,13 @@ impl Domain {
         } else {
             want.pending.swap_remove(position);
         }
+
         for action in actions {
             if let PointerAction::Requery(peer) = action {
                 want.request(cx, &self.name, key, *peer);
             }
         }
+
         // In a large cluster most responses do not complete the claim, so other due work waits for the tick.
         if want.pending.is_empty() {
             self.process_key(cx, key);
@@ -298,8 +305,10 @@ impl Domain {
             // The peer now holds or wants a key that it previously had not discovered.
             cx.out.to(from, &self.name).queries.push(key);
         }
+
         let TokenState::Wanting(want) = &mut entry.token else { return };
         let Some(position) = want.pending_from(from, claim) else { return };
+
         want.pending[position].state = state;
         want.pending[position].disputed_since = None;
         if state == RequestState::Rejected {
@@ -325,6 +334,7 @@ impl Entry {
     fn mark_for_resend(&mut self, peer: PeerId) -> bool {
         let queried = self.queried.take_if(|(queried, _)| *queried == peer).is_some();
         let confirmed = self.confirmed.take_if(|confirmed| *confirmed == peer).is_some();
+
         let requested = match &mut self.token {
             TokenState::Wanting(want) => {
                 let sent = want
@@ -344,6 +354,7 @@ impl Entry {
             }
             _ => false,
         };
+
         queried || confirmed || requested
     }
 }

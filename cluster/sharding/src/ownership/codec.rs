@@ -211,6 +211,7 @@ fn decode_want_response(input: &mut Reader<'_>) -> Result<WantResponse, DecodeEr
         last: input.pairs("last")?,
         pointers: Vec::new(),
     };
+
     // A pointer takes at least 15 bytes: two lengths, incarnation, flag.
     for _ in 0..input.count("pointers", MAX_POINTERS, 15)? {
         response.pointers.push(Pointer {

@@ -9,7 +9,7 @@
 use super::action::{Action, StopReason};
 use super::context::{Candidate, Context};
 use super::domain::Domain;
-use super::entry::{Entry, TokenState};
+use super::entry::{Entry, TokenState, TrailReason};
 use super::message::Message;
 use super::mutant::Mutant;
 use super::peers::PeerId;
@@ -17,7 +17,9 @@ use super::peers::PeerId;
 impl Domain {
     /// Responds with the queried keys that this node has discovered and holds.
     pub(super) fn on_query(&mut self, cx: &mut Context<'_>, from: PeerId, round: u64, keys: &[u64]) {
-        let (mut held, mut known, mut unknown) = (Vec::new(), Vec::new(), Vec::new());
+        let mut held = Vec::new();
+        let mut known = Vec::new();
+        let mut unknown = Vec::new();
         for key in keys {
             let list = match self.keys.get_mut(key) {
                 Some(entry) if entry.discovered() && cx.may_own_key(&self.name, *key, entry) => {
@@ -32,6 +34,7 @@ impl Domain {
             list.push(*key);
             self.process_key(cx, *key);
         }
+
         cx.out.to(from, &self.name).status = Some(Message::Status { round, held, known, unknown });
     }
 
@@ -70,16 +73,19 @@ impl Domain {
         {
             return;
         }
+
         let owner = cx.name(from);
         entry.record_last_slot(cx.now.wall_ms);
         entry.release(cx.now.wall_ms, Some(owner.clone()));
-        entry.add_to_trail(from, true, cx.now.mono_ms);
+        entry.add_to_trail(from, TrailReason::Taken, cx.now.mono_ms);
+
         cx.counters.duplicates_stopped += 1;
         cx.out.push_action(Action::Stop {
             domain: self.name.clone(),
             key,
             reason: StopReason::Duplicate { owner },
         });
+
         self.process_key(cx, key);
     }
 

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::action::{Action, Move, Start, StartReason, StopReason};
 use super::context::{Candidate, Context};
 use super::digest::DomainDigest;
-use super::entry::{Entry, HeldKey, RETENTION_MS, Retained, TRAIL_MS, TokenState};
+use super::entry::{Entry, HeldKey, RETENTION_MS, Retained, TRAIL_MS, TokenState, TrailReason};
 use super::key_set::KeyChanges;
 use super::mutant::Mutant;
 use super::peers::PeerId;
@@ -67,9 +67,11 @@ impl Domain {
         // The sort is stable, so the first spec of a key counts.
         wanted.sort_by_key(|(key, _)| *key);
         wanted.dedup_by_key(|(key, _)| *key);
+
         // Merge the sorted lists, so that only keys that differ are looked up and processed.
         let mut wanted = wanted.into_iter().peekable();
-        let (mut changed, mut removed) = (Vec::new(), Vec::new());
+        let mut changed = Vec::new();
+        let mut removed = Vec::new();
         for (key, entry) in &self.keys {
             let Some(clock) = entry.clock else { continue };
             while let Some(added) = wanted.next_if(|(wanted_key, _)| wanted_key < key) {
@@ -82,6 +84,7 @@ impl Domain {
             }
         }
         changed.extend(wanted);
+
         self.undiscover(cx, &removed, ReleaseMode::AllowHandover);
         for (key, interval_ms) in changed {
             self.discover(cx, key, interval_ms);
@@ -126,16 +129,14 @@ impl Domain {
         for key in keys {
             let Some(entry) = self.keys.get_mut(key) else { continue };
             entry.record_last_slot(cx.now.wall_ms);
+
             match (&entry.token, entry.clock, mode) {
                 (TokenState::Held(held), Some(clock), ReleaseMode::AllowHandover)
                     if cx.peers.ids().next().is_some() && !cx.mutant(Mutant::NoRetention) =>
                 {
                     let until_ms = cx.now.mono_ms.saturating_add(RETENTION_MS);
-                    entry.token = TokenState::Retained(Box::new(Retained {
-                        first_slot: held.first_slot,
-                        clock,
-                        until_ms,
-                    }));
+                    let retained = Retained { first_slot: held.first_slot, clock, until_ms };
+                    entry.token = TokenState::Retained(Box::new(retained));
                     self.pending_keys.insert(*key);
                 }
                 (TokenState::Held(_) | TokenState::Retained(_), ..) => entry.end_series(cx, &self.name, *key),
@@ -144,6 +145,7 @@ impl Domain {
             if matches!(entry.token, TokenState::Wanting(_)) {
                 entry.token = TokenState::Idle;
             }
+
             if std::mem::take(&mut entry.announced) {
                 announced.push(*key);
             }
@@ -151,10 +153,12 @@ impl Domain {
                 self.digest.remove(*key);
                 self.undiscovered.insert(*key);
             }
+
             entry.confirmed = None;
             entry.undiscovered_by.clear();
             entry.retain_until_ms = entry.retain_until_ms.max(cx.now.mono_ms.saturating_add(TRAIL_MS));
         }
+
         if announced.is_empty() {
             return;
         }
@@ -243,10 +247,12 @@ impl Domain {
     pub(super) fn drop_tokens(&mut self, cx: &mut Context<'_>) {
         for entry in self.keys.values_mut() {
             let TokenState::Granted(granted) = &entry.token else { continue };
-            let (to, last_ms) = (granted.to, granted.last_ms);
+            let to = granted.to;
+            let last_ms = granted.last_ms;
+
             entry.release(cx.now.wall_ms, Some(cx.name(to)));
             entry.last_ms = Some(last_ms);
-            entry.add_to_trail(to, true, cx.now.mono_ms);
+            entry.add_to_trail(to, TrailReason::Taken, cx.now.mono_ms);
         }
     }
 
@@ -351,6 +357,7 @@ impl Entry {
             }
             _ => return,
         }
+
         cx.out.push_action(Action::Start(Start {
             domain: domain.clone(),
             key,

@@ -161,6 +161,15 @@ pub(super) struct Trail {
     until_ms: u64,
 }
 
+/// Why a peer is added to a key's trail.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum TrailReason {
+    /// The peer took the key from this node, or may have.
+    Taken,
+    /// This node responded to the peer that the key is free.
+    ReportedFree,
+}
+
 impl Entry {
     /// An entry for a key that this node has not discovered.
     pub(super) fn undiscovered(key_placement: KeyPlacement, mono_ms: u64) -> Self {
@@ -200,12 +209,15 @@ impl Entry {
     }
 
     /// Records that a peer may hold the key.
-    pub(super) fn add_to_trail(&mut self, peer: PeerId, taken: bool, mono_ms: u64) {
-        let taken = taken || self.trail.iter().any(|trail| trail.peer == peer && trail.taken);
+    pub(super) fn add_to_trail(&mut self, peer: PeerId, reason: TrailReason, mono_ms: u64) {
+        let taken =
+            reason == TrailReason::Taken || self.trail.iter().any(|trail| trail.peer == peer && trail.taken);
+
         self.trail.retain(|trail| trail.peer != peer && trail.until_ms > mono_ms);
         if self.trail.len() == MAX_TRAIL {
             self.trail.remove(0);
         }
+
         let until_ms = mono_ms.saturating_add(TRAIL_MS);
         // Most keys of other nodes have a trail of one peer.
         self.trail.reserve_exact(1);

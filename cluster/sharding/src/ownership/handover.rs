@@ -8,7 +8,9 @@ use super::action::{Action, Start, StartReason, StopReason, Stopped};
 use super::claim::{record_gap, record_latency};
 use super::context::{Candidate, Context};
 use super::domain::Domain;
-use super::entry::{Entry, PendingGrant, PendingRelease, RETENTION_MS, Retained, TokenState, Trail};
+use super::entry::{
+    Entry, PendingGrant, PendingRelease, RETENTION_MS, Retained, TokenState, Trail, TrailReason,
+};
 use super::message::{Grant, MAX_STATE_BYTES, WantResponse};
 use super::mutant::Mutant;
 use super::peers::PeerId;
@@ -82,6 +84,7 @@ impl Domain {
         let Some(entry) = self.get_or_create_entry(cx, key) else {
             return WantDecision::Free { last_ms: None, trail: Vec::new() };
         };
+
         // A peer that requests a key has discovered it.
         entry.undiscovered_by.retain(|peer| *peer != from);
         let candidate = cx.candidate(key, entry);
@@ -89,6 +92,7 @@ impl Domain {
             // Extend the retention: a peer has discovered the key but may have to wait for other handovers.
             retained.until_ms = cx.now.mono_ms.saturating_add(RETENTION_MS);
         }
+
         match &entry.token {
             TokenState::Held(_) if cx.is_steadier_than(from) => WantDecision::Busy,
             TokenState::Held(_)
@@ -123,9 +127,11 @@ impl Domain {
         for Stopped { key, last_slot, state } in stopped {
             let Some(entry) = self.keys.get_mut(&key) else { continue };
             let TokenState::Releasing(release) = &entry.token else { continue };
+
             let last_slot = last_slot.unwrap_or_else(|| release.first_slot.saturating_sub(1));
             let is_within_limit = state.as_ref().is_none_or(|state| state.len() <= MAX_STATE_BYTES);
             cx.counters.states_dropped += u64::from(!is_within_limit);
+
             let granted = PendingGrant {
                 to: release.to,
                 claim: release.claim,
@@ -136,6 +142,7 @@ impl Domain {
                 attempts: 0,
             };
             entry.token = TokenState::Granted(Box::new(granted));
+
             // If the new owner has left in the meantime, the token becomes unowned.
             entry.forget_departed_peers(cx.peers);
             self.process_key(cx, key);
@@ -153,11 +160,12 @@ impl Domain {
         for (key, claim) in taken {
             if let Some(entry) = self.keys.get_mut(key).filter(|entry| entry.is_granted_to(from, *claim)) {
                 entry.release(cx.now.wall_ms, Some(cx.name(from)));
-                entry.add_to_trail(from, true, cx.now.mono_ms);
+                entry.add_to_trail(from, TrailReason::Taken, cx.now.mono_ms);
                 cx.counters.moves_out += 1;
                 self.process_key(cx, *key);
             }
         }
+
         for (key, claim) in declined {
             if let Some(entry) = self.keys.get_mut(key).filter(|entry| entry.is_granted_to(from, *claim)) {
                 cx.counters.grants_declined += 1;
@@ -170,11 +178,12 @@ impl Domain {
     /// Handles tokens granted by a peer.
     pub(super) fn on_grant(&mut self, cx: &mut Context<'_>, from: PeerId, grants: Vec<Grant>) {
         for grant in grants {
-            let (key, claim) = (grant.key, grant.claim);
+            let Grant { key, claim, .. } = grant;
             let outcome = match self.keys.get_mut(&key) {
                 Some(entry) => entry.receive(cx, &self.name, from, grant, self.is_scheduled),
                 None => GrantOutcome::Declined,
             };
+
             let batch = cx.out.to(from, &self.name);
             match outcome {
                 GrantOutcome::Accepted => batch.taken.push((key, claim)),
@@ -188,11 +197,12 @@ impl Domain {
 impl Entry {
     /// Reports the key as free, and records the requester so that later responses point to it.
     fn report_free(&mut self, cx: &Context<'_>, from: PeerId) -> WantDecision {
-        let trail: Vec<Trail> = match cx.mutant(Mutant::NoTrail) {
-            true => Vec::new(),
-            false => self.trail(cx.now.mono_ms).filter(|trail| trail.peer != from).collect(),
+        let trail: Vec<Trail> = if cx.mutant(Mutant::NoTrail) {
+            Vec::new()
+        } else {
+            self.trail(cx.now.mono_ms).filter(|trail| trail.peer != from).collect()
         };
-        self.add_to_trail(from, false, cx.now.mono_ms);
+        self.add_to_trail(from, TrailReason::ReportedFree, cx.now.mono_ms);
         WantDecision::Free { last_ms: self.last_ms, trail }
     }
 
@@ -237,21 +247,20 @@ impl Entry {
         if !cx.status.synced {
             return;
         }
+
         let clock = self.clock.unwrap_or(granted.clock);
         let by = cx.name(from);
-        let first_slot =
-            (clock.slot_at(granted.last_ms).saturating_add(1)).max(clock.slot_at(cx.now.wall_ms));
+        let next_slot = clock.slot_at(granted.last_ms).saturating_add(1);
+        let first_slot = next_slot.max(clock.slot_at(cx.now.wall_ms));
         let reason = StartReason::Returned { by: by.clone() };
-        let gap = Some(first_slot.saturating_sub(clock.slot_at(granted.last_ms).saturating_add(1)));
+        let gap = Some(first_slot.saturating_sub(next_slot));
         let start = Start { domain: domain.clone(), key, first_slot, reason, state: granted.state, gap };
+
         if self.discovered() {
             self.acquire(cx, start, Some(by));
         } else {
-            self.token = TokenState::Retained(Box::new(Retained {
-                first_slot,
-                clock,
-                until_ms: cx.now.mono_ms.saturating_add(RETENTION_MS),
-            }));
+            let until_ms = cx.now.mono_ms.saturating_add(RETENTION_MS);
+            self.token = TokenState::Retained(Box::new(Retained { first_slot, clock, until_ms }));
             cx.out.push_action(Action::Start(start));
         }
     }
@@ -266,18 +275,21 @@ impl Entry {
         grant: Grant,
         is_scheduled: bool,
     ) -> GrantOutcome {
+        // A grant is resent until it is acknowledged, so a repeated grant gets the same response.
         if grant.claim <= self.accepted_claim {
             return GrantOutcome::Accepted;
         }
         if grant.claim <= self.declined_claim {
             return GrantOutcome::Declined;
         }
+
         let requested = (cx.status.min_valid_claim..=cx.sequence).contains(&grant.claim);
         let Some(clock) = self.clock.filter(|_| requested && !cx.status.drained) else {
             self.declined_claim = self.declined_claim.max(grant.claim);
             return GrantOutcome::Declined;
         };
         self.accepted_claim = self.accepted_claim.max(grant.claim);
+
         let started_ms = match &self.token {
             // After a partition heals there may be two tokens. Discard the incoming one.
             TokenState::Held(_)
@@ -289,23 +301,27 @@ impl Entry {
             TokenState::Wanting(want) => Some(want.started_ms),
             TokenState::Idle => None,
         };
+
         if let Some(started_ms) = started_ms {
             record_latency(cx, cx.now.mono_ms.saturating_sub(started_ms));
         }
         cx.counters.moves_in += 1;
+
         let name = cx.name(from);
         let next_slot = clock.slot_at(cx.clamp_timestamp(grant.last_ms)).saturating_add(1);
         let first_slot = next_slot.max(clock.slot_at(cx.now.wall_ms));
+        let gap = first_slot - next_slot;
         if is_scheduled {
-            record_gap(cx, first_slot - next_slot);
+            record_gap(cx, gap);
         }
+
         let start = Start {
             domain: domain.clone(),
             key: grant.key,
             first_slot,
             reason: StartReason::Handover { from: name.clone() },
             state: grant.state,
-            gap: Some(first_slot - next_slot),
+            gap: Some(gap),
         };
         self.acquire(cx, start, Some(name));
         GrantOutcome::Accepted

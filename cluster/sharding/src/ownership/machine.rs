@@ -49,6 +49,7 @@ impl Ownership {
     /// Creates a machine with no peers and no keys.
     #[must_use]
     pub fn new(settings: Settings, now: Now) -> Self {
+        let proposal = Proposal::new(Ring::new(Vec::<Name>::new()), &BTreeMap::new(), &Table::default());
         Self {
             next_audit_ms: now.mono_ms.saturating_add(settings.audit_ms),
             next_prune_ms: now.mono_ms.saturating_add(PRUNE_MS),
@@ -56,14 +57,7 @@ impl Ownership {
             counters: Counters::default(),
             domains: BTreeMap::new(),
             peers: Peers::default(),
-            placement: Placement {
-                proposal: Arc::new(Proposal::new(
-                    Ring::new(Vec::<Name>::new()),
-                    &BTreeMap::new(),
-                    &Table::default(),
-                )),
-                ids: Vec::new(),
-            },
+            placement: Placement { proposal: Arc::new(proposal), ids: Vec::new() },
             table: Arc::default(),
             status: NodeStatus::default(),
             last_input: now,
@@ -80,10 +74,13 @@ impl Ownership {
         let mut out = self.begin_input(now);
         let before = (self.status.state, self.status.synced, self.status.ready);
         let have_impairments_changed = self.view.stale != view.stale || self.view.stalled != view.stalled;
+
         // A view passed in the call that detects a stall predates the fence.
         self.status.synced = view.synced && self.counters.fences == fences;
         self.status.ready |= view.ready;
-        let (me, incarnation) = (&self.settings.me, self.settings.incarnation);
+
+        let me = &self.settings.me;
+        let incarnation = self.settings.incarnation;
         let own = view.nodes.iter().find(|node| node.name == *me && node.incarnation == incarnation);
         self.status.state = own.map(|node| node.state);
         let leaving = self.status.state == Some(NodeState::Terminating);
@@ -92,11 +89,13 @@ impl Ownership {
         } else {
             self.status.leaving_since = None;
         }
+
         self.view = view;
         let changed = self.apply_view() || have_impairments_changed;
         if changed || before != (self.status.state, self.status.synced, self.status.ready) {
             self.refresh(&mut out);
         }
+
         self.finish_input(out)
     }
 
@@ -227,15 +226,18 @@ impl Ownership {
             self.apply_view();
             self.refresh(&mut out);
         }
+
         let audit = now.mono_ms >= self.next_audit_ms && self.status.synced;
         if audit {
             self.next_audit_ms = now.mono_ms.saturating_add(self.settings.audit_ms);
         }
+
         if now.mono_ms >= self.next_prune_ms {
             self.next_prune_ms = now.mono_ms.saturating_add(PRUNE_MS);
             self.domains.values_mut().for_each(|domain| domain.prune(now.mono_ms));
             self.domains.retain(|_, domain| !domain.keys.is_empty());
         }
+
         let (domains, mut cx) = self.split(&mut out);
         for domain in domains.values_mut() {
             domain.tick(&mut cx);
@@ -243,6 +245,7 @@ impl Ownership {
                 domain.audit(&mut cx);
             }
         }
+
         self.finish_input(out)
     }
 
@@ -326,26 +329,27 @@ impl Ownership {
             }
         }
         let mut changed = self.peers.apply(&nodes, self.last_input.mono_ms);
+
         let mut names: BTreeMap<Name, Option<PeerId>> =
             self.peers.participants().map(|(id, name)| (name.clone(), Some(id))).collect();
         if self.status.state == Some(NodeState::Participant) {
             names.insert(self.settings.me.clone(), None);
         }
+
         let same_nodes = names.keys().eq(self.placement.proposal.ring().nodes());
         let zones: BTreeMap<Name, Name> =
             self.view.zones.iter().filter(|(name, _)| names.contains_key(*name)).map(clone_pair).collect();
         if !same_nodes || zones != self.placement.proposal.zones() {
-            let ring = match same_nodes {
-                true => self.placement.proposal.ring().clone(),
-                false => self
-                    .placement
-                    .proposal
-                    .ring()
-                    .with_nodes(names.keys().cloned().collect(), self.settings.ring_tokens),
+            let current = self.placement.proposal.ring();
+            let ring = if same_nodes {
+                current.clone()
+            } else {
+                current.with_nodes(names.keys().cloned().collect(), self.settings.ring_tokens)
             };
             self.placement.proposal = Arc::new(Proposal::new(ring, &zones, &self.table));
             changed = true;
         }
+
         self.placement.ids = names.into_values().collect();
         changed
     }
@@ -408,11 +412,13 @@ impl Ownership {
                 .entry(envelope.domain.clone())
                 .or_insert_with(|| Domain::new(envelope.domain.clone()));
         }
+
         let (domains, mut cx) = self.split(out);
         // At the domain limit, respond from an empty temporary domain and store nothing.
         let mut temporary = Domain::new(envelope.domain.clone());
         let domain = domains.get_mut(&envelope.domain).unwrap_or(&mut temporary);
         let cx = &mut cx;
+
         match envelope.message {
             Message::Want { claim, keys } => domain.on_want(cx, from, claim, &keys),
             Message::WantResponse(response) if response.claim <= cx.sequence => {

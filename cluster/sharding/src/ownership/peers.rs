@@ -139,6 +139,7 @@ impl Peers {
         {
             return None;
         }
+
         self.departed.remove(name);
         Some(self.add(Name::from(name), incarnation, PeerStatus::Provisional { until_ms }))
     }

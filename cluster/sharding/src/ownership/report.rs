@@ -44,23 +44,20 @@ impl Ownership {
         let proposal = &self.placement.proposal;
         let entry = self.domains.get(domain).and_then(|domain| domain.keys.get(&key));
         let key_placement = proposal.key_placement(domain, key);
-        let candidate_info = |index: usize| CandidateInfo {
-            name: proposal.ring().nodes()[index].clone(),
-            basis: if Some(index) == key_placement.owner.map(|owner| owner as usize) {
-                proposal.basis(domain, key)
-            } else {
-                Basis::Fallback
-            },
-            discovered: match self.placement.ids[index] {
-                None => entry.is_some_and(|entry| entry.discovered()),
-                Some(peer) => entry.is_none_or(|entry| !entry.undiscovered_by.contains(&peer)),
-            },
-        };
-        proposal
-            .preference_order(key, &key_placement)
+
+        let primary = key_placement.owner.map(|owner| owner as usize);
+        let order = proposal.preference_order(key, &key_placement);
+        order
             .into_iter()
             .take(MAX_CANDIDATES)
-            .map(candidate_info)
+            .map(|index| CandidateInfo {
+                name: proposal.ring().nodes()[index].clone(),
+                basis: if Some(index) == primary { proposal.basis(domain, key) } else { Basis::Fallback },
+                discovered: match self.placement.ids[index] {
+                    None => entry.is_some_and(|entry| entry.discovered()),
+                    Some(peer) => entry.is_none_or(|entry| !entry.undiscovered_by.contains(&peer)),
+                },
+            })
             .collect()
     }
 
@@ -75,10 +72,12 @@ impl Ownership {
             TokenState::Held(held) => Some(held),
             _ => None,
         };
+
         let proposal = &self.placement.proposal;
         let first = self.placement.first_candidate(key, entry);
         let is_primary_choice =
             first.is_some() && first == entry.key_placement.owner.map(|owner| owner as usize);
+
         Owner {
             domain: domain.clone(),
             key,

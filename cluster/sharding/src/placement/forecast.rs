@@ -51,17 +51,20 @@ pub fn forecast(
     // Keys first move immediately according to ring and backups. Then the table author rebalances.
     let immediate = Proposal::new(Ring::new(remaining.chain(add).cloned()), &current.zones(), table);
     let nodes = immediate.ring().nodes().to_vec();
+
     let keys: Vec<(&Name, &WeightedKey)> =
         reports.iter().flat_map(|(owner, report)| report.keys.iter().map(move |key| (owner, key))).collect();
-    let initial_owner = |(owner, key): &(&Name, &WeightedKey)| new_owner(current, &immediate, owner, key);
-    let initial_owners: Vec<Option<usize>> = keys.iter().map(initial_owner).collect();
+    let initial_owners: Vec<Option<usize>> =
+        keys.iter().map(|(owner, key)| new_owner(current, &immediate, owner, key)).collect();
     let final_owners = rebalanced_owners(immediate, table, &keys, &initial_owners);
+
     let mut forecast = Forecast::default();
     forecast.after.extend(nodes.iter().map(|name| (name.clone(), (0, 0))));
     forecast.before.extend(reports.iter().map(|(name, _)| (name.clone(), (0, 0))));
     for ((owner, key), to) in keys.iter().zip(final_owners) {
         if let Some(to) = to {
-            forecast.add_key(owner, nodes[to].clone(), key, !internal_domains.contains(&key.domain));
+            let is_target = !internal_domains.contains(&key.domain);
+            forecast.add_key(owner, nodes[to].clone(), key, is_target);
         }
     }
     forecast.moves.sort_unstable();
@@ -116,6 +119,7 @@ fn rebalanced_owners(
         .zip(initial_owners)
         .map(|((_, key), new_owner)| proposed_owner(&proposal, key) != *new_owner)
         .collect();
+
     for _ in 0..MAX_TABLES {
         let mut held: Vec<Vec<WeightedKey>> = vec![Vec::new(); proposal.ring().nodes().len()];
         for ((_, key), owner) in keys.iter().zip(&owners) {
@@ -128,11 +132,10 @@ fn rebalanced_owners(
             .enumerate()
             .map(|(node, keys)| Report::new(&table, 0, proposal.zone(node), keys, MAX_REPORTED_KEYS))
             .collect();
-        let Some(plan) =
-            plan(&proposal, &table, &reports, "", &mut planner_state).filter(|plan| plan.moved > 0)
-        else {
-            break;
-        };
+
+        let plan = plan(&proposal, &table, &reports, "", &mut planner_state);
+        let Some(plan) = plan.filter(|plan| plan.moved > 0) else { break };
+
         table = plan.table;
         proposal = Proposal::new(proposal.ring().clone(), &proposal.zones(), &table);
         for (((_, key), owner), is_fallback) in keys.iter().zip(&mut owners).zip(&fallbacks) {
@@ -141,5 +144,6 @@ fn rebalanced_owners(
             }
         }
     }
+
     owners
 }

@@ -96,40 +96,15 @@ impl<'a> Loads<'a> {
         reports: &'a [Report],
         planner_state: &mut PlannerState,
     ) -> Self {
-        let median_weights = typical_weights(reports);
-        let keys = reports
-            .iter()
-            .enumerate()
-            .flat_map(|(reporter, report)| report.keys.iter().map(move |key| (reporter, key)));
-        let mut keys: Vec<(usize, &WeightedKey)> = keys.collect();
-        // Sort so that the same input yields the same plan. If two nodes hold a key, the first is used; one
-        // of them is about to stop.
-        keys.sort_unstable_by_key(|(reporter, key)| (key.key, &key.domain, *reporter));
-        keys.dedup_by_key(|(_, key)| (key.key, &key.domain));
-        let item = |(reporter, key): (usize, &'a WeightedKey)| {
-            let listed = || previous.assignment(&key.domain, key.key).map(|assignment| assignment.weight);
-            let known = key.weight.or_else(|| planner_state.weight(&key.domain, key.key)).or_else(listed);
-            let weight = known.unwrap_or_else(|| median_weights.get(&key.domain).copied().unwrap_or(1));
-            let node = attributed_node(proposal, reporter, key, planner_state);
-            let base = Rank::parse(&key.domain).base();
-            PlacedKey {
-                domain: &key.domain,
-                base,
-                key: key.key,
-                weight,
-                measured: known.is_some(),
-                node,
-                zone: key.zone.as_deref(),
-                original_node: node,
-            }
-        };
-        let items: Vec<PlacedKey<'_>> = keys.into_iter().map(item).collect();
+        let items = placed_keys(proposal, previous, reports, planner_state);
+
         let mut loads: Vec<u64> = reports.iter().map(|report| report.rest).collect();
         let mut sorted = vec![BTreeSet::new(); loads.len()];
         for (index, item) in items.iter().enumerate() {
             loads[item.node] += item.weight;
             sorted[item.node].insert((item.weight, index));
         }
+
         let missing_counts = planner_state.missing();
         let lacks_keys = |node: usize, name: &Name| {
             planner_state.has_no_keys(name)
@@ -139,6 +114,7 @@ impl<'a> Loads<'a> {
         let excluded = nodes
             .map(|(node, (name, report))| report.omits_unmeasured(previous) || lacks_keys(node, name))
             .collect();
+
         let heaviest = |sorted: &BTreeSet<(u64, usize)>| sorted.last().map_or(0, |(weight, _)| *weight);
         let giant_threshold =
             level(sorted.iter().map(heaviest).collect(), loads.iter().sum()) / GIANT_DIVISOR;
@@ -146,6 +122,7 @@ impl<'a> Loads<'a> {
             .iter()
             .map(|sorted| sorted.range((giant_threshold.max(1), 0)..).map(|(weight, _)| weight).sum())
             .collect();
+
         let mut model = Self {
             proposal,
             replicas: replicas(&items),
@@ -276,37 +253,48 @@ impl<'a> Loads<'a> {
     fn next_light(&mut self, planner_state: &PlannerState) -> Option<(usize, usize)> {
         loop {
             let unbalanced: Vec<usize> = self.eligible().filter(|node| self.is_unbalanced(*node)).collect();
+            if unbalanced.is_empty() {
+                return None;
+            }
+
             let by_excess = |node: &usize| (self.excess(*node), Reverse(*node));
             // An overloaded node gives to any other node. If there is none, underloaded nodes receive from
             // the most loaded node.
             let overloaded =
                 unbalanced.iter().copied().filter(|node| self.excess(*node) > 0).max_by_key(by_excess);
-            if unbalanced.is_empty() {
-                return None;
-            }
+
             let from = overloaded.or_else(|| self.eligible().max_by_key(by_excess))?;
             let others = self.eligible().filter(|to| {
                 self.loads[*to] < self.loads[from] && (overloaded.is_some() || unbalanced.contains(to))
             });
             let found = self.find_new_owner(others.map(|to| (self.loads[to], 0, to)), |to| {
-                // Starting a rebalance requires a larger gain than continuing one.
-                let in_progress = self.rebalancing[from] || self.rebalancing[to];
-                let slack = self.percent(if in_progress { GOAL_PERCENT } else { TRIGGER_PERCENT });
-                let max_weight = max_movable_weight(self.loads[from] - self.loads[to], slack)
-                    .min(self.giant_threshold - 1);
-                let capacity = (self.level + self.percent(GOAL_PERCENT)).saturating_sub(self.loads[to]);
-                let max_fitting_weight = self.excess(from).min(capacity).min(max_weight);
-                // If no item fits, use the lightest one that improves the balance.
-                self.heaviest(from, to, 1..=max_fitting_weight, planner_state)
-                    .or_else(|| self.lightest(from, to, max_fitting_weight + 1..=max_weight, planner_state))
+                self.light_item_to_move(from, to, planner_state)
             });
+
             if let Some((_, to)) = found {
                 self.rebalancing[overloaded.unwrap_or(to)] = true;
                 return found;
             }
+
             self.exhausted[from] = true;
             self.update_level();
         }
+    }
+
+    /// Selects a light item whose move from one node to a less loaded one improves the balance.
+    fn light_item_to_move(&self, from: usize, to: usize, planner_state: &PlannerState) -> Option<usize> {
+        // Starting a rebalance requires a larger gain than continuing one.
+        let in_progress = self.rebalancing[from] || self.rebalancing[to];
+        let slack = self.percent(if in_progress { GOAL_PERCENT } else { TRIGGER_PERCENT });
+        let max_weight =
+            max_movable_weight(self.loads[from] - self.loads[to], slack).min(self.giant_threshold - 1);
+
+        let capacity = (self.level + self.percent(GOAL_PERCENT)).saturating_sub(self.loads[to]);
+        let max_fitting_weight = self.excess(from).min(capacity).min(max_weight);
+
+        // If no item fits, use the lightest one that improves the balance.
+        self.heaviest(from, to, 1..=max_fitting_weight, planner_state)
+            .or_else(|| self.lightest(from, to, max_fitting_weight + 1..=max_weight, planner_state))
     }
 
     /// Finds a destination for one of a node's items, trying the least loaded nodes first.
@@ -318,11 +306,11 @@ impl<'a> Loads<'a> {
         let mut others: BinaryHeap<_> = others.map(Reverse).collect();
         let mut failed = Vec::new();
         while let Some(Reverse((_, _, to))) = others.pop() {
-            if failed.iter().filter(|other| self.proposal.in_same_zone(**other, to)).count()
-                >= MAX_ATTEMPTS_PER_ZONE
-            {
+            let attempts = failed.iter().filter(|other| self.proposal.in_same_zone(**other, to)).count();
+            if attempts >= MAX_ATTEMPTS_PER_ZONE {
                 continue;
             }
+
             if let Some(item) = choose(to) {
                 return Some((item, to));
             }
@@ -395,16 +383,19 @@ impl<'a> Loads<'a> {
         let item = &mut self.items[index];
         let weight = item.weight;
         let from = std::mem::replace(&mut item.node, to);
+
         self.items_by_weight[from].remove(&(weight, index));
         self.items_by_weight[to].insert((weight, index));
         self.loads[from] -= weight;
         self.loads[to] += weight;
+
         self.moved_out[from] += 1;
         self.exhausted[from] = self.moved_out[from] >= MAX_MOVES_PER_NODE;
         if weight >= self.giant_threshold {
             self.giants[from] -= weight;
             self.giants[to] += weight;
         }
+
         // Otherwise the total load is unchanged, and so is the level.
         if weight >= self.giant_threshold || self.exhausted[from] {
             self.update_level();
@@ -428,6 +419,48 @@ fn replicas<'a>(items: &[PlacedKey<'a>]) -> HashMap<(&'a str, u64), Vec<usize>> 
         replicas.entry((item.base, item.key)).or_default().push(index);
     }
     replicas
+}
+
+/// Merges the reported keys into one list, and assigns each a weight and a node.
+fn placed_keys<'a>(
+    proposal: &Proposal,
+    previous: &Table,
+    reports: &'a [Report],
+    planner_state: &mut PlannerState,
+) -> Vec<PlacedKey<'a>> {
+    let median_weights = typical_weights(reports);
+    let mut keys: Vec<(usize, &WeightedKey)> = reports
+        .iter()
+        .enumerate()
+        .flat_map(|(reporter, report)| report.keys.iter().map(move |key| (reporter, key)))
+        .collect();
+
+    // Sort so that the same input yields the same plan. If two nodes hold a key, the first is used; one of
+    // them is about to stop.
+    keys.sort_unstable_by_key(|(reporter, key)| (key.key, &key.domain, *reporter));
+    keys.dedup_by_key(|(_, key)| (key.key, &key.domain));
+
+    let mut items = Vec::with_capacity(keys.len());
+    for (reporter, key) in keys {
+        let known = key
+            .weight
+            .or_else(|| planner_state.weight(&key.domain, key.key))
+            .or_else(|| previous.assignment(&key.domain, key.key).map(|assignment| assignment.weight));
+        let weight = known.unwrap_or_else(|| median_weights.get(&key.domain).copied().unwrap_or(1));
+        let node = attributed_node(proposal, reporter, key, planner_state);
+
+        items.push(PlacedKey {
+            domain: &key.domain,
+            base: Rank::parse(&key.domain).base(),
+            key: key.key,
+            weight,
+            measured: known.is_some(),
+            node,
+            zone: key.zone.as_deref(),
+            original_node: node,
+        });
+    }
+    items
 }
 
 /// Returns the node to which a reported key is attributed, normally its proposed owner. If the current owner

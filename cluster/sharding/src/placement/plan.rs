@@ -33,29 +33,26 @@ pub fn plan(
 ) -> Option<Plan> {
     let nodes = proposal.ring().nodes();
     debug_assert_eq!(nodes.len(), reports.len());
-    if nodes.len() < 2 || !reports.iter().flat_map(|report| &report.keys).any(|key| key.weight.is_some()) {
+    let is_any_measured = reports.iter().flat_map(|report| &report.keys).any(|key| key.weight.is_some());
+    if nodes.len() < 2 || !is_any_measured {
         return None;
     }
+
     let mut loads = Loads::new(proposal, previous, reports, planner_state);
     loads.rebalance(planner_state);
     // Keys moved to their zone would be moved away again if their new owner does not report zones.
     if reports.iter().all(|report| report.includes_zones) {
         zones::move_to_own_zones(&mut loads, proposal, planner_state);
     }
+
     let measured = loads.items.iter().filter(|item| item.measured);
     planner_state.set_weights(measured.map(|item| (item.domain, item.key, item.weight)));
-    let table = Table::next_after(
-        previous.version(),
-        author,
-        nodes.to_vec(),
-        assignments(&loads, proposal, previous),
-    );
+
+    let assignments = assignments(&loads, proposal, previous);
+    let table = Table::next_after(previous.version(), author, nodes.to_vec(), assignments);
     let moved = loads.items.iter().filter(|item| item.has_moved()).count();
-    Some(Plan {
-        table,
-        moved,
-        is_partial: moved > 0 && (loads.is_unfinished() || reports.iter().any(|report| report.rest > 0)),
-    })
+    let is_partial = moved > 0 && (loads.is_unfinished() || reports.iter().any(|report| report.rest > 0));
+    Some(Plan { table, moved, is_partial })
 }
 
 /// Returns whether most keys are unmeasured, as after a start or when most targets are down.
@@ -74,21 +71,18 @@ fn assignments(
     let heavy_threshold = (loads.level / HEAVY_DIVISOR).max(1);
     let mut assignments: BTreeMap<Name, HashMap<u64, Assignment>> = BTreeMap::new();
     let capacity = MAX_ASSIGNMENTS / loads.loads.len();
+
     for (node, sorted) in loads.items_by_weight.iter().enumerate() {
         let mut backup_loads = vec![0; loads.loads.len()];
-        let is_listed = |(weight, index): &&(u64, usize)| {
-            let item = &loads.items[*index];
-            let is_assigned = |item: &PlacedKey<'_>| {
-                item.has_moved() || previous.assignment(item.domain, item.key).is_some()
-            };
-            // A replica's ring position depends on the other replicas, so pin it if one of them moves.
-            let is_pinned = || is_assigned(item) || loads.other_replicas(item).any(is_assigned);
-            *weight >= heavy_threshold || (is_pinned() && !item.is_on_ring_owner(proposal.ring()))
-        };
-        for (weight, index) in sorted.iter().rev().filter(is_listed).take(capacity) {
+        let listed = sorted.iter().rev().filter(|(weight, index)| {
+            *weight >= heavy_threshold || deviates_from_ring(loads, &loads.items[*index], proposal, previous)
+        });
+
+        for (weight, index) in listed.take(capacity) {
             let item = &loads.items[*index];
             let backup = backup(loads, item, &backup_loads);
             backup_loads[backup] += weight;
+
             let assignment = Assignment { node: index_of(node), backup: index_of(backup), weight: *weight };
             match assignments.get_mut(item.domain) {
                 Some(assignments) => assignments.insert(item.key, assignment),
@@ -96,7 +90,23 @@ fn assignments(
             };
         }
     }
+
     assignments
+}
+
+/// Returns whether a table assigns the key, or one of its replicas, and the ring would place it elsewhere.
+fn deviates_from_ring(
+    loads: &Loads<'_>,
+    item: &PlacedKey<'_>,
+    proposal: &Proposal,
+    previous: &Table,
+) -> bool {
+    let is_assigned =
+        |item: &PlacedKey<'_>| item.has_moved() || previous.assignment(item.domain, item.key).is_some();
+
+    // A replica's ring position depends on the other replicas, so pin it if one of them moves.
+    let is_pinned = is_assigned(item) || loads.other_replicas(item).any(is_assigned);
+    is_pinned && !item.is_on_ring_owner(proposal.ring())
 }
 
 /// Selects the least loaded node as backup, counting the keys for which it already is the backup.

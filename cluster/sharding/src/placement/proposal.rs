@@ -55,6 +55,7 @@ impl Proposal {
         let index =
             |name: &Name| ring.nodes().binary_search(name).ok().and_then(|index| u32::try_from(index).ok());
         let nodes: Vec<Option<u32>> = table.nodes().iter().map(index).collect();
+
         let choices = table.domains().map(|(domain, assignments)| {
             let choices = assignments.iter().filter_map(|(key, assignment)| {
                 let named =
@@ -67,6 +68,7 @@ impl Proposal {
             (domain.clone(), choices.collect())
         });
         let choices = choices.collect();
+
         let zones = ring.nodes().iter().map(|name| zones.get(name).cloned()).collect();
         Self { zones, choices, ring }
     }

@@ -51,15 +51,18 @@ impl Report {
     /// heaviest and up to `limit` that belong in another zone.
     pub fn new(table: &Table, nodes: u64, zone: Option<&str>, keys: Vec<WeightedKey>, limit: usize) -> Self {
         let mut unlisted_weight = 0;
-        let (mut listed, mut others): (Vec<WeightedKey>, _) = (Vec::new(), keys);
+        let mut listed: Vec<WeightedKey> = Vec::new();
+        let mut others = keys;
         if others.len() > limit {
             listed.extend(others.extract_if(.., |key| table.assignment(&key.domain, key.key).is_some()));
         }
+
         if others.len() > limit {
             // Only the listed keys are sorted.
             let heaviest_first = |key: &WeightedKey| (std::cmp::Reverse(key.weight.unwrap_or(0)), key.key);
             others.select_nth_unstable_by_key(limit, heaviest_first);
             others[..limit].sort_unstable_by_key(heaviest_first);
+
             let is_misplaced = |key: &mut WeightedKey| {
                 key.weight.is_some() && key.zone.is_some() && key.zone.as_deref() != zone
             };
@@ -69,8 +72,10 @@ impl Report {
             misplaced.sort_by_cached_key(|key| xxh3_64_with_seed(&key.key.to_le_bytes(), epoch));
             others.extend(misplaced.drain(limit.min(misplaced.len())..));
             listed.append(&mut misplaced);
+
             unlisted_weight = others.drain(limit..).filter_map(|key| key.weight).sum();
         }
+
         listed.append(&mut others);
         Self {
             version: table.version(),
@@ -111,11 +116,13 @@ impl Report {
         let mut domains: Vec<wire::Domain> = Vec::new();
         let zones: BTreeSet<&str> = self.keys.iter().filter_map(|key| key.zone.as_deref()).collect();
         let zones: Vec<String> = zones.into_iter().map(String::from).collect();
+
         for key in &self.keys {
             let index = domains.iter().position(|domain| *domain.name == *key.domain).unwrap_or_else(|| {
                 domains.push(wire::Domain { name: key.domain.to_string(), ..wire::Domain::default() });
                 domains.len() - 1
             });
+
             domains[index].keys.push(key.key);
             // 0 means unmeasured, so a weight of 0 is encoded as 1.
             domains[index].weights.push(key.weight.map_or(0, |weight| weight.max(1)));
@@ -123,6 +130,7 @@ impl Report {
             let zone = zones.iter().position(|zone| Some(&**zone) == key.zone.as_deref());
             domains[index].zones.push(zone.map_or(0, |index| index as u32 + 1));
         }
+
         let Version { epoch, digest } = self.version;
         wire::Report {
             epoch,
@@ -142,10 +150,12 @@ impl Report {
         let wire = wire::Report::decode(bytes).ok()?;
         let mut keys = Vec::with_capacity(wire.domains.iter().map(|domain| domain.keys.len()).sum());
         let names: Vec<Name> = wire.zones.into_iter().map(Name::from).collect();
+
         for domain in wire.domains {
             if domain.weights.len() != domain.keys.len() || domain.settled.len() != domain.keys.len() {
                 return None;
             }
+
             let name = Name::from(domain.name);
             let mut zones = domain.zones.iter().map(|zone| names.get(zone.checked_sub(1)? as usize).cloned());
             for ((key, weight), is_proposed_owner) in
@@ -160,6 +170,7 @@ impl Report {
                 });
             }
         }
+
         Some(Self {
             version: Version { epoch: wire.epoch, digest: wire.digest },
             nodes: wire.nodes,

@@ -134,12 +134,14 @@ impl Table {
         if wire.domains.iter().map(|domain| domain.keys.len()).sum::<usize>() > MAX_ASSIGNMENTS {
             return Err(TableError::TooLarge);
         }
+
         let nodes: Vec<Name> = wire.nodes.iter().map(|name| Name::from(name.as_str())).collect();
         let domains = wire
             .domains
             .iter()
             .map(|domain| Ok((Name::from(domain.name.as_str()), domain.assignments(nodes.len())?)));
         let assignments = domains.collect::<Result<_, _>>()?;
+
         Ok(Self {
             version: Version { epoch, digest: xxh3_64(&encoded) },
             author: wire.author,

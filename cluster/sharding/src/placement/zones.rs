@@ -17,10 +17,12 @@ pub(super) fn move_to_own_zones(loads: &mut Loads<'_>, proposal: &Proposal, plan
     if loads.items.iter().all(|item| item.zone.is_none()) {
         return;
     }
+
     let mut zones: HashMap<&str, Vec<usize>> = HashMap::new();
     for (node, zone) in (0..loads.loads.len()).filter_map(|node| Some((node, proposal.zone(node)?))) {
         zones.entry(zone).or_default().push(node);
     }
+
     let mut exchange = Exchange::new(loads, proposal, planner_state);
     let mut out_of_zone: Vec<_> = exchange.out_of_zone.iter().flatten().copied().collect();
     out_of_zone.sort_unstable_by_key(|foreign_item| Reverse(*foreign_item));
@@ -75,18 +77,22 @@ impl<'a, 'b> Exchange<'a, 'b> {
         if !loads.may_move_keys(from) {
             return;
         }
+
         let accepts = |to: &usize| {
             loads.may_move_keys(*to) && loads.accepts(*to, &loads.items[item], self.planner_state)
         };
         let mut nodes: Vec<usize> = nodes.iter().copied().filter(accepts).collect();
         nodes.sort_unstable_by_key(|to| (loads.loads[*to] - self.out_of_zone_loads[*to], *to));
+
         let found = nodes
             .into_iter()
             .take(MAX_CANDIDATES)
             .find_map(|to| Some((to, self.select_returned_items(item, to)?)));
         if let Some((to, returned)) = found {
             self.transfer(item, to);
-            returned.into_iter().for_each(|item| self.transfer(item, from));
+            for item in returned {
+                self.transfer(item, from);
+            }
         }
     }
 
@@ -95,16 +101,18 @@ impl<'a, 'b> Exchange<'a, 'b> {
     fn select_returned_items(&self, item: usize, to: usize) -> Option<Vec<usize>> {
         let loads = &*self.loads;
         let item = &loads.items[item];
-        let (source_load, target_load) = (loads.loads[item.node], loads.loads[to]);
-        let (min, max) = (
-            source_load.min(target_load).min(*self.goal.start()),
-            source_load.max(target_load).max(*self.goal.end()),
-        );
+
+        let source_load = loads.loads[item.node];
+        let target_load = loads.loads[to];
+        let min = source_load.min(target_load).min(*self.goal.start());
+        let max = source_load.max(target_load).max(*self.goal.end());
+
         let min_returned = item.weight.saturating_sub((max - target_load).min(source_load - min));
         let limit = item.weight + (max - source_load).min(target_load - min);
         if min_returned > self.out_of_zone_loads[to] {
             return None;
         }
+
         let mut returned = Vec::new();
         let mut returned_weight = 0;
         let mut upper_bound = (limit + 1, 0);
@@ -117,6 +125,7 @@ impl<'a, 'b> Exchange<'a, 'b> {
             returned_weight += weight;
             upper_bound = (weight, foreign_item).min((limit - returned_weight + 1, 0));
         }
+
         // Keys that do not fit in the table would return to their ring positions.
         let capacity = MAX_ASSIGNMENTS / self.table_entries.len();
         let fits_in_table =

@@ -91,6 +91,7 @@ impl Quorum {
             self.reported_lost = lost;
             self.sync_contacts(peers);
         }
+
         let due: Vec<Name> = self
             .contacts
             .iter()
@@ -100,6 +101,7 @@ impl Quorum {
         if due.is_empty() {
             return Vec::new();
         }
+
         self.advance_number(now_ms);
         due.into_iter().filter_map(|name| self.report_for(name, now_ms)).collect()
     }
@@ -179,11 +181,13 @@ impl Quorum {
         if report.to != self.generation {
             return;
         }
+
         let echoed_ms = self.sent_ms(report.heard);
         let Some(contact) = self.contact(&from.name, from.generation) else { return };
         if report.number <= contact.number {
             return;
         }
+
         contact.record_received(&report, echoed_ms, considered_lost);
         match report.state {
             Some(state) => {

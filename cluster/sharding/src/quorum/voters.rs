@@ -214,7 +214,9 @@ impl Electorate {
         };
         self.hold_until_ms = now_ms.saturating_add(HOLD_MS);
         self.state = Some(State { previous, amnesic, promised: None, accepted: None, ..peer_state.clone() });
-        (self.proposal, self.desired, self.open_since) = (None, None, None);
+        self.proposal = None;
+        self.desired = None;
+        self.open_since = None;
         self.version += 1;
     }
 
@@ -347,6 +349,7 @@ impl Electorate {
         else {
             return;
         };
+
         let reached =
             |name: &&Name| self.is_me(name) || (reachable.contains(*name) && self.vote_counts(name));
         let is_staying = |name: &&Name| !census.leaving.contains(*name);
@@ -356,6 +359,7 @@ impl Electorate {
             .filter(reached)
             .find(is_staying)
             .or_else(|| own_state.nodes.keys().find(reached));
+
         let due = self.pending_change(now_ms, reachable).is_some()
             || self.open_since.is_some_and(|since| now_ms.saturating_sub(since) >= RETRY_MS);
         let is_backing_off = self
@@ -365,6 +369,7 @@ impl Electorate {
         if proposer != Some(&self.me) || !due || is_backing_off {
             return;
         }
+
         let ballot = Ballot {
             round: own_state.promised.as_ref().map_or(1, |promised| promised.round.saturating_add(1)),
             proposer: self.me.clone(),
@@ -380,6 +385,7 @@ impl Electorate {
     /// desired electorate.
     fn conclude_ballot(&mut self, reachable: &BTreeSet<Name>) {
         let Some(Proposal { ballot, since_ms }) = self.proposal.clone() else { return };
+
         let promised = |state: &State| state.promised.as_ref() == Some(&ballot);
         let already_accepted = self
             .state
@@ -389,10 +395,12 @@ impl Electorate {
         if already_accepted || !self.state.as_ref().is_some_and(promised) || !self.has_majority(promised) {
             return;
         }
+
         let earlier =
             self.voters().filter(|state| promised(state)).filter_map(|state| state.accepted.clone()).max();
         let desired = || self.pending_change(since_ms.saturating_add(STABILIZATION_MS), reachable).cloned();
         let value = earlier.map(|(_, nodes)| nodes).or_else(desired).filter(|nodes| !nodes.is_empty());
+
         if let (Some(nodes), Some(own_state)) = (value, &mut self.state) {
             own_state.accepted = Some((ballot, nodes));
             self.version += 1;
