@@ -92,14 +92,18 @@ impl Key {
             .map(<[u8]>::trim_ascii)
             .filter(|secret| !secret.is_empty())
             .collect();
+
         // A key need not be text.
         let Ok(text) = syntax::decode_text(content) else { return Self::from_secrets(&bytes) };
-        let is_blank = |character: char| character.is_whitespace() || character == '\u{feff}';
-        let lines = text.split(['\n', '\r']).map(|line| line.trim_matches(is_blank).as_bytes());
-        let lines: Vec<&[u8]> = lines.filter(|secret| !secret.is_empty()).collect();
+        let lines: Vec<&[u8]> = text
+            .split(['\n', '\r'])
+            .map(|line| trim_key(line).as_bytes())
+            .filter(|secret| !secret.is_empty())
+            .collect();
         if lines == bytes {
             return Self::from_secrets(&lines);
         }
+
         match (Self::from_secrets(&lines), Self::from_secrets(&bytes)) {
             (Ok(key), Ok(legacy)) => Ok(Self {
                 legacy: Some(Arc::new(LegacyKey { key: legacy, rejected: AtomicBool::new(false) })),
@@ -198,6 +202,11 @@ impl fmt::Debug for Key {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Key(<secret>)")
     }
+}
+
+/// Removes white space and byte order marks from both ends of a line.
+fn trim_key(line: &str) -> &str {
+    line.trim_matches(|character: char| character.is_whitespace() || character == '\u{feff}')
 }
 
 /// Hashes the handshake messages exchanged so far.

@@ -173,12 +173,15 @@ impl Config {
         if !printable(&self.zone) {
             return Err(ConfigError::Zone(self.zone.len()));
         }
+
         if self.advertise_addr.ip().is_unspecified() || self.advertise_addr.port() == 0 {
             return Err(ConfigError::AdvertiseAddress(self.advertise_addr));
         }
+
         if !(Duration::from_millis(50)..=Duration::from_secs(2)).contains(&self.gossip_interval) {
             return Err(ConfigError::GossipInterval(self.gossip_interval));
         }
+
         Ok(())
     }
 }

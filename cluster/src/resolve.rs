@@ -207,6 +207,7 @@ impl Resolver {
                 if current.is_empty() {
                     return self.resolve(address).await;
                 }
+
                 Ok(self.addrs(current.into_iter().map(|ip| (ip, address.port))))
             }
             PeerSource::Discovery(discovery) => Ok(self.addrs(discover(&**discovery).await?)),
@@ -243,16 +244,19 @@ impl Resolver {
         if let Ok(ip) = host.parse() {
             return Ok(vec![ip]);
         }
+
         match address.lookup {
             LookupType::Ip => self.ip_records(host).await,
             LookupType::Srv => self.srv_records(host).await,
             LookupType::Any => {
-                let first = match self.ip_records(host).await {
+                let ip_error = match self.ip_records(host).await {
                     Ok(ips) => return Ok(ips),
                     Err(error) => error,
                 };
-                self.srv_records(host).await.map_err(|second| {
-                    ResolveError::dns(first.no_records && second.no_records, format!("{first}; {second}"))
+
+                self.srv_records(host).await.map_err(|srv_error| {
+                    let no_records = ip_error.no_records && srv_error.no_records;
+                    ResolveError::dns(no_records, format!("{ip_error}; {srv_error}"))
                 })
             }
         }
@@ -264,6 +268,7 @@ impl Resolver {
 
     async fn srv_records(&self, name: &str) -> Result<Vec<IpAddr>, ResolveError> {
         let targets = require_records("SRV", name, self.dns.srv_targets(name).await)?;
+
         let mut ips = Vec::new();
         let mut first_error = None;
         for target in targets.into_iter().take(MAX_ADDRESSES) {
@@ -276,6 +281,8 @@ impl Resolver {
                 Err(error) => first_error = first_error.or(Some(error)),
             }
         }
+
+        // A target that fails to resolve must not hide the addresses of the others.
         match first_error {
             Some(error) if ips.is_empty() => Err(error),
             _ => Ok(ips),

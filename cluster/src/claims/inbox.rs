@@ -37,7 +37,8 @@ impl Inbox {
             && start.reason == StartReason::Rescheduled
         {
             // The component has not seen the earlier start, so keep its reason and state.
-            (start.reason, start.state) = (undelivered.reason, undelivered.state);
+            start.reason = undelivered.reason;
+            start.state = undelivered.state;
         }
         state.enqueue(start.key);
         state.starts.insert(start.key, start);
@@ -96,6 +97,7 @@ impl InboxState {
     fn pop(&mut self) -> Option<ClaimEvent> {
         while let Some(key) = self.order.pop_front() {
             if let Some(stop) = self.stops.remove(&key) {
+                // The key keeps its position, so that its start directly follows its stop.
                 if self.starts.contains_key(&key) {
                     self.order.push_front(key);
                 } else {
@@ -103,11 +105,13 @@ impl InboxState {
                 }
                 return Some(ClaimEvent::Stop(stop));
             }
+
             self.queued.remove(&key);
             if let Some(start) = self.starts.remove(&key) {
                 return Some(ClaimEvent::Start(start));
             }
         }
+
         // A domain starts all of its keys at once, and later changes are much smaller.
         self.stops.shrink_to(IDLE_CAPACITY);
         self.starts.shrink_to(IDLE_CAPACITY);

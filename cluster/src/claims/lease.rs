@@ -74,7 +74,8 @@ impl LeaseState {
     fn rewind(&mut self, now_ms: u64) {
         if self.next > now_ms.saturating_add(MAX_AHEAD_MS) / self.interval_ms + 1 {
             // Depending on the key's phase, the current slot is this quotient or the one before it.
-            (self.next, self.last) = ((now_ms / self.interval_ms).saturating_sub(1), None);
+            self.next = (now_ms / self.interval_ms).saturating_sub(1);
+            self.last = None;
         }
     }
 }

@@ -120,9 +120,11 @@ impl Filter {
         if has_recent_violation(&self.muted, from) {
             return FilterDecision::Drop;
         }
+
         let Some(chitchat) = self.monitored.chitchat.get() else { return FilterDecision::Accept };
         let chitchat = chitchat.lock().await;
         let states = chitchat.node_states();
+
         let mut uncounted = self.monitored.uncounted.lock();
         if uncounted.total >= RECOUNT_THRESHOLD {
             let drained = std::mem::take(&mut *uncounted);
@@ -131,10 +133,12 @@ impl Filter {
                 return FilterDecision::Stop;
             }
         }
+
         if fits(states, &message.processes) {
             uncounted.add(from, message.max_value_bytes);
             return FilterDecision::Accept;
         }
+
         if record_violation(&self.logged, from) {
             tracing::warn!(address = %from, "dropping gossip that exceeds the node limit");
         }

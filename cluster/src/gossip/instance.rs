@@ -99,17 +99,21 @@ impl GossipSetup {
             catchup_callback: None,
             extra_liveness_predicate: None,
         };
+
         let transport = GossipTransport { filter: self.transport.filter.renewed(), ..self.transport.clone() };
         let handle = spawn_chitchat(config, Vec::new(), &transport).await?;
         transport.filter.watch(handle.chitchat());
         let instance = GossipLoop { handle, filter: transport.filter };
+
         if let Some(GossipCounters { version, heartbeat }) = counters {
-            let resume = |state: &mut NodeState| {
-                state.set_max_version(version);
-                state.try_set_heartbeat(heartbeat);
-            };
-            instance.with_own_state(resume).await;
+            instance
+                .with_own_state(|state: &mut NodeState| {
+                    state.set_max_version(version);
+                    state.try_set_heartbeat(heartbeat);
+                })
+                .await;
         }
+
         Ok(instance)
     }
 }
@@ -224,6 +228,7 @@ impl Socket for GossipTransport {
                 }
                 FilterDecision::Stop => return std::future::pending().await,
             }
+
             let mut bytes = &received.message[..];
             match ChitchatMessage::deserialize(&mut bytes) {
                 Ok(message) if bytes.is_empty() => return Ok((from, message)),

@@ -42,6 +42,7 @@ pub(crate) async fn run(
     let mut rounds = interval(setup.interval);
     rounds.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut task = Task { setup, running: None, counters: None, published: None };
+
     loop {
         tokio::select! {
             _ = rounds.tick() => {
@@ -54,7 +55,9 @@ pub(crate) async fn run(
             // Discard messages from peers that still gossip.
             _ = task.setup.transport.next(), if task.running.is_none() => continue,
         }
-        let (record, enabled) = (record.borrow().clone(), *enabled.borrow());
+
+        let record = record.borrow().clone();
+        let enabled = *enabled.borrow();
         task.reconcile(record, enabled).await;
     }
 }
@@ -75,11 +78,13 @@ impl Task {
         if ended {
             tracing::error!("the gossip loop stopped on a message that it could not process; restarting it");
         }
+
         let new_generation = self.published.as_ref().is_some_and(|old| old.identity != record.identity);
         if let Some(running) = self.running.take_if(|_| ended || new_generation || !enabled) {
             self.counters = Some(running.stop().await);
             self.published = None;
         }
+
         if enabled && self.running.is_none() {
             match self.setup.start(&record.identity, self.counters).await {
                 Ok(running) => self.running = Some(running),
@@ -89,6 +94,7 @@ impl Task {
             }
         }
         self.setup.transport.metrics.gossip_running.set(i64::from(self.running.is_some()));
+
         if let Some(running) = &self.running
             && self.published.as_ref() != Some(&record)
         {

@@ -12,6 +12,7 @@ use crate::{
 pub(super) fn key_values(record: &Record) -> Vec<(String, String)> {
     let targets =
         record.targets.map(|targets| ("targets", format!("{}:{:016x}", targets.count, targets.sum)));
+
     // The counter comes last: gossip spreads values in the order in which they were set.
     let others = [
         ("state", record.state.as_str().to_owned()),
@@ -30,6 +31,7 @@ pub(super) fn key_values(record: &Record) -> Vec<(String, String)> {
         ("backlogs", record.backlogs.to_string()),
         ("counter", record.counter.to_string()),
     ];
+
     targets.into_iter().chain(others).map(|(key, value)| (key.to_owned(), value)).collect()
 }
 
@@ -44,6 +46,7 @@ pub(super) fn record(identity: Identity, state: &NodeState) -> Option<Record> {
     if identity.name.is_empty() || identity.name.len() > MAX_NAME_BYTES {
         return None;
     }
+
     let state_name = state.get("state")?;
     Some(Record {
         identity,

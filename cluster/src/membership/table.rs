@@ -73,6 +73,24 @@ pub(crate) enum Liveness {
     Left,
 }
 
+/// What a closed stream or a failed dial reveals about the peer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Disconnect {
+    /// The process is not at its address, for example because the address refuses connections.
+    ProcessGone,
+    /// The process may still be running.
+    Inconclusive,
+}
+
+/// How a record reached this node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum RecordSource {
+    /// From the node that it describes, which proves that the node is alive.
+    Direct,
+    /// From another node, which may repeat the last record of a crashed process.
+    Relayed,
+}
+
 /// The maximum number of remembered nodes, including departed ones. A cluster of 2,000 nodes may replace all
 /// of its names within [`MEMBER_RETENTION`].
 pub(crate) const MAX_NODES: usize = 4096;
@@ -300,22 +318,23 @@ impl Members {
     /// Merges a record received directly from its node, which proves that the node is alive.
     pub(crate) fn merge_direct(&mut self, record: Record, now: Instant) {
         let identity = record.identity.clone();
-        self.merge(record, true, now);
+        self.merge(record, RecordSource::Direct, now);
         self.record_heartbeat(&identity, now);
     }
 
     /// Merges a record relayed by another node that considers it alive.
     pub(crate) fn merge_relayed(&mut self, record: Record, now: Instant) {
-        self.merge(record, false, now);
+        self.merge(record, RecordSource::Relayed, now);
     }
 
-    fn merge(&mut self, record: Record, is_direct: bool, now: Instant) {
+    fn merge(&mut self, record: Record, source: RecordSource, now: Instant) {
         if record.identity.name == self.me.name {
             if record.identity.generation > self.me.generation && !record.left {
                 self.record_change(Change::Superseded(record.identity));
             }
             return;
         }
+
         let full = self.is_full();
         match self.entries.get_mut(&record.identity.name) {
             None if record.left || full => {}
@@ -326,11 +345,17 @@ impl Members {
             }
             Some(entry) => {
                 let before = entry.alive().cloned();
-                let Some(change) = entry.merge(record, is_direct, now) else { return };
+                let Some(change) = entry.merge(record, source, now) else { return };
+
                 if before.as_ref() != entry.alive() {
-                    before.inspect(|removed| self.summary.remove(removed));
-                    entry.alive().inspect(|added| self.summary.add(added));
+                    if let Some(removed) = &before {
+                        self.summary.remove(removed);
+                    }
+                    if let Some(added) = entry.alive() {
+                        self.summary.add(added);
+                    }
                 }
+
                 self.record_change(change);
             }
         }
@@ -376,26 +401,30 @@ impl Members {
         }
     }
 
-    /// Records that the stream to a process closed or could not be opened. `connection_refused` means that
-    /// the process is not at its address. Returns whether other nodes should be notified.
+    /// Records that the stream to a process closed or could not be opened. Returns whether other nodes should
+    /// be notified.
     pub(crate) fn record_disconnected(
         &mut self,
         identity: &Identity,
-        connection_refused: bool,
+        disconnect: Disconnect,
         now: Instant,
     ) -> bool {
         let Some(entry) = self.entry_mut(identity) else {
             return false;
         };
+
         entry.connected = false;
-        let first = connection_refused
+        let connection_refused = disconnect == Disconnect::ProcessGone;
+        let is_new_refusal = connection_refused
             && entry.connection_refused_at.is_none_or(|at| now.duration_since(at) > WITNESS_WINDOW / 2);
-        if first {
+        if is_new_refusal {
             entry.connection_refused_at = Some(now);
         }
+
         // Lost nodes are dialled for minutes, and broadcasting every refusal would dominate the traffic.
-        let should_broadcast =
-            first && (entry.liveness == Liveness::Alive || now - entry.since <= REFUSAL_BROADCAST_WINDOW);
+        let should_broadcast = is_new_refusal
+            && (entry.liveness == Liveness::Alive || now - entry.since <= REFUSAL_BROADCAST_WINDOW);
+
         if connection_refused {
             self.detect_losses(now);
         }
@@ -432,6 +461,8 @@ impl Members {
             return;
         }
         self.last_tick = now;
+
+        // This process could not hear its peers while it was stalled, so that time is not their silence.
         if elapsed >= MIN_STALL {
             self.last_stall = Some(now);
             for entry in self.entries.values_mut() {
@@ -439,7 +470,9 @@ impl Members {
                 entry.gossiped_at = entry.gossiped_at.map(|at| (at + elapsed).min(now));
             }
         }
+
         self.detect_losses(now);
+
         let before = self.entries.len();
         self.entries.retain(|_, entry| {
             entry.liveness == Liveness::Alive || now.duration_since(entry.since) < MEMBER_RETENTION
@@ -466,12 +499,14 @@ impl Members {
                 self.loss_reason(name, entry, now).map(|reason| (name.clone(), reason))
             })
             .collect();
+
         for (name, reason) in losses {
             if let Some(entry) = self.entries.get_mut(&name) {
                 entry.set(Liveness::Lost, now);
                 let identity = entry.record.identity.clone();
                 let backlogs = entry.record.backlogs.clone();
                 let last_heard = entry.last_heard;
+
                 self.summary.remove(&identity);
                 self.record_change(Change::Lost { identity, reason, last_heard, backlogs });
             }
@@ -547,11 +582,12 @@ impl Entry {
 
     fn revive(&mut self, now: Instant) {
         self.set(Liveness::Alive, now);
-        (self.last_heard, self.connection_refused_at) = (now, None);
+        self.last_heard = now;
+        self.connection_refused_at = None;
         self.reported_at = None;
     }
 
-    fn merge(&mut self, record: Record, is_direct: bool, now: Instant) -> Option<Change> {
+    fn merge(&mut self, record: Record, source: RecordSource, now: Instant) -> Option<Change> {
         let identity = record.identity.clone();
         if identity.generation > self.record.identity.generation && !record.left {
             let old = std::mem::replace(self, Self::new(record, now));
@@ -560,19 +596,22 @@ impl Entry {
                 Liveness::Lost | Liveness::Left => Change::Joined(identity),
             });
         }
+
         if identity != self.record.identity {
             return None;
         }
+
         let is_newer = record.supersedes(&self.record);
         if is_newer {
             self.record = record;
         }
+
         match self.liveness {
             Liveness::Alive | Liveness::Lost if self.record.left => {
                 self.set(Liveness::Left, now);
                 Some(Change::Left(identity))
             }
-            Liveness::Lost if is_direct => {
+            Liveness::Lost if source == RecordSource::Direct => {
                 self.revive(now);
                 Some(Change::Joined(identity))
             }

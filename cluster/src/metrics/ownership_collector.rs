@@ -120,10 +120,12 @@ impl OwnershipCollector {
             bucket.set_cumulative_count(cumulative);
             bucket
         });
+
         let mut histogram = proto::Histogram::default();
         histogram.set_bucket(buckets.collect());
         histogram.set_sample_count(counts.iter().sum());
         histogram.set_sample_sum(sum);
+
         self.family(names, proto::MetricType::HISTOGRAM, |metric| metric.set_histogram(histogram))
     }
 

@@ -137,10 +137,12 @@ impl Cluster {
         handle: &Handle,
     ) -> Result<Self, StartError> {
         let _runtime = handle.enter();
+
         let addr = config.advertise_addr;
         let connector = network.connector(addr);
         let dns = Arc::new(SystemDns::new());
         let cluster = Self::start_in(config, Environment { connector, dns, clock }, registry, handle)?;
+
         let mut streams = network.listen(addr);
         let inbound = cluster.shared.inbound.clone();
         let listener = handle.spawn(async move {
@@ -151,6 +153,7 @@ impl Cluster {
             }
         });
         cluster.shared.tasks.lock().push(listener.abort_handle());
+
         Ok(cluster)
     }
 
@@ -161,9 +164,11 @@ impl Cluster {
         handle: &Handle,
     ) -> Result<Self, StartError> {
         config.validate()?;
+
         let config = Arc::new(config);
-        let node =
-            start(config.clone(), Arc::new(Metrics::new(&config.cluster_name, registry)?), environment);
+        let metrics = Arc::new(Metrics::new(&config.cluster_name, registry)?);
+        let node = start(config.clone(), metrics, environment);
+
         let shared = Shared {
             inbound: Inbound::new(node.transport.clone(), config.tls.is_some()),
             tasks: Mutex::new(vec![node.task.clone()]),

@@ -43,22 +43,27 @@ pub(super) struct ConnectivityTracker(Arc<Mutex<State>>);
 
 impl ConnectivityTracker {
     pub(super) fn update(&self, members: &Members, now: Instant) {
-        let (mut heard, mut lost) = (Vec::new(), Vec::new());
+        let mut heard = Vec::new();
+        let mut lost = Vec::new();
         for (identity, liveness, at) in members.possibly_running(PARTITION_WINDOW, now) {
             heard.push(at);
             if liveness == Liveness::Lost {
                 lost.push(identity.clone());
             }
         }
+
         // Together with this node, half of the peers (rounded up) are a majority.
-        let (peers, needed) = (heard.len(), heard.len().div_ceil(2));
+        let peers = heard.len();
+        let needed = peers.div_ceil(2);
         if peers - lost.len() >= needed {
             lost.clear();
         }
+
         let mut state = self.0.lock();
         if state.isolated_from.iter().any(|peer| members.liveness(peer) == Some(Liveness::Alive)) {
             state.rejoined_at = Some(now);
         }
+
         // Gossip about a lost peer may arrive before the peer rejoins, and must not confirm anything.
         if lost.is_empty() {
             state.majority_heard = (peers > 0).then(|| *heard.select_nth_unstable(peers - needed).1);
@@ -83,7 +88,7 @@ impl ConnectivityTracker {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::membership::Record;
+    use crate::membership::{Record, table::Disconnect};
 
     const STEP: Duration = Duration::from_millis(500);
 
@@ -142,7 +147,7 @@ mod tests {
     #[test]
     fn peer_that_refuses_connections_is_not_counted() {
         let mut node = Fixture::new(&["a"]);
-        node.members.record_disconnected(&Record::named("a").identity, true, node.now);
+        node.members.record_disconnected(&Record::named("a").identity, Disconnect::ProcessGone, node.now);
         assert_eq!(node.after(1, &[]), Connectivity::Confirmed);
     }
 }

@@ -84,15 +84,18 @@ impl Driver {
                 .join
                 .poll(&mut driver.cx, driver.leave.has_begun(), &|addr| driver.peers.is_connected(addr))
         });
+
         // Peers must learn that this node has joined together with its side.
         if self.majority.is_outdated(&self.cx) {
             self.majority.set_addresses(self.join.addresses(&self.cx));
             self.step(|driver| driver.majority.update(&mut driver.cx));
         }
+
         self.step(|driver| driver.keys.poll(&mut driver.cx));
         self.step(|driver| {
             driver.leave.poll(&mut driver.cx, driver.keys.held(), |cx| driver.quorum.needs_this_node(cx))
         });
+
         self.step(|driver| driver.cx.publish());
         self.step(|driver| {
             let parts = Parts {
@@ -103,12 +106,14 @@ impl Driver {
             };
             driver.view.poll(&mut driver.cx, parts);
         });
+
         self.step(|driver| driver.peers.poll(&mut driver.cx));
     }
 
     /// Updates the time, calls a part and executes its effects.
     fn step(&mut self, call: impl FnOnce(&mut Self)) {
-        (self.cx.now, self.cx.clock) = (Instant::now(), self.clock.now());
+        self.cx.now = Instant::now();
+        self.cx.clock = self.clock.now();
         call(self);
         *self.io.local().members.lock() = self.cx.members.summary();
         while let Some(effect) = self.cx.next_effect() {

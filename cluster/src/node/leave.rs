@@ -57,6 +57,7 @@ impl Leave {
         if self.announce_deadline.is_some() {
             return;
         }
+
         // A node that never joined has nothing to hand over.
         self.drained |= !cx.has_joined();
         let needed = is_needed(cx);
@@ -64,16 +65,19 @@ impl Leave {
         if !is_done || cx.me().state != State::Terminating {
             return;
         }
+
         self.end_handover(held);
         if self.announce_waiter.is_none() {
             return;
         }
+
         if needed {
             tracing::warn!(
                 "the deadline passed before this node was removed from the voters; peers will treat it as \
                  crashed"
             );
         }
+
         self.announce_deadline = Some(cx.now + ANNOUNCE_TIMEOUT);
         cx.change_record(|record| record.left = true);
         cx.publish();

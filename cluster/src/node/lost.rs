@@ -62,6 +62,7 @@ impl LostNodes {
             }
             Change::Updated(_) | Change::Superseded(_) => {}
         }
+
         if lost.len() > MAX_LOST
             && let Some(oldest) = lost.iter().min_by_key(|(_, loss)| loss.at).map(|(name, _)| name.clone())
         {

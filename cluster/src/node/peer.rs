@@ -55,11 +55,17 @@ pub(super) struct PeerObservations {
 }
 
 impl Peer {
-    pub(super) fn from_record(record: &Record, is_self: bool, observations: PeerObservations) -> Self {
+    /// Describes this node.
+    pub(super) fn local(record: &Record) -> Self {
+        Self { is_self: true, ..Self::from_record(record, PeerObservations::default()) }
+    }
+
+    /// Describes another node.
+    pub(super) fn from_record(record: &Record, observations: PeerObservations) -> Self {
         Self {
             name: record.identity.name.to_string(),
             addr: record.identity.addr,
-            is_self,
+            is_self: false,
             state: record.state,
             version: record.version.clone(),
             config_hash: record.config_hash.clone(),

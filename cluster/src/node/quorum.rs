@@ -120,20 +120,23 @@ impl QuorumGuard {
         let mixed = cx.members.alive().any(|record| !has_majority_policy(record));
         if std::mem::replace(&mut self.mixed, mixed) != mixed {
             cx.metrics.policy_mixed.set(i64::from(mixed));
-            match mixed {
-                true => tracing::warn!(
+            if mixed {
+                tracing::warn!(
                     "nodes have different partition policies; the cluster uses `both` until all nodes \
                      have --cluster.partition-policy=majority"
-                ),
-                false => tracing::info!("all nodes have the partition policy `majority`"),
+                );
+            } else {
+                tracing::info!("all nodes have the partition policy `majority`");
             }
         }
+
         self.was_mixed |= mixed;
         let has_lease = self.quorum.may_work(now_ms, false);
         let enforced = !mixed && (has_lease || !self.was_mixed);
         if std::mem::replace(&mut self.enforced, enforced) == enforced {
             return;
         }
+
         self.version += 1;
         cx.signal(Signal::QuorumEnforced(enforced));
         if enforced {
@@ -149,30 +152,35 @@ impl QuorumGuard {
     /// reported that they know none either.
     fn bootstrap_if_due(&mut self, cx: &Context) {
         let me = cx.me();
-        let is_participant =
-            |record: &Record| record.state == State::Participant && record.phase == Phase::Joined;
-        if self.quorum.state().is_some() || self.mixed || !is_participant(me) || !me.ready {
+        if self.quorum.state().is_some() || self.mixed || !is_joined_participant(me) || !me.ready {
             return;
         }
+
         let others: Vec<&Record> = cx.members.alive().collect();
         let has_smallest_name = others
             .iter()
-            .filter(|record| is_participant(record))
+            .filter(|record| is_joined_participant(record))
             .all(|record| me.identity.name < record.identity.name);
         if !has_smallest_name {
             self.founding_since = None;
             return;
         }
+
         let since = *self.founding_since.get_or_insert(cx.now);
-        let has_reported = |record: &&&Record| self.quorum.last_received(&record.identity.name) > 0;
-        let silent =
-            others.iter().filter(|record| record.phase == Phase::Joined && !has_reported(record)).count();
-        let all_participate = others.iter().all(|record| is_participant(record));
-        if silent > 0 || (!all_participate && cx.now - since < FOUNDING_GRACE) {
+        let awaits_report = others.iter().any(|record| {
+            record.phase == Phase::Joined && self.quorum.last_received(&record.identity.name) == 0
+        });
+        let all_participate = others.iter().all(|record| is_joined_participant(record));
+        if awaits_report || (!all_participate && cx.now - since < FOUNDING_GRACE) {
             return;
         }
-        let nodes: Nodes =
-            others.into_iter().filter(|record| is_participant(record)).chain([me]).map(process).collect();
+
+        let nodes: Nodes = others
+            .into_iter()
+            .filter(|record| is_joined_participant(record))
+            .chain([me])
+            .map(process)
+            .collect();
         tracing::info!(electors = nodes.len(), "created the initial set of voters");
         self.quorum.bootstrap(cx.clock.wall_ms, nodes);
     }
@@ -188,6 +196,7 @@ impl QuorumGuard {
             .map(|record| record.identity.name.clone());
         let left = cx.members.left().map(|record| record.identity.name.clone());
         let leaving: BTreeSet<Name> = leaving.chain(left).collect();
+
         let voters = self.quorum.state().map(|state| state.nodes.clone()).unwrap_or_default();
         let is_alive = |name: &Name| {
             *name == me.identity.name || matches!(cx.members.get(name), Some((_, Liveness::Alive)))
@@ -196,6 +205,7 @@ impl QuorumGuard {
         for name in voters.keys().filter(|name| !is_alive(name)) {
             self.absent.entry(name.clone()).or_insert(now);
         }
+
         let timeout = cx.config.forget_after;
         let has_expired = |since: Instant| !timeout.is_zero() && now.duration_since(since) >= timeout;
         let forgotten = self
@@ -287,6 +297,10 @@ fn has_majority_policy(record: &Record) -> bool {
     record.policy == PartitionPolicy::Majority
 }
 
+fn is_joined_participant(record: &Record) -> bool {
+    record.state == State::Participant && record.phase == Phase::Joined
+}
+
 fn new_quorum(cx: &Context) -> Quorum {
     Quorum::new(cx.me().identity.name.clone(), cx.me().identity.generation, cx.clock.mono_ms)
 }
@@ -311,6 +325,7 @@ fn peer(identity: &Identity) -> Peer {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::membership::table::Disconnect;
 
     fn voter(name: &str, other: &str) -> (Context, QuorumGuard) {
         let record = |name| Record { policy: PartitionPolicy::Majority, ..Record::named(name) };
@@ -356,7 +371,7 @@ mod tests {
     #[test]
     fn loss_between_ticks_makes_node_a_suspect() {
         let (mut cx, guard) = voter("a", "b");
-        cx.members.record_disconnected(&Record::named("b").identity, true, cx.now);
+        cx.members.record_disconnected(&Record::named("b").identity, Disconnect::ProcessGone, cx.now);
         assert_eq!((cx.members.lost().count(), guard.suspects(&cx).count()), (1, 1));
     }
 

@@ -66,11 +66,10 @@ pub(super) fn start(config: Arc<Config>, metrics: Arc<Metrics>, environment: Env
     let outbound = Outbound { transport: transport.clone(), connector };
     let resolver = Resolver::new(dns, cx.config.default_port);
     let mut io = Io::new(outbound, resolver, status.clone(), commands.clone(), closing);
-    let (cluster, pool) = (transport.local.cluster.clone(), transport.pool.clone());
     io.start_gossip(gossip::GossipSetup::new(
-        cluster,
+        transport.local.cluster.clone(),
         cx.config.gossip_interval,
-        pool,
+        transport.pool.clone(),
         gossip_rx,
         cx.metrics.clone(),
     ));

@@ -14,7 +14,7 @@ use super::{
     input::{Commands, KeysInput},
     join_event::JoinEvent,
     lost::{LostNode, LostNodes},
-    peer::{Peer, PeerObservations},
+    peer::Peer,
 };
 use crate::{
     membership::Record,
@@ -43,7 +43,7 @@ impl Status {
     pub(super) fn new(me: &Record) -> Self {
         let (join_events, first_reader) = broadcast::channel(JOIN_EVENTS);
         Self {
-            peers: ArcSwap::from_pointee(vec![Peer::from_record(me, true, PeerObservations::default())]),
+            peers: ArcSwap::from_pointee(vec![Peer::local(me)]),
             problem: ArcSwapOption::empty(),
             lost: LostNodes::default(),
             quorum: AtomicBool::new(me.policy == PartitionPolicy::Both),

@@ -62,6 +62,7 @@ impl ViewPublisher {
             resync: parts.join.resync_version(),
             quorum: parts.quorum.version(),
         });
+
         let mut is_outdated = self.published != versions;
         if is_outdated && cx.now >= self.next {
             is_outdated = false;
@@ -70,6 +71,7 @@ impl ViewPublisher {
             cx.signal(Signal::View(parts.view(cx)));
             parts.publish_status(cx);
         }
+
         cx.metrics.updating.set(i64::from(is_outdated));
     }
 }
@@ -93,18 +95,15 @@ impl Parts<'_> {
 
     /// Updates the peer list and the gauges.
     pub(super) fn publish_status(self, cx: &mut Context) {
-        let observations = |name: &str| PeerObservations {
-            keys_differ: self.keys.keys_differ(name),
-            clock_ahead_ms: self.peers.clock_ahead_ms(name),
-        };
-        let others = cx
+        let mut peers: Vec<_> = cx
             .members
             .alive()
-            .map(|record| Peer::from_record(record, false, observations(&record.identity.name)));
-        let mut peers: Vec<_> =
-            others.chain([Peer::from_record(cx.me(), true, PeerObservations::default())]).collect();
+            .map(|record| Peer::from_record(record, self.observations(&record.identity.name)))
+            .collect();
+        peers.push(Peer::local(cx.me()));
         peers.sort_by(|one, other| one.name.cmp(&other.name));
         cx.report_status(StatusUpdate::Peers(peers));
+
         let metrics = &cx.metrics;
         metrics.set_nodes(cx.me().state, |state| cx.members.count(state));
         metrics.health_score.set(self.health_score(cx));
@@ -112,6 +111,14 @@ impl Parts<'_> {
         metrics.ready.set(i64::from(cx.me().ready));
         metrics.name_conflict.set(i64::from(cx.record.has_name_conflict()));
         self.quorum.report_metrics(metrics);
+    }
+
+    /// Returns what this node has observed about a peer, beyond the peer's own record.
+    fn observations(&self, name: &str) -> PeerObservations {
+        PeerObservations {
+            keys_differ: self.keys.keys_differ(name),
+            clock_ahead_ms: self.peers.clock_ahead_ms(name),
+        }
     }
 
     /// Returns the number of live peers without a stream, plus one if this node stalled recently.

@@ -240,10 +240,12 @@ impl FrameReader {
                     return Ok(Some(frame));
                 }
             }
+
             if self.buffer.is_empty() {
                 // Free the buffer, or each idle stream would retain the capacity of its longest frame.
                 self.buffer = BytesMut::new();
             }
+
             match self.chunks.next().await {
                 Some(Ok(chunk)) => {
                     if let Some(byte_counter) = &self.byte_counter {
@@ -262,9 +264,11 @@ impl FrameReader {
         let Some(prefix) = self.buffer.first_chunk::<4>() else {
             return Ok(None);
         };
+
         let length = u32::from_be_bytes(*prefix) as usize;
         let mac_bytes = if self.frame_mac.is_some() { MAC_BYTES } else { 0 };
         let limit = HEADER_BYTES + self.max_payload + mac_bytes;
+        // Check the length first, so that an oversized frame is rejected before it is buffered.
         if length > limit {
             return Err(FrameError::Oversize { length, limit });
         }
@@ -274,18 +278,23 @@ impl FrameReader {
         if self.buffer.len() < 4 + length {
             return Ok(None);
         }
+
         self.buffer.advance(4);
         let mut frame = self.buffer.split_to(length).freeze();
         let mac = frame.split_off(length - mac_bytes);
         let header = frame.split_to(HEADER_BYTES);
+
         if let Some(frame_mac) = &mut self.frame_mac
             && !frame_mac.check(&header, &frame, &mac)
         {
             return Err(FrameError::BadMac);
         }
+
         let kind = FrameKind::from_byte(header[0]).ok_or(FrameError::UnknownKind(header[0]))?;
-        let payload = self.decompress(kind, header[1] & COMPRESSED != 0, frame)?;
-        Ok(Some((kind, header[1] & FLAG_MORE != 0, payload)))
+        let is_compressed = header[1] & COMPRESSED != 0;
+        let has_more = header[1] & FLAG_MORE != 0;
+        let payload = self.decompress(kind, is_compressed, frame)?;
+        Ok(Some((kind, has_more, payload)))
     }
 
     fn decompress(
@@ -315,23 +324,28 @@ impl FrameReader {
         if position.is_none() && !has_more {
             return Ok(Some(Frame { kind, payload }));
         }
+
         // Fragments would let an unauthenticated peer bypass its small frame limit.
         if !kind.may_be_fragmented() || self.max_payload < MAX_PAYLOAD {
             return Err(FrameError::UnexpectedFragment);
         }
+
         let position = position.unwrap_or_else(|| {
             self.partial.push((kind, BytesMut::new()));
             self.partial.len() - 1
         });
+
         let length = self.partial[position].1.len() + payload.len();
         let limit = kind.limit();
         if length > limit {
             return Err(FrameError::Oversize { length, limit });
         }
+
         self.partial[position].1.extend_from_slice(&payload);
         if has_more {
             return Ok(None);
         }
+
         let (kind, message) = self.partial.swap_remove(position);
         Ok(Some(Frame { kind, payload: message.freeze() }))
     }
@@ -381,6 +395,7 @@ impl FrameWriter {
     ) -> Result<bool, FrameError> {
         let fragment = payload.split_to(payload.len().min(MAX_PAYLOAD));
         let has_more = !payload.is_empty();
+
         let compressed = match &mut self.context {
             Some(context) if kind.is_compressible() => context.compress(&fragment),
             _ => None,
@@ -389,6 +404,7 @@ impl FrameWriter {
         let compressed_flag = if compressed.is_some() { COMPRESSED } else { 0 };
         let header = [kind as u8, more_flag | compressed_flag];
         let fragment = compressed.unwrap_or(fragment);
+
         let mac_bytes = if self.frame_mac.is_some() { MAC_BYTES } else { 0 };
         let length = HEADER_BYTES + fragment.len() + mac_bytes;
         let mut frame = BytesMut::with_capacity(4 + length);
@@ -398,6 +414,7 @@ impl FrameWriter {
         if let Some(frame_mac) = &mut self.frame_mac {
             frame.put_slice(&frame_mac.next(&header, &fragment));
         }
+
         if let Some(byte_counter) = &self.byte_counter {
             byte_counter.inc_by(frame.len() as u64);
         }

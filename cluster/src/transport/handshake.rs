@@ -92,11 +92,14 @@ async fn open_steps(
         .with_byte_counter(local.metrics.wire_received.clone());
     let mut writer = FrameWriter::new(pipe.outgoing).with_byte_counter(local.metrics.wire_sent.clone());
     let key = local.key.load_full();
+
     let hello = hello(local, addr, intent, key.is_some()).encode_to_vec();
     writer.send(FrameKind::Hello, hello.clone()).await?;
+
     let challenge = expect_frame(&mut reader, FrameKind::Challenge).await?;
     let Challenge { compression, textual_key, mode, .. } = check_challenge(&challenge, local, key.is_some())?;
     let mode = Mode::try_from(mode).map_err(|_| protocol_error("challenge"))?;
+
     let transcript = auth::transcript(&hello, &challenge);
     let (presented, is_raw_form) = match key.as_deref() {
         Some(key) if !textual_key => {
@@ -107,6 +110,7 @@ async fn open_steps(
     };
     let tag = presented.map(|key| key.opener_proof(&transcript).to_vec()).unwrap_or_default();
     writer.send(FrameKind::Proof, Proof { tag }.encode_to_vec()).await?;
+
     let accept = expect_frame(&mut reader, FrameKind::Accept).await.inspect_err(|error| {
         let is_key_rejection = matches!(error, DialError::Rejected { reason: RejectReason::Key, .. });
         if is_key_rejection
@@ -118,6 +122,7 @@ async fn open_steps(
     })?;
     let nodes = check_accept(&accept, presented, &transcript)?;
     let peer = nodes.sender.as_ref().and_then(Node::record).ok_or_else(|| protocol_error("peer record"))?;
+
     let (outgoing, incoming) = frame_macs(presented, &transcript);
     establish(&mut reader, &mut writer, (incoming, outgoing), compression);
     Ok(Session { reader, writer, peer, nodes, intent, mode })
@@ -140,6 +145,7 @@ fn hello(local: &LocalNode, addr: SocketAddr, intent: Intent, keyed: bool) -> He
 
 fn check_challenge(payload: &[u8], local: &LocalNode, keyed: bool) -> Result<Challenge, DialError> {
     let challenge = Challenge::decode(payload).map_err(|_| protocol_error("challenge"))?;
+
     if !local.protocols.contains(challenge.protocol.max(1)) {
         return Err(rejected(
             RejectReason::Version,
@@ -155,6 +161,7 @@ fn check_challenge(payload: &[u8], local: &LocalNode, keyed: bool) -> Result<Cha
     if challenge.nonce.len() != NONCE_BYTES {
         return Err(protocol_error("challenge nonce"));
     }
+
     Ok(challenge)
 }
 
@@ -196,12 +203,14 @@ where
     let mut writer = FrameWriter::new(pipe.outgoing).with_byte_counter(local.metrics.wire_sent.clone());
     let reader = FrameReader::new(pipe.incoming, MAX_UNAUTHENTICATED_FRAME)
         .with_byte_counter(local.metrics.wire_received.clone());
+
     let mut claimed = None;
     let steps = accept_steps(reader, &mut writer, local, admit, &mut claimed);
     let outcome = match timeout(HANDSHAKE_TIMEOUT, steps).await {
         Ok(outcome) => outcome,
         Err(_) => Err(RejectReason::Protocol.reject("the handshake timed out")),
     };
+
     match outcome {
         Ok((reader, PeerHello { peer, intent, mode, .. })) => {
             Ok(Session { reader, writer, peer, nodes: Nodes::default(), intent, mode })
@@ -233,6 +242,7 @@ where
     let hello = receive(&mut reader, FrameKind::Hello).await?;
     let key = local.key.load_full();
     let valid_hello = check_hello(&hello, local, key.is_some(), claimed)?;
+
     let compression = valid_hello.compression & COMPRESSION;
     let protocol = valid_hello.protocol;
     let mode = valid_hello.hello.mode.into();
@@ -240,13 +250,16 @@ where
         Challenge { nonce: nonce(), keyed: key.is_some(), compression, protocol, textual_key: true, mode }
             .encode_to_vec();
     writer.send(FrameKind::Challenge, challenge.clone()).await.map_err(reject_frame_error)?;
+
     let proof = receive(&mut reader, FrameKind::Proof).await?;
     let transcript = auth::transcript(&hello, &challenge);
     let key = check_proof(&proof, key.as_deref(), &transcript)?;
+
     let nodes = admit(valid_hello.hello.clone()).await?;
     let body = nodes.encode_to_vec();
     let tag = key.as_ref().map(|key| key.accepter_proof(&transcript, &body).to_vec()).unwrap_or_default();
     writer.send(FrameKind::Accept, Accept { body, tag }.encode_to_vec()).await.map_err(reject_frame_error)?;
+
     establish(&mut reader, writer, frame_macs(key.as_ref(), &transcript), compression);
     Ok((reader, valid_hello.hello))
 }
@@ -260,7 +273,9 @@ fn check_hello(
     let hello = Hello::decode(payload)
         .map_err(|_| RejectReason::Protocol.reject("failed to decode the hello message"))?;
     let record = hello.sender.as_ref().and_then(Node::record);
+    // Set before the checks, so that a rejection can name the peer.
     *claimed = record.as_ref().map(|record| (record.identity.name.to_string(), record.identity.addr));
+
     let theirs = Protocols::from_wire(hello.oldest_protocol, hello.protocol);
     let Some(protocol) = local.protocols.common(theirs) else {
         return Err(RejectReason::Version.reject(format!(
@@ -268,6 +283,7 @@ fn check_hello(
             local.protocols
         )));
     };
+
     if hello.cluster != *local.cluster {
         let theirs = wire::sanitize(&hello.cluster);
         return Err(RejectReason::Name.reject(format!(
@@ -275,22 +291,23 @@ fn check_hello(
             local.cluster
         )));
     }
+
     if hello.keyed != keyed {
         return Err(RejectReason::Key.reject(key_mismatch_detail(hello.keyed)));
     }
     if hello.nonce.len() != NONCE_BYTES {
         return Err(RejectReason::Protocol.reject("the nonce of the hello message has the wrong length"));
     }
+
     let intent = Intent::from_wire(hello.intent);
-    match (record, intent) {
-        (Some(peer), Some(intent)) => {
-            let compression = hello.compression;
-            let (intent, mode) = negotiate_mode(local, &peer, intent, &hello.dialled);
-            let hello = PeerHello { peer, intent, members_hash: hello.members_hash, mode };
-            Ok(ValidHello { hello, compression, protocol })
-        }
-        _ => Err(RejectReason::Protocol.reject("the hello message has no valid name and address")),
-    }
+    let (Some(peer), Some(intent)) = (record, intent) else {
+        return Err(RejectReason::Protocol.reject("the hello message has no valid name and address"));
+    };
+
+    let compression = hello.compression;
+    let (intent, mode) = negotiate_mode(local, &peer, intent, &hello.dialled);
+    let hello = PeerHello { peer, intent, members_hash: hello.members_hash, mode };
+    Ok(ValidHello { hello, compression, protocol })
 }
 
 /// Determines a stream's intent and mode. Only one node of a pair may open the duplex stream, so there are

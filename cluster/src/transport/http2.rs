@@ -93,6 +93,7 @@ where
         Some(tls_error) => tls::error_after_handshake(tls_error),
         None => ConnectError::WrongProtocol(format!("the port does not support HTTP/2: {error}")),
     };
+
     let (mut sender, connection) = http2::Builder::new(TokioExecutor::new())
         .initial_stream_window_size(WINDOW)
         .initial_connection_window_size(WINDOW)
@@ -100,6 +101,7 @@ where
         .await
         .map_err(to_connect_error)?;
     let connection = ConnectionGuard(tokio::spawn(connection).abort_handle());
+
     let (outgoing, body) = channel();
     let scheme = if tls_error.is_some() { "https" } else { "http" };
     let request = Request::post(format!("{scheme}://{addr}{PATH}"))
@@ -108,19 +110,18 @@ where
         .body(body.boxed())
         .map_err(|error| ConnectError::WrongProtocol(error.to_string()))?;
     let response = sender.send_request(request).await.map_err(to_connect_error)?;
+
     if let Err(error) = check_response(&response, tls_error.is_some()) {
         let may_be_alloy = matches!(error, ConnectError::WrongProtocol(_))
             && response.status() != StatusCode::SERVICE_UNAVAILABLE;
-        return Err(if may_be_alloy && alloy::is_alloy(&mut sender, scheme, addr).await {
-            ConnectError::Alloy
-        } else {
-            error
-        });
+        if may_be_alloy && alloy::is_alloy(&mut sender, scheme, addr).await {
+            return Err(ConnectError::Alloy);
+        }
+        return Err(error);
     }
-    Ok(Pipe {
-        outgoing,
-        incoming: Box::pin(ResponseChunks { body: BodyDataStream::new(response.into_body()), connection }),
-    })
+
+    let incoming = ResponseChunks { body: BodyDataStream::new(response.into_body()), connection };
+    Ok(Pipe { outgoing, incoming: Box::pin(incoming) })
 }
 
 fn check_response(response: &Response<Incoming>, is_tls: bool) -> Result<(), ConnectError> {
@@ -202,6 +203,7 @@ pub(crate) fn serve(inbound: &Inbound, request: Request<Incoming>) -> Response<S
             "this is a collector node, which cannot form a cluster with Grafana Alloy",
         );
     }
+
     if let Some((status, message)) = validate_request(&request) {
         return error_response(status, message);
     }
@@ -211,6 +213,7 @@ pub(crate) fn serve(inbound: &Inbound, request: Request<Incoming>) -> Response<S
             "too many cluster streams are being opened, or this node is shutting down",
         );
     }
+
     if inbound.needs_tls {
         let channel = request.extensions().get().copied().unwrap_or(Channel::Plain);
         if channel != Channel::Verified {
@@ -226,11 +229,13 @@ pub(crate) fn serve(inbound: &Inbound, request: Request<Incoming>) -> Response<S
             );
         }
     }
+
     let (outgoing, body) = channel();
     let incoming =
         BodyDataStream::new(request.into_body()).map(|chunk| chunk.map_err(|error| error.to_string()));
     let pipe = Pipe { outgoing, incoming: Box::pin(incoming) };
     tokio::spawn(inbound.clone().serve(pipe, remote));
+
     let mut response = Response::new(body.boxed());
     response.headers_mut().insert(header::CONTENT_TYPE, header::HeaderValue::from_static(CONTENT_TYPE));
     response

@@ -150,6 +150,7 @@ impl Network {
     fn spawn_pump(&self, from: SocketAddr, to: SocketAddr) -> (mpsc::Sender<Bytes>, mpsc::Receiver<Bytes>) {
         let (sender, mut sent) = mpsc::channel(PIPE_CHUNKS);
         let (delivered, receiver) = mpsc::channel(PIPE_CHUNKS);
+
         let network = self.clone();
         let pump = tokio::spawn(async move {
             loop {
@@ -165,6 +166,7 @@ impl Network {
                 }
             }
         });
+
         self.state.lock().add((from, to, pump.abort_handle()));
         (sender, receiver)
     }

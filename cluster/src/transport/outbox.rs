@@ -175,6 +175,7 @@ impl Queues {
         if self.end.is_some() {
             return PushResult::Closed;
         }
+
         let lane = match kind {
             FrameKind::Gossip => return self.push_gossip(payload),
             FrameKind::Ownership | FrameKind::StampedOwnership | FrameKind::Request | FrameKind::Response => {
@@ -186,6 +187,7 @@ impl Queues {
             self.end = Some(EndReason::Overflow);
             return PushResult::Overflow;
         }
+
         lane.bytes += payload.len();
         lane.messages.push_back((kind, payload));
         PushResult::Queued
@@ -204,6 +206,7 @@ impl Queues {
         if let Some(end @ (EndReason::Overflow | EndReason::Closed)) = self.end {
             return NextWrite::End(end);
         }
+
         if let Some((kind, payload)) = self.control.messages.pop_front() {
             self.control.bytes -= payload.len();
             return NextWrite::Whole(kind, payload);
@@ -211,6 +214,8 @@ impl Queues {
         if let Some(payload) = self.gossip.pop_front() {
             return NextWrite::Whole(FrameKind::Gossip, payload);
         }
+
+        // The bulk lanes take turns, so that a long message in one does not block the other.
         for lane in [self.next_lane, 1 - self.next_lane] {
             let bulk = &mut self.bulk[lane];
             if let Some((kind, payload)) = bulk.messages.pop_front() {
@@ -219,6 +224,7 @@ impl Queues {
                 return NextWrite::Fragment(kind, payload);
             }
         }
+
         self.end.map_or(NextWrite::Wait, NextWrite::End)
     }
 }

@@ -92,6 +92,7 @@ impl Electorate {
             Some(accepted_in) => Some((ballot(accepted_in)?, nodes(self.accepted)?)),
             None => None,
         };
+
         Some(State {
             lineage: Lineage { founded_ms, founder },
             epoch: self.epoch,

@@ -33,12 +33,14 @@ impl RejectionLog {
         rejection: &RejectedStream,
     ) {
         local.metrics.rejected(rejection.reason).inc();
+
         let (name, claimed_addr) = match &rejection.claimed {
             Some((name, addr)) => (name.as_str(), Some(*addr)),
             None => ("unknown", None),
         };
         let address = format_ip(remote.or(claimed_addr));
         let reason = rejection.reason.as_str();
+
         if rejection.reason == RejectReason::Unavailable || !self.is_first(address.clone(), reason.into()) {
             tracing::debug!(%address, node = name, reason, "rejected a peer again");
             return;

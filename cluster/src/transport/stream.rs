@@ -112,20 +112,20 @@ impl<'a> Stream<'a> {
     ) -> DialError {
         let Transport { local, rejections, .. } = self.transport;
         let _open = local.metrics.open_connection(if mode == Mode::Duplex { 2 } else { 1 });
+
         let error = tokio::select! {
             error = self.read(&mut reader) => error,
             error = self.write(writer) => error,
             never = self.ping(side, mode) => match never {},
             () = self.finish() => FrameError::Closed.into(),
         };
+
         if matches!(&error, DialError::Stream(error) if error.is_violation()) {
             local.metrics.receive_failures(FrameKind::Ownership).inc();
             let claimed = Some((self.peer.name.to_string(), self.peer.addr));
-            rejections.record_rejection(
-                local,
-                None,
-                &RejectedStream { reason: RejectReason::Protocol, detail: error.to_string(), claimed },
-            );
+            let rejection =
+                RejectedStream { reason: RejectReason::Protocol, detail: error.to_string(), claimed };
+            rejections.record_rejection(local, None, &rejection);
         }
         error
     }
@@ -179,9 +179,11 @@ impl<'a> Stream<'a> {
                 Ok(Err(error)) => return error.into(),
                 Err(_) => return DialError::IdleTimeout,
             };
+
             local.heartbeats.record(&self.peer);
             local.metrics.received(frame.kind).inc();
             local.metrics.received_bytes(frame.kind).inc_by(frame.payload.len() as u64);
+
             let event = match self.handle_frame(frame) {
                 Ok(None) => continue,
                 Ok(Some(event)) => event,
@@ -217,6 +219,7 @@ impl<'a> Stream<'a> {
     fn event(&self, kind: FrameKind, payload: Bytes) -> Result<Option<Event>, FrameError> {
         let from = self.peer.clone();
         let malformed = FrameError::Malformed(kind);
+
         Ok(match kind {
             FrameKind::Ownership => self.decode_ownership(None, &payload),
             FrameKind::StampedOwnership => {
@@ -224,16 +227,17 @@ impl<'a> Stream<'a> {
                 self.decode_ownership(Some(number), &message)
             }
             FrameKind::QuorumReport => {
-                Some(Event::QuorumReport { from, report: QuorumReport::read(&payload).ok_or(malformed)? })
+                let report = QuorumReport::read(&payload).ok_or(malformed)?;
+                Some(Event::QuorumReport { from, report })
             }
-            FrameKind::Nodes => Some(Event::Peer(PeerEvent::Nodes {
-                from,
-                nodes: wire::decode_node_list(payload).ok_or(malformed)?,
-            })),
-            FrameKind::Probe => Some(Event::Peer(PeerEvent::Probe {
-                from,
-                probe: wire::decode_node_list(payload).ok_or(malformed)?,
-            })),
+            FrameKind::Nodes => {
+                let nodes = wire::decode_node_list(payload).ok_or(malformed)?;
+                Some(Event::Peer(PeerEvent::Nodes { from, nodes }))
+            }
+            FrameKind::Probe => {
+                let probe = wire::decode_node_list(payload).ok_or(malformed)?;
+                Some(Event::Peer(PeerEvent::Probe { from, probe }))
+            }
             kind => return Err(FrameError::UnknownKind(kind as u8)),
         })
     }
@@ -267,12 +271,14 @@ impl<'a> Stream<'a> {
         let id = request.id;
         let outbox = self.outbox.clone();
         let handlers = self.transport.handlers.clone();
+
         let Ok(permit) = self.requests.clone().try_acquire_owned() else {
             let error = format!("more than {MAX_REQUESTS_PER_PEER} concurrent requests");
-            outbox
-                .push(FrameKind::Response, Response { id, error, body: Bytes::new() }.encode_to_vec().into());
+            let response = Response { id, error, body: Bytes::new() };
+            outbox.push(FrameKind::Response, response.encode_to_vec().into());
             return;
         };
+
         tokio::spawn(async move {
             let response = match handlers.handle(&request.kind, request.body).await {
                 Ok(body) => Response { id, error: String::new(), body },

@@ -149,6 +149,7 @@ fn invalid_certificate_error(problem: &CertificateError) -> ConnectError {
         }
         _ => ENABLE_TLS_REMEDY,
     };
+
     // Use absolute dates, so that the same problem always produces the same message.
     let cause = match problem {
         CertificateError::ExpiredContext { not_after, .. } => {

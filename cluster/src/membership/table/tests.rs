@@ -84,7 +84,7 @@ fn record(name: &str, generation: u64, counter: u64) -> Record {
 #[test]
 fn broken_stream_alone_is_not_a_loss() {
     let mut fixture = Fixture::with(&["a", "b"]);
-    assert!(!fixture.table.record_disconnected(&identity("a", 1), false, fixture.now));
+    assert!(!fixture.table.record_disconnected(&identity("a", 1), Disconnect::Inconclusive, fixture.now));
     fixture.heartbeat_from(&["a", "b"]);
     fixture.advance(Duration::from_secs(5));
     assert_eq!(fixture.alive(), ["a", "b"]);
@@ -94,7 +94,7 @@ fn broken_stream_alone_is_not_a_loss() {
 fn refusal_confirmed_by_second_node_is_immediate_loss() {
     let mut fixture = Fixture::with(&["a", "b"]);
     assert!(
-        fixture.table.record_disconnected(&identity("a", 1), true, fixture.now),
+        fixture.table.record_disconnected(&identity("a", 1), Disconnect::ProcessGone, fixture.now),
         "the refusal must be broadcast"
     );
     assert_eq!(fixture.alive(), ["a", "b"], "one observation is not enough while b could confirm it");
@@ -112,22 +112,22 @@ fn report_before_own_observation_confirms_loss() {
     let mut fixture = Fixture::with(&["a", "b"]);
     fixture.table.record_refusal_report(&"b".into(), &identity("a", 1), fixture.now);
     assert_eq!(fixture.alive(), ["a", "b"], "a peer's report alone is not enough");
-    fixture.table.record_disconnected(&identity("a", 1), true, fixture.now);
+    fixture.table.record_disconnected(&identity("a", 1), Disconnect::ProcessGone, fixture.now);
     assert_eq!(fixture.alive(), ["b"]);
 }
 
 #[test]
 fn own_observation_suffices_with_two_nodes() {
     let mut fixture = Fixture::with(&["a"]);
-    fixture.table.record_disconnected(&identity("a", 1), true, fixture.now);
+    fixture.table.record_disconnected(&identity("a", 1), Disconnect::ProcessGone, fixture.now);
     assert_eq!(fixture.alive(), [""; 0]);
 }
 
 #[test]
 fn simultaneous_crashes_need_no_witness() {
     let mut fixture = Fixture::with(&["a", "b"]);
-    fixture.table.record_disconnected(&identity("a", 1), true, fixture.now);
-    fixture.table.record_disconnected(&identity("b", 1), true, fixture.now);
+    fixture.table.record_disconnected(&identity("a", 1), Disconnect::ProcessGone, fixture.now);
+    fixture.table.record_disconnected(&identity("b", 1), Disconnect::ProcessGone, fixture.now);
     assert_eq!(fixture.alive(), [""; 0]);
 }
 
@@ -140,14 +140,14 @@ fn observations_outside_witness_window_do_not_confirm() {
         fixture.advance(WITNESS_WINDOW / 2);
         fixture.heartbeat_from(&["a", "b"]);
     }
-    fixture.table.record_disconnected(&identity("a", 1), true, fixture.now);
+    fixture.table.record_disconnected(&identity("a", 1), Disconnect::ProcessGone, fixture.now);
     assert_eq!(fixture.alive(), ["a", "b"]);
 }
 
 #[test]
 fn report_by_node_about_itself_is_ignored() {
     let mut fixture = Fixture::with(&["a", "b"]);
-    fixture.table.record_disconnected(&identity("a", 1), true, fixture.now);
+    fixture.table.record_disconnected(&identity("a", 1), Disconnect::ProcessGone, fixture.now);
     fixture.table.record_refusal_report(&"a".into(), &identity("a", 1), fixture.now);
     assert_eq!(fixture.alive(), ["a", "b"]);
 }
@@ -199,7 +199,7 @@ fn own_stall_does_not_count_as_peer_silence() {
 #[test]
 fn lost_node_is_revived_by_handshake_not_gossip() {
     let mut fixture = Fixture::with(&["a"]);
-    fixture.table.record_disconnected(&identity("a", 1), true, fixture.now);
+    fixture.table.record_disconnected(&identity("a", 1), Disconnect::ProcessGone, fixture.now);
     fixture.table.take_changes();
     fixture.table.merge_relayed(record("a", 1, 9), fixture.now);
     fixture.table.record_gossip(&identity("a", 1), 99, true, fixture.now);
@@ -235,7 +235,7 @@ fn new_generation_replaces_old_process() {
     );
     fixture.table.merge_direct(record("a", 1, 50), fixture.now);
     assert_eq!(fixture.table.get("a").unwrap().0, &new, "records of the old process must be ignored");
-    fixture.table.record_disconnected(&identity("a", 1), true, fixture.now);
+    fixture.table.record_disconnected(&identity("a", 1), Disconnect::ProcessGone, fixture.now);
     assert_eq!(fixture.alive(), ["a"], "the loss of the old process must not affect the new one");
 }
 
@@ -278,8 +278,8 @@ fn only_newer_process_with_own_name_supersedes() {
 #[test]
 fn lost_nodes_expire_after_retention() {
     let mut fixture = Fixture::with(&["a", "b"]);
-    fixture.table.record_disconnected(&identity("a", 1), true, fixture.now);
-    fixture.table.record_disconnected(&identity("b", 1), true, fixture.now);
+    fixture.table.record_disconnected(&identity("a", 1), Disconnect::ProcessGone, fixture.now);
+    fixture.table.record_disconnected(&identity("b", 1), Disconnect::ProcessGone, fixture.now);
     assert_eq!(fixture.table.lost().count(), 2);
     fixture.advance(MEMBER_RETENTION + Duration::from_secs(1));
     assert_eq!(fixture.table.lost().count(), 0);
@@ -301,9 +301,9 @@ fn disabled_gossip_does_not_shorten_silence_timeout() {
 #[test]
 fn refusal_is_not_broadcast_long_after_loss() {
     let mut fixture = Fixture::with(&["a"]);
-    assert!(fixture.table.record_disconnected(&identity("a", 1), true, fixture.now));
+    assert!(fixture.table.record_disconnected(&identity("a", 1), Disconnect::ProcessGone, fixture.now));
     fixture.advance(2 * REFUSAL_BROADCAST_WINDOW);
-    assert!(!fixture.table.record_disconnected(&identity("a", 1), true, fixture.now));
+    assert!(!fixture.table.record_disconnected(&identity("a", 1), Disconnect::ProcessGone, fixture.now));
 }
 
 proptest::proptest! {
@@ -316,7 +316,9 @@ proptest::proptest! {
                 0 => fixture.table.merge_direct(record, fixture.now),
                 1 => fixture.table.merge_relayed(record, fixture.now),
                 2 => fixture.table.merge_direct(Record { left: true, ..record }, fixture.now),
-                3 => drop(fixture.table.record_disconnected(&record.identity, true, fixture.now)),
+                3 => {
+                    fixture.table.record_disconnected(&record.identity, Disconnect::ProcessGone, fixture.now);
+                }
                 4 => fixture.table.record_heartbeat(&record.identity, fixture.now),
                 _ => fixture.advance(Duration::from_secs(4)),
             }

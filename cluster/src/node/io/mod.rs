@@ -55,6 +55,7 @@ impl Io {
     ) -> Self {
         let transport = outbound.transport.clone();
         placement::serve(&transport.handlers, &commands);
+
         let requests = Requests { me: transport.local.identity().name, transport, status };
         Self {
             outbound,

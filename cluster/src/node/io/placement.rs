@@ -58,7 +58,8 @@ pub(super) async fn run(requests: Requests, job: PlacementJob) -> PlacementResul
         }
         PlacementJob::Plan { proposal, table, reports, mut planner_state } => {
             let planning = spawn_blocking(move || {
-                (plan(&proposal, &table, &reports, &requests.me, &mut planner_state), planner_state)
+                let plan = plan(&proposal, &table, &reports, &requests.me, &mut planner_state);
+                (plan, planner_state)
             });
             let (plan, planner_state) = planning.await.unwrap_or_default();
             PlacementResult::Planned(plan, planner_state)
@@ -69,19 +70,23 @@ pub(super) async fn run(requests: Requests, job: PlacementJob) -> PlacementResul
 /// Registers the handlers for placement requests.
 pub(super) fn serve(handlers: &Handlers, commands: &Commands) {
     const STOPPED: &str = "this node has shut down";
+
     let node = commands.clone();
     handlers.set(TABLE, move |_| {
         let node = node.clone();
-        async move { Ok(encode_table(&*node.request(KeysInput::Table).await.ok_or(STOPPED)?)) }
+        async move {
+            let table = node.request(KeysInput::Table).await.ok_or(STOPPED)?;
+            Ok(encode_table(&table))
+        }
     });
+
     let node = commands.clone();
     handlers.set(REPORT, move |body| {
         let node = node.clone();
         async move {
             let snapshot = node.request(KeysInput::Snapshot).await.ok_or(STOPPED)?;
-            let report = build_report(snapshot, if body == ALL { usize::MAX } else { MAX_REPORTED_KEYS })
-                .await
-                .ok_or(STOPPED)?;
+            let limit = if body == ALL { usize::MAX } else { MAX_REPORTED_KEYS };
+            let report = build_report(snapshot, limit).await.ok_or(STOPPED)?;
             Ok(report.encode().into())
         }
     });

@@ -188,8 +188,10 @@ impl Bootstrap {
     pub(super) fn restart(&mut self, now: Instant) {
         self.outcomes.clear();
         self.accounted = None;
-        (self.started, self.silent_since) = (now, now);
-        (self.accounted_since, self.rounds) = (None, 0);
+        self.started = now;
+        self.silent_since = now;
+        self.accounted_since = None;
+        self.rounds = 0;
     }
 
     pub(super) fn addresses(&self) -> impl Iterator<Item = &PeerSource> {

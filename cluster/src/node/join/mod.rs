@@ -256,27 +256,33 @@ impl Join {
         if cx.has_joined() {
             return;
         }
+
         let count = |phase| cx.members.alive().filter(|record| record.phase == phase).count();
         let others = PeerCounts {
             joined: count(Phase::Joined),
             searching: count(Phase::Searching),
             alive: cx.members.summary().count - 1,
         };
+
         // Keep waiting: peers admit this node as soon as the other process with its name is gone.
         if cx.record.has_name_conflict() && others.alive > 0 {
             return;
         }
+
         // An API server that denies access hides both the peers and the targets. A cluster of this node alone
         // would collect nothing, and its readiness would let a rollout replace the nodes that work.
         if others.joined == 0 && self.readiness.is_discovering() && self.bootstrap.have_all_lookups_failed() {
             return;
         }
+
         let phase = self.bootstrap.phase(others, cx.now);
         if phase == cx.me().phase {
             return;
         }
+
         name_conflict::clear_conflict(cx);
         cx.change_record(|record| record.phase = phase);
+
         if phase == Phase::Joined {
             let new_cluster = others.joined == 0;
             if new_cluster && self.bootstrap.is_unlisted() {
@@ -286,6 +292,7 @@ impl Join {
                      publishNotReadyAddresses on the headless Service, or other pods may start clusters too"
                 );
             }
+
             self.progress.joined(cx, new_cluster, &self.bootstrap.unaccounted());
             self.lookup.joined(cx, &self.bootstrap, new_cluster);
             self.resync.joined(cx, new_cluster);

@@ -93,6 +93,7 @@ impl JoinProgress {
             }
             return;
         };
+
         let cause = format!(
             "the response does not list this node ({}) and may be stale, so the node waits up to {} s before \
              it starts a cluster",
@@ -101,9 +102,11 @@ impl JoinProgress {
         );
         let remedy = "use a headless Service with publishNotReadyAddresses, and allow the pod to list \
                       endpointslices to bypass the DNS cache";
+
         if !was_stale {
             tracing::info!(address = peer, cause, remedy, "waiting for the join addresses to list this node");
         }
+
         let event = JoinEvent::Failed { peer, step: Step::Dns, cause, remedy: remedy.to_owned() };
         if was_stale { self.set_problem(cx, event.problem()) } else { self.emit(cx, event) }
     }

@@ -149,6 +149,7 @@ impl Readiness {
         let is_large_enough =
             wanted <= 1 || participants >= wanted || cx.members.alive().any(|record| record.ready);
         let timed_out = !cx.config.wait_timeout.is_zero() && cx.now - self.started >= cx.config.wait_timeout;
+
         if !is_large_enough && timed_out {
             tracing::warn!(
                 participants,
@@ -156,6 +157,7 @@ impl Readiness {
                 "timed out waiting for the minimum cluster size; starting work anyway"
             );
         }
+
         if is_large_enough || timed_out {
             cx.change_record(|record| record.ready = true);
         } else if !std::mem::replace(&mut self.has_logged_size_wait, true) {

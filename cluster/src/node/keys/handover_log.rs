@@ -103,11 +103,13 @@ impl PendingMoves {
             StartReason::Returned { by } => MoveDirection::Returned(by.clone()),
             StartReason::Rescheduled => return,
         };
+
         let id = (start.domain.clone(), direction);
         if !kind.is_target() {
             self.internal.entry(id).or_insert((kind, 0)).1 += 1;
             return;
         }
+
         let totals = self.unlogged.entry(id).or_default();
         totals.keys += 1;
         let gap = start.gap.filter(|_| kind.is_scheduled()).unwrap_or(0);
@@ -129,18 +131,20 @@ impl PendingMoves {
 
     /// Logs the moves since the last call.
     pub(super) fn flush(&mut self) {
-        for ((component, direction), (kind, keys)) in
-            std::mem::take(&mut self.internal).iter().take(MAX_LINES)
-        {
+        let internal = std::mem::take(&mut self.internal);
+        for ((component, direction), (kind, keys)) in internal.iter().take(MAX_LINES) {
             log_internal_move(component, direction, *kind, *keys);
         }
+
         let moves = std::mem::take(&mut self.unlogged);
         self.log.add(&moves);
         for ((component, direction), totals) in moves.iter().take(MAX_LINES) {
             let targets = totals.keys;
             // Omit fields that are zero.
             let nonzero = |number: u64| (number > 0).then_some(number);
-            let (missed_scrapes, most_missed) = (nonzero(totals.gap_slots), nonzero(totals.longest_gap));
+            let missed_scrapes = nonzero(totals.gap_slots);
+            let most_missed = nonzero(totals.longest_gap);
+
             match direction {
                 MoveDirection::From(from) => {
                     tracing::info!(%component, %from, targets, missed_scrapes, most_missed, "took over targets from another node");
@@ -160,6 +164,7 @@ impl PendingMoves {
                 }
             }
         }
+
         if moves.len() > MAX_LINES {
             let targets: u64 = moves.values().skip(MAX_LINES).map(|totals| totals.keys).sum();
             tracing::info!(targets, "additional targets moved");

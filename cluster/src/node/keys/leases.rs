@@ -371,11 +371,13 @@ impl KeyLeases {
     fn handover(&mut self, cx: &Context, domain: Name, key: u64, last_slot: Option<u64>) -> Handover {
         self.last_handover_id += 1;
         let handover_id = self.last_handover_id;
-        let (node, id) = (self.node.clone(), (domain.clone(), key));
+        let node = self.node.clone();
+        let id = (domain.clone(), key);
         let handover = Handover::new(move |state| {
             node(Request::Stopped { domain: domain.clone(), key, handover: handover_id, state });
         });
-        let (started_ms, progress) = (cx.clock.mono_ms, handover.progress());
+        let started_ms = cx.clock.mono_ms;
+        let progress = handover.progress();
         self.releasing.insert(id, PendingHandover { handover_id, last_slot, started_ms, progress });
         handover
     }

@@ -91,23 +91,25 @@ impl PlacementCoordinator {
         }
         self.next_check = cx.now + CHECK_INTERVAL;
         cx.metrics.load_ratio.set(max_to_mean_ratio(participants(cx).map(|record| record.load)));
+
         if !self.fetching
             && let Some(peer) = peer_with_newer_table(cx)
         {
             self.fetching = true;
             cx.push_action(Action::Placement(PlacementJob::Fetch(peer)));
         }
+
         if self.next_weighing.take_if(|at| *at <= cx.now).is_some() {
             cx.push_action(Action::Placement(PlacementJob::Weigh(leases.load_snapshot())));
         }
+
         if !self.planning
             && self.track_participants(cx)
             && cx.now >= self.next_plan.max(self.stable_since + STABILIZATION_DELAY)
         {
             self.planning = true;
-            cx.push_action(Action::Placement(PlacementJob::RequestReports(
-                leases.machine().proposal().ring().nodes().to_vec(),
-            )));
+            let nodes = leases.machine().proposal().ring().nodes().to_vec();
+            cx.push_action(Action::Placement(PlacementJob::RequestReports(nodes)));
         }
     }
 
@@ -130,27 +132,21 @@ impl PlacementCoordinator {
             }
             PlacementResult::Reports(responses) => match self.validate_reports(cx, responses, machine) {
                 Ok(reports) => {
-                    let (proposal, table) = (machine.proposal().clone(), machine.table().clone());
-                    let planner_state = std::mem::take(&mut self.planner_state);
-                    cx.push_action(Action::Placement(PlacementJob::Plan {
-                        proposal,
-                        table,
+                    let job = PlacementJob::Plan {
+                        proposal: machine.proposal().clone(),
+                        table: machine.table().clone(),
                         reports,
-                        planner_state,
-                    }));
+                        planner_state: std::mem::take(&mut self.planner_state),
+                    };
+                    cx.push_action(Action::Placement(job));
                 }
                 Err(delay) => self.schedule_next_plan(cx, delay),
             },
             PlacementResult::Planned(plan, planner_state) => {
                 self.planner_state = planner_state;
-                self.schedule_next_plan(
-                    cx,
-                    if plan.as_ref().is_some_and(|plan| plan.is_partial) {
-                        PARTIAL_PLAN_DELAY
-                    } else {
-                        PLAN_INTERVAL
-                    },
-                );
+                let is_partial = plan.as_ref().is_some_and(|plan| plan.is_partial);
+                let delay = if is_partial { PARTIAL_PLAN_DELAY } else { PLAN_INTERVAL };
+                self.schedule_next_plan(cx, delay);
                 return self.commit_plan(cx, plan?, machine.table());
             }
         }
@@ -161,8 +157,9 @@ impl PlacementCoordinator {
     fn track_participants(&mut self, cx: &Context) -> bool {
         let names = || participants(cx).map(|record| &record.identity.name);
         if !names().eq(&self.participants) {
-            (self.participants, self.stable_since, self.next_plan) =
-                (names().cloned().collect(), cx.now, cx.now);
+            self.participants = names().cloned().collect();
+            self.stable_since = cx.now;
+            self.next_plan = cx.now;
         }
         if self.participants.iter().min() != Some(&cx.me().identity.name) || !cx.me().ready {
             return false;
@@ -186,22 +183,32 @@ impl PlacementCoordinator {
         if !responses.iter().map(|(node, _)| node).eq(machine.proposal().ring().nodes()) {
             return Err(RETRY_DELAY);
         }
+
         let current = (machine.table().version(), machine.proposal().nodes_hash());
-        let report = |(node, response): (Name, Result<Report, _>)| match response {
-            Ok(report) if (report.version, report.nodes) == current => Ok(report),
-            Ok(_) => Err(RETRY_DELAY),
-            // Earlier releases do not support the request, so the table is unchanged during an upgrade.
-            Err(error) => {
-                tracing::debug!(%node, %error, "skipping placement planning because a node did not return its report");
-                Err(if matches!(error, RequestError::Failed(_)) { PLAN_INTERVAL } else { RETRY_DELAY })
+        let mut reports = Vec::with_capacity(responses.len());
+        for (node, response) in responses {
+            match response {
+                Ok(report) if (report.version, report.nodes) == current => reports.push(report),
+                Ok(_) => return Err(RETRY_DELAY),
+                // Earlier releases do not support the request, so the table is unchanged during an upgrade.
+                Err(error) => {
+                    tracing::debug!(
+                        %node,
+                        %error,
+                        "skipping placement planning because a node did not return its report"
+                    );
+                    let has_failed = matches!(error, RequestError::Failed(_));
+                    return Err(if has_failed { PLAN_INTERVAL } else { RETRY_DELAY });
+                }
             }
-        };
-        let reports = responses.into_iter().map(report).collect::<Result<Vec<_>, _>>()?;
+        }
+
         if mostly_unmeasured(&reports)
             && cx.now - *self.unmeasured_since.get_or_insert(cx.now) < MEASUREMENT_TIMEOUT
         {
             return Err(RETRY_DELAY * 5);
         }
+
         self.unmeasured_since = None;
         Ok(reports)
     }
@@ -215,12 +222,13 @@ impl PlacementCoordinator {
     fn commit_plan(&mut self, cx: &mut Context, plan: Plan, current: &Table) -> Option<Arc<Table>> {
         let participants_changed = self.planned_for != self.participants;
         self.planned_for.clone_from(&self.participants);
+
         let renewal_due = self.last_written.is_none_or(|at| cx.now - at >= RENEWAL_INTERVAL);
-        if plan.moved == 0
-            && (!(participants_changed || renewal_due) || plan.table.has_same_assignments(current))
-        {
+        let may_renew = participants_changed || renewal_due;
+        if plan.moved == 0 && (!may_renew || plan.table.has_same_assignments(current)) {
             return None;
         }
+
         self.last_written = Some(cx.now);
         cx.metrics.placement_moves.inc_by(plan.moved as u64);
         tracing::debug!(
@@ -229,6 +237,7 @@ impl PlacementCoordinator {
             moved = plan.moved,
             "wrote a placement table"
         );
+
         adopt(cx, plan.table)
     }
 }

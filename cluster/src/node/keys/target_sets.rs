@@ -94,6 +94,7 @@ impl TargetSets {
     pub(super) fn compare(&mut self, cx: &Context) {
         let findings = self.find_changes(cx.me(), cx.members.alive(), cx.now);
         cx.metrics.target_set_mismatch.set(self.count() as i64);
+
         for change in findings {
             match change {
                 MismatchChange::Differs { name, ours, theirs } => tracing::warn!(
@@ -130,20 +131,19 @@ impl TargetSets {
         others: impl Iterator<Item = &'a Record>,
         now: Instant,
     ) -> Vec<MismatchChange> {
-        let comparable = |record: &Record| {
-            let same_config = !me.config_hash.is_empty() && record.config_hash == me.config_hash;
-            let both_participate = me.state == State::Participant && record.state == State::Participant;
-            if same_config && both_participate { record.targets } else { None }
-        };
-        let Some(ours) = comparable(me) else {
+        let Some(ours) = comparable_targets(me, me) else {
             self.peers.clear();
             return Vec::new();
         };
         self.own.record(ours, now);
+
         let mut findings = Vec::new();
         let mut previous_peers = std::mem::take(&mut self.peers);
-        for (record, theirs) in others.filter_map(|record| Some((record, comparable(record)?))) {
-            let (name, generation) = (record.identity.name.clone(), record.identity.generation);
+        for record in others {
+            let Some(theirs) = comparable_targets(me, record) else { continue };
+
+            let name = record.identity.name.clone();
+            let generation = record.identity.generation;
             let known = previous_peers.remove(&name).filter(|known| known.generation == generation);
             let mut peer = known.unwrap_or_else(|| PeerComparison {
                 generation,
@@ -151,6 +151,7 @@ impl TargetSets {
                 last_matched: now,
                 differs: false,
             });
+
             peer.compare(&self.own, (ours, theirs), now);
             let differs = now.duration_since(peer.last_matched) >= DIFFERS_AFTER;
             match (std::mem::replace(&mut peer.differs, differs), differs) {
@@ -162,8 +163,10 @@ impl TargetSets {
                 (true, false) => findings.push(MismatchChange::Agrees { name: name.clone() }),
                 _ => {}
             }
+
             self.peers.insert(name, peer);
         }
+
         findings
     }
 }
@@ -175,6 +178,13 @@ impl PeerComparison {
             self.last_matched = self.last_matched.max(last_matched);
         }
     }
+}
+
+/// Returns a node's digest if it can be compared: both nodes participate and have the same configuration.
+fn comparable_targets(me: &Record, record: &Record) -> Option<KeysDigest> {
+    let same_config = !me.config_hash.is_empty() && record.config_hash == me.config_hash;
+    let both_participate = me.state == State::Participant && record.state == State::Participant;
+    if same_config && both_participate { record.targets } else { None }
 }
 
 #[cfg(test)]

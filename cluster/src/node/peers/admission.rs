@@ -43,6 +43,7 @@ impl Admission {
     ) {
         let me = &cx.me().identity;
         let peer = &hello.peer.identity;
+
         let decision =
             match cx.members.liveness(peer) {
                 // The dialler only needs this node's identity.
@@ -62,6 +63,7 @@ impl Admission {
                 None => Err(RejectReason::Full
                     .reject("the gossip digest has no capacity for a node name of this length")),
             };
+
         // The handshake may have timed out and dropped its receiver.
         drop(decision_tx.send(decision));
     }

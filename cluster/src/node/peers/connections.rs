@@ -15,7 +15,10 @@ use std::{
 use tokio::time::Instant;
 
 use crate::{
-    membership::{Identity, Record, table::Liveness},
+    membership::{
+        Identity, Record,
+        table::{Disconnect, Liveness},
+    },
     node::{
         context::Context,
         effect::{Action, Signal},
@@ -63,12 +66,19 @@ enum State {
     },
 }
 
+/// The queue in which a connection waits to be dialled, which follows the liveness of its member.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum DialQueue {
+    Live,
+    Lost,
+}
+
 /// The connection state for a member's address.
 struct PeerConnection {
     /// The expected peer, or the peer that the handshake identified.
     identity: Identity,
     state: State,
-    lost: bool,
+    queue: DialQueue,
     failures: u32,
     /// Whether the last handshake identified an earlier release.
     simplex: bool,
@@ -76,7 +86,7 @@ struct PeerConnection {
 
 impl PeerConnection {
     fn new(identity: Identity, now: Instant) -> Self {
-        Self { identity, state: State::Waiting(now), lost: false, failures: 0, simplex: false }
+        Self { identity, state: State::Waiting(now), queue: DialQueue::Live, failures: 0, simplex: false }
     }
 
     fn stream(&self) -> Option<StreamId> {
@@ -94,7 +104,7 @@ impl PeerConnection {
     fn fail(&mut self) -> Duration {
         self.failures = self.failures.saturating_add(1);
         match self.failures {
-            _ if self.lost && !self.is_open() => LOST_RETRY_INTERVAL,
+            _ if self.queue == DialQueue::Lost && !self.is_open() => LOST_RETRY_INTERVAL,
             1 => Duration::ZERO,
             failures => INITIAL_BACKOFF.saturating_mul(1 << (failures - 2).min(8)).min(MAX_BACKOFF),
         }
@@ -109,7 +119,7 @@ type Queue = BinaryHeap<Reverse<(Instant, u32, SocketAddr)>>;
 #[derive(Default)]
 pub(super) struct Connections {
     connections: HashMap<SocketAddr, PeerConnection>,
-    /// The queues for live and for lost members.
+    /// The waiting connections, indexed by [`DialQueue`].
     queues: [Queue; 2],
     /// The roster version that the connections reflect.
     roster_version: Option<u64>,
@@ -126,13 +136,18 @@ impl Connections {
         if cx.me().left {
             return;
         }
+
         let roster_version = cx.members.roster_version();
         if self.roster_version.replace(roster_version) != Some(roster_version) {
             self.sync_with_members(cx);
         }
-        while self.opening < CONCURRENT_DIALS.start() + self.extra_dials && self.dial_next(cx, false) {}
+
+        while self.opening < CONCURRENT_DIALS.start() + self.extra_dials
+            && self.dial_next(cx, DialQueue::Live)
+        {}
+
         // Dials to lost nodes may be numerous and slow to time out, so they bypass the limit.
-        while self.dial_next(cx, true) {}
+        while self.dial_next(cx, DialQueue::Lost) {}
     }
 
     /// Handles a completed dial. Returns whether the stream is now in use.
@@ -152,15 +167,17 @@ impl Connections {
             return false;
         };
         self.extra_dials = (self.extra_dials + 1).min(CONCURRENT_DIALS.end() - CONCURRENT_DIALS.start());
+
         let identity = &peer.identity;
         let has_duplicate_name = cx.has_duplicate_name(peer);
         if has_duplicate_name || connection.identity.name != identity.name {
             // The expected peer is gone, because another node responds at its address.
-            cx.members.record_disconnected(&connection.identity, true, cx.now);
+            cx.members.record_disconnected(&connection.identity, Disconnect::ProcessGone, cx.now);
         }
         if !has_duplicate_name {
             cx.merge_nodes(nodes);
         }
+
         let delay = if identity.addr != addr || cx.members.liveness(identity) != Some(Liveness::Alive) {
             connection.fail()
         } else if mode == Mode::CallBack {
@@ -170,6 +187,7 @@ impl Connections {
             self.route(cx, identity, stream, mode);
             return true;
         };
+
         cx.push_action(Action::Close(stream));
         self.set_state(addr, State::Waiting(cx.now + delay));
         false
@@ -185,6 +203,7 @@ impl Connections {
             }
             return false;
         }
+
         let connection = self
             .connections
             .entry(identity.addr)
@@ -196,13 +215,15 @@ impl Connections {
             }
             return false;
         };
+
         if connection.identity.name != identity.name {
-            cx.members.record_disconnected(&connection.identity, true, cx.now);
+            cx.members.record_disconnected(&connection.identity, Disconnect::ProcessGone, cx.now);
         }
         // Let a dial in progress finish. The peer would count an aborted one as a protocol violation.
         if let State::Open { stream: replaced, .. } = connection.state {
             cx.push_action(Action::Close(replaced));
         }
+
         self.route(cx, identity, stream, Mode::Duplex);
         true
     }
@@ -222,11 +243,13 @@ impl Connections {
     /// Handles a stream that ended or failed to open.
     pub(super) fn closed(&mut self, cx: &mut Context, addr: SocketAddr, stream: StreamId, error: DialError) {
         cx.push_action(Action::Close(stream));
+
         let Some(connection) =
             self.connections.get_mut(&addr).filter(|connection| connection.stream() == Some(stream))
         else {
             return;
         };
+
         match connection.state {
             State::Dialing { paced: true, .. } if error.timed_out() => {
                 self.extra_dials = self.extra_dials.saturating_sub(*CONCURRENT_DIALS.start()) / 2;
@@ -234,10 +257,12 @@ impl Connections {
             State::Open { since, .. } if cx.now - since >= INITIAL_BACKOFF => connection.failures = 0,
             _ => {}
         }
+
         let peer = connection.identity.clone();
         let was_open = connection.is_open();
         let next = cx.now + connection.fail();
         self.set_state(addr, State::Waiting(next));
+
         if cx.members.liveness(&peer) == Some(Liveness::Left) {
             // The connection was kept only to receive the peer's final messages.
             self.roster_version = None;
@@ -248,10 +273,9 @@ impl Connections {
 
     /// Closes all streams, so that all peers are dialled again.
     pub(super) fn close_all(&mut self, cx: &mut Context) {
-        self.connections
-            .values()
-            .filter_map(PeerConnection::stream)
-            .for_each(|stream| cx.push_action(Action::Close(stream)));
+        for stream in self.connections.values().filter_map(PeerConnection::stream) {
+            cx.push_action(Action::Close(stream));
+        }
         *self = Self { last_stream: self.last_stream, ..Self::default() };
     }
 
@@ -275,71 +299,79 @@ impl Connections {
 
     /// Returns whether a live member runs an earlier release.
     pub(super) fn has_simplex(&self) -> bool {
-        self.connections.values().any(|connection| connection.simplex && !connection.lost)
+        self.connections.values().any(|connection| connection.simplex && connection.queue == DialQueue::Live)
     }
 
     /// Updates the connections from the members. If several share an address, the first is dialed and the
     /// handshake identifies the actual process.
     fn sync_with_members(&mut self, cx: &mut Context) {
         let mut wanted = HashMap::with_capacity(self.connections.len());
-        let alive = cx.members.alive().map(|record| (record, false));
-        for (record, lost) in alive.chain(cx.members.lost().map(|record| (record, true))) {
-            wanted.entry(record.identity.addr).or_insert_with(|| (record.identity.clone(), lost));
+        let alive = cx.members.alive().map(|record| (record, DialQueue::Live));
+        let lost = cx.members.lost().map(|record| (record, DialQueue::Lost));
+        for (record, queue) in alive.chain(lost) {
+            wanted.entry(record.identity.addr).or_insert_with(|| (record.identity.clone(), queue));
         }
-        let should_keep = |connection: &PeerConnection| {
-            let wanted = wanted.get(&connection.identity.addr);
-            wanted.is_some_and(|(identity, _)| *identity == connection.identity)
-                || match cx.members.liveness(&connection.identity) {
-                    Some(Liveness::Alive) => connection.is_open(),
-                    // A leave message overtakes longer ones, so wait until its sender closes the stream.
-                    Some(Liveness::Left) => connection.is_open() && !connection.simplex && wanted.is_none(),
-                    Some(Liveness::Lost) | None => false,
-                }
-        };
-        let obsolete = self.connections.iter().filter(|(_, connection)| !should_keep(connection));
-        for (addr, stream) in
-            obsolete.map(|(addr, connection)| (*addr, connection.stream())).collect::<Vec<_>>()
-        {
+
+        let obsolete: Vec<_> = self
+            .connections
+            .iter()
+            .filter(|(_, connection)| {
+                let wanted = wanted.get(&connection.identity.addr).map(|(identity, _)| identity);
+                !should_keep(cx, connection, wanted)
+            })
+            .map(|(addr, connection)| (*addr, connection.stream()))
+            .collect();
+        for (addr, stream) in obsolete {
             if let Some(stream) = stream {
                 cx.push_action(Action::Close(stream));
             }
             self.set_state(addr, State::Waiting(cx.now));
             self.connections.remove(&addr);
         }
-        wanted.into_values().for_each(|(identity, lost)| self.ensure_connection(cx, identity, lost));
+
+        for (identity, queue) in wanted.into_values() {
+            self.ensure_connection(cx, identity, queue);
+        }
     }
 
-    fn ensure_connection(&mut self, cx: &Context, identity: Identity, lost: bool) {
+    fn ensure_connection(&mut self, cx: &Context, identity: Identity, queue: DialQueue) {
         let addr = identity.addr;
         let Some(connection) = self.connections.get_mut(&addr) else {
             let wait = if cx.me().identity.dials(&identity) { Duration::ZERO } else { dial_grace(cx) };
-            self.connections.insert(addr, PeerConnection { lost, ..PeerConnection::new(identity, cx.now) });
+            self.connections.insert(addr, PeerConnection { queue, ..PeerConnection::new(identity, cx.now) });
             return self.set_state(addr, State::Waiting(cx.now + wait));
         };
-        if std::mem::replace(&mut connection.lost, lost) == lost {
+
+        if std::mem::replace(&mut connection.queue, queue) == queue {
             return;
         }
         connection.failures = 0;
         if let State::Waiting(at) = connection.state {
             // Dial a revived peer immediately.
-            self.set_state(addr, State::Waiting(if lost { at } else { cx.now }));
+            let at = if queue == DialQueue::Lost { at } else { cx.now };
+            self.set_state(addr, State::Waiting(at));
         }
     }
 
     /// Dials the next entry of a queue if it is due.
-    fn dial_next(&mut self, cx: &mut Context, lost: bool) -> bool {
-        let queue = &mut self.queues[usize::from(lost)];
-        let Some(&Reverse((at, _, addr))) = queue.peek().filter(|Reverse((at, ..))| *at <= cx.now) else {
+    fn dial_next(&mut self, cx: &mut Context, queue: DialQueue) -> bool {
+        let waiting = &mut self.queues[queue as usize];
+        let Some(&Reverse((at, _, addr))) = waiting.peek().filter(|Reverse((at, ..))| *at <= cx.now) else {
             return false;
         };
-        queue.pop();
-        if self
+        waiting.pop();
+
+        // Entries stay in the queue when their connection changes state, so this one may be outdated.
+        let is_current = self
             .connections
             .get(&addr)
-            .is_some_and(|connection| connection.state == State::Waiting(at) && connection.lost == lost)
-        {
+            .is_some_and(|connection| connection.state == State::Waiting(at) && connection.queue == queue);
+        if is_current {
             self.last_stream += 1;
-            self.set_state(addr, State::Dialing { stream: self.last_stream, paced: !lost });
+            self.set_state(
+                addr,
+                State::Dialing { stream: self.last_stream, paced: queue == DialQueue::Live },
+            );
             cx.push_action(Action::Open { addr, stream: self.last_stream });
         }
         true
@@ -351,6 +383,7 @@ impl Connections {
         connection.simplex = mode == Mode::Simplex;
         // Keep one failure, so that streams that break right after opening are not redialled in a tight loop.
         connection.failures = connection.failures.min(1);
+
         self.set_state(peer.addr, State::Open { stream, since: cx.now });
         cx.members.record_connected(peer);
         cx.push_action(Action::Route { stream, peer: peer.clone() });
@@ -364,13 +397,28 @@ impl Connections {
             State::Dialing { paced, .. } => self.opening -= usize::from(paced),
             State::Open { .. } => self.open -= 1,
         }
+
         match state {
             State::Waiting(at) => {
-                self.queues[usize::from(connection.lost)].push(Reverse((at, rand::random(), addr)))
+                self.queues[connection.queue as usize].push(Reverse((at, rand::random(), addr)))
             }
             State::Dialing { paced, .. } => self.opening += usize::from(paced),
             State::Open { .. } => self.open += 1,
         }
+    }
+}
+
+/// Returns whether a connection survives a membership change. `wanted` is the member at its address.
+fn should_keep(cx: &Context, connection: &PeerConnection, wanted: Option<&Identity>) -> bool {
+    if wanted == Some(&connection.identity) {
+        return true;
+    }
+
+    match cx.members.liveness(&connection.identity) {
+        Some(Liveness::Alive) => connection.is_open(),
+        // A leave message overtakes longer ones, so wait until its sender closes the stream.
+        Some(Liveness::Left) => connection.is_open() && !connection.simplex && wanted.is_none(),
+        Some(Liveness::Lost) | None => false,
     }
 }
 
@@ -381,7 +429,9 @@ fn report_if_gone(cx: &mut Context, peer: &Identity, error: &DialError) -> bool 
     let has_witness = cx.members.summary().count > 2 && cx.config.partition_policy == PartitionPolicy::Both;
     let is_gone = error.is_connection_refused() || (error.unreachable() && has_witness);
     tracing::debug!(?peer, %error, is_gone, "stream to peer closed");
-    if cx.members.record_disconnected(peer, is_gone, cx.now) {
+
+    let disconnect = if is_gone { Disconnect::ProcessGone } else { Disconnect::Inconclusive };
+    if cx.members.record_disconnected(peer, disconnect, cx.now) {
         cx.broadcast(&Nodes { rejected: vec![Process::from(peer)], ..cx.record.to_message() });
     }
     is_gone

@@ -93,34 +93,46 @@ impl IndirectProber {
     pub(super) fn each_second(&mut self, cx: &mut Context, connections: &Connections) {
         self.needs_gossip = connections.has_simplex();
         self.switch_gossip(cx);
+
+        self.probe_silent_peers(cx, connections);
+        self.compare_members_if_due(cx, connections);
+    }
+
+    /// Sends the list of silent peers, if there are any, to a few witnesses.
+    fn probe_silent_peers(&self, cx: &mut Context, connections: &Connections) {
         let silent: Vec<_> =
             cx.members.silent(PROBE_AFTER, cx.now).map(|record| Process::from(&record.identity)).collect();
-        if !silent.is_empty() {
-            let probe = Probe { asked_ms: cx.clock.mono_ms, silent, ..Probe::default() };
-            let count = if cx.members.silent(URGENT_AFTER, cx.now).next().is_some() {
-                URGENT_WITNESSES
-            } else {
-                WITNESSES
-            };
-            let mut targets = witnesses(cx, connections, count);
-            let is_connected = |name: &Name| connections.duplex().any(|peer| peer.name == *name);
-            if let Some(name) = &self.last_witness
-                && !targets.contains(name)
-                && is_connected(name)
-            {
-                targets.push(name.clone());
-            }
-            for witness in targets {
-                cx.metrics.probes.inc();
-                cx.send(&witness, FrameKind::Probe, &probe);
-            }
+        if silent.is_empty() {
+            return;
         }
-        if cx.now >= self.next_comparison {
-            self.next_comparison = cx.now + COMPARE_INTERVAL;
-            let probe = Probe { members_hash: Some(cx.members.summary().hash), ..Probe::default() };
-            witnesses(cx, connections, 1)
-                .iter()
-                .for_each(|witness| cx.send(witness, FrameKind::Probe, &probe));
+
+        let is_urgent = cx.members.silent(URGENT_AFTER, cx.now).next().is_some();
+        let count = if is_urgent { URGENT_WITNESSES } else { WITNESSES };
+        let mut targets = witnesses(cx, connections, count);
+        if let Some(name) = &self.last_witness
+            && !targets.contains(name)
+            && connections.duplex().any(|peer| peer.name == *name)
+        {
+            targets.push(name.clone());
+        }
+
+        let probe = Probe { asked_ms: cx.clock.mono_ms, silent, ..Probe::default() };
+        for witness in targets {
+            cx.metrics.probes.inc();
+            cx.send(&witness, FrameKind::Probe, &probe);
+        }
+    }
+
+    /// Sends the hash of the member table to one witness, once per [`COMPARE_INTERVAL`].
+    fn compare_members_if_due(&mut self, cx: &mut Context, connections: &Connections) {
+        if cx.now < self.next_comparison {
+            return;
+        }
+        self.next_comparison = cx.now + COMPARE_INTERVAL;
+
+        let probe = Probe { members_hash: Some(cx.members.summary().hash), ..Probe::default() };
+        for witness in witnesses(cx, connections, 1) {
+            cx.send(&witness, FrameKind::Probe, &probe);
         }
     }
 

@@ -50,6 +50,7 @@ impl MemberLog {
                 "suppressed log lines for frequent membership changes; a peer may be sending fake nodes"
             ),
         }
+
         match change {
             Change::Joined(identity) => {
                 tracing::info!(node = %identity.name, addr = %identity.addr, "node joined the cluster")

@@ -60,6 +60,7 @@ impl Peers {
                 if (hello.intent, hello.mode) == (Intent::Link, Mode::CallBack) {
                     self.connections.call_back(cx, &hello.peer.identity);
                 }
+
                 let has_capacity = self.prober.has_capacity(cx, &hello);
                 self.admission.on_hello(cx, hello, decision_tx, has_capacity, quorum);
             }
