@@ -40,10 +40,12 @@ pub fn redacted_url(
     if !may_have_secret(address) && !may_have_secret(path) && !params.iter().any(may_need_redaction) {
         return None;
     }
+
     let mut masked: BTreeMap<&str, Vec<Cow<'_, str>>> = BTreeMap::new();
     for (name, values) in params {
         masked.insert(*name, values.iter().map(|value| redact_parameter(name, value)).collect());
     }
+
     let params = masked.iter().map(|(name, values)| (*name, values.iter().map(|value| &**value).collect()));
     Some(url(scheme, &redact_value(address), &redact_value(path), &params.collect()))
 }

@@ -130,20 +130,21 @@ impl Config {
         if self.job_name.is_empty() {
             return Err(ConfigError::JobName);
         }
-        let millisecond = Duration::from_millis(1);
-        for (name, value) in
-            [("scrape_interval", self.scrape_interval), ("scrape_timeout", self.scrape_timeout)]
-        {
-            if value < millisecond {
+
+        let durations = [("scrape_interval", self.scrape_interval), ("scrape_timeout", self.scrape_timeout)];
+        for (name, value) in durations {
+            if value < Duration::from_millis(1) {
                 return Err(ConfigError::TooShort(name));
             }
         }
+
         if self.scrape_timeout > self.scrape_interval {
             return Err(ConfigError::Timeout {
                 timeout: self.scrape_timeout,
                 interval: self.scrape_interval,
             });
         }
+
         if self.max_body_size == 0 {
             return Err(ConfigError::MaxBodySize);
         }

@@ -210,6 +210,7 @@ impl Engine {
         let job = Arc::new(Job::new(config, deps.transport.clone(), None, &deps.metrics)?);
         deps.metrics.pools.inc();
         job.report_target_limit(&deps.metrics);
+
         let current = JobTargets {
             job: job.clone(),
             discovered: LabelsList::default(),
@@ -230,6 +231,7 @@ impl Engine {
             statuses: StatusCache::default(),
             current: Mutex::new(current),
         });
+
         let driver = attribution::spawn(Driver::new(shared.clone(), job).run());
         Ok(Self { shared, driver: Mutex::new(Some(driver)) })
     }
@@ -263,14 +265,17 @@ impl Engine {
         let metrics = &self.shared.deps.metrics;
         metrics.reloads.inc();
         let interval = model::duration::format(config.scrape_interval);
+
         let mut current = self.shared.current.lock();
         let transport = transport.unwrap_or_else(|| current.job.transport.clone());
         let job = Job::new(config, transport, Some(&current.job), metrics)
             .inspect_err(|_| metrics.reloads_failed.inc())?;
+
         current.job = Arc::new(job);
         current.builder = SetBuilder::default();
         current.job.report_target_limit(metrics);
         let sync_result = self.sync(&mut current);
+
         metrics.reload_length.observe(&interval, start.elapsed().as_secs_f64());
         Ok(sync_result)
     }
@@ -407,6 +412,7 @@ impl Engine {
                 ..JobOverview::default()
             }
         };
+
         let statuses = self.shared.statuses.read();
         for (_, target, summary) in statuses.iter() {
             if !summary.has_problem {
@@ -414,10 +420,12 @@ impl Engine {
                 overview.up += usize::from(summary.is_owned && summary.is_up);
                 continue;
             }
+
             let status = target.status.lock();
             if !status.owned {
                 continue;
             }
+
             overview.owned += 1;
             overview.up += usize::from(status.health == Health::Up);
             overview.down += usize::from(status.health == Health::Down);
@@ -425,6 +433,7 @@ impl Engine {
                 overview.error = Some(status.last_error.clone());
                 overview.down_url = Some(target.url.clone());
             }
+
             let warning =
                 if status.warning.is_empty() { target.label_warning.as_ref() } else { Some(&status.warning) };
             if status.health == Health::Up
@@ -433,9 +442,11 @@ impl Engine {
                 overview.warned += 1;
                 overview.warning.get_or_insert_with(|| (target.url.clone(), warning.clone()));
             }
+
             overview.backpressured += usize::from(status.backpressure.is_some());
             overview.backpressure = overview.backpressure.or(status.backpressure);
         }
+
         overview
     }
 

@@ -95,6 +95,7 @@ async fn write_loop(path: PathBuf, mut receiver: Receiver<String>, dropped_lines
         let count = lines.len() as u64;
         let path = path.clone();
         lines.clear();
+
         // The file is reopened for each write, to support log rotation.
         let written = attribution::spawn_blocking(move || open(&path)?.write_all(text.as_bytes())).await;
         let error = match written {
@@ -102,6 +103,7 @@ async fn write_loop(path: PathBuf, mut receiver: Receiver<String>, dropped_lines
             Ok(Err(error)) => Some(error.to_string()),
             Err(error) => Some(error.to_string()),
         };
+
         if let Some(error) = &error {
             dropped_lines.inc_by(count);
             if !failing {

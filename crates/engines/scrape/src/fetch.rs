@@ -185,13 +185,16 @@ pub(crate) async fn scrape(
 ) -> FetchOutcome {
     let deadline = Instant::now() + options.timeout;
     let timed_out = |response_started| ScrapeError::Timeout { after: options.timeout, response_started };
+
     let response = match timeout_at(deadline, transport.send(request.build())).await {
         Ok(Ok(response)) => response,
         Ok(Err(error)) => return FetchOutcome::failed(error.into()),
         Err(_) => return FetchOutcome::failed(timed_out(false)),
     };
+
     let content_type = response.headers().get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok());
     let format = check_content_type(content_type, options.fallback);
+
     let mut buffers = pool.take();
     let WorkBuffers { scratch, inflaters } = &mut *buffers;
     let session = series
@@ -206,10 +209,12 @@ pub(crate) async fn scrape(
         decoded_at_yield: 0,
         compression: None,
     };
+
     let read = match timeout_at(deadline, reader.read(response, inflaters)).await {
         Ok(read) => read,
         Err(_) => Err(timed_out(true)),
     };
+
     let is_small = reader.decoded <= MAX_POOLED_FAILURE_BYTES;
     let outcome = reader.outcome(read);
     if is_small || outcome.result.is_ok() {
@@ -243,6 +248,7 @@ impl ResponseReader<'_> {
             }
             (error, _) => error.into(),
         };
+
         match read.map(|()| self.session.finish()) {
             Ok(Ok(scraped)) => FetchOutcome { counts: scraped.counts, result: Ok(scraped), body_size },
             // As in Prometheus, the size is reported even if the content is invalid.
@@ -266,6 +272,7 @@ impl ResponseReader<'_> {
             drain(&mut body).await;
             return Err(ScrapeError::Status(head.status.to_string().into()));
         }
+
         let encoding = head
             .headers
             .get(header::CONTENT_ENCODING)
@@ -278,6 +285,7 @@ impl ResponseReader<'_> {
             self.compression = is_compression(encoding).then(|| encoding.chars().take(50).collect());
             self.read_plain(&mut body).await
         };
+
         if matches!(read, Err(ScrapeError::Series(_) | ScrapeError::ContentType(_))) {
             drain(&mut body).await;
         }

@@ -64,6 +64,7 @@ impl Handover {
         for target in targets {
             target.encode_head(&mut out);
         }
+
         // A target without series needs one more byte.
         let mut remaining = max.checked_sub(out.len() + targets.len())?;
         for target in targets {
@@ -74,6 +75,7 @@ impl Handover {
                 out.truncate(start);
                 fits = target.encode_series(&[], &mut out, remaining + 1);
             }
+
             if !fits {
                 out.truncate(start);
                 let mut without_series = Self { live: Arc::default(), ..target.clone() };
@@ -82,10 +84,12 @@ impl Handover {
                 }
                 fits = without_series.encode_series(&[], &mut out, remaining + 1);
             }
+
             if !fits {
                 out.truncate(start);
                 put_varint(&mut out, 0);
             }
+
             remaining -= out.len() - start - 1;
         }
         Some(out.freeze())
@@ -108,11 +112,13 @@ impl Handover {
         if min_size > max {
             return false;
         }
+
         let end_limit = out.len() + max;
         let samples = self.samples.filter(|samples| *samples != self.live.len());
         let extra_chunks =
             u64::from(!exemplars.is_empty()) + u64::from(samples.is_some()) + u64::from(self.limit.is_some());
         put_varint(out, self.live.chunks().len() as u64 + extra_chunks);
+
         if let Some(samples) = samples {
             put_varint(out, 2);
             put_str(out, SAMPLES);
@@ -125,6 +131,7 @@ impl Handover {
         if !exemplars.is_empty() {
             encode_exemplars(exemplars, out);
         }
+
         for chunk in self.live.chunks() {
             encode_chunk(chunk, out);
             if out.len() > end_limit {
@@ -143,10 +150,12 @@ impl Handover {
         if input.byte()? != VERSION {
             return Err(HandoverError("unknown version"));
         }
+
         let mut targets = Vec::new();
         for _ in 0..input.count()? {
             targets.push(decode_head(&mut input)?);
         }
+
         let mut budget = bytes.len().saturating_mul(MAX_EXPANSION);
         for target in &mut targets {
             let mut builder = LayoutBuilder::default();
@@ -155,6 +164,7 @@ impl Handover {
             }
             target.live = Arc::new(builder.finish());
         }
+
         if !input.0.is_empty() {
             return Err(HandoverError("trailing data after the last chunk"));
         }
@@ -163,15 +173,19 @@ impl Handover {
 }
 
 fn decode_head(input: &mut Reader<'_>) -> Result<Handover, HandoverError> {
-    let (id, last_timestamp) = (input.fixed64()?, input.fixed64()?.cast_signed());
+    let id = input.fixed64()?;
+    let last_timestamp = input.fixed64()?.cast_signed();
+
     let mut labels: Vec<(&str, &str)> = Vec::new();
     for _ in 0..input.count()? {
         let label = (input.text()?, input.text()?);
         push_label(&mut labels, label)?;
     }
+
     if labels.len() > MAX_LABELS {
         return Err(HandoverError("target has too many labels"));
     }
+
     Ok(Handover {
         id,
         labels: labels.into_iter().collect(),
@@ -230,7 +244,8 @@ fn encode_limit(limit: &LimitState, out: &mut BytesMut) {
 
 fn decode_limit(words: &[&str]) -> Option<LimitState> {
     let mut words = words.iter().map(|word| u64::from_str_radix(word, 16).ok());
-    let (hour, added) = (words.next()??.cast_signed(), usize::try_from(words.next()??).ok()?);
+    let hour = words.next()??.cast_signed();
+    let added = usize::try_from(words.next()??).ok()?;
     Some(LimitState { hour, added, admitted: words.collect::<Option<_>>()? })
 }
 
@@ -255,6 +270,8 @@ fn decode_chunk(
         symbols.push(input.text()?);
     }
     let series = input.count()?;
+
+    // A chunk without series may carry other state, which its first symbol identifies.
     if let (0, [EXEMPLARS, records @ ..]) = (series, &symbols[..]) {
         target.exemplars = records.iter().copied().map(decode_exemplar).collect::<Result<_, _>>()?;
     }
@@ -265,6 +282,7 @@ fn decode_chunk(
     if let (0, [LIMIT, words @ ..]) = (series, &symbols[..]) {
         target.limit = Some(decode_limit(words).ok_or(HandoverError("malformed series limit state"))?);
     }
+
     for _ in 0..series {
         let mut labels: Vec<(&str, &str)> = Vec::new();
         for _ in 0..input.count()? {
@@ -275,6 +293,7 @@ fn decode_chunk(
         }
         builder.push(labels.iter().copied()).map_err(|_| HandoverError("series has too many labels"))?;
     }
+
     builder.finish_chunk();
     Ok(())
 }
@@ -334,7 +353,8 @@ impl<'a> Reader<'a> {
     }
 
     fn varint(&mut self) -> Result<u64, HandoverError> {
-        let (mut number, mut shift) = (0, 0);
+        let mut number = 0;
+        let mut shift = 0;
         loop {
             let byte = self.byte()?;
             number |= u64::from(byte & 0x7f) << shift;

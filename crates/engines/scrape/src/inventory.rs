@@ -35,7 +35,8 @@ struct Churn {
 impl Inventory {
     /// Replaces the series.
     pub fn set_series(&mut self, exposed: Option<Arc<Layout>>, report: Option<Arc<Layout>>) {
-        (self.exposed, self.report) = (exposed, report);
+        self.exposed = exposed;
+        self.report = report;
     }
 
     /// Records the new series of the scrape at `timestamp`, by metric name, and expires old counts.

@@ -242,8 +242,10 @@ impl TargetJournal {
     /// tracked.
     pub(crate) fn poll_targets(&mut self, targets: &[Arc<Target>], now: Instant) -> Vec<TargetEvent> {
         self.check_count += 1;
-        let (mut down, mut recovered, mut samples_dropped) =
-            (PendingEvents::default(), PendingEvents::default(), PendingEvents::default());
+
+        let mut down = PendingEvents::default();
+        let mut recovered = PendingEvents::default();
+        let mut samples_dropped = PendingEvents::default();
         for target in targets {
             let status = target.status.lock();
             for (problem, reason) in problems_of(&status, target) {
@@ -251,15 +253,22 @@ impl TargetJournal {
                 if reason.is_none() && !self.problems.contains_key(&(target.id, problem)) {
                     continue;
                 }
-                match (self.record((target.id, problem), reason.is_some(), now), problem) {
-                    (false, _) => {}
-                    (true, Problem::Down) if reason.is_none() => recovered.add(target, problem, ""),
-                    (true, Problem::Down) => down.add(target, problem, reason.unwrap_or_default()),
-                    (true, _) => samples_dropped.add(target, problem, reason.unwrap_or_default()),
+
+                if !self.record((target.id, problem), reason.is_some(), now) {
+                    continue;
                 }
+
+                let pending = match problem {
+                    Problem::Down if reason.is_none() => &mut recovered,
+                    Problem::Down => &mut down,
+                    Problem::Samples | Problem::Label => &mut samples_dropped,
+                };
+                pending.add(target, problem, reason.unwrap_or_default());
             }
         }
+
         self.problems.retain(|_, record| record.last_check == self.check_count);
+
         let mut events = Vec::new();
         if self.try_log(
             &down,
@@ -270,6 +279,7 @@ impl TargetJournal {
         ) {
             self.mark_logged(&down, true);
         }
+
         if self.try_log(
             &samples_dropped,
             &mut events,
@@ -279,6 +289,7 @@ impl TargetJournal {
         ) {
             self.mark_logged(&samples_dropped, true);
         }
+
         if self.try_log(
             &recovered,
             &mut events,
@@ -288,6 +299,7 @@ impl TargetJournal {
         ) {
             self.mark_logged(&recovered, false);
         }
+
         events
     }
 
@@ -321,13 +333,10 @@ impl TargetJournal {
     ) -> bool {
         let lines = rate_limit(self).acquire_lines(pending.ids.len(), now);
         let targets_per_line = if lines == pending.ids.len() { 1 } else { pending.ids.len() };
-        events.extend(
-            pending
-                .examples
-                .iter()
-                .take(lines)
-                .map(|(url, reason)| make_event(targets_per_line, url.clone(), reason.clone())),
-        );
+
+        for (url, reason) in pending.examples.iter().take(lines) {
+            events.push(make_event(targets_per_line, url.clone(), reason.clone()));
+        }
         lines > 0
     }
 
@@ -351,6 +360,7 @@ impl TargetJournal {
         let log_collision = self
             .collision
             .should_log(collision.map(|collision| collision.labels.to_string()).as_deref(), now);
+
         let mut events = Vec::new();
         if log_dropped {
             events.extend(dropped.cloned().map(TargetEvent::Dropped));

@@ -90,13 +90,17 @@ impl KeyParts<'_> {
     /// node, version and architecture.
     pub(crate) fn key(&self, labels: &KeyLabels) -> u64 {
         let mut input = HashInput { bytes: Vec::with_capacity(160), excluded: &labels.excluded };
+
         input.add(&[ADDRESS], &[self.address]);
         let slash = if self.path.is_empty() || self.path.starts_with('/') { "" } else { "/" };
         input.add(&[METRICS_PATH], &[slash, self.path]);
         for (name, values) in self.params {
-            values.iter().for_each(|value| input.add(&[PARAM, name], &[value]));
+            for value in values {
+                input.add(&[PARAM, name], &[value]);
+            }
         }
         input.add(&[SCHEME], &[self.scheme]);
+
         if let Some(interval) = self.interval {
             input.push(&[INTERVAL], &[&interval.as_millis().to_string()]);
         }
@@ -104,6 +108,7 @@ impl KeyParts<'_> {
         if let Some(socket) = self.discovered.get(UNIX_SOCKET) {
             input.add(&[UNIX_SOCKET], &[socket]);
         }
+
         self.add_included(&labels.included, &mut input);
         xxh3_64(&input.bytes)
     }

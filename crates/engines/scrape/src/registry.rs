@@ -103,7 +103,8 @@ impl TargetRegistry {
     #[must_use]
     pub fn counts(&self) -> (usize, usize) {
         let sources: Vec<_> = self.0.read().values().cloned().collect();
-        let (mut total_owned, mut total_discovered) = (0, 0);
+        let mut total_owned = 0;
+        let mut total_discovered = 0;
         for source in &sources {
             let (owned, discovered) = source.counts();
             total_owned += owned;

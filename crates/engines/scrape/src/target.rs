@@ -146,7 +146,8 @@ const SCRAPE_COST_IN_SAMPLES: u64 = 100;
 impl TargetStatus {
     /// Records that this node no longer scrapes the target, and releases its layouts.
     pub(crate) fn disown(&mut self) {
-        (self.owned, self.inventory) = (false, None);
+        self.owned = false;
+        self.inventory = None;
     }
 
     /// The samples per scrape that count towards this node's load. A moving target counts on one node at a
@@ -227,32 +228,29 @@ impl Target {
         if address.contains('/') {
             return Err(TargetError::Address(redact_value(address).into()));
         }
-        let ((interval, timeout), histograms) =
-            (interval_and_timeout(discovered, config)?, histograms(discovered, config)?);
+
+        let (interval, timeout) = interval_and_timeout(discovered, config)?;
+        let histograms = histograms(discovered, config)?;
         let series_limit = match discovered.get(SERIES_LIMIT) {
             Some(value) => value.parse().map_err(|_| TargetError::SeriesLimit(value.into()))?,
             None => config.rules.series_limit,
         };
+
         let scheme = discovered.get(SCHEME).unwrap_or(&config.scheme);
         let path = discovered.get(METRICS_PATH).unwrap_or(&config.metrics_path);
         let params = params(discovered, config);
         let url = url(scheme, address, path, &params);
-        // With an invalid port, the request would go to the scheme's default port.
-        let has_port = |uri: &Uri| {
-            uri.port_u16().is_some()
-                || !uri.authority().is_some_and(|authority| has_port_part(authority.as_str()))
-        };
-        let has_valid_url = url.parse().is_ok_and(|uri: Uri| {
-            matches!(uri.scheme_str(), Some("http" | "https")) && uri.host().is_some() && has_port(&uri)
-        });
+        let has_valid_url = is_valid_url(&url);
         let (url, secret_url) = match redacted_url(scheme, address, path, &params) {
             Some(redacted) => (redacted, Some(Secret::new(url))),
             None => (url, None),
         };
+
         let (labels, label_warning) = public_labels(discovered, config, address);
         if labels.len() > MAX_LABELS {
             return Err(TargetError::Labels(labels.len()));
         }
+
         let own_interval = discovered.get(INTERVAL).map(|_| interval);
         let parts = KeyParts {
             scheme,
@@ -265,6 +263,7 @@ impl Target {
         };
         let key = parts.key(&config.key_labels);
         let id = labels.stable_hash();
+
         // A copy has the exact size, whereas an allocator may not shrink a buffer.
         let url = url.as_str().into();
         let status = Arc::default();
@@ -355,6 +354,17 @@ impl Target {
     }
 }
 
+/// Returns whether the URL is an HTTP or HTTPS URL with a host and, if it has a port, a valid one.
+fn is_valid_url(url: &str) -> bool {
+    let Ok(uri) = url.parse::<Uri>() else { return false };
+    if !matches!(uri.scheme_str(), Some("http" | "https")) || uri.host().is_none() {
+        return false;
+    }
+
+    // With an invalid port, the request would go to the scheme's default port.
+    uri.port_u16().is_some() || !uri.authority().is_some_and(|authority| has_port_part(authority.as_str()))
+}
+
 /// Returns whether the authority has a port part, valid or not.
 fn has_port_part(authority: &str) -> bool {
     authority.rsplit_once(':').is_some_and(|(_, port)| !port.is_empty() && !port.ends_with(']'))
@@ -418,6 +428,7 @@ fn public_labels(discovered: &Labels, config: &Config, address: &str) -> (Labels
     } else {
         NameScheme::Legacy
     };
+
     let mut invalid = Vec::new();
     labels.retain(|name, _| {
         let public = !name.starts_with(RESERVED);
@@ -434,6 +445,7 @@ fn public_labels(discovered: &Labels, config: &Config, address: &str) -> (Labels
         )
         .into()
     });
+
     for (name, value) in [(JOB, config.job_name.as_str()), (INSTANCE, address)] {
         let is_final = name == JOB && config.job_labels_are_final;
         if labels.get(name).is_none() && !is_final {

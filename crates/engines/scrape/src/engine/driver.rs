@@ -135,7 +135,8 @@ impl Driver {
         self.schedule.clear();
         for id in self.entries.keys().copied().collect::<Vec<_>>() {
             let Some(entry) = self.entries.get_mut(&id) else { continue };
-            (entry.last_started_slot, entry.delayed_slot) = (None, None);
+            entry.last_started_slot = None;
+            entry.delayed_slot = None;
             if let Some(pending_stale) = entry.leaving {
                 let due = pending_stale.due.min(now + MAX_LEAVING_MS);
                 self.schedule_stale_markers(
@@ -175,14 +176,19 @@ impl Driver {
             stop,
             ..
         } = pending;
+
         let is_new_set = update.is_some();
         if let Some(update) = update {
             self.apply_targets(update.job, update.targets);
         }
+
         if disown_all {
             let keys: Vec<ClaimKey> = self.first_unscraped_slot.keys().copied().collect();
-            keys.into_iter().for_each(|key| self.disown(key));
+            for key in keys {
+                self.disown(key);
+            }
         }
+
         for (key, command) in superseded {
             self.apply_command(key, command);
         }
@@ -195,7 +201,9 @@ impl Driver {
         for (key, release) in releases {
             self.release(key, release);
         }
+
         self.owned.report(&self.job, &self.shared.deps.metrics, is_new_set);
+
         if self.stopping.is_none()
             && let Some(reason) = stop
         {
@@ -297,6 +305,7 @@ impl Driver {
             self.entries.remove(&id);
             return;
         }
+
         self.shared.deps.metrics.owned.dec();
         self.owned.count -= 1;
         entry.target.status.lock().disown();
@@ -305,20 +314,21 @@ impl Driver {
             self.entries.remove(&id);
             return;
         }
-        (entry.owned, entry.delayed_slot) = (false, None);
+
+        entry.owned = false;
+        entry.delayed_slot = None;
         let key = ClaimKey::of(&entry.target);
         let latest = now + MAX_LEAVING_MS;
         let timestamp = entry.timetable.slot_start_ms(entry.timetable.next_after(now)).min(latest);
+
         // If the key remains, no other node will take over the removed target.
         let awaits_takeover =
             self.job.config.ownership == Ownership::Assigned && self.targets.of_key(key.0).is_empty();
         if awaits_takeover {
             self.leaving.add(key, id);
         }
-        self.schedule_stale_markers(
-            id,
-            PendingStale { timestamp, due: if awaits_takeover { latest } else { timestamp } },
-        );
+        let due = if awaits_takeover { latest } else { timestamp };
+        self.schedule_stale_markers(id, PendingStale { timestamp, due });
     }
 
     fn schedule_stale_markers(&mut self, id: TargetId, pending_stale: PendingStale) {
@@ -447,6 +457,7 @@ impl Driver {
         let first_unscraped_slot = self.first_unscraped_slot.remove(&key);
         self.shared.deferred.flush(&self.shared, key);
         let mut release = PendingRelease::new(request, first_unscraped_slot);
+
         // A node that owns all targets releases none.
         let assigned = self.job.config.ownership == Ownership::Assigned;
         if assigned {
@@ -460,6 +471,7 @@ impl Driver {
                 }
             }
         }
+
         self.releases.submit(key, release);
         if assigned {
             self.stop_scraping_key(key);
@@ -547,7 +559,8 @@ impl Driver {
         let shared = self.shared.clone();
         let scrape_task = ScrapeTask { shared, scrape_state, timestamp, slot_start: nominal, forced_error };
         let task = self.running.spawn(attribution::inherit(scrape_task.run())).id();
-        (entry.last_started_slot, entry.running_task) = (Some(slot), Some(task));
+        entry.last_started_slot = Some(slot);
+        entry.running_task = Some(task);
         self.tasks.insert(task, (id, key));
         if let Some(first) = self.first_unscraped_slot.get_mut(&key) {
             *first = slot.next().max(*first);
@@ -564,6 +577,7 @@ impl Driver {
         };
         let Some((id, key)) = self.tasks.remove(&task) else { return };
         let now = self.now();
+
         if self.releases.contains(key) {
             self.shared.deferred.flush(&self.shared, key);
         } else if self.entries.get(&id).is_none_or(|entry| !entry.owned && entry.leaving.is_none()) {
@@ -574,15 +588,18 @@ impl Driver {
         {
             entry.target.status.lock().is_releasing = false;
         }
+
         self.releases.on_scrape_finished(key, task, scrape_state.as_deref());
         let Some(entry) = self.entries.get_mut(&id).filter(|entry| entry.running_task == Some(task)) else {
             return self.flush_if_stopped(1);
         };
+
         entry.running_task = None;
         if !entry.owned && entry.leaving.is_none() {
             // The target was given up during the scrape, so its batches were forwarded after the flush.
             return self.flush_if_stopped(1);
         }
+
         if let Some(scrape_state) = scrape_state {
             entry.store_scrape_state(scrape_state);
         }

@@ -181,7 +181,10 @@ impl ScheduleEntry {
     pub(super) fn reset(&mut self) {
         self.generation = None;
         self.claim = Claim::default();
-        (self.owned, self.delayed_slot, self.scrape_state, self.handover) = (false, None, None, None);
+        self.owned = false;
+        self.delayed_slot = None;
+        self.scrape_state = None;
+        self.handover = None;
     }
 }
 
@@ -268,6 +271,7 @@ impl ScrapeState {
             series.inherit(handover.live, last_timestamp);
             series.inherit_limit_state(handover.limit.unwrap_or_default());
         }
+
         Self {
             series,
             report: report(&target, &job),
@@ -294,6 +298,7 @@ impl ScrapeState {
         if Arc::ptr_eq(&self.target, target) && Arc::ptr_eq(&self.job, job) {
             return;
         }
+
         let same_target = self.target.labels == target.labels
             && self.target.histograms == target.histograms
             && self.target.series_limit == target.series_limit;
@@ -305,19 +310,23 @@ impl ScrapeState {
             let mut series = target_series(target, job);
             let report = report(target, job);
             chunks.extend(self.report.removed_in(&report));
+
             series.inherit(Arc::new(Layout::new(chunks)), self.last_timestamp);
             series.inherit_exemplars(self.series.sent_exemplars(), None);
             if series.rules().limits_series() {
                 series.inherit_limit_state(self.series.limit_state());
             }
             series.claim = std::mem::take(&mut self.series.claim);
-            (self.series, self.report) = (series, report);
+            self.series = series;
+            self.report = report;
         }
+
         self.failure = None;
         self.request = request(target, job);
         self.socket_transport = None;
         self.interval_length = None;
-        (self.target, self.job) = (target.clone(), job.clone());
+        self.target = target.clone();
+        self.job = job.clone();
     }
 
     /// Forgets timestamps from `now` on, which were taken from a clock that has since been corrected.
@@ -370,26 +379,31 @@ pub(super) fn apply_handovers(
             None => orphans.push(handover),
         }
     }
-    let fresh =
-        targets.iter().find(|target| entries.get(&TargetId::of(target)).is_some_and(ScheduleEntry::is_fresh));
+
     if orphans.is_empty() {
         return;
     }
+
+    let fresh =
+        targets.iter().find(|target| entries.get(&TargetId::of(target)).is_some_and(ScheduleEntry::is_fresh));
     let Some(successor) = fresh.and_then(|target| entries.get_mut(&TargetId::of(target))) else { return };
-    let own = successor.take_handover();
-    let Target { id, labels, .. } = &*successor.target;
-    let empty = || Handover {
-        id: *id,
-        labels: labels.clone(),
+
+    let own = successor.take_handover().unwrap_or_else(|| empty_handover(&successor.target));
+    let merged = orphans.iter().fold(own, |own, orphan| own.with_orphan(orphan, extra_metrics));
+    successor.handover = Some(Box::new(merged));
+}
+
+/// Returns the state of a target that has never been scraped.
+fn empty_handover(target: &Target) -> Handover {
+    Handover {
+        id: target.id,
+        labels: target.labels.clone(),
         live: Arc::default(),
         last_timestamp: i64::MIN,
         exemplars: Vec::new(),
         samples: None,
         limit: None,
-    };
-    let own = own.unwrap_or_else(empty);
-    successor.handover =
-        Some(Box::new(orphans.iter().fold(own, |own, orphan| own.with_orphan(orphan, extra_metrics))));
+    }
 }
 
 impl Handover {

@@ -33,7 +33,10 @@ impl Job {
         metrics: &Metrics,
     ) -> Result<Self, ConfigError> {
         config.check()?;
-        let (headers, rules) = (Arc::new(shared_headers(&config)), Arc::new(config.rules.clone()));
+
+        let headers = Arc::new(shared_headers(&config));
+        let rules = Arc::new(config.rules.clone());
+
         let current_log = previous.and_then(|previous| previous.failure_log.as_ref());
         let failure_log = FailureLog::open_or_reuse(
             config.failure_log.as_deref(),
@@ -44,6 +47,7 @@ impl Job {
             path: config.failure_log.clone().unwrap_or_default(),
             error: error.to_string().into(),
         })?;
+
         Ok(Self { config, transport, headers, rules, failure_log })
     }
 

@@ -255,6 +255,7 @@ impl ScrapeTask {
     ) -> Batch {
         let sample_rejected =
             matches!(error, Some(ScrapeError::Series(error)) if error.is_caused_by_sample());
+
         let ScrapeState { report, target, job, series, .. } = &mut *self.scrape_state;
         let values = ReportValues {
             up: error.is_none(),
@@ -304,16 +305,20 @@ impl ScrapeTask {
         if std::mem::replace(&mut status.health, health) != health {
             status.health_changed_at = self.timestamp;
         }
+
         status.failure_kind = error.as_ref().and_then(ScrapeError::kind);
         status.last_error = error.map_or(Box::default(), |error| error.to_string().into());
-        (status.warning, status.backpressure) = (warning, backpressure);
+        status.warning = warning;
+        status.backpressure = backpressure;
         status.last_scrape = self.timestamp;
         status.last_duration = elapsed;
+
         // The load of a target that yields must still move it, or add a node.
         let has_yielded = status.failure_kind == Some(FailureKind::Yielded);
         status.samples = if has_yielded { status.samples.max(counts.scraped) } else { counts.scraped };
         status.memory_bytes = self.scrape_state.series.claim.demand();
         status.body_size = body_size;
+
         drop(status);
         self.shared.statuses.invalidate(self.scrape_state.target.key);
     }

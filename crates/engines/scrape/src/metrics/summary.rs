@@ -99,21 +99,27 @@ impl Collector for Summaries {
         if observed.is_empty() {
             return Vec::new();
         }
-        let metric = |(value, observed): (&String, &Observations)| {
-            let mut label = LabelPair::default();
-            label.set_name(self.label.clone());
-            label.set_value(value.clone());
-            let mut metric = Metric::from_label(vec![label]);
-            metric.set_summary(observed.summary());
-            metric
-        };
+
         let mut family = MetricFamily::default();
         family.set_name(self.name.clone());
         family.set_help(self.help.clone());
         family.set_field_type(MetricType::SUMMARY);
-        family.set_metric(observed.iter().map(metric).collect());
+        family.set_metric(
+            observed.iter().map(|(value, observed)| metric(&self.label, value, observed)).collect(),
+        );
         vec![family]
     }
+}
+
+/// Builds the summary for one value of the label.
+fn metric(name: &str, value: &str, observed: &Observations) -> Metric {
+    let mut label = LabelPair::default();
+    label.set_name(name.to_owned());
+    label.set_value(value.to_owned());
+
+    let mut metric = Metric::from_label(vec![label]);
+    metric.set_summary(observed.summary());
+    metric
 }
 
 #[cfg(test)]

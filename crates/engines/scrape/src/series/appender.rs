@@ -66,8 +66,10 @@ pub(super) struct Appender<'a> {
 
 impl<'a> Appender<'a> {
     pub(super) fn new(target: &'a mut TargetSeries, columns: &'a mut Columns, timestamp: i64) -> Self {
-        let (rows, wants_families) = (target.rows.texts.len(), target.rules.wants_families());
+        let rows = target.rows.texts.len();
+        let wants_families = target.rules.wants_families();
         columns.reset(rows, target.rules.honor_metadata, target.format);
+
         Self {
             next: target.rows.body_order.first(),
             admission: Admission::new(target.claim.budget(), target.copy_cost),
@@ -152,6 +154,7 @@ impl Visitor for Appender<'_> {
             // Normalize the NaN, so that it is neither a staleness marker nor the unseen marker.
             histogram.sum = f64::from_bits(NORMAL_NAN_BITS);
         }
+
         if matches!(row, REJECTED | LIMITED | RELABEL_DROPPED) {
             self.put_sample(row, histogram.sum, 0, timestamp);
             return Ok(());
@@ -159,6 +162,7 @@ impl Visitor for Appender<'_> {
         if !self.validate_histogram(row, &mut histogram) {
             return Ok(());
         }
+
         let previous_bits = self.columns.values.get(row as usize).map(|value| value.to_bits());
         let extras = self.columns.extra_samples.len();
         self.put_sample(row, histogram.sum, timestamps::fingerprint(&histogram), timestamp);
@@ -168,6 +172,7 @@ impl Visitor for Appender<'_> {
             self.columns.details.bytes += size_of::<Histogram>() + histogram.heap_bytes();
             extra.histogram = Some(Box::new(histogram));
         }
+
         self.check_memory()
     }
 
@@ -248,9 +253,11 @@ impl Appender<'_> {
             }
             return;
         };
+
         if slot.to_bits() != UNSEEN_BITS {
             return self.put_repeated_sample(row, value, bits, timestamp);
         }
+
         *slot = value;
         self.columns.body_rows.push(row);
         self.counts.accepted += 1;
@@ -259,6 +266,7 @@ impl Appender<'_> {
             self.next = self.target.rows.body_order.after(position);
             self.columns.families.record_sample(&self.target.layout, position);
         }
+
         if let Some(timestamp) = timestamp {
             self.check_timestamp(row, bits, timestamp);
         }
@@ -297,6 +305,7 @@ impl Appender<'_> {
         if rules.bucket_limit > 0 {
             result = result.and_then(|()| histogram.limit_buckets(rules.bucket_limit));
         }
+
         match result.and_then(|()| Ok(histogram.validate()?)) {
             Ok(()) => true,
             Err(BucketLimitError::Invalid(reason)) => {
@@ -365,6 +374,7 @@ impl Appender<'_> {
             .ok()
             .filter(|row| *row < RELABEL_DROPPED)
             .ok_or(SeriesError::TooManySeries)?;
+
         let rules = &self.target.rules;
         let exposed_labels = series.labels(exposed);
         let schema = if rules.type_and_unit_labels {
@@ -377,16 +387,19 @@ impl Appender<'_> {
             series: truncate(&String::from_utf8_lossy(series.display_text())),
             name: error.name,
         })?;
+
         if !rules.relabeling.is_empty() && !labels::relabel(merged, &rules.relabeling, relabeled) {
             let aliases = self.target.aliases.get_or_insert_default();
             aliases.insert(xxh3_64(series.text()), RELABEL_DROPPED);
             return Ok(RELABEL_DROPPED);
         }
+
         labels::check(merged, rules)?;
         let name = merged.get(METRIC_NAME).unwrap_or_default();
         if self.target.generated.contains(name, merged.iter(), &self.target.labels) {
             return Err(SeriesError::Generated { series: labels::describe(merged.iter()) });
         }
+
         if let Some(limiter) = self.target.limiter.as_deref_mut()
             && let limits = limiter.candidate_limits(rules, self.seen, self.timestamp)
             && limits.is_overflowing(new_series.len())
@@ -397,8 +410,10 @@ impl Appender<'_> {
                 return Ok(LIMITED);
             }
         }
+
         let metadata_name = if rules.honor_metadata { merged.get(METRIC_NAME) } else { None };
         let metadata = metadata_name.and_then(|name| families.metadata_for(name, &self.target.layout));
+
         let text = series.text();
         // Line-based parsers cannot match an expected text that spans several lines.
         let is_matchable = self.target.format == Format::Protobuf || !text.contains(&b'\n');

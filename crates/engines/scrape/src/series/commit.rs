@@ -22,6 +22,7 @@ use crate::inventory::count_by_metric;
 pub(super) fn commit(mut appender: Appender<'_>) -> ScrapeOutput {
     let mut stale = LayoutBuilder::default();
     let mut output = ScrapeOutput::default();
+
     appender.columns.new_series.finish();
     let is_known = if appender.columns.new_series.is_empty() { Vec::new() } else { appender.reconcile() };
     let added = is_known.iter().filter(|is_known| !**is_known).count();
@@ -30,11 +31,13 @@ pub(super) fn commit(mut appender: Appender<'_>) -> ScrapeOutput {
         let unknown = new_series.zip(&is_known).filter(|(_, is_known)| !**is_known);
         output.churn = count_by_metric(unknown.map(|(series, _)| series.metric_name()));
     }
+
     appender.record_absent_series();
     appender.drop_outdated_implicit();
     output.dropped_samples = appender.dropped_samples();
     appender.update_metadata();
     let extras = appender.extra_samples_batch();
+
     let unchanged = appender.seen == appender.rows && added == 0;
     if unchanged {
         appender.columns.values.truncate(appender.rows);
@@ -50,21 +53,27 @@ pub(super) fn commit(mut appender: Appender<'_>) -> ScrapeOutput {
         appender.apply_plan(plan);
         appender.target.update_claim();
     }
+
     appender.mark_inherited_stale(&mut stale);
     let forwarded_until = appender.import_exemplars();
     let (details, zeros) = appender.details(forwarded_until);
     let main = appender.main_batch().with_details(details);
     appender.store_timestamps();
-    (appender.target.alive, appender.target.last_time) = (true, appender.timestamp);
+    appender.target.alive = true;
+    appender.target.last_time = appender.timestamp;
+
     let main = (!main.is_empty()).then_some(main);
     output.batches.extend(zeros.into_iter().flat_map(timestamps::separate_late));
     output.zero_batches = output.batches.len();
     output.batches.extend([main, extras].into_iter().flatten().flat_map(timestamps::separate_late));
+
     let stale = stale.finish();
     if !stale.is_empty() {
         output.batches.push(Batch::markers(appender.target.source, Arc::new(stale), appender.timestamp));
     }
-    (output.counts, output.dropped) = (appender.counts, appender.dropped);
+
+    output.counts = appender.counts;
+    output.dropped = appender.dropped;
     output.counts.added = added;
     output
 }
@@ -207,9 +216,11 @@ impl Appender<'_> {
         if details.is_empty() {
             return (Details::default(), None);
         }
+
         let batch_row = |row: u32| omitted.binary_search(&row).err().map(|before| row - before as u32);
         details.renumber(|row| batch_row(row).map(|_| row));
         details.sort();
+
         let time_of = |row: u32| {
             stamps
                 .get(row as usize)
@@ -222,11 +233,13 @@ impl Appender<'_> {
                 std::mem::take(&mut details.exemplars),
                 time_of,
             );
-            (details.exemplars, self.dropped.exemplars_out_of_order) = (sorted.new, sorted.out_of_order);
+            details.exemplars = sorted.new;
+            self.dropped.exemplars_out_of_order = sorted.out_of_order;
             if let Some(until) = forwarded_until {
                 details.exemplars.retain(|(_, exemplar)| exemplar.timestamp.is_none_or(|at| at > until));
             }
         }
+
         let zeros = if target.rules.ingest_start_zeros {
             let last = |row: u32| {
                 target
@@ -244,6 +257,7 @@ impl Appender<'_> {
         } else {
             None
         };
+
         details.renumber(batch_row);
         (details.take(), zeros)
     }
@@ -251,6 +265,7 @@ impl Appender<'_> {
     fn main_batch(&mut self) -> Batch {
         let columns = &mut *self.columns;
         let layout = self.target.layout_without(&columns.omitted);
+
         let is_forwarded = |row: usize| columns.omitted.binary_search(&(row as u32)).is_err();
         let values: Arc<[f64]> = if columns.omitted.is_empty() {
             Arc::from(columns.values.as_slice())
@@ -263,6 +278,7 @@ impl Appender<'_> {
                 .map(|(_, value)| *value)
                 .collect()
         };
+
         let mut batch = Batch::new(self.target.source, layout, self.timestamp, values);
         if !columns.stamps.is_empty() {
             columns.stamps.resize(self.rows, SampleStamp::NONE);

@@ -25,6 +25,12 @@ impl DetailColumns {
         self.histograms.push((row, histogram));
     }
 
+    /// Returns the histogram of a row. The histograms must be sorted by row.
+    fn histogram(&self, row: u32) -> Option<&Histogram> {
+        let index = self.histograms.binary_search_by_key(&row, |(row, _)| *row).ok()?;
+        Some(&self.histograms[index].1)
+    }
+
     /// Adds an exemplar.
     pub(super) fn push_exemplar(&mut self, row: u32, exemplar: Exemplar) {
         let labels: usize =
@@ -91,23 +97,21 @@ pub(super) fn zero_samples(
     if starts.is_empty() {
         return None;
     }
+
     let mut builder = LayoutBuilder::default();
     let finder = RowFinder::new(layout);
-    starts.iter().for_each(|(row, _)| builder.push_existing(finder.series(*row as usize)));
+    for (row, _) in starts {
+        builder.push_existing(finder.series(*row as usize));
+    }
+
     let values: Arc<[f64]> = std::iter::repeat_n(0.0, starts.len()).collect();
     let mut batch = Batch::new(source, Arc::new(builder.finish()), timestamp, values);
     batch.timestamps = Some(starts.iter().map(|(_, start)| *start).collect());
-    let histogram = |row: u32| {
-        details
-            .histograms
-            .binary_search_by_key(&row, |(row, _)| *row)
-            .ok()
-            .map(|index| &details.histograms[index].1)
-    };
+
     let empty = starts
         .iter()
         .enumerate()
-        .filter_map(|(index, (row, _))| Some((index as u32, empty_like(histogram(*row)?))));
+        .filter_map(|(index, (row, _))| Some((index as u32, empty_like(details.histogram(*row)?))));
     Some(batch.with_details(Details { histograms: empty.collect(), ..Details::default() }))
 }
 

@@ -38,7 +38,8 @@ impl SentExemplar {
 
     /// The inverse of [`Self::to_words`].
     pub(crate) fn from_words([series, labels, value, timestamp, explicit]: [u64; 5]) -> Self {
-        let (value, timestamp) = (f64::from_bits(value), timestamp.cast_signed());
+        let value = f64::from_bits(value);
+        let timestamp = timestamp.cast_signed();
         Self { series, latest: LatestExemplar { labels, value, timestamp, explicit: explicit != 0 } }
     }
 }
@@ -99,13 +100,19 @@ pub(super) fn deduplicate(
     let candidate = |(row, exemplar)| (row, LatestExemplar::new(&exemplar, time_of(row)), exemplar);
     let mut candidates: Vec<(u32, LatestExemplar, Exemplar)> = exemplars.into_iter().map(candidate).collect();
     candidates.sort_by(|one, other| one.0.cmp(&other.0).then_with(|| one.1.cmp(&other.1)));
+
     let mut result = Deduplicated::default();
-    let (mut series, mut count, mut out_of_order_count) = (None, 0, 0);
+    let mut series = None;
+    let mut count = 0;
+    let mut out_of_order_count = 0;
     for (row, candidate, exemplar) in candidates {
         if series != Some(row) {
             result.end_series(count, out_of_order_count);
-            (series, count, out_of_order_count) = (Some(row), 0, 0);
+            series = Some(row);
+            count = 0;
+            out_of_order_count = 0;
         }
+
         count += 1;
         match cache.get(&row) {
             Some(latest) if latest.is_same(&candidate) => {}
@@ -116,6 +123,7 @@ pub(super) fn deduplicate(
             }
         }
     }
+
     result.end_series(count, out_of_order_count);
     result
 }

@@ -50,7 +50,8 @@ pub(super) struct MetadataTracker {
 impl MetadataTracker {
     /// Prepares for a body in `format`. `keep_metadata` selects whether series keep their metadata.
     pub(super) fn reset(&mut self, keep_metadata: bool, format: Format) {
-        (self.keep_metadata, self.format) = (keep_metadata, format);
+        self.keep_metadata = keep_metadata;
+        self.format = format;
         self.source = MetadataSource::Unset;
         self.interrupted = false;
         self.shared = None;
@@ -86,18 +87,24 @@ impl MetadataTracker {
             }
             _ => None,
         };
+
         let source = std::mem::replace(&mut self.source, MetadataSource::Parsed);
         if let Some(existing) = existing.filter(|existing| &*existing.family == family) {
-            (self.kind, self.help, self.unit) =
-                (existing.kind, existing.help.to_string(), existing.unit.to_string());
+            self.kind = existing.kind;
+            self.help = existing.help.to_string();
+            self.unit = existing.unit.to_string();
             self.family = family.to_owned();
             return true;
         }
+
         if source == MetadataSource::Parsed && self.family == family {
             return true;
         }
+
         self.kind = MetricType::Unknown;
-        [&mut self.family, &mut self.help, &mut self.unit].into_iter().for_each(String::clear);
+        self.family.clear();
+        self.help.clear();
+        self.unit.clear();
         self.family.push_str(family);
         false
     }

@@ -25,6 +25,7 @@ impl RowCursor {
         if row >= layout.len() {
             return None;
         }
+
         if self.starts.is_empty() {
             let mut start = 0;
             for chunk in layout.chunks() {
@@ -32,6 +33,7 @@ impl RowCursor {
                 start += chunk.len();
             }
         }
+
         let in_chunk = |chunk: usize| {
             self.starts[chunk] <= row && self.starts.get(chunk + 1).is_none_or(|next| row < *next)
         };
@@ -52,6 +54,7 @@ pub(super) fn with_metadata(layout: &Layout, changed: &[(u32, Arc<Metadata>)]) -
         let end = start + chunk.len();
         let (in_chunk, after) = rest.split_at(rest.partition_point(|(row, _)| (*row as usize) < end));
         rest = after;
+
         if in_chunk.is_empty() {
             builder.push_chunk(chunk.clone());
         } else {
@@ -67,6 +70,7 @@ pub(super) fn with_metadata(layout: &Layout, changed: &[(u32, Arc<Metadata>)]) -
         }
         start = end;
     }
+
     builder.finish().with_ranks(layout.ranks().cloned())
 }
 

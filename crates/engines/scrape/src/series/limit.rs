@@ -132,7 +132,8 @@ impl Appender<'_> {
     /// Admits the new series that fit, and sets the flags of the others in `is_excluded`.
     pub(super) fn apply_series_limits(&mut self, is_excluded: &mut [bool]) {
         let Some(limiter) = self.target.limiter.as_deref_mut() else { return };
-        let (rules, new_series) = (&*self.target.rules, &self.columns.new_series);
+        let rules = &*self.target.rules;
+        let new_series = &self.columns.new_series;
         let hash_of = |number: &u32| new_series.series(*number).stable_hash();
         let (mut continued, mut candidates): (Vec<u32>, Vec<u32>) = (0..is_excluded.len() as u32)
             .filter(|number| !is_excluded[*number as usize])
@@ -274,7 +275,8 @@ impl TargetSeries {
     /// Continues from the [`TargetSeries::limit_state`] of a predecessor.
     pub fn inherit_limit_state(&mut self, state: LimitState) {
         if let Some(limiter) = &mut self.limiter {
-            (limiter.hour, limiter.added) = (state.hour, state.added);
+            limiter.hour = state.hour;
+            limiter.added = state.added;
             limiter.inherited.extend(state.admitted);
         }
     }

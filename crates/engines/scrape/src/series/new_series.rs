@@ -79,6 +79,7 @@ impl NewSeries {
                 .push_with_metadata(labels.iter(), family)
                 .map_err(|_| SeriesError::TooManySeries)?;
         }
+
         self.open_bytes += text.len();
         let hash = xxh3_64(text);
         self.texts.push(hash);

@@ -147,10 +147,12 @@ impl ReportSeries {
                 }
                 .shared()
             };
+
             // A target with more labels than a chunk can hold was rejected when it was built.
             let pushed = builder.push_with_metadata(set.iter(), metadata.then(build_metadata).as_ref());
             debug_assert!(pushed.is_ok());
         }
+
         Self { source, generated, layout: Arc::new(builder.finish()), alive: false }
     }
 
@@ -169,8 +171,10 @@ impl ReportSeries {
             report.series as f64,
             report.limited as f64,
         ];
+
         // The values of the limit series directly follow those of the other generated series.
         all.copy_within(SERIES.len().., self.generated.count);
+
         self.alive = true;
         Batch::new(self.source, self.layout.clone(), timestamp, &all[..self.layout.len()])
     }

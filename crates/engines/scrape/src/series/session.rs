@@ -126,7 +126,8 @@ impl<'a> Session<'a> {
     /// must end its series with [`TargetSeries::end`].
     pub fn finish(mut self) -> Result<ScrapeOutput, (SeriesError, SampleCounts)> {
         let finished = self.parsers.finish(&mut self.appender);
-        let (counts, limit) = (self.appender.counts, self.appender.target.rules.sample_limit);
+        let counts = self.appender.counts;
+        let limit = self.appender.target.rules.sample_limit;
         if let Err(error) = finished.and_then(|()| self.appender.check_memory()) {
             return Err((error, counts));
         }

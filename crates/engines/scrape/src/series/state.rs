@@ -197,7 +197,8 @@ impl TargetSeries {
         (0..).zip(&mut rows.texts).for_each(|(row, text)| *text = row);
         rows.lens.fill(0);
         self.index = SeriesIndex::default();
-        (self.aliases, self.classic) = (None, None);
+        self.aliases = None;
+        self.classic = None;
         self.comment_runs.clear();
     }
 
@@ -210,6 +211,7 @@ impl TargetSeries {
                 batches.push(Batch::markers(self.source, layout, timestamp));
             }
         };
+
         if self.alive {
             mark(self.tracked_layout());
             if self.rules.track_timestamps_staleness {
@@ -222,10 +224,13 @@ impl TargetSeries {
                 explicit.for_each(|stamp| *stamp = SampleStamp { timestamp, bits: STALE_NAN_BITS });
             }
         }
+
         if let Some(inherited) = self.inherited.take() {
             mark(inherited);
         }
-        (self.alive, self.last_time) = (false, self.last_time.max(timestamp));
+
+        self.alive = false;
+        self.last_time = self.last_time.max(timestamp);
         batches
     }
 
@@ -280,12 +285,14 @@ impl TargetSeries {
             self.filtered_layout = None;
             return self.layout.clone();
         }
+
         let is_cached = |filtered_layout: &&FilteredLayout| {
             Arc::ptr_eq(&filtered_layout.source, &self.layout) && *filtered_layout.rows == *rows
         };
         if let Some(filtered_layout) = self.filtered_layout.as_ref().filter(is_cached) {
             return filtered_layout.filtered.clone();
         }
+
         let filtered = self.layout.without_rows(rows);
         self.filtered_layout = Some(FilteredLayout {
             source: self.layout.clone(),

@@ -77,6 +77,7 @@ impl Appender<'_> {
         let last = self.last_stamp(index);
         let columns = &mut *self.columns;
         columns.stamps.resize(columns.values.len(), SampleStamp::NONE);
+
         let (counter, reason) = if let Some(reason) = out_of_bounds(timestamp, self.timestamp) {
             (&mut self.counts.out_of_bounds, reason)
         } else if timestamp < last.timestamp {
@@ -91,6 +92,7 @@ impl Appender<'_> {
             }
             return;
         };
+
         *counter += 1;
         columns.stamps[index] = if last.is_explicit() { last } else { SampleStamp::REJECTED };
         columns.omitted.push(row);
@@ -126,12 +128,14 @@ impl Appender<'_> {
             return self.record_dropped(row, "exposed more than once by the target");
         };
         self.counts.accepted += 1;
+
         let index = row as usize;
         let columns = &mut *self.columns;
         let first = columns.stamps.get(index).copied().filter(SampleStamp::is_explicit);
         let first =
             first.unwrap_or(SampleStamp { timestamp: self.timestamp, bits: columns.values[index].to_bits() });
         let last = columns.last_extra_stamps.get(&row).copied().unwrap_or(first);
+
         let (counter, reason) = if let Some(reason) = out_of_bounds(timestamp, self.timestamp) {
             (&mut self.counts.out_of_bounds, reason)
         } else if timestamp < last.timestamp {
@@ -146,6 +150,7 @@ impl Appender<'_> {
         } else {
             return;
         };
+
         *counter += 1;
         self.record_dropped(row, reason);
     }
