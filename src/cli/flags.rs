@@ -71,7 +71,7 @@ pub struct RunFlags {
     #[arg(long = "feature.component-shutdown-deadline", env = "COLLECTOR_FEATURE_COMPONENT_SHUTDOWN_DEADLINE", default_value = "10m",
           value_parser = go_duration, value_name = "DURATION")]
     pub component_shutdown_deadline: Duration,
-    /// Time between the exit signal and SIGKILL; a cluster node transfers its backlog until 5s before its end
+    /// Time between the exit signal and SIGKILL; a cluster node transfers its backlog until 7s before its end
     #[arg(long = "shutdown.grace-period", env = "COLLECTOR_SHUTDOWN_GRACE_PERIOD", default_value = "30s", value_parser = go_duration, value_name = "DURATION")]
     pub grace_period: Duration,
     /// Maximum decompressed size of a scrape response; a component's body_size_limit can lower it
