@@ -235,7 +235,7 @@ async fn drain_keeps_undelivered_items_and_counts_rejected_ones() {
     assert_eq!(backlog(root).await, BACKLOG);
     assert_eq!(std::fs::read(&receiver_file).unwrap(), receiver_hash);
 
-    let rejecting_receiver = Server::start(|_| build_response(400, "timestamp is invalid")).await;
+    let rejecting_receiver = Server::start(|_| build_response(400, "too old")).await;
     let url = format!("--url={}", rejecting_receiver.url("/v1/traces"));
     for (flag, items) in [
         ("--component=prometheus.remote_write.w", 3),

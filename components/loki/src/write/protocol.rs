@@ -143,6 +143,10 @@ impl Protocol for Loki {
         response
     }
 
+    async fn send_empty(&self, block: &Block) -> Response {
+        self.push_nothing(&block.content.tenant).await
+    }
+
     fn count_retry(&self, request: &Request) {
         self.tenant_metrics(request).record_retry();
     }
@@ -171,6 +175,10 @@ impl Loki {
 
     /// Sends a request without lines, which does not count in the metrics.
     pub async fn probe(self: Arc<Self>, tenant: String) -> Response {
+        self.push_nothing(&tenant).await
+    }
+
+    async fn push_nothing(&self, tenant: &str) -> Response {
         /// The snappy block of an empty message.
         const EMPTY_REQUEST: &[u8] = &[0];
 

@@ -136,20 +136,18 @@ fn receipt() -> (Receipt, Arc<Mutex<Option<bool>>>) {
 }
 
 #[tokio::test]
-async fn retryable_failures_are_retried_and_a_single_rejected_line_is_kept() {
-    let (_server, receiver, url) = receiver(&[500, 429, 401, 400]);
+async fn retryable_failures_are_retried_and_a_verified_rejection_is_not() {
+    // The fifth request has no lines.
+    let (_server, receiver, url) = receiver(&[500, 429, 401, 400, 204, 400]);
     let dir = tempfile::tempdir().unwrap();
     let (component, input, setup) = write(dir.path(), &url, "");
     let (receipt, outcome) = receipt();
     send(&input, &[("app", "web")], &["x"], &receipt);
     receipt.acknowledge();
     assert_eq!(*outcome.lock(), None, "the block still holds the receipt");
-    component.flush();
-    testkit::until("the line is rejected", || receiver.request_count.load(Ordering::SeqCst) == 4).await;
 
-    // No other line shows that the settings are right.
-    assert_eq!(shut_down(component).await, (0, 1));
-    assert_eq!((receiver.request_count.load(Ordering::SeqCst), *outcome.lock()), (4, Some(true)));
+    assert_eq!(shut_down(component).await, (0, 0));
+    assert_eq!((receiver.request_count.load(Ordering::SeqCst), *outcome.lock()), (6, Some(true)));
     drop(setup);
 }
 

@@ -179,6 +179,10 @@ impl Protocol for Sender {
         response
     }
 
+    async fn send_empty(&self, payload: &QueuedTelemetry) -> Response {
+        self.export_nothing(&payload.content.headers).await
+    }
+
     /// The OpenTelemetry Collector has no metric for retries.
     fn count_retry(&self, _: &Request) {}
 
@@ -197,10 +201,14 @@ impl Protocol for Sender {
 impl Sender {
     /// Sends a request without items. `headers` is the metadata of a queued payload.
     pub async fn probe(self: Arc<Self>, headers: String) -> Response {
+        self.export_nothing(&headers).await
+    }
+
+    async fn export_nothing(&self, headers: &str) -> Response {
         // Kafka and S3 would store an empty request.
         match &self.transport {
             Transport::Kafka(sender) => sender.probe().await,
-            Transport::S3(poster, uploader) => uploader.probe(poster, &headers).await,
+            Transport::S3(poster, uploader) => uploader.probe(poster, headers).await,
             Transport::Http(_) => {
                 let empty = self.build(&mut std::iter::empty(), usize::MAX, &mut ());
                 self.send(&Request { headers: headers.into(), ..empty.request }, 0).await

@@ -129,6 +129,10 @@ impl Protocol for Pyroscope {
         response
     }
 
+    async fn send_empty(&self, _: &QueuedProfile) -> Response {
+        self.push_nothing().await
+    }
+
     fn count_retry(&self, _: &Option<QueuedProfile>) {
         self.metrics.retries.inc();
     }
@@ -145,6 +149,10 @@ fn size(request: &Option<QueuedProfile>) -> usize {
 impl Pyroscope {
     /// Sends a request without profiles.
     pub async fn probe(self: Arc<Self>) -> Response {
+        self.push_nothing().await
+    }
+
+    async fn push_nothing(&self) -> Response {
         match self.push(Bytes::new()).await {
             Ok(response) => response.classify(|| response.describe("profiles", URL_HINT)),
             Err(error) => Response::transport_error(error),

@@ -71,7 +71,8 @@ async fn retryable_failures_are_retried_and_rejections_are_dropped() {
     let responses = AtomicUsize::new(0);
     let server = Server::start(move |_| match responses.fetch_add(1, Ordering::SeqCst) {
         0 => build_response(503, "{\"code\":\"unavailable\"}"),
-        1 => build_response(200, ""),
+        // The fourth request has no profile.
+        1 | 3 => build_response(200, ""),
         _ => build_response(400, "{\"code\":\"invalid_argument\",\"message\":\"no\"}"),
     })
     .await;
@@ -88,9 +89,12 @@ async fn retryable_failures_are_retried_and_rejections_are_dropped() {
     assert_eq!(requests[0].uri().path(), "/base/push.v1.PusherService/Push");
     assert_eq!(requests[0].headers()["content-type"], "application/proto");
     let text = setup.metrics().text();
-    for line in ["sent_profiles_total", "dropped_profiles_total", "retries_total"] {
+    for (line, count) in [("sent_profiles_total", 1), ("dropped_profiles_total", 1), ("retries_total", 2)] {
         assert!(
-            text.contains(&format!("pyroscope_write_{line}{{endpoint=\"{}\"}} 1\n", server.url("/base"))),
+            text.contains(&format!(
+                "pyroscope_write_{line}{{endpoint=\"{}\"}} {count}\n",
+                server.url("/base")
+            )),
             "{text}"
         );
     }

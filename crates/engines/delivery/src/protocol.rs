@@ -32,6 +32,10 @@ pub trait Protocol: Send + Sync + 'static {
     /// accepted and partially rejected rows in its metrics here.
     fn send(&self, request: &Self::Request, attempt: u32) -> impl Future<Output = Response> + Send;
 
+    /// Sends a request without rows, with the tenant and the credentials of `payload`. The response shows
+    /// whether a rejection of the payload is about its data.
+    fn send_empty(&self, payload: &Self::Payload) -> impl Future<Output = Response> + Send;
+
     /// Counts a request whose rows will be sent again, in the same request or in others.
     fn count_retry(&self, request: &Self::Request);
 

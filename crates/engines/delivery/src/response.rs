@@ -92,6 +92,16 @@ impl Response {
         self.is_denied() || self.is_throttled() || self.outcome == Outcome::Rejected
     }
 
+    /// Whether a rejection is about the time of the data.
+    pub(crate) fn is_about_time(&self) -> bool {
+        TIME_ERRORS.iter().any(|marker| without_remarks(&self.message).contains(marker))
+    }
+
+    /// Whether two responses differ only in what varies between any two requests.
+    pub(crate) fn has_same_cause(&self, other: &Self) -> bool {
+        self.status == other.status && stable_words(&self.message).eq(stable_words(&other.message))
+    }
+
     /// Whether a failure after `elapsed` is a timeout of the client, a proxy or the receiver.
     pub(crate) fn is_timeout(&self, elapsed: Duration) -> bool {
         let is_cut_off = self.outcome == Outcome::Failed && matches!(self.status, 0 | 400 | 408 | 502 | 504);
@@ -176,33 +186,28 @@ const PARTIAL_WRITE_MESSAGES: [&str; 10] = [
 const CARDINALITY_LIMIT_MESSAGES: [&str; 2] =
     ["active stream limit exceeded", "exceeded the active series limit"];
 
-/// Texts about the time of the data. They can apply to a whole backlog, and no setting corrects them.
-const TIME_ERRORS: [&str; 5] = ["out of bounds", "out of order", "too old", "timestamp", "retention"];
+/// Texts with which Prometheus rejects the time of a sample (`storage/interface.go`). They are frequent, and
+/// no setting of the sender causes them.
+const TIME_ERRORS: [&str; 4] = ["out of bounds", "out of order", "too old", "duplicate sample"];
 
 /// Endings of the names of fields that hold an ID, which may consist of letters only.
 const ID_SUFFIXES: [&str; 4] = ["_id", "-id", "Id", "ID"];
 
-/// The words of a rejection that are the same for all requests if a setting is wrong.
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) struct RejectionReason(String);
+/// Returns a message up to its first remark in parentheses, which may quote the data.
+fn without_remarks(message: &str) -> &str {
+    message.split_once(" (").map_or(message, |(text, _)| text)
+}
 
-impl RejectionReason {
-    /// Omits IDs, numbers, times and remarks in parentheses. Returns `None` if no setting can be the cause.
-    pub fn of(message: &str) -> Option<Self> {
-        // A field with this name holds the time of the response.
-        let text = message.split(" (").next()?.replace("\"timestamp\"", "").replace("timestamp=", "");
-        if TIME_ERRORS.iter().any(|marker| text.contains(marker)) {
-            return None;
-        }
+/// Returns the words of a message, without IDs, numbers, times and remarks in parentheses.
+fn stable_words(message: &str) -> impl Iterator<Item = &str> {
+    let words = without_remarks(message).split(|c: char| !c.is_alphanumeric() && !"-_+/".contains(c));
 
-        let words = text.split(|c: char| !c.is_alphanumeric() && !"-_+/".contains(c));
-        let mut follows_id_name = false;
-        let stable_words = words.filter(|word| !word.is_empty()).filter(|word| {
-            let is_id_name = *word == "id" || ID_SUFFIXES.iter().any(|suffix| word.ends_with(suffix));
-            !std::mem::replace(&mut follows_id_name, is_id_name) && !word.contains(char::is_numeric)
-        });
-        Some(Self(stable_words.collect()))
-    }
+    let mut follows_id_name = false;
+    words.filter(|word| !word.is_empty()).filter(move |word| {
+        let is_id_name = *word == "id" || ID_SUFFIXES.iter().any(|suffix| word.ends_with(suffix));
+        let is_id = std::mem::replace(&mut follows_id_name, is_id_name);
+        !is_id && !word.contains(char::is_numeric)
+    })
 }
 
 /// Classifies a response by its HTTP status and the beginning of its text.

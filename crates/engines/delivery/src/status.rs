@@ -28,7 +28,7 @@ pub struct Status {
     pub delivered_at: Option<SystemTime>,
     /// Set while requests are being retried, with the start time and the latest error.
     pub retrying: Option<Failure>,
-    /// Consecutive failed attempts, except rejections and those for single tenants or isolated data.
+    /// Consecutive failed attempts, except those for single tenants or isolated data.
     pub failed_attempts: u64,
     /// When such an attempt last failed, even if later ones have succeeded.
     pub failed_at: Option<Instant>,

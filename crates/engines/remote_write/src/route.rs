@@ -5,18 +5,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderName};
-use tokio::time::timeout;
 
-use crate::classify::describe;
-use crate::encode::Message;
-use crate::negotiation::{Compression, Encoding};
 use crate::send::{self, Post, PostError, Response};
-use crate::sender::Sender;
+use crate::sender::{EMPTY_REQUEST, PROBE_ENCODING, Sender, probe_response};
 
-/// The snappy block of an empty message.
-const EMPTY_REQUEST: &[u8] = &[0];
-/// The encoding that every receiver supports.
-const PROBE_ENCODING: Encoding = Encoding { message: Message::V1, compression: Compression::Snappy };
 /// How long a probe waits for its response.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -43,19 +35,7 @@ impl Route {
 
     async fn send_probe(&self, client: &impl Post, tenant: Option<&str>) -> delivery::Response {
         let request = client.post(self.0.headers(PROBE_ENCODING, tenant), Bytes::from_static(EMPTY_REQUEST));
-
-        let Ok(result) = timeout(PROBE_TIMEOUT, request).await else {
-            return delivery::Response::transport_error(format!(
-                "no response within {} s",
-                PROBE_TIMEOUT.as_secs()
-            ));
-        };
-        match &result {
-            Ok(Response { status, body_excerpt, .. }) => {
-                delivery::Response::new(delivery::classify(*status, body_excerpt), *status, describe(&result))
-            }
-            Err(_) => delivery::Response::transport_error(describe(&result)),
-        }
+        probe_response(request, PROBE_TIMEOUT).await
     }
 
     /// Returns whether `body` is that of a probe.

@@ -4,7 +4,7 @@
 use std::cell::RefCell;
 use std::ops::Range;
 use std::sync::Arc;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use delivery::{BuiltRequest, Outcome, Protocol};
@@ -25,6 +25,12 @@ use crate::reports::Reporter;
 use crate::retention::{millis, now_millis};
 use crate::send::{self, BoxedPost, PostError, Response};
 use crate::tenants::{Router, TenantConfig};
+
+/// The snappy block of an empty message.
+pub(crate) const EMPTY_REQUEST: &[u8] = &[0];
+/// The encoding that every receiver supports.
+pub(crate) const PROBE_ENCODING: Encoding =
+    Encoding { message: Message::V1, compression: Compression::Snappy };
 
 /// The state that all shards of an endpoint share.
 pub(crate) struct Sender {
@@ -109,6 +115,12 @@ impl Protocol for Sender {
             response.message = format!("{} (series {series})", response.message);
         }
         response
+    }
+
+    async fn send_empty(&self, batch: &QueuedBatch) -> delivery::Response {
+        let headers = self.headers(PROBE_ENCODING, batch.1.tenant.as_deref());
+        let request = self.post(headers, Bytes::from_static(EMPTY_REQUEST));
+        probe_response(request, self.config.remote_timeout).await
     }
 
     fn count_retry(&self, request: &EncodedRequest) {
@@ -327,14 +339,35 @@ impl Sender {
         let started = Instant::now();
         let span = reporter.span(encoded.counts.sent, encoded.body.len(), retries);
         let request = self.post(headers, encoded.body.clone()).instrument(span.clone());
-        let result = timeout(config.remote_timeout, request).await;
+        let result = with_timeout(request, config.remote_timeout).await;
         reporter.metrics.duration.observe(started.elapsed().as_secs_f64());
-        let result = result.unwrap_or_else(|_| {
-            Err(PostError(format!("no response within {} s", config.remote_timeout.as_secs_f64()).into()))
-        });
         if !result.as_ref().is_ok_and(|result| result.status < 300) {
             span.record("error", describe(&result));
         }
         result
     }
+}
+
+/// Waits for the response to a request without samples, which has no effect on the negotiated encoding.
+pub(crate) async fn probe_response(
+    request: impl Future<Output = Result<Response, PostError>>,
+    limit: Duration,
+) -> delivery::Response {
+    let result = with_timeout(request, limit).await;
+    let message = describe(&result);
+
+    match result {
+        Ok(Response { status, body_excerpt, .. }) => {
+            delivery::Response::new(delivery::classify(status, &body_excerpt), status, message)
+        }
+        Err(_) => delivery::Response::transport_error(message),
+    }
+}
+
+async fn with_timeout(
+    request: impl Future<Output = Result<Response, PostError>>,
+    limit: Duration,
+) -> Result<Response, PostError> {
+    let result = timeout(limit, request).await;
+    result.unwrap_or_else(|_| Err(PostError(format!("no response within {} s", limit.as_secs_f64()).into())))
 }

@@ -94,6 +94,11 @@ impl Protocol for Sender {
         }
     }
 
+    /// Syslog has no responses, so the queue has no rejection to verify.
+    async fn send_empty(&self, _: &QueuedTelemetry) -> Response {
+        Response::new(Outcome::Accepted, 200, String::new())
+    }
+
     /// The OpenTelemetry Collector has no metric for retries.
     fn count_retry(&self, _: &Self::Request) {}
 

@@ -38,7 +38,7 @@ pub(super) struct HealthState {
     delivered_at: Option<Instant>,
     /// Not in the status, because it can include credentials.
     delivered_partition: String,
-    /// When a response last showed that the settings of a tenant are right. Entries expire after
+    /// When the receiver last stored data of each tenant. Entries expire after
     /// [`SERVED_WINDOW`], so there is at most one for each request of that time.
     pub served_tenants: BTreeMap<PartitionKey, Instant>,
     /// When requests started to fail.
@@ -88,17 +88,12 @@ impl<P: Payload> Endpoint<P> {
         health.status.delivered_at = Some(SystemTime::now());
         health.delivered_at = Some(Instant::now());
         health.rejections.accepted(Instant::now());
+        health.served_tenants.insert(PartitionKey::for_payload(payload), Instant::now());
     }
 
-    /// Notes that a response has shown the settings for the tenant of `payload` to be right.
-    pub(crate) fn record_served(&self, payload: &P) {
-        self.health.lock().served_tenants.insert(PartitionKey::for_payload(payload), Instant::now());
-    }
-
-    /// Returns whether [`Endpoint::record_served`] was called for the tenant within `window`.
-    pub(crate) fn has_served(&self, payload: &P, window: Duration) -> bool {
-        let health = self.health.lock();
-        health.served_tenants.get(&PartitionKey::for_payload(payload)).is_some_and(|at| at.elapsed() < window)
+    /// Returns whether the receiver has lately stored data of the tenant of `payload`.
+    pub(crate) fn has_served(&self, payload: &P) -> bool {
+        self.health.lock().served_tenants.contains_key(&PartitionKey::for_payload(payload))
     }
 
     /// Forgets the tenants that were last served more than `window` ago.
@@ -156,11 +151,6 @@ impl<P: Payload> Endpoint<P> {
         health.status.failed_attempts += 1;
         health.status.failed_at = Some(Instant::now());
         health.status.retrying = Some(Failure::new(health.status.retrying.as_ref(), message));
-    }
-
-    /// Notes that the attempts so far do not show a fault of this node.
-    pub(crate) fn reset_failed_attempts(&self) {
-        self.health.lock().status.failed_attempts = 0;
     }
 
     /// Records in the status that a response is overdue.

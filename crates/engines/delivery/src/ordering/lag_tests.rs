@@ -54,6 +54,10 @@ impl Protocol for SlowReceiver {
         Response::new(Outcome::Accepted, 200, String::new())
     }
 
+    async fn send_empty(&self, _: &Self::Payload) -> Response {
+        unreachable!("nothing is rejected")
+    }
+
     fn count_retry(&self, _: &Rows) {}
 
     fn count_drop(&self, _: &Rows, _: &Response) {}

@@ -32,9 +32,10 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const MAX_EMPTY_PROBES: usize = 256;
 /// At most this many bytes move to partitions at a time.
 const MAX_MOVE_BYTES: usize = 4 << 20;
-/// A rejected row that has no other to be compared with is sent again this rarely. It is probably invalid.
-const LONE_REJECTION_BACKOFF: Duration = Duration::from_secs(60);
-/// Rows that are rejected alike are isolated after this long. They may be invalid, with valid data behind.
+/// The probes that test whether a receiver has one response for invalid data and for requests without data.
+/// If all of them fail, a setting is the likely cause, and further probes would only endanger the order.
+const REJECTION_PROBES: u32 = 8;
+/// After this time, a rejection is probed like any failure, so that invalid data cannot block a lane forever.
 const MAX_REJECTION_HOLD: Duration = Duration::from_secs(15 * 60);
 
 impl<R: Protocol> Shard<R> {
@@ -46,7 +47,7 @@ impl<R: Protocol> Shard<R> {
             let started = Instant::now();
             let result = match self.attempt(&request, retry_state.failures()).await {
                 AttemptResult::Failed(response) if response.outcome == Outcome::Rejected => {
-                    self.check_settings(&request, response, retry_state.failures()).await
+                    self.verify_rejection(&request, response, retry_state.failures()).await
                 }
                 result => result,
             };
@@ -65,7 +66,8 @@ impl<R: Protocol> Shard<R> {
             }
             retry_state.record_failure();
             if self.must_drop(&request, &retry_state, &response) {
-                return self.discard(&request, &response);
+                self.discard(&request, &response);
+                return;
             }
             context.protocol.count_retry(&request.built.request);
             context.queue.with_queue(|queue| queue.mark_failing());
@@ -73,17 +75,11 @@ impl<R: Protocol> Shard<R> {
                 return self.requeue_isolated(&request, &response, retry_state).await;
             }
             if self.partition_tenant(&request, &response, &mut retry_state).await
-                || self.split_or_isolate(&request, &response, &retry_state, first_attempt).await
+                || self.split_or_isolate(&request, &response, &retry_state).await
             {
                 return;
             }
             context.queue.report_retry(retry_state.failures(), &describe(request.first(), &response));
-
-            // The data may be invalid, and would then fail on any other node too.
-            let is_rejected = response.outcome == Outcome::Rejected;
-            if is_rejected {
-                context.queue.reset_failed_attempts();
-            }
 
             // The timeout has already delayed the next attempt, so a smaller request needs no backoff.
             if response.is_timeout(elapsed) {
@@ -94,13 +90,15 @@ impl<R: Protocol> Shard<R> {
                 }
             }
 
-            let is_probe_due = !is_rejected && retry_state.is_probe_due(&response, Instant::now());
+            // The receiver may accept everything again at any moment, and must then get the rows in order.
+            let keeps_order = response.outcome == Outcome::Rejected
+                && first_attempt.elapsed() < MAX_REJECTION_HOLD
+                && !retry_state.is_suspect;
+            let may_probe = !keeps_order || retry_state.probe_index() < REJECTION_PROBES;
+            let is_probe_due = may_probe && retry_state.is_probe_due(&response, Instant::now());
             if is_probe_due {
-                self.probe_and_back_off(&request, &response, &mut retry_state, is_immediate).await;
-            } else if is_rejected && !self.has_comparable_row(&request) {
-                let has_evidence =
-                    |shard: &Self| shard.has_proven_settings(&request) || shard.has_comparable_row(&request);
-                self.back_off(&request, LONE_REJECTION_BACKOFF, has_evidence).await;
+                self.probe_and_back_off(&request, &response, &mut retry_state, is_immediate && !keeps_order)
+                    .await;
             } else {
                 self.back_off(&request, retry_state.delay(&response), |_| false).await;
             }
@@ -108,7 +106,7 @@ impl<R: Protocol> Shard<R> {
             // A probe may have resolved some of the rows, and samples may have exceeded their age limit.
             let may_expire =
                 !context.config.sample_age_limit.is_zero() || context.protocol.has_retention_limit();
-            if is_probe_due || is_rejected || may_expire {
+            if is_probe_due || may_expire {
                 let Some(first) = self.next_slice(Position::START, request.end()) else { return };
                 request = self.build(first, request.end());
             }
@@ -124,7 +122,7 @@ impl<R: Protocol> Shard<R> {
         let ShardContext { config, queue, main, partitions, role, .. } = &*self.context;
         let accepts_others = || match response.outcome {
             // Other tenants show nothing about the settings of this one.
-            Outcome::Rejected => main.has_served(request.first(), SERVED_WINDOW),
+            Outcome::Rejected => main.has_served(request.first()),
             _ => main.accepted_at().is_some_and(|at| at.elapsed() < SERVED_WINDOW),
         };
         let is_exhausted = || retry_state.is_exhausted(config, response, Instant::now());
@@ -246,13 +244,7 @@ impl<R: Protocol> Shard<R> {
         request: &Request<R>,
         response: &Response,
         retry_state: &RetryState,
-        first_attempt: Instant,
     ) -> bool {
-        if response.outcome == Outcome::Rejected {
-            let is_overdue = first_attempt.elapsed() >= MAX_REJECTION_HOLD || self.has_isolated_recently();
-            return is_overdue && self.isolate(request, response).await;
-        }
-
         // Under a rate limit, small requests succeed where large ones fail. The halves are then ordinary
         // requests with their own backoff.
         let cause = if response.is_throttled() { SplitCause::Limit } else { SplitCause::Failure };
@@ -362,7 +354,9 @@ impl<R: Protocol> Shard<R> {
         probe_index: u32,
         is_immediate: bool,
     ) -> Option<Slice<R::Payload>> {
-        let lane = self.tenant_slices(failing);
+        let tenant = failing.first().partition();
+        let lane: Vec<_> = self.slices().filter(|slice| slice.payload.partition() == tenant).collect();
+
         let row = probe::select(&lane, &failing.slices, probe_index, is_immediate)?;
         Some(probe::oldest_of_series(&lane, row))
     }
@@ -371,23 +365,18 @@ impl<R: Protocol> Shard<R> {
     async fn probe(&mut self, failing: &Request<R>, index: u32, is_immediate: bool) -> Option<AttemptResult> {
         for _ in 0..MAX_EMPTY_PROBES {
             let row = self.select_probe(failing, index, is_immediate)?;
-            if let Some(result) = self.send_row(row).await {
+            let end = row.end();
+            let request = self.build(row, end);
+
+            let result = self.attempt(&request, 0).await;
+            if matches!(result, AttemptResult::Failed(_)) {
+                self.context.protocol.count_retry(&request.built.request);
+            }
+            if !request.built.is_empty {
                 return Some(result);
             }
         }
         None
-    }
-
-    /// Sends a row once. Returns `None` if write relabeling has filtered it out.
-    pub(super) async fn send_row(&mut self, row: Slice<R::Payload>) -> Option<AttemptResult> {
-        let end = row.end();
-        let request = self.build(row, end);
-
-        let result = self.attempt(&request, 0).await;
-        if matches!(result, AttemptResult::Failed(_)) {
-            self.context.protocol.count_retry(&request.built.request);
-        }
-        (!request.built.is_empty).then_some(result)
     }
 
     /// Waits for `delay`, or until `should_wake` or the first tenant arrives behind the failing request.

@@ -8,7 +8,7 @@
 //! |---|---|---|
 //! | accepted, or stored in part | The rows leave the queue. | this one |
 //! | rejected as a whole | Split between payloads, then rows. Only rejected rows are dropped. | `splits` |
-//! | one row rejected, and none accepted | Probe. Keep the data if all rows are rejected alike. | `rejection` |
+//! | rejected, and not to be split | Drop, unless a request without data is rejected alike. | `rejection` |
 //! | too large | Split, and build smaller requests for a while. | `splits`, `size_limit` |
 //! | failed, with a tenant | Move the tenant to a partition with its own backoff. | `partitions` |
 //! | failed | Retry with backoff, and probe with single rows. | `failure`, `attempts`, `probe` |
@@ -39,7 +39,7 @@ use crate::payload::Payload;
 use crate::protocol::Protocol;
 use crate::queue::{Position, Resolution, Slice, Step};
 use crate::read_gate::ReadGate;
-use crate::response::{Outcome, RejectionReason, Response};
+use crate::response::{Outcome, Response};
 use crate::size_limit::{LearnedSizeLimit, MIN_LIMIT};
 use attempts::RetryState;
 use request::Request;
@@ -103,10 +103,6 @@ pub(crate) struct Shard<R: Protocol> {
     inherited_retry_state: Option<RetryState>,
     /// When this shard last isolated rows.
     isolated_at: Option<Instant>,
-    /// The rejected row after which a probe last got another response.
-    compared_row: Option<Position>,
-    /// The reason with which that row was rejected again, and which is therefore about the data.
-    invalid_data_reason: Option<RejectionReason>,
 }
 
 /// The result of an attempt, once the policy has handled every final outcome.
@@ -132,8 +128,6 @@ impl<R: Protocol> Shard<R> {
             splits: SplitStack::new(now),
             inherited_retry_state,
             isolated_at: None,
-            compared_row: None,
-            invalid_data_reason: None,
         }
     }
 
@@ -188,11 +182,6 @@ impl<R: Protocol> Shard<R> {
         std::iter::successors(next(Position::START), move |slice| next(slice.end()))
     }
 
-    /// Returns the unresolved slices of the lane that have the tenant of `request`.
-    fn tenant_slices(&self, request: &Request<R>) -> Vec<Slice<R::Payload>> {
-        self.slices().filter(|slice| slice.payload.partition() == request.first().partition()).collect()
-    }
-
     /// Builds a request from `first` and the rows after it, up to `end`.
     fn build(&mut self, first: Slice<R::Payload>, end: Position) -> Request<R> {
         let ShardContext { protocol, queue, size_limit, role, .. } = &*self.context;
@@ -202,7 +191,7 @@ impl<R: Protocol> Shard<R> {
         Request::build(&**protocol, first, next_slice_from, size_limit.limit(Instant::now()), &mut self.state)
     }
 
-    /// Sends a request once, and handles every outcome except a failure.
+    /// Sends a request once, and handles every outcome except a failure and an unverified rejection.
     async fn attempt(&mut self, request: &Request<R>, attempt: u32) -> AttemptResult {
         let context = self.context.clone();
         let Request { built, slices, .. } = request;
@@ -223,38 +212,31 @@ impl<R: Protocol> Shard<R> {
         context.queue.set_denied(response.is_denied());
 
         let now = Instant::now();
-        let is_replaced = match response.outcome {
+        match response.outcome {
             Outcome::Accepted | Outcome::Partial(_) => {
                 self.record_stored(request, &response);
                 self.finish(request, started);
                 return AttemptResult::Stored;
             }
-            Outcome::Failed => return AttemptResult::Failed(response),
-            Outcome::Renegotiated => true,
-            Outcome::Rejected if self.splits.split(slices, SplitCause::Rejection, now) => true,
-            Outcome::Rejected if self.may_blame_settings(request, &response) => {
-                return AttemptResult::Failed(response);
-            }
+            Outcome::Renegotiated => {}
+            Outcome::Rejected if self.splits.split(slices, SplitCause::Rejection, now) => {}
+            Outcome::Failed | Outcome::Rejected => return AttemptResult::Failed(response),
             Outcome::TooLarge if self.splits.split(slices, SplitCause::Limit, now) => {
                 context.size_limit.lower(built.bytes, request.max_bytes, now);
                 let event = "request is too large for the receiver; sending smaller requests";
                 context.main.warn(event, &response.message);
-                true
             }
             // No receiver has such a low limit, so the response is probably about something else.
             Outcome::TooLarge if built.bytes < MIN_LIMIT => return AttemptResult::Failed(response),
             Outcome::TooLarge => {
                 context.size_limit.record_oversized_row(built.bytes);
-                false
+                return self.discard(request, &response);
             }
-            Outcome::Rejected | Outcome::Unsendable => false,
-        };
-
-        if is_replaced {
-            context.protocol.count_retry(&built.request);
-        } else {
-            self.discard(request, &response);
+            Outcome::Unsendable => return self.discard(request, &response),
         }
+
+        // Other requests replace this one.
+        context.protocol.count_retry(&built.request);
         AttemptResult::Finished
     }
 
@@ -262,7 +244,6 @@ impl<R: Protocol> Shard<R> {
         let ShardContext { queue, main, .. } = &*self.context;
         queue.report_recovery();
         main.record_accepted(request.first());
-        main.record_served(request.first());
         self.splits.record_accepted(Instant::now());
 
         match response.outcome {
@@ -282,7 +263,7 @@ impl<R: Protocol> Shard<R> {
     }
 
     /// Drops the rows of a request, reports the loss, and passes the status to senders that wait for it.
-    fn discard(&mut self, request: &Request<R>, response: &Response) {
+    fn discard(&mut self, request: &Request<R>, response: &Response) -> AttemptResult {
         let message = describe(request.first(), response);
         let event = match response.outcome {
             Outcome::Unsendable => "failed to build a request; dropping its data",
@@ -295,6 +276,7 @@ impl<R: Protocol> Shard<R> {
         self.context.main.report_loss(event, request.built.kept_rows, 0, &message);
         request.reject(response.status, &message);
         self.finish(request, Instant::now());
+        AttemptResult::Finished
     }
 
     /// Removes the rows of a request from the queue.

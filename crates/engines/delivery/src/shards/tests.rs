@@ -45,11 +45,14 @@ async fn rejected_request_is_split_until_only_invalid_row_is_dropped() {
 
 #[tokio::test(start_paused = true)]
 async fn invalid_row_search_is_bounded_and_spares_other_payloads() {
-    let harness = Harness::start(|_| {}, |request| respond(if request.ids[0] < 1000 { 400 } else { 200 }));
+    let script = |request: &Items| respond(if request.ids.iter().any(|id| *id < 1000) { 400 } else { 200 });
+    let harness = Harness::start(|_| {}, script);
     [0..1000, 1000..1010].into_iter().for_each(|ids| harness.send(Items::new("", ids)));
     sleep(SECOND).await;
     assert_eq!(harness.stored(), (1000..1010).collect::<Vec<_>>());
-    assert!(harness.requests() < 150, "{}", harness.requests());
+
+    // Each of the 64 splits takes two requests, and verifying a rejected part takes two more.
+    assert!(harness.requests() < 280, "{}", harness.requests());
 }
 
 #[tokio::test(start_paused = true)]
@@ -330,7 +333,5 @@ async fn valid_rows_do_not_wait_behind_a_flood_of_invalid_ones() {
         sleep(SECOND / 2).await;
     }
 
-    // The last valid row may need the long search of the fourth retry.
-    sleep(30 * SECOND).await;
     assert_eq!(harness.stored(), (10..160).step_by(20).collect::<Vec<_>>());
 }

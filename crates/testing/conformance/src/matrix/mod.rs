@@ -128,7 +128,7 @@ impl Case {
             is_done
         })?;
         let [lost, unconfirmed, pending] = self.writer.metrics();
-        let may_keep_rejected = self.behavior.may_be_caused_by_settings() && self.scope != Scope::Item;
+        let may_keep_rejected = self.behavior.may_be_caused_by_settings() && self.scope == Scope::Everything;
         let is_permanent_rejection = self.behavior.is_rejection() && !may_keep_rejected;
         if is_permanent_rejection {
             wait("rejected items were retried", &|| self.receiver.requests() > 0 && sum(pending) == 0)?;
@@ -142,13 +142,10 @@ impl Case {
         expected.extend(&unaffected);
         wait("later items did not arrive", &|| has_stored(&expected))?;
         // A single item that gets 413 while others are accepted may have been dropped by now.
-        // So may the rejected items of one tenant, if the queue had just delivered those of another.
-        let blames_data = self.behavior.is_rejection() || self.behavior.fault == Fault::Status(413);
-        let may_drop = is_permanent_rejection || blames_data && self.scope != Scope::Everything;
+        let may_be_too_large = self.behavior.fault == Fault::Status(413) && self.scope != Scope::Everything;
+        let may_drop = is_permanent_rejection || may_be_too_large;
         if !may_drop {
-            // Each request has one profile, and the first rejection of a lane looks like one invalid item.
-            let is_sent_singly = may_keep_rejected && self.writer == Writer::Pyroscope;
-            expected.extend(affected.iter().skip(if is_sent_singly { affected.len() / 2 } else { 0 }));
+            expected.extend(&affected);
             wait("items were lost although the receiver recovered", &|| has_stored(&expected))?;
         }
         wait("the queue did not drain", &|| sum(pending) == 0)?;

@@ -139,12 +139,15 @@ impl Receiver {
     fn store(&self, items: Vec<usize>) -> Option<Fault> {
         let mut state = self.state.lock();
         state.requests += 1;
+
+        // A fault that affects everything does not depend on the data, so it also affects requests without any.
+        let is_down = !state.has_recovered && self.scope == Scope::Everything;
         let (invalid, valid): (Vec<_>, Vec<_>) =
             items.into_iter().partition(|item| !state.has_recovered && self.scope.affects(*item));
         if invalid.is_empty() || self.behavior.stores_valid_items {
             state.stored.extend(valid);
         }
-        (!invalid.is_empty()).then_some(self.behavior.fault)
+        (is_down || !invalid.is_empty()).then_some(self.behavior.fault)
     }
 
     fn respond(&self, status: u16, text: &'static str) -> Response<Full<Bytes>> {

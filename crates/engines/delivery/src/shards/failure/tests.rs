@@ -17,6 +17,8 @@ const SECOND: Duration = Duration::from_secs(1);
 const MINUTE: Duration = Duration::from_secs(60);
 const ROW_BYTES: usize = 1000;
 const MAX_REQUEST_ROWS: usize = 4000;
+/// From this ID on, the receiver depends on the order of the rows.
+const POINTS: u32 = 500_000;
 /// From this ID on, rows are samples, and each multiple begins a series.
 const SERIES: u32 = 1_000_000;
 const LATENCY: Duration = Duration::from_millis(300);
@@ -47,7 +49,7 @@ impl Payload for Rows {
     }
 
     fn order(&self) -> OrderRequirement {
-        if self.ids[0] >= SERIES { OrderRequirement::ByRow } else { OrderRequirement::Preferred }
+        if self.ids[0] >= POINTS { OrderRequirement::ByRow } else { OrderRequirement::Preferred }
     }
 
     fn series(&self, row: usize) -> Option<u64> {
@@ -145,6 +147,10 @@ impl Protocol for Receiver {
         Response::new(classify(200, ""), 200, String::new())
     }
 
+    async fn send_empty(&self, payload: &Rows) -> Response {
+        self.send(&self.slice(payload, 0..0), 0).await
+    }
+
     fn count_retry(&self, _: &Rows) {}
 
     fn count_drop(&self, request: &Rows, _: &Response) {
@@ -217,6 +223,10 @@ fn reject_all(_: &Rows) -> Option<String> {
     Some("unknown project".to_owned())
 }
 
+fn invalid_below(request: &Rows, first_valid: u32) -> Option<String> {
+    request.ids.iter().any(|id| *id < first_valid).then(|| "invalid".to_owned())
+}
+
 #[tokio::test(start_paused = true)]
 async fn backlog_crosses_a_slow_link_in_order() {
     for (bytes_per_second, rows) in [(1e6, 20_000), (1e5, 2000)] {
@@ -258,11 +268,39 @@ async fn data_is_kept_while_every_row_is_rejected_alike() {
 
         pipeline.state().validator = accept_all;
         sleep(MINUTE).await;
-        assert_eq!(pipeline.stored_sorted(), all(0..rows));
-
-        // The receiver may recover during a probe, whose row then arrives first.
-        assert!(pipeline.state().stored[1..].is_sorted());
+        assert_eq!(pipeline.state().stored, all(0..rows));
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn receiver_that_rejects_everything_for_a_while_gets_all_points_in_order() {
+    // The steps are shorter than a request, so the fault ends during each kind of request.
+    for fault in (1..300).map(|step| step * LATENCY * 2 / 3) {
+        let pipeline = Pipeline::start(accept_all);
+        pipeline.send("", POINTS..POINTS + 10);
+        sleep(SECOND).await;
+
+        pipeline.state().validator = reject_all;
+        pipeline.send("", POINTS + 10..POINTS + 200);
+        sleep(fault).await;
+
+        pipeline.state().validator = accept_all;
+        sleep(MINUTE).await;
+        assert_eq!(pipeline.state().stored, all(POINTS..POINTS + 200), "after {fault:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn valid_rows_behind_thousands_of_invalid_ones_need_no_backoff() {
+    let pipeline = Pipeline::start(|request| invalid_below(request, POINTS + 3000));
+    pipeline.send("", POINTS..POINTS + 3010);
+    while pipeline.state().stored.is_empty() {
+        assert!(pipeline.delivery.endpoint().status().retrying.is_none());
+        sleep(SECOND).await;
+    }
+
+    assert_eq!(pipeline.state().stored, all(POINTS + 3000..POINTS + 3010));
+    assert_eq!(pipeline.state().dropped, all(POINTS..POINTS + 3000));
 }
 
 #[tokio::test(start_paused = true)]
@@ -292,18 +330,19 @@ async fn single_rows_of_alternating_tenants_are_kept() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn only_row_of_a_queue_is_kept_until_another_is_accepted() {
-    let pipeline = Pipeline::start(|request| request.ids.contains(&0).then(|| "invalid".to_owned()));
-    pipeline.send("", 0..1);
-    sleep(30 * SECOND).await;
-    assert_eq!(pipeline.state().requests, 1);
-    assert!(pipeline.state().dropped.is_empty());
+async fn invalid_row_is_dropped_without_waiting_for_another() {
+    let validators: [Validator; 2] = [
+        |request| invalid_below(request, 1),
+        |request| invalid_below(request, 1).or(Some("no rows".to_owned())),
+    ];
+    for validator in validators {
+        let pipeline = Pipeline::start(validator);
+        pipeline.send("", 0..1);
+        sleep(SECOND).await;
 
-    pipeline.send("", 1..2);
-    sleep(3 * SECOND).await;
-    assert_eq!(pipeline.state().stored, [1]);
-    assert_eq!(pipeline.state().dropped, [0]);
-    assert!(pipeline.delivery.endpoint().status().retrying.is_none());
+        assert_eq!(pipeline.state().dropped, [0]);
+        assert!(pipeline.delivery.endpoint().status().retrying.is_none());
+    }
 }
 
 #[tokio::test(start_paused = true)]
@@ -339,7 +378,7 @@ async fn unreadable_tenant_keeps_even_a_single_row() {
 async fn invalid_rows_at_the_head_of_a_new_queue_are_dropped() {
     for (rows, valid) in [(2, 1), (50, 49), (50, 45), (120, 20)] {
         // Valid rows have IDs from 1000.
-        let pipeline = Pipeline::start(|request| (request.ids[0] < 1000).then(|| "invalid".to_owned()));
+        let pipeline = Pipeline::start(|request| invalid_below(request, 1000));
         let first = 1000 + valid - rows;
         pipeline.send("", first..first + rows);
         sleep(10 * MINUTE).await;
@@ -353,33 +392,47 @@ async fn invalid_rows_at_the_head_of_a_new_queue_are_dropped() {
 async fn rejections_that_are_about_the_data_drop_it() {
     let validators: [Validator; 2] = [
         |_| Some("out of bounds".to_owned()),
-        |request| Some(format!("label {} is invalid", char::from(b'a' + request.ids[0] as u8))),
+        |request| Some(format!("label {} is invalid", char::from(b'a' + *request.ids.first()? as u8))),
     ];
     for validator in validators {
         let pipeline = Pipeline::start(validator);
         pipeline.send("", 0..21);
         sleep(5 * MINUTE).await;
 
-        // The last row may have none to be compared with.
-        assert!(pipeline.state().dropped.starts_with(&all(0..20)));
+        assert_eq!(pipeline.state().dropped, all(0..21));
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn rejected_rows_are_isolated_instead_of_blocking_the_queue_forever() {
+async fn wrong_setting_causes_no_drops_or_isolation_in_hours() {
     let pipeline = Pipeline::start(reject_all);
     pipeline.send("", 0..200);
-    sleep(30 * MINUTE).await;
-    assert_eq!(pipeline.delivery.endpoint().counters.isolated.get(), 200);
+    sleep(180 * MINUTE).await;
+    assert_eq!(pipeline.delivery.endpoint().counters.isolated.get(), 0);
 
     pipeline.state().validator = accept_all;
-    sleep(5 * MINUTE).await;
+    sleep(MINUTE).await;
     assert_eq!(pipeline.stored_sorted(), all(0..200));
 }
 
 #[tokio::test(start_paused = true)]
+async fn invalid_row_is_isolated_if_requests_without_data_get_the_same_response() {
+    for (first, wait) in [(0, MINUTE), (POINTS, 20 * MINUTE)] {
+        let pipeline = Pipeline::start(|request| {
+            request.ids.first().is_none_or(|id| id % POINTS == 0).then(|| "bad request".to_owned())
+        });
+        pipeline.send("", first..first + 1);
+        pipeline.send("", first + 1..first + 100);
+        sleep(wait).await;
+
+        assert_eq!(pipeline.stored_sorted(), all(first + 1..first + 100));
+        assert_eq!(pipeline.delivery.endpoint().counters.isolated.get(), 1);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn probe_does_not_overtake_older_samples_of_its_series() {
-    let pipeline = Pipeline::start(|request| (request.ids[0] < 4 * SERIES).then(|| "invalid".to_owned()));
+    let pipeline = Pipeline::start(|request| invalid_below(request, 4 * SERIES));
     let valid = all(4 * SERIES..4 * SERIES + 30);
     let ids = [vec![SERIES, 2 * SERIES, 3 * SERIES], valid.clone()].concat();
     assert!(pipeline.delivery.endpoint().enqueue(Rows { tenant: "", ids }));
@@ -391,9 +444,9 @@ async fn probe_does_not_overtake_older_samples_of_its_series() {
 #[tokio::test(start_paused = true)]
 async fn ids_and_times_do_not_make_rejections_differ() {
     let validators: [Validator; 3] = [
-        |request| Some(format!(r#"{{"error":"unknown project","trace":"{:04x}-4a"}}"#, request.ids[0])),
-        |request| Some(format!("unknown project, request_id={}", "x".repeat(request.ids[0] as usize + 1))),
-        |request| Some(format!(r#"{{"timestamp":"12:00:{}","error":"unknown project"}}"#, request.ids[0])),
+        |request| Some(format!(r#"{{"error":"unknown project","trace":"{:04x}-4a"}}"#, request.ids.len())),
+        |request| Some(format!("unknown project, request_id={}", "x".repeat(request.ids.len() + 1))),
+        |request| Some(format!(r#"{{"timestamp":"12:00:{}","error":"unknown project"}}"#, request.ids.len())),
     ];
     for validator in validators {
         let pipeline = Pipeline::start(validator);

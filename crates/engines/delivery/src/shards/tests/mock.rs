@@ -158,6 +158,11 @@ impl Protocol for MockProtocol {
         response
     }
 
+    async fn send_empty(&self, items: &Items) -> Response {
+        self.recorded.lock().requests += 1;
+        self.script.lock()(&Items::new(&items.tenant, 0..0))
+    }
+
     fn count_retry(&self, _: &Items) {}
 
     fn count_drop(&self, request: &Items, _: &Response) {

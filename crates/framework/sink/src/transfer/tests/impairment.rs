@@ -26,10 +26,23 @@ const SLOW: Duration = Duration::from_secs(3);
 const HANGING: Duration = Duration::MAX;
 /// Stands for a receiver that rejects all data of the node.
 const REJECTING: Duration = Duration::ZERO;
+/// Stands for a receiver that rejects every request of the node, with or without data.
+const UNKNOWN_PROJECT: Duration = Duration::from_millis(1);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A connection on which each request with data takes this long. Probes always succeed at once.
+/// A connection on which each request with data takes this long. Others get their response at once.
+#[derive(Clone, Copy)]
 struct Link(Duration);
+
+impl Link {
+    fn probe(self) -> Response {
+        if self.0 == UNKNOWN_PROJECT { rejected("unknown project") } else { accepted() }
+    }
+}
+
+fn rejected(message: &str) -> Response {
+    Response::new(Outcome::Rejected, 400, message.to_owned())
+}
 
 fn accepted() -> Response {
     Response::new(Outcome::Accepted, 204, String::new())
@@ -50,10 +63,14 @@ impl Protocol for Link {
 
     async fn send(&self, (): &(), _: u32) -> Response {
         match timeout(REQUEST_TIMEOUT, sleep(self.0)).await {
-            Ok(()) if self.0 == REJECTING => Response::new(Outcome::Rejected, 400, "invalid".to_owned()),
-            Ok(()) => accepted(),
+            Ok(()) if self.0 == REJECTING => rejected("invalid"),
+            Ok(()) => self.probe(),
             Err(_) => Response::transport_error("timed out".to_owned()),
         }
+    }
+
+    async fn send_empty(&self, _: &Row) -> Response {
+        self.probe()
     }
 
     fn count_retry(&self, (): &()) {}
@@ -90,7 +107,7 @@ impl Node {
 
         let scope = TransferScope { name: "test", tenant: None, tolerance: Tolerance::None };
         let transfer = Transfers::new(&setup).unwrap().register(scope, delivery.endpoint());
-        let transfer = transfer.with_probe(ProbeCoverage::Complete, |_| async { accepted() });
+        let transfer = transfer.with_probe(ProbeCoverage::Complete, move |_| async move { link.probe() });
 
         cluster.participate();
         Self { cluster, delivery, transfer }
@@ -147,6 +164,14 @@ async fn receiver_that_is_slow_or_hangs_for_all_nodes_impairs_none() {
 #[tokio::test(start_paused = true)]
 async fn node_whose_data_is_all_invalid_keeps_its_targets() {
     assert_eq!(first_node_impairment([REJECTING, PROMPT, PROMPT]).await, None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn node_whose_requests_are_all_rejected_gives_up_its_targets_unless_all_nodes_are() {
+    let cause = first_node_impairment([UNKNOWN_PROJECT, PROMPT, PROMPT]).await;
+    assert_eq!(cause.as_deref(), Some("unknown project"));
+
+    assert_eq!(first_node_impairment([UNKNOWN_PROJECT; 3]).await, None);
 }
 
 #[tokio::test(start_paused = true)]
