@@ -2,7 +2,7 @@
 //!
 //! Receivers treat such requests in many ways, so only a difference between nodes counts. The peer request
 //! lists the key of the endpoint, and then all keys of its component. The response is the [`ProbeReply`] of
-//! the corresponding endpoint: `state u8 │ is denied u8 │ partition`.
+//! the corresponding endpoint: `state u8 │ result u8 │ partition`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -87,8 +87,18 @@ pub(super) enum PeerState {
 pub(super) struct Reference {
     /// The tenant or the other request metadata of the data that the peer delivered last.
     partition: String,
-    /// Whether the receiver denies the probe but no data, which then brings its own tenant or credentials.
-    is_denied: bool,
+    result: ProbeResult,
+}
+
+/// How the receiver responded to the probe of a peer.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+enum ProbeResult {
+    #[default]
+    Accepted = 0,
+    /// It denies the probe but no data, which then brings its own tenant or credentials.
+    Denied = 1,
+    /// It may reject every request without data.
+    NotAccepted = 2,
 }
 
 #[derive(Default)]
@@ -99,20 +109,23 @@ pub(super) struct ProbeReply {
 
 impl ProbeReply {
     fn encode(&self) -> Bytes {
-        let header = [self.state as u8, self.reference.is_denied.into()];
+        let header = [self.state as u8, self.reference.result as u8];
         [&header, self.reference.partition.as_bytes()].concat().into()
     }
 
     fn decode(body: &[u8]) -> Option<Self> {
         use PeerState::{Blocked, Delivers, DeliversPromptly, Unused, Works};
 
-        let [state, is_denied, partition @ ..] = body else { return None };
+        let [state, result, partition @ ..] = body else { return None };
         let state = [Unused, Blocked, Works, Delivers, DeliversPromptly]
             .into_iter()
             .find(|known| *known as u8 == *state)?;
+        let result = [ProbeResult::Accepted, ProbeResult::Denied, ProbeResult::NotAccepted]
+            .into_iter()
+            .find(|known| *known as u8 == *result)?;
         let partition = String::from_utf8(partition.to_vec()).ok()?;
 
-        Some(Self { state, reference: Reference { partition, is_denied: *is_denied != 0 } })
+        Some(Self { state, reference: Reference { partition, result } })
     }
 }
 
@@ -129,6 +142,8 @@ pub(super) enum FailureKind {
     WrongUrl,
     Denied,
     Throttled,
+    /// The receiver rejects a setting, such as the project, or every request without data.
+    Rejected,
 }
 
 impl<P: Payload> Registered<P> {
@@ -145,7 +160,11 @@ impl<P: Payload> Registered<P> {
             }
         }
 
-        let is_expected = reference.is_denied && failure.kind == FailureKind::Denied;
+        let is_expected = match failure.kind {
+            FailureKind::Denied => reference.result == ProbeResult::Denied,
+            FailureKind::Rejected => reference.result != ProbeResult::Accepted,
+            _ => false,
+        };
         (!is_expected).then_some(failure)
     }
 
@@ -158,6 +177,7 @@ impl<P: Payload> Registered<P> {
         let cause = response.message.clone();
         let kind = match (response.status, response.into()) {
             (429, _) => FailureKind::Throttled,
+            (400.., Reachability::Reached) => FailureKind::Rejected,
             (_, Reachability::Reached) => return None,
             (_, Reachability::Denied(_)) => FailureKind::Denied,
             (0, Reachability::Unreachable(_)) => FailureKind::NoResponse,
@@ -195,8 +215,12 @@ impl<P: Payload> Registered<P> {
             _ if was_slow_lately => PeerState::Delivers,
             _ => PeerState::DeliversPromptly,
         };
-        let is_denied = failure == Some(FailureKind::Denied);
-        Some(ProbeReply { state, reference: Reference { partition, is_denied } })
+        let result = match failure {
+            None => ProbeResult::Accepted,
+            Some(FailureKind::Denied) => ProbeResult::Denied,
+            Some(_) => ProbeResult::NotAccepted,
+        };
+        Some(ProbeReply { state, reference: Reference { partition, result } })
     }
 }
 

@@ -86,6 +86,12 @@ struct Node {
 
 impl Node {
     fn start(network: &Network, clock: &Clock, number: usize, link: Link) -> Self {
+        let node = Self::start_as_viewer(network, clock, number, link);
+        node.cluster.participate();
+        node
+    }
+
+    fn start_as_viewer(network: &Network, clock: &Clock, number: usize, link: Link) -> Self {
         let address = format!("10.0.0.{number}:1").parse().unwrap();
         let seeds = (number > 1).then_some("10.0.0.1:1");
         let config = cluster::Config::new(format!("n{number}").as_str(), address).joining(seeds).unwrap();
@@ -109,8 +115,18 @@ impl Node {
         let transfer = Transfers::new(&setup).unwrap().register(scope, delivery.endpoint());
         let transfer = transfer.with_probe(ProbeCoverage::Complete, move |_| async move { link.probe() });
 
-        cluster.participate();
         Self { cluster, delivery, transfer }
+    }
+
+    /// Looks for the cluster, and stays a viewer as during its admission.
+    fn await_admission(&self) {
+        self.cluster.set_discovering(true);
+        self.cluster.participate();
+    }
+
+    /// Returns the causes for which the application would not admit the node.
+    fn obstacles(&self) -> Vec<String> {
+        self.cluster.incomplete_discoveries().into_iter().map(|obstacle| obstacle.cause).collect()
     }
 
     fn is_participant(&self) -> bool {
@@ -172,6 +188,21 @@ async fn node_whose_requests_are_all_rejected_gives_up_its_targets_unless_all_no
     assert_eq!(cause.as_deref(), Some("unknown project"));
 
     assert_eq!(first_node_impairment([UNKNOWN_PROJECT; 3]).await, None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn starting_node_whose_probe_is_rejected_is_admitted_only_if_that_of_its_peer_is_too() {
+    for (peer_link, expected) in [(PROMPT, &["endpoint test: unknown project"][..]), (UNKNOWN_PROJECT, &[])] {
+        let network = Network::new();
+        let clock = Clock::virtual_from(Duration::from_secs(1_700_000_000));
+        let _peer = Node::start(&network, &clock, 1, Link(peer_link));
+        sleep(10 * SECOND).await;
+
+        let node = Node::start_as_viewer(&network, &clock, 2, Link(UNKNOWN_PROJECT));
+        node.await_admission();
+        sleep(10 * SECOND).await;
+        assert_eq!(node.obstacles(), expected);
+    }
 }
 
 #[tokio::test(start_paused = true)]
