@@ -192,6 +192,7 @@ pub struct WriterComponent<W: Writer> {
     last_start_attempt: Instant,
     /// The removed endpoints that are still sending their remaining data.
     draining: JoinSet<()>,
+    no_endpoint_watch: Option<NoEndpointWatch>,
 }
 
 struct RunningEndpoint<W: Writer> {
@@ -219,21 +220,21 @@ impl<W: Writer> Component for WriterComponent<W> {
         let receiver = setup.receiver();
         receiver.fill_terminal(input, setup);
         let exports = W::exports(receiver.clone());
-        let endpoints = Vec::new();
-        let draining = JoinSet::new();
         let configured = assign_names(W::endpoints(&arguments));
         let mut component = Self {
             writer,
             arguments,
             receiver,
             outputs,
-            endpoints,
+            endpoints: Vec::new(),
             buffers: vec![],
             configured_count: configured.len(),
             rejected: None,
             last_start_attempt: Instant::now(),
-            draining,
+            draining: JoinSet::new(),
+            no_endpoint_watch: None,
         };
+        component.watch_missing_endpoint(setup);
         let dirs: Vec<PathBuf> =
             configured.iter().map(|(name, _)| queue_dirs::endpoint_dir(setup.data_path(), name)).collect();
         queue_dirs::reconcile_orphans::<W::Payload>(setup.id(), setup.data_path(), &dirs);
@@ -394,18 +395,20 @@ impl<'a> EndpointLogFields<'a> {
 }
 
 impl<W: Writer> WriterComponent<W> {
+    fn watch_missing_endpoint(&mut self, setup: &Setup) {
+        // A load balancer has no endpoints until it has resolved its backends.
+        if self.configured_count > 0 || W::PARTITIONS_DATA {
+            self.no_endpoint_watch = None;
+        } else if self.no_endpoint_watch.is_none() {
+            self.no_endpoint_watch = NoEndpointWatch::start(setup);
+        }
+    }
+
     /// Handles events until the component is stopped.
     async fn serve(&mut self, context: &mut Context<Self>, orphan_warning: &OnceLock<String>) -> Stop {
         let mut ticks = tokio::time::interval(W::TICK_INTERVAL);
-        let mut no_endpoint_watch = None;
         loop {
-            // A load balancer has no endpoints until it has resolved its backends.
-            if self.configured_count > 0 || W::PARTITIONS_DATA {
-                no_endpoint_watch = None;
-            } else if no_endpoint_watch.is_none() {
-                no_endpoint_watch = NoEndpointWatch::start(context.setup());
-            }
-
+            self.watch_missing_endpoint(context.setup());
             tokio::select! {
                 event = context.next() => match event {
                     Event::Update(arguments) => self.update(arguments, context.setup()).await,

@@ -19,7 +19,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// How often a node that cannot deliver repeats its probe.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// After this time without any peer, the pending probe no longer keeps the node from starting a cluster.
-const ALONE_TIMEOUT: Duration = Duration::from_secs(20);
+pub(super) const ALONE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// What the peers report about their corresponding endpoints.
 enum PeerVerdict {

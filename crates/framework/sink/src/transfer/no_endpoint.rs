@@ -3,12 +3,13 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use cluster::{Cluster, QueueId, State};
+use cluster::{Cluster, DiscoveryStatus, QueueId, RequestError, State};
 use component::Setup;
 use futures_util::future::join_all;
 use tokio::task::AbortHandle;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
+use super::admission::ALONE_TIMEOUT;
 use super::impairment::Impairment;
 use super::peers::RequestKinds;
 use super::probe::COMPARED_PEERS;
@@ -24,7 +25,13 @@ impl NoEndpointWatch {
     /// Returns `None` outside a cluster.
     pub fn start(setup: &Setup) -> Option<Self> {
         let cluster = (*setup.services().get::<Cluster>()?).clone();
-        Some(Self(attribution::spawn(watch(cluster, RequestKinds::new(setup.id()))).abort_handle()))
+        let kinds = RequestKinds::new(setup.id());
+
+        // A starting node would otherwise take targets before the first comparison.
+        let admission = cluster.discovery_status(&kinds.component);
+        admission.probing();
+
+        Some(Self(attribution::spawn(watch(cluster, kinds, admission)).abort_handle()))
     }
 }
 
@@ -34,9 +41,10 @@ impl Drop for NoEndpointWatch {
     }
 }
 
-async fn watch(cluster: Cluster, kinds: RequestKinds) {
+async fn watch(cluster: Cluster, kinds: RequestKinds, admission: DiscoveryStatus) {
     let impairment = Impairment::new(cluster.clone(), QueueId::new(&kinds.component, ""));
     let kind = kinds.endpoints();
+    let started = Instant::now();
 
     loop {
         let members = cluster.peers();
@@ -50,6 +58,16 @@ async fn watch(cluster: Cluster, kinds: RequestKinds) {
         } else if responses.iter().all(Result::is_ok) {
             impairment.end();
         }
+
+        // A peer that rejects the request lacks the component, or runs an earlier release.
+        let has_response =
+            responses.iter().any(|response| matches!(response, Ok(_) | Err(RequestError::Failed(_))));
+        let is_participant = members.iter().any(|peer| peer.is_self && peer.state != State::Viewer);
+        let is_alone = members.len() <= 1 && started.elapsed() > ALONE_TIMEOUT;
+        if has_response || is_participant || is_alone {
+            admission.complete();
+        }
+
         sleep(CHECK_INTERVAL).await;
     }
 }

@@ -228,3 +228,23 @@ async fn node_without_endpoint_gives_up_its_targets_only_if_a_peer_has_one() {
         assert!(nodes.iter().all(Node::is_participant), "{empty} of {size}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn starting_node_without_endpoint_never_participates_beside_a_peer_with_one() {
+    let network = Network::new();
+    let clock = Clock::virtual_from(Duration::from_secs(1_700_000_000));
+    let _peer = Node::start(&network, &clock, 1, Link(PROMPT));
+    sleep(10 * SECOND).await;
+
+    let node = Node::start_as_viewer(&network, &clock, 2, Link(PROMPT));
+    let services = Services::default().with(node.cluster.clone());
+    let _watch = NoEndpointWatch::start(&Setup::detached("test", Path::new("/nowhere"), services));
+    node.await_admission();
+
+    for _ in 0..1000 {
+        node.cluster.set_discovering(!node.obstacles().is_empty());
+        sleep(PROMPT).await;
+        assert!(!node.is_participant());
+    }
+    assert!(node.obstacles().is_empty(), "the impairment reports the cause instead");
+}
