@@ -14,61 +14,37 @@ const TARGET_DURATION: f64 = 2.0 / 3.0;
 
 /// The learned size limit. Sizes are uncompressed, because only those are known while a request is built.
 #[derive(Default)]
-pub(crate) struct LearnedSizeLimit(Mutex<State>);
+pub(crate) struct LearnedSizeLimit(Mutex<Option<Limit>>);
 
-#[derive(Default)]
-struct State {
-    /// The limit, and when it expires.
-    limit: Option<(usize, Instant)>,
-    timeout_limit: Option<TimeoutLimit>,
-}
-
-/// The size of requests that meet their timeout. Unlike a receiver's limit it grows with successes, because
-/// the timeout may have been an outage.
 #[derive(Clone, Copy)]
-struct TimeoutLimit {
+struct Limit {
     bytes: usize,
-    timeout: Duration,
     expires: Instant,
+    /// Set if a timeout caused the limit. It then grows with successes, because that may have been an outage.
+    timeout: Option<Duration>,
 }
 
 impl LearnedSizeLimit {
     /// Returns the current limit.
     pub fn limit(&self, now: Instant) -> usize {
-        let state = self.0.lock();
-        let rejected = state.limit.filter(|(_, until)| now < *until).map_or(usize::MAX, |(limit, _)| limit);
-        let timed_out = state.timeout_limit.filter(|limit| now < limit.expires);
-        timed_out.map_or(rejected, |limit| limit.bytes.min(rejected))
+        self.0.lock().filter(|limit| now < limit.expires).map_or(usize::MAX, |limit| limit.bytes)
     }
 
-    /// Halves the limit after a request of `size` has run into its `timeout`.
-    pub fn record_timeout(&self, size: usize, timeout: Duration, now: Instant) {
-        let bytes = self.limit(now).min(size / 2).max(MIN_LIMIT);
-        self.0.lock().timeout_limit = Some(TimeoutLimit { bytes, timeout, expires: now + LIMIT_TTL });
+    /// Limits requests to half the `size` of one that was too large, or that ran into its `timeout`.
+    pub fn lower(&self, size: usize, timeout: Option<Duration>, now: Instant) {
+        let bytes = (size / 2).max(MIN_LIMIT);
+
+        let mut current = self.0.lock();
+        if current.is_none_or(|limit| limit.expires <= now || bytes <= limit.bytes) {
+            *current = Some(Limit { bytes, expires: now + LIMIT_TTL, timeout });
+        }
     }
 
     /// Raises the limit from a timeout, at most to twice the `size` of a request that took `duration`.
     pub fn record_success(&self, size: usize, duration: Duration) {
-        if let Some(limit) = &mut self.0.lock().timeout_limit {
-            let growth = (TARGET_DURATION * limit.timeout.div_duration_f64(duration)).min(2.0);
-            limit.bytes = limit.bytes.max((size as f64 * growth) as usize);
-        }
-    }
-
-    /// Halves the limit after the rejection of a request of `size` that was built with `limit`, unless
-    /// another rejection has lowered it since.
-    pub fn lower(&self, size: usize, limit: usize, now: Instant) {
-        let mut state = self.0.lock();
-        if state.limit.is_none_or(|(current, until)| until <= now || limit <= current) {
-            state.limit = Some(((size.min(limit) / 2).max(MIN_LIMIT), now + LIMIT_TTL));
-        }
-    }
-
-    /// Notes that a single row of `size` was too large. The rejections that led to that row do not show
-    /// that smaller requests are too large.
-    pub fn record_oversized_row(&self, size: usize) {
-        if let Some((limit, _)) = &mut self.0.lock().limit {
-            *limit = (*limit).max(size / 2);
+        if let Some(Limit { bytes, timeout: Some(timeout), .. }) = &mut *self.0.lock() {
+            let growth = (TARGET_DURATION * timeout.div_duration_f64(duration)).min(2.0);
+            *bytes = (*bytes).max((size as f64 * growth) as usize);
         }
     }
 }
@@ -84,10 +60,13 @@ mod tests {
         let size_limit = LearnedSizeLimit::default();
         let now = Instant::now();
         assert_eq!(size_limit.limit(now), usize::MAX);
-        size_limit.lower(8 * MIB, usize::MAX, now);
-        size_limit.lower(8 * MIB, usize::MAX, now);
+
+        size_limit.lower(8 * MIB, None, now);
+        size_limit.lower(8 * MIB, None, now);
         assert_eq!(size_limit.limit(now), 4 * MIB);
-        size_limit.lower(5 * MIB, 4 * MIB, now); // a request may exceed its limit by one row
+
+        size_limit.lower(4 * MIB, None, now);
+        size_limit.lower(8 * MIB, None, now);
         assert_eq!(size_limit.limit(now), 2 * MIB);
     }
 
@@ -95,20 +74,33 @@ mod tests {
     fn limit_expires() {
         let size_limit = LearnedSizeLimit::default();
         let now = Instant::now();
-        size_limit.lower(2 * MIB, usize::MAX, now);
+        size_limit.lower(2 * MIB, None, now);
         assert_eq!(size_limit.limit(now + LIMIT_TTL / 2), MIB);
         assert_eq!(size_limit.limit(now + LIMIT_TTL), usize::MAX);
-        size_limit.lower(2 * MIB, usize::MAX, now + LIMIT_TTL);
-        assert_eq!(size_limit.limit(now + LIMIT_TTL), MIB);
+
+        size_limit.lower(4 * MIB, None, now + LIMIT_TTL);
+        assert_eq!(size_limit.limit(now + LIMIT_TTL), 2 * MIB);
     }
 
     #[test]
     fn oversized_row_does_not_leave_tiny_limit() {
         let size_limit = LearnedSizeLimit::default();
         let now = Instant::now();
-        (0..20).for_each(|_| size_limit.lower(4 * MIB, size_limit.limit(now), now));
-        assert_eq!(size_limit.limit(now), MIN_LIMIT);
-        size_limit.record_oversized_row(4 * MIB);
+
+        // Every part of the split that is rejected contains the row.
+        (0..20).for_each(|_| size_limit.lower(4 * MIB, None, now));
         assert_eq!(size_limit.limit(now), 2 * MIB);
+    }
+
+    #[test]
+    fn only_a_limit_from_a_timeout_grows_with_successes() {
+        for (timeout, expected) in [(Some(Duration::from_secs(30)), 2 * MIB), (None, MIB)] {
+            let size_limit = LearnedSizeLimit::default();
+            let now = Instant::now();
+
+            size_limit.lower(2 * MIB, timeout, now);
+            size_limit.record_success(MIB, Duration::from_secs(1));
+            assert_eq!(size_limit.limit(now), expected);
+        }
     }
 }

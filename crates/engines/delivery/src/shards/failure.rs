@@ -62,7 +62,7 @@ impl<R: Protocol> Shard<R> {
 
             let is_immediate = elapsed < SLOW_RESPONSE && response.retry_after.is_none();
             if response.is_timeout(elapsed) {
-                context.size_limit.record_timeout(request.built.bytes, elapsed, Instant::now());
+                context.size_limit.lower(request.built.bytes, Some(elapsed), Instant::now());
             }
             retry_state.record_failure();
             if self.must_drop(&request, &retry_state, &response) {

@@ -222,17 +222,13 @@ impl<R: Protocol> Shard<R> {
             Outcome::Rejected if self.splits.split(slices, SplitCause::Rejection, now) => {}
             Outcome::Failed | Outcome::Rejected => return AttemptResult::Failed(response),
             Outcome::TooLarge if self.splits.split(slices, SplitCause::Limit, now) => {
-                context.size_limit.lower(built.bytes, request.max_bytes, now);
+                context.size_limit.lower(built.bytes, None, now);
                 let event = "request is too large for the receiver; sending smaller requests";
                 context.main.warn(event, &response.message);
             }
             // No receiver has such a low limit, so the response is probably about something else.
             Outcome::TooLarge if built.bytes < MIN_LIMIT => return AttemptResult::Failed(response),
-            Outcome::TooLarge => {
-                context.size_limit.record_oversized_row(built.bytes);
-                return self.discard(request, &response);
-            }
-            Outcome::Unsendable => return self.discard(request, &response),
+            Outcome::TooLarge | Outcome::Unsendable => return self.discard(request, &response),
         }
 
         // Other requests replace this one.

@@ -15,8 +15,6 @@ pub(super) struct Request<R: Protocol> {
     pub built: BuiltRequest<R::Request>,
     /// In order, and never empty.
     pub slices: Vec<Slice<R::Payload>>,
-    /// The size limit that it was built with.
-    pub max_bytes: usize,
 }
 
 impl<R: Protocol> Request<R> {
@@ -70,7 +68,7 @@ impl<R: Protocol> Request<R> {
             rows -= slice.rows.len();
             is_covered
         });
-        Self { built, slices, max_bytes }
+        Self { built, slices }
     }
 
     /// Returns its first payload, which stands for the partition of all of them.
