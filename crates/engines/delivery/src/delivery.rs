@@ -8,14 +8,13 @@ use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::time::Instant;
 
-use crate::budget::Quota;
-use crate::config::{Config, DiskConfig, MAX_SHARDS, SendOrder};
+use crate::config::{Config, MAX_SHARDS, SendOrder};
 use crate::counters::Counters;
 use crate::endpoint::Endpoint;
 use crate::partitions::{Partitions, Workers, open_existing};
 use crate::payload::Payload;
 use crate::protocol::Protocol;
-use crate::queue::{Coordination, Limits, Queue};
+use crate::queue::{Coordination, DiskBacklog, Limits, Queue};
 use crate::shards::ShardContext;
 use crate::spool::Log;
 use crate::worker::{DrainResult, Undelivered, Worker};
@@ -71,9 +70,11 @@ impl<P: Payload> OpenedDelivery<P> {
         config.buffer.memory_bytes = config.buffer.memory_bytes.min(max_memory);
         config.url = without_credentials(&config.url).into();
 
-        let directory = config.buffer.disk.as_ref().map(|disk| &disk.directory);
-        let unusable = |source| StartError { directory: directory.cloned().unwrap_or_default(), source };
-        let log = config.buffer.disk.as_ref().map(open_log).transpose().map_err(unusable)?;
+        let disk = config.buffer.disk.as_ref();
+        let directory = disk.map(|disk| disk.directory.clone()).unwrap_or_default();
+        let unusable = |source| StartError { directory: directory.clone(), source };
+        let log = disk.map(|disk| Log::open(&disk.directory, disk.max_bytes, disk.fsync));
+        let log = log.transpose().map_err(unusable)?;
         let disk_limit = log.as_ref().map_or(0, |log| log.account.quota.limit());
 
         let counters = counters(&config.url);
@@ -83,7 +84,8 @@ impl<P: Payload> OpenedDelivery<P> {
 
         let endpoint = Endpoint::new(config.clone(), limits(&config, max_memory), counters, log.as_ref());
         if !log.as_ref().is_some_and(Log::has_segments) {
-            endpoint.with_queue(Queue::mark_log_empty);
+            // A new queue must not count as behind until its spool has started.
+            endpoint.with_queue(|queue| queue.finish_write(DiskBacklog::Drained, Instant::now()));
         }
 
         let main = Worker::new(endpoint, log);
@@ -150,10 +152,6 @@ impl<P: Payload> Delivery<P> {
         self.endpoint().log_suppressed_losses();
         undelivered
     }
-}
-
-fn open_log<P: Payload>(disk: &DiskConfig) -> io::Result<Log<P>> {
-    Log::open_shared(&disk.directory, &Quota::new(&disk.directory, disk.max_bytes)?, disk.fsync)
 }
 
 fn limits(config: &Config, max_memory: usize) -> Limits {

@@ -28,7 +28,7 @@ const WRITE_BYTES: usize = 4 << 20;
 const SAVE_INTERVAL: Duration = Duration::from_secs(1);
 /// The delay before a failed disk operation is retried.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
-/// How often a log that has segments checks that they still exist. Each write checks the newest one too.
+/// How often a log that has segments checks that they still exist. Each write checks that too.
 pub(crate) const VERIFY_INTERVAL: Duration = Duration::from_secs(5);
 /// How often the final write is retried, and the delay before each retry. A shutdown frees descriptors, and
 /// another log may be about to free space.
@@ -148,7 +148,7 @@ impl<P: Payload> Spool<P> {
         }
 
         self.update_usage();
-        self.endpoint.update_queue(|queue| queue.finish_write(self.log.is_behind(), Instant::now()));
+        self.endpoint.update_queue(|queue| queue.finish_write(self.log.backlog(), Instant::now()));
         Ok(())
     }
 
@@ -243,7 +243,7 @@ impl<P: Payload> Spool<P> {
         losses: &mut Losses,
     ) -> io::Result<Range<u64>> {
         let mut is_damaged = false;
-        if must_verify || !writes.is_empty() && !self.log.newest_is_intact() {
+        if must_verify || !writes.is_empty() {
             self.verified_at = Instant::now();
             is_damaged = self.log.verify(losses)?;
         }
@@ -273,7 +273,7 @@ impl<P: Payload> Spool<P> {
             queue.unpark(reread, now);
             queue.mark_written(written);
             queue.push_replayed(read, now);
-            queue.finish_write(self.log.is_behind(), now);
+            queue.finish_write(self.log.backlog(), now);
         });
     }
 

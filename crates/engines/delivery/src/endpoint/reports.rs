@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use super::Endpoint;
 use crate::partition_key::PartitionKey;
 use crate::payload::Payload;
-use crate::queue::Queue;
+use crate::queue::{Disk, Queue};
 use crate::spool::{Damage, LostRows};
 use crate::status::{Failure, INCIDENT_WINDOW, LogRateLimiter, RejectionTracker, Status};
 
@@ -220,7 +220,7 @@ impl<P: Payload> Endpoint<P> {
 
     /// Reports a disk error.
     pub(crate) fn report_disk_error(&self, error: &io::Error) {
-        self.with_queue(|queue| queue.set_disk_failing(true));
+        self.with_queue(|queue| queue.set_disk(Disk::Failing));
         self.counters.disk_errors.inc();
         let is_full = matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded);
         let message = if is_full {
@@ -260,7 +260,7 @@ impl<P: Payload> Endpoint<P> {
 
     /// Records that all due writes have succeeded, and logs the recovery.
     pub(crate) fn report_disk_recovery(&self) {
-        self.with_queue(|queue| queue.set_disk_failing(false));
+        self.with_queue(|queue| queue.set_disk(Disk::Working));
         let mut health = self.health.lock();
         if health.status.disk.take().is_some() && health.disk_log.mark_recovered() {
             log!(info, self, "disk queue recovered");

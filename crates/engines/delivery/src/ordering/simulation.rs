@@ -11,7 +11,7 @@ use rand::{RngExt, SeedableRng};
 use tokio::time::Instant;
 
 use super::{Activity, BacklogReport, Coordinator, PeerState, Round};
-use crate::queue::{Coordination, DiskIndex, Limits, Queue};
+use crate::queue::{Coordination, DiskBacklog, DiskIndex, Limits, Queue};
 use crate::testing::{OVERHEAD, Rows};
 
 const NODES: usize = 4;
@@ -59,7 +59,8 @@ impl Node {
         let mut index = DiskIndex::default();
         self.disk.iter().for_each(|(record, rows)| index.push(rows.source, *record, rows.time));
         queue.load_index(index);
-        queue.finish_write(!self.disk.is_empty(), now);
+        queue
+            .finish_write(if self.disk.is_empty() { DiskBacklog::Drained } else { DiskBacklog::Unread }, now);
         let (coordinator, unread) = (Coordinator::new(Duration::MAX), self.disk.keys().copied().collect());
         self.process = Some(Process { queue, coordinator, unread, round: None });
         self.has_crashed = false;
@@ -84,7 +85,7 @@ impl Node {
         queue.unpark(parked.map(|parked| (parked, Some(self.disk[&parked.record]))).collect(), now);
         let records = unread.drain(..read.min(unread.len()));
         queue.push_replayed(records.map(|record| (record, self.disk[&record])).collect(), now);
-        queue.finish_write(!unread.is_empty(), now);
+        queue.finish_write(if unread.is_empty() { DiskBacklog::Drained } else { DiskBacklog::Unread }, now);
     }
 
     fn stop(&mut self, now: Instant) {

@@ -90,19 +90,14 @@ impl<P: Payload> Queue<P> {
         self.push_to_front(Item { spill_at: now, due: now, record: Some(record), ..item });
     }
 
-    /// Notes that an earlier process has left no records, so that a new queue does not count as behind.
-    pub fn mark_log_empty(&mut self) {
-        self.backlog = DiskBacklog::Drained;
-    }
-
-    /// Completes a [`Queue::begin_write`], whether or not it succeeded. `behind` indicates unread records on
-    /// disk. If there are none, the back moves to the front.
-    pub fn finish_write(&mut self, behind: bool, now: Instant) {
+    /// Completes a [`Queue::begin_write`], whether or not it succeeded. If the log has no unread records,
+    /// the back moves to the front.
+    pub fn finish_write(&mut self, backlog: DiskBacklog, now: Instant) {
         if self.spool == SpoolState::Writing {
             self.spool = SpoolState::Active;
         }
 
-        if behind {
+        if backlog.has_records() {
             self.backlog.mark_unread();
         } else {
             // Stop waiting for records that were unreadable or evicted.
@@ -176,6 +171,6 @@ impl<P: Payload> Queue<P> {
 
         // Like unread records, they stay on disk for the next start.
         self.unpark(self.holds.parked().map(|parked| (parked, None)).collect(), now);
-        self.finish_write(false, now);
+        self.finish_write(DiskBacklog::Drained, now);
     }
 }

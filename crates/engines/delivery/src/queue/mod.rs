@@ -45,7 +45,8 @@ pub(crate) use release::{Coordination, keep_oldest};
 use schedule::Schedule;
 pub(crate) use sending::Step;
 pub use states::Release;
-use states::{Disk, DiskBacklog, Intake, Origin, ReceiverState, SpoolState};
+pub(crate) use states::{Disk, DiskBacklog};
+use states::{Intake, Origin, ReceiverState, SpoolState};
 
 use crate::config::SendOrder;
 use crate::payload::Payload;
@@ -241,10 +242,10 @@ impl<P: Payload> Queue<P> {
         }
     }
 
-    /// Records whether disk operations fail.
-    pub fn set_disk_failing(&mut self, is_failing: bool) {
+    /// Records the state of the disk, if there is one.
+    pub fn set_disk(&mut self, disk: Disk) {
         if self.has_disk() {
-            self.disk = if is_failing { Disk::Failing } else { Disk::Working };
+            self.disk = disk;
         }
     }
 

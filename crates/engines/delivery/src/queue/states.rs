@@ -32,7 +32,7 @@ pub(super) enum ReceiverState {
 
 /// Whether batches can leave memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Disk {
+pub(crate) enum Disk {
     /// None is configured, or it has become unusable for good.
     Absent,
     Working,
@@ -42,7 +42,7 @@ pub(super) enum Disk {
 
 /// The records on disk that are not in memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum DiskBacklog {
+pub(crate) enum DiskBacklog {
     Drained,
     /// There are such records. Under [`super::SendOrder::Strict`] they enter the front before any other
     /// batch.

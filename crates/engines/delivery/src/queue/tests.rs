@@ -45,7 +45,7 @@ fn in_memory_queue(total_batches: usize) -> Queue<Rows> {
 /// Returns a queue with an empty disk.
 fn disk_queue(front_batches: usize, now: Instant) -> Queue<Rows> {
     let mut queue = Queue::new(limits(front_batches, 100, true), 1, 100);
-    queue.finish_write(false, now);
+    queue.finish_write(DiskBacklog::Drained, now);
     queue
 }
 
@@ -284,7 +284,7 @@ fn retained_batch_is_written_only_after_send_deadline() {
     let (now, source) = (Instant::now(), BatchFactory::new(10));
     let queue_with_deadline = |deadline| {
         let mut queue = Queue::new(Limits { deadline, ..limits(100, 100, true) }, 1, 100);
-        queue.finish_write(false, now);
+        queue.finish_write(DiskBacklog::Drained, now);
         queue.enqueue(source.batch(RETAINING_SOURCE, 1), now).unwrap();
         queue
     };
@@ -324,7 +324,7 @@ fn sleeping_spool_is_woken_by_enqueue_and_acknowledgment() {
         "the spool is woken only once"
     );
     write(&mut queue, now + SPILL_AFTER, &mut 0);
-    queue.finish_write(false, now);
+    queue.finish_write(DiskBacklog::Drained, now);
     assert_eq!(queue.next_write(now), None);
     queue.peek(0, 0);
     assert!(queue.woken_by(|queue| queue.complete(0, 1, 0, now)).spool);
@@ -359,7 +359,7 @@ fn front_overflow_spills_to_disk_and_replays_in_order() {
         [1, 2, 3, 4],
         "the front is older and is written first"
     );
-    queue.finish_write(true, now);
+    queue.finish_write(DiskBacklog::Unread, now);
     queue.enqueue(source.batch(1, 5), now).unwrap();
     assert_eq!(queue.step(0, now), Step::Send, "a backlog is sent immediately");
     queue.peek(0, 1);
@@ -368,7 +368,7 @@ fn front_overflow_spills_to_disk_and_replays_in_order() {
     assert!(queue.read_capacity() > 0 && !queue.is_empty() && !queue.is_acknowledged(1));
 
     queue.push_replayed(vec![(3, source.batch(1, 3)), (4, source.batch(1, 4))], now);
-    queue.finish_write(false, now);
+    queue.finish_write(DiskBacklog::Drained, now);
     queue.peek(0, 1);
     queue.complete(0, 2, 0, now);
     assert_eq!(lane(&mut queue, 0), [5], "5 moves up from memory because the disk has no older data");
@@ -386,7 +386,7 @@ fn backlog_moves_to_disk_under_memory_pressure() {
     let mut queue: Queue<Rows> =
         Queue::new(Limits { front_while_failing: small, ..limits(10, 100, true) }, 1, 100);
     queue.memory = &MEMORY;
-    queue.finish_write(false, now);
+    queue.finish_write(DiskBacklog::Drained, now);
     MEMORY.observe(70);
     for at in 1..=4 {
         queue.enqueue(source.batch(1, at), now).unwrap();
@@ -405,7 +405,7 @@ fn queue_that_cannot_spill_stops_growing_under_memory_pressure() {
     let accepted = |disk, is_disk_failing| {
         let mut queue: Queue<Rows> = Queue::new(limits(2, 10, disk), 1, 100);
         queue.memory = &MEMORY;
-        queue.set_disk_failing(is_disk_failing);
+        queue.set_disk(if is_disk_failing { Disk::Failing } else { Disk::Working });
         (0..20).filter(|at| queue.enqueue(source.batch(1, *at), now).is_ok()).count()
     };
     MEMORY.observe(86);
@@ -420,7 +420,7 @@ fn front_limit_shrinks_while_requests_fail() {
     let source = BatchFactory::new(10);
     let small = limits(2, 100, true).front;
     let mut queue = Queue::new(Limits { front_while_failing: small, ..limits(10, 100, true) }, 1, 100);
-    queue.finish_write(false, now);
+    queue.finish_write(DiskBacklog::Drained, now);
     for at in 1..=3 {
         queue.enqueue(source.batch(1, at), now).unwrap();
     }
@@ -430,7 +430,7 @@ fn front_limit_shrinks_while_requests_fail() {
     let written = queue.begin_write(now, false, usize::MAX);
     assert_eq!(timestamps(&written), [1, 2, 3, 4]);
     queue.mark_written(written.into_iter().zip(0..));
-    queue.finish_write(true, now);
+    queue.finish_write(DiskBacklog::Unread, now);
     assert_eq!(queue.read_capacity(), 0, "nothing is read back");
     queue.complete(0, 2, 0, now);
     assert_eq!(queue.read_capacity(), 9 * (small / 2), "the full limit applies again after a success");
@@ -444,7 +444,7 @@ fn failing_lane_does_not_block_other_lanes() {
     let source = BatchFactory::new(10);
     let small = limits(1, 100, true).front;
     let mut queue = Queue::new(Limits { front_while_failing: small, ..limits(10, 100, true) }, 2, 100);
-    queue.finish_write(false, now);
+    queue.finish_write(DiskBacklog::Drained, now);
     let other = (2..).find(|other| queue.lanes.index_of(*other) != queue.lanes.index_of(1)).unwrap();
     for at in 1..=3 {
         queue.enqueue(source.batch(1, at), now).unwrap();
@@ -476,7 +476,7 @@ fn disk_failure_keeps_batches_in_memory_and_in_order() {
     let now = Instant::now();
     let source = BatchFactory::new(10);
     let mut queue = Queue::new(limits(1, 3, true), 1, 100);
-    queue.finish_write(false, now);
+    queue.finish_write(DiskBacklog::Drained, now);
     for at in 1..=3 {
         queue.enqueue(source.batch(1, at), now).unwrap();
     }
@@ -486,7 +486,7 @@ fn disk_failure_keeps_batches_in_memory_and_in_order() {
     queue.peek(0, 0);
     queue.complete(0, 1, 0, now);
     assert!(lane(&mut queue, 0).is_empty(), "the back stays while it is being written");
-    queue.finish_write(false, now);
+    queue.finish_write(DiskBacklog::Drained, now);
     assert_eq!(lane(&mut queue, 0), [2]);
     queue.complete(0, 1, 0, now);
     assert_eq!(lane(&mut queue, 0), [3]);
@@ -502,7 +502,7 @@ fn backlog_of_previous_process_is_sent_first() {
     let mut record = 50;
     write(&mut queue, now, &mut record);
     queue.push_replayed(vec![(1, source.batch(1, 1)), (51, source.batch(1, 9))], now);
-    queue.finish_write(false, now);
+    queue.finish_write(DiskBacklog::Drained, now);
     assert_eq!(lane(&mut queue, 0), [1, 9]);
 }
 

@@ -21,6 +21,7 @@ use super::state_files::{load_acknowledged, load_checkpoint, save_acknowledged, 
 use crate::budget::{Account, Quota};
 use crate::files;
 use crate::payload::Payload;
+use crate::queue::DiskBacklog;
 use crate::range_set::RangeSet;
 
 /// The maximum segment size. It amortises repeating the layouts of a million series (about 20 MB). The
@@ -70,9 +71,9 @@ pub struct Log<P: Payload> {
 
 impl<P: Payload> Log<P> {
     /// Opens and locks a directory that has a quota of `max_bytes` to itself, and creates it if it is
-    /// missing. [`Log::recover`] must follow.
-    pub fn open(directory: &Path, max_bytes: u64, fsync: bool) -> io::Result<Self> {
-        Self::open_shared(directory, &Quota::new(directory, Some(max_bytes))?, fsync)
+    /// missing. `None` selects the default quota. [`Log::recover`] must follow.
+    pub fn open(directory: &Path, max_bytes: impl Into<Option<u64>>, fsync: bool) -> io::Result<Self> {
+        Self::open_shared(directory, &Quota::new(directory, max_bytes.into())?, fsync)
     }
 
     /// Like [`Log::open`], for a directory on the volume of `quota`.
@@ -131,6 +132,11 @@ impl<P: Payload> Log<P> {
     /// Returns whether there are unread records.
     pub fn is_behind(&self) -> bool {
         self.cursor.record < self.end.record
+    }
+
+    /// Returns [`Log::is_behind`] as the state of a queue.
+    pub(crate) fn backlog(&self) -> DiskBacklog {
+        if self.is_behind() { DiskBacklog::Unread } else { DiskBacklog::Drained }
     }
 
     /// Returns the number of rows in unread records.

@@ -6,7 +6,7 @@ use super::*;
 fn live_first_queue(now: Instant) -> Queue<Rows> {
     let limits = Limits { order: SendOrder::LiveFirst, ..limits(100, 1000, true) };
     let mut queue = Queue::new(limits, 1, 10);
-    queue.finish_write(false, now);
+    queue.finish_write(DiskBacklog::Drained, now);
     queue
 }
 
@@ -21,7 +21,7 @@ fn new_batch_overtakes_the_backlog_of_an_outage() {
         queue.enqueue(source.batch(7, time), now).unwrap();
     }
     write(&mut queue, now, &mut 0);
-    queue.finish_write(true, now);
+    queue.finish_write(DiskBacklog::Unread, now);
     assert_eq!(lane(&mut queue, 0), [1], "the rest is only on disk");
 
     queue.complete(0, 1, 0, now);

@@ -7,7 +7,7 @@ use crate::queue::holds::MAX_PAUSE;
 fn indexed_queue(front_batches: usize, now: Instant) -> Queue<Rows> {
     let mut queue = Queue::new(limits(front_batches, 100, true), 1, 100);
     queue.set_coordination(Coordination::Reports);
-    queue.finish_write(false, now);
+    queue.finish_write(DiskBacklog::Drained, now);
     queue
 }
 
@@ -53,10 +53,10 @@ fn held_data_spills_to_disk_and_keeps_order() {
     assert_eq!(queue.usage().held_rows, 20, "two batches are held and two are in the back");
     let mut record = 0;
     assert_eq!(timestamps(&write(&mut queue, now, &mut record)), [1, 2, 3, 4]);
-    queue.finish_write(true, now);
+    queue.finish_write(DiskBacklog::Unread, now);
     assert!(queue.read_capacity() > 0, "held data does not block disk reads");
     queue.push_replayed(vec![(3, source.batch(7, 3)), (4, source.batch(7, 4))], now);
-    queue.finish_write(false, now);
+    queue.finish_write(DiskBacklog::Drained, now);
     assert!(lane(&mut queue, 0).is_empty());
     assert!(queue.woken_by(|queue| queue.resume(7)).all_lanes);
     assert_eq!(lane(&mut queue, 0), [1, 2, 3, 4]);
@@ -80,7 +80,7 @@ fn batch_released_during_write_keeps_its_record() {
         let record = 10 + item.payload.time as u64;
         (item, record)
     }));
-    queue.finish_write(false, now);
+    queue.finish_write(DiskBacklog::Drained, now);
     assert!(queue.take_acknowledged().is_empty(), "no batch has been acknowledged yet");
     assert_eq!(lane(&mut queue, 0), [2, 1]);
     queue.peek(0, 1);
@@ -97,11 +97,11 @@ fn backlog_of_one_source_does_not_affect_another() {
         queue.enqueue(source.batch(1, at), now).unwrap();
     }
     write(&mut queue, now, &mut 0);
-    queue.finish_write(true, now);
+    queue.finish_write(DiskBacklog::Unread, now);
     assert!(!queue.is_acknowledged(1) && queue.is_acknowledged(2));
     let mut restarted = Queue::<Rows>::new(limits(1, 100, true), 1, 100);
     assert!(!restarted.is_acknowledged(2), "the existing log has not been indexed");
-    restarted.finish_write(false, now);
+    restarted.finish_write(DiskBacklog::Drained, now);
     assert!(restarted.is_acknowledged(2));
 }
 
@@ -132,13 +132,13 @@ fn data_queued_before_pause_is_not_held() {
     }
     let mut record = 0;
     write(&mut queue, now, &mut record);
-    queue.finish_write(true, now);
+    queue.finish_write(DiskBacklog::Unread, now);
     queue.pause(7);
     queue.enqueue(source.batch(7, 4), now).unwrap();
     queue.peek(0, 0);
     queue.complete(0, 1, 0, now);
     queue.push_replayed(vec![(2, source.batch(7, 2)), (3, source.batch(7, 3))], now);
-    queue.finish_write(false, now);
+    queue.finish_write(DiskBacklog::Drained, now);
     assert_eq!(lane(&mut queue, 0), [2, 3], "the other node waits for these batches");
     queue.peek(0, 1);
     queue.complete(0, 2, 0, now);
@@ -183,16 +183,16 @@ fn held_data_waits_for_adopted_data_on_disk() {
     queue.enqueue(source.batch(7, 11), now).unwrap();
     let mut record = 0;
     assert_eq!(timestamps(&write(&mut queue, now, &mut record)), [0, 10, 1, 2, 11]);
-    queue.finish_write(true, now);
+    queue.finish_write(DiskBacklog::Unread, now);
     assert!(!queue.is_acknowledged(7), "some batches are still on disk");
     queue.resume(7);
     assert_eq!(lane(&mut queue, 0), [0], "the remaining batches wait for older data on disk");
     assert!(!queue.is_acknowledged(7));
     queue.push_replayed(vec![(3, source.batch(7, 1))], now);
-    queue.finish_write(true, now);
+    queue.finish_write(DiskBacklog::Unread, now);
     assert_eq!(lane(&mut queue, 0), [0, 1]);
     queue.push_replayed(vec![(4, source.batch(7, 2)), (5, source.batch(7, 11))], now);
-    queue.finish_write(false, now);
+    queue.finish_write(DiskBacklog::Drained, now);
     assert_eq!(lane(&mut queue, 0), [0, 1, 2, 10, 11]);
     queue.peek(0, 4);
     queue.complete(0, 5, 0, now);
@@ -209,10 +209,10 @@ fn lost_adopted_records_do_not_block_held_data() {
     queue.enqueue(source.batch(7, 10), now).unwrap();
     queue.adopt(vec![source.batch(7, 1)], now).unwrap();
     write(&mut queue, now, &mut 0);
-    queue.finish_write(true, now);
+    queue.finish_write(DiskBacklog::Unread, now);
     queue.resume(7);
     assert!(lane(&mut queue, 0).is_empty());
-    queue.finish_write(false, now);
+    queue.finish_write(DiskBacklog::Drained, now);
     assert_eq!(lane(&mut queue, 0), [10]);
 }
 
@@ -257,7 +257,7 @@ fn close_holding_keeps_held_data_and_drains_the_rest() {
 fn clustered_queue(total_batches: usize, now: Instant) -> Queue<Rows> {
     let mut queue = Queue::new(limits(1, total_batches, true), 1, 100);
     queue.set_coordination(Coordination::Holds);
-    queue.finish_write(false, now);
+    queue.finish_write(DiskBacklog::Drained, now);
     queue
 }
 
@@ -289,13 +289,13 @@ fn parked_payloads_are_released_when_even_their_references_fill_memory() {
     (0..).zip((10..40).chain([1])).for_each(|(record, time)| index.push(7, record, time));
     queue.load_index(index);
     queue.push_replayed((0..30).map(|record| (record, source.batch(7, 10 + record as i64))).collect(), now);
-    queue.finish_write(true, now);
+    queue.finish_write(DiskBacklog::Unread, now);
     assert_eq!((queue.read_capacity(), queue.select_parked(0)), (0, vec![]));
 
     queue.apply_peer_limits(queue.holds.epoch, [(7, Release::All)]);
     let oldest = queue.select_parked(0)[0];
     queue.unpark(vec![(oldest, Some(source.batch(7, 10)))], now);
-    queue.finish_write(true, now);
+    queue.finish_write(DiskBacklog::Unread, now);
     assert_eq!((lane(&mut queue, 0), queue.age_pauses(Duration::ZERO)), (vec![10], 1));
 }
 

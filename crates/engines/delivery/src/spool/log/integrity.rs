@@ -97,13 +97,6 @@ impl<P: Payload> Log<P> {
         (pending, lost)
     }
 
-    /// Returns whether the newest segment still exists with its full length. This is the inexpensive part of
-    /// [`Log::verify`].
-    pub(crate) fn newest_is_intact(&self) -> bool {
-        let newest = self.segments.back().filter(|last| !last.is_deleted);
-        newest.is_none_or(|last| files::size(&last.path).is_ok_and(|size| size >= Some(last.bytes)))
-    }
-
     /// Recreates the directory if it was deleted, and detects segments that were deleted or truncated.
     /// Returns whether any segment was.
     pub(crate) fn verify(&mut self, losses: &mut Losses) -> io::Result<bool> {
