@@ -159,9 +159,11 @@ fn limits(config: &Config, max_memory: usize) -> Limits {
     let min_bytes =
         config.queue.capacity.saturating_mul(config.queue.max_shards).saturating_mul(size_of::<f64>());
     let min_bytes = min_bytes.min(max_memory);
+
     let total = config.buffer.memory_bytes.max(min_bytes);
     let front = if disk { (config.buffer.memory_bytes / FRONT_DIVISOR).max(min_bytes) } else { total };
     let front_while_failing = front.min(FRONT_BYTES_WHILE_FAILING);
+
     Limits {
         front,
         front_while_failing,

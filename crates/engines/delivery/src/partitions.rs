@@ -21,7 +21,7 @@ use crate::config::{SendOrder, WhenFull};
 use crate::endpoint::Endpoint;
 use crate::partition_key::{DIRECTORY, PartitionKey, QueueRole, directories};
 use crate::payload::Payload;
-use crate::queue::{Coordination, Limits, Queue, Resolution};
+use crate::queue::{Coordination, Limits, Queue, Resolution, Storage};
 use crate::spool::{Log, MIN_SEGMENTS, SEGMENT_BYTES};
 use crate::worker::{Undelivered, Worker};
 
@@ -82,6 +82,7 @@ fn open_partition<P: Payload>(main: &Endpoint<P>, key: PartitionKey, others: usi
         config.queue.order = SendOrder::Strict;
         config.when_full = WhenFull::DropOldest;
     }
+
     let front = if log.is_some() { (FRONT_BYTES / (others + 1)).max(MIN_FRONT_BYTES) } else { MEMORY_BYTES };
     // The payloads have already waited in the main queue, so they are due and are written at once.
     let limits = Limits {
@@ -224,8 +225,8 @@ impl<P: Payload> Partitions<P> {
     }
 
     /// Adds payloads to their partitions in order, and waits until they are on disk. Returns how many were
-    /// added. See [`Endpoint::wait_until_written`] for `was_on_disk`.
-    pub async fn store(&self, payloads: Vec<(PartitionKey, P)>, was_on_disk: bool) -> (usize, Resolution) {
+    /// added. See [`Endpoint::wait_until_written`] for `previous`.
+    pub async fn store(&self, payloads: Vec<(PartitionKey, P)>, previous: Storage) -> (usize, Resolution) {
         let is_memory_full = self.main.partition_bytes() > self.main.config.buffer.memory_bytes;
         let mut recipients = Vec::new();
 
@@ -244,17 +245,19 @@ impl<P: Payload> Partitions<P> {
 
         let mut resolution = Resolution::Final;
         for partition in &recipients {
-            resolution = resolution.min(partition.wait_until_written(was_on_disk).await);
+            resolution = resolution.min(partition.wait_until_written(previous).await);
         }
         (recipients.len(), resolution)
     }
 
     /// Returns how long ago a payload was isolated. The first call for it starts the clock.
     pub fn isolation_age(&self, payload: &P) -> Duration {
-        let (mut times, id) = (self.isolated_at.lock(), (payload.source(), payload.time()));
+        let id = (payload.source(), payload.time());
+        let mut times = self.isolated_at.lock();
         if let Some(at) = times.get(&id) {
             return at.elapsed();
         }
+
         if times.len() >= MAX_TRACKED_AGES {
             times.retain(|_, at| at.elapsed() < STALE_AGE);
         }

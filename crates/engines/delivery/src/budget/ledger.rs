@@ -239,6 +239,7 @@ impl Ledger {
             self.update(key, |log| log.reserved = bytes);
             return Admission::Granted;
         }
+
         let limit = self.log_share(key, CLAIMED);
         if bytes > limit || self.is_filled_by_others() {
             return Admission::Full;
@@ -246,6 +247,7 @@ impl Ledger {
         if self.log(key).map_or(0, |log| log.stored) + bytes > limit {
             return Admission::Evict;
         }
+
         // The reservation outlasts `Full`, so that the other logs free the space for the next attempt.
         self.update(key, |log| log.reserved = bytes);
         self.request_eviction(key.quota);
@@ -290,6 +292,7 @@ impl Ledger {
         if is_victim && log.stored > 0 {
             return true;
         }
+
         self.update(key, |log| log.eviction_requested = false);
         if !is_victim {
             self.request_eviction(key.quota); // another log may be the largest now
@@ -304,11 +307,13 @@ impl Ledger {
         if !log.behind && log.buffered <= max_bytes.min(self.default_budget()) / EXEMPT_DIVISOR {
             return false;
         }
+
         let quota_is_nearly_full = is_nearly_full(self.quota_total(key.quota).projected, max_bytes);
         let volume_is_nearly_full = is_nearly_full(self.total(PROJECTED), self.capacity());
         if !quota_is_nearly_full && !volume_is_nearly_full {
             return false;
         }
+
         let victim_is_protected = |quota: u64| {
             self.largest_log(quota, PROJECTED).and_then(|key| self.log(key)).is_some_and(|log| log.protected)
         };

@@ -18,7 +18,7 @@ use crate::config::{Config, WhenFull};
 use crate::counters::{Counters, GaugeShare};
 use crate::partition_key::PartitionKey;
 use crate::payload::Payload;
-use crate::queue::{EnqueueError, Limits, Queue, Resolution};
+use crate::queue::{EnqueueError, Limits, Queue, Resolution, Storage};
 use crate::sizing::Observation;
 use crate::spool::Log;
 use crate::status::Status;
@@ -187,19 +187,22 @@ impl<P: Payload> Endpoint<P> {
     /// Waits until the adopted payloads are on disk or delivered, so that their node can delete its copy.
     pub async fn persist_adopted(&self) {
         // The payloads stay in this queue in any case.
-        let _ = timeout(ADOPTION_WRITE_TIMEOUT, self.wait_until_written(false)).await;
+        let _ = timeout(ADOPTION_WRITE_TIMEOUT, self.wait_until_written(Storage::Memory)).await;
     }
 
     /// Waits until everything that is due for writing is on disk or delivered, unless the disk is not usable.
     ///
-    /// Data that `was_on_disk` must not lose its only stored copy, so for it the wait outlasts disk errors.
-    pub(crate) async fn wait_until_written(&self, was_on_disk: bool) -> Resolution {
+    /// Data whose `previous` storage was a disk must not lose its only stored copy, so for it the wait outlasts
+    /// disk errors.
+    pub(crate) async fn wait_until_written(&self, previous: Storage) -> Resolution {
         loop {
             let is_usable = self.disk_is_usable();
-            let may_wait = is_usable || was_on_disk && self.with_queue(|queue| queue.has_disk());
+            let may_wait =
+                is_usable || previous == Storage::Disk && self.with_queue(|queue| queue.has_disk());
             if !may_wait {
                 return Resolution::Moved;
             }
+
             if self.with_queue(|queue| queue.is_written(Instant::now())) {
                 return Resolution::Final;
             }

@@ -222,17 +222,20 @@ impl<P: Payload> Endpoint<P> {
     pub(crate) fn report_disk_error(&self, error: &io::Error) {
         self.with_queue(|queue| queue.set_disk(Disk::Failing));
         self.counters.disk_errors.inc();
+
         let is_full = matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded);
         let message = if is_full {
             format!("the disk is full ({error})")
         } else {
             format!("the disk queue is unusable ({error})")
         };
+
         let mut health = self.health.lock();
         health.status.disk = Some(Failure::new(health.status.disk.as_ref(), &message));
         if health.dropping.is_some() {
             return; // the drop message includes the cause
         }
+
         if let Some(suppressed) = health.disk_log.check(Instant::now(), LOG_INTERVAL) {
             log!(
                 error,
@@ -249,7 +252,9 @@ impl<P: Payload> Endpoint<P> {
     pub(crate) fn report_damage(&self, damage: &Damage) {
         damage.log(&self.span, Some(&*self.name), P::ROW_NAME);
         if damage.is_loss() {
-            let (now, mut health) = (Instant::now(), self.health.lock());
+            let now = Instant::now();
+            let mut health = self.health.lock();
+
             let recent = health.damage.take().filter(|(at, ..)| now < *at + INCIDENT_WINDOW);
             let lost = recent.map_or(damage.lost, |(_, lost, _)| lost.plus(damage.lost));
             let message =

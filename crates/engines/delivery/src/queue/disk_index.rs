@@ -35,6 +35,7 @@ impl DiskIndex {
             (last.last_record, last.newest) = (record, time);
             return;
         }
+
         if runs.len() >= MAX_RUNS {
             let merged = runs.drain(..).reduce(|earlier, later| Run {
                 last_record: later.last_record,
@@ -51,6 +52,7 @@ impl DiskIndex {
     pub fn mark_read(&mut self, source: u64, record: u64, time: i64) {
         self.cursor = record + 1;
         let Some(runs) = self.sources.get_mut(&source) else { return };
+
         let ends_run = runs.iter().any(|run| run.last_record == record);
         runs.retain(|run| run.last_record > record);
         match runs.first_mut() {

@@ -18,12 +18,13 @@ impl<P: Payload> Queue<P> {
     /// [`Queue::finish_write`] afterwards.
     pub fn begin_write(&mut self, now: Instant, all: bool, max_bytes: usize) -> Vec<PendingWrite<P>> {
         let all = all || !self.back.is_empty();
-        let mut writes = Vec::new();
-        let mut bytes = 0;
         let due = |item: &&Item<P>| all || self.schedule.spill_time(item, &self.limits) <= now;
         let lanes = self.lanes.iter().flat_map(|lane| lane.unwritten().take_while(due));
         let front = lanes.chain(self.holds.unwritten().filter(due));
         let front = front.map(|item| (item, Some(item.id)));
+
+        let mut writes = Vec::new();
+        let mut bytes = 0;
         for (item, front) in front.chain(self.back.iter().map(|item| (item, None))) {
             if bytes > 0 && bytes + item.footprint > max_bytes {
                 break;

@@ -58,8 +58,15 @@ pub(crate) struct Slice<P> {
     pub(super) order: u64,
     pub payload: P,
     pub rows: Range<usize>,
-    /// Whether the payload has a record, which is deleted when its last row is resolved.
-    pub is_on_disk: bool,
+    pub storage: Storage,
+}
+
+/// Where a payload is kept until its last row is resolved. A greater value is safer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Storage {
+    Memory,
+    /// It also has a record.
+    Disk,
 }
 
 impl<P: Payload> Slice<P> {

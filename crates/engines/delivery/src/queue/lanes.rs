@@ -5,7 +5,7 @@ use std::ops::Deref;
 
 use hashbrown::HashMap;
 
-use super::item::{Item, ItemId, Position, Resolution, Slice};
+use super::item::{Item, ItemId, Position, Resolution, Slice, Storage};
 use crate::payload::Payload;
 
 /// Weight of the newest request in [`Lanes::record_kept_rows`].
@@ -172,8 +172,8 @@ impl<P: Payload> Lanes<P> {
         }
 
         lane.is_sending = true;
-        let is_on_disk = item.record.is_some();
-        Some(Slice { order: item.order, payload: item.payload.clone(), rows, is_on_disk })
+        let storage = if item.record.is_some() { Storage::Disk } else { Storage::Memory };
+        Some(Slice { order: item.order, payload: item.payload.clone(), rows, storage })
     }
 
     /// Marks rows as resolved. Removes and returns their item if they were its last ones.

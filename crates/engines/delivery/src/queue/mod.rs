@@ -39,7 +39,7 @@ pub(crate) use disk_io::PendingWrite;
 pub(crate) use holds::{Epoch, Parked};
 use holds::{HeldTotals, Holds};
 use item::{Item, ItemId};
-pub(crate) use item::{Position, Resolution, Slice};
+pub(crate) use item::{Position, Resolution, Slice, Storage};
 use lanes::Lanes;
 pub(crate) use release::{Coordination, keep_oldest};
 use schedule::Schedule;

@@ -35,14 +35,13 @@ pub(super) struct RetryState {
 }
 
 impl RetryState {
-    /// `failures` counts attempts that another queue has already made.
-    pub fn new(config: &QueueConfig, failures: u32, is_suspect: bool, now: Instant) -> Self {
+    pub fn new(config: &QueueConfig, now: Instant) -> Self {
         let backoff = Backoff::new(config.min_backoff, config.max_backoff);
         Self {
-            failures,
+            failures: 0,
             started: now,
             backoff,
-            is_suspect,
+            is_suspect: false,
             successful_probes: 0,
             failed_probes: 0,
             failures_at_last_probe: None,
@@ -75,6 +74,7 @@ impl RetryState {
         if self.is_suspect || self.successful_probes > 0 {
             return true;
         }
+
         let (failures, elapsed) =
             if response.suggests_outage() { FIRST_PROBE_IN_OUTAGE } else { FIRST_PROBE };
         match self.failures_at_last_probe {
@@ -91,14 +91,14 @@ impl RetryState {
         self.failed_probes
     }
 
-    pub const fn record_probe(&mut self, is_accepted: bool) {
-        if is_accepted {
-            self.successful_probes += 1;
-        } else {
-            self.successful_probes = 0;
-            self.failed_probes = self.failed_probes.saturating_add(1);
-            self.failures_at_last_probe = Some(self.failures);
-        }
+    pub const fn record_accepted_probe(&mut self) {
+        self.successful_probes += 1;
+    }
+
+    pub const fn record_failed_probe(&mut self) {
+        self.successful_probes = 0;
+        self.failed_probes = self.failed_probes.saturating_add(1);
+        self.failures_at_last_probe = Some(self.failures);
     }
 
     /// Returns the delay before the next attempt.

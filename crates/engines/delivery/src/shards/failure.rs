@@ -6,19 +6,17 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::attempts::RetryState;
+use super::probe::{self, Overtaking};
 use super::request::Request;
 use super::splits::SplitCause;
-use super::{AttemptResult, SLOW_RESPONSE, Shard, ShardContext, describe, probe};
+use super::{AttemptResult, SLOW_RESPONSE, Shard, ShardContext, describe};
 use crate::endpoint::SERVED_WINDOW;
 use crate::partition_key::{PartitionKey, QueueRole};
 use crate::payload::Payload;
 use crate::protocol::Protocol;
-use crate::queue::{Position, Slice};
+use crate::queue::{Position, Slice, Storage};
 use crate::response::{Outcome, Response};
 
-/// For this long after an isolation, a failed request is split without delay. An invalid series usually
-/// returns with every scrape.
-const SUSPECT_PERIOD: Duration = Duration::from_secs(150);
 /// Isolated rows are dropped if they still fail after this long.
 const ISOLATION_RETENTION: Duration = Duration::from_secs(3600);
 /// The rows of a tenant are dropped once its credentials have been rejected for this long. A forwarded token
@@ -43,6 +41,7 @@ impl<R: Protocol> Shard<R> {
     pub(super) async fn deliver(&mut self, mut request: Request<R>, mut retry_state: RetryState) {
         let context = self.context.clone();
         let first_attempt = Instant::now();
+
         loop {
             let started = Instant::now();
             let result = match self.attempt(&request, retry_state.failures()).await {
@@ -51,6 +50,7 @@ impl<R: Protocol> Shard<R> {
                 }
                 result => result,
             };
+
             let elapsed = started.elapsed();
             let response = match result {
                 AttemptResult::Stored => {
@@ -60,15 +60,16 @@ impl<R: Protocol> Shard<R> {
                 AttemptResult::Failed(response) => response,
             };
 
-            let is_immediate = elapsed < SLOW_RESPONSE && response.retry_after.is_none();
             if response.is_timeout(elapsed) {
                 context.size_limit.lower(request.built.bytes, Some(elapsed), Instant::now());
             }
+
             retry_state.record_failure();
             if self.must_drop(&request, &retry_state, &response) {
                 self.discard(&request, &response);
                 return;
             }
+
             context.protocol.count_retry(&request.built.request);
             context.queue.with_queue(|queue| queue.mark_failing());
             if context.role == QueueRole::Isolation {
@@ -79,6 +80,7 @@ impl<R: Protocol> Shard<R> {
             {
                 return;
             }
+
             context.queue.report_retry(retry_state.failures(), &describe(request.first(), &response));
 
             // The timeout has already delayed the next attempt, so a smaller request needs no backoff.
@@ -94,11 +96,14 @@ impl<R: Protocol> Shard<R> {
             let keeps_order = response.outcome == Outcome::Rejected
                 && first_attempt.elapsed() < MAX_REJECTION_HOLD
                 && !retry_state.is_suspect;
+            let is_immediate = elapsed < SLOW_RESPONSE && response.retry_after.is_none();
+            let overtaking =
+                if is_immediate && !keeps_order { Overtaking::Allowed } else { Overtaking::Forbidden };
+
             let may_probe = !keeps_order || retry_state.probe_index() < REJECTION_PROBES;
             let is_probe_due = may_probe && retry_state.is_probe_due(&response, Instant::now());
             if is_probe_due {
-                self.probe_and_back_off(&request, &response, &mut retry_state, is_immediate && !keeps_order)
-                    .await;
+                self.probe_and_back_off(&request, &response, &mut retry_state, overtaking).await;
             } else {
                 self.back_off(&request, retry_state.delay(&response), |_| false).await;
             }
@@ -113,10 +118,6 @@ impl<R: Protocol> Shard<R> {
         }
     }
 
-    pub(super) fn has_isolated_recently(&self) -> bool {
-        self.isolated_at.is_some_and(|at| at.elapsed() < SUSPECT_PERIOD)
-    }
-
     /// Returns whether a failed request has no further attempts.
     fn must_drop(&self, request: &Request<R>, retry_state: &RetryState, response: &Response) -> bool {
         let ShardContext { config, queue, main, partitions, role, .. } = &*self.context;
@@ -126,6 +127,7 @@ impl<R: Protocol> Shard<R> {
             _ => main.accepted_at().is_some_and(|at| at.elapsed() < SERVED_WINDOW),
         };
         let is_exhausted = || retry_state.is_exhausted(config, response, Instant::now());
+
         match role {
             QueueRole::Isolation => {
                 let retention = config.retry_limit.elapsed.unwrap_or(Duration::MAX).min(ISOLATION_RETENTION);
@@ -161,14 +163,17 @@ impl<R: Protocol> Shard<R> {
         if *role == QueueRole::Main {
             main.expire_served(Duration::ZERO); // the failure may be the start of an outage
         }
+
         if !self.needs_partition(request.first()) {
             return false;
         }
         let Some(partitions) = partitions.upgrade() else { return false };
+
         // A denial may last forever. After other failures, waiting costs less than evicting data.
         if !response.is_denied() && !partitions.can_move_backlog() {
             return false;
         }
+
         let resume_at = Instant::now() + retry_state.delay(response);
         let Some(partition) =
             partitions.open(PartitionKey::for_payload(request.first()), Some(resume_at)).await
@@ -177,6 +182,7 @@ impl<R: Protocol> Shard<R> {
             // others.
             return response.may_be_specific_to_tenant() && self.isolate(request, response).await;
         };
+
         main.clear_retrying();
         partition.report_retry(retry_state.failures(), &describe(request.first(), response));
         self.move_to_partitions().await
@@ -192,6 +198,7 @@ impl<R: Protocol> Shard<R> {
         if !partitions.has_backlog(PartitionKey::for_payload(&first.payload)).await {
             return false;
         }
+
         let is_overtaking = self.context.queue.with_queue(|queue| queue.is_overtaking());
         if is_overtaking || !self.move_to_partitions().await {
             // The data must stay here, or the partition can neither write to disk nor use more memory.
@@ -224,8 +231,8 @@ impl<R: Protocol> Shard<R> {
         let Some(partitions) = self.context.partitions.upgrade() else { return 0 };
         let payloads = slices.iter().map(|slice| (key_of(&slice.payload), self.payload_of(slice))).collect();
 
-        let (moved, resolution) =
-            partitions.store(payloads, slices.iter().any(|slice| slice.is_on_disk)).await;
+        let storage = slices.iter().map(|slice| slice.storage).fold(Storage::Memory, Storage::max);
+        let (moved, resolution) = partitions.store(payloads, storage).await;
         self.resolve(&slices[..moved], resolution);
         moved
     }
@@ -272,9 +279,8 @@ impl<R: Protocol> Shard<R> {
         if moved > 0 {
             let ShardContext { main, queue, .. } = &*self.context;
             let message = describe(request.first(), response);
-            main.counters
-                .isolated
-                .inc_by(request.slices[..moved].iter().map(|slice| slice.rows.len() as u64).sum());
+            let rows = request.slices[..moved].iter().map(|slice| slice.rows.len() as u64).sum();
+            main.counters.isolated.inc_by(rows);
             main.warn("isolated data that keeps failing; it is retried separately", &message);
 
             isolation.record_failure(&isolation_message(&message));
@@ -294,6 +300,7 @@ impl<R: Protocol> Shard<R> {
     ) {
         let ShardContext { protocol, queue, .. } = &*self.context;
         queue.report_retry(retry_state.failures(), &isolation_message(&describe(request.first(), response)));
+
         let slice = &request.slices[0];
         let middle = slice.rows.start + slice.rows.len() / 2;
         let payloads = if slice.rows.len() > 1 && !response.may_be_specific_to_tenant() {
@@ -306,15 +313,15 @@ impl<R: Protocol> Shard<R> {
         };
 
         // Data that is on disk must not lose its only stored copy.
-        let may_move = !payloads.is_empty() && (queue.disk_is_usable() || !slice.is_on_disk);
+        let may_move = !payloads.is_empty() && (queue.disk_is_usable() || slice.storage == Storage::Memory);
         if may_move && queue.update_queue(|queue| queue.adopt(payloads, Instant::now())).is_ok() {
-            let resolution = queue.wait_until_written(slice.is_on_disk).await;
+            let resolution = queue.wait_until_written(slice.storage).await;
             self.resolve(&request.slices, resolution);
         }
 
         let backoff = retry_state.delay(response);
-        sleep(if response.retry_after.is_some() { backoff } else { backoff.min(MAX_ISOLATION_BACKOFF) })
-            .await;
+        let delay = if response.retry_after.is_some() { backoff } else { backoff.min(MAX_ISOLATION_BACKOFF) };
+        sleep(delay).await;
         self.inherited_retry_state = Some(retry_state);
     }
 
@@ -324,47 +331,51 @@ impl<R: Protocol> Shard<R> {
         request: &Request<R>,
         response: &Response,
         retry_state: &mut RetryState,
-        is_immediate: bool,
+        overtaking: Overtaking,
     ) {
         let probe_index = retry_state.probe_index();
-        if self.select_probe(request, probe_index, is_immediate).is_none() {
-            let has_probe = |shard: &Self| shard.select_probe(request, probe_index, is_immediate).is_some();
+        if self.select_probe(request, probe_index, overtaking).is_none() {
+            let has_probe = |shard: &Self| shard.select_probe(request, probe_index, overtaking).is_some();
             let may_wake = response.retry_after.is_none();
             return self
                 .back_off(request, retry_state.delay(response), |shard| may_wake && has_probe(shard))
                 .await;
         }
+
         if let Some(delay) = response.retry_after {
             sleep(delay).await;
         }
-        let delay = match self.probe(request, probe_index, is_immediate).await {
-            Some(AttemptResult::Stored) => return retry_state.record_probe(true),
+        let delay = match self.probe(request, probe_index, overtaking).await {
+            Some(AttemptResult::Stored) => return retry_state.record_accepted_probe(),
             Some(AttemptResult::Failed(response)) => retry_state.delay(&response),
             Some(AttemptResult::Finished) | None => retry_state.delay(response),
         };
-        retry_state.record_probe(false);
+
+        retry_state.record_failed_probe();
         self.back_off(request, delay, |_| false).await;
     }
 
-    /// Selects the row to probe with. `is_immediate` means that the probe directly follows the failure, so
-    /// the receiver is unlikely to have recovered.
+    /// Selects the row to probe with, from the data of the failing tenant.
     fn select_probe(
         &self,
         failing: &Request<R>,
         probe_index: u32,
-        is_immediate: bool,
+        overtaking: Overtaking,
     ) -> Option<Slice<R::Payload>> {
         let tenant = failing.first().partition();
         let lane: Vec<_> = self.slices().filter(|slice| slice.payload.partition() == tenant).collect();
-
-        let row = probe::select(&lane, &failing.slices, probe_index, is_immediate)?;
-        Some(probe::oldest_of_series(&lane, row))
+        probe::select(&lane, &failing.slices, probe_index, overtaking)
     }
 
     /// Sends a single row. Returns `None` if no row is suitable.
-    async fn probe(&mut self, failing: &Request<R>, index: u32, is_immediate: bool) -> Option<AttemptResult> {
+    async fn probe(
+        &mut self,
+        failing: &Request<R>,
+        index: u32,
+        overtaking: Overtaking,
+    ) -> Option<AttemptResult> {
         for _ in 0..MAX_EMPTY_PROBES {
-            let row = self.select_probe(failing, index, is_immediate)?;
+            let row = self.select_probe(failing, index, overtaking)?;
             let end = row.end();
             let request = self.build(row, end);
 
@@ -383,6 +394,7 @@ impl<R: Protocol> Shard<R> {
     async fn back_off(&mut self, request: &Request<R>, delay: Duration, should_wake: impl Fn(&Self) -> bool) {
         let until = Instant::now() + delay;
         let needed_partition = self.needs_partition(request.first());
+
         while Instant::now() + CHECK_INTERVAL < until {
             sleep(CHECK_INTERVAL).await;
             if should_wake(self) || self.needs_partition(request.first()) != needed_partition {

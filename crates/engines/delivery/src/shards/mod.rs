@@ -36,7 +36,7 @@ use crate::endpoint::Endpoint;
 use crate::partition_key::QueueRole;
 use crate::partitions::{Partitions, StartFn};
 use crate::payload::Payload;
-use crate::protocol::Protocol;
+use crate::protocol::{BuiltRequest, Protocol};
 use crate::queue::{Position, Resolution, Slice, Step};
 use crate::read_gate::ReadGate;
 use crate::response::{Outcome, Response};
@@ -47,6 +47,9 @@ use splits::{SplitCause, SplitStack};
 
 /// A receiver that takes longer than this to respond counts as failing for the purpose of memory limits.
 const SLOW_RESPONSE: Duration = Duration::from_secs(2);
+/// For this long after an isolation, a failed request is split without delay. An invalid series usually
+/// returns with every scrape.
+const SUSPECT_PERIOD: Duration = Duration::from_secs(150);
 
 /// The state that the shards of one queue share.
 pub(crate) struct ShardContext<R: Protocol> {
@@ -117,16 +120,13 @@ enum AttemptResult {
 
 impl<R: Protocol> Shard<R> {
     pub fn new(lane: usize, context: Arc<ShardContext<R>>) -> Self {
-        let now = Instant::now();
-        // A new partition has one lane, and its first request has already failed once.
-        let has_failed_once = lane == 0 && context.resume_at.is_some();
-        let inherited_retry_state = has_failed_once.then(|| RetryState::new(&context.config, 1, false, now));
+        let splits = SplitStack::new(Instant::now());
         Self {
             lane,
             context,
             state: R::Shard::default(),
-            splits: SplitStack::new(now),
-            inherited_retry_state,
+            splits,
+            inherited_retry_state: None,
             isolated_at: None,
         }
     }
@@ -134,13 +134,20 @@ impl<R: Protocol> Shard<R> {
     pub async fn run(mut self) {
         let queue = self.context.queue.clone();
         if let Some(at) = self.context.resume_at {
+            // A new partition has one lane, and its first request has already failed once.
+            let mut retry_state = RetryState::new(&self.context.config, Instant::now());
+            retry_state.record_failure();
+            self.inherited_retry_state = (self.lane == 0).then_some(retry_state);
+
             sleep_until(at).await;
         }
+
         loop {
             // The parts of a split request are due, because the request was.
             let is_splitting = self.splits.current().is_some();
             let head_start =
                 if is_splitting { self.context.config.batch_send_deadline } else { Duration::ZERO };
+
             match queue.with_queue(|queue| queue.step(self.lane, Instant::now() + head_start)) {
                 Step::Send => {
                     self.send().await;
@@ -160,15 +167,19 @@ impl<R: Protocol> Shard<R> {
         if self.forward_to_partition(&first).await {
             return;
         }
+
         let request = self.build(first, end);
-        self.context
-            .queue
-            .with_queue(|queue| queue.lanes.record_kept_rows(request.built.kept_rows, request.built.rows));
-        let is_suspect =
-            part.is_some_and(|part| part.cause == SplitCause::Failure) || self.has_isolated_recently();
-        let retry_state = self.inherited_retry_state.take();
-        let retry_state = retry_state
-            .unwrap_or_else(|| RetryState::new(&self.context.config, 0, is_suspect, Instant::now()));
+        let BuiltRequest { kept_rows, rows, .. } = request.built;
+        self.context.queue.with_queue(|queue| queue.lanes.record_kept_rows(kept_rows, rows));
+
+        let retry_state = self.inherited_retry_state.take().unwrap_or_else(|| {
+            let is_part_of_failure = part.is_some_and(|part| part.cause == SplitCause::Failure);
+            let has_isolated_recently = self.isolated_at.is_some_and(|at| at.elapsed() < SUSPECT_PERIOD);
+
+            let mut retry_state = RetryState::new(&self.context.config, Instant::now());
+            retry_state.is_suspect = is_part_of_failure || has_isolated_recently;
+            retry_state
+        });
         self.deliver(request, retry_state).await;
     }
 
@@ -187,6 +198,7 @@ impl<R: Protocol> Shard<R> {
         let ShardContext { protocol, queue, size_limit, role, .. } = &*self.context;
         // Isolated payloads fail for reasons of their own, so they do not share requests.
         let end = if *role == QueueRole::Isolation { first.end() } else { end };
+
         let next_slice_from = |from| queue.with_queue(|queue| queue.lanes.next_slice(self.lane, from, end));
         Request::build(&**protocol, first, next_slice_from, size_limit.limit(Instant::now()), &mut self.state)
     }

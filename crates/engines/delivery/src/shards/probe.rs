@@ -13,6 +13,17 @@ use crate::queue::{Position, Slice};
 /// series.
 const MAX_OVERTAKEN: usize = 8;
 
+/// Whether a probe may overtake earlier rows of its source although the receiver may depend on their order.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Overtaking {
+    Forbidden,
+    /// The probe directly follows a failure, so the receiver is unlikely to have recovered.
+    Allowed,
+}
+
+/// Rows of a slice that a probe may use.
+type Candidate<'a, P> = (&'a Slice<P>, Range<usize>);
+
 /// The state of one source during a pass over a lane.
 struct SourceState {
     /// The start of the current payload.
@@ -42,21 +53,55 @@ impl SourceState {
 /// Selects a row from `lane`, the unresolved slices in order.
 ///
 /// Each `probe_index` selects another row, because the previous one may have been invalid too. `failing` is
-/// the failing request, which is never selected as a whole. `may_overtake` permits a row to overtake earlier
-/// rows of its source, although the receiver may depend on their order.
+/// the failing request, which is never selected as a whole.
 pub(super) fn select<P: Payload>(
     lane: &[Slice<P>],
     failing: &[Slice<P>],
     probe_index: u32,
-    may_overtake: bool,
+    overtaking: Overtaking,
 ) -> Option<Slice<P>> {
+    let mut candidates = candidates(lane, failing, overtaking);
+
+    // The cause often affects a whole source, so every second probe prefers the other sources.
+    let failing_source = failing.first()?.payload.source();
+    let has_other_source = candidates.iter().any(|(slice, _)| slice.payload.source() != failing_source);
+    if probe_index.is_multiple_of(2) && has_other_source {
+        candidates.retain(|(slice, _)| slice.payload.source() != failing_source);
+    }
+
+    // The newest row is the least likely to share the cause, and the oldest one overtakes nothing. After
+    // those, multiples of the golden ratio spread the probes evenly.
+    let fraction = match probe_index {
+        0 => 1.0 - f64::EPSILON,
+        _ => (f64::from(probe_index - 1) * 0.618_033_988_749_895).fract(),
+    };
+    let scaled = fraction * candidates.len() as f64;
+    let (slice, rows) = candidates.get(scaled as usize).or(candidates.last())?;
+
+    let offset = match probe_index {
+        // Within a later payload, the first row keeps the order.
+        0 if slice.position(0) != lane[0].position(0) => 0,
+        _ => (scaled.fract() * rows.len() as f64) as usize,
+    };
+    Some(oldest_of_series(lane, slice.row(rows.start + offset.min(rows.len() - 1))))
+}
+
+/// Returns the rows that may be sent ahead of the rest of the lane.
+fn candidates<'a, P: Payload>(
+    lane: &'a [Slice<P>],
+    failing: &[Slice<P>],
+    overtaking: Overtaking,
+) -> Vec<Candidate<'a, P>> {
+    let may_overtake = overtaking == Overtaking::Allowed;
     let is_single_row = matches!(failing, [only] if only.rows.len() == 1);
     let mut sources = HashMap::<u64, SourceState>::new();
     let mut candidates = Vec::new();
+
     for (index, slice) in lane.iter().enumerate() {
         let is_first_slice = !sources.contains_key(&slice.payload.source());
         let source = sources.entry(slice.payload.source()).or_insert_with(|| SourceState::new(slice));
         source.advance(slice);
+
         let mut rows = slice.rows.clone();
         match (slice.payload.order(), &source.earlier_rows) {
             (OrderRequirement::Preferred, _) | (OrderRequirement::ByPayload, None) => {}
@@ -71,37 +116,19 @@ pub(super) fn select<P: Payload>(
             (OrderRequirement::ByRow, _) if is_first_slice => rows.end = rows.end.min(rows.start + 1),
             (OrderRequirement::ByPayload | OrderRequirement::ByRow, _) => continue,
         }
+
+        // The failing row would show nothing.
         rows.start += usize::from(index == 0 && is_single_row);
         if !rows.is_empty() {
             candidates.push((slice, rows));
         }
     }
-    // The cause often affects a whole source, so every second probe prefers the other sources.
-    let is_from_other_source = |slice: &Slice<P>| {
-        failing.first().is_some_and(|first| first.payload.source() != slice.payload.source())
-    };
-    if probe_index.is_multiple_of(2) && candidates.iter().any(|(slice, _)| is_from_other_source(slice)) {
-        candidates.retain(|(slice, _)| is_from_other_source(slice));
-    }
-    // The newest row is the least likely to share the cause, and the oldest one overtakes nothing. After
-    // those, multiples of the golden ratio spread the probes evenly.
-    let fraction = match probe_index {
-        0 => 1.0 - f64::EPSILON,
-        _ => (f64::from(probe_index - 1) * 0.618_033_988_749_895).fract(),
-    };
-    let scaled = fraction * candidates.len() as f64;
-    let (slice, rows) = candidates.get(scaled as usize).or(candidates.last())?;
-    let offset = match probe_index {
-        // Within a later payload, the first row keeps the order.
-        0 if slice.position(0) != lane[0].position(0) => 0,
-        _ => (scaled.fract() * rows.len() as f64) as usize,
-    };
-    Some(slice.row(rows.start + offset.min(rows.len() - 1)))
+    candidates
 }
 
 /// Replaces a pushed `row` with the oldest one of its series. The head of the lane is left out, because it
 /// may be the row that fails.
-pub(super) fn oldest_of_series<P: Payload>(lane: &[Slice<P>], row: Slice<P>) -> Slice<P> {
+fn oldest_of_series<P: Payload>(lane: &[Slice<P>], row: Slice<P>) -> Slice<P> {
     let series = row.payload.series(row.rows.start);
     if series.is_none() || row.payload.order() != OrderRequirement::ByRow {
         return row;

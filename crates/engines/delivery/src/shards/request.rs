@@ -27,39 +27,25 @@ impl<R: Protocol> Request<R> {
         max_bytes: usize,
         state: &mut R::Shard,
     ) -> Self {
-        let group = first.payload.group();
-        let (mut skipped, mut skipped_sources) = (0, HashSet::new());
+        let mut search = GroupSearch::default();
         let mut slices = vec![first];
         let mut offered = 0;
+
+        // The protocol takes payloads until the request is full.
         let mut payloads = std::iter::from_fn(|| {
             if offered == slices.len() {
-                let mut next = next_slice(slices[offered - 1].end())?;
-                // A payload must not overtake a skipped payload of its own source and partition.
-                while next.payload.group() != group || skipped_sources.contains(&next.payload.source()) {
-                    if skipped == MAX_SKIPPED {
-                        return None;
-                    }
-                    skipped += 1;
-                    if next.payload.partition() == slices[0].payload.partition() {
-                        skipped_sources.insert(next.payload.source());
-                    }
-                    next = next_slice(next.end())?;
-                }
-                if next.payload.partition() != slices[0].payload.partition() {
-                    return None;
-                }
-                slices.push(next);
+                slices.push(search.next_after(&slices[offered - 1], &mut next_slice)?);
             }
             let Slice { payload, rows, .. } = &slices[offered];
             offered += 1;
-            let is_suffix = rows.end >= payload.rows();
-            Some(if is_suffix {
-                (payload.clone(), rows.start)
-            } else {
-                (protocol.slice(payload, rows.clone()), 0)
-            })
+
+            if rows.end >= payload.rows() {
+                return Some((payload.clone(), rows.start));
+            }
+            Some((protocol.slice(payload, rows.clone()), 0))
         });
         let built = protocol.build(&mut payloads, max_bytes, state);
+
         // At least one row is covered, so that a lane always makes progress.
         let mut rows = built.rows.max(1);
         slices.retain_mut(|slice| {
@@ -85,5 +71,39 @@ impl<R: Protocol> Request<R> {
     /// Returns the position after its last row.
     pub fn end(&self) -> Position {
         self.slices.last().map_or(Position::START, Slice::end)
+    }
+}
+
+/// The search of a lane for the payloads that may share a request.
+#[derive(Default)]
+struct GroupSearch {
+    skipped: usize,
+    /// A payload must not overtake a skipped payload of its own source and partition.
+    skipped_sources: HashSet<u64>,
+}
+
+impl GroupSearch {
+    /// Returns the next slice of the group of `last`, unless it belongs to another partition.
+    fn next_after<P: Payload>(
+        &mut self,
+        last: &Slice<P>,
+        mut next_slice: impl FnMut(Position) -> Option<Slice<P>>,
+    ) -> Option<Slice<P>> {
+        let group = last.payload.group();
+        let partition = last.payload.partition();
+
+        let mut next = next_slice(last.end())?;
+        while next.payload.group() != group || self.skipped_sources.contains(&next.payload.source()) {
+            if self.skipped == MAX_SKIPPED {
+                return None;
+            }
+
+            self.skipped += 1;
+            if next.payload.partition() == partition {
+                self.skipped_sources.insert(next.payload.source());
+            }
+            next = next_slice(next.end())?;
+        }
+        (next.payload.partition() == partition).then_some(next)
     }
 }

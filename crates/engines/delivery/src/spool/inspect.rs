@@ -173,18 +173,22 @@ impl Inspection {
         self.files += 1;
 
         let problems_before = self.problem_count;
+        let mut rows = 0;
         // Records without a payload, such as labels, count towards the size of the next payload.
-        let (mut rows, mut shared_bytes) = (0, 0);
+        let mut shared_bytes = 0;
+
         while *offset < length {
             let next_record = records.next(length)?;
             let start = std::mem::replace(offset, records.position);
             let bytes = *offset - start;
+
             let Some(content) = next_record else {
                 if !(self.in_use && is_newest && *offset >= length && is_being_written(path, length)) {
                     self.report(path, start, bytes, Cause::Corrupt);
                 }
                 continue;
             };
+
             self.records += 1;
             match codec.read(&content) {
                 Ok(None) => shared_bytes += bytes,
@@ -214,6 +218,7 @@ impl Inspection {
         if self.tenants.len() >= MAX_TENANTS && !self.tenants.contains_key(&tenant) {
             tenant = Some(OTHER_TENANTS.to_owned());
         }
+
         let backlog = self.tenants.entry(tenant).or_default();
         backlog.items += payload.rows() as u64;
         backlog.bytes += bytes;

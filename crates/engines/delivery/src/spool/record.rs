@@ -41,15 +41,18 @@ impl RecordReader {
         if remaining < HEADER_LEN as u64 {
             return Ok(None);
         }
+
         self.seek(position)?;
         let mut header = [0; HEADER_LEN];
         self.file.read_exact(&mut header)?;
+
         let [m0, m1, m2, m3, l0, l1, l2, l3, c0, c1, c2, c3] = header;
         let length = [l0, l1, l2, l3];
         let len = u32::from_le_bytes(length) as usize;
         if [m0, m1, m2, m3] != MARKER || len as u64 > remaining - HEADER_LEN as u64 {
             return Ok(None);
         }
+
         let mut content = vec![0; len]; // not longer than the file
         self.file.read_exact(&mut content)?;
         Ok((checksum(length, &content) == u32::from_le_bytes([c0, c1, c2, c3])).then_some(content))
