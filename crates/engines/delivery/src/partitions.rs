@@ -12,7 +12,6 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use attribution::spawn_blocking;
-use hashbrown::HashMap;
 use memory::Budget;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -42,11 +41,6 @@ const MIN_FRONT_BYTES: usize = 1 << 20;
 const BUDGET_DIVISOR: usize = 16;
 /// The memory limit of a partition whose disk fails.
 const MEMORY_BYTES: usize = 32 << 20;
-/// The maximum number of isolated payloads whose age is tracked. Further ones stay until the disk quota
-/// evicts them.
-const MAX_TRACKED_AGES: usize = 100_000;
-/// An age this high belongs to a payload that has left the isolation queue.
-const STALE_AGE: Duration = Duration::from_secs(2 * 3600);
 
 /// The partitions of an endpoint.
 pub(crate) type Workers<P> = BTreeMap<PartitionKey, Worker<P>>;
@@ -123,19 +117,12 @@ pub(crate) struct Partitions<P: Payload> {
     /// Held while payloads are added and while a partition is removed, so that none is added to a partition
     /// that is closing.
     workers: tokio::sync::Mutex<Workers<P>>,
-    /// When payloads were isolated, by source and time. A restart resets these times.
-    isolated_at: parking_lot::Mutex<HashMap<(u64, i64), Instant>>,
 }
 
 impl<P: Payload> Partitions<P> {
     /// Starts the `existing` partitions and the main queue.
     pub fn start(start: StartFn<P>, existing: Workers<P>, main: &mut Worker<P>) -> Arc<Self> {
-        let partitions = Arc::new(Self {
-            main: main.endpoint.clone(),
-            start,
-            workers: <_>::default(),
-            isolated_at: <_>::default(),
-        });
+        let partitions = Arc::new(Self { main: main.endpoint.clone(), start, workers: <_>::default() });
 
         // The main queue does not run yet, so the lock is free.
         if let Ok(mut workers) = partitions.workers.try_lock() {
@@ -209,9 +196,6 @@ impl<P: Payload> Partitions<P> {
         }
 
         self.main.partitions.write().remove(&key);
-        if key == PartitionKey::Isolation {
-            *self.isolated_at.lock() = HashMap::new();
-        }
         stop_partition(entry.remove(), Duration::ZERO).await;
         false
     }
@@ -233,9 +217,6 @@ impl<P: Payload> Partitions<P> {
         let workers = self.workers.lock().await;
         for (key, payload) in payloads {
             let Some(partition) = workers.get(&key).map(|worker| &worker.endpoint) else { break };
-            if key == PartitionKey::Isolation {
-                self.isolation_age(&payload);
-            }
             if is_memory_full && !partition.disk_is_usable() || partition.try_enqueue(payload).is_err() {
                 break;
             }
@@ -248,23 +229,6 @@ impl<P: Payload> Partitions<P> {
             resolution = resolution.min(partition.wait_until_written(previous).await);
         }
         (recipients.len(), resolution)
-    }
-
-    /// Returns how long ago a payload was isolated. The first call for it starts the clock.
-    pub fn isolation_age(&self, payload: &P) -> Duration {
-        let id = (payload.source(), payload.time());
-        let mut times = self.isolated_at.lock();
-        if let Some(at) = times.get(&id) {
-            return at.elapsed();
-        }
-
-        if times.len() >= MAX_TRACKED_AGES {
-            times.retain(|_, at| at.elapsed() < STALE_AGE);
-        }
-        if times.len() < MAX_TRACKED_AGES {
-            times.insert(id, Instant::now());
-        }
-        Duration::ZERO
     }
 
     /// Stops all partitions, which may send until `deadline`. Adds what remains to `undelivered`.

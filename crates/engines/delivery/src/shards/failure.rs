@@ -19,6 +19,9 @@ use crate::response::{Outcome, Response};
 
 /// Isolated rows are dropped if they still fail after this long.
 const ISOLATION_RETENTION: Duration = Duration::from_secs(3600);
+/// The maximum number of isolated payloads whose age is tracked. Further ones stay until the disk quota
+/// evicts them.
+const MAX_TRACKED_AGES: usize = 100_000;
 /// The rows of a tenant are dropped once its credentials have been rejected for this long. A forwarded token
 /// is stored with its request, so an expired one can never be corrected.
 const DENIED_RETENTION: Duration = Duration::from_secs(24 * 3600);
@@ -119,8 +122,8 @@ impl<R: Protocol> Shard<R> {
     }
 
     /// Returns whether a failed request has no further attempts.
-    fn must_drop(&self, request: &Request<R>, retry_state: &RetryState, response: &Response) -> bool {
-        let ShardContext { config, queue, main, partitions, role, .. } = &*self.context;
+    fn must_drop(&mut self, request: &Request<R>, retry_state: &RetryState, response: &Response) -> bool {
+        let ShardContext { config, queue, main, role, .. } = &*self.context.clone();
         let accepts_others = || match response.outcome {
             // Other tenants show nothing about the settings of this one.
             Outcome::Rejected => main.has_served(request.first()),
@@ -131,8 +134,7 @@ impl<R: Protocol> Shard<R> {
         match role {
             QueueRole::Isolation => {
                 let retention = config.retry_limit.elapsed.unwrap_or(Duration::MAX).min(ISOLATION_RETENTION);
-                let age = partitions.upgrade().map(|partitions| partitions.isolation_age(request.first()));
-                age.is_some_and(|age| age >= retention) && accepts_others()
+                self.isolation_age(request.first()) >= retention && accepts_others()
             }
             QueueRole::Tenant if response.is_denied() => {
                 is_exhausted() || queue.denied_for() >= Some(DENIED_RETENTION) && accepts_others()
@@ -141,6 +143,19 @@ impl<R: Protocol> Shard<R> {
             _ if response.outcome == Outcome::TooLarge && retry_state.is_confirmed_cause() => true,
             QueueRole::Main | QueueRole::Tenant => is_exhausted(),
         }
+    }
+
+    /// Returns for how long an isolated payload has failed. A restart resets that time.
+    fn isolation_age(&mut self, payload: &R::Payload) -> Duration {
+        let id = (payload.source(), payload.time());
+        if self.first_failures.len() < MAX_TRACKED_AGES {
+            self.first_failures.entry(id).or_insert_with(Instant::now);
+        } else if !self.first_failures.contains_key(&id) {
+            // Payloads of this age have left the queue.
+            self.first_failures.retain(|_, at| at.elapsed() < 2 * ISOLATION_RETENTION);
+        }
+
+        self.first_failures.get(&id).map_or(Duration::ZERO, Instant::elapsed)
     }
 
     /// Returns whether the payload's tenant should get a partition when its request fails. Data without a

@@ -28,6 +28,7 @@ use std::pin::pin;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use hashbrown::HashMap;
 use tokio::runtime::Handle;
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
@@ -106,6 +107,8 @@ pub(crate) struct Shard<R: Protocol> {
     inherited_retry_state: Option<RetryState>,
     /// When this shard last isolated rows.
     isolated_at: Option<Instant>,
+    /// In the isolation queue, when each payload first failed there, by source and time.
+    first_failures: HashMap<(u64, i64), Instant>,
 }
 
 /// The result of an attempt, once the policy has handled every final outcome.
@@ -128,6 +131,7 @@ impl<R: Protocol> Shard<R> {
             splits,
             inherited_retry_state: None,
             isolated_at: None,
+            first_failures: HashMap::new(),
         }
     }
 
