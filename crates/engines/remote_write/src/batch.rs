@@ -145,16 +145,19 @@ pub(crate) fn validate_batch(batch: &Batch) -> Result<(), &'static str> {
     {
         return Err("columns");
     }
+
     let Some(details) = &batch.details else { return Ok(()) };
-    let is_valid = is_valid_row_list(&details.histograms, rows, true)
-        && is_valid_row_list(&details.exemplars, rows, false)
-        && is_valid_row_list(&details.created, rows, true);
+
+    // Only exemplars may repeat a row.
+    let is_valid = is_valid_row_list(&details.histograms, rows, u32::lt)
+        && is_valid_row_list(&details.exemplars, rows, u32::le)
+        && is_valid_row_list(&details.created, rows, u32::lt);
     if is_valid { Ok(()) } else { Err("details") }
 }
 
-/// Whether `list` is in row order, without duplicates if `unique_rows`, and within `rows`.
-fn is_valid_row_list<T>(list: &[(u32, T)], rows: usize, unique_rows: bool) -> bool {
-    let ordered = list.is_sorted_by(|a, b| a.0 < b.0 || !unique_rows && a.0 == b.0);
+/// Whether `list` is within `rows`, and each of its rows `precedes` the next.
+fn is_valid_row_list<T>(list: &[(u32, T)], rows: usize, precedes: fn(&u32, &u32) -> bool) -> bool {
+    let ordered = list.is_sorted_by(|a, b| precedes(&a.0, &b.0));
     ordered && list.last().is_none_or(|(row, _)| (*row as usize) < rows)
 }
 

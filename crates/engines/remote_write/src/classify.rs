@@ -49,19 +49,23 @@ pub fn unwritten(response: &Response, request: RequestInfo) -> Option<Tally> {
 /// Classifies a response.
 pub fn classify(response: &Response, request: RequestInfo) -> Classification {
     let RequestInfo { encoding, confirmed, .. } = request;
-    let (zstd, v2) = (encoding.compression == Compression::Zstd, encoding.message == Message::V2);
+    let zstd = encoding.compression == Compression::Zstd;
+    let v2 = encoding.message == Message::V2;
     let text = response.body_excerpt.trim();
+
     // Checked first, because the rest of that text quotes labels, which could match any other rule.
     if response.status == 400
         && let Some(rejected) = rejected_by_collector(text)
     {
         return Classification::Data(Outcome::Partial(RejectedRows::Exactly(rejected)));
     }
+
     let outcome = delivery::classify(response.status, text);
     let unwritten = unwritten(response, request).map(|unwritten| unwritten.samples + unwritten.histograms);
     let is_about_samples = matches!(outcome, Outcome::Partial(_))
         || PROMETHEUS_ERRORS.iter().any(|error| text.starts_with(error));
     let may_be_encoding_error = unwritten.is_none() && !is_about_samples && !(confirmed && is_web_page(text));
+
     Classification::Data(match (response.status, outcome, unwritten) {
         (_, Outcome::TooLarge, _) => outcome,
         (202, ..) if text.contains(REPLICA_MISMATCH_MESSAGE) => Outcome::Accepted,
@@ -119,9 +123,11 @@ pub fn describe(result: &Result<Response, PostError>) -> String {
         Err(error) => return error.to_string(),
         Ok(response) => response,
     };
+
     let text = send::excerpt(response.body_excerpt.trim());
     let is_not_from_receiver = is_web_page(text) || is_wrong_url(response.status, text);
     let text = if is_web_page(text) { "a web page" } else { text };
+
     let advice = match response.status {
         300..=399 => {
             " (the redirect cannot be followed with a request body: set `url` to the redirect target)"
@@ -138,6 +144,7 @@ pub fn describe(result: &Result<Response, PostError>) -> String {
         500..=599 => " (the samples are kept and will be retried)",
         _ => "",
     };
+
     let colon = if text.is_empty() { "" } else { ": " };
     format!("status {}{colon}{text}{advice}", response.status)
 }

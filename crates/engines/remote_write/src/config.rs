@@ -90,8 +90,12 @@ impl Config {
 
     /// Returns the queue's part of the configuration.
     pub(crate) fn queue_config(&self) -> delivery::Config {
-        let (name, url) = (self.name.clone(), self.url.clone());
-        let (queue, buffer) = (self.queue.clone(), self.buffer.clone());
-        delivery::Config { name, url, queue, buffer, when_full: WhenFull::DropOldest }
+        delivery::Config {
+            name: self.name.clone(),
+            url: self.url.clone(),
+            queue: self.queue.clone(),
+            buffer: self.buffer.clone(),
+            when_full: WhenFull::DropOldest,
+        }
     }
 }

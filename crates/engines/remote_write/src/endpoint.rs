@@ -24,7 +24,7 @@ use crate::retention::{Retention, now_millis};
 use crate::route::Route;
 use crate::send::{BoxedPost, Post, box_post};
 use crate::sender::{Encoders, Sender};
-use crate::tenants::Router;
+use crate::tenants::{LabelRemoval, Router};
 
 /// The queue of an endpoint.
 pub type EndpointQueue = Endpoint<QueuedBatch>;
@@ -80,11 +80,13 @@ impl Delivery {
             endpoint_metrics = Some(metrics);
             counters
         })?;
+
         let metrics = endpoint_metrics.unwrap_or_else(|| metrics.endpoint(&config.name, "")); // always `Some`
         set_limit_metrics(&metrics, &config);
         if config.is_clustered {
             opened.enable_coordination();
         }
+
         let endpoint = opened.endpoint().clone();
         let families = Arc::new(FamilyTracker::default());
         let reporter = Arc::new(Reporter::new(&endpoint, metrics.clone()));
@@ -100,11 +102,13 @@ impl Delivery {
             content: config.content,
             metrics: metrics.clone(),
         });
+
         let sender = Arc::new(sender(config, post, reporter, families, router));
         let mut tasks = JoinSet::new();
         if let Some(config) = sender.config.metadata.clone() {
             tasks.spawn_on(attribution::inherit(metadata::run(sender.clone(), config)), handle);
         }
+
         let route = Route(sender.clone());
         let queue = opened.start(sender, handle);
         let metrics_guard = MetricsGuard(metrics);
@@ -177,11 +181,14 @@ fn sender(
 ) -> Sender {
     let (encoders, tenant_encoders) = match config.tenant.as_ref().filter(|tenant| tenant.drop_label) {
         Some(tenant) => {
-            let relabel = |is_default| Some(tenant.with_label_removal(config.relabel.clone(), is_default));
-            (new_encoders(&config, relabel(true)), Some(new_encoders(&config, relabel(false))))
+            let for_default =
+                tenant.with_label_removal(config.relabel.clone(), LabelRemoval::OnlyDefaultValue);
+            let for_others = tenant.with_label_removal(config.relabel.clone(), LabelRemoval::AnyValue);
+            (new_encoders(&config, Some(for_default)), Some(new_encoders(&config, Some(for_others))))
         }
         None => (new_encoders(&config, config.relabel.clone()), None),
     };
+
     Sender {
         encoders,
         tenant_encoders,
@@ -236,10 +243,12 @@ impl EndpointInput {
         let batch = &queued.0;
         let latest_row_timestamp = batch.timestamps.as_ref().and_then(|all| all.iter().copied().max());
         let latest = latest_row_timestamp.unwrap_or(batch.timestamp);
+
         let tally = Tally::from_batch(batch);
         if tally.histograms > 0 && !self.content.native_histograms {
             self.reporter.report_disabled_histograms(tally.histograms);
         }
+
         self.record_arrival(&mut queued);
         if self.endpoint.enqueue(queued) {
             self.metrics.count(self.content.filter(tally), |kind| &kind.received);

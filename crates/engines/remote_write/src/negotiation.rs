@@ -151,11 +151,14 @@ impl Negotiation {
         if state.confirmed && now - *state.failing_since.get_or_insert(now) < FALLBACK_GRACE {
             return NegotiationAction::Retry;
         }
+
         state.zstd_unsupported |= part == UnsupportedPart::Compression;
         let Some(fallback) = self.fallback(encoding, part, state.zstd_unsupported) else {
             return NegotiationAction::Retry;
         };
-        (state.current, state.confirmed) = (fallback, false);
+
+        state.current = fallback;
+        state.confirmed = false;
         state.retry_at.get_or_insert(now + RENEGOTIATE_AFTER);
         NegotiationAction::Resend {
             abandoned: state.previous.is_none_or(|previous| previous == encoding).then_some(encoding),

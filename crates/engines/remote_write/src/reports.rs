@@ -33,11 +33,10 @@ pub(crate) struct Reporter {
 
 impl Reporter {
     pub fn new(endpoint: &Endpoint<QueuedBatch>, metrics: EndpointMetrics) -> Self {
-        let (name, url) = (endpoint.name.clone(), endpoint.url.clone());
         let [metadata_log, disabled_log, unsupported_log, tenant_log] = [(); 4].map(|()| Mutex::default());
         Self {
-            name,
-            url,
+            name: endpoint.name.clone(),
+            url: endpoint.url.clone(),
             metrics,
             parent: Span::current(),
             metadata_log,
@@ -120,7 +119,7 @@ impl Reporter {
         }
     }
 
-    /// Logs a failed metadata request. `will_retry` indicates whether it is retried.
+    /// Logs a failed metadata request. `will_retry` is a field of the message.
     pub fn report_metadata_failure(&self, message: &str, will_retry: bool) {
         if let Some(suppressed) = self.metadata_log.lock().check(Instant::now(), LOG_INTERVAL) {
             warn!(

@@ -24,7 +24,9 @@ impl Retention {
     pub(crate) fn arrival_time(self, batch: &Batch, now: i64) -> Option<i64> {
         let oldest_row = batch.timestamps.as_ref().and_then(|all| all.iter().copied().min());
         let delay = now.saturating_sub(oldest_row.unwrap_or(batch.timestamp));
-        let (max_age, min_wait) = (millis(self.max_age), millis(self.min_wait));
+
+        let max_age = millis(self.max_age);
+        let min_wait = millis(self.min_wait);
         (delay > (max_age - min_wait).max(min_wait / TOLERANCE_DIVISOR)).then_some(now)
     }
 

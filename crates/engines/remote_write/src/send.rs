@@ -121,7 +121,6 @@ pub fn written(headers: &HeaderMap) -> WrittenCounts {
 
 /// Returns the request headers for `encoding`. A user agent that is not a valid header value is omitted.
 pub(crate) fn headers(user_agent: &str, encoding: Encoding) -> HeaderMap {
-    let mut headers = HeaderMap::with_capacity(6);
     let (content_type, version) = match (encoding.message, encoding.compression) {
         (Message::V1, Compression::Snappy) => ("application/x-protobuf", (VERSION, "0.1.0")),
         // This matches vmagent. Some receivers reject zstd combined with Prometheus' version header.
@@ -134,6 +133,8 @@ pub(crate) fn headers(user_agent: &str, encoding: Encoding) -> HeaderMap {
         Compression::Snappy => "snappy",
         Compression::Zstd => "zstd",
     };
+
+    let mut headers = HeaderMap::with_capacity(6);
     headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(content_type));
     headers.insert(header::CONTENT_ENCODING, HeaderValue::from_static(content_encoding));
     headers.insert(version.0, HeaderValue::from_static(version.1));

@@ -111,6 +111,7 @@ impl Protocol for Sender {
         if let (Ok(result), Outcome::Accepted | Outcome::Partial(_)) = (&result, response.outcome) {
             self.count_stored(request, result, response.outcome);
         }
+
         if let (Some(series), Outcome::Rejected | Outcome::TooLarge) = (&request.series, response.outcome) {
             response.message = format!("{} (series {series})", response.message);
         }
@@ -152,6 +153,7 @@ impl Protocol for Sender {
         if let Some(router) = &self.router {
             router.sweep();
         }
+
         let mut current = [TemplateUsage::default(); 4];
         for (index, encoders) in std::iter::once(&self.encoders).chain(&self.tenant_encoders).enumerate() {
             match encoding.message {
@@ -162,10 +164,12 @@ impl Protocol for Sender {
             current[2 * index] = encoders.v1.template_usage();
             current[2 * index + 1] = encoders.v2.template_usage();
         }
+
         let metrics = &self.reporter.metrics;
         metrics.tenants.expire();
         metrics.message_version.set(if encoding.message == Message::V2 { 2 } else { 1 });
         metrics.template_bytes.set(current.iter().map(|usage| usage.bytes as i64).sum());
+
         let previous = std::mem::replace(&mut *self.templates.lock(), current);
         for (current, previous) in current.iter().zip(previous) {
             metrics.templates_built.inc_by(current.built - previous.built);
@@ -186,35 +190,44 @@ impl Sender {
         let mut payloads = payloads.peekable();
         let tenant = payloads.peek().and_then(|(queued, _)| queued.1.tenant.clone());
         let encoder = self.encoders_for(tenant.as_deref()).for_message(encoding.message);
+
         let now = now_millis();
         let mut request = encoder.new_request(shard.last_bytes + shard.last_bytes / 8, scratch);
         request.limit(max_bytes);
-        let (mut rows, mut first) = (0, None);
+
+        let mut rows = 0;
+        let mut first = None;
         for (QueuedBatch(batch, envelope), from) in payloads {
             let min_timestamp = self.min_timestamp(envelope.arrival_time, now);
             let to = encoder.add(&mut request, &batch, from, min_timestamp, scratch);
             rows += to - from;
+
             let is_full = to < batch.len();
             first.get_or_insert((batch.layout, from));
             if is_full {
                 break;
             }
         }
+
         let series = match first {
             Some((layout, row)) if rows == 1 => {
                 layout.iter().nth(row).map(|series| series.to_labels().to_string().into())
             }
             _ => None,
         };
-        let (counts, uncompressed_len) = (request.counts, request.uncompressed_len());
+
+        let counts = request.counts;
+        let uncompressed_len = request.uncompressed_len();
         let body = request.finish(scratch);
         shard.last_bytes = body.len();
+
         // If zstd cannot allocate, the snappy body is sent. The receiver rejects it, which triggers the
         // fallback to snappy.
         let body = match encoding.compression {
             Compression::Snappy => body,
             Compression::Zstd => scratch.to_zstd(&body).unwrap_or(body),
         };
+
         BuiltRequest {
             request: EncodedRequest { body, counts, encoding, tenant, series },
             rows,
@@ -267,10 +280,12 @@ impl Sender {
 
     /// Counts a request of which the receiver stored all or part.
     fn count_stored(&self, request: &EncodedRequest, response: &Response, outcome: Outcome) {
-        let (sent, metrics) = (request.counts.sent, &self.reporter.metrics);
+        let sent = request.counts.sent;
+        let metrics = &self.reporter.metrics;
         if self.negotiation.record_accepted(request.encoding) {
             self.reporter.report_encoding_change(request.encoding);
         }
+
         let rejected = match outcome {
             Outcome::Partial(rejected) => rejected.split_counts(sent.samples + sent.histograms).0,
             _ => 0,
@@ -281,9 +296,11 @@ impl Sender {
         let request_info = RequestInfo { sent, encoding: request.encoding, confirmed: true };
         let not_stored = unwritten(response, request_info).unwrap_or(estimate);
         metrics.count(not_stored, |kind| &kind.failed);
+
         let failed = not_stored.samples + not_stored.histograms;
         let accepted = (sent.samples + sent.histograms).saturating_sub(failed);
         self.count_for_tenant(request, TenantCounts { accepted, retried: 0, failed });
+
         if outcome == Outcome::Accepted || rejected < sent.samples + sent.histograms {
             EndpointMetrics::set_max_timestamp(&metrics.highest_sent, request.counts.latest);
         }
@@ -298,12 +315,12 @@ impl Sender {
         encoding: Encoding,
     ) -> delivery::Response {
         let Ok(response) = result else { return delivery::Response::transport_error(describe(result)) };
+
         let now = Instant::now();
         let (current, confirmed) = self.negotiation.current(now);
-        let outcome = match classify(
-            response,
-            RequestInfo { sent, encoding, confirmed: confirmed && current == encoding },
-        ) {
+        let request = RequestInfo { sent, encoding, confirmed: confirmed && current == encoding };
+
+        let outcome = match classify(response, request) {
             Classification::Data(outcome) => outcome,
             Classification::UnsupportedEncoding(part) => {
                 match self.negotiation.record_unsupported(encoding, part, now) {
@@ -315,17 +332,14 @@ impl Sender {
                 }
             }
         };
+
+        // The queue logs the message of an accepted request as a warning.
+        let is_success = outcome == Outcome::Accepted && response.status < 300;
+        let message = if is_success { String::new() } else { describe(result) };
+
         let retry_after = response.retry_after.as_deref();
-        delivery::Response {
-            outcome,
-            status: response.status,
-            retry_after: retry_after.and_then(|value| delivery::retry_after(value, SystemTime::now())),
-            message: if outcome == Outcome::Accepted && response.status < 300 {
-                String::new()
-            } else {
-                describe(result)
-            },
-        }
+        let retry_after = retry_after.and_then(|value| delivery::retry_after(value, SystemTime::now()));
+        delivery::Response { outcome, status: response.status, retry_after, message }
     }
 
     async fn attempt(&self, encoded: &EncodedRequest, retries: u32) -> Result<Response, PostError> {
@@ -334,13 +348,16 @@ impl Sender {
         if retries > 0 {
             headers.insert(send::RETRY_ATTEMPT, HeaderValue::from(retries));
         }
+
         reporter.metrics.count(encoded.counts.sent, |kind| &kind.total);
         reporter.metrics.bytes.inc_by(encoded.body.len() as u64);
+
         let started = Instant::now();
         let span = reporter.span(encoded.counts.sent, encoded.body.len(), retries);
         let request = self.post(headers, encoded.body.clone()).instrument(span.clone());
         let result = with_timeout(request, config.remote_timeout).await;
         reporter.metrics.duration.observe(started.elapsed().as_secs_f64());
+
         if !result.as_ref().is_ok_and(|result| result.status < 300) {
             span.record("error", describe(&result));
         }

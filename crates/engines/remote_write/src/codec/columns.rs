@@ -98,6 +98,7 @@ impl Codec for ColumnCodec {
         if chunk_number(content).is_some_and(|number| self.chunks.contains_key(&number)) {
             return Ok(None); // a repeated copy
         }
+
         match read(content, &mut self.origin.budget())? {
             RecordContent::Chunk(_, chunk) if self.origin == Origin::Peer && !has_valid_labels(&chunk) => {
                 Err(MalformedRecord)

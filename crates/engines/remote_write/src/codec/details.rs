@@ -55,6 +55,7 @@ fn put_histogram(out: &mut Vec<u8>, histogram: &Histogram) {
     put_signed(out, i64::from(histogram.schema));
     put_f64(out, histogram.zero_threshold);
     put_f64(out, histogram.sum);
+
     match &histogram.counts {
         Counts::Integer { count, zero_count, positive, negative } => {
             put_varint(out, *count);
@@ -71,6 +72,7 @@ fn put_histogram(out: &mut Vec<u8>, histogram: &Histogram) {
                 .for_each(|counts| put_list(out, counts, |out, count| put_f64(out, *count)));
         }
     }
+
     for spans in [&histogram.positive_spans, &histogram.negative_spans] {
         put_list(out, spans, |out, span| {
             put_signed(out, i64::from(span.offset));
@@ -80,34 +82,40 @@ fn put_histogram(out: &mut Vec<u8>, histogram: &Histogram) {
     put_list(out, &histogram.custom_values, |out, bound| put_f64(out, *bound));
 }
 
+fn read_span(input: &mut Input<'_>) -> Result<Span, MalformedRecord> {
+    let offset = i32::try_from(input.signed()?).map_err(|_| MalformedRecord)?;
+    let length = u32::try_from(input.varint()?).map_err(|_| MalformedRecord)?;
+    Ok(Span { offset, length })
+}
+
 fn read_histogram(input: &mut Input<'_>) -> Result<Histogram, MalformedRecord> {
     let kind = input.u8()?;
     let schema = i32::try_from(input.signed()?).map_err(|_| MalformedRecord)?;
-    let (zero_threshold, sum) = (input.f64()?, input.f64()?);
+    let zero_threshold = input.f64()?;
+    let sum = input.f64()?;
+
+    // The fields are read in the order in which they are written here.
     let counts = if kind & FLOAT == 0 {
-        let (count, zero_count) = (input.varint()?, input.varint()?);
         Counts::Integer {
-            count,
-            zero_count,
+            count: input.varint()?,
+            zero_count: input.varint()?,
             positive: input.list(Input::signed)?,
             negative: input.list(Input::signed)?,
         }
     } else {
-        let (count, zero_count) = (input.f64()?, input.f64()?);
         Counts::Float {
-            count,
-            zero_count,
+            count: input.f64()?,
+            zero_count: input.f64()?,
             positive: input.list(Input::f64)?,
             negative: input.list(Input::f64)?,
         }
     };
-    let span = |input: &mut Input<'_>| {
-        let offset = i32::try_from(input.signed()?).map_err(|_| MalformedRecord)?;
-        Ok(Span { offset, length: u32::try_from(input.varint()?).map_err(|_| MalformedRecord)? })
-    };
-    let (positive_spans, negative_spans) = (input.list(span)?, input.list(span)?);
+
+    let positive_spans = input.list(read_span)?;
+    let negative_spans = input.list(read_span)?;
     let custom_values = input.list(Input::f64)?;
     let reset_hint = HINTS[usize::from(kind & 3)];
+
     Ok(Histogram {
         schema,
         zero_threshold,

@@ -121,17 +121,16 @@ pub(crate) fn read<'a>(
 ) -> Result<RecordContent<'a>, MalformedRecord> {
     let mut input = Input(content);
     match input.u8()? {
-        kind @ (CHUNK | CHUNK_WITH_FAMILIES) => Ok(RecordContent::Chunk(
-            input.u32()?,
-            read_chunk(&decompress(input.0, budget)?, kind == CHUNK_WITH_FAMILIES)?,
-        )),
+        kind @ (CHUNK | CHUNK_WITH_FAMILIES) => {
+            Ok(RecordContent::Chunk(input.u32()?, read_chunk(&decompress(input.0, budget)?, kind)?))
+        }
         kind @ (BATCH | BATCH_WITH_DETAILS) => {
-            read_batch(input, kind == BATCH_WITH_DETAILS, Envelope::default()).map(RecordContent::Batch)
+            read_batch(input, kind, Envelope::default()).map(RecordContent::Batch)
         }
         BATCH_WITH_ENVELOPE => {
             let envelope = read_envelope(&mut input)?;
             let kind @ (BATCH | BATCH_WITH_DETAILS) = input.u8()? else { return Err(MalformedRecord) };
-            read_batch(input, kind == BATCH_WITH_DETAILS, envelope).map(RecordContent::Batch)
+            read_batch(input, kind, envelope).map(RecordContent::Batch)
         }
         _ => Err(MalformedRecord),
     }
@@ -144,6 +143,7 @@ pub(crate) fn put_chunk(out: &mut Vec<u8>, number: u32, chunk: &Chunk) {
     for symbol in 0..chunk.symbol_count() {
         put_text(&mut uncompressed, chunk.symbol(symbol as u16)); // there are at most 65 535
     }
+
     uncompressed.extend_from_slice(&(chunk.len() as u16).to_le_bytes());
     for series in chunk.iter() {
         uncompressed.extend_from_slice(&(series.symbols().len() as u16).to_le_bytes());
@@ -155,6 +155,7 @@ pub(crate) fn put_chunk(out: &mut Vec<u8>, number: u32, chunk: &Chunk) {
     if !chunk.families().is_empty() {
         put_families(&mut uncompressed, chunk);
     }
+
     out.push(if chunk.families().is_empty() { CHUNK } else { CHUNK_WITH_FAMILIES });
     out.extend_from_slice(&number.to_le_bytes());
     compress(out, &uncompressed);
@@ -169,6 +170,7 @@ fn put_families(uncompressed: &mut Vec<u8>, chunk: &Chunk) {
             .into_iter()
             .for_each(|text| put_text(uncompressed, text));
     }
+
     for row in 0..chunk.len() {
         let index = chunk
             .metadata(row)
@@ -207,17 +209,22 @@ pub(crate) fn put_batch(out: &mut Vec<u8>, record: u64, batch: &Batch, chunks: &
     out.push(u8::from(batch.timestamps.is_some()));
     out.extend_from_slice(&(chunks.len() as u32).to_le_bytes());
     chunks.iter().for_each(|number| out.extend_from_slice(&number.to_le_bytes()));
+
     let mut planes = Vec::with_capacity(2 * size_of::<f64>() * batch.len());
     put_planes(&mut planes, batch.values.iter().map(|value| value.to_bits()));
     if let Some(timestamps) = &batch.timestamps {
         put_planes(&mut planes, timestamps.iter().map(|time| *time as u64));
     }
+
     let Some(details) = &batch.details else { return compress(out, &planes) };
+
+    // The details follow the columns, whose length is known only after their compression.
     let at = out.len();
     out.extend_from_slice(&[0; 4]);
     compress(out, &planes);
     let len = (out.len() - at - 4) as u32; // records are smaller than 4 GiB
     out[at..at + 4].copy_from_slice(&len.to_le_bytes());
+
     let mut uncompressed = Vec::new();
     details::put(&mut uncompressed, details);
     compress(out, &uncompressed);
@@ -242,11 +249,13 @@ impl CompressedBatch<'_> {
         if layout.len() != rows || planes.len() != column * if self.has_row_timestamps { 2 } else { 1 } {
             return Err(MalformedRecord);
         }
+
         let values: Vec<f64> = planes_to_words(&planes[..column], rows).map(f64::from_bits).collect();
         let mut batch = Batch::new(self.source, Arc::new(layout), self.timestamp, values);
         batch.timestamps = self
             .has_row_timestamps
             .then(|| planes_to_words(&planes[column..], rows).map(|word| word as i64).collect());
+
         match &self.details {
             Some(compressed) => Ok(batch
                 .with_details(details::read(&mut Input(&decompress(compressed, budget)?), self.samples)?)),
@@ -257,17 +266,24 @@ impl CompressedBatch<'_> {
 
 fn read_batch(
     mut input: Input<'_>,
-    with_details: bool,
+    kind: u8,
     envelope: Envelope,
 ) -> Result<CompressedBatch<'_>, MalformedRecord> {
-    let (record, samples, source) = (input.u64()?, input.u32()?, input.u64()?);
-    let (timestamp, has_row_timestamps) = (input.u64()? as i64, input.u8()? != 0);
+    let record = input.u64()?;
+    let samples = input.u32()?;
+    let source = input.u64()?;
+    let timestamp = input.u64()? as i64;
+    let has_row_timestamps = input.u8()? != 0;
+
     let count = input.u32()? as usize;
     let numbers = input.take(count.checked_mul(4).ok_or(MalformedRecord)?)?; // bounded by the input size
     let chunks = numbers.as_chunks().0.iter().map(|bytes| u32::from_le_bytes(*bytes)).collect();
+
+    let with_details = kind == BATCH_WITH_DETAILS;
     let len = if with_details { input.u32()? as usize } else { input.0.len() };
     let columns = input.take(len)?;
     let details = with_details.then_some(input.0);
+
     Ok(CompressedBatch {
         record,
         samples,
@@ -281,7 +297,7 @@ fn read_batch(
     })
 }
 
-fn read_chunk(uncompressed: &[u8], with_families: bool) -> Result<Chunk, MalformedRecord> {
+fn read_chunk(uncompressed: &[u8], kind: u8) -> Result<Chunk, MalformedRecord> {
     let mut input = Input(uncompressed);
     let count = input.u32()? as usize;
     if count > MAX_SYMBOLS {
@@ -295,16 +311,19 @@ fn read_chunk(uncompressed: &[u8], with_families: bool) -> Result<Chunk, Malform
         let text = input.text()?;
         symbols.push((builder.intern(text).map_err(|_| MalformedRecord)?, text.len()));
     }
+
     let mut series_symbols = Vec::new();
     for _ in 0..input.u16()? {
         let labels = usize::from(input.u16()?);
         series_symbols.push(input.take(4 * labels)?.as_chunks::<4>().0);
     }
-    let families = if with_families {
+    let families = if kind == CHUNK_WITH_FAMILIES {
         read_families(&mut input, series_symbols.len())?
     } else {
         vec![None; series_symbols.len()]
     };
+
+    // Labels refer to symbols, so a small record could otherwise stand for a huge amount of text.
     let mut budget = uncompressed.len().saturating_mul(MAX_EXPANSION);
     let mut labels = Vec::new();
     for (pairs, family) in series_symbols.into_iter().zip(families) {

@@ -267,6 +267,6 @@ fn excessive_repetition_of_a_symbol_is_rejected() {
         bytes.resize(bytes.len() + 4 * usize::from(labels), 0);
         bytes
     };
-    assert!(read_chunk(&chunk(1), false).is_ok());
-    assert!(read_chunk(&chunk(4000), false).is_err());
+    assert!(read_chunk(&chunk(1), CHUNK).is_ok());
+    assert!(read_chunk(&chunk(4000), CHUNK).is_err());
 }

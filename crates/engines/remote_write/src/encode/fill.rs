@@ -146,18 +146,23 @@ pub(super) fn fill(
     values: &[f64],
     timestamps: Option<&[i64]>,
 ) -> bool {
-    let (mut offset, mut differing_bits) = (0, 0);
+    let mut offset = 0;
+    let mut differing_bits = 0;
+
     for entry in entries {
         offset += entry.gap();
         let row = usize::from(entry.row);
         let Some(word) = block.get_mut(offset..).and_then(<[u8]>::first_chunk_mut) else { return false };
+
         if let (TIMESTAMP_KIND, Some(timestamps)) = (entry.kind, timestamps) {
             word[..TIMESTAMP_LEN].copy_from_slice(&wire::timestamp_varint(timestamps[row]));
             continue;
         }
+
         let shape = &SHAPES[usize::from(entry.kind) % KINDS];
         let bits = values[row].to_bits();
         differing_bits |= (bits & shape.fixed_mask) ^ entry.fixed_bits();
+
         let preserved = u64::from_le_bytes(*word) & !shape.open_mask;
         *word = (preserved | bits >> shape.shift & shape.open_mask).to_le_bytes();
     }

@@ -158,6 +158,7 @@ impl Encoder {
     ) -> usize {
         let exemplars_only = batch.is_exemplars_only();
         let mut first = 0;
+
         for chunk in batch.layout.chunks() {
             let rows = first..first + chunk.len();
             if rows.end > from {
@@ -173,6 +174,7 @@ impl Encoder {
                     oldest,
                     exemplars_only,
                 };
+
                 let next_row = self.add_part(request, &part, from.saturating_sub(first), scratch);
                 if next_row < chunk.len() {
                     return first + next_row;
@@ -210,6 +212,7 @@ impl Encoder {
         let rows_per_piece = self.rows_per_piece();
         let mut selected = self.select_template(part);
         let mut from = from;
+
         while from < part.chunk.len() {
             let piece = from..part.chunk.len().min((from / rows_per_piece + 1) * rows_per_piece);
             let next_row = match &mut selected {
@@ -219,6 +222,7 @@ impl Encoder {
                 _ => None,
             };
             let next_row = next_row.unwrap_or_else(|| self.add_row_by_row(request, part, &piece, scratch));
+
             if next_row < piece.end {
                 return next_row;
             }
@@ -238,21 +242,8 @@ impl Encoder {
         if part.exemplars_only || part.values.iter().all(|value| stale::is_stale(*value)) {
             return None;
         }
+
         let timestamp_mode = part.timestamp_mode()?;
-        let build = |previous: &[f64]| {
-            let options = TemplateOptions {
-                outgoing: &self.outgoing,
-                message: self.message,
-                step: self.rows_per_piece(),
-            };
-            Template::build(
-                part.chunk,
-                options,
-                timestamp_mode,
-                ValueSnapshots { previous, current: part.values, extras: part.extras },
-            )
-            .map(Arc::new)
-        };
         match self.templates.lookup(part.chunk, timestamp_mode, part.values) {
             Lookup::Ready(template, sends) | Lookup::Review(template, _, sends)
                 if !template.matches(part.extras, self.message) =>
@@ -265,7 +256,7 @@ impl Encoder {
             Lookup::Ready(template, sends) => Some(SelectedTemplate { template, timestamp_mode, sends }),
             Lookup::NoTemplate => None,
             Lookup::Build(previous) => {
-                let template = build(&previous);
+                let template = self.build_template(part, timestamp_mode, &previous);
                 self.templates.put(part.chunk, timestamp_mode, template.clone());
                 Some(SelectedTemplate { template: template?, timestamp_mode, sends: 0 })
             }
@@ -277,11 +268,25 @@ impl Encoder {
                 if open * 8 > old.open_bytes() * REPLACE_THRESHOLD_EIGHTHS {
                     return Some(SelectedTemplate { template: old, timestamp_mode, sends });
                 }
-                let template = build(&previous);
+
+                let template = self.build_template(part, timestamp_mode, &previous);
                 self.templates.store_reviewed(part.chunk, timestamp_mode, template.clone());
                 Some(SelectedTemplate { template: template?, timestamp_mode, sends })
             }
         }
+    }
+
+    /// Builds a template from the part and the `previous` values of its series.
+    fn build_template(
+        &self,
+        part: &ChunkView<'_>,
+        timestamp_mode: TimestampMode,
+        previous: &[f64],
+    ) -> Option<Arc<Template>> {
+        let options =
+            TemplateOptions { outgoing: &self.outgoing, message: self.message, step: self.rows_per_piece() };
+        let snapshots = ValueSnapshots { previous, current: part.values, extras: part.extras };
+        Template::build(part.chunk, options, timestamp_mode, snapshots).map(Arc::new)
     }
 
     /// Adds a piece using its template. Returns the first row that did not fit, or `None` if the template
@@ -300,10 +305,13 @@ impl Encoder {
         if self.message == Message::V2 && self.content.exemplars && extras.has_sample_exemplars() {
             return None; // an exemplar must accompany its sample
         }
+
         let (symbol_count, string_bytes) = fragment.strings();
         let mark = request.symbols.as_ref().map(symbols::SymbolTable::mark);
         let mut counts = RowCounts::default();
         scratch.uncompressed.clear();
+
+        // Histograms and exemplars are not part of a template.
         if !extras.is_empty() {
             let next_row;
             (next_row, counts) = self.encode_rows(
@@ -319,8 +327,10 @@ impl Encoder {
                 return None; // too large for one request
             }
         }
+
         counts.sent.samples = fragment.samples();
         counts.dropped.samples = piece.len() - extras.histograms().len() - fragment.samples();
+
         let uncompressed_len = fragment.uncompressed_len() + string_bytes + scratch.uncompressed.len();
         let fits = uncompressed_len <= request.max_uncompressed
             && request
@@ -331,6 +341,7 @@ impl Encoder {
             request.rewind(mark);
             return if request.is_empty() { None } else { Some(piece.start) };
         }
+
         let fill_data = FillData {
             values: &part.values[piece.clone()],
             timestamp: part.timestamp,
@@ -347,6 +358,7 @@ impl Encoder {
             };
             fragment = wider;
         }
+
         request.add_uncompressed_len(fragment.uncompressed_len());
         request.compress_and_append(scratch);
         if fragment.samples() > 0 {
@@ -374,6 +386,7 @@ impl Encoder {
             self.templates.discard(part.chunk, selected.timestamp_mode, part.values);
             return None;
         }
+
         let template = fragment
             .widened(values)
             .map(|wider| Arc::new(selected.template.with_fragment(fragment_index, wider)));
@@ -399,10 +412,12 @@ impl Encoder {
             scratch,
             request.symbols.as_mut(),
         );
+
         if !self.has_capacity(request, counts.sent, scratch.uncompressed.len()) {
             request.rewind(mark);
             return piece.start;
         }
+
         request.compress_and_append(scratch);
         request.counts += counts;
         scratch.shrink();

@@ -52,12 +52,14 @@ impl Encoder {
         let mut counts = RowCounts::default();
         let mut next_row = rows.start;
         let initial_symbol_bytes = symbols.as_ref().map_or(0, |symbols| symbols.fields().len());
+
         for row in rows {
             let added_symbol_bytes =
                 symbols.as_ref().map_or(0, |symbols| symbols.fields().len() - initial_symbol_bytes);
             if scratch.uncompressed.len() + added_symbol_bytes >= max_bytes {
                 break;
             }
+
             next_row = row + 1;
             if scope == EncodeScope::All || part.extras.has_details(row) {
                 self.encode_row(
@@ -89,6 +91,7 @@ impl Encoder {
                 {
                     return self.count_dropped(row, scope, counts);
                 }
+
                 let point = self.point(row, scope, counts);
                 if point.is_none() && row.histogram.is_some() && row.timestamp >= row.oldest {
                     // Receivers reject exemplars of a series that they have not received.
@@ -103,6 +106,7 @@ impl Encoder {
                 if !self.outgoing.labels(row.series, put) {
                     return self.count_dropped(row, scope, counts);
                 }
+
                 match self.point(row, scope, counts) {
                     point @ Some(_) => row.put_v2(point, scratch, symbols, counts),
                     None if row.exemplars_only && row.recent_exemplars().next().is_some() => {
@@ -155,6 +159,7 @@ impl Encoder {
                 Point::Histogram(histogram)
             }
         };
+
         counts.latest = counts.latest.max(row.timestamp);
         Some(point)
     }
@@ -189,6 +194,7 @@ impl Row<'_> {
                 });
             }
         }
+
         if self.count_exemplars(counts) > 0 {
             wire::put_series_with(uncompressed, labels, |out| {
                 self.recent_exemplars()
@@ -214,6 +220,7 @@ impl Row<'_> {
             unit: symbols.intern(&metadata.unit),
         });
         self.count_exemplars(counts);
+
         v2::put_series(uncompressed, labels, metadata, |out| {
             match point {
                 None => {}
@@ -222,6 +229,7 @@ impl Row<'_> {
                     v2::put_histogram_field(out, histogram, self.timestamp, self.created)
                 }
             }
+
             for exemplar in self.recent_exemplars() {
                 refs.clear();
                 exemplar.labels.iter().for_each(|(name, value)| put_refs(refs, symbols, [name, value]));

@@ -166,7 +166,9 @@ impl Template {
     /// Returns whether the template omits exactly the histogram rows of `extras` and has the same start
     /// times.
     pub fn matches(&self, extras: Extras<'_>, message: Message) -> bool {
-        let (rows, created) = (extras.histograms(), extras.all_created());
+        let rows = extras.histograms();
+        let created = extras.all_created();
+
         let histograms = rows.len() == self.histograms.len()
             && rows.zip(&self.histograms).all(|((row, _), omitted)| row == usize::from(*omitted));
         let same = |((row, time), &(stored_row, stored_time)): ((usize, i64), &(u16, i64))| {
@@ -233,7 +235,9 @@ impl Fragment {
     ) -> Option<Self> {
         let mut text = TemplateText::new(chunk, options.outgoing, options.message, timestamp_mode);
         let mut sent_rows = Vec::new();
-        let (row_count, start) = (rows.len(), rows.start);
+        let row_count = rows.len();
+        let start = rows.start;
+
         for row in rows.filter(|row| snapshots.extras.histogram(*row).is_none()) {
             let value = snapshots.row_value(row);
             match text.push(chunk.series(row), value) {
@@ -247,6 +251,7 @@ impl Fragment {
                 Err(TemplateTooLarge) => return None,
             }
         }
+
         let (text, strings) = text.finish();
         Self::assemble(
             &snappy::compress(&text),
@@ -269,6 +274,7 @@ impl Fragment {
         let strides = sent_rows.iter().map(|row| {
             u16::try_from(row.offset - std::mem::replace(&mut previous_value_offset, row.offset)).ok()
         });
+
         let mut entries = Vec::new();
         let mut constants = Vec::<Constant>::new();
         let mut end = 0;
@@ -282,6 +288,7 @@ impl Fragment {
             }
             Some(gap as u16)
         };
+
         let has_row_timestamps = block.timestamp_bytes.is_empty();
         for row in sent_rows {
             if !row.hole.is_none() {
@@ -295,10 +302,12 @@ impl Fragment {
                 entries.push(HoleEntry::for_timestamp(gap, row.number));
             }
         }
+
         let mut previous_number_offset = 0;
         let numbers = block.numbers.iter().map(|&(at, id)| {
             Some((u16::try_from(at - std::mem::replace(&mut previous_number_offset, at)).ok()?, id))
         });
+
         Some(Self {
             numbers: boxed(&numbers.collect::<Option<Vec<_>>>()?),
             strings,
@@ -338,14 +347,17 @@ impl Fragment {
         if !fill::are_constant(&self.constants, fill_data.values) {
             return false;
         }
+
         let start = out.len();
         out.extend_from_slice(&self.block);
         out.extend_from_slice(&[0; PADDING_BYTES]);
+
         let block = &mut out[start..];
         let timestamp_varint = wire::timestamp_varint(fill_data.timestamp);
         for &(at, index) in &self.timestamp_bytes {
             block[at as usize] = timestamp_varint[usize::from(index)];
         }
+
         let fits = fill::fill(block, &self.entries, fill_data.values, fill_data.timestamps);
         if fits && let Some((chunk, symbols)) = strings {
             self.fill_numbers(block, chunk, symbols);
@@ -395,6 +407,7 @@ impl Fragment {
                 row.bits = bits;
             }
         }
+
         Self::assemble(
             &snappy::open(&self.to_block(), &opened),
             self.uncompressed_len,
@@ -414,6 +427,7 @@ impl Fragment {
         let mut constants =
             self.constants.iter().flat_map(|constant| constant.rows().map(|_| constant.bits()));
         let mut entries = self.entries.iter().filter_map(|entry| Some((entry, entry.hole()?))).peekable();
+
         let mut at = 0;
         let rows = self.strides.iter().zip(self.row_numbers()).map(|(&stride, number)| {
             at += usize::from(stride);
@@ -433,6 +447,7 @@ impl Fragment {
             at += entry.gap();
             (at, entry.len())
         });
+
         Block {
             elements: self.block.to_vec(),
             holes: holes.filter(|(_, len)| *len > 0).collect(),

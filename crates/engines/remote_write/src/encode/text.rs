@@ -104,12 +104,14 @@ impl<'a> TemplateText<'a> {
         let sample_len = wire::SAMPLE_FIXED_LEN
             + TIMESTAMP_LEN
             + start.map_or(0, |start| 1 + wire::varint_len(start as u64));
+
         let value_offset = match &mut self.label_encoding {
             LabelEncoding::Labels(labels) => {
                 labels.clear();
                 if !self.outgoing.labels(series, |name, value| wire::put_label(labels, name, value)) {
                     return Ok(None);
                 }
+
                 put_field_header(&mut self.symbols, wire::SERIES, labels.len() + 2 + sample_len);
                 put_bytes(&mut self.symbols, labels);
                 put_sample(&mut self.symbols, sample_len, self.timestamp_mode, value, start)
@@ -118,6 +120,7 @@ impl<'a> TemplateText<'a> {
                 if !string_refs.read(self.outgoing, series)? {
                     return Ok(None);
                 }
+
                 let metadata = string_refs.metadata(series)?;
                 let refs = NUMBER_BYTES * string_refs.refs.len();
                 let header_len = 1 + wire::varint_len(refs as u64);
@@ -126,6 +129,7 @@ impl<'a> TemplateText<'a> {
                     v2::SERIES,
                     header_len + refs + 2 + sample_len + metadata.len(),
                 );
+
                 put_field_header(&mut self.symbols, v2::REFS, refs);
                 string_refs.refs.iter().for_each(|&number| self.symbols.extend(Symbol::number(number)));
                 let value_offset =
@@ -134,6 +138,7 @@ impl<'a> TemplateText<'a> {
                 value_offset
             }
         };
+
         if self.symbols.len() > MAX_TEXT { Err(TemplateTooLarge) } else { Ok(Some(value_offset)) }
     }
 
@@ -176,6 +181,7 @@ impl<'a> StringRefs<'a> {
             .iter()
             .position(|family| std::sync::Arc::ptr_eq(family, metadata))
             .ok_or(TemplateTooLarge)? as u16;
+
         let mut content = Vec::new();
         put_bytes(&mut content, &[v2::TYPE, v2::type_number(metadata.kind)]);
         for (key, text, source) in [
@@ -187,6 +193,7 @@ impl<'a> StringRefs<'a> {
                 content.extend(Symbol::number(self.number(text, Some(source))));
             }
         }
+
         let mut field = Vec::new();
         put_field_header(&mut field, v2::METADATA, content.len());
         field.extend(content);

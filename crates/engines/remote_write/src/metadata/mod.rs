@@ -67,16 +67,19 @@ async fn send(sender: &Sender, families: &[Arc<Metadata>], tenant: Option<&str>)
     let metrics = &reporter.metrics;
     let mut backoff = Backoff::new(config.queue.min_backoff, config.queue.max_backoff);
     let mut attempts = 0_u32;
+
     loop {
         let (encoding, _) = negotiation.current(Instant::now());
         if encoding.message != Message::V1 {
             return true; // the series carry the metadata now
         }
+
         let body = body(families, encoding.compression);
         let mut headers = sender.headers(encoding, tenant);
         if attempts > 0 {
             headers.insert(send::RETRY_ATTEMPT, attempts.into());
         }
+
         let result = attempt(sender, headers, &body).await;
         let response = sender.classify(&result, Tally::default(), encoding);
         match response.outcome {

@@ -279,6 +279,7 @@ impl Metrics {
     /// Creates the series of an endpoint, so that they are exposed as zero from the start.
     pub(crate) fn endpoint(&self, name: &str, url: &str) -> EndpointMetrics {
         let label_values = [name, url];
+
         let [
             shard_capacity,
             shards,
@@ -290,6 +291,7 @@ impl Metrics {
         ] = self.gauges.each_ref().map(|family| family.with_label_values(&label_values));
         let [queue_bytes, disk_bytes, disk_max_bytes, disk_samples, template_bytes, gauges @ ..] = gauges;
         let [message_version, paused, partitions] = gauges;
+
         let [
             bytes,
             enqueue_retries,
@@ -304,8 +306,10 @@ impl Metrics {
         let [spilled, replayed, corrupt_records, disk_errors, holds_expired, counters @ ..] = counters;
         let [backlog_shipped, backlog_received, backlog_malformed, counters @ ..] = counters;
         let [unconfirmed, isolated, disabled, tenant_fallbacks] = counters;
+
         let [highest_sent, highest_in, first_in] =
             self.timestamp_gauges.each_ref().map(|family| family.with_label_values(&label_values));
+
         EndpointMetrics {
             families: self.clone(),
             labels: label_values.map(Into::into),

@@ -32,17 +32,26 @@ pub struct TenantConfig {
     pub max_tenants: usize,
 }
 
+/// Which series lose the tenant label.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum LabelRemoval {
+    AnyValue,
+    /// Series that fell back to the default tenant keep it, because they could otherwise become identical.
+    OnlyDefaultValue,
+}
+
 impl TenantConfig {
     /// The default of [`TenantConfig::header`].
     pub const DEFAULT_HEADER: &'static str = "x-scope-orgid";
 
-    /// Extends write relabeling with the removal of the label. Series that fell back to the default tenant
-    /// keep it, because they could otherwise become identical.
-    pub(crate) fn with_label_removal(&self, relabel: Option<Relabel>, is_default_tenant: bool) -> Relabel {
-        let (label, default) = (self.label.clone(), self.default.clone());
+    /// Extends write relabeling with the removal of the label.
+    pub(crate) fn with_label_removal(&self, relabel: Option<Relabel>, removal: LabelRemoval) -> Relabel {
+        let label = self.label.clone();
+        let default = self.default.clone();
+
         Arc::new(move |labels: &mut LabelsBuilder| {
             let is_kept = relabel.as_ref().is_none_or(|relabel| relabel(labels));
-            if !is_default_tenant || labels.get(&label) == Some(&*default) {
+            if removal == LabelRemoval::AnyValue || labels.get(&label) == Some(&*default) {
                 labels.remove(&label);
             }
             is_kept

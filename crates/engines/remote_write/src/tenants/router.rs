@@ -106,19 +106,23 @@ impl Router {
     /// Splits a batch by tenant. With `records_families`, it also records the metadata of each tenant.
     pub fn route(&self, batch: Batch, records_families: bool) -> RoutedBatch {
         let mut parts: Vec<BatchPart> = Vec::new();
-        let (mut offset, mut fallbacks) = (0_u32, 0_usize);
+        let mut offset = 0_u32;
+        let mut fallbacks = 0_usize;
+
         for chunk in batch.layout.chunks() {
             // A chunk that only this batch references will not return. Without a cache entry, its copies
             // count against the memory limit of the queue.
             let may_return = Arc::strong_count(&batch.layout) > 1 || Arc::strong_count(chunk) > 1;
             let split = if may_return { self.cached_split(chunk) } else { Arc::new(self.split(chunk)) };
             fallbacks += split.fallbacks;
+
             for ChunkPart { tenant, rows, copy } in &split.parts {
                 let index = parts.iter().position(|part| Arc::ptr_eq(&part.tenant, tenant));
                 let index = index.unwrap_or_else(|| {
                     parts.push(BatchPart { tenant: tenant.clone(), rows: Vec::new(), chunks: Vec::new() });
                     parts.len() - 1
                 });
+
                 let part = &mut parts[index];
                 part.rows.extend(rows.iter().map(|row| offset + row));
                 match copy {
@@ -128,6 +132,7 @@ impl Router {
             }
             offset += chunk.len() as u32; // a chunk has at most 512 rows
         }
+
         let into_queued = |BatchPart { tenant, rows, chunks }: BatchPart| {
             let selected =
                 if rows.len() == batch.len() { batch.clone() } else { select(&batch, &rows, chunks) };
@@ -162,6 +167,7 @@ impl Router {
         if let Some((_, split)) = self.cache.lock().splits.get(&chunk.id()) {
             return split.clone();
         }
+
         let split = Arc::new(self.split(chunk));
         let mut cache = self.cache.lock();
         if cache.splits.len() >= cache.sweep_at.max(MIN_SWEEP_ENTRIES) {
@@ -175,6 +181,7 @@ impl Router {
         let mut parts: Vec<ChunkPart> = Vec::new();
         let mut fallbacks = 0_usize;
         let mut id = String::new();
+
         for (row, series) in chunk.iter().enumerate() {
             id.clear();
             let is_sent = self.outgoing.labels(series, |name, value| {
@@ -185,6 +192,7 @@ impl Router {
             if !is_sent {
                 continue;
             }
+
             let index = parts.iter().rposition(|part| *part.tenant.id == *id);
             let index = index.unwrap_or_else(|| {
                 let admitted = self.admit(&id);
@@ -198,6 +206,7 @@ impl Router {
             });
             parts[index].rows.push(row as u32); // a chunk has at most 512 rows
         }
+
         for part in parts.iter_mut().filter(|part| part.rows.len() < chunk.len()) {
             let mut builder = LayoutBuilder::default();
             part.rows.iter().for_each(|row| builder.push_existing(chunk.series(*row as usize)));

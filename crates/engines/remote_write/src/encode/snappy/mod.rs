@@ -86,19 +86,23 @@ pub(super) struct Block {
 pub(super) fn compress(text: &[Symbol]) -> Block {
     let mut block = Block::default();
     let mut matcher = Matcher::new(text);
-    let (mut at, mut literal) = (0, 0);
+    let mut at = 0;
+    let mut literal = 0;
+
     while at < text.len() {
         let Some(matched) = matcher.find(at) else {
             matcher.insert(at);
             at += 1;
             continue;
         };
+
         block.put_literal(&text[literal..at]);
         block.put_copy(matched);
         matcher.insert_copy(at..at + matched.len);
         at += matched.len;
         literal = at;
     }
+
     block.put_literal(&text[literal..]);
     block
 }
@@ -138,6 +142,7 @@ impl Block {
                 self.elements.extend_from_slice(&(last as u32).to_le_bytes());
             }
         }
+
         let mut in_hole = false;
         for &symbol in text {
             let at = self.elements.len();

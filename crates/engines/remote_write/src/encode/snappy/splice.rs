@@ -19,10 +19,13 @@ pub(in crate::encode) struct OpenedRange {
 /// or numbers.
 pub(in crate::encode) fn open(block: &Block, opened: &[OpenedRange]) -> Block {
     let mut splicer = Splicer::new(block, opened);
-    let (mut from, mut at) = (0, 0);
+    let mut from = 0;
+    let mut at = 0;
+
     while let Some(element) = Element::read(&block.elements, from) {
         let text = at..at + element.len();
-        (from, at) = (element.bytes.end, text.end);
+        from = element.bytes.end;
+        at = text.end;
         splicer.process_element(element, text);
     }
     splicer.finish()
@@ -91,6 +94,7 @@ impl Element {
         let tag_value = usize::from(tag >> 2);
         let copy =
             |header: usize, copy| Some(Self { bytes: from..from + header, kind: ElementKind::Copy(copy) });
+
         let (header, len) = match tag & 3 {
             0 if tag_value < 60 => (1, tag_value + 1),
             0 => (tag_value - 58, read_operand(tag_value - 59) + 1),
@@ -102,6 +106,7 @@ impl Element {
             }
             _ => return copy(3, Match { offset: read_operand(2), len: tag_value + 1 }),
         };
+
         let end = (from + header + len).min(elements.len());
         Some(Self { bytes: from..end, kind: ElementKind::Literal(from + header..end) })
     }
@@ -158,6 +163,7 @@ impl<'a> Splicer<'a> {
             ElementKind::Literal(content) if self.editing || !overlapping.is_empty() => {
                 self.begin_edit(element.bytes.start);
                 self.end_copy();
+
                 let from = self.literal.len();
                 self.absorb_literal(content);
                 for opening in overlapping {
