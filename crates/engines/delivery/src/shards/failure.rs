@@ -54,15 +54,9 @@ impl<R: Protocol> Shard<R> {
                 result => result,
             };
 
-            let elapsed = started.elapsed();
-            let response = match result {
-                AttemptResult::Stored => {
-                    return context.size_limit.record_success(request.built.bytes, elapsed);
-                }
-                AttemptResult::Finished => return,
-                AttemptResult::Failed(response) => response,
-            };
+            let AttemptResult::Failed(response) = result else { return };
 
+            let elapsed = started.elapsed();
             if response.is_timeout(elapsed) {
                 context.size_limit.lower(request.built.bytes, Some(elapsed), Instant::now());
             }

@@ -230,6 +230,7 @@ impl<R: Protocol> Shard<R> {
         let now = Instant::now();
         match response.outcome {
             Outcome::Accepted | Outcome::Partial(_) => {
+                context.size_limit.record_success(built.bytes, now - started);
                 self.record_stored(request, &response);
                 self.finish(request, started);
                 return AttemptResult::Stored;
