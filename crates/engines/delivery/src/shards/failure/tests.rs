@@ -293,7 +293,9 @@ async fn receiver_that_rejects_everything_for_a_while_gets_all_points_in_order()
 #[tokio::test(start_paused = true)]
 async fn valid_rows_behind_thousands_of_invalid_ones_need_no_backoff() {
     let pipeline = Pipeline::start(|request| invalid_below(request, POINTS + 3000));
+    pipeline.state().bytes_per_second = 1e9;
     pipeline.send("", POINTS..POINTS + 3010);
+
     while pipeline.state().stored.is_empty() {
         assert!(pipeline.delivery.endpoint().status().retrying.is_none());
         sleep(SECOND).await;
