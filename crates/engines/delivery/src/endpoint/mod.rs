@@ -192,8 +192,8 @@ impl<P: Payload> Endpoint<P> {
 
     /// Waits until everything that is due for writing is on disk or delivered, unless the disk is not usable.
     ///
-    /// Data whose `previous` storage was a disk must not lose its only stored copy, so for it the wait outlasts
-    /// disk errors.
+    /// Data whose `previous` storage was a disk must not lose its only stored copy, so for it the wait
+    /// outlasts disk errors.
     pub(crate) async fn wait_until_written(&self, previous: Storage) -> Resolution {
         loop {
             let is_usable = self.disk_is_usable();

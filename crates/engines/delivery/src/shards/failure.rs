@@ -277,7 +277,7 @@ impl<R: Protocol> Shard<R> {
     }
 
     /// Moves the rows of a request to the isolation queue. Returns whether any were moved.
-    async fn isolate(&mut self, request: &Request<R>, response: &Response) -> bool {
+    pub(super) async fn isolate(&mut self, request: &Request<R>, response: &Response) -> bool {
         let Some(partitions) = self.context.partitions.upgrade() else { return false };
         let resume_at = Instant::now() + response.retry_after.unwrap_or(self.context.config.min_backoff);
         let Some(isolation) = partitions.open(PartitionKey::Isolation, Some(resume_at)).await else {

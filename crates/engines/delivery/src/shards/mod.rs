@@ -227,6 +227,10 @@ impl<R: Protocol> Shard<R> {
         };
         context.queue.set_denied(response.is_denied());
 
+        // A search in the isolation queue delays no other data, so it needs no budget.
+        let is_isolated = context.role == QueueRole::Isolation;
+        let rejection_cause = if is_isolated { SplitCause::Limit } else { SplitCause::Rejection };
+
         let now = Instant::now();
         match response.outcome {
             Outcome::Accepted | Outcome::Partial(_) => {
@@ -236,7 +240,7 @@ impl<R: Protocol> Shard<R> {
                 return AttemptResult::Stored;
             }
             Outcome::Renegotiated => {}
-            Outcome::Rejected if self.splits.split(slices, SplitCause::Rejection, now) => {}
+            Outcome::Rejected if self.splits.split(slices, rejection_cause, now) => {}
             Outcome::Failed | Outcome::Rejected => return AttemptResult::Failed(response),
             Outcome::TooLarge if self.splits.split(slices, SplitCause::Limit, now) => {
                 context.size_limit.lower(built.bytes, None, now);

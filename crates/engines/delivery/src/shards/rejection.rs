@@ -43,11 +43,15 @@ impl<R: Protocol> Shard<R> {
 
         // The setting may have been corrected since the rejection.
         self.context.protocol.count_retry(&request.built.request);
-        match self.attempt(request, attempt.saturating_add(1)).await {
-            AttemptResult::Failed(again) if again.outcome == Outcome::Rejected => {
-                self.discard(request, &again)
-            }
-            result => result,
+        let rejection = match self.attempt(request, attempt.saturating_add(1)).await {
+            AttemptResult::Failed(again) if again.outcome == Outcome::Rejected => again,
+            result => return result,
+        };
+
+        // The search has run out of budget. It continues in the isolation queue, where it delays nothing.
+        if request.built.rows > 1 && self.isolate(request, &rejection).await {
+            return AttemptResult::Finished;
         }
+        self.discard(request, &rejection)
     }
 }

@@ -23,7 +23,7 @@ pub(super) struct Part {
 /// Why a request is split. Inside a payload, the search for invalid rows needs budget.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SplitCause {
-    /// It exceeds a limit on size or rate.
+    /// It exceeds a limit on size or rate, or needs no budget for another reason.
     Limit,
     /// The receiver has rejected it for its content.
     Rejection,

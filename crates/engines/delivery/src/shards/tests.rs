@@ -46,13 +46,30 @@ async fn rejected_request_is_split_until_only_invalid_row_is_dropped() {
 #[tokio::test(start_paused = true)]
 async fn invalid_row_search_is_bounded_and_spares_other_payloads() {
     let script = |request: &Items| respond(if request.ids.iter().any(|id| *id < 1000) { 400 } else { 200 });
-    let harness = Harness::start(|_| {}, script);
+    let harness = Harness::start(|config| config.queue.min_backoff = 5 * SECOND, script);
     [0..1000, 1000..1010].into_iter().for_each(|ids| harness.send(Items::new("", ids)));
     sleep(SECOND).await;
     assert_eq!(harness.stored(), (1000..1010).collect::<Vec<_>>());
 
     // Each of the 64 splits takes two requests, and verifying a rejected part takes two more.
     assert!(harness.requests() < 280, "{}", harness.requests());
+
+    // The isolation queue continues the search after its first backoff.
+    sleep(MINUTE).await;
+    assert_eq!(harness.dropped().len(), 1000);
+}
+
+#[tokio::test(start_paused = true)]
+async fn valid_rows_arrive_although_invalid_ones_exceed_the_search_budget() {
+    let is_invalid = |id: &u32| id.is_multiple_of(3);
+    let script = move |request: &Items| respond(if request.ids.iter().any(is_invalid) { 400 } else { 200 });
+    let harness = Harness::start(|_| {}, script);
+    harness.send(Items::new("", 0..600));
+    sleep(MINUTE).await;
+
+    assert_eq!(harness.stored_sorted(), (0..600).filter(|id| !is_invalid(id)).collect::<Vec<_>>());
+    assert_eq!(harness.dropped().len(), 200);
+    assert!(harness.status().retrying.is_none());
 }
 
 #[tokio::test(start_paused = true)]

@@ -140,7 +140,7 @@ impl Receiver {
         let mut state = self.state.lock();
         state.requests += 1;
 
-        // A fault that affects everything does not depend on the data, so it also affects requests without any.
+        // Such a fault does not depend on the data, so it also affects requests without any.
         let is_down = !state.has_recovered && self.scope == Scope::Everything;
         let (invalid, valid): (Vec<_>, Vec<_>) =
             items.into_iter().partition(|item| !state.has_recovered && self.scope.affects(*item));
