@@ -173,6 +173,23 @@ impl TailedFiles {
         }
     }
 
+    /// Applies [`Options::from_end`] to a file that is not followed yet, by storing its current end as its
+    /// position. If a later write makes it a target, exactly the new lines are read.
+    pub fn skip_existing(&mut self, path: &str, labels: &Labels, now: Instant) {
+        if !self.options.from_end || self.options.format_of(path).is_some() {
+            return;
+        }
+
+        let key = (self.options.format_key)(labels);
+        if !self.index.marks(&key, path).is_empty() {
+            return;
+        }
+
+        // The first poll stores the position. Dropping the follower closes the file.
+        let target_labels = Arc::new(TargetLabels { key: key.into(), labels: labels.clone() });
+        Follower::new(path.into(), target_labels, now).poll(&mut self.index, &self.options, now);
+    }
+
     /// Returns whether targets were omitted for lack of memory, and more could be followed now.
     #[must_use]
     pub fn can_follow_more(&self) -> bool {

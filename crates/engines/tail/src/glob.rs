@@ -85,7 +85,16 @@ impl FileSearch {
     /// Visits each matching file, possibly more than once. Returns the read errors, each with its path and
     /// cause.
     pub fn for_each(&self, visit: &mut dyn FnMut(&Path)) -> Vec<String> {
-        let mut walk = Walk { search: self, visit, match_count: 0, errors: Vec::new() };
+        self.walk(self.max_age, visit)
+    }
+
+    /// Like [`FileSearch::for_each`], but also visits the files that exceed the maximum age.
+    pub fn for_each_of_any_age(&self, visit: &mut dyn FnMut(&Path)) -> Vec<String> {
+        self.walk(Duration::ZERO, visit)
+    }
+
+    fn walk(&self, max_age: Duration, visit: &mut dyn FnMut(&Path)) -> Vec<String> {
+        let mut walk = Walk { search: self, max_age, visit, match_count: 0, errors: Vec::new() };
         for parts in &self.pattern.0 {
             walk.walk(Path::new(MAIN_SEPARATOR_STR), parts, &mut Vec::new());
         }
@@ -268,6 +277,7 @@ fn split_braces(pattern: &str) -> Result<Option<(&str, Vec<&str>, &str)>, &'stat
 /// A running search.
 struct Walk<'a> {
     search: &'a FileSearch,
+    max_age: Duration,
     visit: &'a mut dyn FnMut(&Path),
     match_count: usize,
     errors: Vec<String>,
@@ -318,7 +328,8 @@ impl Walk<'_> {
         if !rest.is_empty() {
             return self.walk(path, rest, ancestors);
         }
-        let FileSearch { exclude, max_age, includes_directories, .. } = self.search;
+        let FileSearch { exclude, includes_directories, .. } = self.search;
+        let max_age = self.max_age;
         if self.match_count >= MAX_FILES || exclude.as_ref().is_some_and(|exclude| exclude.matches(path)) {
             return;
         }
@@ -328,7 +339,7 @@ impl Walk<'_> {
             match fs::metadata(path) {
                 Ok(metadata)
                     if (metadata.is_file() || *includes_directories)
-                        && (max_age.is_zero() || age(&metadata) <= Some(*max_age)) => {}
+                        && (max_age.is_zero() || age(&metadata) <= Some(max_age)) => {}
                 Ok(_) => return,
                 Err(error) => return self.record_error(path, &error),
             }

@@ -56,6 +56,8 @@ struct Tailer {
     /// The positions error found at startup, and until when health reports it.
     corruption: Option<(String, Instant)>,
     has_logged_split: bool,
+    /// Whether the arguments have changed since the last round.
+    has_new_arguments: bool,
     last_discovery: Instant,
     last_report: Option<Instant>,
 }
@@ -154,6 +156,7 @@ impl Tailer {
             target_errors: BTreeSet::new(),
             corruption: corruption.map(|corruption| (corruption, Instant::now() + CORRUPTION_REPORT_TIME)),
             has_logged_split: false,
+            has_new_arguments: true,
             last_discovery: Instant::now(),
             last_report: None,
         };
@@ -170,6 +173,7 @@ impl Tailer {
                 self.outputs = outputs;
                 self.files.set_options(options, Instant::now());
                 self.arguments = arguments;
+                self.has_new_arguments = true;
                 self.discover();
             }
             (Err(error), _) | (_, Err(error)) => {
@@ -185,11 +189,28 @@ impl Tailer {
         let previous_errors = std::mem::take(&mut self.target_errors);
         self.files.follow_each(self.last_discovery, |add_file| {
             for Target(labels) in &self.arguments.targets {
-                self.target_errors.extend(resolve_target(labels, &self.arguments, add_file));
+                let max_age = self.arguments.file_match.ignore_older_than;
+                self.target_errors.extend(resolve_target(labels, &self.arguments, max_age, add_file));
             }
         });
         for error in self.target_errors.difference(&previous_errors) {
             tracing::warn!(component_id = &*self.id, %error, "failed to resolve a target");
+        }
+    }
+
+    /// Applies `tail_from_end` to the files that `ignore_older_than` excludes. Applying it when such a file
+    /// is next written to would skip the new lines too.
+    fn skip_ignored_files(&mut self) {
+        if !self.arguments.tail_from_end || self.arguments.file_match.ignore_older_than.is_zero() {
+            return;
+        }
+
+        let now = Instant::now();
+        for Target(labels) in &self.arguments.targets {
+            // `discover` reports the same errors.
+            resolve_target(labels, &self.arguments, Duration::ZERO, &mut |path, labels| {
+                self.files.skip_existing(path, labels, now);
+            });
         }
     }
 
@@ -200,6 +221,10 @@ impl Tailer {
             self.discover();
         }
         let delay = self.files.poll_round(Instant::now(), &self.outputs, &mut self.metrics);
+        if std::mem::take(&mut self.has_new_arguments) {
+            self.skip_ignored_files();
+        }
+
         if self.last_report.is_none_or(|last_report| last_report.elapsed() >= REPORT_INTERVAL) {
             self.report();
         }
@@ -311,6 +336,7 @@ impl Tailer {
 fn resolve_target(
     target: &Labels,
     arguments: &Arguments,
+    max_age: Duration,
     add_file: &mut dyn FnMut(&str, &Labels),
 ) -> Vec<String> {
     let path = target.get("__path__").unwrap_or_default();
@@ -328,7 +354,7 @@ fn resolve_target(
         return if is_pattern { vec![format!("{path} {hint}")] } else { Vec::new() };
     }
     let exclude = target.get("__path_exclude__").unwrap_or_default();
-    match FileSearch::new(path, exclude, arguments.file_match.ignore_older_than) {
+    match FileSearch::new(path, exclude, max_age) {
         Ok(search) => {
             search.for_each(&mut |path| path.to_str().into_iter().for_each(|path| add_file(path, &labels)))
         }
@@ -370,5 +396,41 @@ fn missing_suffix(missing: &[String]) -> String {
         [] => String::new(),
         [path] => format!("; {path} does not exist yet"),
         [first, others @ ..] => format!("; {first} and {} others do not exist yet", others.len()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Write as _;
+    use std::time::SystemTime;
+
+    use component::Services;
+
+    use super::*;
+
+    #[test]
+    fn tail_from_end_reads_the_new_lines_of_a_file_that_was_too_old() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("a.log");
+        let mut file = std::fs::File::create(&path).unwrap();
+        file.write_all(b"old\n").unwrap();
+        file.set_modified(SystemTime::now() - Duration::from_secs(7200)).unwrap();
+
+        let source = format!(
+            "targets = [{{__path__ = {path:?}}}]\nforward_to = []\ntail_from_end = true
+            file_match {{\nenabled = true\nignore_older_than = \"1h\"\n}}"
+        );
+        let arguments = syntax::decode_str(&source, &syntax::Scope::new()).unwrap();
+        let setup = Setup::detached("x", &dir.path().join("data"), Services::default());
+        let mut tailer = Tailer::new(arguments, &setup).unwrap();
+        tailer.poll_round();
+        assert_eq!(tailer.files.states().count(), 0);
+
+        file.write_all(b"new\n").unwrap();
+        tailer.discover();
+        let sink = testkit::CollectedLines::default();
+        tailer.files.poll_round(Instant::now(), &sink, &mut tailer.metrics);
+        let lines: Vec<String> = sink.take().into_iter().map(|line| line.text).collect();
+        assert_eq!(lines, ["new"]);
     }
 }

@@ -229,8 +229,12 @@ impl FileLog {
         let delay = self.files.poll_round(now, &self.forwarder, &mut &self.forwarder);
         self.release_due(had_capacity && self.forwarder.has_capacity());
 
-        // Files that appear later are read from their start.
         if skips_existing {
+            // A file that is too old or ranks too low now is selected when it is next written to.
+            let labels = Labels::default();
+            self.search.for_each_candidate(&mut |path| self.files.skip_existing(path, &labels, now));
+
+            // Files that appear later are read from their start.
             self.files.set_options(self.options.clone(), now);
         }
         if let Some(errors) = errors {

@@ -29,6 +29,14 @@ impl Search {
         Ok(Self { patterns, ordering: ordering.map_err(|error| format!("ordering_criteria: {error}"))? })
     }
 
+    /// Visits the files that may be selected later, whatever their current age and order.
+    pub fn for_each_candidate(&self, visit: &mut dyn FnMut(&str)) {
+        for pattern in &self.patterns {
+            // `find` reports the same errors.
+            pattern.for_each_of_any_age(&mut |path| path.to_str().into_iter().for_each(&mut *visit));
+        }
+    }
+
     /// Returns the paths of the files, and the errors of unreadable directories.
     pub fn find(&self) -> (Vec<String>, Vec<String>) {
         let (mut paths, mut errors) = (BTreeSet::<String>::new(), Vec::<String>::new());

@@ -371,3 +371,25 @@ fn line_end_pattern_can_match_crlf() {
 
     assert_eq!(fixture.bodies(&mut receiver), ["a\n 1", "b"]);
 }
+
+#[test]
+fn start_at_end_reads_only_the_new_lines_of_a_file_that_was_too_old() {
+    let settings = "start_at = \"end\"\nexclude_older_than = \"1h\"";
+    let mut fixture = Fixture::new();
+    for name in ["a.log", "b.log"] {
+        fixture.append(name, &format!("old {name}\n"));
+        let file = fs::OpenOptions::new().append(true).open(fixture.path(name)).unwrap();
+        file.set_modified(SystemTime::now() - Duration::from_secs(7200)).unwrap();
+    }
+
+    let mut receiver = fixture.start(settings);
+    assert_eq!(fixture.bodies(&mut receiver), NOTHING);
+    fixture.append("a.log", "while running\n");
+    assert_eq!(fixture.bodies(&mut receiver), ["while running"]);
+
+    assert!(receiver.save_positions());
+    drop(receiver);
+    fixture.append("b.log", "while stopped\n");
+    let mut receiver = fixture.start(settings);
+    assert_eq!(fixture.bodies(&mut receiver), ["while stopped"]);
+}
