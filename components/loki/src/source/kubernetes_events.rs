@@ -164,7 +164,7 @@ impl RemoteLog for EventLog {
     }
 
     async fn read(open: &mut EventWatch) -> Result<Option<Batch>, String> {
-        let ChangeBatch { objects, version } =
+        let ChangeBatch { objects, version, is_partial_list } =
             open.changes.next().await.map_err(|error| error.to_string())?;
         let mut batch = Batch { token: version, ..Batch::default() };
         for event in &objects {
@@ -174,8 +174,12 @@ impl RemoteLog for EventLog {
                 batch.lines.push(Line { time, text: open.formatter.format_line(event), stream });
             }
         }
-        if batch.token.is_some() {
+
+        if !is_partial_list {
             open.since = 0; // later events are new, whatever their timestamp
+        } else if batch.lines.is_empty() {
+            // A token would override `since` after a restart, while older events may still follow.
+            batch.token = None;
         }
         Ok(Some(batch))
     }

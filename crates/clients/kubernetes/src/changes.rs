@@ -11,6 +11,7 @@ use crate::error::RequestError;
 use crate::event::Event;
 use crate::lines::{Lines, StreamEnd};
 use crate::object::{Object, read};
+use crate::oldest_changes::OldestChanges;
 use crate::page::Page;
 use crate::watches::Query;
 
@@ -18,7 +19,7 @@ use crate::watches::Query;
 const WATCH_SECONDS: std::ops::Range<u64> = 300..600;
 /// The grace period after a watch's timeout. A watch that the server has not ended by then is dead.
 const WATCH_GRACE: Duration = Duration::from_secs(30);
-/// The maximum number of watch events returned at once.
+/// The maximum number of changes returned at once.
 const MAX_BATCH: usize = 500;
 /// The delay between watches that the server ends immediately.
 const RECONNECT_DELAY: Duration = Duration::from_secs(1);
@@ -30,11 +31,15 @@ pub struct Changes<O> {
     /// The resource version up to which changes were returned.
     version: Box<str>,
     state: State<O>,
+    /// The objects of the current list that have not been returned yet.
+    listed: OldestChanges<O>,
 }
 
 enum State<O> {
     /// Listing, with the page to return or the continuation token to request it.
     List(Option<Page<O>>, String),
+    /// Returning the objects of a finished list, which has this version.
+    Listed(Box<str>),
     Watch(Option<Lines>, Instant),
 }
 
@@ -44,6 +49,8 @@ pub struct ChangeBatch<O> {
     pub objects: Vec<O>,
     /// The resource version from which to resume after them, if there is one.
     pub version: Option<Box<str>>,
+    /// Whether more objects of a list follow.
+    pub is_partial_list: bool,
 }
 
 /// Parses a resource version, which is an increasing number (KEP 5504). A non-numeric version counts as the
@@ -66,7 +73,7 @@ impl<O: Object> Changes<O> {
             true => (version, State::Watch(None, Instant::now())),
             false => ("", State::List(Some(first_page), String::new())),
         };
-        Ok(Self { api, query, version: version.into(), state })
+        Ok(Self { api, query, version: version.into(), state, listed: OldestChanges::default() })
     }
 
     /// Waits for changes. Cancel-safe.
@@ -78,14 +85,21 @@ impl<O: Object> Changes<O> {
             match &mut self.state {
                 State::List(page @ Some(_), _) => {
                     if let Some(page) = page.take() {
-                        return Ok(self.process_page(page));
+                        self.process_page(page);
                     }
                 }
                 State::List(page, next) => match self.query.page(&self.api, next).await {
                     Ok(read) => *page = Some(read),
-                    Err(error) if error.is_gone() && !next.is_empty() => next.clear(),
+                    Err(error) if error.is_gone() && !next.is_empty() => {
+                        next.clear();
+                        self.listed = OldestChanges::default();
+                    }
                     Err(error) => return Err(error),
                 },
+                State::Listed(list_version) => {
+                    let list_version = list_version.clone();
+                    return Ok(self.next_listed(list_version));
+                }
                 State::Watch(None, started) => {
                     if started.elapsed() < RECONNECT_DELAY {
                         sleep(RECONNECT_DELAY).await;
@@ -117,19 +131,39 @@ impl<O: Object> Changes<O> {
         }
     }
 
-    /// Returns the objects of a list page that were not returned before.
-    fn process_page(&mut self, page: Page<O>) -> ChangeBatch<O> {
+    /// Collects the objects of a list page that were not returned before.
+    fn process_page(&mut self, page: Page<O>) {
         let last_version = if self.version.is_empty() { 0 } else { parse_version(&self.version) };
-        let mut objects = page.objects;
-        objects.retain(|object| parse_version(&object.meta().version.0) > last_version);
-        objects.sort_by_key(|object| parse_version(&object.meta().version.0));
-        if !page.next.is_empty() {
-            self.state = State::List(None, page.next);
-            return ChangeBatch { objects, version: None };
+        let objects =
+            page.objects.into_iter().map(|object| (parse_version(&object.meta().version.0), object));
+        self.listed.add_page(objects.filter(|(version, _)| *version > last_version));
+
+        self.state =
+            if page.next.is_empty() { State::Listed(page.version) } else { State::List(None, page.next) };
+    }
+
+    /// Returns the oldest remaining objects of a finished list.
+    fn next_listed(&mut self, list_version: Box<str>) -> ChangeBatch<O> {
+        let objects = self.listed.take_oldest(MAX_BATCH);
+        let next_version = self.listed.next_version();
+
+        if next_version.is_none() {
+            let finished = std::mem::take(&mut self.listed);
+            if !finished.is_truncated() {
+                self.version = list_version.clone();
+                self.state = State::Watch(None, Instant::now() - RECONNECT_DELAY);
+                return ChangeBatch { objects, version: Some(list_version), is_partial_list: false };
+            }
+            self.state = State::List(None, String::new());
         }
-        self.version = page.version.clone();
-        self.state = State::Watch(None, Instant::now() - RECONNECT_DELAY);
-        ChangeBatch { objects, version: Some(page.version) }
+
+        // Resuming from a version that the next object shares would skip that object.
+        let last_version = objects.last().map(|object| object.meta().version.0.clone());
+        let version = last_version.filter(|version| Some(parse_version(version)) != next_version);
+        if let Some(version) = &version {
+            self.version.clone_from(version);
+        }
+        ChangeBatch { objects, version, is_partial_list: true }
     }
 
     async fn watch(&mut self) -> Result<Lines, RequestError> {
@@ -158,7 +192,7 @@ impl<O: Object> Changes<O> {
                 break;
             }
         }
-        Ok(ChangeBatch { objects, version: Some(self.version.clone()) })
+        Ok(ChangeBatch { objects, version: Some(self.version.clone()), is_partial_list: false })
     }
 
     fn process_event(&mut self, line: &[u8], objects: &mut Vec<O>) -> Result<(), RequestError> {

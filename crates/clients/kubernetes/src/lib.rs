@@ -17,6 +17,7 @@ mod kubeconfig;
 mod lines;
 pub mod object;
 mod objects;
+mod oldest_changes;
 pub mod operator;
 mod page;
 mod reflector;

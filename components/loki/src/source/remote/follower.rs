@@ -187,7 +187,7 @@ impl<L: RemoteLog> Follower<L> {
         if batch.lines.is_empty() && batch.token.is_none() {
             return;
         }
-        // The position in a paginated list is known only after the last page.
+        // A part of a list may have no position of its own.
         if batch.streams.is_empty() || batch.token.is_some() {
             batch.lines.iter().for_each(|line| cursor.advance(line));
             cursor.token = batch.token.clone().unwrap_or_default();
