@@ -231,7 +231,7 @@ impl<'a> Assembler<'a> {
             let (series_rows, after) = rest.split_at(count);
             rest = after;
             if current_series.series_index != Some(series_index) {
-                current_series.load(series_index, self)?;
+                current_series.load(series_index, self);
             }
             let labels = match &current_series.labels {
                 Ok(labels) => labels,
@@ -287,8 +287,10 @@ impl<'a> Assembler<'a> {
         let mut standalone = Vec::new();
         for (series_index, from, to) in &self.parsed.exemplars {
             let series = &self.parsed.series[*series_index as usize];
-            let exemplar =
-                self.exemplar(Reader::part(self.label_reader.request, *from as usize, *to as usize))?;
+            let message = Reader::part(self.label_reader.request, *from as usize, *to as usize);
+            // A malformed exemplar is dropped and counted like an invalid one.
+            let exemplar = self.exemplar(message).ok().flatten();
+
             let Some(row) = series.last_row.or_else(|| last_rows.get(&series.key).copied()) else {
                 decoded.dropped_exemplars += u64::from(exemplar.is_none());
                 standalone.extend(exemplar.map(|exemplar| (*series_index, exemplar)));
@@ -326,7 +328,7 @@ impl<'a> Assembler<'a> {
         let mut by_source = BTreeMap::<u8, (LayoutBuilder, Vec<(u32, Exemplar)>)>::new();
         let mut current_series = CurrentSeries::default();
         for group in exemplars.chunk_by(|a, b| series(a.0).key == series(b.0).key) {
-            current_series.load(group[0].0, self)?;
+            current_series.load(group[0].0, self);
             let labels = match &current_series.labels {
                 Ok(labels) => labels,
                 Err(reason) => {
@@ -412,11 +414,11 @@ impl Default for CurrentSeries<'_> {
 }
 
 impl<'a> CurrentSeries<'a> {
-    fn load(&mut self, series_index: u32, assembler: &Assembler<'a>) -> Result<(), Malformed> {
+    fn load(&mut self, series_index: u32, assembler: &Assembler<'a>) {
         let Options { append_metadata, type_and_unit_labels } = *assembler.options;
         let series = &assembler.parsed.series[series_index as usize];
         self.series_index = Some(series_index);
-        self.labels = assembler.label_reader.series_labels(series, type_and_unit_labels)?;
+        self.labels = assembler.label_reader.series_labels(series, type_and_unit_labels);
         if append_metadata && let Ok(labels) = &self.labels {
             let name = labels
                 .iter()
@@ -427,7 +429,6 @@ impl<'a> CurrentSeries<'a> {
                 self.metadata = assembler.label_reader.metadata(series.metadata_refs, name);
             }
         }
-        Ok(())
     }
 }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use model::labels::METRIC_NAME;
 use model::{Labels, Metadata, MetricType};
 
-use super::parsed::{MetadataRefs, Series, Symbol};
+use super::parsed::{MetadataRefs, Series, Symbol, malformed_series};
 use super::{Version, v1, v2};
 use proto::wire::{Malformed, Reader};
 
@@ -60,13 +60,11 @@ impl<'a> LabelReader<'a> {
     /// metadata replace existing ones.
     ///
     /// # Errors
-    /// The outer error means that the message is malformed, the inner one that the labels are invalid.
-    pub fn series_labels(
-        &self,
-        series: &Series,
-        type_and_unit: bool,
-    ) -> Result<Result<Pairs<'a>, String>, Malformed> {
-        let mut pairs = self.pairs(Reader::part(self.request, series.from as usize, series.to as usize))?;
+    /// Fails if the labels are malformed or invalid.
+    pub fn series_labels(&self, series: &Series, type_and_unit: bool) -> Result<Pairs<'a>, String> {
+        let message = Reader::part(self.request, series.from as usize, series.to as usize);
+        let mut pairs = self.pairs(message).map_err(malformed_series)?;
+
         let kind = metric_type(series.metadata_refs.kind);
         let unit = self.symbol(u64::from(series.metadata_refs.unit));
         if type_and_unit && (kind != MetricType::Unknown || !unit.is_empty()) {
@@ -76,7 +74,7 @@ impl<'a> LabelReader<'a> {
             }
             pairs.push((UNIT.as_bytes(), unit)); // removed below if empty
         }
-        Ok(validate(pairs))
+        validate(pairs)
     }
 
     /// Returns the metadata of a series, if its message has any.

@@ -6,6 +6,7 @@
 
 use model::Histogram;
 
+use super::Rejections;
 use proto::wire::Malformed;
 
 /// The maximum number of samples and histograms in a request. A typical request has a few thousand, and the
@@ -132,6 +133,29 @@ impl ParsedRequest {
         Ok(())
     }
 
+    /// Discards the current series after it has failed to parse, and records the rejection.
+    ///
+    /// # Errors
+    /// Returns `error` if the request has reached a limit, which is not the fault of this series.
+    #[cold]
+    pub fn skip_series(&mut self, error: Malformed, rejections: &mut Rejections) -> Result<(), Malformed> {
+        let is_full = self.rows.len() >= MAX_ROWS
+            || self.series.len() >= MAX_SERIES
+            || self.detail_bytes > MAX_DETAIL_BYTES;
+        if is_full {
+            return Err(error);
+        }
+
+        let current = self.series.len() as u32;
+        let parsed_rows = self.rows.iter().rev().take_while(|row| row.series == current).count();
+        self.truncate_rows(self.rows.len() - parsed_rows);
+
+        // The samples after the error cannot be counted, but a series normally has at least one.
+        rejections.samples += parsed_rows.max(1) as u64;
+        rejections.add(|| malformed_series(error));
+        Ok(())
+    }
+
     /// Removes the rows from `row` on, with their details, when their series is rejected.
     pub fn truncate_rows(&mut self, row: usize) {
         self.rows.truncate(row);
@@ -141,6 +165,11 @@ impl ParsedRequest {
         truncate_from(&mut self.created, |(index, _)| *index >= row);
         truncate_from(&mut self.exemplars, |(index, ..)| *index >= series);
     }
+}
+
+/// Formats the reason for the rejection of a series that is not valid protobuf.
+pub(super) fn malformed_series(error: Malformed) -> String {
+    format!("malformed time series: {error}")
 }
 
 fn truncate_from<T>(items: &mut Vec<T>, is_beyond: impl Fn(&T) -> bool) {

@@ -13,7 +13,8 @@ const LABEL_TAG: u8 = 0x0a;
 /// Parses a request. Samples after the maximum timestamp, in milliseconds, are rejected.
 ///
 /// # Errors
-/// [`Malformed`] if the message is invalid, which rejects the whole request.
+/// [`Malformed`] if the request cannot be divided into series, or exceeds a limit. Errors in single series
+/// are added to `rejections`.
 pub(super) fn parse(
     request: &[u8],
     hasher: &SeriesHasher,
@@ -25,7 +26,8 @@ pub(super) fn parse(
     let mut last_route = LastRoute::default();
     while let Some((number, value)) = reader.field()? {
         if number == 1 {
-            series(value.bytes()?, request, (hasher, max_timestamp), &mut last_route, into, rejections)?;
+            series(value.bytes()?, request, (hasher, max_timestamp), &mut last_route, into, rejections)
+                .or_else(|error| into.skip_series(error, rejections))?;
         }
     }
     Ok(())

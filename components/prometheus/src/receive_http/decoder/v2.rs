@@ -35,7 +35,7 @@ pub(super) fn max_referenced_bytes(budget: &memory::Budget) -> usize {
 /// Parses a request. Errors in single series are added to `rejections`.
 ///
 /// # Errors
-/// [`InvalidRequest`] if the message is invalid, which rejects the whole request.
+/// [`InvalidRequest`] if the request cannot be divided into symbols and series, or exceeds a limit.
 pub(super) fn parse(
     request: &[u8],
     context: &ParseContext<'_>,
@@ -56,7 +56,16 @@ pub(super) fn parse(
                 &mut referenced_bytes,
                 into,
                 rejections,
-            )?;
+            )
+            .or_else(|error| into.skip_series(error, rejections))?;
+        }
+
+        if referenced_bytes > context.max_referenced_bytes {
+            return Err(InvalidRequest(format!(
+                "the request refers to more than {} MiB of symbols (a quarter of --memory.limit, at most 1 GiB); \
+                 split the request",
+                context.max_referenced_bytes >> 20
+            )));
         }
     }
     Ok(())
@@ -92,7 +101,7 @@ fn series<'a>(
     referenced_bytes: &mut usize,
     into: &mut ParsedRequest,
     rejections: &mut Rejections,
-) -> Result<(), InvalidRequest> {
+) -> Result<(), Malformed> {
     let (first_row, first_exemplar) = (into.rows.len(), into.exemplars.len());
     let rejected_before = rejections.count;
     let mut metadata_refs = MetadataRefs::default();
@@ -125,13 +134,6 @@ fn series<'a>(
     let identified = identify(labels, request, metadata_refs, context, into, &mut text_bytes)?;
     // Further samples of a series reuse its chunk.
     *referenced_bytes += text_bytes * rows.clamp(1, model::MAX_CHUNK_SERIES);
-    if *referenced_bytes > context.max_referenced_bytes {
-        return Err(InvalidRequest(format!(
-            "the request refers to more than {} MiB of symbols (a quarter of --memory.limit, at most 1 GiB); \
-             split the request",
-            context.max_referenced_bytes >> 20
-        )));
-    }
     if let Ok((_, routing)) = &identified {
         rejections.append_metric_name(rejected_before, routing.name);
     }

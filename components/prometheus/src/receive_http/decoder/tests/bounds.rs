@@ -248,3 +248,33 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn corrupt_series_is_skipped_with_its_parsed_samples() {
+    let mut symbols = Symbols::default();
+    let v1_series =
+        ["a", "corrupt", "b"].map(|name| series(&[("__name__", name)], &[(1.0, NOW)]).encode_to_vec());
+    let v2_series = ["a", "corrupt", "b"].map(|name| {
+        let labels_refs = symbols.labels(&[("__name__", name)]);
+        let samples = vec![Sample2 { value: 1.0, timestamp: NOW, start_timestamp: 5 }];
+        TimeSeries2 { labels_refs, samples, ..TimeSeries2::default() }.encode_to_vec()
+    });
+    let symbol_table = symbols.request(Vec::new()).encode_to_vec();
+
+    for (version, field, mut messages, mut bytes) in
+        [(Version::V1, 1, v1_series, Vec::new()), (Version::V2, 5, v2_series, symbol_table)]
+    {
+        // A second sample, which is longer than its series.
+        messages[1].extend([0x12, 0x7f]);
+        for message in &messages {
+            proto::write::bytes(field, message, &mut bytes);
+        }
+
+        let mut rejections = Rejections::default();
+        let decoded = new_decoder().decode_uncompressed(&bytes, version, NOW, &mut rejections).unwrap();
+
+        assert_eq!(sorted_lines(&decoded.batches), ["{__name__=\"a\"} 1 0", "{__name__=\"b\"} 1 0"]);
+        assert_eq!((rejections.count, rejections.samples), (1, 1));
+        assert!(rejections.text().starts_with("malformed time series"), "{}", rejections.text());
+    }
+}

@@ -104,7 +104,7 @@ fn non_contiguous_labels_are_collected() {
 }
 
 #[test]
-fn malformed_label_rejects_request() {
+fn malformed_label_rejects_only_its_series() {
     for malformed in [
         &[0x0a, 9, b'a', 0x12, 1, b'b'][..],
         &[0x0a, 1, b'a', 0x12, 9],
@@ -117,8 +117,12 @@ fn malformed_label_rejects_request() {
         message.extend([0x12, 0]);
         let mut bytes = vec![0x0a, message.len() as u8];
         bytes.extend(message);
-        let decoded = new_decoder().decode_uncompressed(&bytes, Version::V1, NOW, &mut Rejections::default());
-        assert!(decoded.is_err(), "{malformed:?}");
+        bytes.extend(request(vec![series(&[("__name__", "good")], &[(1.0, NOW)])]).encode_to_vec());
+
+        let mut rejections = Rejections::default();
+        let decoded = new_decoder().decode_uncompressed(&bytes, Version::V1, NOW, &mut rejections);
+        assert_eq!(lines(&decoded.unwrap().batches), ["{__name__=\"good\"} 1 0"], "{malformed:?}");
+        assert_eq!((rejections.count, rejections.samples), (1, 1), "{malformed:?}");
     }
 }
 
