@@ -53,7 +53,13 @@ impl From<Telemetry> for Decoded {
 }
 
 impl Decoded {
+    /// Returns whether the request had items, and all of them were skipped.
+    pub fn is_entirely_invalid(&self) -> bool {
+        self.skipped.count > 0 && self.telemetry.items() == 0
+    }
+
     /// Returns the telemetry, or the first error if an item was skipped.
+    #[cfg(test)]
     pub fn into_complete(self) -> Result<Telemetry, Rejection> {
         match self.skipped.first_error {
             Some(error) => Err(Rejection::Malformed(error)),

@@ -34,9 +34,21 @@ fn all_formats_decode_to_the_same_spans() {
     let decoded = [
         ("thrift", thrift.and_then(Decoded::into_complete)),
         ("compact", compact.and_then(Decoded::into_complete)),
-        ("gRPC", jaeger::protobuf::request(include_bytes!("recorded/jaeger.pb"))),
-        ("JSON", zipkin::json::request(include_bytes!("recorded/zipkin.json"), true)),
-        ("protobuf", zipkin::protobuf::request(include_bytes!("recorded/zipkin.pb"), true)),
+        (
+            "gRPC",
+            jaeger::protobuf::valid_spans(include_bytes!("recorded/jaeger.pb"))
+                .and_then(Decoded::into_complete),
+        ),
+        (
+            "JSON",
+            zipkin::json::valid_spans(include_bytes!("recorded/zipkin.json"), true)
+                .and_then(Decoded::into_complete),
+        ),
+        (
+            "protobuf",
+            zipkin::protobuf::valid_spans(include_bytes!("recorded/zipkin.pb"), true)
+                .and_then(Decoded::into_complete),
+        ),
     ];
     for (name, traces) in decoded.map(|(name, telemetry)| (name, read(telemetry))) {
         let resource = &traces["resourceSpans"][0];
@@ -94,12 +106,21 @@ fn malformed_requests_are_rejected() {
     for text in
         ["", "{}", "[{}]", "[", r#"[{"traceId":"x","id":"1"}]"#, r#"[{"traceId":"1","id":"0"}]"#, "[] []"]
     {
-        assert!(zipkin::json::request(text.as_bytes(), false).is_err(), "{text}");
+        assert!(
+            zipkin::json::valid_spans(text.as_bytes(), false).and_then(Decoded::into_complete).is_err(),
+            "{text}"
+        );
     }
-    assert!(zipkin::json::request(b"[]", false).unwrap().items() == 0);
+    assert!(zipkin::json::valid_spans(b"[]", false).and_then(Decoded::into_complete).unwrap().items() == 0);
     let clock_set_back = br#"[{"traceId":"1","id":"2","timestamp":1556604172355737,"duration":-1431}]"#;
-    assert!(zipkin::json::request(clock_set_back, false).unwrap().items() == 1);
+    assert!(
+        zipkin::json::valid_spans(clock_set_back, false).and_then(Decoded::into_complete).unwrap().items()
+            == 1
+    );
     let lenient =
         br#"[{"traceId":"a1","id":"a1","parentId":"0000000000000000","tags":{"a":null,"b":"\ud83d"}}]"#;
-    assert_eq!(zipkin::json::request(lenient, false).unwrap().items(), 1);
+    assert_eq!(
+        zipkin::json::valid_spans(lenient, false).and_then(Decoded::into_complete).unwrap().items(),
+        1
+    );
 }

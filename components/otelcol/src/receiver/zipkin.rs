@@ -120,9 +120,9 @@ async fn handle_http(
     }
 }
 
-/// Decodes a Thrift list of v1 spans that must all be valid.
-pub(super) fn decode_thrift(body: &[u8]) -> Result<Telemetry, Rejection> {
-    v1::thrift::valid_spans(body, false)?.into_complete()
+/// Decodes the valid spans of a Thrift list of v1 spans.
+pub(super) fn decode_thrift(body: &[u8]) -> Result<Decoded, Rejection> {
+    v1::thrift::valid_spans(body, false)
 }
 
 /// Fuzzing entry point for all Zipkin formats. Returns the results of the decoders that succeed.

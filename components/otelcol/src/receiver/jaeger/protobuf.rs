@@ -1,20 +1,15 @@
 //! Decodes Jaeger spans from protobuf
 //! (<https://github.com/jaegertracing/jaeger-idl/blob/main/proto/api_v2/model.proto>).
 
-use otlp::{FieldValue, Message, Telemetry, Value};
+use otlp::{FieldValue, Message, Value};
 use push_source::Rejection;
 
 use super::span::{self, Reference};
 use crate::receiver::partial::Decoded;
 use crate::receiver::spans::{Attributes, MAX_PER_SPAN, Span, SpanCollector, SpanError, check, take_text};
 
-/// Decodes a `PostSpansRequest` whose spans must all be valid.
-pub(in crate::receiver) fn request(body: &[u8]) -> Result<Telemetry, Rejection> {
-    valid_spans(body)?.into_complete()
-}
-
 /// Decodes the valid spans of a `PostSpansRequest`.
-pub(super) fn valid_spans(body: &[u8]) -> Result<Decoded, Rejection> {
+pub(in crate::receiver) fn valid_spans(body: &[u8]) -> Result<Decoded, Rejection> {
     check(body)?;
     let mut spans = SpanCollector::new(body.len());
     let request = Message::new(body);
@@ -152,7 +147,7 @@ mod tests {
         batch.extend([0x0a, 3, 0x1a, 1, b'n'].repeat(10_000));
         let mut body = Vec::new();
         proto::write::bytes(1, &batch, &mut body);
-        assert_eq!(request(&body).unwrap().items(), 10_000);
+        assert_eq!(valid_spans(&body).unwrap().telemetry.items(), 10_000);
     }
 
     #[test]

@@ -6,6 +6,8 @@ use bytes::Bytes;
 use otlp::{Kind, Telemetry, Value};
 use proto::write;
 
+use crate::receiver::otlp_salvage::{self, Encoding};
+use crate::receiver::partial::Decoded;
 use crate::receiver::{jaeger, zipkin};
 
 /// The encoding of a topic.
@@ -48,14 +50,17 @@ impl Decoder {
         Err(format!("encoding {name:?} is not supported; use {alternatives}"))
     }
 
-    pub(super) fn decode(self, kind: Kind, value: &Bytes) -> Result<Telemetry, String> {
+    /// Decodes the valid items of a message.
+    pub(super) fn decode(self, kind: Kind, value: &Bytes) -> Result<Decoded, String> {
         let validate = |request: Bytes| {
-            Telemetry::validate(kind, request).map_err(|_| "the message is not valid OTLP".to_owned())
+            let telemetry = Telemetry::validate(kind, request);
+            telemetry.map(Decoded::from).map_err(|_| "the message is not valid OTLP".to_owned())
         };
-        let spans = match self {
+
+        let decoded = match self {
             // A slice would keep the whole fetch response in memory, which queues do not account for.
-            Self::OtlpProto => return validate(Bytes::copy_from_slice(value)),
-            Self::OtlpJson => return validate(otlp::from_json(kind, value)?.into()),
+            Self::OtlpProto => otlp_salvage::decode(kind, Encoding::Protobuf, Bytes::copy_from_slice(value)),
+            Self::OtlpJson => otlp_salvage::decode(kind, Encoding::Json, value.clone()),
             Self::Raw => return validate(log_record(&Value::Bytes(Cow::Borrowed(&value[..])), None)),
             Self::Text(encoding) => {
                 let (text, _) = encoding.decode_without_bom_handling(value);
@@ -70,13 +75,13 @@ impl Decoder {
                 // The message is one span. Wrap it in a batch and a request.
                 let mut request = Vec::new();
                 write::message(1, &mut request, |out| write::bytes(1, value, out));
-                jaeger::protobuf::request(&request)
+                jaeger::protobuf::valid_spans(&request)
             }
-            Self::ZipkinProto => zipkin::protobuf::request(value, false),
-            Self::ZipkinJson => zipkin::json::request(value, false),
+            Self::ZipkinProto => zipkin::protobuf::valid_spans(value, false),
+            Self::ZipkinJson => zipkin::json::valid_spans(value, false),
             Self::ZipkinThrift => zipkin::decode_thrift(value),
         };
-        spans.map_err(|error| error.to_string())
+        decoded.map_err(|error| error.to_string())
     }
 }
 
@@ -114,7 +119,7 @@ pub fn fuzz(data: &[u8]) -> Vec<Telemetry> {
     let logs = [Decoder::Raw, Decoder::Json, Decoder::Text(encoding_rs::UTF_16LE)];
     let decoders = logs.into_iter().map(|decoder| (decoder, Kind::Logs));
     let decoders = decoders.chain([(Decoder::JaegerProto, Kind::Traces)]);
-    decoders.filter_map(|(decoder, kind)| decoder.decode(kind, &value).ok()).collect()
+    decoders.filter_map(|(decoder, kind)| Some(decoder.decode(kind, &value).ok()?.telemetry)).collect()
 }
 
 #[cfg(test)]
@@ -130,9 +135,36 @@ mod tests {
             ("json", &br#"{"hot": true}"#[..], r#""boolValue":true"#),
         ] {
             let decoder = Decoder::new(Kind::Logs, encoding).unwrap();
-            let logs = decoder.decode(Kind::Logs, &Bytes::copy_from_slice(message)).unwrap();
+            let logs = decoder.decode(Kind::Logs, &Bytes::copy_from_slice(message)).unwrap().telemetry;
             let json = otlp::to_json(Kind::Logs, &logs.parts()[0].bytes);
             assert!(logs.items() == 1 && json.contains(expected), "{encoding}: {json}");
+        }
+    }
+
+    #[test]
+    fn skips_only_the_invalid_span_of_a_message() {
+        let mut otlp_proto = Vec::new();
+        write::message(1, &mut otlp_proto, |out| {
+            write::message(2, out, |out| {
+                for trace_id in [&[1; 16][..], &[1; 3], &[2; 16]] {
+                    write::message(2, out, |out| write::bytes(1, trace_id, out));
+                }
+            });
+        });
+
+        let spans = ["1".repeat(32), "xyz".to_owned(), "2".repeat(32)]
+            .map(|trace_id| format!(r#"{{"traceId":"{trace_id}","id":"0000000000000001"}}"#))
+            .join(",");
+        let otlp_json = format!(r#"{{"resourceSpans":[{{"scopeSpans":[{{"spans":[{spans}]}}]}}]}}"#);
+
+        for (encoding, message) in [
+            ("otlp_proto", Bytes::from(otlp_proto)),
+            ("otlp_json", otlp_json.into()),
+            ("zipkin_json", format!("[{spans}]").into()),
+        ] {
+            let decoder = Decoder::new(Kind::Traces, encoding).unwrap();
+            let decoded = decoder.decode(Kind::Traces, &message).unwrap();
+            assert_eq!((decoded.telemetry.items(), decoded.skipped.count), (2, 1), "{encoding}");
         }
     }
 
@@ -140,7 +172,8 @@ mod tests {
     fn rejects_malformed_messages_and_unsupported_encodings() {
         for encoding in ["otlp_proto", "otlp_json", "jaeger_proto", "zipkin_proto", "zipkin_json"] {
             let decoder = Decoder::new(Kind::Traces, encoding).unwrap();
-            assert!(decoder.decode(Kind::Traces, &Bytes::from_static(b"\x0a\x7f{")).is_err(), "{encoding}");
+            let decoded = decoder.decode(Kind::Traces, &Bytes::from_static(b"\x0a\x7f{"));
+            assert!(decoded.ok().is_none_or(|decoded| decoded.is_entirely_invalid()), "{encoding}");
         }
         assert!(Decoder::new(Kind::Metrics, "raw").is_err());
     }

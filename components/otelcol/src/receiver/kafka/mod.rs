@@ -16,6 +16,7 @@ use prometheus::{IntCounter, IntCounterVec};
 
 pub use self::arguments::Arguments;
 use self::decode::Decoder;
+use super::invalid_input::InvalidCounter;
 use super::item_counters::{self, Outcome};
 use crate::expansion;
 use crate::own_metrics::Identified;
@@ -103,6 +104,7 @@ struct Metrics {
     accepted: IntCounter,
     records: IntCounterVec,
     malformed: IntCounterVec,
+    invalid_items: InvalidCounter,
 }
 
 impl Metrics {
@@ -125,6 +127,7 @@ impl Metrics {
                 "Number of messages that were skipped because they could not be decoded.",
                 &["topic", "partition"],
             )?,
+            invalid_items: InvalidCounter::new(setup)?,
         })
     }
 }
@@ -140,8 +143,19 @@ struct Forwarder {
 }
 
 impl Forwarder {
-    fn decode(&self, record: &Record) -> Result<Telemetry, String> {
-        let mut telemetry = self.decoder.decode(self.kind, &record.value)?;
+    /// Returns the valid items of a message, and reports the others. Fails if none is valid.
+    fn decode(&self, records: Records<'_>, record: &Record) -> Result<Telemetry, String> {
+        let decoded = self.decoder.decode(self.kind, &record.value)?;
+
+        decoded.skipped.report(&self.metrics.invalid_items);
+        if let Some(error) = &decoded.skipped.first_error {
+            if decoded.is_entirely_invalid() {
+                return Err(error.clone());
+            }
+            self.warn(records, record.offset, error);
+        }
+
+        let mut telemetry = decoded.telemetry;
         for name in &self.extracted_headers {
             let Some((_, value)) = record.headers.iter().find(|(other, _)| other == name) else { continue };
             let value = Value::Text(String::from_utf8_lossy(value.as_deref().unwrap_or_default()));
@@ -165,7 +179,7 @@ impl Forwarder {
                 partition,
                 offset,
                 error,
-                "skipped a malformed Kafka message; check encoding"
+                "skipped a malformed Kafka message or some of its items; check encoding"
             );
         }
     }
@@ -195,7 +209,7 @@ impl Handler for Forwarder {
         let labels = [records.topic, partition.as_str()];
         let mut batch = Telemetry::empty(self.kind);
         for record in records.records {
-            match self.decode(record) {
+            match self.decode(records, record) {
                 Ok(telemetry) if telemetry.items() == 0 => {}
                 Ok(telemetry) => {
                     let origin = Arc::new(origin(records, record));

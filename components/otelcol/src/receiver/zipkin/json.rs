@@ -6,7 +6,7 @@ use std::borrow::Cow;
 use std::fmt;
 use std::marker::PhantomData;
 
-use otlp::{Telemetry, Value};
+use otlp::Value;
 use push_source::Rejection;
 use serde::de::{Deserialize, Deserializer as _, MapAccess, SeqAccess, Visitor};
 use serde_json::value::RawValue;
@@ -50,13 +50,8 @@ struct Annotation<'a> {
     value: Cow<'a, str>,
 }
 
-/// Decodes a list of spans that must all be valid.
-pub(in crate::receiver) fn request(body: &[u8], parse_tags: bool) -> Result<Telemetry, Rejection> {
-    valid_spans(body, parse_tags)?.into_complete()
-}
-
 /// Decodes the valid spans of a list.
-pub(super) fn valid_spans(body: &[u8], parse_tags: bool) -> Result<Decoded, Rejection> {
+pub(in crate::receiver) fn valid_spans(body: &[u8], parse_tags: bool) -> Result<Decoded, Rejection> {
     decode_list(body, |spans, text| add(spans, parse_span(text)?, parse_tags))
 }
 

@@ -2,20 +2,15 @@
 
 use std::net::{Ipv4Addr, Ipv6Addr};
 
-use otlp::{FieldValue, Message, Telemetry, Value};
+use otlp::{FieldValue, Message, Value};
 use push_source::Rejection;
 
 use super::span::{self, Endpoint};
 use crate::receiver::partial::Decoded;
 use crate::receiver::spans::{MAX_PER_SPAN, Span, SpanCollector, SpanError, check};
 
-/// Decodes a `ListOfSpans` whose spans must all be valid.
-pub(in crate::receiver) fn request(body: &[u8], parse_tags: bool) -> Result<Telemetry, Rejection> {
-    valid_spans(body, parse_tags)?.into_complete()
-}
-
 /// Decodes the valid spans of a `ListOfSpans`.
-pub(super) fn valid_spans(body: &[u8], parse_tags: bool) -> Result<Decoded, Rejection> {
+pub(in crate::receiver) fn valid_spans(body: &[u8], parse_tags: bool) -> Result<Decoded, Rejection> {
     check(body)?;
 
     let mut spans = SpanCollector::new(body.len());
