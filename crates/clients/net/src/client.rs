@@ -1,5 +1,6 @@
 //! The HTTP client. Each component or endpoint has one, which all of its requests share.
 
+mod abort;
 pub(crate) mod api;
 pub(crate) mod body;
 pub(crate) mod connect;

@@ -18,6 +18,7 @@ use tokio::time::Instant;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
+use crate::client::abort::AbortSwitch;
 use crate::client::dial::dial;
 use crate::client::internal::InternalAddress;
 use crate::client::liveness::Liveness;
@@ -111,21 +112,31 @@ impl ConnectorState {
         let (host, port) = host_and_port(uri)?;
         let host = &*host;
         let route = self.route(uri)?;
+
+        let abort_switch = AbortSwitch::default();
         let io: Box<dyn Io> =
             match (&self.socket, &route) {
                 (Some(path), _) => Box::new(UnixStream::connect(path).await.map_err(|error| {
                     StepError::new(Step::Connect, format!("{}: {error}", path.display()))
                 })?),
-                (None, None) => Box::new(self.dial_preferring(preferred, host, port, deadline).await?),
-                (None, Some(route)) => self.connect_via_proxy(route, is_tls, host, port, deadline).await?,
+                (None, None) => Box::new(
+                    abort_switch.attach(self.dial_preferring(preferred, host, port, deadline).await?),
+                ),
+                (None, Some(route)) => {
+                    self.connect_via_proxy(route, is_tls, host, port, deadline, &abort_switch).await?
+                }
             };
+
         if !is_tls {
             let is_proxied = route.is_some_and(|route| route.kind != Kind::Socks5);
-            return Ok(Stream::new(io, is_proxied, self.is_http2, self.open_connections.clone()));
+            let stream = Stream::new(io, is_proxied, self.is_http2, self.open_connections.clone());
+            return Ok(stream.with_abort_switch(abort_switch));
         }
+
         let io = self.handshake(io, host, self.tls_config()?).await?;
         let is_http2 = io.get_ref().1.alpn_protocol() == Some(b"h2");
-        Ok(Stream::new(Box::new(io), false, is_http2, self.open_connections.clone()))
+        let stream = Stream::new(Box::new(io), false, is_http2, self.open_connections.clone());
+        Ok(stream.with_abort_switch(abort_switch))
     }
 
     /// Connects to the proxy and, if needed, opens a tunnel to the host.
@@ -136,12 +147,14 @@ impl ConnectorState {
         host: &str,
         port: u16,
         deadline: Instant,
+        abort_switch: &AbortSwitch,
     ) -> Result<Box<dyn Io>, StepError> {
         let tunnel_error = |cause| StepError::new(Step::Proxy, cause);
         let proxy_error = |error: StepError| {
             StepError::new(error.step, format!("proxy {}:{}: {}", route.host, route.port, error.cause))
         };
         let io = self.dial(&route.host, route.port, deadline).await.map_err(proxy_error)?;
+        let io = abort_switch.attach(io);
         let mut io: Box<dyn Io> = match route.kind {
             Kind::Http | Kind::Socks5 => Box::new(io),
             Kind::Https => {

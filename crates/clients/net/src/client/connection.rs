@@ -17,6 +17,7 @@ use http_body_util::Full;
 use hyper::body::Incoming;
 use hyper::client::conn::http1;
 
+use crate::client::abort::AbortSwitch;
 use crate::client::head_normalizer::HeadNormalizer;
 use crate::client::http2::StreamSlot;
 use crate::client::pool::PoolSlot;
@@ -31,6 +32,7 @@ pub(crate) struct Http1 {
     sender: http1::SendRequest<Full<Bytes>>,
     /// `None` once the connection has ended. Dropping the driver is what wakes the tasks that wait on it.
     driver: Option<http1::Connection<HeadNormalizer, Full<Bytes>>>,
+    abort_switch: AbortSwitch,
 }
 
 /// An error that occurred before a response arrived.
@@ -45,26 +47,35 @@ pub(crate) struct SendError {
 
 impl Http1 {
     pub(crate) async fn new(stream: Stream, max_buffer: usize) -> hyper::Result<Box<Self>> {
+        let abort_switch = stream.abort_switch();
         let normalizer = HeadNormalizer::new(stream, max_buffer);
         let (sender, driver) = http1::Builder::new()
             .max_buf_size(max_buffer)
             .max_headers(MAX_HEADERS)
             .handshake(normalizer)
             .await?;
-        Ok(Box::new(Self { sender, driver: Some(driver) }))
+        Ok(Box::new(Self { sender, driver: Some(driver), abort_switch }))
     }
 
-    /// Sends a request and waits for the response head.
+    /// Sends a request and waits for the response head. If the caller gives up on a request with a body,
+    /// dropping the connection resets it.
     pub(crate) async fn exchange(
         &mut self,
         request: Request<Full<Bytes>>,
     ) -> Result<Response<Incoming>, SendError> {
+        if !request.body().is_end_stream() {
+            self.abort_switch.arm();
+        }
+
         let mut response = pin!(self.sender.try_send_request(request));
         let result = poll_fn(|context| {
             self.drive(context);
             response.as_mut().poll(context)
-        });
-        result.await.map_err(|mut send_error| SendError {
+        })
+        .await;
+        self.abort_switch.disarm();
+
+        result.map_err(|mut send_error| SendError {
             is_unsent: send_error.take_message().is_some(),
             is_unprocessed: false,
             error: send_error.into_error(),

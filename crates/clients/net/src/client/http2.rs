@@ -49,6 +49,8 @@ impl Http2 {
         pings: Liveness,
         pings_while_idle: bool,
     ) -> hyper::Result<Self> {
+        stream.abort_switch().limit_unsent_data();
+
         let (sender, driver) = Builder::new(Executor)
             .timer(TokioTimer::new())
             .keep_alive_interval(pings.idle)

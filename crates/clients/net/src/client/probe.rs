@@ -18,6 +18,7 @@ use hyper::client::conn::http1;
 use tokio::time::Instant;
 
 use crate::auth::credentials::Credentials;
+use crate::client::abort::AbortSwitch;
 use crate::client::connect::host_and_port;
 use crate::client::connection::ResponseBody;
 use crate::client::dialer::{BoxedStream, Dialer, TlsInfo};
@@ -217,7 +218,11 @@ impl ProbeClient {
         }
         let start = Instant::now();
         let io: BoxedStream = match route {
-            Some(route) => state.connect_via_proxy(route, is_tls, &host, port, options.deadline).await?,
+            Some(route) => {
+                state
+                    .connect_via_proxy(route, is_tls, &host, port, options.deadline, &AbortSwitch::default())
+                    .await?
+            }
             None => Box::new(state.dial(&host, port, options.deadline).await?),
         };
         let connect = start.elapsed();

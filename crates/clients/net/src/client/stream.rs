@@ -10,6 +10,7 @@ use hyper::rt::{Read, ReadBufCursor, Write};
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
+use crate::client::abort::AbortSwitch;
 use crate::socket_memory::OutgoingSocket;
 
 /// A byte stream, such as a socket, a TLS session or a tunnel.
@@ -42,6 +43,7 @@ pub(crate) struct Stream {
     is_proxied: bool,
     is_http2: bool,
     open_connections: OpenConnections,
+    abort_switch: AbortSwitch,
     _socket: OutgoingSocket,
 }
 
@@ -53,7 +55,24 @@ impl Stream {
         open_connections: OpenConnections,
     ) -> Self {
         open_connections.count.fetch_add(1, Ordering::Relaxed);
-        Self { io: TokioIo::new(io), is_proxied, is_http2, open_connections, _socket: OutgoingSocket::new() }
+        Self {
+            io: TokioIo::new(io),
+            is_proxied,
+            is_http2,
+            open_connections,
+            abort_switch: AbortSwitch::default(),
+            _socket: OutgoingSocket::new(),
+        }
+    }
+
+    /// Sets the switch that the underlying socket is attached to.
+    pub(crate) fn with_abort_switch(mut self, abort_switch: AbortSwitch) -> Self {
+        self.abort_switch = abort_switch;
+        self
+    }
+
+    pub(crate) fn abort_switch(&self) -> AbortSwitch {
+        self.abort_switch.clone()
     }
 
     /// Whether the peer has neither closed the connection nor sent unsolicited data.
