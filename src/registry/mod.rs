@@ -120,10 +120,7 @@ mod tests {
         let failures = matrix_suite().check_delivery(writer);
         assert!(failures.is_empty(), "{} cases failed:\n{}", failures.len(), failures.join("\n"));
 
-        // Profiles are never merged, so their requests cannot outgrow a timeout.
-        if writer != Writer::Pyroscope {
-            matrix_suite().check_slow_link(writer).unwrap();
-        }
+        matrix_suite().check_slow_link(writer).unwrap();
     }
 
     #[test]
@@ -154,6 +151,11 @@ mod tests {
     #[test]
     fn receiver_matrix_otlp_http_metrics() {
         check_delivery(Writer::OtlpHttpMetrics);
+    }
+
+    #[test]
+    fn receiver_matrix_load_balancing() {
+        check_delivery(Writer::LoadBalancing);
     }
 
     #[test]

@@ -47,6 +47,7 @@ pub(super) struct Behavior {
 impl Behavior {
     /// Returns every behavior for the receivers of `writer`: each status with and without a text.
     pub fn all(writer: Writer) -> Vec<Self> {
+        let writer = writer.protocol();
         let behavior = |fault, text, stores_valid_items| Self { fault, text, stores_valid_items };
         let mut all = vec![behavior(Fault::Timeout, "", false), behavior(Fault::Reset, "", false)];
         if writer == Writer::S3Logs {
@@ -71,7 +72,7 @@ impl Behavior {
             Writer::Loki | Writer::OtlpHttpLogs => {
                 "stream '{app=\"a\"}' has too many structured metadata labels: '130', limit: '128'"
             }
-            Writer::OtlpGrpcTraces => {
+            Writer::OtlpGrpcTraces | Writer::LoadBalancing => {
                 "TRACE_TOO_LARGE: max size of trace (5000000) exceeded while adding 387 bytes"
             }
             Writer::Pyroscope | Writer::S3Logs => return all,

@@ -152,7 +152,7 @@ impl Receiver {
 
     fn respond(&self, status: u16, text: &'static str) -> Response<Full<Bytes>> {
         let response = Response::builder();
-        if self.writer == Writer::OtlpGrpcTraces {
+        if self.writer.protocol() == Writer::OtlpGrpcTraces {
             let response = response.header("content-type", "application/grpc").header("grpc-message", text);
             return response.header("grpc-status", grpc_code(status)).body(Full::default()).unwrap();
         }

@@ -9,15 +9,16 @@ use super::{ITEMS_PER_PAYLOAD, Scope, Writer, tenant_of};
 use crate::Suite;
 use crate::harness::{Harness, poll_until};
 
-/// The backlog has 3 MB, in payloads of 30 kB.
-const PAYLOADS: usize = 100;
+const BACKLOG_BYTES: usize = 3_000_000;
 const ITEM_BYTES: usize = 10_000;
+/// Profiles are larger than other items, and each has a request of its own.
+const PROFILE_BYTES: usize = 100_000;
 const TIMEOUT: &str = "2s";
-/// A request with more items needs longer than the timeout.
-const MAX_ITEMS_PER_REQUEST: usize = 170;
+/// A larger request needs longer than the timeout.
+const MAX_REQUEST_BYTES: usize = 1_700_000;
 
 impl Suite {
-    /// Runs a writer that merges payloads behind a link with 300 ms of latency and 1 MB/s.
+    /// Runs a writer behind a link with 300 ms of latency and 1 MB/s.
     ///
     /// # Errors
     /// Fails if the backlog does not arrive, or if a request that cannot meet its timeout is repeated.
@@ -29,18 +30,23 @@ impl Suite {
         let exports =
             harness.exports(&format!("{}.slow", writer.component())).ok_or("the component has no exports")?;
 
+        let item_bytes = if writer == Writer::Pyroscope { PROFILE_BYTES } else { ITEM_BYTES };
+        let item_count = BACKLOG_BYTES / item_bytes;
+
         // Only the payloads of one tenant share requests.
-        let payloads = (0..).filter(|number| tenant_of(*number) == 0).take(PAYLOADS);
-        writer.send_payloads(&exports, payloads.map(|number| Payload::new(number).padded(ITEM_BYTES)))?;
+        let payloads = (0..).filter(|number| tenant_of(*number) == 0).take(item_count / ITEMS_PER_PAYLOAD);
+        writer.send_payloads(&exports, payloads.map(|number| Payload::new(number).padded(item_bytes)))?;
         poll_until(self.timeout, || (receiver.requests() > 0).then_some(())).ok_or("nothing was sent")?;
         receiver.recover_behind_slow_link();
 
         let distinct = || receiver.stored().into_iter().collect::<BTreeSet<_>>().len();
-        poll_until(self.timeout, || (distinct() == PAYLOADS * ITEMS_PER_PAYLOAD).then_some(()))
+        poll_until(self.timeout, || (distinct() == item_count).then_some(()))
             .ok_or_else(|| format!("only {} items arrived", distinct()))?;
 
         let mut oversized = BTreeSet::new();
-        for items in receiver.transfers().into_iter().filter(|items| items.len() > MAX_ITEMS_PER_REQUEST) {
+        for items in
+            receiver.transfers().into_iter().filter(|items| items.len() * item_bytes > MAX_REQUEST_BYTES)
+        {
             if let Some(repeated) = oversized.replace(items) {
                 return Err(format!("a request with {} items timed out and was repeated", repeated.len()));
             }

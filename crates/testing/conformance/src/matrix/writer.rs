@@ -8,7 +8,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use component::Receiver;
-use model::flow::{Consume as _, Downstream as _, Samples, Signal};
+use model::flow::{Capacity, Consume as _, Downstream as _, Samples, Signal};
 use model::logs::{Entry, Lines, Logs, TENANT};
 use model::profiles::{Profile, Profiles};
 use model::{Batch, LayoutBuilder, Receipt};
@@ -16,6 +16,7 @@ use otlp::{Kind, Origin, Otlp, Telemetry};
 use syntax::Value;
 
 use super::{ITEMS_PER_PAYLOAD, tenant_of};
+use crate::harness::poll_until;
 
 /// Blocks that the blocks of all cases may refer to.
 pub(super) const SHARED_BLOCKS: &str = r#"
@@ -45,6 +46,8 @@ pub enum Writer {
     OtlpHttpMetrics,
     /// `otelcol.exporter.otlp` with traces.
     OtlpGrpcTraces,
+    /// `otelcol.exporter.loadbalancing` with traces and one backend.
+    LoadBalancing,
     /// `pyroscope.write`.
     Pyroscope,
     /// `otelcol.exporter.awss3` with logs. It needs AWS credentials in the environment.
@@ -62,12 +65,21 @@ pub(super) fn items_in(body: &[u8]) -> Vec<usize> {
 }
 
 impl Writer {
+    /// Returns the writer whose requests and responses this one uses.
+    pub(super) const fn protocol(self) -> Self {
+        match self {
+            Self::LoadBalancing => Self::OtlpGrpcTraces,
+            other => other,
+        }
+    }
+
     pub(super) const fn component(self) -> &'static str {
         match self {
             Self::RemoteWrite => "prometheus.remote_write",
             Self::Loki => "loki.write",
             Self::OtlpHttpLogs | Self::OtlpHttpMetrics => "otelcol.exporter.otlphttp",
             Self::OtlpGrpcTraces => "otelcol.exporter.otlp",
+            Self::LoadBalancing => "otelcol.exporter.loadbalancing",
             Self::Pyroscope => "pyroscope.write",
             Self::S3Logs => "otelcol.exporter.awss3",
         }
@@ -86,7 +98,7 @@ impl Writer {
             Self::Loki => "loki_write_dropped_entries_total",
             Self::OtlpHttpLogs | Self::S3Logs => "otelcol_exporter_send_failed_log_records_total",
             Self::OtlpHttpMetrics => "otelcol_exporter_send_failed_metric_points_total",
-            Self::OtlpGrpcTraces => "otelcol_exporter_send_failed_spans_total",
+            Self::OtlpGrpcTraces | Self::LoadBalancing => "otelcol_exporter_send_failed_spans_total",
             Self::Pyroscope => "pyroscope_write_dropped_profiles_total",
         };
         [lost, "collector_queue_unconfirmed_total", "collector_queue_pending"]
@@ -125,6 +137,14 @@ impl Writer {
                 &format!("timeout = \"{timeout}\""),
                 &format!("endpoint = \"{address}\"\ntls {{ insecure = true }}"),
             ),
+            Self::LoadBalancing => format!(
+                "resolver {{\nstatic {{ hostnames = [\"{address}\"] }}\n}}
+                protocol {{\notlp {{\ntimeout = \"{timeout}\"
+                client {{\ncompression = \"none\"\nauth = otelcol.auth.headers.tenant.handler
+                tls {{ insecure = true }}\n}}\n}}\n}}
+                retry_on_failure {{\ninitial_interval = \"10ms\"\nmax_interval = \"40ms\"\n}}
+                sending_queue {{\nbatch {{ flush_timeout = \"500ms\" }}\n}}"
+            ),
         };
         format!("{} \"{label}\" {{\n{body}\n}}\n", self.component())
     }
@@ -152,6 +172,10 @@ impl Writer {
         payloads: impl Iterator<Item = Payload>,
     ) -> Result<(), String> {
         match self {
+            Self::LoadBalancing => {
+                wait_for_backends(exports)?;
+                self.protocol().send_payloads(exports, payloads)
+            }
             Self::RemoteWrite => send_and_flush::<Samples>(exports, (), |receiver| {
                 payloads.for_each(|item| receiver.consume(item.samples()))
             }),
@@ -173,6 +197,17 @@ impl Writer {
             }
         }
     }
+}
+
+/// Waits like a source, because the load balancer has no capacity until it has resolved its backends.
+fn wait_for_backends(exports: &Value) -> Result<(), String> {
+    let mut is_ready = false;
+    send_and_flush::<Otlp>(exports, Kind::Traces, |receiver| {
+        let has_capacity = || (receiver.capacity(Kind::Traces) == Capacity::Available).then_some(());
+        is_ready = poll_until(testkit::TEST_TIMEOUT, has_capacity).is_some();
+    })?;
+
+    if is_ready { Ok(()) } else { Err("the exporter has no capacity".to_owned()) }
 }
 
 pub(super) fn send_and_flush<S: Signal>(
