@@ -187,6 +187,14 @@ rules:
     - list
     - watch
   - apiGroups:
+    - batch
+    resources:
+    - jobs
+    verbs:
+    - get
+    - list
+    - watch
+  - apiGroups:
     - monitoring.coreos.com
     resources:
     - alertmanagerconfigs
@@ -219,6 +227,7 @@ rules:
     - watch
   - nonResourceURLs:
     - /metrics
+    - /metrics/slis
     verbs:
     - get
 

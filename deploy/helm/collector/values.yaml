@@ -104,7 +104,7 @@ rbac:
     - apiGroups: [""]
       resources: [nodes, nodes/metrics, nodes/pods]
       verbs: [get, list, watch]
-    - nonResourceURLs: [/metrics]
+    - nonResourceURLs: [/metrics, /metrics/slis]
       verbs: [get]
 
 serviceAccount:

@@ -7,6 +7,8 @@
 # has: runAsUser: 0
 # has: - secrets
 # has: - nodes/metrics
+# has: - /metrics/slis
+# has: - jobs
 # lacks: --cluster
 # lacks: replicas:
 # lacks: kind: StatefulSet

@@ -157,6 +157,9 @@ rbac.rules:
   - apiGroups: [apps, extensions]
     resources: [replicasets]
     verbs: [get, list, watch]
+  - apiGroups: [batch]
+    resources: [jobs]
+    verbs: [get, list, watch]
   # prometheus.operator.*, {mimir,loki}.rules.kubernetes, mimir.alerts.kubernetes
   - apiGroups: [monitoring.coreos.com]
     resources: [alertmanagerconfigs, podmonitors, probes, prometheusrules, scrapeconfigs, servicemonitors]
