@@ -1,10 +1,13 @@
 //! Detects known series that appear with a different text but the same labels.
 
-use hashbrown::HashMap;
+use std::cell::OnceCell;
+
+use hashbrown::{HashMap, HashSet};
 use model::{Layout, RowFinder, duplicates};
 
 use super::appender::Appender;
-use super::columns::UNSEEN;
+use super::body_order;
+use super::columns::{Columns, UNSEEN};
 use super::index::SeriesIndex;
 use super::timestamps::SampleStamp;
 
@@ -14,6 +17,8 @@ struct Reconciled {
     is_known: Vec<bool>,
     /// Maps the column row of a respelled series to its layout row.
     moved_rows: HashMap<u32, u32>,
+    /// The layout rows whose own sample is dropped, because a new text for them came first.
+    displaced_rows: HashSet<u32>,
 }
 
 impl Appender<'_> {
@@ -21,23 +26,43 @@ impl Appender<'_> {
     /// present, the first one counts. Returns, for each new series, whether it was already known or
     /// exceeds a series limit. Neither kind is added to the layout.
     pub(super) fn reconcile(&mut self) -> Vec<bool> {
-        let mut reconciled =
-            Reconciled { is_known: vec![false; self.columns.new_series.len()], moved_rows: HashMap::new() };
+        let mut reconciled = Reconciled {
+            is_known: vec![false; self.columns.new_series.len()],
+            moved_rows: HashMap::new(),
+            displaced_rows: HashSet::new(),
+        };
         let new_layout = self.columns.new_series.to_layout();
 
         for (number, first) in duplicates::duplicate_rows(&new_layout) {
             self.record_duplicate(number, self.rows as u32 + first);
             reconciled.is_known[number as usize] = true;
         }
+
+        // Only collisions need the order of the body. Without ranks, it lists all known series first.
+        let ranks = OnceCell::new();
         for (number, row) in self.find_known_labels(&new_layout) {
-            if self.columns.is_seen(row as usize) {
-                self.record_duplicate(number, row);
-            } else {
-                self.replace_text(number, row);
-                reconciled.moved_rows.insert(self.rows as u32 + number, row);
-            }
+            let new_row = self.rows as u32 + number;
             reconciled.is_known[number as usize] = true;
+
+            if self.columns.is_seen(row as usize) {
+                let Columns { body_rows, values, .. } = &*self.columns;
+                let ranks = ranks.get_or_init(|| body_order::ranks(body_rows, values.len()));
+                let is_first =
+                    ranks.as_ref().is_some_and(|ranks| ranks[new_row as usize] < ranks[row as usize]);
+
+                self.record_duplicate(number, row);
+                if !is_first {
+                    continue;
+                }
+                reconciled.displaced_rows.insert(row);
+            } else {
+                self.seen += 1;
+            }
+
+            self.replace_text(number, row);
+            reconciled.moved_rows.insert(new_row, row);
         }
+
         self.apply_series_limits(&mut reconciled.is_known);
         if reconciled.is_known.contains(&true) {
             self.move_details(&reconciled);
@@ -72,7 +97,7 @@ impl Appender<'_> {
         }
     }
 
-    /// Handles a new text for the series of `row`, whose old text is absent.
+    /// Handles a new text for the series of `row`, whose old text is absent or comes later.
     fn replace_text(&mut self, number: u32, row: u32) {
         let new_row = self.rows + number as usize;
         let at = row as usize;
@@ -82,7 +107,6 @@ impl Appender<'_> {
             columns.stamps.resize(columns.values.len(), SampleStamp::NONE);
             columns.stamps[at] = columns.stamps[new_row];
         }
-        self.seen += 1;
         self.target.rows.texts[at] = columns.new_series.texts[number as usize];
         self.target.rows.lens[at] = columns.new_series.lens[number as usize];
         self.target.index = SeriesIndex::default();
@@ -94,8 +118,13 @@ impl Appender<'_> {
         let rows = self.rows;
         let is_known =
             |row: u32| (row as usize).checked_sub(rows).is_some_and(|number| reconciled.is_known[number]);
-        let new_row =
-            |row: u32| if is_known(row) { reconciled.moved_rows.get(&row).copied() } else { Some(row) };
+        let new_row = |row: u32| {
+            if is_known(row) {
+                reconciled.moved_rows.get(&row).copied()
+            } else {
+                (!reconciled.displaced_rows.contains(&row)).then_some(row)
+            }
+        };
         self.columns.renumber(new_row);
     }
 }

@@ -51,3 +51,21 @@ fn series_made_equal_by_relabeling_are_deduplicated() {
     assert_eq!(lines(&scraped.batches), ["x @1000 1"]);
     assert_eq!(scraped.counts.duplicates, 1);
 }
+
+/// Prometheus sends every colliding sample in the order of the body, and a receiver keeps the first.
+#[test]
+fn first_colliding_line_wins_in_every_scrape() {
+    let drop = Config { regex: "pod".to_owned(), action: Action::LabelDrop, ..Config::default() };
+    let mut target = Target::new(rules(vec![drop]));
+
+    let bodies: [&[u32]; 9] =
+        [&[5], &[4, 5], &[4, 5], &[5, 4], &[2, 3, 5, 4], &[3, 2], &[6, 3], &[3, 7], &[7]];
+    for pods in bodies {
+        let body: String = pods.iter().map(|pod| format!("x{{pod=\"{pod}\"}} {pod}\n")).collect();
+
+        let scraped = target.scrape(&body);
+
+        assert_eq!(lines(&scraped.batches), [format!("x @{} {}", target.now, pods[0])], "{pods:?}");
+        assert_eq!(scraped.counts.duplicates, pods.len() - 1, "{pods:?}");
+    }
+}
