@@ -34,6 +34,14 @@ pub struct DiscoveryConfig {
     arguments: Arc<dyn ErasedArguments>,
 }
 
+#[cfg(test)]
+impl DiscoveryConfig {
+    /// Returns the component and its arguments.
+    pub(super) fn component(&self) -> (&'static Registration, &dyn ErasedArguments) {
+        (self.registration, &*self.arguments)
+    }
+}
+
 /// The running instances, by job name and location.
 #[derive(Default)]
 pub(super) struct Discoveries {

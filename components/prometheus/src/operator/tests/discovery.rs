@@ -3,119 +3,15 @@
 use testkit::server::{Server, build_response};
 
 use super::*;
-use crate::operator::discovery::MECHANISMS;
 
-/// One entry with every field for each mechanism, apart from the HTTP client settings.
-fn complete_entries() -> Value {
-    let key = json!({"name": "login", "key": "password"});
-    let filters = json!([{"name": "n", "values": ["v"]}]);
-    let url = "http://127.0.0.1:1";
-
-    json!({
-        "azureSDConfigs": {
-            "environment": "AzureChinaCloud", "authenticationMethod": "OAuth", "subscriptionID": "s",
-            "tenantID": "t", "clientID": "c", "clientSecret": key, "resourceGroup": "g", "port": 1,
-        },
-        "consulSDConfigs": {
-            "server": "127.0.0.1:1", "pathPrefix": "/p", "tokenRef": key, "datacenter": "d", "namespace": "n",
-            "partition": "p", "scheme": "HTTPS", "services": ["s"], "tags": ["t"], "nodeMeta": {"k": "v"},
-            "filter": "f", "healthFilter": "h", "tagSeparator": ";", "allowStale": false,
-        },
-        "digitalOceanSDConfigs": {"port": 1, "authorization": {"credentials": key}},
-        "dnsSDConfigs": {"names": ["a.test"], "type": "AAAA", "port": 1},
-        "dockerSDConfigs": {
-            "host": url, "hostNetworkingHost": "h", "matchFirstNetwork": false, "filters": filters, "port": 1,
-        },
-        "dockerSwarmSDConfigs": {"host": url, "role": "Tasks", "filters": filters, "port": 1},
-        "ec2SDConfigs": {
-            "region": "r", "accessKey": key, "secretKey": key, "roleARN": "a", "filters": filters, "port": 1,
-        },
-        "eurekaSDConfigs": {"server": url, "basicAuth": {"username": key, "password": key}},
-        "fileSDConfigs": {"files": ["/targets/*.json"]},
-        "gceSDConfigs": {"project": "p", "zone": "z", "filter": "f", "tagSeparator": ";", "port": 1},
-        "hetznerSDConfigs": {"role": "Hcloud", "labelSelector": "a=b", "port": 1},
-        "httpSDConfigs": {
-            "url": url, "proxyUrl": url, "proxyConnectHeader": {"a": [key]}, "followRedirects": false,
-            "oauth2": {"clientId": {"secret": key}, "clientSecret": key, "tokenUrl": url, "proxyUrl": url},
-        },
-        "ionosSDConfigs": {"datacenterID": "d", "port": 1, "enableHTTP2": false},
-        "kubernetesSDConfigs": {
-            "role": "EndpointSlice", "apiServer": url, "namespaces": {"names": ["n"], "ownNamespace": false},
-            "selectors": [{"role": "Pod", "label": "a=b", "field": "c=d"}], "attachMetadata": {"node": true},
-        },
-        "kumaSDConfigs": {"server": url, "clientID": "c", "fetchTimeout": "1d"},
-        "lightSailSDConfigs": {
-            "region": "r", "endpoint": url, "accessKey": key, "secretKey": key, "roleARN": "a", "port": 1,
-        },
-        "linodeSDConfigs": {"region": "r", "tagSeparator": ";", "port": 1},
-        "nomadSDConfigs": {"server": url, "namespace": "n", "region": "r", "allowStale": false, "tagSeparator": ";"},
-        "openstackSDConfigs": {
-            "role": "LoadBalancer", "region": "r", "identityEndpoint": url, "username": "u", "userid": "i",
-            "password": key, "domainName": "d", "domainID": "d", "projectName": "p", "projectID": "p",
-            "applicationCredentialName": "a", "applicationCredentialId": "a", "applicationCredentialSecret": key,
-            "allTenants": true, "availability": "Internal", "port": 1,
-            "tlsConfig": {"serverName": "s", "minVersion": "TLS13"},
-        },
-        "ovhcloudSDConfigs": {
-            "applicationKey": "k", "applicationSecret": key, "consumerKey": key, "endpoint": "ovh-ca",
-            "service": "DedicatedServer",
-        },
-        "puppetDBSDConfigs": {"url": url, "query": "q", "includeParameters": true, "port": 1},
-        "scalewaySDConfigs": {
-            "accessKey": "SCW00000000000000000", "secretKey": key, "projectID": "p", "role": "Baremetal",
-            "apiURL": url, "zone": "nl-ams-1", "nameFilter": "n", "tagsFilter": ["t"], "port": 1,
-        },
-    })
-}
-
-/// Builds the jobs of a ScrapeConfig without running them, and returns its errors and warnings.
+/// Returns the errors and warnings of a ScrapeConfig.
 async fn problems(server: &ApiServer, extra: &str, spec: Value) -> Vec<String> {
     let options = arguments(server, "", extra, &MetricsReceiver::new("to"));
-    let secrets = Secrets::new(&options.client.access());
-    let builder = JobBuilder {
-        options: &options,
-        template: &syntax::decode_str("targets = []\nforward_to = []", &Scope::new()).unwrap(),
-        secrets: &secrets,
-        discovery: DiscoveryComponents(discovery_components::COMPONENTS),
-        allows_file_access: false,
-    };
-    let resource: ScrapeConfig = serde_json::from_value(monitor("ScrapeConfig", "s", spec)).unwrap();
+    let warnings = unread::warnings(&spec, ScrapeConfig::FIELDS, &options);
 
-    loop {
-        let jobs = resource.jobs(&builder).unwrap();
-        assert!(!jobs.is_empty());
-
-        let mut problems: Vec<String> = jobs.into_iter().filter_map(|(_, job)| job.err()).collect();
-        if !problems.iter().any(|error| error.contains(LOADING)) {
-            problems.extend(unread::warnings(resource.spec(), ScrapeConfig::FIELDS, &options));
-            return problems;
-        }
-        secrets.changed().await;
-    }
-}
-
-#[tokio::test]
-async fn every_field_of_every_mechanism_becomes_a_valid_argument() {
-    let server = shop_cluster(1).await;
-    server.apply(login_secret());
-    let entries = complete_entries();
-    assert_eq!(entries.as_object().unwrap().len(), MECHANISMS.len());
-
-    let mut all_problems = Vec::new();
-    for (field, entry) in entries.as_object().unwrap() {
-        let mut entry = entry.clone();
-        if field != "kubernetesSDConfigs" {
-            entry["refreshInterval"] = json!("1w");
-        }
-        all_problems
-            .extend(problems(&server, "allow_arbitrary_file_access = true", json!({field: [entry]})).await);
-    }
-
-    for method in ["ManagedIdentity", "SDK", "WorkloadIdentity"] {
-        let entry = json!({"subscriptionID": "s", "authenticationMethod": method, "tenantID": "t"});
-        all_problems.extend(problems(&server, "", json!({"azureSDConfigs": [entry]})).await);
-    }
-    assert_eq!(all_problems, [""; 0]);
+    let jobs = build_jobs::<ScrapeConfig>(&options, monitor("ScrapeConfig", "s", spec)).await;
+    assert!(!jobs.is_empty());
+    jobs.into_iter().filter_map(|(_, job)| job.err()).chain(warnings).collect()
 }
 
 #[tokio::test]

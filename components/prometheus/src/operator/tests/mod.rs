@@ -2,6 +2,7 @@
 
 mod discovery;
 mod fields;
+mod mechanisms;
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -141,6 +142,27 @@ fn monitor(kind: &str, name: &str, spec: Value) -> Value {
         "apiVersion": format!("monitoring.coreos.com/{version}"), "kind": kind,
         "metadata": {"name": name, "namespace": "shop"}, "spec": spec,
     })
+}
+
+/// Builds the jobs of a resource without running them.
+async fn build_jobs<K: MonitorKind>(options: &Arguments, resource: Value) -> Vec<NamedJob> {
+    let secrets = Secrets::new(&options.client.access());
+    let builder = JobBuilder {
+        options,
+        template: &syntax::decode_str("targets = []\nforward_to = []", &Scope::new()).unwrap(),
+        secrets: &secrets,
+        discovery: DiscoveryComponents(discovery_components::COMPONENTS),
+        allows_file_access: K::allows_file_access(options),
+    };
+    let resource: K = serde_json::from_value(resource).unwrap();
+
+    loop {
+        let jobs = resource.jobs(&builder).unwrap();
+        if !jobs.iter().any(|(_, job)| job.as_ref().is_err_and(|error| error.contains(LOADING))) {
+            return jobs;
+        }
+        secrets.changed().await;
+    }
 }
 
 /// Returns a Secret with the user `me` and the password `hunter2`.
