@@ -7,7 +7,7 @@ use anyhow::{Result, bail};
 use clap::{ArgAction, Args, ValueEnum};
 use convert::{Format, Report, SourceFiles};
 use parking_lot::Mutex;
-use runtime::{Source, SourceConverter};
+use runtime::{Conversion, Source, SourceConverter};
 
 use super::values::go_bool;
 
@@ -71,9 +71,6 @@ impl ConversionFlags {
     }
 }
 
-/// The converted text with its warnings, or the reason for the failure.
-type Conversion = Result<(String, Vec<String>), String>;
-
 #[derive(Debug)]
 struct Converter {
     path: PathBuf,
@@ -88,14 +85,14 @@ struct Converter {
 struct CachedConversion {
     input: String,
     files: SourceFiles,
-    result: Conversion,
+    result: Result<Conversion, String>,
 }
 
 impl Converter {
-    fn convert_uncached(&self, text: &str, files: &mut SourceFiles) -> Conversion {
+    fn convert_uncached(&self, text: &str, files: &mut SourceFiles) -> Result<Conversion, String> {
         // A file that is rewritten in place is briefly empty, which the watcher must be able to detect.
         if text.trim().is_empty() {
-            return Ok((String::new(), Vec::new()));
+            return Ok(Conversion::default());
         }
         let mut report = Report::new(crate::registry::families());
         let converted = convert::convert_with_files(
@@ -114,12 +111,16 @@ impl Converter {
             ));
         }
         let warnings = report.lines().iter().map(|line| line.trim_start_matches("(Warning) ").to_owned());
-        Ok((converted, warnings.collect()))
+        Ok(Conversion {
+            origins: report.origins_of(&converted),
+            text: converted,
+            warnings: warnings.collect(),
+        })
     }
 }
 
 impl SourceConverter for Converter {
-    fn convert(&self, text: &str) -> Conversion {
+    fn convert(&self, text: &str) -> Result<Conversion, String> {
         let mut last = self.last.lock();
         if let Some(cached) =
             last.as_ref().filter(|cached| cached.input == text && cached.files.are_unchanged())

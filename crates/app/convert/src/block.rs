@@ -12,6 +12,7 @@ use syntax::{
 use super::Report;
 use super::conventions::{self, Arguments, KEEP_IF_SET};
 use super::expression::{expression, to_label};
+use super::untyped;
 use super::yaml::{Node, Section, Value};
 
 /// The prefixes of references to other components, whose values are unknown during conversion.
@@ -49,7 +50,7 @@ enum ItemValue {
     Block(Body),
 }
 
-/// Output text, with the source line (or 0) of each of its lines.
+/// Output text, with the source line (or 0) of each of its statements. A block precedes its content.
 #[derive(Default)]
 struct RenderedText {
     text: String,
@@ -57,9 +58,25 @@ struct RenderedText {
 }
 
 impl RenderedText {
-    fn add(&mut self, lines: &str, origin: usize) {
-        self.text += lines;
-        self.origins.extend(lines.matches('\n').map(|_| origin));
+    fn add_attribute(&mut self, name: &str, expression: &str, origin: usize) {
+        self.text += &format!("{name} = {expression}\n");
+        self.origins.push(origin);
+    }
+
+    fn add_block(&mut self, header: &str, content: Self, origin: usize) {
+        self.text += &format!("{header} {{\n{}}}\n", content.text);
+        self.origins.push(origin);
+        self.origins.extend(content.origins);
+    }
+
+    /// Returns the text of a top-level block with this content, and records its origins.
+    fn into_block(self, name: &str, label: Option<&str>, origin: usize, report: &mut Report) -> String {
+        let header = label.map_or_else(|| name.to_owned(), |label| format!("{name} {}", quoted(label)));
+        let mut block = Self::default();
+        block.add_block(&header, self, origin);
+
+        report.origins.record(name, label, block.origins);
+        block.text
     }
 }
 
@@ -142,6 +159,7 @@ impl Body {
         let Some(nested) = field.nested.filter(|_| field.kind == FieldKind::Block) else {
             if !node.is_null() {
                 let line = node.line;
+                let node = untyped::resolve(node, &field.type_name, location, report);
                 let rendered = expression(&with_default_if_unset(node, field), &field.type_name);
                 // An environment variable may equal the default here and differ at run time.
                 let is_dynamic = reads_environment(&rendered);
@@ -226,7 +244,7 @@ impl Body {
             match value {
                 ItemValue::Expression(rendered, _)
                     if !part.always_emit && is_default(schema, name, rendered) => {}
-                ItemValue::Expression(rendered, line) => out.add(&format!("{name} = {rendered}\n"), *line),
+                ItemValue::Expression(rendered, line) => out.add_attribute(name, rendered, *line),
                 ItemValue::Block(body) => {
                     let nested = schema.and_then(|schema| Some(schema.field(name)?.nested?()));
                     let inner = match statement {
@@ -235,10 +253,7 @@ impl Body {
                     };
                     let label = body.label.as_ref().map(|label| quoted(label)).unwrap_or_default();
                     let rendered = body.render(&format!("{path} {name}"), nested, inner);
-                    out.add(&format!("\n{name} {label} {{\n"), body.line);
-                    out.text += &rendered.text;
-                    out.origins.extend(rendered.origins);
-                    out.add("}\n", body.line);
+                    out.add_block(&format!("\n{name} {label}"), rendered, body.line);
                 }
             }
         }
@@ -380,28 +395,31 @@ pub fn component(name: &str, label: &str, body: &Body, report: &mut Report) -> O
         report.error_at(body.line, &format!("component {name} is not implemented yet"));
         return None;
     };
-    report.set_origin(format!("{name}.{label}"), body.line);
 
     let schema = Some((registration.arguments)());
     let mut body = body.clone();
     let effects = schema.filter(|_| report.omits_ineffective_defaults);
     conventions::implicit_arguments(name)
         .for_each(|(block, arguments)| body.add_implicit_arguments(block, arguments, effects));
-    let wrap = |body: &str| format!("{name} {} {{\n{body}}}\n", quoted(label));
-    let RenderedText { text, origins } = body.render(name, schema, None);
-    let full_text = wrap(&text);
+
+    let full_text = body.render(name, schema, None).into_block(name, Some(label), body.line, report);
     match decode(registration, &full_text) {
-        Ok(non_default) => Some(wrap(&body.render(name, schema, Some(&non_default)).text)),
+        Ok(non_default) => Some(body.render(name, schema, Some(&non_default)).into_block(
+            name,
+            Some(label),
+            body.line,
+            report,
+        )),
         Err(diagnostics) => {
             let lines: Vec<&str> = full_text.lines().collect();
+            let origins = report.origins.by_line(&full_text);
             for diagnostic in diagnostics.split().0.iter() {
                 let index = (diagnostic.start().line as usize).saturating_sub(1);
                 if may_depend_on_environment(&lines, index) {
                     continue;
                 }
 
-                // The first line is the component's header.
-                let line = index.checked_sub(1).and_then(|index| origins.get(index)).unwrap_or(&body.line);
+                let line = origins.get(index).filter(|line| **line > 0).unwrap_or(&body.line);
                 report.error_at(*line, &format!("{name}.{label}: {}", diagnostic.message));
             }
             Some(full_text)
@@ -426,26 +444,27 @@ pub fn fill_component(
 }
 
 /// Renders an unlabeled block unchanged.
-pub fn unlabeled_block(name: &str, body: &Body) -> String {
-    format!("{name} {{\n{}}}\n", body.render(name, None, None).text)
+pub fn unlabeled_block(name: &str, body: &Body, report: &mut Report) -> String {
+    body.render(name, None, None).into_block(name, None, body.line, report)
 }
 
 /// Renders the `logging` block, unless it has only defaults.
-pub fn logging(level: Option<Node>, format: Option<Node>) -> Option<String> {
+pub fn logging(level: Option<Node>, format: Option<Node>, report: &mut Report) -> Option<String> {
     let mut body = Body::default();
     for (name, node, default) in [("level", level, "info"), ("format", format, "logfmt")] {
-        match node.map(|node| node.value) {
-            Some(Value::Expression(text) | Value::Substitution(text)) => {
-                body.set(name, text);
-            }
+        let Some(Node { line, value }) = node else { continue };
+
+        let rendered = match value {
+            Value::Expression(text) | Value::Substitution(text) => text,
             // `console` is the OpenTelemetry Collector's name for non-JSON output.
-            Some(Value::Scalar(text, _)) if ![default, "console"].contains(&&*text.to_lowercase()) => {
-                body.set(name, quoted(&text.to_lowercase()));
+            Value::Scalar(text, _) if ![default, "console"].contains(&&*text.to_lowercase()) => {
+                quoted(&text.to_lowercase())
             }
-            _ => {}
-        }
+            _ => continue,
+        };
+        body.push(name, ItemValue::Expression(rendered, line), true);
     }
-    (!body.parts.is_empty()).then(|| unlabeled_block("logging", &body))
+    (!body.parts.is_empty()).then(|| unlabeled_block("logging", &body, report))
 }
 
 fn decode(registration: &Registration, text: &str) -> Result<Vec<Statement>, Diagnostics> {

@@ -5,11 +5,30 @@ const LITERAL_CHARACTERS: &str = "0123456789.+_abcdeflorstuxABCDEFLORSTUX";
 
 /// Returns a number or boolean if the text is one, and otherwise the text itself.
 pub fn scalar(text: &str) -> String {
+    parse_either(&is_number_or_boolean(text), text, &quote(text))
+}
+
+/// Like [`scalar`], but also returns a list in brackets or a map in braces.
+pub fn scalar_or_flow_collection(text: &str) -> String {
+    // Trimming the spaces allows the final line break of a file, and `^` protects one end.
+    let trimmed = format!("string.trim_space({text})");
+    let opens = format!(r#"string.trim({trimmed} + "^", "[{{") != {trimmed} + "^""#);
+    let closes = format!(r#"string.trim("^" + {trimmed}, "]}}") != "^" + {trimmed}"#);
+
+    parse_either(&format!("{} || {opens} && {closes}", is_number_or_boolean(text)), text, &quote(text))
+}
+
+fn quote(text: &str) -> String {
+    format!(r#"string.format("%q", {text})"#)
+}
+
+/// Returns a condition that holds for every number and boolean, and only for valid YAML.
+fn is_number_or_boolean(text: &str) -> String {
     let is_word = format!(r#"string.trim(string.trim_prefix({text}, "-"), "{LITERAL_CHARACTERS}") == """#);
     // YAML reads an empty text as null, and `-` and `...` as structure.
     let has_content = format!(r#"string.trim({text}, "-.") != """#);
 
-    parse_either(&format!("{is_word} && {has_content}"), text, &format!(r#"string.format("%q", {text})"#))
+    format!("{is_word} && {has_content}")
 }
 
 /// Returns the items of a YAML list in brackets, or of comma-separated text.

@@ -56,7 +56,12 @@ fn azure(config: &mut Section, report: &mut Report) {
         Some(_) => return,
     };
     drop(config.take("authentication_method"));
-    let credentials = config.take_all(keys);
+
+    let mut credentials = config.take_all(keys);
+    if block == "managed_identity" {
+        // Without an ID, the system-assigned identity is used. The component requires the argument.
+        credentials.put_default("client_id", Value::text(""));
+    }
     config.put(block, Value::Map(credentials));
     report.ignore_keys("azure_sd_configs", config, &CREDENTIAL_KEYS);
 }

@@ -10,6 +10,7 @@ mod discoveries;
 mod expression;
 mod extra_args;
 mod opentelemetry;
+mod origins;
 mod prometheus;
 mod promtail;
 mod report;
@@ -17,8 +18,9 @@ mod stages;
 #[cfg(test)]
 mod tests;
 mod unmapped;
+mod untyped;
 mod variables;
-mod yaml;
+pub mod yaml;
 
 pub use catalog::Families;
 use clap::ValueEnum;
@@ -140,11 +142,12 @@ pub fn convert_with_files(
     }
 }
 
-/// Validates the result as a whole, and reports each error at the source of its component.
+/// Validates the result as a whole, and reports each error at its source line.
 fn validate_output(text: &str, report: &mut Report) {
     let source = runtime::Source::text("result", text);
     let validation = runtime::validate(&source, report.catalog.0, syntax::Stability::Experimental, "");
     let lines: Vec<&str> = text.lines().collect();
+    let origins = report.origins.by_line(text);
 
     for diagnostic in validation.diagnostics.split().0.iter() {
         let index = (diagnostic.start().line as usize).saturating_sub(1).min(lines.len().saturating_sub(1));
@@ -159,6 +162,6 @@ fn validate_output(text: &str, report: &mut Report) {
 
         let header = component.first().map_or("", |line| line.trim_end_matches(['{', '}', ' ']));
         let id = header.replace(" \"", ".").replace('"', "");
-        report.error_at(report.origin_of(&id), &format!("{id}: {}", diagnostic.message));
+        report.error_at(origins.get(index).copied().unwrap_or(0), &format!("{id}: {}", diagnostic.message));
     }
 }

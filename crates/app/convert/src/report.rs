@@ -1,8 +1,9 @@
 //! The errors and warnings of a conversion, located in the user's own files.
 
-use std::collections::HashMap;
+use runtime::OriginalLine;
 
 use crate::catalog::{Catalog, Families};
+use crate::origins::Origins;
 use crate::unmapped::{self, Treatment};
 use crate::yaml::{Node, Section, Value};
 
@@ -20,8 +21,8 @@ pub struct Report {
     pub(crate) omits_ineffective_defaults: bool,
     /// The included files in order. Their lines are numbered as if they followed the main file.
     included_files: Vec<IncludedFile>,
-    /// The source line of each written component, by ID.
-    origins: HashMap<String, usize>,
+    /// The source lines of the written blocks.
+    pub(crate) origins: Origins,
 }
 
 struct IncludedFile {
@@ -39,7 +40,7 @@ impl Report {
             has_errors: false,
             omits_ineffective_defaults: true,
             included_files: Vec::new(),
-            origins: HashMap::new(),
+            origins: Origins::default(),
         }
     }
 
@@ -59,22 +60,27 @@ impl Report {
         self.included_files.push(IncludedFile { name, preceding_lines });
     }
 
-    /// Records the source line of a component.
-    pub(crate) fn set_origin(&mut self, component_id: String, line: usize) {
-        self.origins.insert(component_id, line);
+    /// Returns the line of the user's files that each line of the conversion's `result` comes from.
+    pub fn origins_of(&self, result: &str) -> Vec<OriginalLine> {
+        self.origins.by_line(result).into_iter().map(|line| self.original_line(line)).collect()
     }
 
-    /// Returns the source line of a component, or 0 if it is unknown.
-    pub(crate) fn origin_of(&self, component_id: &str) -> usize {
-        self.origins.get(component_id).copied().unwrap_or(0)
+    fn original_line(&self, line: usize) -> OriginalLine {
+        let file = self.included_files.iter().rfind(|file| file.preceding_lines < line);
+        let line = line - file.map_or(0, |file| file.preceding_lines);
+
+        OriginalLine {
+            included_file: file.map(|file| file.name.as_str().into()),
+            line: u32::try_from(line).unwrap_or(0),
+        }
     }
 
     /// Prefixes a message with its location. Line 0 is unknown.
     fn locate(&self, line: usize, message: &str) -> String {
-        match self.included_files.iter().rfind(|file| file.preceding_lines < line) {
-            Some(file) => format!("{}: line {}: {message}", file.name, line - file.preceding_lines),
-            None if line == 0 => message.to_owned(),
-            None => format!("line {line}: {message}"),
+        match self.original_line(line) {
+            OriginalLine { included_file: Some(file), line } => format!("{file}: line {line}: {message}"),
+            OriginalLine { line: 0, .. } => message.to_owned(),
+            OriginalLine { line, .. } => format!("line {line}: {message}"),
         }
     }
 

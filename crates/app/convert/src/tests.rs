@@ -1,6 +1,7 @@
 //! Tests with complete files of each format, and with Alloy's converter test cases.
 
 mod opentelemetry;
+mod origins;
 mod prometheus;
 mod settings;
 mod substitution;
@@ -229,7 +230,7 @@ fn resource_processor_becomes_a_transform() {
     let (text, _) = converted(Format::Otelcol, &file("{key: a, value: '${env:ZONE:-z}', action: upsert}"));
     assert_contains_all(
         &text,
-        &[r#"string.format("%#v", encoding.from_yaml({"true" = coalesce(sys.env("ZONE"), "z"),"#],
+        &[r#"encoding.to_json({v = encoding.from_yaml({"true" = coalesce(sys.env("ZONE"), "z"),"#],
     );
     let (_, report) = converted(Format::Otelcol, &file("{key: a, action: hash}"));
     assert!(report[0].starts_with("(Error) line 3: this action of processor resource cannot"), "{report:?}");

@@ -145,7 +145,6 @@ const OTELCOL_COMPONENTS: &[Entry] = &[
     ("kafka", "on_permanent_error", Reject("use on_error, which covers all errors")),
     ("kafka", "record_headers signal_header", Reject("add headers with include_metadata_keys")),
     ("kafka", "extension", Reject("use one of the built-in partitioners")),
-    ("loki", "default_labels_enabled", Reject("drop the labels with loki.relabel in the result")),
     (
         "memory_limiter",
         "min_gc_interval_when_soft_limited min_gc_interval_when_hard_limited max_gc_interval_when_soft_limited \

@@ -1,4 +1,7 @@
-//! A YAML tree with line numbers, so that the report can locate unconverted settings.
+//! A YAML tree with line numbers, so that errors can cite the user's own file.
+//!
+//! Scalars stay text, because each program infers their types differently: `1.10` and `on` are label values
+//! for Prometheus.
 
 use std::collections::HashMap;
 
@@ -12,10 +15,13 @@ const MAX_DEPTH: usize = 100;
 /// A value and the line that it begins in.
 #[derive(Clone, Debug)]
 pub struct Node {
+    /// The 1-based line of its key or of its start, or 0 for a value that was added.
     pub line: usize,
+    /// The value.
     pub value: Value,
 }
 
+/// A YAML value, or its replacement during a conversion.
 #[derive(Clone, Debug)]
 pub enum Value {
     /// A scalar, and whether it is quoted. An unquoted one may be a number or boolean.
@@ -25,7 +31,9 @@ pub enum Value {
     /// A string expression whose result is parsed as YAML if the setting is not a string. It comes from a
     /// value that consists of one substitution.
     Substitution(String),
+    /// A sequence.
     List(Vec<Node>),
+    /// A mapping.
     Map(Section),
 }
 
@@ -173,7 +181,7 @@ impl Section {
 impl Node {
     /// Whether the value is null.
     pub fn is_null(&self) -> bool {
-        matches!(&self.value, Value::Scalar(text, false) if ["", "~", "null"].contains(&&**text))
+        matches!(&self.value, Value::Scalar(text, false) if ["", "~", "null", "Null", "NULL"].contains(&&**text))
     }
 
     /// Parses a YAML 1.1 boolean: <https://yaml.org/type/bool.html>
@@ -281,8 +289,9 @@ impl<'a, E: Iterator<Item = Result<(Event<'a>, usize), ScanError>>> Reader<E> {
     fn parse_node(&mut self, event: Event<'a>, line: usize) -> Result<Node, String> {
         self.nodes_left = self.nodes_left.checked_sub(1).ok_or("the file is too large")?;
         let (anchor, value) = match event {
-            Event::Scalar(text, style, anchor, _) => {
-                (anchor, Value::Scalar(text.into_owned(), style != ScalarStyle::Plain))
+            Event::Scalar(text, style, anchor, tag) => {
+                let is_string = style != ScalarStyle::Plain || tag.is_some_and(|tag| tag.suffix() == "str");
+                (anchor, Value::Scalar(text.into_owned(), is_string))
             }
             Event::SequenceStart(_, anchor, _) => {
                 let mut items = Vec::new();

@@ -21,6 +21,7 @@ use crate::metrics::Metrics;
 use crate::plan::{FindingCollector, Kind, ModuleValue, are_same_values, is_same_value, wrap_argument};
 use crate::restart::Restarts;
 use crate::setting::LoggingConfig;
+use crate::source_map::SourceMap;
 
 /// The components whose exports changed and whose dependants have not been queued yet. Changes of one
 /// component coalesce, so the size is bounded by the number of nodes.
@@ -120,6 +121,16 @@ pub(crate) struct EvaluationFailure {
     pub reason: String,
     /// The diagnostics for the caller of the load. Empty if the cause was reported for another node.
     pub findings: Diagnostics,
+}
+
+impl EvaluationFailure {
+    /// Cites the user's own lines if the configuration was converted.
+    fn relocated(self, map: &SourceMap) -> Self {
+        let generated = self.findings.to_string();
+        let findings = map.relocate_all(self.findings);
+
+        Self { reason: self.reason.replacen(&generated, &findings.to_string(), 1), findings }
+    }
 }
 
 impl From<Diagnostics> for EvaluationFailure {
@@ -224,6 +235,7 @@ impl Evaluator {
             Err(failure_at_block(node, &format!("panicked: {}", panic_message(&*payload))))
         });
         let evaluated = outcome.unwrap_or_else(|failure| {
+            let failure = failure.relocated(&node.module.source_map);
             span.record("error", &*failure.reason);
             node.live.evaluation_failed(&failure.reason);
             EvaluationOutcome::Failed(failure)

@@ -90,7 +90,7 @@ impl ComponentInfo {
             data_flow_edges_to: data_flow(graph, node),
             receivers: receivers(graph, node),
             health: health_of(graph, node),
-            location: format!("{}:{}", node.block.file(), node.block.header_span().start.line),
+            location: location(node),
             live_debugging: node.live.control().is_some_and(|control| control.tap().is_supported()),
             has_receiver: has_receiver(node),
         }
@@ -217,6 +217,14 @@ pub fn diagnostic_json(diagnostic: &Diagnostic) -> Json {
         "message": diagnostic.message,
         "help": diagnostic.help,
     })
+}
+
+/// Returns the file and line of a node's block.
+fn location(node: &Node) -> String {
+    let (file, line) = (node.block.file(), node.block.header_span().start.line);
+    let (file, line) = node.module.source_map.locate(file, line).unwrap_or_else(|| (file.clone(), line));
+
+    format!("{file}:{line}")
 }
 
 fn original(graph: &Graph, node: &Node) -> String {

@@ -55,6 +55,7 @@ mod plan;
 mod restart;
 mod setting;
 mod source;
+mod source_map;
 mod usage;
 mod watching;
 
@@ -68,5 +69,6 @@ pub use info::{ComponentDetail, ComponentInfo, diagnostic_json};
 pub use notices::Notice;
 pub use plan::{ComponentPermissions, Isolation, builtin_blocks, permissions, validate, validate_isolated};
 pub use setting::{LogFormat, LogLevel, LoggingConfig, TracingConfig};
-pub use source::{DirectoryListing, Source, SourceConverter, SourceError, list_files};
+pub use source::{Conversion, DirectoryListing, Source, SourceConverter, SourceError, list_files};
+pub use source_map::OriginalLine;
 pub use watching::watch;

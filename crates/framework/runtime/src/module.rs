@@ -7,6 +7,7 @@ use syntax::ast::Block;
 use syntax::{Scope, ToValue as _, Value};
 
 use crate::source::Source;
+use crate::source_map::SourceMap;
 
 /// The variable that holds the directory of the configuration.
 pub(crate) const MODULE_PATH: &str = "module_path";
@@ -26,6 +27,8 @@ pub(crate) struct Module {
     /// Whether the module's values come from component exports, so that invalid values are not configuration
     /// errors.
     pub has_dynamic_values: bool,
+    /// Locates the blocks of a converted configuration in the user's own files.
+    pub source_map: Arc<SourceMap>,
 }
 
 /// The instantiation of a module.
@@ -49,6 +52,7 @@ impl Module {
             exposes_metrics: true,
             origin: None,
             has_dynamic_values: false,
+            source_map: source.map().clone(),
         }
     }
 
@@ -91,6 +95,7 @@ impl Module {
             exposes_metrics: false,
             origin: None,
             has_dynamic_values: false,
+            source_map: self.source_map.clone(),
         }
     }
 

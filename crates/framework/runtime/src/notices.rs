@@ -29,6 +29,7 @@ pub(crate) fn collect(nodes: &[Arc<Node>]) -> Vec<Notice> {
     let mut notices = Vec::new();
     for node in nodes {
         for diagnostic in node.kind.check_effects(&node.block) {
+            let diagnostic = node.module.source_map.relocate(diagnostic);
             if seen.insert(key(&diagnostic)) {
                 notices.push(Notice { id: node.id.clone(), is_component: node.kind.is_listed(), diagnostic });
             }

@@ -239,7 +239,7 @@ impl Plan {
         draft.check_values(rules.stability, &Warnings::new(), context);
         let Draft { nodes, order, collector, sources, secrets, resolved_imports, .. } = draft;
         let has_errors = collector.has_errors();
-        let findings = collector.finish().redacted(&sources);
+        let findings = source.relocate(collector.finish().redacted(&sources));
         if has_errors {
             return Err(PlanError { findings, sources, resolved_imports });
         }
@@ -266,7 +266,7 @@ fn validate_with(source: &Source, rules: &PlanRules, context: &PlanContext) -> F
     draft.collector.add(&draft.root, warnings.take());
     draft.check_unused(rules, context);
     let Draft { collector, sources, .. } = draft;
-    Findings { diagnostics: collector.finish().redacted(&sources), sources }
+    Findings { diagnostics: source.relocate(collector.finish().redacted(&sources)), sources }
 }
 
 impl PlanRules {

@@ -11,6 +11,8 @@ use std::sync::Arc;
 use sha2::{Digest as _, Sha256};
 use syntax::{Diagnostic, Diagnostics, MAX_SOURCE_BYTES, Sources, Span, source_from_bytes};
 
+use crate::source_map::{self, OriginalLine, SourceMap};
+
 /// The maximum number of files in a directory. It is far above any real configuration, and makes a wrong
 /// directory fail quickly.
 const MAX_FILES: usize = 4096;
@@ -35,15 +37,27 @@ pub struct Source {
     warnings: Diagnostics,
     /// The converter that produced the text, and that is applied again on each reread.
     converter: Option<Arc<dyn SourceConverter>>,
+    map: Arc<SourceMap>,
+}
+
+/// The result of a [`SourceConverter`].
+#[derive(Clone, Debug, Default)]
+pub struct Conversion {
+    /// The configuration.
+    pub text: String,
+    /// The origin of each line of `text`.
+    pub origins: Vec<OriginalLine>,
+    /// The warnings, each with its own location.
+    pub warnings: Vec<String>,
 }
 
 /// Converts a file in another program's format to the configuration language.
 pub trait SourceConverter: std::fmt::Debug + Send + Sync {
-    /// Returns the converted text and the warnings. May block the thread.
+    /// Converts the text of a file. May block the thread.
     ///
     /// # Errors
     /// Returns the reason if the text cannot be converted.
-    fn convert(&self, text: &str) -> Result<(String, Vec<String>), String>;
+    fn convert(&self, text: &str) -> Result<Conversion, String>;
 }
 
 #[derive(Clone, Debug)]
@@ -146,19 +160,20 @@ impl Source {
         if matches!(self.origin, Origin::Directory(_)) {
             return Ok(self);
         }
-        let (mut texts, mut warnings) = (Vec::new(), Vec::new());
-        for (name, text) in self.files() {
-            let (text, messages) = converter
-                .convert(text)
-                .map_err(|reason| SourceError::Conversion { name: name.to_owned(), reason })?;
-            let file: Arc<str> = Arc::from(name);
-            for message in messages {
-                warnings.push(Diagnostic::warning(&file, Span::default(), message));
-            }
-            texts.push((name.to_owned(), text));
-        }
-        self.texts = texts.into_iter().collect();
-        self.warnings.extend(warnings);
+        let name: Arc<str> = self.names.first().map_or("", String::as_str).into();
+        let original = self.texts.get(&name).unwrap_or_default();
+
+        let Conversion { text, origins, warnings } = converter
+            .convert(original)
+            .map_err(|reason| SourceError::Conversion { name: name.to_string(), reason })?;
+
+        let as_warning = |message| Diagnostic::warning(&name, Span::default(), message);
+        self.warnings.extend(warnings.into_iter().map(as_warning));
+
+        let generated_name = source_map::generated_name(&name);
+        self.texts = Sources::from_iter([(generated_name.as_str(), text)]);
+        self.names = vec![generated_name];
+        self.map = Arc::new(SourceMap::new(&name, origins));
         self.converter = Some(converter);
         Ok(self)
     }
@@ -204,6 +219,7 @@ impl Source {
             hash,
             warnings: Diagnostics::new(),
             converter: None,
+            map: Arc::default(),
         }
     }
 
@@ -257,6 +273,17 @@ impl Source {
     #[must_use]
     pub fn hash(&self) -> &str {
         &self.hash
+    }
+
+    /// Moves diagnostics about the result of a conversion to the lines of the user's own files. Those from
+    /// loading and validation are already there.
+    #[must_use]
+    pub fn relocate(&self, diagnostics: Diagnostics) -> Diagnostics {
+        self.map.relocate_all(diagnostics)
+    }
+
+    pub(crate) const fn map(&self) -> &Arc<SourceMap> {
+        &self.map
     }
 
     /// Returns the warnings from locating and converting the files.

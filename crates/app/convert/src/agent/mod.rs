@@ -117,7 +117,9 @@ fn logs(mut logs: Section, report: &mut Report) -> Vec<String> {
 }
 
 fn server(mut server: Section, report: &mut Report) -> Vec<String> {
-    let mut blocks = Vec::from_iter(block::logging(server.take("log_level"), server.take("log_format")));
+    let mut blocks =
+        Vec::from_iter(block::logging(server.take("log_level"), server.take("log_format"), report));
+    let tls_line = server.get("http_tls_config").map_or(0, |node| node.line);
     let (mut source, mut tls) = (server.take_section("http_tls_config"), Body::default());
     let supported = source.take_all(&TLS_KEYS).0;
     for (key, node) in &supported {
@@ -128,7 +130,7 @@ fn server(mut server: Section, report: &mut Report) -> Vec<String> {
         tls.add(WINDOWS_FILTER, filter.clone());
     }
     if !supported.is_empty() || filter.is_some() {
-        blocks.push(block::unlabeled_block("http", Body::default().add("tls", tls)));
+        blocks.push(block::unlabeled_block("http", Body::at_line(tls_line).add("tls", tls), report));
     }
     report.unsupported_keys("server http_tls_config", source);
     for (key, node) in server.0 {

@@ -80,15 +80,45 @@ pub(super) fn remote_write(source: &Source, mut config: Section, output: &mut Ou
 
 /// Converts the `loki` exporter.
 pub(super) fn loki(source: &Source, mut config: Section, output: &mut Output, report: &mut Report) {
-    let mut body = Body::at_line(source.line);
-    body.set("forward_to", format!("[loki.write.{}.receiver]", source.label));
-    output.write("otelcol.exporter.loki", source, Section::default(), body, report);
+    let forwarding_to = |component: &str| {
+        let mut body = Body::at_line(source.line);
+        body.set("forward_to", format!("[{component}.{}.receiver]", source.label));
+        body
+    };
+
+    let has_exporter_label = take_exporter_label(source, &mut config, report);
+    let next = if has_exporter_label { "loki.write" } else { "loki.relabel" };
+    output.write("otelcol.exporter.loki", source, Section::default(), forwarding_to(next), report);
+
+    if !has_exporter_label {
+        // A hint can set a label of the same name, which stays.
+        let rule = replace_rule(source.line, "exporter", "OTLP", "exporter", Value::text(""));
+        let settings = Section::from_pairs([("rule", rule.value)]);
+        output.write("loki.relabel", source, settings, forwarding_to("loki.write"), report);
+    }
 
     let endpoint = endpoint::take(&mut config, source, &output.extensions, report);
     report.unsupported_keys(&source.location, config);
 
     let writer = Section::from_pairs([("endpoint", Value::Map(endpoint))]);
     output.write("loki.write", source, writer, Body::at_line(source.line), report);
+}
+
+/// Removes `default_labels_enabled` of the `loki` exporter, and returns whether `exporter="OTLP"` is added.
+fn take_exporter_label(source: &Source, config: &mut Section, report: &mut Report) -> bool {
+    let mut is_added = true;
+
+    for (label, node) in report.take_section(&source.location, config, "default_labels_enabled").0 {
+        match (label.as_str(), node.as_bool()) {
+            ("exporter" | "job" | "instance" | "level", Some(true)) => {}
+            ("exporter", Some(false)) => is_added = false,
+            _ => {
+                let setting = format!("{} default_labels_enabled {label}", source.location);
+                report.reject(&setting, node.line, "drop the label with loki.relabel in the result");
+            }
+        }
+    }
+    is_added
 }
 
 /// Removes the settings that determine names and labels, and returns the arguments of the translator.

@@ -82,7 +82,7 @@ pub fn instance(mut config: Section, prefix: &str, report: &mut Report) -> Vec<S
 
 fn logging(mut telemetry: Section, report: &mut Report) -> Option<String> {
     let mut logs = report.take_section("service telemetry", &mut telemetry, "logs");
-    let block = block::logging(logs.take("level"), logs.take("encoding"));
+    let block = block::logging(logs.take("level"), logs.take("encoding"), report);
 
     for (location, rest) in [("service telemetry logs", logs), ("service telemetry", telemetry)] {
         for (key, node) in rest.0 {

@@ -5,7 +5,7 @@ use syntax::quoted;
 use super::super::Report;
 use super::super::yaml::{Node, Section, Value};
 use super::pipelines::Signal;
-use crate::deferred;
+use crate::untyped;
 
 /// Returns the settings of an equivalent `transform` processor for these signals.
 pub(super) fn to_transform(
@@ -17,7 +17,7 @@ pub(super) fn to_transform(
     let mut statements = Vec::new();
     for node in config.take_list("attributes") {
         let line = node.line;
-        match action_statements(node.section()) {
+        match action_statements(id, node.section(), report) {
             Some(values) => statements.extend(values.into_iter().map(|value| Node { line, value })),
             None => {
                 let advice = "express it as a statement of the transform processor";
@@ -39,7 +39,7 @@ pub(super) fn to_transform(
 }
 
 /// Converts one action, or returns `None` if it is invalid or has no exact equivalent.
-fn action_statements(mut action: Section) -> Option<Vec<Value>> {
+fn action_statements(id: &str, mut action: Section, report: &mut Report) -> Option<Vec<Value>> {
     let name = action.take_text("action")?.to_lowercase();
     let mut statements = Vec::new();
     if name == "delete" {
@@ -50,13 +50,13 @@ fn action_statements(mut action: Section) -> Option<Vec<Value>> {
             }
         }
     } else {
-        statements.push(set_statement(&name, &mut action)?);
+        statements.push(set_statement(id, &name, &mut action, report)?);
     }
     (action.0.is_empty() && !statements.is_empty()).then_some(statements)
 }
 
 /// Converts an `insert`, `update` or `upsert` action.
-fn set_statement(name: &str, action: &mut Section) -> Option<Value> {
+fn set_statement(id: &str, name: &str, action: &mut Section, report: &mut Report) -> Option<Value> {
     let target = attribute(&action.take_text("key")?);
     let suffix = match name {
         "insert" => format!(") where {target} == nil"),
@@ -65,6 +65,7 @@ fn set_statement(name: &str, action: &mut Section) -> Option<Value> {
         _ => return None,
     };
     let prefix = format!("set({target}, ");
+    let line = action.get("value").map_or(0, |node| node.line);
     let value = match action.take("value").map(|node| node.value) {
         // `set` ignores nil, as the action ignores a missing source attribute.
         None => attribute(&action.take_text("from_attribute")?),
@@ -75,14 +76,22 @@ fn set_statement(name: &str, action: &mut Section) -> Option<Value> {
             let (prefix, suffix) = (quoted(&prefix), quoted(&suffix));
             return Some(Value::Expression(format!("{prefix} + string.format(\"%q\", {value}) + {suffix}")));
         }
-        // `%#v` quotes a string, and writes a number or boolean as a literal.
-        Some(Value::Substitution(value)) => {
-            let literal = format!("string.format(\"%#v\", {})", deferred::scalar(&value));
+        Some(Value::Substitution(text)) => {
+            let literal =
+                ottl_literal(&untyped::value(&text, line, &format!("processors {id} value"), report));
             return Some(Value::Expression(format!("{} + {literal} + {}", quoted(&prefix), quoted(&suffix))));
         }
         Some(Value::List(_) | Value::Map(_)) => return None,
     };
     Some(Value::text(format!("{prefix}{value}{suffix}")))
+}
+
+/// Returns an expression that formats a value as JSON, which is also an OTTL literal.
+fn ottl_literal(value: &str) -> String {
+    // `encoding.to_json` accepts only objects.
+    let object = format!("encoding.to_json({{v = {value}}})");
+
+    format!(r#"string.trim_suffix(string.trim_prefix({object}, "{{\"v\":"), "}}")"#)
 }
 
 fn attribute(key: &str) -> String {

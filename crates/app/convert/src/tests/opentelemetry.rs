@@ -286,3 +286,18 @@ fn kafka_client_settings_are_converted() {
     let strategies = "group_rebalance_strategies = [\"roundrobin\", \"range\"]";
     assert_contains_all(&text, &[strategies, "linger = \"1s\"", "max_broker_write_bytes = 200000000"]);
 }
+
+#[test]
+fn loki_exporter_label_can_be_disabled() {
+    let file = |labels| {
+        with_exporter("loki", &format!("endpoint: 'http://l', default_labels_enabled: {labels}"))
+            .replace("metrics", "logs")
+    };
+
+    let (text, _) = converted(Format::Otelcol, &file("{exporter: false, job: true}"));
+    let rule = r#"source_labels = ["exporter"] regex = "OTLP" target_label = "exporter" replacement = """#;
+    assert_contains_all(&text, &["forward_to = [loki.relabel.default.receiver]", rule]);
+
+    let (_, report) = attempted(&file("{level: false}"));
+    assert_contains_all(&report.concat(), &["default_labels_enabled level cannot be converted"]);
+}

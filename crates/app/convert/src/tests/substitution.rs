@@ -79,17 +79,51 @@ fn lone_substitution_has_the_type_of_its_setting() {
         ("true", "true"),
         ("a b", r#""a b""#),
         ("", r#""""#),
-        ("-", r#""-""#),
         ("@team", r#""@team""#),
         ("*prod", r#""*prod""#),
         ("a: b: c #d", r#""a: b: c #d""#),
         ("2024-01-01", r#""2024-01-01""#),
+        ("[a, 2, [true]]", r#"["a",2,[true]]"#),
+        ("[]", "[]"),
+        ("a [b]", r#""a [b]""#),
     ] {
         let actions = format!("[{{key: k, action: upsert, value: '${{env:ABSENT:-{source}}}'}}]");
         let statement = syntax::quoted(&format!("set(resource.attributes[\"k\"], {expected})"));
 
         assert_value("attributes", &format!("actions: {actions}"), "value", expected);
         assert_value("resource", &format!("attributes: {actions}"), "statements", &format!("[{statement}]"));
+    }
+}
+
+#[test]
+fn untyped_value_is_a_collection_only_in_flow_style() {
+    for (text, expected) in [("{a: [1], b: c}\n", r#"{a = [1], b = "c"}"#), ("-", r#""-""#)] {
+        let value = deferred::scalar_or_flow_collection(&syntax::quoted(text));
+
+        assert_eq!(evaluate(&value), evaluate(expected), "{text}");
+    }
+}
+
+#[test]
+fn collection_that_stays_text_gets_a_warning() {
+    for (processor, list, value) in [
+        ("attributes", "actions", "'${env:ABSENT:-a: b}'"),
+        ("attributes", "actions", "'${env:ABSENT:-- a}'"),
+        ("attributes", "actions", "'${env:ABSENT:--}'"),
+        // The source ignores the text after the list.
+        ("attributes", "actions", "'${env:ABSENT:-[a] b}'"),
+        ("attributes", "actions", "'${file:/run/teams}'"),
+        ("attributes", "actions", "[a, '${env:ABSENT:-[b]}']"),
+        ("resource", "attributes", "'${env:ABSENT:-a: b}'"),
+    ] {
+        let settings = format!("{list}: [{{key: k, action: upsert, value: {value}}}]");
+
+        let (_, report) = attempted(&file(processor, &settings));
+
+        let is_warning = |line: &String| {
+            line.starts_with("(Warning: changes data) line 2: ") && line.contains("stays text")
+        };
+        assert!(report.len() == 1 && is_warning(&report[0]), "{value}: {report:?}");
     }
 }
 

@@ -22,6 +22,7 @@ use crate::notices;
 use crate::plan::{Kind, Plan, PlannedNode};
 use crate::setting::{LoggingConfig, Setting};
 use crate::source::{Source, SourceError};
+use crate::source_map::SourceMap;
 
 /// How long new components wait for removed ones that may hold the same resource, such as a port or
 /// directory.
@@ -60,8 +61,9 @@ impl Engine {
         self.wait_for_evaluations().await;
         self.source = Some(source.clone());
         let hash = source.hash().to_owned();
+        let map = source.map().clone();
         let mut outcome = self.replace(source, trigger).await;
-        self.review(&mut outcome).await;
+        self.review(&mut outcome, &map).await;
         self.shared.metrics.loaded(outcome.is_ok());
         let is_applied = outcome.as_ref().map_or_else(LoadError::is_applied, |_| true);
         self.shared.status.send_modify(|status| {
@@ -77,7 +79,7 @@ impl Engine {
     }
 
     /// Applies the controller's [`Review`](crate::Review) to the findings of a load.
-    async fn review(&self, outcome: &mut Result<LoadReport, LoadError>) {
+    async fn review(&self, outcome: &mut Result<LoadReport, LoadError>, map: &SourceMap) {
         let Some(&review) = self.shared.review.get() else { return };
         let findings = match outcome {
             Ok(report) => &mut report.warnings,
@@ -87,7 +89,7 @@ impl Engine {
 
         let Findings { diagnostics, sources } = findings.clone();
         if let Ok(reviewed) = self.run_blocking(move || review(diagnostics, &sources)).await {
-            findings.diagnostics = reviewed;
+            findings.diagnostics = map.relocate_all(reviewed);
         }
     }
 
@@ -130,7 +132,9 @@ impl Engine {
     async fn replace(&mut self, source: Source, trigger: LoadTrigger) -> Result<LoadReport, LoadError> {
         let PlanOutcome { plan, rejected } = self.plan(&source).await?;
         let Plan { nodes, mut warnings, sources, secrets } = plan;
-        let findings = |diagnostics| Findings { diagnostics, sources: sources.clone() };
+        let map = source.map().clone();
+        let findings =
+            |diagnostics| Findings { diagnostics: map.relocate_all(diagnostics), sources: sources.clone() };
         if trigger == LoadTrigger::Watch
             && let Some(file) = self.find_emptied_file(&source, &nodes)
         {

@@ -28,7 +28,7 @@ pub(super) fn parse(source: &Source, catalog: &Catalog) -> Result<(Vec<File>, Di
         findings.extend(diagnostics);
     }
 
-    if findings.has_errors() { Err(findings) } else { Ok((files, findings)) }
+    if findings.has_errors() { Err(source.relocate(findings)) } else { Ok((files, findings)) }
 }
 
 fn explain_in_module(body: &Body, catalog: &Catalog, diagnostics: &mut Diagnostics) {
