@@ -81,7 +81,7 @@ pub fn rewrite(
     }
 }
 
-fn read_yaml(path: &Path) -> Result<yaml::Mapping> {
+fn read_yaml(path: &Path) -> Result<yaml::Section> {
     let failed = || format!("failed to read {}", path.display());
 
     let bytes = std::fs::read(path).with_context(failed)?;

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use anyhow::{Context as _, Result, bail};
 
-use super::yaml::{Mapping, Node, Value};
+use super::yaml::{self, EditInPlace as _, Inspect, Node, Section, Value};
 use super::{Addresses, Rewritten, Transport};
 use crate::agent::Side;
 
@@ -22,7 +22,7 @@ const CLIENT_SETTINGS: [&str; 7] =
 
 /// Rewrites a configuration for one agent, whose extensions store their files in `storage`.
 pub fn rewrite(
-    mut config: Mapping,
+    mut config: Section,
     side: Side,
     storage: &Path,
     addresses: &mut dyn Addresses,
@@ -53,16 +53,16 @@ pub fn rewrite(
         }
     }
 
-    Ok(Rewritten { text: config.into_document(), disabled: redirect.disabled })
+    Ok(Rewritten { text: yaml::document(config), disabled: redirect.disabled })
 }
 
 /// Rejects keys such as `exporters::otlp::endpoint`, which would override the rewritten settings.
-fn reject_key_paths(mapping: &Mapping) -> Result<()> {
+fn reject_key_paths(mapping: &Section) -> Result<()> {
     for (key, node) in &mapping.0 {
         if key.contains("::") {
             bail!("line {}: the key {key:?} cannot be inspected; write it as nested mappings", node.line);
         }
-        if let Value::Mapping(nested) = &node.value {
+        if let Value::Map(nested) = &node.value {
             reject_key_paths(nested)?;
         }
     }
@@ -70,22 +70,22 @@ fn reject_key_paths(mapping: &Mapping) -> Result<()> {
 }
 
 /// Returns the IDs that the pipelines list under `role`.
-fn used_components(service: &mut Mapping, role: &str) -> Result<BTreeSet<String>> {
+fn used_components(service: &mut Section, role: &str) -> Result<BTreeSet<String>> {
     let mut ids = BTreeSet::new();
     for (name, pipeline) in &mut service.get_or_add("pipelines").mapping("pipelines")?.0 {
-        let Some(listed) = pipeline.mapping(name)?.get(role) else { continue };
-        ids.extend(listed.list(role)?.iter().filter_map(Node::text).map(str::to_owned));
+        let Some(listed) = pipeline.mapping(name)?.get_mut(role) else { continue };
+        ids.extend(listed.list(role)?.iter().filter_map(Inspect::scalar).map(str::to_owned));
     }
     Ok(ids)
 }
 
 /// Removes the other components of a section, and returns those that `keep` selects.
 fn components<'a>(
-    config: &'a mut Mapping,
+    config: &'a mut Section,
     section: &str,
     keep: impl Fn(&str) -> bool,
 ) -> Result<&'a mut [(String, Node)]> {
-    let Some(node) = config.get(section) else { return Ok(&mut []) };
+    let Some(node) = config.get_mut(section) else { return Ok(&mut []) };
 
     let components = node.mapping(section)?;
     components.remove(|id| !keep(id));
@@ -101,11 +101,11 @@ fn is_kept_extension(id: &str) -> bool {
     KEPT_EXTENSIONS.contains(&component_type(id).as_str())
 }
 
-fn move_storage(extension: &mut Mapping, directory: &Path) -> Result<()> {
+fn move_storage(extension: &mut Section, directory: &Path) -> Result<()> {
     std::fs::create_dir_all(directory)?;
 
     extension.remove(|key| key == "compaction");
-    extension.set("directory", Value::Text(directory.to_string_lossy().into_owned()));
+    extension.set("directory", Value::text(directory.to_string_lossy()));
     Ok(())
 }
 
@@ -115,11 +115,11 @@ struct Redirect<'a> {
 }
 
 impl Redirect<'_> {
-    fn service(&mut self, service: &mut Mapping, side: Side) -> Result<()> {
-        if let Some(extensions) = service.get("extensions") {
+    fn service(&mut self, service: &mut Section, side: Side) -> Result<()> {
+        if let Some(extensions) = service.get_mut("extensions") {
             let extensions = extensions.list("extensions")?;
-            let removed = extensions.extract_if(.., |id| !id.text().is_some_and(is_kept_extension));
-            self.disabled.extend(removed.filter_map(|id| Some(format!("extension {}", id.text()?))));
+            let removed = extensions.extract_if(.., |id| !id.scalar().is_some_and(is_kept_extension));
+            self.disabled.extend(removed.filter_map(|id| Some(format!("extension {}", id.scalar()?))));
         }
 
         if !service.remove(|key| key == "telemetry").is_empty() {
@@ -128,13 +128,13 @@ impl Redirect<'_> {
 
         // By default, the OpenTelemetry Collector serves its own metrics on the port of the running one.
         if side == Side::Reference {
-            let no_metrics = Value::entry("level", Value::Text("none".to_owned()));
-            service.set("telemetry", Value::entry("metrics", no_metrics));
+            let no_metrics = Value::map([("level", Value::text("none"))]);
+            service.set("telemetry", Value::map([("metrics", no_metrics)]));
         }
         Ok(())
     }
 
-    fn receiver(&mut self, id: &str, receiver: &mut Mapping) -> Result<()> {
+    fn receiver(&mut self, id: &str, receiver: &mut Section) -> Result<()> {
         for setting in receiver.remove(|key| RECEIVER_SIDE_EFFECTS.contains(&key)) {
             self.disabled.push(format!("{setting} of receiver {id}"));
         }
@@ -155,7 +155,7 @@ impl Redirect<'_> {
             "udplog" => self.listen(id, receiver, "listen_address", Transport::Udp)?,
             "syslog" => {
                 for (protocol, transport) in [("tcp", Transport::Tcp), ("udp", Transport::Udp)] {
-                    let Some(node) = receiver.get(protocol) else { continue };
+                    let Some(node) = receiver.get_mut(protocol) else { continue };
                     let name = format!("{id} {protocol}");
                     self.listen(&name, node.mapping(protocol)?, "listen_address", transport)?;
                 }
@@ -166,13 +166,13 @@ impl Redirect<'_> {
         Ok(())
     }
 
-    fn listen(&mut self, name: &str, server: &mut Mapping, key: &str, transport: Transport) -> Result<()> {
+    fn listen(&mut self, name: &str, server: &mut Section, key: &str, transport: Transport) -> Result<()> {
         server.remove(|key| key == "tls" || key == "transport");
-        server.set(key, Value::Text(self.addresses.listener(name, transport)?.to_string()));
+        server.set(key, Value::text(self.addresses.listener(name, transport)?.to_string()));
         Ok(())
     }
 
-    fn exporter(&mut self, id: &str, exporter: &mut Mapping) -> Result<()> {
+    fn exporter(&mut self, id: &str, exporter: &mut Section) -> Result<()> {
         exporter.remove(|key| CLIENT_SETTINGS.contains(&key) || key.ends_with("_endpoint"));
 
         let endpoint = match component_type(id).as_str() {
@@ -195,13 +195,13 @@ impl Redirect<'_> {
             _ => bail!("it cannot be redirected; replace it with an otlphttp exporter"),
         };
 
-        exporter.set("endpoint", Value::Text(endpoint));
+        exporter.set("endpoint", Value::text(endpoint));
         Ok(())
     }
 
-    fn load_balancer(&mut self, id: &str, exporter: &mut Mapping) -> Result<()> {
-        let hostnames = Value::item(Value::Text(self.addresses.writer(id)?.to_string()));
-        exporter.set("resolver", Value::entry("static", Value::entry("hostnames", hostnames)));
+    fn load_balancer(&mut self, id: &str, exporter: &mut Section) -> Result<()> {
+        let hostnames = Value::List(vec![Value::text(self.addresses.writer(id)?.to_string()).node()]);
+        exporter.set("resolver", Value::map([("static", Value::map([("hostnames", hostnames)]))]));
 
         let client =
             exporter.get_or_add("protocol").mapping("protocol")?.get_or_add("otlp").mapping("otlp")?;
@@ -211,13 +211,13 @@ impl Redirect<'_> {
     }
 }
 
-fn disable_tls(client: &mut Mapping) {
-    client.set("tls", Value::entry("insecure", Value::Plain("true".to_owned())));
+fn disable_tls(client: &mut Section) {
+    client.set("tls", Value::map([("insecure", Value::plain("true"))]));
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::{Numbered, yaml};
+    use super::super::Numbered;
     use super::*;
 
     fn rewritten(text: &str) -> Result<(Rewritten, Vec<String>)> {

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use anyhow::Result;
 
-use super::yaml::{Mapping, Node, Value};
+use super::yaml::{self, EditInPlace as _, Inspect as _, Node, Section, Value};
 use super::{Addresses, Rewritten, is_connection_setting};
 
 /// Sections that send alerts or traces, query other systems, or concern only a server's own storage.
@@ -16,13 +16,13 @@ const USER_DEFINED_MAPS: [&str; 6] =
     ["endpoint_params", "external_labels", "headers", "labels", "params", "proxy_connect_header"];
 
 /// Rewrites a configuration that was read from `directory`.
-pub fn rewrite(mut config: Mapping, directory: &Path, addresses: &mut dyn Addresses) -> Result<Rewritten> {
+pub fn rewrite(mut config: Section, directory: &Path, addresses: &mut dyn Addresses) -> Result<Rewritten> {
     let disabled = config.remove(|key| REMOVED_SECTIONS.contains(&key));
 
     // A server that only stores its samples has no writer, but its scrapes can still be compared.
     let writers = config.get_or_add("remote_write").list("remote_write")?;
     if writers.is_empty() {
-        writers.push(Node { line: 0, value: Value::Mapping(Mapping::default()) });
+        writers.push(Node { line: 0, value: Value::Map(Section::default()) });
     }
 
     for (index, writer) in writers.iter_mut().enumerate() {
@@ -30,16 +30,16 @@ pub fn rewrite(mut config: Mapping, directory: &Path, addresses: &mut dyn Addres
         let writer = writer.mapping(&name)?;
 
         writer.remove(is_connection_setting);
-        writer.set("url", Value::Text(format!("http://{}/api/v1/write", addresses.writer(&name)?)));
+        writer.set("url", Value::text(format!("http://{}/api/v1/write", addresses.writer(&name)?)));
     }
 
     rewrite_paths(&mut config, directory);
-    Ok(Rewritten { text: config.into_document(), disabled })
+    Ok(Rewritten { text: yaml::document(config), disabled })
 }
 
 /// Removes log files and makes other paths absolute. Prometheus resolves them against the directory of its
 /// configuration, and the rewritten file is in another one.
-fn rewrite_paths(mapping: &mut Mapping, directory: &Path) {
+fn rewrite_paths(mapping: &mut Section, directory: &Path) {
     mapping.remove(|key| LOG_FILES.contains(&key));
 
     for (key, node) in &mut mapping.0 {
@@ -51,20 +51,20 @@ fn rewrite_paths(mapping: &mut Mapping, directory: &Path) {
 
 fn rewrite_paths_below(key: &str, node: &mut Node, directory: &Path) {
     let is_path = key == "files" || key.ends_with("_file") || key.ends_with("_files");
-    if let Some(path) = node.text().filter(|path| is_path && !path.is_empty()) {
-        node.value = Value::Text(directory.join(path).to_string_lossy().into_owned());
+    if let Some(path) = node.scalar().filter(|path| is_path && !path.is_empty()) {
+        node.value = Value::text(directory.join(path).to_string_lossy());
     }
 
     match &mut node.value {
-        Value::Mapping(mapping) => rewrite_paths(mapping, directory),
+        Value::Map(mapping) => rewrite_paths(mapping, directory),
         Value::List(items) => items.iter_mut().for_each(|item| rewrite_paths_below(key, item, directory)),
-        Value::Plain(_) | Value::Text(_) => {}
+        _ => {}
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::{Numbered, yaml};
+    use super::super::Numbered;
     use super::*;
 
     fn rewritten(text: &str) -> Rewritten {
