@@ -6,6 +6,7 @@
 mod config_server;
 pub mod journal;
 pub mod kafka;
+pub mod kafka_mock;
 pub mod kubernetes;
 mod lines;
 mod mock_queue;

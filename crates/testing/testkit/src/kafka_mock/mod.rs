@@ -1,0 +1,201 @@
+//! A mock Kafka broker with one version of each request, and one member in each group.
+//!
+//! Unlike librdkafka's mock cluster, it lists groups, stores arbitrary batches, and can reject a produce
+//! request for its content.
+
+mod requests;
+mod wire;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, Read as _, Write as _};
+use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+
+/// A topic and the number of one of its partitions.
+type PartitionId = (String, i32);
+type ProduceHandler = dyn Fn(&[u8]) -> ProduceReply + Send + Sync;
+
+/// The reaction to a produce request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ProduceReply {
+    /// A response with this error code, or 0 for success.
+    Code(i16),
+    /// No response.
+    Silence,
+    /// The connection is closed.
+    Disconnect,
+}
+
+/// A broker on a loopback address, which stops when it is dropped.
+pub struct MockBroker(Arc<Broker>);
+
+struct Broker {
+    address: SocketAddr,
+    on_produce: Box<ProduceHandler>,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    /// The record batches in each partition of each topic. A batch has one offset.
+    topics: BTreeMap<String, Vec<Vec<Vec<u8>>>>,
+    /// The committed offsets of each group.
+    groups: BTreeMap<String, BTreeMap<PartitionId, i64>>,
+    connections: Vec<TcpStream>,
+    fetched_offsets: BTreeSet<i64>,
+    transferred_bytes: usize,
+    is_unreachable: bool,
+    is_stopped: bool,
+}
+
+impl MockBroker {
+    /// Starts a broker that accepts and discards produced records.
+    #[must_use]
+    pub fn start() -> Self {
+        Self::with_produce_handler(|_| ProduceReply::Code(0))
+    }
+
+    /// Starts a broker that passes each produced batch to `handler`, on the thread of its connection.
+    #[must_use]
+    pub fn with_produce_handler(handler: impl Fn(&[u8]) -> ProduceReply + Send + Sync + 'static) -> Self {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let broker = Arc::new(Broker {
+            address: listener.local_addr().unwrap(),
+            on_produce: Box::new(handler),
+            state: Mutex::default(),
+        });
+
+        let accepting = Arc::clone(&broker);
+        std::thread::spawn(move || accepting.accept(&listener));
+        Self(broker)
+    }
+
+    /// Returns the bootstrap address.
+    #[must_use]
+    pub fn address(&self) -> SocketAddr {
+        self.0.address
+    }
+
+    /// Creates an empty topic. A topic that a client names first is created with one partition.
+    pub fn create_topic(&self, topic: &str, partitions: usize) {
+        self.0.state.lock().topics.insert(topic.to_owned(), vec![Vec::new(); partitions]);
+    }
+
+    /// Appends an uncompressed record to the first partition of a topic.
+    pub fn append(&self, topic: &str, value: &[u8]) {
+        self.append_batch(topic, 0, &encode_record(value));
+    }
+
+    /// Appends a batch with one offset to the first partition. `codec` is the ID of its compression.
+    pub fn append_batch(&self, topic: &str, codec: i16, records: &[u8]) {
+        let mut state = self.0.state.lock();
+        let log = &mut state.topics.get_mut(topic).unwrap()[0];
+        log.push(wire::encode_batch(log.len() as i64, codec, records));
+    }
+
+    /// Sets the offset of a group, and creates the group if necessary.
+    pub fn commit(&self, group: &str, topic: &str, partition: i32, offset: i64) {
+        let mut state = self.0.state.lock();
+        state.groups.entry(group.to_owned()).or_default().insert((topic.to_owned(), partition), offset);
+    }
+
+    /// Returns whether a group has committed all records in the first partition of a topic.
+    #[must_use]
+    pub fn is_caught_up(&self, group: &str, topic: &str) -> bool {
+        let state = self.0.state.lock();
+        let committed = state.groups.get(group).and_then(|offsets| offsets.get(&(topic.to_owned(), 0)));
+        committed.copied().unwrap_or(0) == state.topics[topic][0].len() as i64
+    }
+
+    /// Returns the distinct offsets of all fetch requests so far, in ascending order.
+    #[must_use]
+    pub fn fetched_offsets(&self) -> Vec<i64> {
+        self.0.state.lock().fetched_offsets.iter().copied().collect()
+    }
+
+    /// Returns the size of all requests and responses so far.
+    #[must_use]
+    pub fn transferred_bytes(&self) -> usize {
+        self.0.state.lock().transferred_bytes
+    }
+
+    /// Closes all connections, and each new one until [`Self::recover`] is called.
+    pub fn become_unreachable(&self) {
+        let mut state = self.0.state.lock();
+        state.is_unreachable = true;
+
+        // The client may have closed a connection already.
+        state.connections.drain(..).for_each(|connection| drop(connection.shutdown(Shutdown::Both)));
+    }
+
+    /// Accepts connections again.
+    pub fn recover(&self) {
+        self.0.state.lock().is_unreachable = false;
+    }
+}
+
+impl Drop for MockBroker {
+    fn drop(&mut self) {
+        self.become_unreachable();
+        self.0.state.lock().is_stopped = true;
+
+        // This wakes the thread that accepts connections.
+        drop(TcpStream::connect(self.0.address));
+    }
+}
+
+impl Broker {
+    fn accept(self: Arc<Self>, listener: &TcpListener) {
+        for stream in listener.incoming().flatten() {
+            let mut state = self.state.lock();
+            if state.is_stopped {
+                return;
+            }
+            if state.is_unreachable {
+                continue;
+            }
+            state.connections.push(stream.try_clone().unwrap());
+
+            let broker = Arc::clone(&self);
+            std::thread::spawn(move || {
+                // A client that disconnects is not an error.
+                drop(broker.serve(&stream));
+                drop(stream.shutdown(Shutdown::Both));
+            });
+        }
+    }
+
+    fn serve(&self, mut stream: &TcpStream) -> io::Result<()> {
+        stream.set_nodelay(true)?;
+
+        loop {
+            let mut length = [0; 4];
+            stream.read_exact(&mut length)?;
+            let mut request = vec![0; u32::from_be_bytes(length) as usize];
+            stream.read_exact(&mut request)?;
+            self.state.lock().transferred_bytes += request.len();
+
+            let Some(response) = self.respond(Bytes::from(request))? else { continue };
+            self.state.lock().transferred_bytes += response.len();
+            stream.write_all(&[&(response.len() as u32).to_be_bytes()[..], &response].concat())?;
+        }
+    }
+}
+
+/// Encodes the first record of a batch, without a key or headers.
+#[must_use]
+pub fn encode_record(value: &[u8]) -> Vec<u8> {
+    // The attributes, the deltas of the timestamp and the offset, and the null key.
+    let mut body = vec![0, 0, 0, 1];
+    wire::put_length(&mut body, value.len());
+    body.extend_from_slice(value);
+    body.push(0);
+
+    let mut record = Vec::new();
+    wire::put_length(&mut record, body.len());
+    record.extend(body);
+    record
+}
