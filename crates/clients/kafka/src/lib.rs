@@ -7,6 +7,7 @@ mod client;
 mod cluster;
 mod connection;
 mod consumer;
+mod decompression;
 mod error;
 mod native;
 mod producer;

@@ -51,7 +51,8 @@ pub struct Arguments {
     /// Maximum size of a fetch response in bytes. A larger record batch is still fetched.
     #[syntax(default = 1_048_576_i32)]
     pub max_fetch_size: i32,
-    /// Maximum size of one partition's data in a fetch response, in bytes.
+    /// Maximum size of one partition's data in a fetch response, in bytes. It grows, up to `max_fetch_size`,
+    /// if the partition's batches have to wait for memory.
     #[syntax(default = 1_048_576_i32)]
     pub max_partition_fetch_size: i32,
     /// How long a broker waits for `min_fetch_size`.

@@ -11,7 +11,7 @@ use crate::topics::Topics;
 
 /// A connection is closed if a response is this much later than `max_fetch_wait` allows.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
-/// The interval of the library's statistics, which drive health, lag and the fetch size.
+/// The interval of the library's statistics, which drive health and lag.
 const STATISTICS_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A strategy that assigns partitions to the members of a group.

@@ -1,6 +1,5 @@
 //! The life of one client: its subscription, its events, backpressure and health.
 
-use std::collections::BTreeSet;
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
@@ -13,8 +12,9 @@ use super::limits::Limits;
 use super::listing::{FirstStart, Listing};
 use super::{CHECK_INTERVAL, Consumer, Health, Record};
 use crate::client::{Client, Context, Event, NativeConsumer};
+use crate::decompression;
 use crate::error::{Error, ErrorKind};
-use crate::native::{self, AnyClient, MemoryCharge};
+use crate::native::{AnyClient, MemoryCharge};
 
 /// The interval at which events, acknowledgements and health are handled.
 const TICK: Duration = Duration::from_millis(50);
@@ -216,20 +216,12 @@ impl<'a> Session<'a> {
         }
 
         let mut queued_bytes = 0;
-        let mut busy_brokers = BTreeSet::new();
         for partition in statistics.topics.values().flat_map(|topic| topic.partitions.values()) {
             // Every assigned partition reports the size of the queue that they share.
             let overhead = partition.fetchq_cnt as usize * Record::OVERHEAD;
             queued_bytes = queued_bytes.max(partition.fetchq_size as usize + overhead);
-
-            if partition.fetch_state == "active" && partition.next_offset < partition.hi_offset {
-                busy_brokers.insert(partition.broker);
-            }
         }
         self.queued.resize(queued_bytes);
-
-        let fetch_bytes = self.limits.adapt(statistics.into(), busy_brokers.len());
-        native::set_fetch_size(&self.client.native, fetch_bytes);
     }
 
     /// Starts a listing when one is due, and applies its result.
@@ -320,7 +312,7 @@ impl<'a> Session<'a> {
         let missing = config.topics.missing(topics);
         Some(match self.assignment.failure(self.reading_since) {
             Some(failure) => Health::Unhealthy(failure),
-            None if self.is_paused() => Health::Degraded(
+            None if self.is_paused() || decompression::is_waiting_for_memory() => Health::Degraded(
                 "fetching is paused by downstream backpressure or the memory limit".to_owned(),
             ),
             None if !missing.is_empty() => no_topic_matches(&missing.join(", ")),

@@ -4,20 +4,20 @@
 #![allow(unsafe_code)]
 
 mod all_groups;
+mod codecs;
 mod fetch_queue;
 mod handshake;
 mod memory_charge;
 mod requests;
 
 use std::borrow::Cow;
-use std::ffi::{CStr, CString, c_char, c_int};
-use std::ptr;
+use std::ffi::{CStr, c_char, c_int};
 use std::sync::Arc;
 use std::time::Duration;
 
-use rdkafka::bindings as sys;
 use rdkafka::consumer::Consumer as _;
 use rdkafka::producer::Producer as _;
+use rdkafka_sys::bindings as sys;
 
 pub(crate) use self::all_groups::{GroupKind, list_all_groups};
 pub(crate) use self::fetch_queue::{FetchQueue, Fetched};
@@ -84,27 +84,6 @@ pub(crate) fn member_id(consumer: &NativeConsumer) -> String {
         let copy = text(id).into_owned();
         sys::rd_kafka_mem_free(client, id.cast());
         copy
-    }
-}
-
-/// Changes the maximum size of a running consumer's fetch responses.
-pub(crate) fn set_fetch_size(consumer: &NativeConsumer, bytes: i32) {
-    let value = CString::new(bytes.to_string()).unwrap_or_default();
-
-    // SAFETY: the configuration lives as long as the client, and only the consumer's thread changes it.
-    // Broker threads read it without a lock, so this is a data race in C's memory model, and relies on how
-    // the library is compiled. The call frees nothing. It stores an aligned `int`, which a broker thread
-    // copies once into each fetch request and does not use as a length or an index, so either value is
-    // valid. It also sets the property's "modified" bit, which has been set since the client was created.
-    unsafe {
-        let configuration = sys::rd_kafka_conf(consumer.base().native_ptr()).cast_mut();
-        sys::rd_kafka_conf_set(
-            configuration,
-            c"fetch.max.bytes".as_ptr(),
-            value.as_ptr(),
-            ptr::null_mut(),
-            0,
-        );
     }
 }
 

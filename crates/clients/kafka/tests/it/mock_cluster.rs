@@ -1,4 +1,4 @@
-//! Tests with librdkafka's mock cluster, which runs in this process.
+//! Tests with librdkafka's mock cluster and the mock broker of `testkit`, which run in this process.
 
 use std::net::TcpListener;
 use std::sync::Arc;
@@ -10,6 +10,7 @@ use kafka::{Compression, ErrorKind, Inspector, Message, Partitioner, Producer, P
 use rdkafka::mocking::MockCluster;
 use rdkafka::producer::DefaultProducerContext;
 use rdkafka::types::{RDKafkaApiKey, RDKafkaRespErr};
+use testkit::kafka_mock::MockBroker;
 
 use crate::support::{TestConsumer, consumer_config, message, producer_config};
 
@@ -189,4 +190,28 @@ async fn unresponsive_bootstrap_broker_is_skipped() {
     let state = Inspector::new(connection).inspect(Arc::new(Everything), deadline).await.unwrap();
 
     assert_eq!((state.brokers.len(), state.partitions.len()), (3, 2));
+}
+
+/// Each group reads one topic. Querying every group about every partition would transfer 10 MB.
+#[tokio::test]
+async fn inspection_of_thousands_of_partitions_is_linear() {
+    let broker = MockBroker::start();
+    for number in 0..500 {
+        broker.create_topic(&format!("topic-{number}"), 12);
+    }
+    for number in 0..100 {
+        for partition in 0..12 {
+            broker.commit(&format!("group-{number}"), &format!("topic-{number}"), partition, 7);
+        }
+    }
+
+    let connection = producer_config(&broker.address().to_string()).connection;
+    let deadline = Instant::now() + Duration::from_secs(120);
+    let state = Inspector::new(connection).inspect(Arc::new(Everything), deadline).await.unwrap();
+
+    assert_eq!(state.errors, []);
+    assert_eq!((state.partitions.len(), state.groups.len()), (6000, 100));
+    assert!(state.partitions.values().all(|partition| partition.newest_offset == Some(0)));
+    assert!(state.groups.values().all(|group| group.committed.len() == 12));
+    assert!(broker.transferred_bytes() < 3_000_000, "{} bytes", broker.transferred_bytes());
 }

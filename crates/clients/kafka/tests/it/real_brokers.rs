@@ -6,7 +6,8 @@ use std::time::{Duration, Instant};
 
 use bytes::{Buf as _, BufMut as _};
 use kafka::{
-    Assignor, ClusterState, Connection, ErrorKind, Inspector, Producer, ProducerConfig, Sasl, TopicPartition,
+    Assignor, ClusterState, Compression, Connection, ErrorKind, Inspector, Producer, ProducerConfig, Sasl,
+    TopicPartition,
 };
 use net::{TlsConfig, TlsVersion};
 use testkit::kafka::Cluster;
@@ -22,14 +23,24 @@ const MEMORY_LIMIT: usize = 256 << 20;
 async fn client_copes_with_the_faults_of_three_brokers() {
     let Some(cluster) = Cluster::start() else { return };
     memory::budget().set_limit(MEMORY_LIMIT);
+    std::thread::spawn(|| {
+        loop {
+            memory::budget().observe(process_memory("RssAnon:"));
+            std::thread::sleep(Duration::from_millis(20));
+        }
+    });
 
-    compressible_data_stays_within_the_memory_limit(&cluster).await;
+    compressible_data_is_read(&cluster).await;
+    unreadable_batches_are_skipped_and_counted(&cluster).await;
+    let peak_bytes = process_memory("VmHWM:");
+    assert!(peak_bytes < MEMORY_LIMIT, "the process used {peak_bytes} bytes");
+
     tokio::join!(
         idle_broker_does_not_delay_a_backlog(&cluster),
         revoked_permission_is_unhealthy_until_it_is_restored(&cluster),
         only_the_first_start_skips_existing_records(&cluster),
         deleted_records_are_counted_and_the_rest_is_read(&cluster),
-        unreadable_batch_is_skipped_and_counted(&cluster),
+        brokers_accept_every_compression(&cluster),
         cooperative_members_share_partitions_and_join_an_eager_group(&cluster),
         group_of_another_protocol_type_is_reported(&cluster),
         oversized_message_fails_alone(&cluster),
@@ -46,8 +57,15 @@ async fn inspect(cluster: &Cluster, timeout: Duration) -> ClusterState {
     inspector.inspect(Arc::new(Everything), Instant::now() + timeout).await.unwrap()
 }
 
-/// The topic has 810 MB in about 100 kB, which a single fetch from each broker would return.
-async fn compressible_data_stays_within_the_memory_limit(cluster: &Cluster) {
+/// Returns a field of the process's status in bytes.
+fn process_memory(field: &str) -> usize {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap();
+    let kibibytes = status.lines().find_map(|line| line.strip_prefix(field)?.strip_suffix("kB")).unwrap();
+    kibibytes.trim().parse::<usize>().unwrap() << 10
+}
+
+/// The topic has 810 MB in about 100 kB, which a single fetch from each broker returns.
+async fn compressible_data_is_read(cluster: &Cluster) {
     cluster.run("create compressible 1,2,3");
     for partition in 0..3 {
         cluster.run(&format!(
@@ -57,12 +75,26 @@ async fn compressible_data_stays_within_the_memory_limit(cluster: &Cluster) {
 
     let consumer = TestConsumer::start(consumer_config(cluster.address(), "compressible"));
     consumer.until_received(900).await;
+    for partition in 0..3 {
+        assert_eq!(consumer.offsets(partition), Vec::from_iter(0..300));
+    }
     consumer.stop().await;
+}
 
-    let status = std::fs::read_to_string("/proc/self/status").unwrap();
-    let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.strip_suffix("kB")).unwrap();
-    let peak_bytes = peak.trim().parse::<usize>().unwrap() << 10;
-    assert!(peak_bytes < MEMORY_LIMIT, "the process used {peak_bytes} bytes");
+/// A broker decompresses each batch to validate it.
+async fn brokers_accept_every_compression(cluster: &Cluster) {
+    cluster.run("create compressed 1");
+    let messages = vec![message("compressed", "tea ".repeat(25)); 5000];
+
+    for compression in [Compression::Gzip, Compression::Snappy, Compression::Lz4, Compression::Zstd] {
+        let producer = Producer::new(ProducerConfig { compression, ..producer_config(cluster.address()) });
+        producer.send(&messages).await.unwrap();
+    }
+
+    let consumer = TestConsumer::start(consumer_config(cluster.address(), "compressed"));
+    consumer.until_received(4 * messages.len()).await;
+    assert!(consumer.recorder.records.lock()[&0].iter().all(|record| record.value == messages[0].value));
+    consumer.stop().await;
 }
 
 /// The backlog needs at least 80 fetches, and the idle brokers hold each of theirs for 20 seconds.
@@ -142,19 +174,25 @@ async fn deleted_records_are_counted_and_the_rest_is_read(cluster: &Cluster) {
     consumer.stop().await;
 }
 
-/// The batch in the middle decompresses to 90 MB, which is more than a quarter of the memory limit.
-async fn unreadable_batch_is_skipped_and_counted(cluster: &Cluster) {
-    cluster.run("create bomb 2");
-    cluster.run("produce bomb 0 3 10 compression.type=snappy");
-    cluster.run("produce bomb 0 100 900000 compression.type=zstd batch.size=100000000");
-    cluster.run("produce bomb 0 40 10 compression.type=lz4");
+/// Each broker has a batch of the Java client that decompresses to 90 MB, between two readable ones.
+async fn unreadable_batches_are_skipped_and_counted(cluster: &Cluster) {
+    cluster.run("create bomb 1,2,3");
+    for (partition, codec) in ["gzip", "lz4", "zstd"].into_iter().enumerate() {
+        cluster.run(&format!("produce bomb {partition} 3 10 compression.type=snappy"));
+        cluster.run(&format!(
+            "produce bomb {partition} 100 900000 compression.type={codec} batch.size=100000000"
+        ));
+        cluster.run(&format!("produce bomb {partition} 40 10 compression.type={codec}"));
+    }
 
     let consumer = TestConsumer::start(consumer_config(cluster.address(), "bomb"));
-    consumer.until_received(43).await;
+    consumer.until_received(3 * 43).await;
 
-    assert_eq!(consumer.offsets(0), Vec::from_iter((0..3).chain(103..143)));
-    consumer.until_metric(r#"skipped_messages_total{reason="unreadable",topic="bomb"} 100"#).await;
-    consumer.until_consuming(1).await;
+    for partition in 0..3 {
+        assert_eq!(consumer.offsets(partition), Vec::from_iter((0..3).chain(103..143)));
+    }
+    consumer.until_metric(r#"skipped_messages_total{reason="unreadable",topic="bomb"} 300"#).await;
+    consumer.until_consuming(3).await;
     consumer.stop().await;
 }
 
