@@ -140,8 +140,8 @@ impl KafkaAuthentication {
     fn mechanism(&self) -> Result<Option<Sasl>, String> {
         if self.kerberos.is_some() {
             return Err(
-                "authentication: Kerberos is not supported; use sasl with SCRAM-SHA-512, or a client \
-                        certificate in the tls block"
+                "authentication: Kerberos is not supported, because the collector does not include Cyrus \
+                 SASL and kinit; use sasl with SCRAM-SHA-512, or a client certificate in the tls block"
                     .to_owned(),
             );
         }

@@ -162,7 +162,11 @@ impl Arguments {
             "" | "plain" => Ok(Sasl::Plain(user, password)),
             "scram-sha256" => Ok(Sasl::ScramSha256(user, password)),
             "scram-sha512" => Ok(Sasl::ScramSha512(user, password)),
-            "gssapi" => Err("sasl_mechanism gssapi is not supported: use scram-sha512".to_owned()),
+            "gssapi" => {
+                Err("sasl_mechanism gssapi is not supported, because the collector does not include \
+                     Cyrus SASL and kinit; use scram-sha512"
+                    .to_owned())
+            }
             other => {
                 Err(format!("unknown sasl_mechanism {other:?}; expected plain, scram-sha256 or scram-sha512"))
             }
