@@ -34,6 +34,8 @@ pub(crate) enum Event {
     Assign(TopicPartitionList),
     Revoke(TopicPartitionList),
     Statistics(Box<Statistics>),
+    /// A connection was closed for the size of a response. The library's message names the broker.
+    OversizedResponse(String),
 }
 
 /// The receiver of a client's callbacks, which run while the client is polled.
@@ -97,6 +99,10 @@ impl ClientContext for Context {
 
     fn error(&self, error: KafkaError, reason: &str) {
         let code = error.rdkafka_error_code().unwrap_or(Code::Fail);
+        if reason.contains("Invalid response size") {
+            self.emit(Event::OversizedResponse(reason.to_owned()));
+        }
+
         let mut last_error = self.last_error.lock();
 
         // This summary follows the errors of the individual brokers, which name the cause.

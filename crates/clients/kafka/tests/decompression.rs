@@ -98,6 +98,23 @@ async fn every_codec_stays_within_the_memory_budget() {
     join_all(FORMATS.map(unreadable_batches_cost_only_themselves)).await;
     join_all(FORMATS.map(large_response_is_read_in_parts)).await;
     batches_wait_for_memory().await;
+    oversized_responses_cost_only_their_records().await;
+}
+
+async fn oversized_responses_cost_only_their_records() {
+    let broker = MockBroker::start();
+    broker.create_topic(TOPIC, 2);
+    for bytes in [MEMORY_LIMIT, 10, MEMORY_LIMIT + 1, MEMORY_LIMIT + 1, 10] {
+        broker.append(TOPIC, &vec![b'x'; bytes]);
+    }
+
+    let consumer = TestConsumer::start(consumer_config(&broker.address().to_string(), TOPIC));
+    consumer.until_received(2).await;
+
+    assert_eq!(consumer.offsets(0), [1, 4]);
+    consumer.until_metric(r#"skipped_messages_total{reason="unreadable",topic="logs"} 3"#).await;
+    consumer.until_consuming(2).await;
+    consumer.stop().await;
 }
 
 async fn unreadable_batches_cost_only_themselves(format: Format) {

@@ -81,7 +81,9 @@ fn sources(arguments: &Arguments, setup: &Setup) -> Result<Vec<Source>, String> 
 
     let mut sources = Vec::new();
     for kind in Kind::ALL.into_iter().filter(|kind| arguments.output.accepts(*kind)) {
-        let (config, decoder) = arguments.signal(kind)?;
+        let (mut config, decoder) = arguments.signal(kind)?;
+        config.start_marker = Some(setup.data_path().join(format!("{}.group", kind.name())));
+
         let forwarder = Forwarder {
             kind,
             decoder,

@@ -11,6 +11,7 @@ use rdkafka::{Offset, Statistics, TopicPartitionList};
 
 use super::listing::committed_offsets;
 use super::metrics::SkipReason;
+use super::oversize_probe::find_oversized;
 use super::partition::{BatchSearch, Partition, SearchStep};
 use super::{CHECK_INTERVAL, Record, Records, Source};
 use crate::client::NativeConsumer;
@@ -31,6 +32,8 @@ const RESPONSE_MARGIN: Duration = Duration::from_secs(2);
 /// A partition is unhealthy after this long without a successful fetch, in addition to `max_fetch_wait`. A
 /// change of its leader takes less.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(10);
+/// The time to forward the records that precede an oversized batch, before the consumer looks for it.
+const PROBE_DELAY: Duration = Duration::from_secs(1);
 
 /// The assigned partitions of one client.
 pub(super) struct Assignment<'a> {
@@ -237,10 +240,48 @@ impl<'a> Assignment<'a> {
             partition = id.partition,
             offset = skipped.start,
             messages,
-            "skipped a Kafka record batch that is corrupt or too large to decompress; raise --memory.limit, \
-             or make the producer's batches smaller"
+            "skipped a Kafka record batch that is corrupt or too large; raise --memory.limit, or make \
+             the producer's batches smaller"
         );
         Some(skipped.end)
+    }
+
+    /// Marks the partitions of the broker that an error message names.
+    pub(super) fn suspect_oversized_batch(&mut self, reason: &str) {
+        for partition in self.partitions.values_mut() {
+            if partition.broker.as_ref().is_none_or(|broker| reason.contains(broker)) {
+                partition.probe_at.get_or_insert_with(|| Instant::now() + PROBE_DELAY);
+            }
+        }
+    }
+
+    /// Probes one marked partition, and skips its next record if that cannot be received.
+    pub(super) fn skip_oversized_record(&mut self) -> Result<(), Error> {
+        let now = Instant::now();
+        let is_due = |partition: &Partition| partition.probe_at.is_some_and(|time| time <= now);
+        let Some((id, partition)) = self.partitions.iter_mut().find(|(_, partition)| is_due(partition))
+        else {
+            return Ok(());
+        };
+        let id = id.clone();
+
+        // If the probe fails or is too early, the library repeats its error within 30 seconds.
+        let result = find_oversized(&self.source.config, &id, partition.position());
+        let result = result.inspect_err(|error| tracing::debug!(%error, "failed to probe a Kafka partition"));
+        let Ok(Some(offset)) = result else {
+            partition.probe_at = None;
+            return Ok(());
+        };
+
+        if let Some(search) = &mut partition.search {
+            search.narrow(false);
+        } else {
+            // Oversized batches look alike, so a binary search could skip the records between two of them.
+            let next = partition.offsets.next();
+            partition.search = Some(BatchSearch::new(offset, offset..offset + 1));
+            self.count_deleted(&id, next, std::iter::once(offset));
+        }
+        self.continue_search(&id).map_or(Ok(()), |offset| self.seek(&id, offset))
     }
 
     fn seek(&self, id: &TopicPartition, offset: i64) -> Result<(), Error> {

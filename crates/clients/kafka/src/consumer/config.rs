@@ -1,5 +1,6 @@
 //! The settings of a group consumer.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use rdkafka::ClientConfig;
@@ -43,6 +44,9 @@ pub struct ConsumerConfig {
     /// Whether a new group reads the existing records. A group with committed offsets reads every
     /// partition without one from its start.
     pub starts_at_earliest: bool,
+    /// A file that records the group's first start. Without it, a group whose topics have no committed
+    /// offsets counts as new.
+    pub start_marker: Option<PathBuf>,
     /// How long the group waits for a heartbeat before it reassigns this member's partitions.
     pub session_timeout: Duration,
     /// The interval between heartbeats.
@@ -71,6 +75,7 @@ impl ConsumerConfig {
             rack_id: String::new(),
             assignors: vec![Assignor::Range],
             starts_at_earliest: true,
+            start_marker: None,
             session_timeout: Duration::from_secs(10),
             heartbeat_interval: Duration::from_secs(3),
             commit_interval: Duration::from_secs(1),

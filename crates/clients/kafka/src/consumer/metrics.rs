@@ -12,7 +12,7 @@ use crate::topics::TopicPartition;
 pub(super) enum SkipReason {
     /// The broker deleted them first.
     Retention,
-    /// Their batch cannot be decompressed.
+    /// Their batch is corrupt or too large.
     Unreadable,
 }
 
@@ -43,7 +43,7 @@ impl ConsumerMetrics {
             )?,
             skipped: metrics.counters(
                 "collector_source_kafka_skipped_messages_total",
-                "Messages that were deleted before they were read, or whose batch cannot be decompressed.",
+                "Messages that were deleted before they were read, or whose batch is corrupt or too large.",
                 &["topic", "reason"],
             )?,
         })

@@ -2,11 +2,13 @@
 
 mod assignment;
 mod config;
+mod first_start;
 mod health;
 mod limits;
 mod listing;
 mod metrics;
 mod offsets;
+mod oversize_probe;
 mod partition;
 mod session;
 
@@ -22,9 +24,9 @@ use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
 pub use self::config::{Assignor, ConsumerConfig};
+use self::first_start::FirstStart;
 pub use self::health::Health;
 use self::health::Reporter;
-use self::listing::FirstStart;
 pub use self::metrics::ConsumerMetrics;
 use self::session::Session;
 use crate::error::ErrorKind;

@@ -13,6 +13,8 @@ pub(super) struct Partition {
     pub(super) offsets: PartitionOffsets,
     /// Set while the consumer looks for the end of a batch that it cannot read.
     pub(super) search: Option<BatchSearch>,
+    /// When to probe whether the next batch makes the broker's responses too large.
+    pub(super) probe_at: Option<Instant>,
     /// The offsets that the broker has, as far as they are known.
     pub(super) start: Option<i64>,
     pub(super) end: Option<i64>,
@@ -29,6 +31,7 @@ impl Partition {
         Self {
             offsets: PartitionOffsets::new(committed),
             search: None,
+            probe_at: None,
             start: None,
             end: None,
             last_fetch: Instant::now(),
@@ -67,6 +70,14 @@ impl Partition {
         let may_still_fail = self.error.is_some() && state.next_offset < state.hi_offset;
         if state.fetch_state == "active" && is_responding && !may_still_fail {
             self.record_fetch();
+        }
+    }
+
+    /// Returns the offset that the consumer needs next, if it is known.
+    pub(super) fn position(&self) -> Option<i64> {
+        match self.search.as_ref().map(BatchSearch::step) {
+            Some(SearchStep::Probe(offset)) => Some(offset),
+            _ => self.offsets.next(),
         }
     }
 

@@ -8,8 +8,9 @@ use rdkafka::error::KafkaError;
 use rdkafka::{Statistics, TopicPartitionList};
 
 use super::assignment::Assignment;
+use super::first_start::FirstStart;
 use super::limits::Limits;
-use super::listing::{FirstStart, Listing};
+use super::listing::Listing;
 use super::{CHECK_INTERVAL, Consumer, Health, Record};
 use crate::client::{Client, Context, Event, NativeConsumer};
 use crate::decompression;
@@ -105,6 +106,7 @@ impl<'a> Session<'a> {
             self.handle_events()?;
             self.list_topics()?;
             self.acknowledge()?;
+            self.assignment.skip_oversized_record()?;
             if let Some(health) = self.health() {
                 self.consumer.report(health);
             }
@@ -173,6 +175,7 @@ impl<'a> Session<'a> {
                     self.assignment.revoke(&partitions)?;
                 }
                 Ok(Event::Statistics(statistics)) => self.observe(&statistics),
+                Ok(Event::OversizedResponse(reason)) => self.assignment.suspect_oversized_batch(&reason),
                 Err(_) => {}
             }
         }
@@ -193,7 +196,7 @@ impl<'a> Session<'a> {
     }
 
     fn assign(&mut self, partitions: &TopicPartitionList) -> Result<(), Error> {
-        let result = self.first_start.complete(&self.client.native);
+        let result = self.first_start.complete(&self.client.native, &self.consumer.source.config);
         if let Err(error) = result.and_then(|()| self.assignment.assign(partitions)) {
             // The library cannot leave the group while it waits for the confirmation.
             self.assignment.confirm_assignment(&TopicPartitionList::new())?;
@@ -262,7 +265,7 @@ impl<'a> Session<'a> {
     }
 
     fn subscribe(&mut self, listing: Listing) -> Result<(), Error> {
-        self.first_start.observe(&listing);
+        self.first_start.observe(&listing, &self.consumer.source.config);
         self.assignment.set_ends(&listing.ends);
         if self.topics.as_ref() == Some(&listing.topics) {
             return Ok(());
@@ -332,7 +335,7 @@ impl Drop for Session<'_> {
             let result = match self.events.try_recv() {
                 Ok(Event::Assign(_)) => self.assignment.confirm_assignment(&TopicPartitionList::new()),
                 Ok(Event::Revoke(partitions)) => self.assignment.revoke(&partitions),
-                Ok(Event::Statistics(_)) | Err(_) => Ok(()),
+                Ok(Event::Statistics(_) | Event::OversizedResponse(_)) | Err(_) => Ok(()),
             };
             if let Err(error) = result {
                 tracing::debug!(%error, "failed to leave the Kafka consumer group");

@@ -215,3 +215,37 @@ async fn inspection_of_thousands_of_partitions_is_linear() {
     assert!(state.groups.values().all(|group| group.committed.len() == 12));
     assert!(broker.transferred_bytes() < 3_000_000, "{} bytes", broker.transferred_bytes());
 }
+
+#[tokio::test]
+async fn later_start_reads_a_topic_without_offsets_from_its_start() {
+    let broker = MockBroker::start();
+    let directory = tempfile::tempdir().unwrap();
+    let start = |topic: &str, group: &str| {
+        let mut config = consumer_config(&broker.address().to_string(), topic);
+        config.group_id = group.to_owned();
+        config.starts_at_earliest = false;
+        config.start_marker = Some(directory.path().join("component/logs.group"));
+        TestConsumer::start(config)
+    };
+
+    let consumer = start("logs", "first");
+    consumer.until_health("no topic matches").await;
+    consumer.stop().await;
+
+    // The second topic replaces the one for which the group has offsets.
+    for topic in ["logs", "replacement"] {
+        broker.create_topic(topic, 1);
+        broker.append(topic, b"tea");
+
+        let consumer = start(topic, "first");
+        consumer.until_received(1).await;
+        consumer.stop().await;
+    }
+
+    let consumer = start("logs", "second");
+    consumer.until_consuming(1).await;
+    broker.append("logs", b"tea");
+    consumer.until_received(1).await;
+    assert_eq!(consumer.offsets(0), [1]);
+    consumer.stop().await;
+}

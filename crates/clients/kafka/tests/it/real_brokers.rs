@@ -41,6 +41,7 @@ async fn client_copes_with_the_faults_of_three_brokers() {
         only_the_first_start_skips_existing_records(&cluster),
         deleted_records_are_counted_and_the_rest_is_read(&cluster),
         brokers_accept_every_compression(&cluster),
+        message_above_the_response_limit_is_skipped(&cluster),
         cooperative_members_share_partitions_and_join_an_eager_group(&cluster),
         group_of_another_protocol_type_is_reported(&cluster),
         oversized_message_fails_alone(&cluster),
@@ -193,6 +194,21 @@ async fn unreadable_batches_are_skipped_and_counted(cluster: &Cluster) {
     }
     consumer.until_metric(r#"skipped_messages_total{reason="unreadable",topic="bomb"} 300"#).await;
     consumer.until_consuming(3).await;
+    consumer.stop().await;
+}
+
+async fn message_above_the_response_limit_is_skipped(cluster: &Cluster) {
+    cluster.run("create huge 2,2 max.message.bytes=100000000");
+    cluster.run("produce huge 0 3 10");
+    cluster.run(&format!("produce huge 0 1 {}", MEMORY_LIMIT / 4));
+    cluster.run("produce huge 0 20 10");
+    cluster.run("produce huge 1 5 10");
+
+    let consumer = TestConsumer::start(consumer_config(cluster.address(), "huge"));
+    consumer.until_received(28).await;
+
+    assert_eq!(consumer.offsets(0), Vec::from_iter((0..3).chain(4..24)));
+    consumer.until_metric(r#"skipped_messages_total{reason="unreadable",topic="huge"} 1"#).await;
     consumer.stop().await;
 }
 

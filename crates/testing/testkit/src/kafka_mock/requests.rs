@@ -17,6 +17,9 @@ const LATEST: i64 = -1;
 /// How long a fetch without records waits.
 const FETCH_WAIT: Duration = Duration::from_millis(20);
 
+/// A larger batch is returned only as the first one of its partition, and alone.
+const MAX_SHARED_BATCH_BYTES: usize = 1 << 20;
+
 const PRODUCE: i16 = 0;
 const API_VERSIONS: i16 = 18;
 const PRODUCE_VERSION: i16 = 3;
@@ -130,7 +133,7 @@ impl Broker {
         Ok(Some(out))
     }
 
-    /// Returns all remaining batches, regardless of the size limits.
+    /// Ignores the client's size limits.
     fn fetch(&self, request: &mut Bytes, out: &mut Vec<u8>) {
         request.advance(17); // Replica, wait, sizes and isolation level
         let topics = request.get_topics(|fields| (fields.get_i32(), fields.get_i64(), fields.split_to(12)));
@@ -142,7 +145,9 @@ impl Broker {
             state.fetched_offsets.insert(*offset);
 
             let log = &state.topics[topic][*partition as usize];
-            let batches = &log[*offset as usize..];
+            let remaining = &log[*offset as usize..];
+            let first_large = remaining.iter().position(|batch| batch.len() > MAX_SHARED_BATCH_BYTES);
+            let batches = first_large.map_or(remaining, |position| &remaining[..position.max(1)]);
             is_empty &= batches.is_empty();
 
             out.put_i32(*partition);
