@@ -164,6 +164,11 @@ mod tests {
     }
 
     #[test]
+    fn receiver_matrix_kafka() {
+        check_delivery(Writer::KafkaLogs);
+    }
+
+    #[test]
     fn receiver_matrix_pyroscope() {
         check_delivery(Writer::Pyroscope);
     }

@@ -8,7 +8,7 @@
 //! | Loki | `pkg/validation/validate.go`, `pkg/distributor/http.go` |
 //! | Tempo | `modules/distributor/distributor.go` |
 
-use super::Writer;
+use super::{Scope, Writer};
 
 /// Error responses of S3 (<https://docs.aws.amazon.com/AmazonS3/latest/API/ErrorResponses.html>), which
 /// stores an object completely or not at all.
@@ -19,6 +19,17 @@ const S3_ERRORS: [(u16, &str); 6] = [
     (500, "<Error><Code>InternalError</Code></Error>"),
     (503, "<Error><Code>SlowDown</Code></Error>"),
     (503, ""),
+];
+
+/// The errors of Kafka (<https://kafka.apache.org/protocol#protocol_error_codes>), by the corresponding HTTP
+/// status. A broker stores a batch completely or not at all.
+pub(super) const KAFKA_ERRORS: [(u16, i16); 6] = [
+    (400, 87), // INVALID_RECORD
+    (401, 29), // TOPIC_AUTHORIZATION_FAILED
+    (404, 3),  // UNKNOWN_TOPIC_OR_PARTITION
+    (413, 10), // MESSAGE_TOO_LARGE
+    (500, -1), // UNKNOWN_SERVER_ERROR
+    (503, 19), // NOT_ENOUGH_REPLICAS
 ];
 
 /// The response of Prometheus to samples that are too old.
@@ -54,6 +65,10 @@ impl Behavior {
             all.extend(S3_ERRORS.map(|(status, text)| behavior(Fault::Status(status), text, false)));
             return all;
         }
+        if writer == Writer::KafkaLogs {
+            all.extend(KAFKA_ERRORS.map(|(status, _)| behavior(Fault::Status(status), "", false)));
+            return all;
+        }
         for status in [400, 401, 404, 409, 413, 429, 500, 503] {
             // Thanos responds with 409, and Amazon Managed Service for Prometheus with an empty 400, after
             // storing the valid samples.
@@ -75,10 +90,21 @@ impl Behavior {
             Writer::OtlpGrpcTraces | Writer::LoadBalancing => {
                 "TRACE_TOO_LARGE: max size of trace (5000000) exceeded while adding 387 bytes"
             }
-            Writer::Pyroscope | Writer::S3Logs => return all,
+            Writer::Pyroscope | Writer::S3Logs | Writer::KafkaLogs => return all,
         };
         all.push(behavior(Fault::Status(400), partial_write, true));
         all
+    }
+
+    /// Returns the data that this behavior can affect.
+    pub fn scopes(self, writer: Writer) -> &'static [Scope] {
+        match (writer, self.fault) {
+            // All topics share the connection to a broker, which responds in the order of the requests.
+            (Writer::KafkaLogs, Fault::Timeout | Fault::Reset) => &[Scope::Everything],
+            // These errors describe a partition, and never a record.
+            (Writer::KafkaLogs, Fault::Status(401 | 404 | 503)) => &[Scope::Tenant, Scope::Everything],
+            _ => &[Scope::Item, Scope::Tenant, Scope::Everything],
+        }
     }
 
     /// Returns whether the receiver rejects the data, instead of failing.

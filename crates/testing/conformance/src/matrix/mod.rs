@@ -65,9 +65,9 @@ impl Suite {
     #[must_use]
     pub fn check_delivery(&self, writer: Writer) -> Vec<String> {
         let harness = Harness::start(self);
-        let cells = Behavior::all(writer).into_iter().flat_map(|behavior| {
-            [Scope::Item, Scope::Tenant, Scope::Everything].map(|scope| (behavior, scope))
-        });
+        let cells = Behavior::all(writer)
+            .into_iter()
+            .flat_map(|behavior| behavior.scopes(writer).iter().map(move |scope| (behavior, *scope)));
         let cases: Vec<Case> = (cells.enumerate())
             .map(|(number, (behavior, scope))| {
                 let receiver = Receiver::start(harness.handle(), writer, behavior, scope);
@@ -95,7 +95,12 @@ impl Suite {
 impl Case {
     fn block(&self) -> String {
         // Other cases have no timeout in effect, so that a busy machine causes no duplicates.
-        let timeout = if self.behavior.fault == Fault::Timeout { "300ms" } else { "10m" };
+        let timeout = match (self.writer, self.behavior.fault, self.scope) {
+            (_, Fault::Timeout, _) => "300ms",
+            // librdkafka retries these errors itself, and reports them only at the timeout.
+            (Writer::KafkaLogs, Fault::Status(404 | 503), Scope::Tenant) => "5s",
+            _ => "10m",
+        };
         self.writer.block(&self.label, self.receiver.address(), timeout)
     }
 

@@ -4,7 +4,7 @@
 
 use std::io;
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -15,10 +15,11 @@ use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::server::conn::auto::Builder;
 use parking_lot::Mutex;
+use testkit::kafka_mock::{MockBroker, ProduceReply};
 use tokio::net::TcpListener;
 use tokio::runtime::Handle;
 
-use super::behavior::{Behavior, Fault, grpc_code};
+use super::behavior::{Behavior, Fault, KAFKA_ERRORS, grpc_code};
 use super::writer::{self, Writer};
 use super::{ITEMS_PER_PAYLOAD, Scope, tenant_of};
 
@@ -35,6 +36,8 @@ pub(super) struct Receiver {
     state: Mutex<State>,
     /// Held while a request crosses the slow link, which all connections share.
     link: tokio::sync::Mutex<()>,
+    /// Replaces the HTTP server for the Kafka exporter.
+    _broker: Option<MockBroker>,
 }
 
 #[derive(Default)]
@@ -49,6 +52,10 @@ struct State {
 
 impl Receiver {
     pub fn start(runtime: &Handle, writer: Writer, behavior: Behavior, scope: Scope) -> Arc<Self> {
+        if writer == Writer::KafkaLogs {
+            return Self::start_broker(behavior, scope);
+        }
+
         let listener = runtime.block_on(TcpListener::bind("127.0.0.1:0")).unwrap();
         let address = listener.local_addr().unwrap();
         let receiver = Arc::new(Self {
@@ -58,6 +65,7 @@ impl Receiver {
             scope,
             state: Mutex::default(),
             link: <_>::default(),
+            _broker: None,
         });
         let serving = receiver.clone();
         runtime.spawn(async move {
@@ -73,6 +81,25 @@ impl Receiver {
             }
         });
         receiver
+    }
+
+    fn start_broker(behavior: Behavior, scope: Scope) -> Arc<Self> {
+        Arc::new_cyclic(|receiver: &Weak<Self>| {
+            let receiver = receiver.clone();
+            let broker = MockBroker::with_produce_handler(move |batch| {
+                receiver.upgrade().map_or(ProduceReply::Disconnect, |receiver| receiver.handle_batch(batch))
+            });
+
+            Self {
+                address: broker.address(),
+                writer: Writer::KafkaLogs,
+                behavior,
+                scope,
+                state: Mutex::default(),
+                link: <_>::default(),
+                _broker: Some(broker),
+            }
+        })
     }
 
     pub const fn address(&self) -> SocketAddr {
@@ -132,6 +159,28 @@ impl Receiver {
             Some(Fault::Status(status)) => Ok(self.respond(status, self.behavior.text)),
             Some(Fault::Timeout) => std::future::pending().await,
             Some(Fault::Reset) => Err(io::ErrorKind::ConnectionReset.into()),
+        }
+    }
+
+    fn handle_batch(&self, batch: &[u8]) -> ProduceReply {
+        let items = writer::items_in(batch);
+
+        let has_slow_link = self.state.lock().has_slow_link;
+        if has_slow_link {
+            self.state.lock().transfers.push(items.clone());
+            std::thread::sleep(LATENCY);
+            let _link = self.link.blocking_lock();
+            std::thread::sleep(Duration::from_secs_f64(batch.len() as f64 / BYTES_PER_SECOND));
+        }
+
+        match self.store(items) {
+            None => ProduceReply::Code(0),
+            Some(Fault::Status(status)) => {
+                let (_, code) = KAFKA_ERRORS.into_iter().find(|(known, _)| *known == status).unwrap();
+                ProduceReply::Code(code)
+            }
+            Some(Fault::Timeout) => ProduceReply::Silence,
+            Some(Fault::Reset) => ProduceReply::Disconnect,
         }
     }
 

@@ -52,6 +52,8 @@ pub enum Writer {
     Pyroscope,
     /// `otelcol.exporter.awss3` with logs. It needs AWS credentials in the environment.
     S3Logs,
+    /// `otelcol.exporter.kafka` with logs, and a topic for each tenant.
+    KafkaLogs,
 }
 
 pub(super) fn tenant_name(tenant: usize) -> String {
@@ -82,6 +84,7 @@ impl Writer {
             Self::LoadBalancing => "otelcol.exporter.loadbalancing",
             Self::Pyroscope => "pyroscope.write",
             Self::S3Logs => "otelcol.exporter.awss3",
+            Self::KafkaLogs => "otelcol.exporter.kafka",
         }
     }
 
@@ -96,7 +99,9 @@ impl Writer {
                 ];
             }
             Self::Loki => "loki_write_dropped_entries_total",
-            Self::OtlpHttpLogs | Self::S3Logs => "otelcol_exporter_send_failed_log_records_total",
+            Self::OtlpHttpLogs | Self::S3Logs | Self::KafkaLogs => {
+                "otelcol_exporter_send_failed_log_records_total"
+            }
             Self::OtlpHttpMetrics => "otelcol_exporter_send_failed_metric_points_total",
             Self::OtlpGrpcTraces | Self::LoadBalancing => "otelcol_exporter_send_failed_spans_total",
             Self::Pyroscope => "pyroscope_write_dropped_profiles_total",
@@ -128,6 +133,12 @@ impl Writer {
                 "timeout = \"{timeout}\"\ns3_uploader {{\nendpoint = \"http://{address}\"
                 s3_bucket = \"b\"\ns3_prefix = \"p\"\nretry_max_backoff = \"100ms\"\n}}
                 resource_attrs_to_s3 {{ s3_prefix = \"tenant\" }}
+                sending_queue {{\nbatch {{ flush_timeout = \"500ms\" }}\n}}"
+            ),
+            Self::KafkaLogs => format!(
+                "brokers = [\"{address}\"]\nprotocol_version = \"2.4.0\"\ntimeout = \"{timeout}\"
+                topic_from_attribute = \"tenant\"
+                retry_on_failure {{\ninitial_interval = \"10ms\"\nmax_interval = \"40ms\"\n}}
                 sending_queue {{\nbatch {{ flush_timeout = \"500ms\" }}\n}}"
             ),
             Self::OtlpHttpLogs | Self::OtlpHttpMetrics => {
@@ -185,9 +196,13 @@ impl Writer {
             Self::Pyroscope => send_and_flush::<Profiles>(exports, (), |receiver| {
                 payloads.flat_map(Payload::profiles).for_each(|item| receiver.consume(item))
             }),
-            Self::OtlpHttpLogs | Self::OtlpHttpMetrics | Self::OtlpGrpcTraces | Self::S3Logs => {
+            Self::OtlpHttpLogs
+            | Self::OtlpHttpMetrics
+            | Self::OtlpGrpcTraces
+            | Self::S3Logs
+            | Self::KafkaLogs => {
                 let kind = match self {
-                    Self::OtlpHttpLogs | Self::S3Logs => Kind::Logs,
+                    Self::OtlpHttpLogs | Self::S3Logs | Self::KafkaLogs => Kind::Logs,
                     Self::OtlpHttpMetrics => Kind::Metrics,
                     _ => Kind::Traces,
                 };

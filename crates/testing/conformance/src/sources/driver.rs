@@ -77,6 +77,7 @@ pub(super) enum Input {
     KubernetesEvents,
     Cloudflare,
     PubSub,
+    Kafka,
     /// A status page that the source polls.
     NginxStatus,
     /// The metadata of a file, which the source polls.
@@ -113,6 +114,7 @@ impl Input {
                 "following 1 logs"
             }
             Self::PubSub => "pulling from ",
+            Self::Kafka => "consuming ",
             Self::NginxStatus | Self::FileMetadata => "collecting",
         }
     }

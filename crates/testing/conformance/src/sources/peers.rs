@@ -3,6 +3,7 @@
 mod cloudflare;
 mod docker;
 mod files;
+pub(super) mod kafka;
 mod kubernetes;
 mod nginx;
 mod pubsub;
@@ -73,6 +74,7 @@ pub(super) fn start(input: Input, directory: &Path, runtime: &Handle) -> io::Res
         Input::KubernetesEvents => Box::new(kubernetes::Cluster::with_events(runtime)),
         Input::Cloudflare => Box::new(cloudflare::Logpull::start(runtime)?),
         Input::PubSub => Box::new(pubsub::Subscription::start(runtime)?),
+        Input::Kafka => Box::new(kafka::Topic::start()),
         Input::NginxStatus => Box::new(nginx::StatusPage::start(runtime)?),
     })
 }

@@ -120,7 +120,10 @@ fn failing_neighbor_causes_no_duplicates(case: Case<'_>) -> Result<(), Unverifie
     for &(marker, capacity) in &stages {
         run.neighbor.fail(capacity);
         let reply = run.send_record(marker)?;
-        if reply == Reply::Final && capacity != Capacity::Blocked {
+
+        // A topic keeps its records, so its consumer waits for a full output instead of overflowing it.
+        let waits_when_full = case.driver.input == Input::Kafka && capacity == Capacity::Full;
+        if reply == Reply::Final && capacity != Capacity::Blocked && !waits_when_full {
             run.wait_for(marker)?;
         }
 

@@ -2,6 +2,7 @@
 //!
 //! The exemptions that follow from the kind of input are those of [`Input`](super::driver::Input).
 
+mod kafka;
 mod local;
 mod remote;
 mod requests;
@@ -13,21 +14,22 @@ const INVALID_MESSAGES: &str = "collector_receiver_invalid_messages_total";
 const WHOLE_RECORDS: Exemption = Exemption("the protocol delimits every record, so none is held");
 const NO_RECORDS: Exemption = Exemption("each poll measures one state, so there are no records");
 
-/// Sources that read from Kafka. Their own tests run them against brokers.
-const KAFKA_SOURCES: &[&str] =
-    &["loki.source.azure_event_hubs", "loki.source.kafka", "otelcol.receiver.kafka"];
+/// `loki.source.kafka` with other arguments. It requires a certificate from a public CA, which no mock has.
+const EVENT_HUBS: &str = "loki.source.azure_event_hubs";
 
 /// Sources that only accept their arguments, and read nothing.
 const UNIMPLEMENTED_SOURCES: &[&str] = &["loki.source.windowsevent"];
 
 /// Returns all drivers. A source has one for each kind of input that it reads with different code.
 pub(super) fn drivers() -> impl Iterator<Item = &'static Driver> {
-    [requests::DRIVERS, sockets::DRIVERS, local::DRIVERS, remote::DRIVERS].into_iter().flatten()
+    [requests::DRIVERS, sockets::DRIVERS, local::DRIVERS, remote::DRIVERS, kafka::DRIVERS]
+        .into_iter()
+        .flatten()
 }
 
 /// Returns whether a source has a driver or is deliberately without one.
 pub(super) fn contains(component: &str) -> bool {
     drivers().any(|driver| driver.component == component)
-        || KAFKA_SOURCES.contains(&component)
+        || component == EVENT_HUBS
         || UNIMPLEMENTED_SOURCES.contains(&component)
 }
