@@ -95,6 +95,8 @@ public class Cluster {
                     Thread.sleep(100);
                 }
             }
+            // delete TOPIC
+            case "delete" -> admin.deleteTopics(List.of(name)).all().get();
             // grow TOPIC PARTITIONS
             case "grow" -> admin.createPartitions(Map.of(name, NewPartitions.increaseTo(Integer.parseInt(words[2])))).all().get();
             // produce TOPIC PARTITION COUNT BYTES [SETTING=VALUE]...

@@ -8,6 +8,7 @@ use futures_util::future::BoxFuture;
 use rdkafka::Offset;
 use rdkafka::error::{KafkaError, RDKafkaErrorCode as Code};
 use rdkafka::metadata::Metadata;
+use tokio::runtime::Handle;
 
 use crate::client::{Client, Context, NativeProducer, SharedClient, blocking};
 use crate::connection::Connection;
@@ -70,14 +71,14 @@ pub struct GroupState {
     pub committed: BTreeMap<TopicPartition, i64>,
 }
 
-/// Queries a cluster. It keeps its connections between queries.
-pub struct Inspector(SharedClient);
+/// Queries a cluster. It keeps its connections between successful queries.
+pub struct Inspector(Arc<SharedClient>);
 
 impl Inspector {
     /// Creates an inspector without connecting.
     #[must_use]
     pub fn new(connection: Connection) -> Self {
-        Self(SharedClient::new(connection, Arc::new(create_client)))
+        Self(Arc::new(SharedClient::new(connection, Arc::new(create_client))))
     }
 
     /// Returns what the brokers report before the deadline.
@@ -91,7 +92,19 @@ impl Inspector {
     ) -> BoxFuture<'_, Result<ClusterState, Error>> {
         Box::pin(async move {
             let client = self.0.get().await?;
-            blocking(move || inspect(&client.to_any(), &*selection, deadline)).await
+            let shared = Arc::clone(&self.0);
+
+            blocking(move || {
+                let result = inspect(&client.to_any(), &*selection, deadline);
+
+                // Requests to coordinators may still be pending. The library would also keep sending lookups
+                // to a frozen broker, whereas a new client never completes its handshake with it.
+                if !result.as_ref().is_ok_and(|cluster| cluster.errors.is_empty()) {
+                    Handle::current().block_on(shared.reset());
+                }
+                result
+            })
+            .await
         })
     }
 }
@@ -163,8 +176,8 @@ impl ClusterState {
 
         let mut requests = Vec::new();
         for (id, kind) in groups.into_iter().filter(|(id, _)| selection.includes_group(id)) {
-            let membership = MembershipQuery::start(client, &id, kind, deadline);
-            let offsets = Request::group_offsets(Arc::clone(client), &id, deadline);
+            let membership = MembershipQuery::start(client, &id, kind);
+            let offsets = Request::group_offsets(Arc::clone(client), &id);
             requests.push((id, membership, offsets));
         }
 
@@ -214,9 +227,9 @@ enum MembershipQuery {
 }
 
 impl MembershipQuery {
-    fn start(client: &Arc<dyn AnyClient>, id: &str, kind: GroupKind, deadline: Instant) -> Self {
+    fn start(client: &Arc<dyn AnyClient>, id: &str, kind: GroupKind) -> Self {
         match kind {
-            GroupKind::Consumer => Self::Pending(Request::describe_group(Arc::clone(client), id, deadline)),
+            GroupKind::Consumer => Self::Pending(Request::describe_group(Arc::clone(client), id)),
             // The assignments of other protocols do not consist of partitions.
             GroupKind::Other { members } => {
                 Self::Complete(Membership { members, partitions: BTreeSet::new() })

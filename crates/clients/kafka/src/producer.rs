@@ -224,8 +224,32 @@ impl Producer {
             if messages.len() == 1 && matches!(kind, Some(ErrorKind::TooLarge | ErrorKind::Invalid)) {
                 return self.deliver(messages, bytes, BUFFER_BYTES).await;
             }
-            result
+
+            match result {
+                Err(failure) if kind == Some(ErrorKind::Invalid) => {
+                    Err(self.resend_keyed(messages, bytes, failure).await)
+                }
+                result => result,
+            }
         })
+    }
+
+    /// Sends the rejected messages that have a key in batches of their own, because a compacted topic rejects
+    /// every batch that has a message without one. Adds those that are delivered to `failure`.
+    async fn resend_keyed(&self, messages: &[Message], bytes: usize, mut failure: SendError) -> SendError {
+        let rejected = (0..messages.len()).filter(|index| failure.delivered.binary_search(index).is_err());
+        let (keyed, keyless): (Vec<_>, Vec<_>) = rejected.partition(|index| messages[*index].key.is_some());
+        if keyed.is_empty() || keyless.is_empty() {
+            return failure;
+        }
+
+        let copies: Vec<Message> = keyed.iter().map(|index| messages[*index].clone()).collect();
+        match self.deliver(&copies, bytes, BUFFER_BYTES).await {
+            Ok(()) => failure.delivered.extend(keyed),
+            Err(second) => failure.delivered.extend(second.delivered.iter().map(|copy| keyed[*copy])),
+        }
+        failure.delivered.sort_unstable();
+        failure
     }
 
     /// Opens and authenticates a new connection, without sending a message.

@@ -11,6 +11,10 @@ use crate::error::Error;
 /// The topics in which brokers keep their own state (`org.apache.kafka.common.internals.Topic`).
 const INTERNAL_TOPICS: [&str; 3] = ["__consumer_offsets", "__transaction_state", "__share_group_state"];
 
+/// The UUID that distinguishes a topic from an earlier one with the same name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct TopicId(pub(crate) i64, pub(crate) i64);
+
 /// Identifies a partition of a topic.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct TopicPartition {

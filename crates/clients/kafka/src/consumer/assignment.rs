@@ -16,7 +16,7 @@ use super::partition::{BatchSearch, Partition, SearchStep};
 use super::{CHECK_INTERVAL, Record, Records, Source};
 use crate::client::NativeConsumer;
 use crate::error::Error;
-use crate::native::{self, FetchQueue, Fetched, Offsets, Request};
+use crate::native::{self, FetchQueue, Fetched, Offsets, Request, TopicIds};
 use crate::topics::{TopicPartition, partition_list};
 
 /// How long a revocation waits for pending acknowledgements. The next owner reads the remainder again.
@@ -41,6 +41,8 @@ pub(super) struct Assignment<'a> {
     consumer: Arc<NativeConsumer>,
     queue: FetchQueue,
     partitions: BTreeMap<TopicPartition, Partition>,
+    /// The last known ID of each subscribed topic.
+    topic_ids: TopicIds,
     member_id: String,
     throttle: Throttle,
     running_commit: Option<Request<Offsets>>,
@@ -55,6 +57,7 @@ impl<'a> Assignment<'a> {
             queue: FetchQueue::new(Arc::clone(&consumer)),
             consumer,
             partitions: BTreeMap::new(),
+            topic_ids: TopicIds::new(),
             member_id: String::new(),
             throttle: Throttle::default(),
             running_commit: None,
@@ -170,6 +173,8 @@ impl<'a> Assignment<'a> {
         match fetched {
             Fetched::Records(records) => {
                 let offsets = records.first()?.offset..=records.last()?.offset;
+                partition.was_reset |= next.is_some_and(|next| *offsets.start() < next);
+
                 let receipt = partition.offsets.track(*offsets.start(), *offsets.end());
                 let receipt = receipt.throttled_by(&self.throttle);
                 self.count_deleted(id, next, records.iter().map(|record| record.offset));
@@ -184,6 +189,7 @@ impl<'a> Assignment<'a> {
                 receipt.acknowledge();
             }
             Fetched::End(offset) => {
+                partition.was_reset |= next.is_some_and(|next| offset < next);
                 partition.offsets.skip_to(offset);
                 self.count_deleted(id, next, std::iter::once(offset));
             }
@@ -353,6 +359,32 @@ impl<'a> Assignment<'a> {
                 }
             }
         }
+    }
+
+    /// Returns to the start of each topic whose ID has changed. The library does so only if the old offset is
+    /// out of range, and otherwise continues at that offset in the new topic.
+    pub(super) fn restart_recreated_topics(&mut self, ids: TopicIds) -> Result<(), Error> {
+        if ids.is_empty() {
+            return Ok(());
+        }
+        let previous = std::mem::replace(&mut self.topic_ids, ids);
+
+        for (id, partition) in &mut self.partitions {
+            let known_ids = previous.get(&*id.topic).zip(self.topic_ids.get(&*id.topic));
+            let was_reset = std::mem::take(&mut partition.was_reset);
+            if was_reset || known_ids.is_none_or(|(old, new)| old == new) {
+                continue;
+            }
+
+            tracing::warn!(
+                topic = &*id.topic,
+                partition = id.partition,
+                "a Kafka topic was recreated; reading it from its start"
+            );
+            *partition = Partition::new(None);
+            self.consumer.seek(&id.topic, id.partition, Offset::Beginning, SEEK_TIMEOUT)?;
+        }
+        Ok(())
     }
 
     /// Applies the end offsets of a listing.

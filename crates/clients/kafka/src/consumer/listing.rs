@@ -11,11 +11,20 @@ use super::ConsumerConfig;
 use crate::client::NativeConsumer;
 use crate::cluster::{ClusterState, OffsetQuery};
 use crate::error::Error;
-use crate::native::AnyClient;
+use crate::native::{AnyClient, Request, TopicIds};
 use crate::topics::TopicPartition;
 
 /// The timeout of each step of a listing, and of a lookup of committed offsets.
 const TIMEOUT: Duration = Duration::from_secs(10);
+
+/// What a listing contains.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Detail {
+    /// Only the names, which any broker provides.
+    Names,
+    /// Also the IDs and the end offsets. A broker that does not respond delays them.
+    Full,
+}
 
 /// The selected topics at one time.
 pub(super) struct Listing {
@@ -24,11 +33,17 @@ pub(super) struct Listing {
     /// The end offsets of the partitions whose leaders responded. Fetch responses contain them too, but there
     /// are none under backpressure, when the lag matters most.
     pub(super) ends: BTreeMap<TopicPartition, i64>,
+    /// Empty if the query failed.
+    pub(super) ids: TopicIds,
 }
 
 impl Listing {
     /// Queries the brokers. This also makes the library notice new partitions, and rebalance the group.
-    pub(super) fn fetch(client: &Arc<dyn AnyClient>, config: &ConsumerConfig) -> Result<Self, Error> {
+    pub(super) fn fetch(
+        client: &Arc<dyn AnyClient>,
+        config: &ConsumerConfig,
+        detail: Detail,
+    ) -> Result<Self, Error> {
         // A request may wait behind a fetch on the same connection.
         let timeout = TIMEOUT + config.max_fetch_wait;
 
@@ -37,10 +52,20 @@ impl Listing {
 
         let mut names: Vec<String> = cluster.partitions.keys().map(|id| id.topic.to_string()).collect();
         names.dedup();
+        if detail == Detail::Names || names.is_empty() {
+            return Ok(Self { topics: names, ends: BTreeMap::new(), ids: TopicIds::new() });
+        }
 
-        // A leader that fails is reported by the health of its partitions.
-        let query = OffsetQuery::start(client, &cluster, Offset::End, Instant::now() + timeout)?;
-        Ok(Self { topics: names, ends: query.wait(&mut Vec::new()) })
+        let deadline = Instant::now() + timeout;
+        let ids = Request::topic_ids(Arc::clone(client), &names, deadline);
+        let ends = OffsetQuery::start(client, &cluster, Offset::End, deadline)?;
+
+        // A broker that fails is reported by the health of its partitions.
+        Ok(Self {
+            topics: names,
+            ends: ends.wait(&mut Vec::new()),
+            ids: ids.wait(deadline).unwrap_or_default(),
+        })
     }
 }
 

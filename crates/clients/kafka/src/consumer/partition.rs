@@ -15,6 +15,8 @@ pub(super) struct Partition {
     pub(super) search: Option<BatchSearch>,
     /// When to probe whether the next batch makes the broker's responses too large.
     pub(super) probe_at: Option<Instant>,
+    /// Whether the library has returned to an earlier offset on its own since the last listing.
+    pub(super) was_reset: bool,
     /// The offsets that the broker has, as far as they are known.
     pub(super) start: Option<i64>,
     pub(super) end: Option<i64>,
@@ -32,6 +34,7 @@ impl Partition {
             offsets: PartitionOffsets::new(committed),
             search: None,
             probe_at: None,
+            was_reset: false,
             start: None,
             end: None,
             last_fetch: Instant::now(),

@@ -10,7 +10,7 @@ use rdkafka::{Statistics, TopicPartitionList};
 use super::assignment::Assignment;
 use super::first_start::FirstStart;
 use super::limits::Limits;
-use super::listing::Listing;
+use super::listing::{Detail, Listing};
 use super::{CHECK_INTERVAL, Consumer, Health, Record};
 use crate::client::{Client, Context, Event, NativeConsumer};
 use crate::decompression;
@@ -244,10 +244,19 @@ impl<'a> Session<'a> {
             interval =
                 self.consumer.source.config.connection.metadata_max_age.clamp(interval, LISTING_INTERVAL);
         }
+        if result.is_ok() && self.listing_detail() == Detail::Names {
+            interval = Duration::ZERO;
+        }
         self.lister = Lister::WaitingUntil(Instant::now() + interval);
 
         self.listing_error = result.as_ref().err().cloned();
         result.map_or(Ok(()), |listing| self.subscribe(listing))
+    }
+
+    /// The subscription waits for the first listing, so that has the end offsets only if they are needed.
+    fn listing_detail(&self) -> Detail {
+        let needs_ends = matches!(self.first_start, FirstStart::AwaitingListing);
+        if self.topics.is_none() && !needs_ends { Detail::Names } else { Detail::Full }
     }
 
     fn start_listing(&mut self) -> Result<(), Error> {
@@ -255,8 +264,10 @@ impl<'a> Session<'a> {
         let config = self.consumer.source.config.clone();
         let (sender, receiver) = mpsc::channel();
 
+        let detail = self.listing_detail();
+
         // The session may have ended when the result arrives.
-        let list = move || drop(sender.send(Listing::fetch(&client, &config)));
+        let list = move || drop(sender.send(Listing::fetch(&client, &config, detail)));
         let started = std::thread::Builder::new().name("kafka-listing".to_owned()).spawn(list);
         started.map_err(|error| Error::unavailable(format!("failed to start a thread: {error}")))?;
 
@@ -266,6 +277,7 @@ impl<'a> Session<'a> {
 
     fn subscribe(&mut self, listing: Listing) -> Result<(), Error> {
         self.first_start.observe(&listing, &self.consumer.source.config);
+        self.assignment.restart_recreated_topics(listing.ids)?;
         self.assignment.set_ends(&listing.ends);
         if self.topics.as_ref() == Some(&listing.topics) {
             return Ok(());

@@ -23,7 +23,7 @@ pub(crate) use self::all_groups::{GroupKind, list_all_groups};
 pub(crate) use self::fetch_queue::{FetchQueue, Fetched};
 pub(crate) use self::handshake::Handshake;
 pub(crate) use self::memory_charge::MemoryCharge;
-pub(crate) use self::requests::{Membership, Offsets, Request};
+pub(crate) use self::requests::{Membership, Offsets, Request, TopicIds};
 use crate::client::{Context, NativeConsumer, NativeProducer};
 
 // librdkafka contains a client for Windows authentication, whose library rdkafka-sys does not link.

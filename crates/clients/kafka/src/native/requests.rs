@@ -12,13 +12,20 @@ use rdkafka::error::RDKafkaErrorCode as Code;
 
 use super::{AnyClient, Queue, slice, text, timeout_ms};
 use crate::error::Error;
-use crate::topics::TopicPartition;
+use crate::topics::{TopicId, TopicPartition};
 
 /// How long after its deadline the library may take to report that a request has timed out.
 const GRACE_PERIOD: Duration = Duration::from_millis(50);
+/// The library's timeout for requests to a group's coordinator, which is the longest that it accepts. If it
+/// finds the coordinator after that timeout, it uses freed memory (confluentinc/librdkafka#4605). The caller
+/// must therefore discard the client if such a request does not complete.
+const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// The result of a request for each partition.
 pub(crate) type Offsets = BTreeMap<TopicPartition, Result<i64, Code>>;
+
+/// The ID of each topic, by its name. Brokers before Kafka 2.8 have no IDs.
+pub(crate) type TopicIds = BTreeMap<String, TopicId>;
 
 /// The groups of the brokers that responded, and the errors of the others.
 pub(crate) struct GroupList {
@@ -86,7 +93,7 @@ impl<T> Request<T> {
         }
     }
 
-    /// Waits for the response to a request that was started with this deadline.
+    /// Waits for the response to a request, until shortly after `deadline`.
     pub(crate) fn wait(self, deadline: Instant) -> Result<T, Error> {
         let timeout = (deadline + GRACE_PERIOD).saturating_duration_since(Instant::now());
         self.poll(timeout).unwrap_or_else(|| Err(Code::OperationTimedOut.into()))
@@ -127,7 +134,8 @@ impl Request<Offsets> {
     }
 
     /// Fetches all committed offsets of a group.
-    pub(crate) fn group_offsets(client: Arc<dyn AnyClient>, group: &str, deadline: Instant) -> Self {
+    pub(crate) fn group_offsets(client: Arc<dyn AnyClient>, group: &str) -> Self {
+        let deadline = Instant::now() + COORDINATOR_TIMEOUT;
         let group = CString::new(group).unwrap_or_default();
 
         // SAFETY: `admin` passes valid pointers, and the query is copied.
@@ -151,13 +159,29 @@ impl Request<GroupList> {
 
 impl Request<Membership> {
     /// Describes a group that uses the classic protocol or the consumer protocol of Kafka 4.
-    pub(crate) fn describe_group(client: Arc<dyn AnyClient>, group: &str, deadline: Instant) -> Self {
+    pub(crate) fn describe_group(client: Arc<dyn AnyClient>, group: &str) -> Self {
+        let deadline = Instant::now() + COORDINATOR_TIMEOUT;
         let group = CString::new(group).unwrap_or_default();
         let mut name = group.as_ptr();
 
         // SAFETY: `admin` passes valid pointers, and the name is copied.
         Self::admin(client, deadline, decode_membership, |client, options, queue| unsafe {
             sys::rd_kafka_DescribeConsumerGroups(client, &raw mut name, 1, options, queue);
+        })
+    }
+}
+
+impl Request<TopicIds> {
+    /// Queries the IDs of topics.
+    pub(crate) fn topic_ids(client: Arc<dyn AnyClient>, topics: &[String], deadline: Instant) -> Self {
+        let names: Vec<CString> = topics.iter().filter_map(|topic| CString::new(&**topic).ok()).collect();
+        let mut pointers: Vec<_> = names.iter().map(|name| name.as_ptr()).collect();
+
+        // SAFETY: `admin` passes valid pointers, and the names and their collection are copied.
+        Self::admin(client, deadline, decode_topic_ids, |client, options, queue| unsafe {
+            let collection = sys::rd_kafka_TopicCollection_of_topic_names(pointers.as_mut_ptr(), names.len());
+            sys::rd_kafka_DescribeTopics(client, collection, options, queue);
+            sys::rd_kafka_TopicCollection_destroy(collection);
         })
     }
 }
@@ -223,6 +247,25 @@ unsafe fn decode_membership(event: *mut sys::rd_kafka_event_t) -> Result<Members
         }
         Ok(Membership { members, partitions })
     }
+}
+
+unsafe fn decode_topic_ids(event: *mut sys::rd_kafka_event_t) -> Result<TopicIds, Error> {
+    let mut ids = TopicIds::new();
+    unsafe {
+        for topic in array(|len| sys::rd_kafka_DescribeTopics_result_topics(event, len)) {
+            let uuid = sys::rd_kafka_TopicDescription_topic_id(*topic);
+            let high = sys::rd_kafka_Uuid_most_significant_bits(uuid);
+            let low = sys::rd_kafka_Uuid_least_significant_bits(uuid);
+
+            if (high, low) != (0, 0) {
+                ids.insert(
+                    text(sys::rd_kafka_TopicDescription_name(*topic)).into_owned(),
+                    TopicId(high, low),
+                );
+            }
+        }
+    }
+    Ok(ids)
 }
 
 /// Calls a function that returns an array and writes its length to the argument.

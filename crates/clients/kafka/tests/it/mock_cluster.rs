@@ -249,3 +249,20 @@ async fn later_start_reads_a_topic_without_offsets_from_its_start() {
     assert_eq!(consumer.offsets(0), [1]);
     consumer.stop().await;
 }
+
+/// librdkafka aborts the process if it finds a coordinator for a request that has timed out.
+#[tokio::test]
+async fn inspection_recovers_from_a_late_coordinator() {
+    let broker = MockBroker::start();
+    broker.create_topic("logs", 1);
+    (0..20).for_each(|number| broker.commit(&format!("group-{number}"), "logs", 0, 0));
+    let inspector = Inspector::new(producer_config(&broker.address().to_string()).connection);
+    let inspect =
+        |seconds| inspector.inspect(Arc::new(Everything), Instant::now() + Duration::from_secs(seconds));
+
+    broker.hold_coordinator_lookups(true);
+    assert!(!inspect(2).await.is_ok_and(|state| state.errors.is_empty()));
+
+    broker.hold_coordinator_lookups(false);
+    assert_eq!(inspect(120).await.unwrap().groups.len(), 20);
+}

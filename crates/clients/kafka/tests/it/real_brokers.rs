@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use bytes::{Buf as _, BufMut as _};
@@ -41,6 +42,8 @@ async fn client_copes_with_the_faults_of_three_brokers() {
         only_the_first_start_skips_existing_records(&cluster),
         deleted_records_are_counted_and_the_rest_is_read(&cluster),
         brokers_accept_every_compression(&cluster),
+        compacted_topic_gets_the_messages_with_keys(&cluster),
+        recreated_topic_is_read_from_its_start(&cluster),
         message_above_the_response_limit_is_skipped(&cluster),
         cooperative_members_share_partitions_and_join_an_eager_group(&cluster),
         group_of_another_protocol_type_is_reported(&cluster),
@@ -212,6 +215,31 @@ async fn message_above_the_response_limit_is_skipped(cluster: &Cluster) {
     consumer.stop().await;
 }
 
+/// The library's queue is full meanwhile, so no fetch finds its offset out of range.
+async fn recreated_topic_is_read_from_its_start(cluster: &Cluster) {
+    cluster.run("create recreated 1");
+    let consumer = TestConsumer::start(consumer_config(cluster.address(), "recreated"));
+    consumer.until_consuming(1).await;
+
+    consumer.recorder.is_full.store(true, Ordering::Relaxed);
+    consumer.until_health("Degraded(\"fetching is paused").await;
+    cluster.run("produce recreated 0 30 900000");
+    consumer.until_metric(r#"lag_messages{partition="0",topic="recreated"} 30"#).await;
+
+    cluster.run("delete recreated");
+    cluster.run("create recreated 1");
+    cluster.run("produce recreated 0 150 10");
+    consumer.recorder.is_full.store(false, Ordering::Relaxed);
+
+    let new_offsets = || {
+        let records = consumer.recorder.records.lock();
+        let new = records.values().flatten().filter(|record| record.value.len() == 10);
+        new.map(|record| record.offset).collect::<BTreeSet<_>>()
+    };
+    consumer.until("all records of the new topic arrive", || new_offsets().len() == 150).await;
+    consumer.stop().await;
+}
+
 async fn cooperative_members_share_partitions_and_join_an_eager_group(cluster: &Cluster) {
     for (topic, first_assignor) in
         [("cooperative", Assignor::CooperativeSticky), ("eager", Assignor::RoundRobin)]
@@ -321,6 +349,17 @@ async fn oversized_message_fails_alone(cluster: &Cluster) {
 
     assert_eq!((small, large.unwrap_err().error.kind()), (Ok(()), ErrorKind::TooLarge));
     assert_eq!(cluster.run("count limited"), "1");
+}
+
+async fn compacted_topic_gets_the_messages_with_keys(cluster: &Cluster) {
+    cluster.run("create compacted 1 cleanup.policy=compact");
+    let mut messages = vec![message("compacted", "tea"); 6];
+    messages.iter_mut().step_by(2).for_each(|message| message.key = Some("key".into()));
+
+    let failure = Producer::new(producer_config(cluster.address())).send(&messages).await.unwrap_err();
+
+    assert_eq!((failure.error.kind(), failure.delivered), (ErrorKind::Invalid, vec![0, 2, 4]));
+    assert_eq!(cluster.run("count compacted"), "3");
 }
 
 async fn tls_and_sasl_settings_apply(cluster: &Cluster) {

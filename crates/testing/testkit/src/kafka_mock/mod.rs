@@ -47,6 +47,7 @@ struct State {
     connections: Vec<TcpStream>,
     fetched_offsets: BTreeSet<i64>,
     transferred_bytes: usize,
+    holds_coordinator_lookups: bool,
     is_unreachable: bool,
     is_stopped: bool,
 }
@@ -120,6 +121,11 @@ impl MockBroker {
     #[must_use]
     pub fn transferred_bytes(&self) -> usize {
         self.0.state.lock().transferred_bytes
+    }
+
+    /// Sets whether a connection blocks at a lookup of a group's coordinator.
+    pub fn hold_coordinator_lookups(&self, holds: bool) {
+        self.0.state.lock().holds_coordinator_lookups = holds;
     }
 
     /// Closes all connections, and each new one until [`Self::recover`] is called.

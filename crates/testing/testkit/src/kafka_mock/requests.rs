@@ -209,6 +209,10 @@ impl Broker {
     }
 
     fn find_coordinator(&self, _: &mut Bytes, out: &mut Vec<u8>) {
+        while self.state.lock().holds_coordinator_lookups {
+            std::thread::sleep(FETCH_WAIT);
+        }
+
         out.put_i16(NO_ERROR);
         self.put_node(out);
     }
