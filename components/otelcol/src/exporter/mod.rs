@@ -25,8 +25,9 @@ mod response;
 mod route;
 pub mod syslog;
 
+use std::collections::HashMap;
 use std::marker::PhantomData;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
@@ -37,6 +38,7 @@ use delivery::{Delivery, DrainResult, OpenedDelivery, Payload as _, Status, Unde
 use http::HeaderValue;
 use model::flow::Consume;
 use net::{BodyEncoding, CloudAuthConfig, Encoding, Http2Use, HttpClientConfig, HttpUrl};
+use parking_lot::Mutex;
 use sink::{
     EndpointIdentity, EndpointState, Impairment, NamedConsumer, Outputs, Poster, PosterConfig, ProbeCoverage,
     RunningDelivery, StartedEndpoint, Tolerance, Transfer, TransferScope, Transfers, Writer,
@@ -44,7 +46,7 @@ use sink::{
 use syntax::{Block, Stability};
 use tokio::runtime::Handle;
 
-use self::kafka::{KafkaSender, KafkaTarget};
+use self::kafka::{KafkaHistory, KafkaSender, KafkaTarget};
 use crate::auth::{self, Client};
 use crate::client::Compression;
 use crate::own_metrics::qualified_id;
@@ -126,6 +128,8 @@ pub struct ExportWriter<E> {
     router: Option<Arc<Router>>,
     /// Set only in a cluster.
     transfers: Option<Arc<Transfers<QueuedTelemetry>>>,
+    /// The history of each Kafka queue, by its directory.
+    kafka_histories: Mutex<HashMap<PathBuf, Arc<KafkaHistory>>>,
     kind: PhantomData<E>,
 }
 
@@ -153,7 +157,8 @@ impl<E: OtlpExporter> Writer for ExportWriter<E> {
             Some(router) => ExporterInput::Routed(router.clone()),
             None => ExporterInput::All(outputs),
         };
-        Ok((Self { router, transfers: Transfers::new(setup), kind: PhantomData }, input))
+        let transfers = Transfers::new(setup);
+        Ok((Self { router, transfers, kafka_histories: Mutex::default(), kind: PhantomData }, input))
     }
 
     fn set_consumers(&self, arguments: &E::Arguments, outputs_by_name: &[NamedConsumer<'_, Otlp>]) {
@@ -213,8 +218,13 @@ impl<E: OtlpExporter> Writer for ExportWriter<E> {
             round_robin_dns: false,
         };
         let per_request = target.auth.from_origin.iter().map(auth::headers::OriginHeader::name);
+        let mut kafka_history = None;
         let transport = match &target.transport {
-            TransportConfig::Kafka(destination) => Transport::Kafka(KafkaSender::new(destination)),
+            TransportConfig::Kafka(destination) => {
+                let history = self.kafka_histories.lock().entry(dir.to_owned()).or_default().clone();
+                kafka_history = Some(history.clone());
+                Transport::Kafka(KafkaSender::new(destination, history))
+            }
             TransportConfig::S3(uploader) => {
                 Transport::S3(Poster::new(poster_config, setup)?, uploader.clone())
             }
@@ -256,6 +266,7 @@ impl<E: OtlpExporter> Writer for ExportWriter<E> {
             transfer,
             delivery: opened.start(sender, &Handle::current()),
             redistribution: self.router.clone().map(|router| (router, target.clone())),
+            kafka_history,
             _metrics: metrics,
         };
         let input = QueueInput {
@@ -330,13 +341,18 @@ pub struct RunningEndpoint {
     redistribution: Option<(Arc<Router>, Target)>,
     /// Moves the backlog to another node when this one leaves its cluster.
     transfer: Option<Transfer<QueuedTelemetry>>,
+    kafka_history: Option<Arc<KafkaHistory>>,
     /// The endpoint's metrics, which are unregistered when it is dropped.
     _metrics: MetricSets,
 }
 
 impl RunningDelivery for RunningEndpoint {
     fn status(&self) -> Status {
-        self.delivery.endpoint().status()
+        let mut status = self.delivery.endpoint().status();
+        if let Some(history) = &self.kafka_history {
+            history.add_outage(&mut status);
+        }
+        status
     }
 
     async fn shutdown(self, deadline: Duration) -> DrainResult {

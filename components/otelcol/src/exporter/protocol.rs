@@ -187,10 +187,14 @@ impl Protocol for Sender {
     fn count_retry(&self, _: &Request) {}
 
     fn count_drop(&self, request: &Request, _: &Response) {
-        self.metrics.failed.inc_by(request.items as u64);
-        if let (Transport::Kafka(sender), Content::Messages(export)) = (&self.transport, &request.content) {
-            sender.forget(export, &request.headers);
-        }
+        // Kafka may have stored some of the items in an earlier attempt.
+        let stored = match (&self.transport, &request.content) {
+            (Transport::Kafka(sender), Content::Messages(export)) => sender.forget(export, &request.headers),
+            _ => 0,
+        };
+
+        self.metrics.sent.inc_by(stored as u64);
+        self.metrics.failed.inc_by(request.items.saturating_sub(stored) as u64);
     }
 
     fn tick(&self) {

@@ -1,6 +1,7 @@
 //! `otelcol.exporter.kafka`: writes telemetry to Kafka topics.
 
 mod delivered;
+mod history;
 mod messages;
 mod sender;
 
@@ -11,6 +12,7 @@ use net::{HttpClientConfig, HttpUrl};
 use otlp::Kind;
 use syntax::Block;
 
+pub(super) use self::history::KafkaHistory;
 use self::messages::{Encoding, Key};
 pub(super) use self::messages::{KafkaTarget, request_group};
 pub(super) use self::sender::KafkaSender;

@@ -1,28 +1,26 @@
 //! Sends the requests of a queue to Kafka, without repeating the items that brokers have stored.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use delivery::{Outcome, Response};
 use kafka::{Error, ErrorKind, Message, Producer, Topics};
 use otlp::Level;
-use parking_lot::Mutex;
 
-use super::delivered::{DeliveredItems, Fingerprint};
+use super::delivered::Fingerprint;
+use super::history::KafkaHistory;
 use super::messages::{Items, KafkaTarget, export_request};
 
 /// The producer of one signal.
 pub(in crate::exporter) struct KafkaSender {
     target: KafkaTarget,
     producer: Producer,
-    delivered: Mutex<DeliveredItems>,
+    history: Arc<KafkaHistory>,
 }
 
 impl KafkaSender {
-    pub(in crate::exporter) fn new(target: &KafkaTarget) -> Self {
-        Self {
-            target: target.clone(),
-            producer: Producer::new(target.producer.clone()),
-            delivered: Mutex::default(),
-        }
+    pub(in crate::exporter) fn new(target: &KafkaTarget, history: Arc<KafkaHistory>) -> Self {
+        Self { target: target.clone(), producer: Producer::new(target.producer.clone()), history }
     }
 
     /// Tests the route to the brokers and the credentials.
@@ -49,24 +47,27 @@ impl KafkaSender {
         if messages.iter().all(|message| Topics::check_name(&message.topic).is_err()) {
             return Response::unsendable(failure.error.to_string());
         }
+        if failure.error.kind() == ErrorKind::Unavailable {
+            self.history.record_outage(&failure.error.to_string(), self.target.producer.timeout);
+        }
         classify(&failure.error)
     }
 
-    /// Forgets the delivered items of a request that the queue has dropped.
-    pub(in crate::exporter) fn forget(&self, request: &Bytes, metadata: &str) {
-        self.take_delivered(request, metadata);
+    /// Forgets the delivered items of a request that the queue has dropped, and returns their number.
+    pub(in crate::exporter) fn forget(&self, request: &Bytes, metadata: &str) -> usize {
+        self.take_delivered(request, metadata).1.len()
     }
 
     /// Divides a request into the items to send, and those that are delivered. The latter are forgotten.
     fn take_delivered(&self, request: &Bytes, metadata: &str) -> (Bytes, Vec<Fingerprint>) {
         let mut skipped = Vec::new();
-        if self.delivered.lock().is_empty() {
+        if self.history.delivered.lock().is_empty() {
             return (request.clone(), skipped);
         }
 
         let remaining = self.target.telemetry(request.clone()).rewrite(Level::Item, &mut |entry| {
             let item = Fingerprint::of(entry, metadata);
-            let is_delivered = self.delivered.lock().remove(item);
+            let is_delivered = self.history.delivered.lock().remove(item);
             if is_delivered {
                 skipped.push(item);
             }
@@ -94,7 +95,7 @@ impl KafkaSender {
             }
         }
 
-        let mut delivered = self.delivered.lock();
+        let mut delivered = self.history.delivered.lock();
         items.into_iter().for_each(|item| delivered.insert(item));
     }
 }
@@ -109,8 +110,8 @@ fn classify(error: &Error) -> Response {
     match error.kind() {
         ErrorKind::TooLarge => Response::new(Outcome::TooLarge, 413, message),
         ErrorKind::Invalid => Response::new(Outcome::Rejected, 400, message),
-        ErrorKind::Denied => Response::new(Outcome::Failed, 401, message),
-        ErrorKind::MissingTopic => Response::new(Outcome::Failed, 404, message),
+        // Both concern one topic, whose data must not block other topics.
+        ErrorKind::Denied | ErrorKind::MissingTopic => Response::new(Outcome::Failed, 401, message),
         ErrorKind::IncompatibleGroup | ErrorKind::Unavailable => Response::transport_error(message),
     }
 }
@@ -138,7 +139,7 @@ mod tests {
         for settings in
             ["encoding = \"raw\"", "partition_logs_by_trace_id = true", "producer { max_message_bytes = 30 }"]
         {
-            let sender = KafkaSender::new(&target(settings));
+            let sender = KafkaSender::new(&target(settings), Arc::default());
             let messages = sender.target.messages(request(), "");
             let (_, items) = &messages[0];
             sender.remember(Vec::new(), [items].into_iter(), "");
@@ -150,13 +151,13 @@ mod tests {
 
             assert_eq!(skipped.len(), 1, "{settings}");
             assert_eq!(sender.target.telemetry(remaining).items(), 3, "{settings}");
-            assert!(sender.delivered.lock().is_empty(), "{settings}");
+            assert!(sender.history.delivered.lock().is_empty(), "{settings}");
         }
     }
 
     #[tokio::test]
     async fn request_with_only_invalid_topics_is_dropped() {
-        let sender = KafkaSender::new(&target("logs { topic_from_metadata_key = \"t\" }"));
+        let sender = KafkaSender::new(&target("logs { topic_from_metadata_key = \"t\" }"), Arc::default());
         assert_eq!(sender.send(&request(), "t: not a topic\n").await.outcome, Outcome::Unsendable);
     }
 }

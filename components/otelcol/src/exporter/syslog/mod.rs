@@ -263,6 +263,7 @@ impl Writer for Syslog {
             transfer,
             delivery: opened.start(sender, &Handle::current()),
             redistribution: None,
+            kafka_history: None,
             _metrics: sets,
         };
         let input = QueueInput {

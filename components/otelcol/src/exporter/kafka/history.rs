@@ -1,0 +1,63 @@
+//! What a Kafka queue remembers of its failed requests. It outlasts a reload, as the queue does.
+
+use std::time::{Duration, Instant, SystemTime};
+
+use delivery::{Failure, Status};
+use parking_lot::Mutex;
+
+use super::delivered::DeliveredItems;
+
+/// The history of one queue.
+#[derive(Default)]
+pub(in crate::exporter) struct KafkaHistory {
+    pub(super) delivered: Mutex<DeliveredItems>,
+    outage: Mutex<Option<Outage>>,
+}
+
+/// The last failure to reach a partition.
+struct Outage {
+    failure: Failure,
+    expires_at: Instant,
+}
+
+impl KafkaHistory {
+    /// Records that a partition is unavailable. If that lasts, another attempt fails within a few timeouts.
+    pub(super) fn record_outage(&self, message: &str, timeout: Duration) {
+        let mut outage = self.outage.lock();
+        let at = outage.as_ref().map_or_else(SystemTime::now, |outage| outage.failure.at);
+
+        *outage = Some(Outage {
+            failure: Failure { at, message: message.into() },
+            expires_at: Instant::now() + 3 * timeout,
+        });
+    }
+
+    /// Adds a recent outage to the queue's status. The queue forgets it whenever another partition accepts
+    /// a request.
+    pub(in crate::exporter) fn add_outage(&self, status: &mut Status) {
+        let is_drained = status.pending_samples == 0 && status.disk_samples == 0;
+        let mut outage = self.outage.lock();
+        outage.take_if(|outage| is_drained || outage.expires_at <= Instant::now());
+
+        if status.retrying.is_none() {
+            status.retrying = outage.as_ref().map(|outage| outage.failure.clone());
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn outage_is_reported_until_the_queue_drains() {
+        let history = KafkaHistory::default();
+        history.record_outage("timed out", Duration::from_secs(3600));
+
+        for (pending_samples, is_reported) in [(1, true), (0, false), (1, false)] {
+            let mut status = Status { pending_samples, ..Status::default() };
+            history.add_outage(&mut status);
+            assert_eq!(status.retrying.is_some(), is_reported);
+        }
+    }
+}
