@@ -1,7 +1,7 @@
 //! Stores the positions of replayable sources on disk.
 //!
-//! Each change appends a checksummed line to `positions.v1` (see docs/guides/logs.md). The file is compacted
-//! when most of its lines are obsolete.
+//! Each change appends a checksummed line to `positions.v1` (see docs/development/formats.md). The file is
+//! compacted when most of its lines are obsolete.
 
 use std::fmt::Write as _;
 use std::fs::{self, File, OpenOptions};
