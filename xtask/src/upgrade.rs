@@ -18,7 +18,7 @@ cargo xtask upgrade [COMMIT] [--binary PATH]
 #[derive(Debug, PartialEq)]
 struct Release {
     commit: &'static str,
-    /// Selects the tests in `tests/scenarios/upgrade.rs` that support the release.
+    /// Selects the tests in `tests/scenarios/upgrade/mod.rs` that support the release.
     test_filter: &'static str,
 }
 

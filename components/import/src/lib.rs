@@ -1,6 +1,6 @@
 //! The `import.*` components and `remotecfg`, which load configuration from remote sources.
 //!
-//! The runtime loads what these components export. See `crates/framework/runtime/src/import.rs`, which also
+//! The runtime loads what these components export. See `crates/framework/runtime/src/import/mod.rs`, which also
 //! implements `import.string` and `import.file`.
 
 pub mod git;

@@ -27,7 +27,7 @@ impl Suite {
 
         let missing = sources.iter().filter(|name| !table::contains(name));
         let mut failures: Vec<String> =
-            missing.map(|name| format!("{name} is missing from conformance/src/sources/table.rs")).collect();
+            missing.map(|name| format!("{name} is missing from conformance/src/sources/table/mod.rs")).collect();
 
         let drivers = table::drivers().filter(|driver| sources.contains(&driver.component));
         let cases = drivers.flat_map(|driver| RULES.iter().map(move |rule| (driver, rule)));

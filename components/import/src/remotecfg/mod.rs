@@ -1,6 +1,6 @@
 //! `remotecfg`: fetches a configuration from a server and runs it next to the local one.
 //!
-//! The runtime turns the text into a module (`crates/framework/runtime/src/plan/expand.rs`).
+//! The runtime turns the text into a module (`crates/framework/runtime/src/plan/expand/mod.rs`).
 
 mod identity;
 mod server;
