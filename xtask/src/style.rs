@@ -21,7 +21,8 @@ const MAX_COMMENT_WIDTH: usize = 110;
 const OBSOLETE_TERMS: &[(&str, &str)] =
     &[("fleet", "cluster"), ("taker", "new owner"), ("adopter", "backlog receiver"), ("heir", "successor")];
 /// Files in which an obsolete term is part of a released format.
-const OBSOLETE_TERM_EXEMPTIONS: &[&str] = &["crates/app/loadtest/src/scenario/file/mod.rs", "xtask/src/style.rs"];
+const OBSOLETE_TERM_EXEMPTIONS: &[&str] =
+    &["crates/app/loadtest/src/scenario/file/mod.rs", "xtask/src/style.rs"];
 
 /// Checks every Rust file that is kept in the repository.
 ///

@@ -1,7 +1,7 @@
 //! The `import.*` components and `remotecfg`, which load configuration from remote sources.
 //!
-//! The runtime loads what these components export. See `crates/framework/runtime/src/import/mod.rs`, which also
-//! implements `import.string` and `import.file`.
+//! The runtime loads what these components export. See `crates/framework/runtime/src/import/mod.rs`, which
+//! also implements `import.string` and `import.file`.
 
 pub mod git;
 pub mod http;

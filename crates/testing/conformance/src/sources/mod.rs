@@ -26,8 +26,9 @@ impl Suite {
             registrations.map(|registration| registration.name).filter(|name| is_source(name)).collect();
 
         let missing = sources.iter().filter(|name| !table::contains(name));
-        let mut failures: Vec<String> =
-            missing.map(|name| format!("{name} is missing from conformance/src/sources/table/mod.rs")).collect();
+        let mut failures: Vec<String> = missing
+            .map(|name| format!("{name} is missing from conformance/src/sources/table/mod.rs"))
+            .collect();
 
         let drivers = table::drivers().filter(|driver| sources.contains(&driver.component));
         let cases = drivers.flat_map(|driver| RULES.iter().map(move |rule| (driver, rule)));
