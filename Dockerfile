@@ -17,7 +17,9 @@ COPY --from=build /out/collector /usr/bin/collector
 COPY --from=build --chown=473:473 /out/var/lib/collector /var/lib/collector
 # Without --storage.path, data is stored in the working directory, /home/nonroot, so every user can write to it.
 COPY --from=build /out/home /home
-USER 473:473
+# Alloy's image runs as root. To replace it in a Compose file that mounts the Docker socket, pass --build-arg RUN_AS=0:0.
+ARG RUN_AS=473:473
+USER $RUN_AS
 VOLUME /var/lib/collector
 EXPOSE 12345
 ENTRYPOINT ["/usr/bin/collector"]

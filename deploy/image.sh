@@ -1,7 +1,7 @@
 #!/bin/bash
 # Writes an OCI image archive without a container engine or a base image.
 #
-#   image.sh [--gzip LEVEL] [--license FILE]... [--program PATH --config JSON] NAME:TAG ARCHIVE BINARY...
+#   image.sh [--gzip LEVEL] [--license FILE]... [--root] [--program PATH --config JSON] NAME:TAG ARCHIVE BINARY...
 #
 # The archive has one image for each binary's architecture. By default, an image has the layout, user and entry point of
 # the one that the Dockerfile builds. SOURCE_DATE_EPOCH sets all timestamps.
@@ -21,6 +21,7 @@ while [ $# -ge 2 ]; do
 	--license) licenses+=("$2") ;;
 	--program) program=$2 ;;
 	--config) config=$2 ;;
+	--root) config=${config/473:473/0:0} && shift && continue ;; # the user of Alloy's image
 	*) break ;;
 	esac
 	shift 2

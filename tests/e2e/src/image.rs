@@ -125,4 +125,27 @@ mod tests {
 
         fs::remove_dir_all(directory).unwrap();
     }
+
+    #[test]
+    fn only_the_root_variant_runs_as_root() {
+        let directory = std::env::temp_dir().join(format!("e2e-image-root-{}", std::process::id()));
+        let archive = directory.join("image.tar");
+        fs::create_dir_all(&directory).unwrap();
+
+        let read = |path: &str| -> Value {
+            let text = output(Command::new("tar").arg("-xOf").arg(&archive).arg(path)).unwrap();
+            serde_json::from_str(&text).unwrap()
+        };
+
+        for (flag, user) in [(None, "473:473"), (Some("--root"), "0:0")] {
+            let mut script = Command::new(crate::repository("deploy/image.sh"));
+            output(script.args(flag).arg("localhost/collector:1").arg(&archive).arg("/bin/true")).unwrap();
+
+            let manifest = read("manifest.json");
+            let image = read(manifest[0]["Config"].as_str().unwrap());
+            assert_eq!(image["config"]["User"], user);
+        }
+
+        fs::remove_dir_all(directory).unwrap();
+    }
 }

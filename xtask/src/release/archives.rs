@@ -22,11 +22,20 @@ pub fn binary(release: &Release, arch: Arch, binary: &Path) -> Result<()> {
 }
 
 pub fn image<'a>(release: &Release, binaries: impl Iterator<Item = &'a Path>) -> Result<()> {
-    let mut script = Command::new(run::root().join("deploy/image.sh"));
-    script.env("SOURCE_DATE_EPOCH", release.epoch.to_string());
-    script.arg("--license").arg(run::root().join("LICENSE")).arg("--license").arg(&release.licenses);
-    script.arg(format!("localhost/collector:{VERSION}"));
-    run::succeed(script.arg(release.output.join(format!("collector-{VERSION}-image.tar"))).args(binaries))
+    let binaries: Vec<_> = binaries.collect();
+
+    // Compose files for Alloy rely on root, while Kubernetes' `runAsNonRoot` rejects such an image.
+    for (suffix, flag) in [("", None), ("-root", Some("--root"))] {
+        let archive = release.output.join(format!("collector-{VERSION}-image{suffix}.tar"));
+
+        let mut script = Command::new(run::root().join("deploy/image.sh"));
+        script.env("SOURCE_DATE_EPOCH", release.epoch.to_string());
+        script.arg("--license").arg(run::root().join("LICENSE")).arg("--license").arg(&release.licenses);
+        script.args(flag).arg(format!("localhost/collector:{VERSION}{suffix}"));
+        run::succeed(script.arg(archive).args(&binaries))?;
+    }
+
+    Ok(())
 }
 
 pub fn chart(release: &Release) -> Result<()> {
