@@ -1,5 +1,5 @@
-//! The status of an endpoint, which its component exposes as health and debug information, and log rate
-//! limiting.
+//! The status of an endpoint, which its component exposes as health and debug information, the history
+//! of its rejections, and log rate limiting.
 
 use std::time::{Duration, SystemTime};
 
@@ -95,6 +95,28 @@ impl RejectionTracker {
     pub fn current(&self, now: Instant) -> Option<Failure> {
         let (at, failure) = self.last.as_ref()?;
         (now < *at + INCIDENT_WINDOW && (self.is_recurring || !self.accepted)).then(|| failure.clone())
+    }
+}
+
+/// The successes and rejections of all queues of an endpoint, which show whether rejected rows are invalid.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Evidence {
+    /// When the receiver last accepted a whole request. A partial write may have stored nothing.
+    pub accepted_at: Option<Instant>,
+    /// The rejected rows that were dropped since then.
+    pub dropped_rows: u64,
+    /// All rejected rows that have moved to the isolation queue.
+    pub kept_rows: u64,
+    /// Those of them that were rejected before an accepted request began.
+    pub kept_before_success: u64,
+}
+
+impl Evidence {
+    /// Records an accepted request. It shows nothing about rows that were rejected while it was in flight.
+    pub fn record_accepted(&mut self, kept_before_request: u64) {
+        self.accepted_at = Some(Instant::now());
+        self.dropped_rows = 0;
+        self.kept_before_success = self.kept_before_success.max(kept_before_request);
     }
 }
 

@@ -21,7 +21,7 @@ use crate::payload::Payload;
 use crate::queue::{EnqueueError, Limits, Queue, Resolution, Storage};
 use crate::sizing::Observation;
 use crate::spool::Log;
-use crate::status::Status;
+use crate::status::{Evidence, Status};
 use reports::HealthState;
 pub(crate) use reports::{SERVED_WINDOW, log};
 
@@ -49,6 +49,8 @@ pub struct Endpoint<P: Payload> {
     activity: Mutex<Observation>,
     /// The health of the endpoint; see `reports`.
     health: Mutex<HealthState>,
+    /// In a main queue, what the shards of all queues know about rejections.
+    pub(crate) evidence: Mutex<Evidence>,
     /// The partitions of a main queue. The `partitions` module runs them.
     pub(crate) partitions: RwLock<BTreeMap<PartitionKey, Arc<Self>>>,
     pub(crate) config: Config,
@@ -81,6 +83,7 @@ impl<P: Payload> Endpoint<P> {
             hold_begun: Notify::new(),
             activity: Mutex::default(),
             health: Mutex::default(),
+            evidence: Mutex::default(),
             partitions: RwLock::default(),
             config,
             account: log.map_or_else(Weak::new, |log| Arc::downgrade(&log.account)),

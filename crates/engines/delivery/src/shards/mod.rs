@@ -8,7 +8,7 @@
 //! |---|---|---|
 //! | accepted, or stored in part | The rows leave the queue. | this one |
 //! | rejected as a whole | Split between payloads, then rows. Only rejected rows are dropped. | `splits` |
-//! | rejected, and not to be split | Drop, unless a request without data is rejected alike. | `rejection` |
+//! | rejected, and not to be split | Drop, unless a setting may be the cause. | `rejection` |
 //! | too large | Split, and build smaller requests for a while. | `splits`, `size_limit` |
 //! | failed, with a tenant | Move the tenant to a partition with its own backoff. | `partitions` |
 //! | failed | Retry with backoff, and probe with single rows. | `failure`, `attempts`, `probe` |
@@ -36,7 +36,6 @@ use crate::config::QueueConfig;
 use crate::endpoint::Endpoint;
 use crate::partition_key::QueueRole;
 use crate::partitions::{Partitions, StartFn};
-use crate::payload::Payload;
 use crate::protocol::{BuiltRequest, Protocol};
 use crate::queue::{Position, Resolution, Slice, Step};
 use crate::read_gate::ReadGate;
@@ -105,7 +104,7 @@ pub(crate) struct Shard<R: Protocol> {
     splits: SplitStack,
     /// Retry state that the next request inherits.
     inherited_retry_state: Option<RetryState>,
-    /// When this shard last isolated rows.
+    /// When this shard last isolated rows that failed while probes succeeded.
     isolated_at: Option<Instant>,
     /// In the isolation queue, when each payload first failed there, by source and time.
     first_failures: HashMap<(u64, i64), Instant>,
@@ -217,6 +216,7 @@ impl<R: Protocol> Shard<R> {
             return AttemptResult::Finished;
         }
 
+        let kept_before_request = context.main.evidence.lock().kept_rows;
         let mut sending = pin!(context.protocol.send(&built.request, attempt));
         let response = match timeout(SLOW_RESPONSE, &mut sending).await {
             Ok(response) => response,
@@ -226,10 +226,14 @@ impl<R: Protocol> Shard<R> {
             }
         };
         context.queue.set_denied(response.is_denied());
+        if response.outcome == Outcome::Accepted {
+            context.main.evidence.lock().record_accepted(kept_before_request);
+        }
 
-        // A search in the isolation queue delays no other data, so it needs no budget.
-        let is_isolated = context.role == QueueRole::Isolation;
-        let rejection_cause = if is_isolated { SplitCause::Limit } else { SplitCause::Rejection };
+        // A search in the isolation queue delays no other data, so it needs no budget. While its rows must be
+        // kept, however, it would only cut them into small requests.
+        let needs_budget = context.role != QueueRole::Isolation || !self.may_drop_rejected();
+        let rejection_cause = if needs_budget { SplitCause::Rejection } else { SplitCause::Limit };
 
         let now = Instant::now();
         match response.outcome {
@@ -266,7 +270,7 @@ impl<R: Protocol> Shard<R> {
         match response.outcome {
             Outcome::Partial(rejected) => {
                 let (lost, unconfirmed) = rejected.split_counts(request.built.kept_rows);
-                let message = describe(request.first(), response);
+                let message = request.describe(response);
                 main.report_loss("the receiver rejected part of a request", lost, unconfirmed, &message);
                 // The response does not identify the rejected rows, so no sender can be sure of a success.
                 if response.status >= 400 {
@@ -274,14 +278,13 @@ impl<R: Protocol> Shard<R> {
                 }
             }
             _ if response.message.is_empty() => {}
-            _ => main
-                .warn("the receiver accepted a request with a warning", &describe(request.first(), response)),
+            _ => main.warn("the receiver accepted a request with a warning", &request.describe(response)),
         }
     }
 
     /// Drops the rows of a request, reports the loss, and passes the status to senders that wait for it.
     fn discard(&mut self, request: &Request<R>, response: &Response) -> AttemptResult {
-        let message = describe(request.first(), response);
+        let message = request.describe(response);
         let event = match response.outcome {
             Outcome::Unsendable => "failed to build a request; dropping its data",
             Outcome::Failed => "retry limit reached; dropping the request",
@@ -305,13 +308,5 @@ impl<R: Protocol> Shard<R> {
 
     fn resolve(&self, slices: &[Slice<R::Payload>], resolution: Resolution) {
         self.context.queue.update_queue(|queue| queue.resolve(self.lane, slices, resolution, Instant::now()));
-    }
-}
-
-/// Returns the message of a response, with the tenant that it concerns.
-fn describe<P: Payload>(payload: &P, response: &Response) -> String {
-    match payload.tenant() {
-        Some(tenant) => format!("tenant {tenant:?}: {}", response.message),
-        None => response.message.clone(),
     }
 }

@@ -1,8 +1,10 @@
 //! Distinguishes invalid data from a wrong setting, which some receivers reject with the same status.
 //!
-//! The rule: **data is dropped only if it is rejected before and after a request without data gets another
-//! response.** That request cannot be invalid and overtakes nothing. If it is rejected like the data, the
-//! data is not the cause, and the rejection is a failure like that of a wrong URL.
+//! 1. **Data is dropped only if it is rejected before and after a request without data gets another
+//!    response.** That request cannot be invalid and overtakes nothing. If it is rejected like the data, the
+//!    data is not the cause, and the rejection is a failure like that of a wrong URL.
+//! 2. **The receiver must also accept a later request.** It may check a setting only in the rows, and reject
+//!    all of them. Until then, rejected rows are kept in the isolation queue, where they delay nothing.
 
 use std::time::Duration;
 
@@ -10,12 +12,17 @@ use tokio::time::timeout;
 
 use super::request::Request;
 use super::{AttemptResult, Shard};
+use crate::endpoint::SERVED_WINDOW;
+use crate::partition_key::QueueRole;
 use crate::payload::Payload as _;
 use crate::protocol::Protocol;
 use crate::response::{Outcome, Response};
 
 /// How long a shard waits for the response to a request without data, if the protocol sets no lower limit.
 const EMPTY_REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
+/// After a success, this many rows may be dropped if nothing else is queued. The last invalid rows of a burst
+/// would otherwise wait for data that may never come. It bounds the loss when a setting becomes wrong.
+const MAX_TRAILING_ROWS: u64 = 10;
 
 impl<R: Protocol> Shard<R> {
     /// Drops a rejected request that cannot be split, unless its data may not be the cause.
@@ -41,6 +48,9 @@ impl<R: Protocol> Shard<R> {
             return AttemptResult::Failed(reference);
         }
 
+        // This precedes the last attempt, because a later success may mean that the setting was corrected.
+        let may_drop = self.may_drop_rejected() || self.context.config.retry_limit.retries == Some(0);
+
         // The setting may have been corrected since the rejection.
         self.context.protocol.count_retry(&request.built.request);
         let rejection = match self.attempt(request, attempt.saturating_add(1)).await {
@@ -48,10 +58,37 @@ impl<R: Protocol> Shard<R> {
             result => return result,
         };
 
-        // The search has run out of budget. It continues in the isolation queue, where it delays nothing.
-        if request.built.rows > 1 && self.isolate(request, &rejection).await {
+        // With several rows, the search has run out of budget, and some of them may be valid.
+        if may_drop && request.built.rows == 1 {
+            self.context.main.evidence.lock().dropped_rows += 1;
+            return self.discard(request, &rejection);
+        }
+        if self.context.role == QueueRole::Isolation {
+            return AttemptResult::Failed(rejection);
+        }
+
+        self.context.main.evidence.lock().kept_rows += request.built.rows as u64;
+        if self.isolate(request, &rejection).await {
             return AttemptResult::Finished;
         }
+
+        // The isolation queue has no capacity, and an invalid row must not block the lane.
         self.discard(request, &rejection)
+    }
+
+    /// Returns whether a rejection of the next row of this queue shows that the row is invalid.
+    pub(super) fn may_drop_rejected(&self) -> bool {
+        // Rows are counted before they enter the isolation queue, so the backlogs must be read first.
+        let own_backlog = self.context.queue.backlog_rows();
+        let status = self.context.main.status();
+        let evidence = *self.context.main.evidence.lock();
+
+        // The isolation queue is in order of arrival, so the rows that no success has followed are its last.
+        let awaiting_success = evidence.kept_rows - evidence.kept_before_success;
+        let precedes_success = self.context.role == QueueRole::Isolation && own_backlog > awaiting_success;
+
+        let is_working = evidence.accepted_at.is_some_and(|at| at.elapsed() < SERVED_WINDOW);
+        let rows_at_stake = evidence.dropped_rows + status.pending_samples as u64 + status.disk_samples;
+        rows_at_stake <= 1 || is_working && (precedes_success || rows_at_stake <= MAX_TRAILING_ROWS)
     }
 }

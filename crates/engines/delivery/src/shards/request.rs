@@ -6,6 +6,7 @@ use model::Rejection;
 use crate::payload::Payload;
 use crate::protocol::{BuiltRequest, Protocol};
 use crate::queue::{Position, Slice};
+use crate::response::Response;
 
 /// The maximum number of payloads that a request skips while searching for more of its group.
 const MAX_SKIPPED: usize = 2048;
@@ -60,6 +61,14 @@ impl<R: Protocol> Request<R> {
     /// Returns its first payload, which stands for the partition of all of them.
     pub fn first(&self) -> &R::Payload {
         &self.slices[0].payload
+    }
+
+    /// Returns the message of a response to it, with the tenant that it concerns.
+    pub fn describe(&self, response: &Response) -> String {
+        match self.first().tenant() {
+            Some(tenant) => format!("tenant {tenant:?}: {}", response.message),
+            None => response.message.clone(),
+        }
     }
 
     /// Passes a failure on to the senders that wait for its payloads.

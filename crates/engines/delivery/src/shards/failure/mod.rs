@@ -9,7 +9,7 @@ use super::attempts::RetryState;
 use super::probe::{self, Overtaking};
 use super::request::Request;
 use super::splits::SplitCause;
-use super::{AttemptResult, SLOW_RESPONSE, Shard, ShardContext, describe};
+use super::{AttemptResult, SLOW_RESPONSE, Shard, ShardContext};
 use crate::endpoint::SERVED_WINDOW;
 use crate::partition_key::{PartitionKey, QueueRole};
 use crate::payload::Payload;
@@ -78,7 +78,7 @@ impl<R: Protocol> Shard<R> {
                 return;
             }
 
-            context.queue.report_retry(retry_state.failures(), &describe(request.first(), &response));
+            context.queue.report_retry(retry_state.failures(), &request.describe(&response));
 
             // The timeout has already delayed the next attempt, so a smaller request needs no backoff.
             if response.is_timeout(elapsed) {
@@ -193,7 +193,7 @@ impl<R: Protocol> Shard<R> {
         };
 
         main.clear_retrying();
-        partition.report_retry(retry_state.failures(), &describe(request.first(), response));
+        partition.report_retry(retry_state.failures(), &request.describe(response));
         self.move_to_partitions().await
     }
 
@@ -270,6 +270,10 @@ impl<R: Protocol> Shard<R> {
 
         // Isolated rows lose their order, so they are isolated only after probes have confirmed the cause.
         let is_handled = is_split || is_confirmed && self.isolate(request, response).await;
+        if is_handled && !is_split {
+            self.isolated_at = Some(Instant::now());
+        }
+
         if is_handled && let Some(delay) = response.retry_after {
             sleep(delay).await;
         }
@@ -287,14 +291,13 @@ impl<R: Protocol> Shard<R> {
         let moved = self.move_out(&request.slices, |_| PartitionKey::Isolation).await;
         if moved > 0 {
             let ShardContext { main, queue, .. } = &*self.context;
-            let message = describe(request.first(), response);
+            let message = request.describe(response);
             let rows = request.slices[..moved].iter().map(|slice| slice.rows.len() as u64).sum();
             main.counters.isolated.inc_by(rows);
             main.warn("isolated data that keeps failing; it is retried separately", &message);
 
-            isolation.record_failure(&isolation_message(&message));
+            isolation.record_failure(&isolation_message(request, response));
             queue.clear_retrying();
-            self.isolated_at = Some(Instant::now());
         }
         moved > 0
     }
@@ -308,7 +311,7 @@ impl<R: Protocol> Shard<R> {
         mut retry_state: RetryState,
     ) {
         let ShardContext { protocol, queue, .. } = &*self.context;
-        queue.report_retry(retry_state.failures(), &isolation_message(&describe(request.first(), response)));
+        queue.report_retry(retry_state.failures(), &isolation_message(request, response));
 
         let slice = &request.slices[0];
         let middle = slice.rows.start + slice.rows.len() / 2;
@@ -414,9 +417,13 @@ impl<R: Protocol> Shard<R> {
     }
 }
 
-/// Marks a failure as one of the isolation queue.
-fn isolation_message(message: &str) -> String {
-    format!("isolated data keeps failing while other data is delivered: {message}")
+/// Describes a failure as one of the isolation queue.
+fn isolation_message<R: Protocol>(request: &Request<R>, response: &Response) -> String {
+    let state = match response.outcome {
+        Outcome::Rejected => "rejected data is kept until other data is accepted; check the settings",
+        _ => "isolated data keeps failing while other data is delivered",
+    };
+    format!("{state}: {}", request.describe(response))
 }
 
 #[cfg(test)]

@@ -297,11 +297,17 @@ async fn valid_rows_behind_thousands_of_invalid_ones_need_no_backoff() {
     pipeline.send("", POINTS..POINTS + 3010);
 
     while pipeline.state().stored.is_empty() {
-        assert!(pipeline.delivery.endpoint().status().retrying.is_none());
+        assert!(pipeline.delivery.endpoint().own_status().retrying.is_none());
         sleep(SECOND).await;
     }
-
     assert_eq!(pipeline.state().stored, all(POINTS + 3000..POINTS + 3010));
+
+    // The invalid rows are dropped while the receiver accepts other data.
+    for id in POINTS + 3010..POINTS + 3100 {
+        pipeline.send("", id..id + 1);
+        sleep(MINUTE).await;
+    }
+    pipeline.state().dropped.sort_unstable();
     assert_eq!(pipeline.state().dropped, all(POINTS..POINTS + 3000));
 }
 
@@ -385,24 +391,20 @@ async fn invalid_rows_at_the_head_of_a_new_queue_are_dropped() {
         pipeline.send("", first..first + rows);
         sleep(10 * MINUTE).await;
 
+        // Rows take turns in the isolation queue, so they are dropped in any order.
+        pipeline.state().dropped.sort_unstable();
         assert_eq!(pipeline.state().dropped, all(first..1000));
         assert_eq!(pipeline.stored_sorted(), all(1000..1000 + valid));
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn rejections_that_are_about_the_data_drop_it() {
-    let validators: [Validator; 2] = [
-        |_| Some("out of bounds".to_owned()),
-        |request| Some(format!("label {} is invalid", char::from(b'a' + *request.ids.first()? as u8))),
-    ];
-    for validator in validators {
-        let pipeline = Pipeline::start(validator);
-        pipeline.send("", 0..21);
-        sleep(5 * MINUTE).await;
+async fn rejections_about_time_drop_the_data_without_a_success() {
+    let pipeline = Pipeline::start(|_| Some("out of bounds".to_owned()));
+    pipeline.send("", 0..21);
+    sleep(5 * MINUTE).await;
 
-        assert_eq!(pipeline.state().dropped, all(0..21));
-    }
+    assert_eq!(pipeline.state().dropped, all(0..21));
 }
 
 #[tokio::test(start_paused = true)]

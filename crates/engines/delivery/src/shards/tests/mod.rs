@@ -1,6 +1,7 @@
 //! The delivery policy against a scripted receiver, in simulated time.
 
 mod mock;
+mod wrong_settings;
 
 use std::time::Duration;
 
