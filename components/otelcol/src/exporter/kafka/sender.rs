@@ -43,7 +43,7 @@ impl KafkaSender {
         // The queue sends the items of this request again, in any number of requests.
         self.remember(skipped, failure.delivered.iter().map(|index| &items[*index]), metadata);
 
-        // The queue would keep uniformly rejected data, in case a setting is at fault.
+        // The queue keeps rejected data while nothing is accepted, but no setting makes these names valid.
         if messages.iter().all(|message| Topics::check_name(&message.topic).is_err()) {
             return Response::unsendable(failure.error.to_string());
         }
