@@ -136,6 +136,7 @@ impl Arguments {
             max_groups: self.max_groups,
             max_pending_bytes: memory::budget().share(PENDING_MEMORY_DIVISOR),
             is_clustered: has_cluster && self.wants_clustering(),
+            has_cluster,
             timestamps: self.timestamps().unwrap_or_default(),
             has_exclusive_pushes: self.exclusive_pushes,
         }

@@ -293,12 +293,13 @@ impl Aggregate {
         let mut aggregator = self.shared.aggregator.lock();
         let (reports, pending_bytes) = (aggregator.take_reports(), aggregator.pending_bytes());
         let longest_interval = aggregator.rules().longest_interval();
+        let needs_majority = self.partitions.is_clustered() || aggregator.has_assigned_targets();
         drop(aggregator);
         self.status.record(reports, now);
         self.status.pending_bytes.set(pending_bytes as i64);
         self.status.partitions.set(self.partitions.count() as i64);
 
-        if let Some(message) = self.standing.describe_exclusion() {
+        if let Some(message) = self.standing.describe_exclusion().filter(|_| needs_majority) {
             return self.setup.health().degraded(message);
         }
         let has_peers = self.shared.cluster.as_ref().is_some_and(|cluster| cluster.peers().len() > 1);

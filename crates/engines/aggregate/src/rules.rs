@@ -166,16 +166,19 @@ impl Rules {
         })
     }
 
-    /// Returns the rules that replace a series with one that has fewer labels.
+    /// Returns the rules that replace a series with one that has other labels.
     pub(crate) fn replacing(
         &self,
         series: SeriesRef<'_>,
         types: &BatchTypes<'_>,
     ) -> impl Iterator<Item = &Rule> {
         self.rules.iter().map(Arc::as_ref).filter(move |rule| {
+            // A total that loses no label gets a distinguishing one.
+            let is_distinguished = rule.keeps_metric_names() && rule.has_total();
+
             !self.keep_input
                 && rule.consumes(|name| series.get(name), types)
-                && series.iter().any(|(name, _)| !rule.keeps_label(name))
+                && (is_distinguished || series.iter().any(|(name, _)| !rule.keeps_label(name)))
         })
     }
 }

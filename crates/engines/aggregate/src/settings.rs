@@ -13,6 +13,8 @@ pub struct Settings {
     pub max_pending_bytes: usize,
     /// Whether the partitions are distributed across the nodes of a cluster.
     pub is_clustered: bool,
+    /// Whether the node belongs to a cluster, which can distribute the targets even without the partitions.
+    pub has_cluster: bool,
     /// Whether this node receives all samples of each pushed series.
     pub has_exclusive_pushes: bool,
 }

@@ -38,6 +38,7 @@ impl Aggregator {
         }
 
         self.record_scrape(slot);
+        self.rivals.record_scrape(slot);
         let mut outputs = Vec::from_iter(self.end_replaced_series(batch, now));
 
         let used: usize = self.states.iter().map(|state| state.first.bytes()).sum();
@@ -98,7 +99,13 @@ impl Aggregator {
         slot: Slot,
         free_bytes: &Cell<usize>,
     ) -> Vec<Batch> {
+        let source = match batch.slot {
+            Some(slot) => SourceId { key: batch.source, replica: slot.replica },
+            None => SourceId { key: batch.source % PUSHED_SOURCES, replica: u32::MAX },
+        };
+        let rival = self.rival_for(&self.states[index], source, batch);
         let new_observer = self.new_observer(batch);
+
         let (before, rest) = self.states.split_at_mut(index);
         let Some((RuleState { rule, first, report, .. }, after)) = rest.split_first_mut() else {
             return Vec::new();
@@ -127,10 +134,6 @@ impl Aggregator {
             isolated: &self.isolated,
             keeps_nan,
         };
-        let source = match batch.slot {
-            Some(slot) => SourceId { key: batch.source, replica: slot.replica },
-            None => SourceId { key: batch.source % PUSHED_SOURCES, replica: u32::MAX },
-        };
 
         let matched_before = report.matched;
         let mut outputs = Vec::new();
@@ -140,10 +143,10 @@ impl Aggregator {
             }
             // A scrape has one output, which is computed from its current samples.
             Kind::Scrape if is_old(batch) => skip(&input, earlier, Problem::OldTimestamp, report),
-            Kind::Scrape if rule.has_total() && self.rivals.may_write(batch, first.has_source(source)) => {
-                skip(&input, earlier, Problem::Incomplete, report)
-            }
-            Kind::Scrape => outputs = first.aggregate_scrape(source, &input, report),
+            Kind::Scrape => match rival {
+                Some(problem) => skip(&input, earlier, problem, report),
+                None => outputs = first.aggregate_scrape(source, &input, report),
+            },
             // Further replicas would count each sample again.
             Kind::Window(_) if is_markers(batch) || slot.replica > 0 => {}
             Kind::Window(_) if self.participation.is_excluded() => {

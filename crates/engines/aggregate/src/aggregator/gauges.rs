@@ -6,6 +6,7 @@ use model::source_state::SourceId;
 use super::{Aggregator, RuleState};
 use crate::gauge_record::{GaugeRecord, RecordedResults};
 use crate::partition::Emit;
+use crate::rule::Kind;
 
 impl Aggregator {
     /// Returns staleness markers for the gauges that have the names of their inputs. For a node that stops
@@ -73,12 +74,16 @@ impl Aggregator {
             self.replacement.recall(&record.sources);
         }
 
-        // Other nodes may be continuing the results of an unchanged rule.
-        if self.settings.is_clustered {
-            record
-                .results
-                .retain(|results| self.states.iter().all(|state| state.rule.id.hash != results.rule));
-        }
+        record.results.retain(|results| !self.peers_may_continue(results));
         record.markers(now)
+    }
+
+    /// Whether the rule of the results is unchanged, and their partition or target can move to another node.
+    fn peers_may_continue(&self, results: &RecordedResults) -> bool {
+        let Some(rule) = self.rules.rules.iter().find(|rule| rule.id.hash == results.rule) else {
+            return false;
+        };
+
+        self.settings.is_clustered || self.settings.has_cluster && rule.kind == Kind::Scrape
     }
 }

@@ -3,11 +3,17 @@
 //! They belong to their target instead of a partition. In a network split, both sides can scrape that target,
 //! and a total that starts from zero would alternate with the one that continues.
 
-use model::Batch;
+use model::source_state::SourceId;
+use model::{Batch, Slot};
 
-use super::Aggregator;
+use super::{Aggregator, RuleState};
 use crate::MIN_RETENTION;
 use crate::first_stage::FirstStage;
+use crate::stats::Problem;
+
+/// The time in which its peers find a seed node that has restarted, and each target has one owner again.
+/// Until then, a seed without join addresses and storage takes all targets.
+const REUNION_TIME: i64 = 5000;
 
 /// What a node knows about other owners of the targets that the cluster has assigned to it.
 #[derive(Clone, Copy, Default)]
@@ -16,20 +22,43 @@ pub(super) struct Rivals {
     is_cut_off: bool,
     /// A lost node may write the totals of its targets until this time.
     lost_node_stops_at: i64,
+    /// Whether the cluster has ever assigned a target to this node. Other targets have no rivals.
+    has_assigned_targets: bool,
 }
 
 impl Rivals {
-    /// Whether another node may write the totals of a scrape. `has_state` is whether this node has them.
-    pub(super) fn may_write(self, batch: &Batch, has_state: bool) -> bool {
-        // The lower bound keeps a corrected clock from omitting totals for long.
-        let overlap = self.lost_node_stops_at - MIN_RETENTION..self.lost_node_stops_at;
-
-        batch.slot.is_some_and(|slot| slot.is_assigned)
-            && (self.is_cut_off || !has_state && overlap.contains(&batch.timestamp))
+    /// Records where the target of a scrape comes from.
+    pub(super) fn record_scrape(&mut self, slot: Slot) {
+        self.has_assigned_targets |= slot.is_assigned;
     }
 }
 
 impl Aggregator {
+    /// Returns why a rule must omit the totals of a scrape, if another node may write them.
+    pub(super) fn rival_for(&self, state: &RuleState, source: SourceId, batch: &Batch) -> Option<Problem> {
+        if !state.rule.has_scrape_total() || batch.slot.is_none_or(|slot| !slot.is_assigned) {
+            return None;
+        }
+
+        let has_state = state.first.has_source(source);
+        // The lower bound keeps a corrected clock from omitting totals for long.
+        let starts_before = |end: i64| !has_state && (end - MIN_RETENTION..end).contains(&batch.timestamp);
+
+        if self.rivals.is_cut_off || starts_before(self.rivals.lost_node_stops_at) {
+            Some(Problem::Incomplete)
+        } else if self.settings.has_cluster && starts_before(self.started_at + REUNION_TIME) {
+            Some(Problem::Transition)
+        } else {
+            None
+        }
+    }
+
+    /// Whether the cluster has ever assigned a target to this node.
+    #[must_use]
+    pub fn has_assigned_targets(&self) -> bool {
+        self.rivals.has_assigned_targets
+    }
+
     /// Sets whether this node lacks a majority. A change discards the totals of rules without interval,
     /// because other nodes may have restarted them from zero.
     pub fn set_cut_off(&mut self, is_cut_off: bool) {

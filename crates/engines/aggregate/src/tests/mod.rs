@@ -27,6 +27,7 @@ const SETTINGS: Settings = Settings {
     max_groups: 1000,
     max_pending_bytes: 1 << 20,
     is_clustered: true,
+    has_cluster: false,
     timestamps: Timestamps::WindowEnd,
     has_exclusive_pushes: true,
 };

@@ -107,3 +107,18 @@ fn results_of_a_crashed_process_end_unless_peers_may_continue_them() {
         assert!(markers(std::slice::from_ref(&config), true).is_empty());
     }
 }
+
+#[test]
+fn results_within_a_scrape_continue_in_a_cluster_even_without_clustering() {
+    let within_scrape =
+        RuleConfig { interval: String::new(), without: vec!["cpu".to_owned()], ..replacing("sum") };
+    let settings = Settings { is_clustered: false, has_cluster: true, ..SETTINGS };
+
+    for (config, expected) in [(within_scrape, 0), (replacing("sum"), 1)] {
+        let rules = Rules::new(std::slice::from_ref(&config), false).unwrap();
+        let mut restarted = Aggregator::new("test", 2, rules, settings, START);
+
+        let markers = restarted.recall_gauges(record_after_crash(config), START + 3000);
+        assert_eq!(marked(&markers).len(), expected);
+    }
+}

@@ -1,5 +1,8 @@
 //! Nothing but its one writer continues a total: neither a raw counter nor another owner of its target.
 
+use model::source_state::SourceId;
+use model::stale::is_stale;
+
 use super::*;
 use crate::Problem;
 
@@ -80,4 +83,45 @@ fn total_within_a_scrape_starts_only_when_a_lost_owner_has_stopped() {
         aggregator.set_lost_node_stop(START + 2500);
         assert_eq!([1, 2, 3].map(|second| scrape_assigned(aggregator, second)).concat(), expected);
     }
+}
+
+#[test]
+fn total_within_a_scrape_starts_only_when_peers_can_have_found_a_restarted_seed() {
+    let mut previous_owner = standalone(&[total_without_cpu("")]);
+    scrape_assigned(&mut previous_owner, 2);
+
+    let [mut seed, mut successor] = [(); 2].map(|()| {
+        let rules = Rules::new(&[total_without_cpu("")], false).unwrap();
+        Aggregator::new("test", 2, rules, Settings { has_cluster: true, ..SETTINGS }, START)
+    });
+    let source = SourceId { key: 1, replica: 0 };
+    successor.import_source(source, previous_owner.export_source(source, usize::MAX).as_deref());
+
+    for (aggregator, expected) in [(&mut successor, &[1.0, 2.0, 3.0][..]), (&mut seed, &[0.0])] {
+        assert_eq!([3, 4, 5].map(|second| scrape_assigned(aggregator, second)).concat(), expected);
+    }
+    assert_eq!(Vec::from_iter(seed.take_reports()[0].problems.keys()), [&Problem::Transition]);
+}
+
+#[test]
+fn counter_ends_when_a_total_with_the_distinguishing_label_replaces_it() {
+    let mut aggregator = standalone(&[]);
+    feed(&mut aggregator, 1, 0, &[("m", 1.0)]);
+
+    let config = RuleConfig { keep_metric_names: true, ..total_without_cpu("2s") };
+    aggregator.configure(Rules::new(&[config], false).unwrap(), SETTINGS, START + 500);
+
+    let raw = series(&feed(&mut aggregator, 1, 1000, &[("m", 2.0)]), "m instance=1");
+    assert!(matches!(raw[..], [(1000, value)] if is_stale(value)), "{raw:?}");
+}
+
+#[test]
+fn only_targets_from_the_cluster_count_as_assigned() {
+    let mut aggregator = standalone(&[total_without_cpu("")]);
+
+    feed(&mut aggregator, 2, 0, &[("m cpu=0", 1.0)]);
+    assert!(!aggregator.has_assigned_targets());
+
+    scrape_assigned(&mut aggregator, 1);
+    assert!(aggregator.has_assigned_targets());
 }
