@@ -1,78 +1,85 @@
 //! Substitutions in settings that accept any type, such as the value of an attribute.
 //!
 //! The source parses the text as YAML, and uses the text itself if that fails. An expression cannot recover
-//! from a failure, so it parses only the forms that it can recognize, and the others get a warning.
+//! from a failure, so invalid YAML is an error at run time unless the conversion already knows the text.
 
 use syntax::{Stability, StdlibOptions, stdlib};
 
 use crate::yaml::{self, Node, Value};
 use crate::{Report, deferred};
 
-/// Converts a substitution that is the whole value of an untyped setting. Warns about the substitutions whose
-/// list or map would stay text.
-pub fn resolve(node: Node, type_name: &str, setting: &str, report: &mut Report) -> Node {
-    match &node.value {
-        Value::Substitution(text) if type_name == "any" => {
-            Node { line: node.line, value: Value::Expression(value(text, node.line, setting, report)) }
-        }
-        Value::List(_) | Value::Map(_) if type_name.contains("any") => {
-            warn_about_nested(&node, setting, report);
-            node
-        }
-        _ => node,
+/// The keys of a log operator that accept any type. Others can be strings that resemble a collection, such as
+/// the regular expression `[a-z]`.
+const UNTYPED_OPERATOR_KEYS: [&str; 2] = ["value", "mapping"];
+
+/// Converts the substitutions in the untyped parts of an argument of type `type_name`.
+pub fn resolve(mut node: Node, type_name: &str, setting: &str, report: &mut Report) -> Node {
+    match (type_name, &node.value) {
+        ("any", _) | ("map(any)", Value::Map(_)) => resolve_all(&mut node, setting, report),
+        ("list(map(any))", _) => resolve_operators(&mut node, setting, report),
+        _ => {}
     }
+    node
 }
 
 /// Returns the expression for the value of a substitution whose text is the expression `text`.
 pub fn value(text: &str, line: usize, setting: &str, report: &mut Report) -> String {
-    // The content of a file is unknown, and is often in block style.
-    let may_stay_text =
-        current_text(text).is_none_or(|current| is_collection(&current) && !is_flow_collection(&current));
+    let parsed = deferred::any_value(text);
 
-    if may_stay_text {
-        let message = format!(
-            "{setting}: a substituted list or map in block style stays text: write it as [a, b] or {{a: b}}"
-        );
-        report.warn_data_change(line, &message);
+    // The content of a file is unknown during the conversion.
+    let Some(current) = evaluate(text) else { return parsed };
+    if evaluate(&parsed).is_some() {
+        return parsed;
     }
-    deferred::scalar_or_flow_collection(text)
+
+    // The source ignores text after a collection, so it would not use the text itself.
+    if current.as_str().is_some_and(starts_with_collection) {
+        report.reject(setting, line, "the substituted list or map is not valid YAML, so correct it");
+    }
+    deferred::scalar(text)
 }
 
-/// Nested values are not parsed as collections, because many are strings in the source, such as the regular
-/// expression `[a-z]` of a log operator.
-fn warn_about_nested(node: &Node, setting: &str, report: &mut Report) {
-    match &node.value {
-        Value::List(items) => items.iter().for_each(|item| warn_about_nested(item, setting, report)),
-        Value::Map(section) => {
-            section.0.iter().for_each(|(_, item)| warn_about_nested(item, setting, report))
-        }
-        Value::Substitution(text) if current_text(text).is_none_or(|current| is_collection(&current)) => {
-            let message =
-                format!("{setting}: a substituted list or map stays text here: write it in this file");
-            report.warn_data_change(node.line, &message);
-        }
-        _ => {}
+fn resolve_all(node: &mut Node, setting: &str, report: &mut Report) {
+    match &mut node.value {
+        Value::List(items) => items.iter_mut().for_each(|item| resolve_all(item, setting, report)),
+        Value::Map(section) => section.0.iter_mut().for_each(|(_, item)| resolve_all(item, setting, report)),
+        Value::Substitution(text) => node.value = Value::Expression(value(text, node.line, setting, report)),
+        Value::Scalar(..) | Value::Expression(_) => {}
     }
 }
 
-/// Evaluates a string expression in the environment of this process. Returns `None` if it reads a file.
-fn current_text(expression: &str) -> Option<String> {
+fn resolve_operators(node: &mut Node, setting: &str, report: &mut Report) {
+    let Value::List(operators) = &mut node.value else { return };
+
+    for operator in operators {
+        resolve_operator_keys(operator, setting, report);
+    }
+}
+
+/// Also searches the parsers that an operator embeds, such as `severity`.
+fn resolve_operator_keys(node: &mut Node, setting: &str, report: &mut Report) {
+    let Value::Map(section) = &mut node.value else { return };
+
+    for (key, item) in &mut section.0 {
+        if UNTYPED_OPERATOR_KEYS.contains(&key.as_str()) {
+            resolve_all(item, setting, report);
+        } else {
+            resolve_operator_keys(item, setting, report);
+        }
+    }
+}
+
+/// Evaluates an expression in the environment of this process. Returns `None` if it fails or reads a file.
+fn evaluate(expression: &str) -> Option<syntax::Value> {
     let options = StdlibOptions { version: String::new(), stability: Stability::GenerallyAvailable };
-    let (file, _) = syntax::parse("", &format!("text = {expression}"));
+    let (file, _) = syntax::parse("", &format!("value = {expression}"));
 
-    let value = syntax::eval(&file.body.attribute("text")?.value, &stdlib::root(&options)).ok()?;
-    Some(value.as_str().unwrap_or_default().to_owned())
+    syntax::eval(&file.body.attribute("value")?.value, &stdlib::root(&options)).ok()
 }
 
-fn is_collection(text: &str) -> bool {
-    match yaml::read(text).map(|node| node.value) {
-        Ok(Value::List(_)) => true,
-        // A text without a document is also read as an empty mapping.
-        Ok(Value::Map(section)) => !section.0.is_empty(),
-        _ => false,
-    }
-}
+fn starts_with_collection(text: &str) -> bool {
+    // A mapping in block style has no end, so only brackets and braces can precede other text.
+    let is_flow_style = text.trim_start().starts_with(['[', '{']);
 
-fn is_flow_collection(text: &str) -> bool {
-    text.trim().starts_with(['[', '{']) && text.trim().ends_with([']', '}'])
+    is_flow_style && yaml::read(text).is_ok()
 }

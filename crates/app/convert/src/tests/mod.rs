@@ -228,10 +228,7 @@ fn resource_processor_becomes_a_transform() {
     );
     assert!(report.is_empty() && !text.contains("trace_statements"), "{text}{report:?}");
     let (text, _) = converted(Format::Otelcol, &file("{key: a, value: '${env:ZONE:-z}', action: upsert}"));
-    assert_contains_all(
-        &text,
-        &[r#"encoding.to_json({v = encoding.from_yaml({"true" = coalesce(sys.env("ZONE"), "z"),"#],
-    );
+    assert_contains_all(&text, &[r#"encoding.to_json({v = {"true" = coalesce(sys.env("ZONE"), "z"),"#]);
     let (_, report) = converted(Format::Otelcol, &file("{key: a, action: hash}"));
     assert!(report[0].starts_with("(Error) line 3: this action of processor resource cannot"), "{report:?}");
 }

@@ -85,6 +85,7 @@ fn lone_substitution_has_the_type_of_its_setting() {
         ("2024-01-01", r#""2024-01-01""#),
         ("[a, 2, [true]]", r#"["a",2,[true]]"#),
         ("[]", "[]"),
+        ("- a", r#"["a"]"#),
         ("a [b]", r#""a [b]""#),
     ] {
         let actions = format!("[{{key: k, action: upsert, value: '${{env:ABSENT:-{source}}}'}}]");
@@ -95,36 +96,61 @@ fn lone_substitution_has_the_type_of_its_setting() {
     }
 }
 
+/// The expected values are those of the `attributes` processor of otelcol 0.165.
 #[test]
-fn untyped_value_is_a_collection_only_in_flow_style() {
-    for (text, expected) in [("{a: [1], b: c}\n", r#"{a = [1], b = "c"}"#), ("-", r#""-""#)] {
-        let value = deferred::scalar_or_flow_collection(&syntax::quoted(text));
+fn untyped_value_is_parsed_without_knowing_its_text() {
+    for (text, expected) in [
+        ("{a: [1], b: c}\n", r#"{a = [1], b = "c"}"#),
+        ("error: boom", r#"{error = "boom"}"#),
+        ("a:\n  b: [1]\n", "{a = {b = [1]}}"),
+        ("- a\n- b\n", r#"["a", "b"]"#),
+        ("# c\n- a", r#"["a"]"#),
+        ("[a] b", r#"["a"]"#),
+        ("7\n", "7"),
+        ("007", "7"),
+        ("1e-3", "0.001"),
+        ("True", "true"),
+    ] {
+        assert_eq!(evaluate(&deferred::any_value(&syntax::quoted(text))), evaluate(expected), "{text}");
+    }
 
-        assert_eq!(evaluate(&value), evaluate(expected), "{text}");
+    for text in ["", "text\n", "'a: b'", "a #b: c", "http://x:1/a", "12:30", "1.2.3", "yes", "@a", "*a"] {
+        let text = syntax::quoted(text);
+
+        assert_eq!(evaluate(&deferred::any_value(&text)), evaluate(&text), "{text}");
     }
 }
 
 #[test]
-fn collection_that_stays_text_gets_a_warning() {
-    for (processor, list, value) in [
-        ("attributes", "actions", "'${env:ABSENT:-a: b}'"),
-        ("attributes", "actions", "'${env:ABSENT:-- a}'"),
-        ("attributes", "actions", "'${env:ABSENT:--}'"),
-        // The source ignores the text after the list.
-        ("attributes", "actions", "'${env:ABSENT:-[a] b}'"),
-        ("attributes", "actions", "'${file:/run/teams}'"),
-        ("attributes", "actions", "[a, '${env:ABSENT:-[b]}']"),
-        ("resource", "attributes", "'${env:ABSENT:-a: b}'"),
-    ] {
-        let settings = format!("{list}: [{{key: k, action: upsert, value: {value}}}]");
+fn nested_substitution_can_be_a_collection() {
+    let actions = "actions: [{key: k, action: upsert, value: [a, '${env:ABSENT:-b: c}']}]";
 
-        let (_, report) = attempted(&file(processor, &settings));
+    assert_value("attributes", actions, "value", r#"["a", {b = "c"}]"#);
+}
 
-        let is_warning = |line: &String| {
-            line.starts_with("(Warning: changes data) line 2: ") && line.contains("stays text")
-        };
-        assert!(report.len() == 1 && is_warning(&report[0]), "{value}: {report:?}");
+#[test]
+fn only_untyped_keys_of_an_operator_are_parsed() {
+    let substitution = || yaml::Value::Substitution(syntax::quoted("(a): (b)"));
+    let operator = yaml::Section::from_pairs([("regex", substitution()), ("value", substitution())]);
+    let operators = yaml::Value::List(vec![yaml::Value::Map(operator).node()]).node();
+    let mut report = Report::new(catalog::test_families());
+
+    let resolved = untyped::resolve(operators, "list(map(any))", "operators", &mut report);
+
+    let actual = expression::expression(&resolved, "list(map(any))");
+    assert_eq!(evaluate(&actual), evaluate(r#"[{regex = "(a): (b)", value = {"(a)" = "(b)"}}]"#));
+}
+
+#[test]
+fn list_can_be_in_block_style() {
+    for text in ["- a\n- b\n", "  - a\n  - b", "# Note.\n  - a\n  - 'b'\n", "- a\r\n- b\r\n"] {
+        let list = deferred::list(&syntax::quoted(text), "string");
+
+        assert_eq!(evaluate(&list), evaluate(r#"["a", "b"]"#), "{text}");
     }
+
+    assert_eq!(evaluate(&deferred::list(r#""- a: 1""#, "map(any)")), evaluate("[{a = 1}]"));
+    assert_eq!(evaluate(&deferred::list(r#""a - b""#, "string")), evaluate(r#"["a - b"]"#));
 }
 
 #[test]
