@@ -28,6 +28,7 @@ pub struct Echo {
 impl Transform for Echo {
     const NAME: &'static str = "loki.echo";
     const ACTIVITY: &'static str = "writing to the log";
+    const IS_DESTINATION: bool = true;
     type Signal = Logs;
     type Arguments = Arguments;
     type Exports = Exports;

@@ -92,6 +92,7 @@ pub struct Debug {
 impl Transform for Debug {
     const NAME: &'static str = "otelcol.exporter.debug";
     const ACTIVITY: &'static str = "writing to the log";
+    const IS_DESTINATION: bool = true;
     type Signal = Otlp;
     type Arguments = Arguments;
     type Exports = Exports;

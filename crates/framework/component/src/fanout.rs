@@ -54,12 +54,29 @@ impl<S: Signal> Fanout<S> {
     /// # Errors
     /// Fails if the metric names are already in use.
     pub fn new(receivers: Vec<Receiver<S>>, setup: &Setup) -> Result<Self, Error> {
+        let trackers = S::ITEMS_BY_KIND.iter().map(|items| setup.tap().tracker(items)).collect();
+
+        Self::with_trackers(receivers, trackers, setup)
+    }
+
+    /// Creates the fan-out of a destination. It only feeds live debugging, so its outcomes are not reported.
+    pub(crate) fn of_destination(setup: &Setup) -> Result<Self, Error> {
+        let trackers = S::ITEMS_BY_KIND.iter().map(|_| Arc::default()).collect();
+
+        Self::with_trackers(Vec::new(), trackers, setup)
+    }
+
+    fn with_trackers(
+        receivers: Vec<Receiver<S>>,
+        trackers: Arc<[Arc<OutputTracker>]>,
+        setup: &Setup,
+    ) -> Result<Self, Error> {
         let [latency, forwarded, rejected] = S::FANOUT_METRICS;
         let metrics = setup.metrics();
         let kinds = if receivers.is_empty() { &[] } else { S::ITEMS_BY_KIND };
         let fanout = Self {
             owner: setup.id().into(),
-            trackers: S::ITEMS_BY_KIND.iter().map(|items| setup.tap().tracker(items)).collect(),
+            trackers,
             receivers,
             forwarded_by_kind: kinds.iter().map(|items| setup.tap().counter(items)).collect(),
             latency: metrics

@@ -36,6 +36,9 @@ pub trait Transform: Sized + Send + Sync + 'static {
     const TICK: Option<Duration> = None;
     /// The kind of data that the transform emits, if it generates new data instead of forwarding its input.
     const EMITS: Option<<Self::Signal as Signal>::Kind> = None;
+    /// Whether the component is where its data is meant to end, as for one that writes it to the log. It has
+    /// no outputs, and is never reported as a dead end.
+    const IS_DESTINATION: bool = false;
     /// The signal that the transform processes.
     type Signal: Signal;
     /// The component's arguments.
@@ -128,7 +131,13 @@ struct Stage<T: Transform> {
 
 impl<T: Transform> Stage<T> {
     fn new(arguments: &T::Arguments, setup: &Setup) -> Result<Self, BuildError> {
-        let next = Fanout::new(T::outputs(arguments), setup).map_err(BuildError::new)?;
+        let next = if T::IS_DESTINATION {
+            Fanout::of_destination(setup)
+        } else {
+            Fanout::new(T::outputs(arguments), setup)
+        };
+        let next = next.map_err(BuildError::new)?;
+
         Ok(Self { transform: T::new(arguments, setup)?, next, tap: setup.tap().clone() })
     }
 
@@ -140,13 +149,13 @@ impl<T: Transform> Stage<T> {
         }
     }
 
-    /// Whether a batch that was just applied may still lead to output.
+    /// Whether a batch that was just applied has reached its destination, or may still lead to output.
     fn may_keep_input(&self, has_forwarded: bool) -> bool {
         // Many transforms use their tick only for housekeeping, and forward their input immediately.
         let may_buffer =
             self.transform.tick().is_some() && (!has_forwarded || self.transform.has_buffered_data());
 
-        may_buffer || T::EMITS.is_some()
+        may_buffer || T::EMITS.is_some() || T::IS_DESTINATION
     }
 
     fn release(&self, all: bool) {

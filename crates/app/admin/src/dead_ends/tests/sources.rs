@@ -75,10 +75,39 @@ impl<const BUFFERS: bool> Transform for Fake<BUFFERS> {
     }
 }
 
+/// A destination like `otelcol.exporter.debug`, which uses its fan-out only for live debugging.
+struct Printer;
+
+impl Transform for Printer {
+    const NAME: &'static str = "test.printer";
+    const ACTIVITY: &'static str = "printing";
+    const IS_DESTINATION: bool = true;
+    type Signal = Samples;
+    type Arguments = Arguments;
+    type Exports = Exports;
+
+    fn new(_: &Arguments, _: &Setup) -> Result<Self, BuildError> {
+        Ok(Self)
+    }
+
+    fn outputs(_: &Arguments) -> Vec<MetricsReceiver> {
+        Vec::new()
+    }
+
+    fn exports(&self, receiver: MetricsReceiver) -> Exports {
+        Exports { receiver }
+    }
+
+    fn apply(&self, batch: Batch, next: &Fanout) {
+        next.consume(batch);
+    }
+}
+
 async fn start(config: &str) -> Observer {
     static FAKES: &[Registration] = &[
         Registration::of::<TransformComponent<Fake<false>>>(),
         Registration::of::<TransformComponent<Fake<true>>>(),
+        Registration::of::<TransformComponent<Printer>>(),
     ];
     static FAMILIES: LazyLock<Vec<&[Registration]>> =
         LazyLock::new(|| vec![FAKES, prometheus_components::COMPONENTS]);
@@ -225,4 +254,18 @@ async fn buffer_in_front_of_a_shared_filter_counts_as_the_sender() {
     observer.node.load(&config(&receiver("out"))).await;
     observer.run_with(30, send_from_both);
     assert_eq!(observer.degraded(), [""; 0]);
+}
+
+#[tokio::test]
+async fn transform_that_is_a_destination_accepts_its_input() {
+    let with_printer = |config: String| config.replace("prometheus.echo", "test.printer");
+
+    for (shop_receivers, expected) in [(&["filter", "out"][..], &[][..]), (&["filter"], &[FILTER])] {
+        let config = source("shop", shop_receivers, "") + &shared_filter("loans");
+        let mut observer = start(&with_printer(config)).await;
+
+        observer.run_with(400, send_from_both);
+
+        assert_eq!(observer.degraded(), expected);
+    }
 }
