@@ -16,8 +16,11 @@ impl Suite {
         let outage = Behavior { fault: Fault::Reset, text: "", stores_valid_items: false };
         let receiver = Receiver::start(harness.handle(), writer, outage, Scope::Everything);
 
-        harness
-            .load(&format!("{SHARED_BLOCKS}{}", writer.block("unreachable", receiver.address(), "10m")))?;
+        // librdkafka reconnects by itself, and reports the failure only at the timeout.
+        let timeout = if writer == Writer::KafkaLogs { "5s" } else { "10m" };
+        let block = writer.block("unreachable", receiver.address(), timeout);
+        harness.load(&format!("{SHARED_BLOCKS}{block}"))?;
+
         let id = format!("{}.unreachable", writer.component());
         let exports = harness.exports(&id).ok_or("the component has no exports")?;
 
