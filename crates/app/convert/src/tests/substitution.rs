@@ -130,9 +130,9 @@ fn nested_substitution_can_be_a_collection() {
 
 #[test]
 fn only_untyped_keys_of_an_operator_are_parsed() {
-    let substitution = || yaml::Value::Substitution(syntax::quoted("(a): (b)"));
+    let substitution = || Value::Substitution(syntax::quoted("(a): (b)"));
     let operator = yaml::Section::from_pairs([("regex", substitution()), ("value", substitution())]);
-    let operators = yaml::Value::List(vec![yaml::Value::Map(operator).node()]).node();
+    let operators = Value::List(vec![Value::Map(operator).node()]).node();
     let mut report = Report::new(catalog::test_families());
 
     let resolved = untyped::resolve(operators, "list(map(any))", "operators", &mut report);
