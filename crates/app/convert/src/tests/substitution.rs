@@ -131,7 +131,7 @@ fn nested_substitution_can_be_a_collection() {
 #[test]
 fn only_untyped_keys_of_an_operator_are_parsed() {
     let substitution = || Value::Substitution(syntax::quoted("(a): (b)"));
-    let operator = yaml::Section::from_pairs([("regex", substitution()), ("value", substitution())]);
+    let operator = Section::from_pairs([("regex", substitution()), ("value", substitution())]);
     let operators = Value::List(vec![Value::Map(operator).node()]).node();
     let mut report = Report::new(catalog::test_families());
 
