@@ -48,7 +48,7 @@ differences:
     reason: "The driver lacks the plugin. Use another one for the exporter's user."
     open: true
   - summary: "`prometheus.exporter.kafka` rejects the SASL mechanism `gssapi`. Alloy supports it."
-    reason: "Kerberos is not implemented. Use `scram-sha512`."
+    reason: "The Kafka client would need Cyrus SASL, MIT Kerberos and the program `kinit`. Use `scram-sha512`."
     open: true
   # Probes
   - summary: "A probe of a server that offers only TLS 1.0 or 1.1 fails, as with CBC ciphers, and a `max_version` below `TLS12` is an error."
