@@ -226,8 +226,10 @@ impl<R: Protocol> Shard<R> {
             }
         };
         context.queue.set_denied(response.is_denied());
-        if response.outcome == Outcome::Accepted {
-            context.main.evidence.lock().record_accepted(kept_before_request);
+        match response.outcome {
+            Outcome::Accepted => context.main.evidence.lock().record_accepted(kept_before_request),
+            Outcome::Rejected => self.splits.record_rejected(started.elapsed()),
+            _ => {}
         }
 
         // A search in the isolation queue delays no other data, so it needs no budget. While its rows must be

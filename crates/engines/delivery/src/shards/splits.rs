@@ -61,6 +61,12 @@ impl SplitStack {
         }
     }
 
+    /// Withholds the refill for the duration of a rejected request. With a slow receiver, the budget would
+    /// otherwise refill as fast as it is spent, and one search could delay fresh data for hours.
+    pub fn record_rejected(&mut self, elapsed: Duration) {
+        self.refilled_at += elapsed;
+    }
+
     /// Halves a request: between its payloads if it has several, otherwise between its rows. Returns false if
     /// it has one row, or if the budget is exhausted.
     pub fn split<P: Payload>(&mut self, request: &[Slice<P>], cause: SplitCause, now: Instant) -> bool {

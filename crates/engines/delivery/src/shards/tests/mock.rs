@@ -108,6 +108,7 @@ type Script = Box<dyn FnMut(&Items) -> Response + Send>;
 struct MockProtocol {
     max_rows: usize,
     script: Mutex<Script>,
+    latency: Mutex<Duration>,
     recorded: Mutex<RequestLog>,
 }
 
@@ -149,6 +150,11 @@ impl Protocol for MockProtocol {
     }
 
     async fn send(&self, request: &Items, _: u32) -> Response {
+        let latency = *self.latency.lock();
+        if !latency.is_zero() {
+            tokio::time::sleep(latency).await;
+        }
+
         let response = self.script.lock()(request);
         let mut recorded = self.recorded.lock();
         recorded.requests += 1;
@@ -202,8 +208,12 @@ impl Harness {
 
     fn open(config: Config, directory: TempDir, script: Script) -> Self {
         let max_rows = config.queue.max_samples_per_send;
-        let mock =
-            Arc::new(MockProtocol { max_rows, script: Mutex::new(script), recorded: Mutex::default() });
+        let mock = Arc::new(MockProtocol {
+            max_rows,
+            script: Mutex::new(script),
+            latency: Mutex::default(),
+            recorded: Mutex::default(),
+        });
         let opened = OpenedDelivery::new(&config, |_| Counters::unregistered()).unwrap();
         Self { delivery: opened.start(mock.clone(), &Handle::current()), mock, config, directory }
     }
@@ -219,6 +229,10 @@ impl Harness {
 
     pub fn set_script(&self, script: impl FnMut(&Items) -> Response + Send + 'static) {
         *self.mock.script.lock() = Box::new(script);
+    }
+
+    pub fn set_latency(&self, latency: Duration) {
+        *self.mock.latency.lock() = latency;
     }
 
     pub fn send(&self, items: Items) {

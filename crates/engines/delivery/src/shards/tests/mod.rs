@@ -73,6 +73,27 @@ async fn valid_rows_arrive_although_invalid_ones_exceed_the_search_budget() {
     assert!(harness.status().retrying.is_none());
 }
 
+/// After a crash, a node resends samples that the receiver has already stored.
+#[tokio::test(start_paused = true)]
+async fn slow_receiver_does_not_prolong_the_search_of_rejected_rows() {
+    let script = |request: &Items| {
+        if request.ids.iter().any(|id| *id < 10_000) {
+            Response::new(Outcome::Rejected, 400, "out of order sample".to_owned())
+        } else {
+            respond(200)
+        }
+    };
+    let harness = Harness::start(|config| config.queue.max_shards = 1, script);
+    harness.set_latency(Duration::from_millis(300));
+
+    for scrape in 0..=10 {
+        harness.send(Items::new("", scrape * 1000..(scrape + 1) * 1000));
+    }
+    sleep(MINUTE).await;
+
+    assert_eq!(harness.stored().len(), 1000, "after {} requests", harness.requests());
+}
+
 #[tokio::test(start_paused = true)]
 async fn unrecognized_size_limit_is_found_by_probing() {
     let harness = Harness::start(|_| {}, |request| respond(if request.ids.len() > 300 { 429 } else { 200 }));
