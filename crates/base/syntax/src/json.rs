@@ -1,4 +1,4 @@
-//! Bodies and values in the shape of Alloy's HTTP API (`spec/language.md` §6).
+//! Bodies and values in the shape of Alloy's HTTP API.
 
 use std::io;
 
