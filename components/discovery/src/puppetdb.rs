@@ -128,11 +128,7 @@ fn scalar(value: &Value) -> String {
     if value.is_array() || value.is_object() {
         return String::new();
     }
-    let Some(number) = value.as_f64() else { return text(value) };
-    let scientific = format!("{number:e}");
-    let (digits, exponent) = scientific.split_once('e').unwrap_or_default();
-    let exponent: i32 = exponent.parse().unwrap_or_default();
-    if (-4..6).contains(&exponent) { number.to_string() } else { format!("{digits}e{exponent:+03}") }
+    value.as_f64().map_or_else(|| text(value), go_compat::float::general)
 }
 
 #[cfg(test)]

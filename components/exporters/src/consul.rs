@@ -279,7 +279,8 @@ impl Consul {
         let family = out.gauge("consul_catalog_kv", "Numeric values in the key-value store.");
         for pair in as_array(&pairs) {
             let value = base64::Engine::decode(&base64::prelude::BASE64_STANDARD, text(pair, "Value"));
-            let value = value.ok().and_then(|value| crate::float::parse(std::str::from_utf8(&value).ok()?));
+            let value =
+                value.ok().and_then(|value| go_compat::float::parse(std::str::from_utf8(&value).ok()?));
             if let Some(value) = value
                 && self.filter.is_match(text(pair, "Key"))
             {

@@ -10,7 +10,6 @@ pub mod cloudwatch;
 pub mod consul;
 pub mod dnsmasq;
 pub mod elasticsearch;
-mod float;
 pub mod gcp;
 pub mod github;
 pub mod kafka;

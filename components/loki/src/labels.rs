@@ -1,5 +1,5 @@
-//! Label sets in the text format of Loki's push API: `{app="web", env="prod"}`. Values are escaped as by Go's
-//! `strconv.Quote`.
+//! Label sets in the text format of Loki's push API: `{app="web", env="prod"}`. Values are Go string
+//! literals.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -119,14 +119,7 @@ fn split_name(text: &str) -> (&str, &str) {
 
 /// Splits off and unescapes a leading string literal in any quote style.
 fn split_quoted(text: &str) -> Option<(String, &str)> {
-    let quote = text.chars().next().filter(|char| "\"'`".contains(*char))?;
-    let mut escaped = false;
-    let end = text.char_indices().skip(1).find(|(_, char)| {
-        let is_closing_quote = *char == quote && !escaped;
-        escaped = *char == '\\' && !escaped && quote != '`';
-        is_closing_quote
-    });
-    let (literal, rest) = text.split_at(end?.0 + 1);
+    let (literal, rest) = go_compat::string::split_literal(text)?;
     Some((String::from_utf8_lossy(&syntax::string_value(literal)).into_owned(), rest))
 }
 

@@ -37,15 +37,6 @@ pub(crate) fn escape(text: &str) -> String {
     text.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n")
 }
 
-/// Formats a sample value.
-pub(crate) fn format_float(value: f64) -> String {
-    match value {
-        value if value.is_nan() => "NaN".to_owned(),
-        value if value.is_infinite() => if value > 0.0 { "+Inf" } else { "-Inf" }.to_owned(),
-        value => value.to_string(),
-    }
-}
-
 /// Formats milliseconds as seconds.
 pub(crate) fn format_seconds(milliseconds: i64) -> String {
     let sign = if milliseconds < 0 { "-" } else { "" };

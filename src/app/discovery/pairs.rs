@@ -2,6 +2,7 @@
 //! or backslashes is double-quoted with Go's escapes. Errors identify a pair by position, never by content.
 
 use anyhow::Result;
+use go_compat::string::{split_literal, unescape};
 
 /// The pairs, in the order in which they were written.
 pub struct Pairs(Vec<(String, String)>);
@@ -62,25 +63,15 @@ impl Pairs {
 
 /// Splits off the first word, which may be quoted.
 fn split_word(text: &str) -> Result<(String, &str), &'static str> {
-    let Some(quoted) = text.strip_prefix('"') else {
+    if !text.starts_with('"') {
         let end = text.find([' ', '=']).unwrap_or(text.len());
         return Ok((text[..end].to_owned(), &text[end..]));
-    };
-    let mut token = String::new();
-    let mut characters = quoted.char_indices();
-    while let Some((index, character)) = characters.next() {
-        match character {
-            '"' => return Ok((token, &quoted[index + 1..])),
-            '\\' => match characters.next() {
-                Some((_, escaped @ ('"' | '\\'))) => token.push(escaped),
-                Some((_, 'n')) => token.push('\n'),
-                Some((_, 't')) => token.push('\t'),
-                _ => return Err("has an invalid escape; valid escapes: \\\" \\\\ \\n \\t"),
-            },
-            character => token.push(character),
-        }
     }
-    Err("has an unterminated quote")
+
+    let (literal, rest) = split_literal(text).ok_or("has an unterminated quote")?;
+    let word = unescape(&literal[1..literal.len() - 1])
+        .map_err(|_| "has an invalid escape; write a backslash as \\\\")?;
+    Ok((word, rest))
 }
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
 //! The test syntax for a sample or log line: `http_requests_total{pod="web-0"} 7`, `{job="web"} the line`.
 
+use go_compat::string::split_literal;
 use model::{Item, Labels};
 use syntax::{quoted, string_value};
 
@@ -105,25 +106,13 @@ fn read_string(text: &str) -> Option<(String, &str)> {
     if !text.starts_with('"') {
         return None;
     }
-    let (literal, rest) = text.split_at(closing_quote(text)? + 1);
+    let (literal, rest) = split_literal(text)?;
     Some((String::from_utf8(string_value(literal)).ok()?, rest))
 }
 
 /// Whether a metric or label name can be parsed only if it is quoted.
 fn name_needs_quotes(name: &str) -> bool {
     name.contains(|character: char| character.is_whitespace() || "{}=,\"".contains(character))
-}
-
-/// Returns the index of the quote that ends the string literal at the start of `text`.
-fn closing_quote(text: &str) -> Option<usize> {
-    let mut is_escaped = false;
-    for (index, character) in text.char_indices().skip(1) {
-        if character == '"' && !is_escaped {
-            return Some(index);
-        }
-        is_escaped = character == '\\' && !is_escaped;
-    }
-    None
 }
 
 impl std::fmt::Display for Line {

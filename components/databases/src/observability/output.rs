@@ -88,5 +88,5 @@ pub fn bool_text(value: bool) -> &'static str {
 /// Encodes a value as base64 of its JSON, with the HTML escapes of Go's encoder.
 pub fn base64_json(value: &impl Serialize) -> String {
     let json = serde_json::to_string(value).unwrap_or_default(); // the types have only string keys
-    STANDARD.encode(json.replace('<', "\\u003c").replace('>', "\\u003e").replace('&', "\\u0026"))
+    STANDARD.encode(go_compat::json::escape_html(&json))
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::io;
 use std::path::{Component, Path, PathBuf};
 
-use model::wildcard::Wildcard;
+use go_compat::glob::{Dialect, Wildcard};
 
 /// A parsed path pattern.
 #[derive(Clone, Debug)]
@@ -139,7 +139,9 @@ fn has_wildcards(element: &str) -> bool {
 }
 
 fn glob(element: &str, text: &str) -> Result<Wildcard, String> {
-    Wildcard::new(element).map_err(|error| format!("files: {text:?} is not a valid pattern: {error}"))
+    // Released configurations may negate a class with `!`, which `filepath.Glob` reads as a literal.
+    Wildcard::new(element, Dialect::Doublestar)
+        .map_err(|error| format!("files: {text:?} is not a valid pattern: {error}"))
 }
 
 #[cfg(test)]

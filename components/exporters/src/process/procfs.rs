@@ -55,7 +55,7 @@ impl ProcessInfo {
     pub fn start_time(&self) -> String {
         let milliseconds = (self.start_seconds * 1000.0).round() as i64;
         let time = jiff::Timestamp::from_millisecond(milliseconds).unwrap_or_default();
-        time.strftime("%Y-%m-%d %H:%M:%S%.f +0000 UTC").to_string()
+        go_compat::time::Time::new(time, &jiff::tz::TimeZone::UTC).to_string()
     }
 }
 

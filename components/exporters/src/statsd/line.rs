@@ -112,14 +112,14 @@ fn event(
     let [number, kind, extras @ ..] = &*parts else {
         return Err("malformed_component");
     };
-    let mut value: f64 = crate::float::parse(number).ok_or("malformed_value")?;
+    let mut value: f64 = go_compat::float::parse(number).ok_or("malformed_value")?;
     if extras.iter().any(|part| part.is_empty()) {
         return Err("malformed_component");
     }
     let mut weight = 1.0;
     for part in extras {
         if let Some(rate) = part.strip_prefix('@') {
-            let rate = crate::float::parse(rate).filter(|rate| *rate >= 0.0);
+            let rate = go_compat::float::parse(rate).filter(|rate| *rate >= 0.0);
             if rate.is_none() {
                 stats.increment_labeled("sample_errors_total", "invalid_sample_factor");
             }

@@ -5,6 +5,7 @@ use std::hash::BuildHasher as _;
 use std::ops::Range;
 use std::sync::LazyLock;
 
+use go_compat::time::Layout;
 use hashbrown::DefaultHashBuilder;
 use jiff::tz::TimeZone;
 use serde::Deserializer as _;
@@ -12,7 +13,6 @@ use serde::de::{IgnoredAny, MapAccess, Visitor};
 use syntax::Block;
 
 use super::json::JsonString;
-use super::layout::Layout;
 use super::row::{Row, Text};
 use super::stage::Edit;
 use super::timestamp::rfc3339;
@@ -23,7 +23,7 @@ pub(super) fn parse_time(text: &str) -> Option<i64> {
     if text.as_bytes().get(10) != Some(&b'T') || text.ends_with('z') {
         return None;
     }
-    rfc3339(text).or_else(|| LAYOUT.parse(text, &TimeZone::UTC, 0))
+    rfc3339(text).or_else(|| LAYOUT.parse(text)?.instant(&TimeZone::UTC)?.as_nanosecond().try_into().ok())
 }
 
 /// Returns a substring, borrowed if `text` is borrowed.

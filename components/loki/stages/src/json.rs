@@ -5,6 +5,7 @@ use std::fmt;
 
 use ::regex::Regex;
 use component::BuildError;
+use go_compat::json::Encoder;
 use prometheus::IntCounter;
 use serde::Deserializer as _;
 use serde::de::{self, IgnoredAny, MapAccess, Visitor};
@@ -12,7 +13,7 @@ use serde_json::Value as Json_;
 use serde_json::value::RawValue;
 use syntax::Block;
 
-use super::go_format::Encoder;
+use super::go_format::encode;
 use super::jmespath::Expression;
 use super::regex::compile;
 use super::row::{Row, Text, Value};
@@ -282,7 +283,7 @@ fn to_value(value: Json_) -> Value<'static> {
             }
         }
         Json_::String(text) => text.into(),
-        other => Encoder::Iterator.encode(&other).into(),
+        other => encode(&other, Encoder::Iterator).into(),
     }
 }
 

@@ -13,7 +13,6 @@ mod go_strings;
 mod jmespath;
 mod json;
 mod labels;
-mod layout;
 mod limit;
 mod log_metrics;
 mod logfmt;

@@ -110,13 +110,7 @@ fn parse_unquoted(text: &str) -> Option<(Cow<'_, str>, &str)> {
 
 /// Parses a quoted string with JSON escapes, and returns it with the remaining input.
 fn parse_quoted(text: &str) -> Option<(Cow<'_, str>, &str)> {
-    let mut escaped = false;
-    let end = text.bytes().enumerate().skip(1).find(|(_, byte)| {
-        let is_closing_quote = *byte == b'"' && !escaped;
-        escaped = *byte == b'\\' && !escaped;
-        is_closing_quote
-    });
-    let (literal, after) = text.split_at(end?.0 + 1);
+    let (literal, after) = go_compat::string::split_literal(text)?;
     let inner = &literal[1..literal.len() - 1];
     // `go-logfmt` accepts control characters in a value without escapes, but a newline ends the record.
     if !inner.contains(['\\', '\n']) {

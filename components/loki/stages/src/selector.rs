@@ -113,15 +113,12 @@ fn skip_space(text: &str) -> &str {
 
 /// Parses the operand of `operator`, in double quotes or backquotes, and returns it with the remaining input.
 fn parse_quoted<'t>(text: &'t str, operator: &str) -> Option<(String, &'t str)> {
-    let quote = text.chars().next().filter(|char| "\"`".contains(*char))?;
-    let mut escaped = false;
-    let end = text.char_indices().skip(1).find(|(_, char)| {
-        let is_closing_quote = *char == quote && !escaped;
-        escaped = *char == '\\' && !escaped && quote == '"';
-        is_closing_quote
-    });
-    let (literal, rest) = text.split_at(end?.0 + 1);
-    let bytes = if quote == '"' && operator.ends_with('~') {
+    if text.starts_with('\'') {
+        return None;
+    }
+
+    let (literal, rest) = go_compat::string::split_literal(text)?;
+    let bytes = if literal.starts_with('"') && operator.ends_with('~') {
         syntax::string_value(&preserve_regex_escapes(literal))
     } else {
         syntax::string_value(literal)

@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ::regex::Regex;
 use component::BuildError;
+use go_compat::json::Encoder;
 use prometheus::IntCounterVec;
 use syntax::{Block, ByteSize};
 
-use super::go_format::Encoder;
 use super::row::{Row, Text, Value};
 use super::stage::{BuildContext, Edit};
 

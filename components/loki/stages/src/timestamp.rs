@@ -4,12 +4,13 @@ use std::cell::Cell;
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use go_compat::time::Layout;
+use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
 use parking_lot::Mutex;
 use syntax::Block;
 
 use super::formats::stream_key;
-use super::layout::{CivilTime, Layout, days};
 use super::row::Row;
 use super::stage::Edit;
 use crate::now;
@@ -146,9 +147,36 @@ impl Format {
         match self {
             Self::Unix => parse_unix(text),
             Self::EpochUnits(nanos) => text.parse::<i64>().ok()?.checked_mul(*nanos),
-            Self::Layout(layout, zone) => layout.parse(text, zone, now()),
+            Self::Layout(layout, zone) => parse_layout(layout, text, zone, now()),
         }
     }
+}
+
+/// Parses `text` into nanoseconds since the epoch. If the layout has no year, it is inferred from `now`.
+fn parse_layout(layout: &Layout, text: &str, zone: &TimeZone, now: i64) -> Option<i64> {
+    let mut fields = layout.parse(text)?;
+
+    if fields.year.is_none() {
+        let today = TimeZone::UTC.to_datetime(jiff::Timestamp::from_nanosecond(now.into()).ok()?);
+
+        // Go parses such a time in the year 0, which is a leap year.
+        let parsed = fields.datetime_in(0).ok()?;
+        let is_december = fields.day_of_year.map_or(parsed.month() == 12, |day| day >= 335);
+        let year = match today.month() {
+            1 if is_december => today.year() - 1,
+            12 if parsed.month() == 1 => today.year() + 1,
+            _ => today.year(),
+        };
+        fields.year = Some(year);
+
+        // Go normalizes February 29 of a common year. A February date is always in the current year.
+        if fields.month == Some(2) && fields.day == Some(29) && !today.in_leap_year() {
+            fields.month = Some(3);
+            fields.day = Some(1);
+        }
+    }
+
+    fields.instant(zone)?.as_nanosecond().try_into().ok()
 }
 
 fn parse_unix(text: &str) -> Option<i64> {
@@ -179,16 +207,18 @@ fn whole_seconds(text: &[u8; 19]) -> Option<i64> {
     let [_, _, _, _, b'-', _, _, b'-', _, _, b'T' | b't' | b' ', _, _, b':', _, _, b':', _, _] = text else {
         return None;
     };
-    let civil = CivilTime {
-        year: number(&text[0..4])?,
-        month: number(&text[5..7])?,
-        day: number(&text[8..10])?,
-        hour: number(&text[11..13])?,
-        minute: number(&text[14..16])?,
-        second: number(&text[17..19])?,
-        nanos: 0,
-    };
-    let seconds = days(&civil)? * 86_400 + civil.hour * 3600 + civil.minute * 60 + civil.second;
+
+    let civil = DateTime::new(
+        number(&text[0..4])? as i16,
+        number(&text[5..7])? as i8,
+        number(&text[8..10])? as i8,
+        number(&text[11..13])? as i8,
+        number(&text[14..16])? as i8,
+        number(&text[17..19])? as i8,
+        0,
+    );
+    let seconds = civil.ok()?.duration_since(DateTime::constant(1970, 1, 1, 0, 0, 0, 0)).as_secs();
+
     LAST_PARSED.set(Some((*text, seconds)));
     Some(seconds)
 }
@@ -308,6 +338,23 @@ mod tests {
             "stage.regex {{ expression = \"^(?P<t>.*)$\" }}\nstage.timestamp {{\nsource = \"t\"\n{block}\n}}"
         );
         run(&stages, lines).times()
+    }
+
+    #[test]
+    fn missing_year_is_inferred_from_the_current_date() {
+        let nanos = |time: &str| rfc3339(&format!("{time}T00:00:00Z")).unwrap();
+        for (today, layout, text, expected) in [
+            ("2026-12-22", "Jan 2", "Jan 4", "2027-01-04"),
+            ("2026-12-22", "Jan 2", "Dec 4", "2026-12-04"),
+            ("2026-12-22", "002", "338", "2026-12-04"),
+            ("2026-12-22", "002", "004", "2027-01-04"),
+            ("2027-01-02", "Jan 2", "Dec 31", "2026-12-31"),
+            ("2027-03-01", "Jan 2", "Feb 29", "2027-03-01"),
+            ("2028-03-01", "Jan 2", "Feb 29", "2028-02-29"),
+        ] {
+            let parsed = parse_layout(&Layout::new(layout), text, &TimeZone::UTC, nanos(today));
+            assert_eq!(parsed, Some(nanos(expected)), "{text} on {today}");
+        }
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! The operators that add, move, remove and rewrite fields.
 
-use ottl::parsing::{self, Pattern};
+use ottl::parsing::Pattern;
 
 use crate::compile::Transform;
 use crate::entry::{Entry, Value, expect_text, type_name};
@@ -115,7 +115,7 @@ fn rewrite(field: Field, edit: impl Fn(&str) -> Result<String, String> + Send + 
 
 pub(crate) fn unquote(settings: &mut Settings) -> Result<Transform, String> {
     Ok(rewrite(settings.required_field("field")?, |text| {
-        let unquoted = parsing::unquote(text)?;
+        let unquoted = go_compat::string::unquote(text).map_err(|error| error.to_string())?;
         // As in Go, single quotes enclose one character.
         if text.starts_with('\'') && unquoted.chars().count() != 1 {
             return Err("single quotes must enclose one character".to_owned());

@@ -1,12 +1,11 @@
 //! The `dimension` blocks, which select the span attributes that are added to generated series.
 
+use go_compat::glob::{Dialect, Wildcard};
 use otlp::encode::EncodedAttributes;
 use otlp::{Message, Value};
-use regex::Regex;
 use syntax::Block;
 
 use super::field::ATTRIBUTES;
-use crate::processor::select::pattern;
 
 /// A span or resource attribute that is added to generated series.
 #[derive(Block, Clone, Debug, PartialEq)]
@@ -28,18 +27,17 @@ impl Dimension {
         self.glob().map(drop)
     }
 
-    fn glob(&self) -> Result<Option<Regex>, String> {
-        let expression = regex::escape(&self.glob).replace("\\*", ".*").replace("\\?", ".");
+    fn glob(&self) -> Result<Option<Wildcard>, String> {
         if self.glob.is_empty() {
             return Ok(None);
         }
-        pattern(&format!("^(?s:{expression})$")).map(Some)
+        Ok(Some(Wildcard::new(&self.glob, Dialect::Simple)?))
     }
 }
 
 /// Dimensions with their compiled globs.
 #[derive(Debug, Default)]
-pub(super) struct Dimensions(Vec<(Dimension, Option<Regex>)>);
+pub(super) struct Dimensions(Vec<(Dimension, Option<Wildcard>)>);
 
 impl Dimensions {
     pub fn new(blocks: &[Dimension]) -> Result<Self, String> {

@@ -232,25 +232,12 @@ fn set_pair<'a>(pairs: &mut Pairs<'a>, pair: (&'a str, Value<'a>)) {
     }
 }
 
-/// Formats a number like Go's `%v`, which uses an exponent of at least two digits below 1e-4 and from 1e6.
-fn format_double(number: f64) -> String {
-    if number.is_infinite() {
-        return if number > 0.0 { "+Inf" } else { "-Inf" }.to_owned();
-    }
-    let scientific = format!("{number:e}");
-    let (digits, exponent) = scientific.split_once('e').unwrap_or_default();
-    match exponent.parse::<i32>() {
-        Ok(exponent) if !(-4..6).contains(&exponent) => format!("{digits}e{exponent:+03}"),
-        _ => number.to_string(),
-    }
-}
-
 /// Formats the pairs as logfmt.
 fn line(pairs: &Pairs<'_>) -> String {
     let mut line = String::new();
     for (key, value) in pairs {
         match value {
-            Value::Double(number) => logfmt::pair(key, &format_double(*number), &mut line),
+            Value::Double(number) => logfmt::pair(key, &go_compat::float::general(*number), &mut line),
             Value::Bytes(bytes) => logfmt::pair(key, &String::from_utf8_lossy(bytes), &mut line),
             Value::Empty => {
                 logfmt::pair(key, "", &mut line);

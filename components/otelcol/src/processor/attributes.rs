@@ -255,36 +255,9 @@ fn convert_value(value: &Value<'_>, target_type: TargetType) -> Option<Value<'st
         (TargetType::Int, Value::Text(text)) => Value::Int(text.parse().ok()?),
         (TargetType::Double, Value::Int(number)) => Value::Double(*number as f64),
         (TargetType::Double, Value::Bool(flag)) => Value::Double(f64::from(u8::from(*flag))),
-        (TargetType::Double, Value::Text(text)) => Value::Double(parse_double(text)?),
+        (TargetType::Double, Value::Text(text)) => Value::Double(go_compat::float::parse(text)?),
         _ => return None,
     })
-}
-
-/// Parses a number like Go's `strconv.ParseFloat`, which accepts hexadecimal floats and underscores between
-/// digits, and rejects numbers that are out of range.
-fn parse_double(text: &str) -> Option<f64> {
-    let (sign, unsigned) = match text.strip_prefix('-') {
-        Some(unsigned) => (-1.0, unsigned),
-        None => (1.0, text.strip_prefix('+').unwrap_or(text)),
-    };
-    let hex = unsigned.strip_prefix("0x").or_else(|| unsigned.strip_prefix("0X"));
-    let is_digit = |letter: char| letter.is_digit(if hex.is_some() { 16 } else { 10 });
-    let separates_digits =
-        |(at, _): (usize, &str)| text[..at].ends_with(is_digit) && text[at + 1..].starts_with(is_digit);
-    if !text.match_indices('_').all(separates_digits) {
-        return None;
-    }
-    let number: f64 = if let Some(hex) = hex {
-        let hex = hex.replace('_', "");
-        let (mantissa, exponent) = hex.split_once(['p', 'P'])?;
-        let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
-        let digits = u128::from_str_radix(&format!("{whole}{fraction}"), 16).ok()?;
-        let exponent = f64::from(exponent.parse::<i32>().ok()?) - 4.0 * fraction.len() as f64;
-        sign * digits as f64 * exponent.exp2()
-    } else {
-        text.replace('_', "").parse().ok()?
-    };
-    (number.is_finite() || unsigned.starts_with(char::is_alphabetic)).then_some(number)
 }
 
 /// The `otelcol.processor.attributes` component.

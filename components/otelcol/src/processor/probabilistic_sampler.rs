@@ -213,7 +213,7 @@ fn priority(span: &Message<'_>) -> Option<bool> {
     let number = match span.attribute(SPAN_ATTRIBUTES, "sampling.priority")? {
         Value::Int(number) => number as f64,
         Value::Double(number) => number,
-        Value::Text(text) => text.parse().ok()?,
+        Value::Text(text) => go_compat::float::parse(&text)?,
         _ => return None,
     };
     if number >= 0.0 { Some(number > 0.0) } else { None }

@@ -142,11 +142,8 @@ impl ExtractPattern {
 pub(super) fn scalar_text<'a>(value: &'a Value<'_>) -> Option<Cow<'a, str>> {
     match value {
         Value::List(_) | Value::Map(_) | Value::Bytes(_) | Value::Empty => None,
-        Value::Double(number) if number.is_infinite() => {
-            Some(Cow::Borrowed(if *number > 0.0 { "+Inf" } else { "-Inf" }))
-        }
         // `to_text` would use JSON's exponent notation.
-        Value::Double(number) => Some(Cow::Owned(number.to_string())),
+        Value::Double(number) => Some(Cow::Owned(go_compat::float::Decimal(*number).to_string())),
         _ => Some(value.to_text()),
     }
 }

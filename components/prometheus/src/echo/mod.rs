@@ -7,13 +7,14 @@ use std::fmt::Write as _;
 use std::sync::Arc;
 
 use component::{BuildError, Component, Context, Event, Inbox, MetricsReceiver, RunError, Setup};
+use go_compat::float::Decimal;
 use model::flow::{Consume, QueueControl, Samples};
 use model::labels::METRIC_NAME;
 use model::{Batch, MetricType};
 use syntax::Block;
 use tokio::sync::mpsc;
 
-use crate::text_format::{escape, format_float, is_legacy_name, write_series};
+use crate::text_format::{escape, is_legacy_name, write_series};
 
 /// The number of batches buffered for a slow terminal or pipe. Further batches are rejected.
 const QUEUE_CAPACITY: usize = 64;
@@ -143,7 +144,7 @@ fn lines(batch: &Batch) -> String {
             format!("# TYPE {quote}{}{quote} {kind}\n", escape(name))
         });
         write_series(text, name, series.iter().filter(|(name, _)| *name != METRIC_NAME));
-        let _ = writeln!(text, " {} {timestamp}", format_float(value)); // writing to a string cannot fail
+        let _ = writeln!(text, " {} {timestamp}", Decimal(value)); // writing to a string cannot fail
     }
     families.into_values().collect()
 }

@@ -5,10 +5,11 @@
 use std::collections::{HashMap, HashSet};
 use std::fmt::Write as _;
 
+use go_compat::float::Decimal;
 use model::labels::METRIC_NAME;
 use model::{Batch, Counts, Exemplar, Histogram, Metadata, MetricType, SeriesRef};
 
-use crate::text_format::{escape, format_float, format_seconds, is_legacy_name, write_series};
+use crate::text_format::{escape, format_seconds, is_legacy_name, write_series};
 
 /// The samples of one family, by rows of the batch.
 struct Family<'a> {
@@ -110,7 +111,7 @@ fn write_row(text: &mut String, batch: &Batch, family: &Family<'_>, row: u32, se
     let (name, labels) = (series.metric_name(), || series.iter().filter(|(name, _)| *name != METRIC_NAME));
     if let Some(histogram) = details.and_then(|details| details.histogram(row)) {
         // The format has no native histograms. As in Prometheus' encoder, their buckets are omitted.
-        let count = format_float(count(histogram));
+        let count = Decimal(count(histogram)).to_string();
         write_sample(
             text,
             &format!("{name}_bucket"),
@@ -120,14 +121,18 @@ fn write_row(text: &mut String, batch: &Batch, family: &Family<'_>, row: u32, se
             exemplar,
         );
         write_sample(text, &format!("{name}_count"), labels(), &count, timestamp, None);
-        write_sample(text, &format!("{name}_sum"), labels(), &format_float(histogram.sum), timestamp, None);
+
+        let sum = Decimal(histogram.sum).to_string();
+        write_sample(text, &format!("{name}_sum"), labels(), &sum, timestamp, None);
     } else {
         let exemplar = exemplar.filter(|_| match family.kind {
             MetricType::Counter => name.ends_with("_total"),
             MetricType::Histogram | MetricType::GaugeHistogram => name.ends_with("_bucket"),
             _ => false,
         });
-        write_sample(text, name, labels(), &format_float(batch.values[row as usize]), timestamp, exemplar);
+
+        let value = Decimal(batch.values[row as usize]).to_string();
+        write_sample(text, name, labels(), &value, timestamp, exemplar);
     }
     let has_created_line = match family.kind {
         MetricType::Counter => name.ends_with("_total"),
@@ -165,7 +170,7 @@ fn write_sample<'a>(
         if exemplar.labels.is_empty() {
             text.push_str("{}");
         }
-        let _ = write!(text, " {}", format_float(exemplar.value));
+        let _ = write!(text, " {}", Decimal(exemplar.value));
         if let Some(timestamp_ms) = exemplar.timestamp {
             let _ = write!(text, " {}", format_seconds(timestamp_ms));
         }

@@ -3,11 +3,12 @@
 use std::borrow::Cow;
 use std::fmt::Write as _;
 
+use go_compat::float::Decimal;
 use model::{Exemplar, MetricType};
 
 use super::series::{Sample, SampleValue, Series};
 use super::store::Snapshot;
-use crate::text_format::{escape, format_float, format_seconds, is_legacy_name, write_series};
+use crate::text_format::{escape, format_seconds, is_legacy_name, write_series};
 
 /// The estimated bytes of a line apart from its name and labels.
 const VALUE_BYTES: usize = 40;
@@ -160,7 +161,7 @@ impl Page {
     }
 
     fn value(&mut self, value: f64, timestamp: i64, exemplar: Option<&Exemplar>) {
-        let _ = write!(self.text, " {}", format_float(value));
+        let _ = write!(self.text, " {}", Decimal(value));
 
         if self.has_timestamps {
             let _ = match self.encoding.format {
@@ -179,7 +180,7 @@ impl Page {
         self.text.push_str(if exemplar.labels.is_empty() { " # {}" } else { " # " });
         self.name_and_labels("", &exemplar.labels.iter().collect::<Vec<_>>());
 
-        let _ = write!(self.text, " {}", format_float(exemplar.value));
+        let _ = write!(self.text, " {}", Decimal(exemplar.value));
         if let Some(timestamp) = exemplar.timestamp {
             let _ = write!(self.text, " {}", format_seconds(timestamp));
         }

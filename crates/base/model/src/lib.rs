@@ -28,7 +28,6 @@ pub mod stale;
 mod throttle;
 pub mod transform;
 mod truncated;
-pub mod wildcard;
 
 pub use batch::{Batch, ScrapedTarget, Slot, SlotPart};
 pub use chunk::{Chunk, ChunkBuilder, ChunkFull, MAX_CHUNK_SERIES, RowSet, SeriesRef, Symbol};

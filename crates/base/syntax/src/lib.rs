@@ -126,13 +126,14 @@ pub use block::{
 };
 pub use convert::{
     ByteSize, Choice, FromValue, PathSegment, Shape, ToValue, TypeInfo, ValueError, capsule_from_value,
-    format_duration, go_duration, parse_duration, parse_signed_duration, text_from_value,
+    go_duration, parse_duration, text_from_value,
 };
 pub use diagnostics::{Diagnostic, Diagnostics, Severity, Sources};
 pub use encoding::{EncodingError, decode_text};
 pub use eval::{Budget, eval};
 pub use fix::{Edit, Fix};
 pub use format::{expression_text, format};
+pub use go_compat::duration::format as format_duration;
 pub use interpolation::interpolated;
 pub use lexer::{is_identifier, string_value};
 pub use literal::quoted;

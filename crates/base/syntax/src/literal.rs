@@ -53,7 +53,8 @@ pub(crate) fn key_text(key: &str) -> String {
     }
 }
 
-/// Quotes a string with double quotes and Go's escapes.
+/// Writes a string literal of the configuration language. Unlike `strconv.Quote`, it escapes only control
+/// characters and the byte order mark. The IDs of `foreach` instances depend on this text.
 #[must_use]
 pub fn quoted(text: &str) -> String {
     let mut quoted = String::with_capacity(text.len() + 2);

@@ -111,21 +111,8 @@ fn split_name(text: &str) -> (&str, &str) {
 
 /// Splits off a quoted string and the spaces after it.
 fn split_quoted(text: &str) -> Option<(String, &str)> {
-    let mut chars = text.chars();
-    let quote = chars.next().filter(|char| matches!(char, '"' | '\'' | '`'))?;
-    let mut value = String::new();
-    loop {
-        match chars.next()? {
-            char if char == quote => return Some((value, chars.as_str().trim_start())),
-            '\\' if quote != '`' => value.push(match chars.next()? {
-                'n' => '\n',
-                't' => '\t',
-                char @ ('\\' | '"' | '\'') => char,
-                _ => return None,
-            }),
-            char => value.push(char),
-        }
-    }
+    let (literal, rest) = go_compat::string::split_literal(text)?;
+    Some((go_compat::string::unquote(literal).ok()?, rest.trim_start()))
 }
 
 #[cfg(test)]

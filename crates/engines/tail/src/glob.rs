@@ -9,7 +9,7 @@ use std::io;
 use std::path::{Component, MAIN_SEPARATOR_STR, Path, PathBuf, PrefixComponent};
 use std::time::Duration;
 
-use model::wildcard::Wildcard;
+use go_compat::glob::{Dialect, Wildcard};
 
 /// The maximum number of patterns that braces may expand to.
 const MAX_PATTERNS: usize = 10_000;
@@ -199,7 +199,7 @@ impl PathSegment {
         if !text.contains(['*', '?', '[', '\\']) {
             return Ok(Self::Name(text.to_owned()));
         }
-        Wildcard::new(text).map(Self::Wildcard).map_err(str::to_owned)
+        Wildcard::new(text, Dialect::Doublestar).map(Self::Wildcard).map_err(str::to_owned)
     }
 
     fn volume(prefix: PrefixComponent<'_>) -> Self {

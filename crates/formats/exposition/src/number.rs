@@ -43,31 +43,10 @@ pub fn parse_value(token: &[u8]) -> Result<f64, NumberError> {
 /// Parses the value of an `le` or `quantile` label. Unlike a sample value, it may be hexadecimal or contain
 /// digit separators, as in Go's `strconv.ParseFloat`.
 pub(crate) fn parse_label_float(text: &str) -> Option<f64> {
-    let result = parse_value(text.as_bytes());
-    if result != Err(NumberError::Unsupported) {
-        return result.ok();
+    match parse_value(text.as_bytes()) {
+        Err(NumberError::Unsupported) => go_compat::float::parse(text),
+        result => result.ok(),
     }
-    let text = text.to_ascii_lowercase();
-    let unsigned = text.strip_prefix(['+', '-']).unwrap_or(&text);
-    let radix = if unsigned.starts_with("0x") { 16 } else { 10 };
-    let is_digit = |character: char| character.is_digit(radix);
-    let separates_digits = |at: usize| {
-        (unsigned[..at].ends_with(is_digit) || &unsigned[..at] == "0x")
-            && unsigned[at + 1..].starts_with(is_digit)
-    };
-    if !unsigned.match_indices('_').all(|(at, _)| separates_digits(at)) {
-        return None;
-    }
-    let Some(hexadecimal) = unsigned.strip_prefix("0x") else {
-        return parse_value(text.replace('_', "").as_bytes()).ok();
-    };
-    let hexadecimal = hexadecimal.replace('_', "");
-    let (mantissa, exponent) = hexadecimal.split_once('p').filter(|(mantissa, _)| !mantissa.contains('+'))?;
-    let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
-    let digits = u128::from_str_radix(&format!("{whole}{fraction}"), 16).ok()?;
-    let scale = exponent.parse::<i32>().ok()?.checked_sub(i32::try_from(4 * fraction.len()).ok()?)?;
-    let value = digits as f64 * 2_f64.powi(scale);
-    value.is_finite().then_some(if text.starts_with('-') { -value } else { value })
 }
 
 /// Parses the value at the start of `bytes` and returns it with its length. Returns `None` if it is invalid

@@ -263,7 +263,9 @@ fn write_scalar(field: &Field, scalar: &Scalar, out: &mut Vec<u8>) -> Option<()>
         FieldType::Fixed32 => write::fixed32(number, u32::try_from(as_int(scalar)?).ok()?, out),
         FieldType::Fixed64 => write::fixed64(number, u64::try_from(as_int(scalar)?).ok()?, out),
         FieldType::SignedFixed64 => write::fixed64(number, i64::try_from(as_int(scalar)?).ok()? as u64, out),
-        FieldType::Double => write::fixed64(number, parse_double(as_text(scalar)?)?.to_bits(), out),
+        FieldType::Double => {
+            write::fixed64(number, go_compat::float::parse(as_text(scalar)?)?.to_bits(), out)
+        }
         FieldType::Message(_) => return None,
     }
     Some(())
@@ -276,13 +278,6 @@ fn beyond_int64(scalar: &Scalar) -> Option<f64> {
         Scalar::Double(number) if number.abs() >= i64::MAX as f64 => Some(*number),
         _ => None,
     }
-}
-
-/// Parses a double, including `NaN` and `Infinity`. Returns `None` for a number that overflows.
-fn parse_double(text: &str) -> Option<f64> {
-    let number: f64 = text.parse().ok()?;
-    let overflows = number.is_infinite() && text.bytes().any(|byte| byte.is_ascii_digit());
-    (!overflows).then_some(number)
 }
 
 fn as_text(scalar: &Scalar) -> Option<&str> {

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use go_compat::json::Encoder;
 use proto::wire::{self, Reader};
 use proto::write;
 
@@ -133,7 +134,7 @@ impl<'a> Value<'a> {
             }
             _ => {
                 let mut out = String::new();
-                self.json(false, &mut out);
+                self.json(Encoder::WithoutHtmlEscapes, &mut out);
                 out.into()
             }
         }
@@ -141,27 +142,26 @@ impl<'a> Value<'a> {
 
     /// Appends the value as JSON in Go's format, with sorted map keys.
     pub fn write_json(&self, out: &mut String) {
-        self.json(true, out);
+        self.json(Encoder::Standard, out);
     }
 
-    /// See [`write_json_string`] for `escape_html`.
-    fn json(&self, escape_html: bool, out: &mut String) {
+    fn json(&self, encoder: Encoder, out: &mut String) {
         match self {
             Self::Empty => out.push_str("null"),
-            Self::Text(text) => write_json_string(text, escape_html, out),
+            Self::Text(text) => encoder.write_string(text, out),
             Self::Bool(flag) => out.push_str(if *flag { "true" } else { "false" }),
             Self::Int(number) => out.push_str(&number.to_string()),
-            Self::Double(number) => out.push_str(&format_double(*number)),
+            Self::Double(number) => out.push_str(&encoder.float(*number)),
             Self::Bytes(bytes) => json_text(&STANDARD.encode(bytes), out),
             Self::List(values) => {
                 out.push('[');
                 for (at, value) in values.iter().enumerate() {
                     out.push_str(if at > 0 { "," } else { "" });
-                    value.json(escape_html, out);
+                    value.json(encoder, out);
                 }
                 out.push(']');
             }
-            Self::Map(pairs) => write_object(pairs, escape_html, out),
+            Self::Map(pairs) => write_object(pairs, encoder, out),
         }
     }
 
@@ -174,57 +174,24 @@ impl<'a> Value<'a> {
 
 /// Appends attributes as a JSON object with sorted keys. For duplicate keys, the last value wins.
 pub fn json_object(pairs: &[(Cow<'_, str>, Value<'_>)], out: &mut String) {
-    write_object(pairs, true, out);
+    write_object(pairs, Encoder::Standard, out);
 }
 
-fn write_object(pairs: &[(Cow<'_, str>, Value<'_>)], escape_html: bool, out: &mut String) {
+fn write_object(pairs: &[(Cow<'_, str>, Value<'_>)], encoder: Encoder, out: &mut String) {
     let sorted: BTreeMap<&str, &Value<'_>> = pairs.iter().map(|(key, value)| (&**key, value)).collect();
     out.push('{');
     for (at, (key, value)) in sorted.into_iter().enumerate() {
         out.push_str(if at > 0 { "," } else { "" });
-        write_json_string(key, escape_html, out);
+        encoder.write_string(key, out);
         out.push(':');
-        value.json(escape_html, out);
+        value.json(encoder, out);
     }
     out.push('}');
 }
 
 /// Appends a JSON string. Like Go, this escapes `<`, `>` and `&` so that the output is safe in HTML.
 pub fn json_text(text: &str, out: &mut String) {
-    write_json_string(text, true, out);
-}
-
-/// Appends a JSON string. `escape_html` enables the escaping of `<`, `>` and `&`, which Go omits when it
-/// converts a value to a string.
-fn write_json_string(text: &str, escape_html: bool, out: &mut String) {
-    out.push('"');
-    for character in text.chars() {
-        match character {
-            '"' => out.push_str("\\\""),
-            '\\' => out.push_str("\\\\"),
-            '\n' => out.push_str("\\n"),
-            '\r' => out.push_str("\\r"),
-            '\t' => out.push_str("\\t"),
-            '\u{8}' => out.push_str("\\b"),
-            '\u{c}' => out.push_str("\\f"),
-            '<' | '>' | '&' if !escape_html => out.push(character),
-            '\0'..' ' | '<' | '>' | '&' | '\u{2028}' | '\u{2029}' => {
-                out.push_str(&format!("\\u{:04x}", u32::from(character)));
-            }
-            _ => out.push(character),
-        }
-    }
-    out.push('"');
-}
-
-/// Formats a number like Go's JSON encoder, which uses an exponent below 1e-6 and from 1e21.
-fn format_double(number: f64) -> String {
-    let magnitude = number.abs();
-    if magnitude != 0.0 && !(1e-6..1e21).contains(&magnitude) && magnitude.is_finite() {
-        format!("{number:e}").replace('e', if magnitude < 1.0 { "e" } else { "e+" })
-    } else {
-        number.to_string()
-    }
+    Encoder::Standard.write_string(text, out);
 }
 
 impl<'a> From<&'a str> for Value<'a> {

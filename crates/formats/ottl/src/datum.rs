@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use go_compat::json::Encoder;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use otlp::Value;
@@ -131,10 +132,7 @@ impl<'v> Datum<'v> {
             Self::Plain(Value::Double(number)) if !number.is_finite() => {
                 return Err("cannot convert a non-finite number to a string".into());
             }
-            // The reference implementation writes at least two exponent digits here.
-            Self::Plain(Value::Double(number)) if (1e-9..1e-6).contains(&number.abs()) => {
-                format!("{number:e}").replace("e-", "e-0").into()
-            }
+            Self::Plain(Value::Double(number)) => Encoder::Iterator.float(*number).into(),
             Self::Plain(value) => {
                 let mut json = String::new();
                 value.write_json(&mut json);
@@ -166,7 +164,7 @@ impl<'v> Datum<'v> {
             Self::Plain(Value::Int(number)) => *number as f64,
             Self::Plain(Value::Double(number)) => *number,
             Self::Plain(Value::Bool(flag)) => f64::from(u8::from(*flag)),
-            Self::Plain(Value::Text(text)) => number::parse_double(text)
+            Self::Plain(Value::Text(text)) => go_compat::float::parse(text)
                 .ok_or_else(|| format!("{text:.40?} is not a number", text = model::Truncated(&text)))?,
             _ => return self.type_mismatch("a number"),
         }))

@@ -61,8 +61,8 @@ fn next(text: &str) -> Result<(Token<'_>, usize), String> {
     };
     let first = text.as_bytes()[0];
     if first == b'"' {
-        let len = text_len(text).ok_or("unterminated string literal")?;
-        return Ok((Token::Text(&text[..len]), len));
+        let (literal, _) = go_compat::string::split_literal(text).ok_or("unterminated string literal")?;
+        return Ok((Token::Text(literal), literal.len()));
     }
     if first.is_ascii_alphabetic() {
         let len = count(0, |byte| byte.is_ascii_alphanumeric() || *byte == b'_');
@@ -98,62 +98,7 @@ fn next(text: &str) -> Result<(Token<'_>, usize), String> {
     }
 }
 
-/// Returns the length of a string literal, or `None` if it is unterminated.
-fn text_len(text: &str) -> Option<usize> {
-    let mut is_escaped = true; // the opening quote
-    for (at, byte) in text.bytes().enumerate() {
-        match byte {
-            _ if is_escaped => is_escaped = false,
-            b'\\' => is_escaped = true,
-            b'"' => return Some(at + 1),
-            _ => {}
-        }
-    }
-    None
-}
-
 /// Decodes a string literal with Go's escapes.
 pub(crate) fn unquote(quoted: &str) -> Result<String, String> {
-    let mut rest = &quoted[1..quoted.len() - 1];
-    let mut bytes = Vec::with_capacity(rest.len());
-    while let Some((plain, escape)) = rest.split_once('\\') {
-        bytes.extend_from_slice(plain.as_bytes());
-        let letter = escape.chars().next().unwrap_or_default();
-        rest = unescape(escape, letter, &mut bytes)
-            .ok_or_else(|| format!("invalid escape `\\{letter}`: write a backslash as `\\\\`"))?;
-    }
-    bytes.extend_from_slice(rest.as_bytes());
-    Ok(String::from_utf8(bytes)
-        .unwrap_or_else(|error| String::from_utf8_lossy(error.as_bytes()).into_owned()))
-}
-
-/// Decodes the escape that follows a backslash, and returns the remaining input.
-fn unescape<'t>(text: &'t str, letter: char, bytes: &mut Vec<u8>) -> Option<&'t str> {
-    let simple = match letter {
-        'a' => 7,
-        'b' => 8,
-        'f' => 12,
-        'n' => b'\n',
-        'r' => b'\r',
-        't' => b'\t',
-        'v' => 11,
-        '\\' | '"' => letter as u8,
-        'x' => {
-            bytes.push(u8::from_str_radix(text.get(1..3)?, 16).ok()?);
-            return text.get(3..);
-        }
-        'u' | 'U' => {
-            let end = if letter == 'u' { 5 } else { 9 };
-            let character = char::from_u32(u32::from_str_radix(text.get(1..end)?, 16).ok()?)?;
-            bytes.extend_from_slice(character.encode_utf8(&mut [0; 4]).as_bytes());
-            return text.get(end..);
-        }
-        '0'..='7' => {
-            bytes.push(u8::from_str_radix(text.get(..3)?, 8).ok()?);
-            return text.get(3..);
-        }
-        _ => return None,
-    };
-    bytes.push(simple);
-    text.get(1..)
+    go_compat::string::unescape(&quoted[1..quoted.len() - 1]).map_err(|error| error.to_string())
 }

@@ -1,4 +1,4 @@
-//! Parses numbers, and implements arithmetic on numbers, times and durations.
+//! Implements arithmetic on numbers, times and durations.
 
 use jiff::{SignedDuration, Timestamp};
 use otlp::Value;
@@ -11,44 +11,6 @@ use crate::error::RunError;
 pub(crate) fn truncate(number: f64) -> i64 {
     let fits = (-9_223_372_036_854_775_808.0..9_223_372_036_854_775_808.0).contains(&number);
     if fits { number as i64 } else { i64::MIN }
-}
-
-/// Returns whether every underscore of an unsigned number is between two digits, or follows a base prefix.
-pub(crate) fn has_valid_underscores(text: &str) -> bool {
-    let bytes = text.as_bytes();
-    let is_hex = matches!(bytes, [b'0', b'x' | b'X', ..]);
-    let has_prefix = is_hex || matches!(bytes, [b'0', b'b' | b'B' | b'o' | b'O', ..]);
-    let is_digit = |at: usize| {
-        bytes.get(at).is_some_and(|byte| char::from(*byte).is_digit(if is_hex { 16 } else { 10 }))
-    };
-    text.match_indices('_')
-        .all(|(at, _)| at > 0 && (is_digit(at - 1) || has_prefix && at == 2) && is_digit(at + 1))
-}
-
-/// Parses a float in Go's syntax, which has underscores and hexadecimal floats. Overflow is an error.
-pub(crate) fn parse_double(text: &str) -> Option<f64> {
-    let unsigned = text.strip_prefix(['+', '-']).unwrap_or(text);
-    if unsigned.starts_with(['+', '-']) || !has_valid_underscores(unsigned) {
-        return None;
-    }
-    let digits = unsigned.replace('_', "").to_ascii_lowercase();
-    let magnitude = match digits.strip_prefix("0x") {
-        Some(hex) => parse_hex_double(hex)?,
-        None => digits.parse::<f64>().ok()?,
-    };
-    let is_valid = magnitude.is_finite() || digits.starts_with("inf") || text.eq_ignore_ascii_case("nan");
-    is_valid.then_some(if text.starts_with('-') { -magnitude } else { magnitude })
-}
-
-/// Parses the part of `0x1.8p1` after the prefix. The mantissa has at most 32 significant digits.
-fn parse_hex_double(text: &str) -> Option<f64> {
-    let (mantissa, exponent) = text.split_once('p').filter(|(mantissa, _)| !mantissa.contains('+'))?;
-    let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
-    let value = u128::from_str_radix(&format!("{whole}{fraction}"), 16).ok()?;
-    let exponent = f64::from(exponent.parse::<i32>().ok()?) - 4.0 * fraction.len() as f64;
-    // Two factors avoid an intermediate overflow or underflow.
-    let half = (exponent / 2.0).trunc();
-    Some(value as f64 * half.exp2() * (exponent - half).exp2())
 }
 
 /// `-value`

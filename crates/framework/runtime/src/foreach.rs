@@ -92,7 +92,9 @@ fn go_syntax(value: &Value) -> Option<String> {
         Value::Number(Number::Int(number)) => number.to_string(),
         Value::Number(Number::Uint(number)) if i64::try_from(*number).is_ok() => number.to_string(),
         Value::Number(Number::Uint(number)) => format!("{number:#x}"),
-        Value::Number(Number::Float(number)) => go_float(*number),
+        // Go writes `+Inf`, but released versions hash `inf`.
+        Value::Number(Number::Float(number)) if number.is_infinite() => number.to_string(),
+        Value::Number(Number::Float(number)) => go_compat::float::general(*number),
         Value::Array(items) => {
             let items: Vec<String> = items.iter().map(go_syntax).collect::<Option<_>>()?;
             format!("[]interface {{}}{{{}}}", items.join(", "))
@@ -107,16 +109,6 @@ fn go_syntax(value: &Value) -> Option<String> {
         }
         _ => return None,
     })
-}
-
-/// Formats a float like Go's `%g` with the shortest precision.
-fn go_float(number: f64) -> String {
-    let scientific = format!("{number:e}");
-    let Some((mantissa, exponent)) = scientific.split_once('e') else { return number.to_string() };
-    match exponent.parse::<i32>() {
-        Ok(exponent) if !(-4..6).contains(&exponent) => format!("{mantissa}e{exponent:+03}"),
-        _ => number.to_string(),
-    }
 }
 
 /// Splits a `foreach` block into its arguments and its template.

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
 use component::exporter::{Family, Page, text};
-use regex::Regex;
+use go_compat::glob::{Dialect, Wildcard};
 
 use super::super::host::{Host, names};
 use crate::text::parse;
@@ -80,7 +80,7 @@ fn expand_glob(pattern: &Path) -> Option<Vec<PathBuf>> {
             paths = paths.iter().map(|path| path.join(element)).collect();
             continue;
         }
-        let matcher = glob_to_regex(element)?;
+        let matcher = Wildcard::new(element, Dialect::Filepath).ok()?;
         for parent in std::mem::take(&mut paths) {
             // The first parent of a relative pattern is empty, which is not a valid directory.
             let children = names(&Path::new(".").join(&parent)).unwrap_or_default();
@@ -89,33 +89,6 @@ fn expand_glob(pattern: &Path) -> Option<Vec<PathBuf>> {
     }
     paths.retain(|path| path.exists());
     Some(paths)
-}
-
-/// Translates one path element with `*`, `?`, character classes and backslash escapes.
-fn glob_to_regex(element: &str) -> Option<Regex> {
-    let mut source = String::from("(?s)^");
-    let mut is_in_class = false;
-    let mut characters = element.chars().peekable();
-    while let Some(character) = characters.next() {
-        match character {
-            '*' if !is_in_class => source.push_str(".*"),
-            '?' if !is_in_class => source.push('.'),
-            '[' if !is_in_class => {
-                is_in_class = true;
-                source.push('[');
-                source.extend(characters.next_if_eq(&'^'));
-            }
-            ']' if is_in_class => {
-                is_in_class = false;
-                source.push(']');
-            }
-            '-' if is_in_class => source.push('-'),
-            '\\' => source.push_str(&regex::escape(&characters.next()?.to_string())),
-            other => source.push_str(&regex::escape(&other.to_string())),
-        }
-    }
-    source.push('$');
-    Regex::new(&source).ok()
 }
 
 fn read(path: &Path) -> Result<(Vec<Family>, f64), String> {

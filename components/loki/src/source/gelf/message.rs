@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use go_compat::json::Encoder;
 use serde::de::DeserializeOwned;
 use serde_json::value::RawValue;
 
@@ -93,7 +94,7 @@ fn write_field(name: &str, json: &str, depth: usize, out: &mut String) -> serde_
     if !out.ends_with('{') {
         out.push(',');
     }
-    write_string(name, out)?;
+    Encoder::Standard.write_string(name, out);
     out.push(':');
     write_value(json, depth, out)
 }
@@ -101,7 +102,7 @@ fn write_field(name: &str, json: &str, depth: usize, out: &mut String) -> serde_
 /// Appends a JSON value as Go's encoder writes it.
 fn write_value(json: &str, depth: usize, out: &mut String) -> serde_json::Result<()> {
     match json.bytes().next() {
-        Some(b'"') => write_string(&serde_json::from_str::<String>(json)?, out)?,
+        Some(b'"') => Encoder::Standard.write_string(&serde_json::from_str::<String>(json)?, out),
         Some(b'{') if depth < MAX_DEPTH => {
             out.push('{');
             for (name, value) in serde_json::from_str::<Fields<'_>>(json)? {
@@ -122,33 +123,12 @@ fn write_value(json: &str, depth: usize, out: &mut String) -> serde_json::Result
         // Integers are copied, because a float would round large ones.
         _ => match json.parse::<f64>() {
             Ok(number) if number.is_finite() && json.contains(['.', 'e', 'E']) => {
-                out.push_str(&format_float(number));
+                out.push_str(&Encoder::Standard.float(number));
             }
             _ => out.push_str(json),
         },
     }
     Ok(())
-}
-
-/// Go escapes the characters that are special in HTML and JavaScript.
-fn write_string(text: &str, out: &mut String) -> serde_json::Result<()> {
-    for character in serde_json::to_string(text)?.chars() {
-        if matches!(character, '<' | '>' | '&' | '\u{2028}' | '\u{2029}') {
-            out.push_str(&format!("\\u{:04x}", u32::from(character)));
-        } else {
-            out.push(character);
-        }
-    }
-    Ok(())
-}
-
-/// Go uses an exponent below 1e-6 and from 1e21.
-fn format_float(number: f64) -> String {
-    let magnitude = number.abs();
-    if magnitude == 0.0 || (1e-6..1e21).contains(&magnitude) {
-        return number.to_string();
-    }
-    format!("{number:e}").replace('e', if magnitude < 1.0 { "e" } else { "e+" })
 }
 
 #[cfg(test)]

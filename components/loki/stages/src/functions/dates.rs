@@ -3,14 +3,14 @@
 use std::sync::LazyLock;
 use std::time::Duration;
 
+use go_compat::duration::format_signed;
+use go_compat::time::{Layout, Time};
 use gotmpl::Value;
 use jiff::tz::TimeZone;
 use jiff::{SignedDuration, Timestamp};
 
 use super::{Arguments, Function, Outcome, exec_error, text};
-use crate::layout::{Layout, Time};
 
-const DEFAULT_LAYOUT: &str = "2006-01-02 15:04:05.999999999 -0700 MST";
 const ZERO_TIME: &str = "0001-01-01 00:00:00 +0000 UTC";
 
 pub(super) const FUNCTIONS: &[Function] = &[
@@ -79,7 +79,7 @@ pub(super) fn method(name: &str, a: &Arguments<'_>) -> Outcome {
             let moved = civil.first_of_month().checked_add(months).and_then(|date| date.checked_add(days));
             return add(receiver, moved.map_err(exec_error)?.duration_since(civil));
         }
-        "Sub" => return text(format_duration(at.duration_since(time(a, 2)?.instant))),
+        "Sub" => return text(format_signed(at.duration_since(time(a, 2)?.instant))),
         "String" => a.value(1),
         "Unix" => Value::Int(seconds(at)),
         "UnixMilli" => Value::Int(at.as_millisecond()),
@@ -102,13 +102,13 @@ pub(super) fn method(name: &str, a: &Arguments<'_>) -> Outcome {
 }
 
 fn to_value(time: &Time) -> Outcome {
-    text(time.format(DEFAULT_LAYOUT))
+    text(time.to_string())
 }
 
 fn from_value(value: &Value) -> Option<Time> {
     static LAYOUT: LazyLock<Layout> = LazyLock::new(|| Layout::new("2006-01-02 15:04:05.999999999 -0700"));
     let (numbers, abbreviation) = value.as_str()?.rsplit_once(' ')?;
-    Some(Time { abbreviation: abbreviation.to_owned(), ..LAYOUT.parse_time(numbers, &TimeZone::UTC)? })
+    Some(Time { abbreviation: abbreviation.to_owned(), ..LAYOUT.parse(numbers)?.time(&TimeZone::UTC)? })
 }
 
 fn time(a: &Arguments<'_>, index: usize) -> gotmpl::Result<Time> {
@@ -133,7 +133,8 @@ fn zone(name: &str) -> TimeZone {
 }
 
 fn to_date(a: &Arguments<'_>) -> Outcome {
-    let parsed = Layout::new(&a.text(0)).parse_time(&a.text(1), &TimeZone::system());
+    let parsed =
+        Layout::new(&a.text(0)).parse(&a.text(1)).and_then(|fields| fields.time(&TimeZone::system()));
     to_value(&parsed.ok_or_else(|| exec_error("the time does not match the layout"))?)
 }
 
@@ -143,16 +144,11 @@ fn add(time: Time, duration: SignedDuration) -> Outcome {
 }
 
 fn parse_duration(input: &str) -> gotmpl::Result<SignedDuration> {
-    let length = syntax::go_duration(input.strip_prefix(['+', '-']).unwrap_or(input)).map_err(exec_error)?;
-    let length = SignedDuration::try_from(length).map_err(exec_error)?;
-    Ok(if input.starts_with('-') { -length } else { length })
+    let nanos = go_compat::duration::parse(input)
+        .map_err(|error| exec_error(format!("{error}; expected a duration such as 10s or 1m30s")))?;
+    Ok(SignedDuration::from_nanos(nanos))
 }
 
 fn format_seconds(seconds: i64) -> String {
-    format_duration(SignedDuration::from_secs(seconds))
-}
-
-fn format_duration(duration: SignedDuration) -> String {
-    let sign = if duration.is_negative() { "-" } else { "" };
-    format!("{sign}{}", syntax::format_duration(duration.unsigned_abs()))
+    format_signed(SignedDuration::from_secs(seconds))
 }

@@ -1,6 +1,7 @@
 //! Hashes, Base32, Base64 and JSON.
 
 use data_encoding::{BASE32, BASE64, Encoding, HEXLOWER};
+use go_compat::json::{Encoder, escape_html, escape_separators};
 use gotmpl::Value;
 use serde_json::Value as Json;
 use sha1::Sha1;
@@ -8,7 +9,7 @@ use sha2::{Digest as _, Sha256, Sha512};
 use sha3::Sha3_256;
 
 use super::{Arguments, Function, Outcome, exec_error, string, text};
-use crate::go_format::{Encoder, escape_html, escape_separators, json_number};
+use crate::go_format::{encode, json_number};
 
 pub(super) const FUNCTIONS: &[Function] = &[
     ("Hash", "t", |a| hex(&Sha3_256::digest(a.text(0) + &a.text(1)))),
@@ -28,8 +29,10 @@ pub(super) const FUNCTIONS: &[Function] = &[
     ("b32dec", "t", |a| decode(a, &BASE32, "base32")),
     ("fromJson", "t", |a| Ok(parse_json(a).unwrap_or(Value::Nil))),
     ("mustFromJson", "t", parse_json),
-    ("toJson mustToJson", "a", |a| text(Encoder::Standard.encode(&to_json(&a.value(0))))),
-    ("toPrettyJson mustToPrettyJson", "a", |a| text(escape_html(&format!("{:#}", to_json(&a.value(0)))))),
+    ("toJson mustToJson", "a", |a| text(encode(&to_json(&a.value(0)), Encoder::Standard))),
+    ("toPrettyJson mustToPrettyJson", "a", |a| {
+        text(escape_html(&escape_separators(&format!("{:#}", to_json(&a.value(0))))))
+    }),
     ("toRawJson mustToRawJson", "a", |a| text(escape_separators(&to_json(&a.value(0)).to_string()))),
 ];
 

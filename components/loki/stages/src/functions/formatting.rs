@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
 
+use go_compat::string::quote;
 use gotmpl::{Template, Value};
 
 use super::values::type_and_kind;
 use super::{Arguments, Function, Outcome, display, exec_error, string, text};
-use crate::go_strings::quote;
 
 pub(super) const FUNCTIONS: &[Function] = &[
     ("print", "a", |a| text(concatenate(a.values, "<nil>"))),

@@ -86,7 +86,7 @@ fn parse_integer(input: &str) -> Option<i64> {
 pub(super) fn float(value: &Value) -> f64 {
     match value {
         Value::Float(number) => *number,
-        Value::String(input) => input.parse().unwrap_or_default(),
+        Value::String(input) => go_compat::float::parse(input).unwrap_or_default(),
         other => integer(other) as f64,
     }
 }

@@ -1,10 +1,11 @@
 //! String functions. Positions and widths count bytes, as in Go.
 
+use go_compat::string::quote;
 use gotmpl::Value;
 
 use super::values::{display_all, to_strings};
 use super::{Arguments, Function, MAX_TEXT, Outcome, dictionary, display, exec_error, list, string, text};
-use crate::go_strings::{quote, split};
+use crate::go_strings::split;
 
 pub(super) const FUNCTIONS: &[Function] = &[
     // Promtail's functions take the string as the first argument.

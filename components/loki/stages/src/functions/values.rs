@@ -3,7 +3,6 @@
 use gotmpl::Value;
 
 use super::{Function, exec_error, patterns, text, versions};
-use crate::go_format;
 
 pub(super) const FUNCTIONS: &[Function] = &[
     ("default", "a", |a| Ok(a.value(usize::from(a.value(1).is_truthy())))),
@@ -39,7 +38,7 @@ pub(super) fn type_and_kind(value: &Value) -> (&'static str, &'static str) {
 /// Formats a value like Go's `%v`.
 pub(super) fn display(value: &Value) -> String {
     match value {
-        Value::Float(number) => go_format::float(*number),
+        Value::Float(number) => go_compat::float::general(*number),
         Value::List(items) => format!("[{}]", items.iter().map(display).collect::<Vec<_>>().join(" ")),
         Value::Map(fields) => versions::version_text(fields).unwrap_or_else(|| {
             let pairs: Vec<_> =

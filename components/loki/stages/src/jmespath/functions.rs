@@ -3,11 +3,12 @@
 use std::borrow::Cow;
 use std::cmp::Ordering;
 
+use go_compat::json::Encoder;
 use serde_json::{Map, Value as Json};
 
 use super::eval::{Scope, is_equal, owned};
 use super::parser::Node;
-use crate::go_format::{Encoder, json_number};
+use crate::go_format::{encode, json_number};
 use crate::go_strings::{lower, upper};
 
 /// The maximum width of `pad_left` and `pad_right`.
@@ -65,8 +66,8 @@ fn apply(name: &str, arguments: &[&Json]) -> Option<Json> {
             first.clone()
         }
         ("to_array", _) => Json::Array(vec![first.clone()]),
-        ("to_string", _) => Encoder::Standard.encode(first).into(),
-        ("to_number", _) => first.as_str().and_then(|text| text.parse().ok()).map_or(Json::Null, json_number),
+        ("to_string", _) => encode(first, Encoder::Standard).into(),
+        ("to_number", _) => first.as_str().and_then(go_compat::float::parse).map_or(Json::Null, json_number),
         ("type", Json::Null) => "null".into(),
         ("type", Json::Bool(_)) => "boolean".into(),
         ("type", Json::Number(_)) => "number".into(),

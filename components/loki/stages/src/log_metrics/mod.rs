@@ -251,36 +251,15 @@ fn number(value: &Value<'_>) -> Option<f64> {
     match value {
         Value::Number(number) => Some(*number),
         Value::Bool(is_true) => Some(f64::from(u8::from(*is_true))),
-        Value::Text(text) => parse_float(text).or_else(|| parse_seconds(text)),
+        Value::Text(text) => go_compat::float::parse(text).or_else(|| parse_seconds(text)),
         Value::Null => None,
     }
 }
 
-/// Parses a float in Go's syntax, which includes `1_000` and `0x1p4`. An overflow is an error.
-fn parse_float(text: &str) -> Option<f64> {
-    if let Ok(number) = text.parse::<f64>() {
-        return (number.is_finite() || !text.contains(|char: char| char.is_ascii_digit())).then_some(number);
-    }
-    if text.contains('_') {
-        let is_digit = |char: char| char.is_ascii_digit();
-        let is_between_digits = text
-            .match_indices('_')
-            .all(|(at, _)| text[..at].ends_with(is_digit) && text[at + 1..].starts_with(is_digit));
-        return if is_between_digits { parse_float(&text.replace('_', "")) } else { None };
-    }
-    let (sign, digits) = text.split_once("0x")?;
-    let (mantissa, exponent) = digits.split_once(['p', 'P'])?;
-    let (integer, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
-    let mantissa = i64::from_str_radix(&format!("{sign}{integer}{fraction}"), 16).ok()?;
-    let exponent = f64::from(exponent.parse::<i32>().ok()?) - (4 * fraction.len()) as f64;
-    matches!(sign, "" | "+" | "-").then(|| mantissa as f64 * exponent.exp2())
-}
-
 /// Parses a duration, which may be negative, into seconds.
 fn parse_seconds(text: &str) -> Option<f64> {
-    let unsigned = text.strip_prefix('-').filter(|rest| !rest.starts_with(['+', '-']));
-    let seconds = syntax::parse_duration(unsigned.unwrap_or(text)).ok()?.as_secs_f64();
-    Some(if unsigned.is_some() { -seconds } else { seconds })
+    let nanos = go_compat::duration::parse(text).ok()?;
+    Some(jiff::SignedDuration::from_nanos(nanos).as_secs_f64())
 }
 
 #[cfg(test)]

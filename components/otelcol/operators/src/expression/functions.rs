@@ -51,7 +51,7 @@ pub(super) fn call(name: &str, arguments: &[Value]) -> Option<Value> {
         ("env", _) => Value::from(std::env::var(text(0)?).unwrap_or_default()),
         ("first", Value::List(values)) => values.first().cloned().unwrap_or(Value::Empty),
         ("first" | "last", Value::Empty) => Value::Empty,
-        ("float", Value::Text(digits)) => Value::Double(digits.parse().ok()?),
+        ("float", Value::Text(digits)) => Value::Double(go_compat::float::parse(digits)?),
         ("float", value) => Value::Double(number(value)?),
         ("floor", value) => Value::Double(number(value)?.floor()),
         ("fromJSON", _) => from_json(text(0)?)?,

@@ -1,6 +1,7 @@
 //! Parses expressions by precedence climbing, and rejects the syntax that is not supported.
 
-use ottl::parsing::{self, Pattern};
+use go_compat::string::{split_literal, unquote};
+use ottl::parsing::Pattern;
 
 use super::functions::FUNCTIONS;
 use super::predicates::{Function, PREDICATE_FUNCTIONS, PredicateCall};
@@ -229,7 +230,7 @@ impl<'a> Parser<'a> {
             return self.list("]", depth).map(Expression::List);
         }
         match self.rest.chars().next() {
-            Some(quote @ ('"' | '\'' | '`')) => return self.string(quote).map(Expression::Literal),
+            Some('"' | '\'' | '`') => return self.string().map(Expression::Literal),
             Some('0'..='9') => return self.number().map(Expression::Literal),
             Some('#' | '.') => return self.pointer().map(Expression::Pointer),
             _ => {}
@@ -350,16 +351,11 @@ impl<'a> Parser<'a> {
         Ok(items)
     }
 
-    fn string(&mut self, quote: char) -> Result<Value, String> {
-        let mut is_escaped = false;
-        let end = self.rest[1..].find(|next: char| {
-            let is_end = next == quote && !is_escaped;
-            is_escaped = next == '\\' && !is_escaped && quote != '`';
-            is_end
-        });
-        let length = end.ok_or("the string has no closing quote")? + 2;
-        let text = parsing::unquote(&self.rest[..length])?;
-        self.advance(length);
+    fn string(&mut self) -> Result<Value, String> {
+        let (literal, _) = split_literal(self.rest).ok_or("the string has no closing quote")?;
+        let text = unquote(literal).map_err(|error| error.to_string())?;
+
+        self.advance(literal.len());
         Ok(text.into())
     }
 

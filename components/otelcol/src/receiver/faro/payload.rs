@@ -135,13 +135,9 @@ impl<'de> Deserialize<'de> for Time {
         let time: Timestamp = text.parse().map_err(D::Error::custom)?;
         let offset = Pieces::parse(&text).ok().and_then(|pieces| pieces.to_numeric_offset());
         let offset = offset.unwrap_or(jiff::tz::Offset::UTC);
-        let minutes = offset.seconds().abs() / 60;
-        let sign = if offset.is_negative() { '-' } else { '+' };
-        let zone = format!("{sign}{:02}{:02}", minutes / 60, minutes % 60);
-        // Go repeats the offset for a zone without a name.
-        let name = if minutes == 0 { "UTC" } else { zone.as_str() };
-        let local = offset.to_datetime(time).to_string().replace('T', " ");
-        Ok(Self(format!("{local} {zone} {name}")))
+
+        let abbreviation = if offset == jiff::tz::Offset::UTC { "UTC" } else { "" }.to_owned();
+        Ok(Self(go_compat::time::Time { instant: time, offset, abbreviation }.to_string()))
     }
 }
 
@@ -150,16 +146,6 @@ impl<'de> Deserialize<'de> for Time {
 enum Field {
     Text(String),
     Number(f64),
-}
-
-/// Formats a number like Go's `%v`, which uses an exponent of at least two digits below 1e-4 and from 1e6.
-fn format_number(number: f64) -> String {
-    if number == 0.0 || (1e-4..1e6).contains(&number.abs()) {
-        return number.to_string();
-    }
-    let scientific = format!("{number:e}");
-    let (mantissa, exponent) = scientific.split_once('e').unwrap_or((scientific.as_str(), "0"));
-    format!("{mantissa}e{:+03}", exponent.parse::<i32>().unwrap_or_default())
 }
 
 /// The fields of a log line, in order.
@@ -220,7 +206,7 @@ impl LineFields {
     pub fn get(&self, name: &str) -> Option<String> {
         self.0.iter().find(|(field_name, _)| field_name == name).map(|(_, value)| match value {
             Field::Text(text) => text.clone(),
-            Field::Number(number) => format_number(*number),
+            Field::Number(number) => go_compat::float::general(*number),
         })
     }
 
@@ -229,7 +215,9 @@ impl LineFields {
         for (name, value) in &self.0 {
             match value {
                 Field::Text(text) => crate::logfmt::pair(name, text, &mut line),
-                Field::Number(number) => crate::logfmt::pair(name, &format_number(*number), &mut line),
+                Field::Number(number) => {
+                    crate::logfmt::pair(name, &go_compat::float::general(*number), &mut line)
+                }
             }
         }
         line

@@ -157,10 +157,10 @@ impl LineWriter<'_> {
         let (Some(count), Some(sum)) = totals else { return Ok(false) };
         let mut point = HistogramPoint { count: count as u64, sum: Some(sum), ..HistogramPoint::default() };
         for (key, field) in &line.fields {
-            match (key.parse::<f64>(), float(field)) {
-                (Ok(bound), Some(count)) => point.buckets.push((bound, count as u64)),
-                (Ok(_), None) => return Ok(false),
-                (Err(_), _) => {}
+            match (go_compat::float::parse(key), float(field)) {
+                (Some(bound), Some(count)) => point.buckets.push((bound, count as u64)),
+                (Some(_), None) => return Ok(false),
+                (None, _) => {}
             }
         }
         let metric = find_metric(self.metrics, &line.measurement, MetricKind::Histogram, self.is_delta)?;
@@ -178,7 +178,9 @@ impl LineWriter<'_> {
             ([(key, field)], Some(bound)) => {
                 let has_quantiles = !line.tags.contains_key("le");
                 let name = if has_quantiles { Some(*key) } else { key.strip_suffix("_bucket") };
-                let (Some(name), Ok(bound), Some(count)) = (name, bound.parse::<f64>(), float(field)) else {
+                let (Some(name), Some(bound), Some(count)) =
+                    (name, go_compat::float::parse(bound), float(field))
+                else {
                     return Err("a bucket needs a numeric le tag and a float field NAME_bucket".to_owned());
                 };
                 let point = self.partial_histogram(name)?;

@@ -63,7 +63,7 @@ impl<'a> Points<'a> {
             "_count" if !is_single => point.count = Some(sample.value),
             "_created" if !is_single => point.created = Some((sample.value * 1000.0) as i64),
             _ if !is_single => {
-                let bound = series.get(bound_label).and_then(|bound| bound.parse().ok());
+                let bound = series.get(bound_label).and_then(go_compat::float::parse);
                 point.parts.extend(bound.map(|bound: f64| (bound, sample.value)));
             }
             _ => point.value = sample.value,

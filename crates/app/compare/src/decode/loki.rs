@@ -91,13 +91,7 @@ fn parse_labels(selector: &str) -> Option<Fields> {
 
 /// Splits a leading Go string literal from the text, and returns its value.
 fn split_quoted(text: &str) -> Option<(String, &str)> {
-    let mut is_escaped = false;
-    let length = text.strip_prefix('"')?.bytes().position(|byte| {
-        let is_end = byte == b'"' && !is_escaped;
-        is_escaped = byte == b'\\' && !is_escaped;
-        is_end
-    })?;
-    let (literal, rest) = text.split_at(length + 2);
+    let (literal, rest) = go_compat::string::split_literal(text).filter(|_| text.starts_with('"'))?;
     Some((String::from_utf8_lossy(&syntax::string_value(literal)).into_owned(), rest))
 }
 

@@ -162,5 +162,5 @@ fn encode_value(key: &str, node: &Node, default_json: &str) -> String {
 /// Quotes a string as Go's JSON encoder does, with HTML characters escaped.
 fn quoted(text: &str) -> String {
     let json = serde_json::Value::from(text).to_string();
-    json.replace('<', "\\u003c").replace('>', "\\u003e").replace('&', "\\u0026")
+    go_compat::json::escape_html(&json)
 }

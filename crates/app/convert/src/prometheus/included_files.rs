@@ -3,7 +3,7 @@
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
-use model::wildcard::Wildcard;
+use go_compat::glob::{Dialect, Wildcard};
 
 use super::paths;
 use crate::Report;
@@ -138,7 +138,8 @@ fn expand(pattern: &Path) -> Result<Vec<PathBuf>, String> {
             continue;
         }
 
-        let wildcard = Wildcard::new(&text).map_err(|error| format!("invalid pattern {text:?}: {error}"))?;
+        let wildcard = Wildcard::new(&text, Dialect::Doublestar)
+            .map_err(|error| format!("invalid pattern {text:?}: {error}"))?;
         let entries =
             paths.iter().filter_map(|path| Path::new(".").join(path).read_dir().ok()).flatten().flatten();
         let matches = entries.filter(|entry| wildcard.is_match(&entry.file_name().to_string_lossy()));

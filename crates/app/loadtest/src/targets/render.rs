@@ -42,7 +42,9 @@ fn render_family(text: &mut String, family: &Family, family_offset: u64, version
         text.push_str(family.name);
         push_labels(text, series, version.generation);
         text.push(' ');
-        push_float(text, value(series.pattern, index as u64, family_offset, version));
+
+        let number = value(series.pattern, index as u64, family_offset, version);
+        text.push_str(&go_compat::float::general(number));
         text.push('\n');
     }
 }
@@ -108,20 +110,6 @@ pub(crate) fn mix(a: u64, b: u64) -> u64 {
     z ^ (z >> 31)
 }
 
-/// Formats a float as Go exporters do (`strconv` format `g`, shortest), with an exponent from 10⁶ upwards and
-/// below 10⁻⁴. This gives parsers a realistic workload.
-fn push_float(text: &mut String, value: f64) {
-    let exponent = if value == 0.0 || !value.is_finite() { 0 } else { value.abs().log10().floor() as i32 };
-    if (-4..6).contains(&exponent) {
-        push(text, format_args!("{value}"));
-        return;
-    }
-    let short = format!("{value:e}");
-    let (digits, power) = short.split_once('e').unwrap_or((&short, "0"));
-    let (sign, power) = power.strip_prefix('-').map_or(('+', power), |p| ('-', p));
-    push(text, format_args!("{digits}e{sign}{power:0>2}"));
-}
-
 fn push(text: &mut String, arguments: std::fmt::Arguments<'_>) {
     let written = text.write_fmt(arguments);
     debug_assert!(written.is_ok(), "writing to a String cannot fail");
@@ -142,26 +130,6 @@ mod tests {
                     .expect("the line has a series and a value")
             })
             .collect()
-    }
-
-    #[test]
-    fn floats_are_formatted_as_in_go() {
-        let cases = [
-            (0.0, "0"),
-            (804.0, "804"),
-            (576_927.0, "576927"),
-            (1_445_721.0, "1.445721e+06"),
-            (281_337_856.0, "2.81337856e+08"),
-            (64.49, "64.49"),
-            (0.000_407_37, "0.00040737"),
-            (0.000_090_055, "9.0055e-05"),
-            (9.223_372_036_854_776e18, "9.223372036854776e+18"),
-        ];
-        for (value, text) in cases {
-            let mut out = String::new();
-            push_float(&mut out, value);
-            assert_eq!(out, text);
-        }
     }
 
     #[test]

@@ -50,6 +50,7 @@ const WORKSPACE_CRATES: &[&str] = &[
     "exporter_components",
     "exposition",
     "fs_watch",
+    "go_compat",
     "import_components",
     "kafka",
     "key_map",

@@ -12,7 +12,7 @@ use std::fmt::Debug;
 use std::sync::Arc;
 
 pub(crate) use duration::go_duration_text;
-pub use duration::{format_duration, go_duration, parse_duration, parse_signed_duration};
+pub use duration::{go_duration, parse_duration};
 pub use error::{PathSegment, ValueError};
 pub use size::ByteSize;
 pub(crate) use size::size_text;

@@ -67,56 +67,9 @@ pub fn string_value(literal: &str) -> Vec<u8> {
     characters.next_back();
     let inner = characters.as_str();
     if quote == Some('"') {
-        unescape(inner)
+        go_compat::string::unescape_lenient(inner)
     } else {
         // Carriage returns are removed from raw strings.
         inner.bytes().filter(|byte| *byte != b'\r').collect()
     }
-}
-
-fn unescape(inner: &str) -> Vec<u8> {
-    let mut bytes = Vec::with_capacity(inner.len());
-    let mut rest = inner;
-    while let Some((plain, escape)) = rest.split_once('\\') {
-        bytes.extend_from_slice(plain.as_bytes());
-        rest = unescape_one(escape, &mut bytes);
-    }
-    bytes.extend_from_slice(rest.as_bytes());
-    bytes
-}
-
-/// Decodes the escape at the start of `text`, after its backslash, and returns the remaining input.
-fn unescape_one<'a>(text: &'a str, bytes: &mut Vec<u8>) -> &'a str {
-    let Some(first) = text.chars().next() else { return text };
-    let after_letter = text.get(first.len_utf8()..).unwrap_or_default();
-    let skip = first.len_utf8();
-    let simple = match first {
-        'a' => 0x07,
-        'b' => 0x08,
-        'f' => 0x0c,
-        'n' => b'\n',
-        'r' => b'\r',
-        't' => b'\t',
-        'v' => 0x0b,
-        '\\' | '"' => first as u8,
-        'x' => return unescape_code(text, skip, 2, 16, bytes),
-        'u' => return unescape_code(text, skip, 4, 16, bytes),
-        'U' => return unescape_code(text, skip, 8, 16, bytes),
-        _ => return unescape_code(text, 0, 3, 8, bytes),
-    };
-    bytes.push(simple);
-    after_letter
-}
-
-fn unescape_code<'a>(text: &'a str, skip: usize, digits: usize, radix: u32, bytes: &mut Vec<u8>) -> &'a str {
-    let code = text.get(skip..skip + digits).and_then(|digits| u32::from_str_radix(digits, radix).ok());
-    let Some(code) = code else { return text };
-    match (digits, u8::try_from(code)) {
-        (2 | 3, Ok(byte)) => bytes.push(byte),
-        _ => {
-            let character = char::from_u32(code).unwrap_or(char::REPLACEMENT_CHARACTER);
-            bytes.extend_from_slice(character.encode_utf8(&mut [0; 4]).as_bytes());
-        }
-    }
-    text.get(skip + digits..).unwrap_or_default()
 }

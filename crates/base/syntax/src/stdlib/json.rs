@@ -1,5 +1,6 @@
 //! `encoding.from_json`, `encoding.to_json`.
 
+use go_compat::json::Encoder;
 use serde_json::Value as Json;
 
 use super::arguments::bad_argument;
@@ -80,7 +81,10 @@ fn write(out: &mut String, value: &Value) -> Result<(), String> {
     match value {
         Value::Null => out.push_str("null"),
         Value::Bool(flag) => out.push_str(if *flag { "true" } else { "false" }),
-        Value::Number(Number::Float(number)) => out.push_str(&float(*number)?),
+        Value::Number(Number::Float(number)) if !number.is_finite() => {
+            return Err(format!("cannot encode {number} as JSON"));
+        }
+        Value::Number(Number::Float(number)) => out.push_str(&Encoder::Standard.float(*number)),
         Value::Number(number) => out.push_str(&number.to_string()),
         Value::Array(items) => {
             out.push('[');
@@ -98,40 +102,15 @@ fn write(out: &mut String, value: &Value) -> Result<(), String> {
             out.push('{');
             for (index, (name, field)) in object.iter().enumerate() {
                 out.push_str(if index == 0 { "" } else { "," });
-                out.push_str(&string(name));
+                Encoder::Standard.write_string(name, out);
                 out.push(':');
                 write(out, field)?;
             }
             out.push('}');
         }
-        text => out.push_str(&string(&text_from_value(text).map_err(|error| error.to_string())?)),
-    }
-    Ok(())
-}
-
-/// Formats a float like Go's JSON encoder, which uses an exponent only outside the range from 1e-6 to 1e21.
-fn float(number: f64) -> Result<String, String> {
-    if !number.is_finite() {
-        return Err(format!("cannot encode {number} as JSON"));
-    }
-    if number == 0.0 || (1e-6..1e21).contains(&number.abs()) {
-        return Ok(number.to_string());
-    }
-    let text = format!("{number:e}");
-    Ok(if text.contains("e-") { text } else { text.replace('e', "e+") })
-}
-
-/// Quotes a string. Like Go, this escapes characters that are special in HTML.
-fn string(text: &str) -> String {
-    let quoted = Json::from(text).to_string();
-    let mut escaped = String::with_capacity(quoted.len());
-    for character in quoted.chars() {
-        match character {
-            '<' | '>' | '&' | '\u{2028}' | '\u{2029}' => {
-                escaped.push_str(&format!("\\u{:04x}", u32::from(character)));
-            }
-            other => escaped.push(other),
+        text => {
+            Encoder::Standard.write_string(&text_from_value(text).map_err(|error| error.to_string())?, out)
         }
     }
-    escaped
+    Ok(())
 }

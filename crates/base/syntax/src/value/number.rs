@@ -76,9 +76,7 @@ impl fmt::Display for Number {
         match self {
             Self::Int(n) => n.fmt(f),
             Self::Uint(n) => n.fmt(f),
-            Self::Float(n) if n.is_nan() => f.write_str("NaN"),
-            Self::Float(n) if n.is_infinite() => f.write_str(if *n > 0.0 { "+Inf" } else { "-Inf" }),
-            Self::Float(n) => n.fmt(f),
+            Self::Float(n) => go_compat::float::Decimal(*n).fmt(f),
         }
     }
 }

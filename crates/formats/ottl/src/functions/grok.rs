@@ -143,7 +143,7 @@ fn parse_typed(text: &str, kind: &str) -> Option<Value<'static>> {
     match (kind, text) {
         ("string", _) => Some(text.to_owned().into()),
         ("int" | "long", _) => text.parse().ok().map(Value::Int),
-        ("float" | "double", _) => text.parse().ok().map(Value::Double),
+        ("float" | "double", _) => go_compat::float::parse(text).map(Value::Double),
         ("bool" | "boolean", "1" | "t" | "T" | "true" | "True" | "TRUE") => Some(Value::Bool(true)),
         ("bool" | "boolean", "0" | "f" | "F" | "false" | "False" | "FALSE") => Some(Value::Bool(false)),
         _ => None,

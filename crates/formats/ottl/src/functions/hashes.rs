@@ -185,8 +185,7 @@ fn format_values<'v>(
             Datum::TraceId(id) => syntax::Value::String(id_text(&id).into()),
             Datum::SpanId(id) => syntax::Value::String(id_text(&id).into()),
             Datum::Duration(nanos) => {
-                let text = syntax::format_duration(std::time::Duration::from_nanos(nanos.unsigned_abs()));
-                let text = if nanos < 0 { format!("-{text}") } else { text };
+                let text = go_compat::duration::format_signed(jiff::SignedDuration::from_nanos(nanos));
                 syntax::Value::String(text.into())
             }
             Datum::Time(time, zone) => {

@@ -3,17 +3,9 @@
 //! `locale.txt` holds data of Unicode CLDR 48 (<https://cldr.unicode.org>, Unicode-3.0, Copyright Unicode,
 //! Inc.). Each line has language tags and the five lists of [`Names`], separated by tabs.
 
-const LOCALES: &str = include_str!("locale.txt");
+use go_compat::time::Names;
 
-/// A list of names. The discriminants are column numbers.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Names {
-    ShortDays = 1,
-    LongDays = 2,
-    ShortMonths = 3,
-    LongMonths = 4,
-    DayPeriods = 5,
-}
+const LOCALES: &str = include_str!("locale.txt");
 
 /// A line of the table.
 #[derive(Clone, Copy, Debug)]
@@ -41,7 +33,15 @@ impl Locale {
             };
             !name.is_empty() && text.get(..name.len()).is_some_and(is_same)
         };
-        let list = self.0.split('\t').nth(names as usize)?.split('|').enumerate();
+        let column = match names {
+            Names::ShortDays => 1,
+            Names::LongDays => 2,
+            Names::ShortMonths => 3,
+            Names::LongMonths => 4,
+            Names::DayPeriods => 5,
+        };
+
+        let list = self.0.split('\t').nth(column)?.split('|').enumerate();
         let matches = list.filter(|(_, name)| is_prefix(name)).map(|(at, name)| (at, name.len()));
         matches.min_by_key(|(_, len)| std::cmp::Reverse(*len))
     }

@@ -66,36 +66,6 @@ pub fn uri(text: &str) -> Result<Value<'static>, String> {
     url::request_uri(text).map_err(|error| error.to_string())
 }
 
-/// Decodes a string in double quotes, single quotes or backticks. Backticks disable Go's escape sequences.
-///
-/// # Errors
-/// Returns an error if the text is not quoted or has an invalid escape sequence.
-pub fn unquote(text: &str) -> Result<String, String> {
-    let not_quoted = || "expected one quoted string".to_owned();
-    let quote =
-        text.chars().next().filter(|quote| matches!(quote, '"' | '\'' | '`')).ok_or_else(not_quoted)?;
-    let content = text[1..].strip_suffix(quote).ok_or_else(not_quoted)?;
-    if quote == '`' {
-        return Ok(content.to_owned());
-    }
-    // The lexer decodes only double-quoted strings.
-    let mut quoted = String::from('"');
-    let mut characters = content.chars();
-    while let Some(character) = characters.next() {
-        match character {
-            '\\' => match characters.next().ok_or_else(not_quoted)? {
-                '\'' => quoted.push('\''),
-                escaped => quoted.extend(['\\', escaped]),
-            },
-            _ if character == quote => return Err(not_quoted()),
-            '"' => quoted.push_str("\\\""),
-            _ => quoted.push(character),
-        }
-    }
-    quoted.push('"');
-    crate::lexer::unquote(&quoted)
-}
-
 /// A time format and the zone of times without an offset.
 #[derive(Debug)]
 pub struct TimeParser {

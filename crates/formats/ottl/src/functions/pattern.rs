@@ -21,8 +21,7 @@ impl Pattern {
     /// Returns an error if the pattern is invalid.
     pub fn new(text: &str, is_glob: bool) -> Result<Self, String> {
         if is_glob {
-            let regex = glob_to_regex(text).and_then(|pattern| Regex::new(&pattern).ok());
-            let regex = regex.ok_or_else(|| {
+            let regex = go_compat::glob::gobwas_regex(text).ok_or_else(|| {
                 format!("{text:.60?} has an unclosed bracket or brace", text = model::Truncated(&text))
             })?;
             return Ok(Self { regex, names: Vec::new() });
@@ -85,44 +84,4 @@ impl Pattern {
         out.push_str(&text[end..]);
         Ok(Some(out))
     }
-}
-
-/// Translates a glob with `*`, `?`, `[a-z]`, `[!a]` and `{this,that}` into an anchored regular expression.
-fn glob_to_regex(glob: &str) -> Option<String> {
-    let mut out = String::from(r"\A(?s:");
-    let (mut braces, mut characters) = (0, glob.chars().peekable());
-    while let Some(character) = characters.next() {
-        match character {
-            '*' => out.push_str(".*"),
-            '?' => out.push('.'),
-            '{' => {
-                braces += 1;
-                out.push_str("(?:");
-            }
-            ',' if braces > 0 => out.push('|'),
-            '}' if braces > 0 => {
-                braces -= 1;
-                out.push(')');
-            }
-            '[' => {
-                out.push('[');
-                if characters.next_if_eq(&'!').is_some() {
-                    out.push('^');
-                }
-                loop {
-                    match characters.next()? {
-                        ']' => break,
-                        '-' => out.push('-'),
-                        '\\' => out.push_str(&regex::escape(&characters.next()?.to_string())),
-                        other => out.push_str(&regex::escape(&other.to_string())),
-                    }
-                }
-                out.push(']');
-            }
-            '\\' => out.push_str(&regex::escape(&characters.next()?.to_string())),
-            other => out.push_str(&regex::escape(other.encode_utf8(&mut [0; 4]))),
-        }
-    }
-    out.push_str(r")\z");
-    (braces == 0).then_some(out)
 }

@@ -1,5 +1,6 @@
 //! Formats times for `FormatTime`, by translating the `%` directives into those of `jiff`.
 
+use go_compat::time::Time;
 use jiff::fmt::strtime;
 use jiff::tz::{Offset, TimeZone};
 use jiff::{Timestamp, Zoned};
@@ -15,12 +16,8 @@ pub(super) struct TimeFormat(Vec<Piece>);
 enum Piece {
     /// Literal text and `jiff` directives.
     Strftime(String),
-    /// Up to `digits` fractional digits after the separator, or nothing at a whole second.
-    Fraction { separator: char, digits: usize },
-    /// The first `fields` of the hours, minutes and seconds of the offset.
-    Offset { fields: usize, separator: &'static str },
-    /// `Z` for UTC, and otherwise an offset such as `-0700`.
-    OffsetOrZ,
+    /// An element of a Go layout.
+    Layout(String),
     /// The abbreviation of the zone, or its offset if it has none.
     Abbreviation,
 }
@@ -87,14 +84,14 @@ impl TimeFormat {
                         'f' => 6,
                         _ => 9,
                     };
-                    Piece::Fraction { separator, digits }
+                    Piece::Layout(format!("{separator}{}", "9".repeat(digits)))
                 }
                 'Z' => Piece::Abbreviation,
-                'z' => Piece::OffsetOrZ,
-                'w' => Piece::Offset { fields: 3, separator: "" },
-                'i' => Piece::Offset { fields: 1, separator: "" },
-                'j' => Piece::Offset { fields: 2, separator: ":" },
-                'k' => Piece::Offset { fields: 3, separator: ":" },
+                'z' => Piece::Layout("Z0700".to_owned()),
+                'w' => Piece::Layout("-070000".to_owned()),
+                'i' => Piece::Layout("-07".to_owned()),
+                'j' => Piece::Layout("-07:00".to_owned()),
+                'k' => Piece::Layout("-07:00:00".to_owned()),
                 _ => return Err(format!("unknown time format directive `%{letter}`")),
             };
             pieces.extend([Piece::Strftime(std::mem::take(&mut text)), piece]);
@@ -108,33 +105,19 @@ impl TimeFormat {
         let zoned = Zoned::new(time, zone.clone());
         let render =
             |format: &str| strtime::format(format, &zoned).map_err(|error| RunError::from(error.to_string()));
-        let (offset, mut out) = (zoned.offset(), String::new());
+        let time = Time::new(time, zone);
+
+        let mut out = String::new();
         for piece in &self.0 {
             match piece {
                 Piece::Strftime(format) => out.push_str(&render(format)?),
-                Piece::Fraction { separator, digits } => {
-                    let nanos = format!("{:09}", zoned.subsec_nanosecond());
-                    let fraction = nanos[..*digits].trim_end_matches('0');
-                    if !fraction.is_empty() {
-                        out.push(*separator);
-                        out.push_str(fraction);
-                    }
-                }
-                Piece::Offset { fields, separator } => write_offset(offset, *fields, separator, &mut out),
-                Piece::OffsetOrZ if offset == Offset::UTC => out.push('Z'),
-                Piece::Abbreviation if offset == Offset::UTC || zone.to_fixed_offset().is_err() => {
+                Piece::Layout(layout) => out.push_str(&time.format(layout)),
+                Piece::Abbreviation if time.offset == Offset::UTC || zone.to_fixed_offset().is_err() => {
                     out.push_str(&render("%Z")?);
                 }
-                Piece::OffsetOrZ | Piece::Abbreviation => write_offset(offset, 2, "", &mut out),
+                Piece::Abbreviation => out.push_str(&time.format("-0700")),
             }
         }
         Ok(out)
     }
-}
-
-fn write_offset(offset: Offset, fields: usize, separator: &str, out: &mut String) {
-    let seconds = offset.seconds().unsigned_abs();
-    let parts = [seconds / 3600, seconds / 60 % 60, seconds % 60].map(|part| format!("{part:02}"));
-    out.push(if offset.seconds() < 0 { '-' } else { '+' });
-    out.push_str(&parts[..fields].join(separator));
 }

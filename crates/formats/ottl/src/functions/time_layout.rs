@@ -1,11 +1,12 @@
 //! Parses times for `Time`. As in the reference implementation, the `%` directives expand to a Go layout
 //! (<https://pkg.go.dev/time#Layout>), so a format can also contain layout elements such as `2006`.
 
-use jiff::civil::{Date, DateTime};
-use jiff::tz::{Offset, TimeZone};
-use jiff::{SignedDuration, Span, Timestamp};
+use go_compat::time::{Fields, Layout, abbreviation_offset, local_offset};
+use jiff::civil::DateTime;
+use jiff::tz::TimeZone;
+use jiff::{Span, Timestamp};
 
-use super::locale::{Locale, Names};
+use super::locale::Locale;
 use crate::error::RunError;
 
 const DIRECTIVES: &[(&str, &str)] = &[
@@ -44,73 +45,10 @@ const DIRECTIVES: &[(&str, &str)] = &[
     ("c", "Mon Jan 02 15:04:05 2006"),
 ];
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Element {
-    Literal(char),
-    Year,
-    ShortYear,
-    Month,
-    Day,
-    DayOfYear,
-    Hour,
-    Hour12,
-    Minute,
-    Second,
-    /// An optional dot or comma followed by digits.
-    Fraction,
-    /// `%L` or `%f` without a separator.
-    FractionDigits,
-    /// `%s` without a separator.
-    UnixSeconds,
-    Name(Names),
-    Abbreviation,
-    /// An offset with this many two-digit fields.
-    Offset(usize),
-    /// `%z`: an offset whose minutes are optional, as in ISO 8601.
-    IsoOffset,
-}
-
-/// The layout elements. If one is a prefix of another, the longer one comes first.
-const ELEMENTS: &[(&str, Element)] = &[
-    ("January", Element::Name(Names::LongMonths)),
-    ("Jan", Element::Name(Names::ShortMonths)),
-    ("Monday", Element::Name(Names::LongDays)),
-    ("Mon", Element::Name(Names::ShortDays)),
-    ("PM", Element::Name(Names::DayPeriods)),
-    ("pm", Element::Name(Names::DayPeriods)),
-    ("MST", Element::Abbreviation),
-    ("002", Element::DayOfYear),
-    ("__2", Element::DayOfYear),
-    ("01", Element::Month),
-    ("02", Element::Day),
-    ("03", Element::Hour12),
-    ("04", Element::Minute),
-    ("05", Element::Second),
-    ("06", Element::ShortYear),
-    ("15", Element::Hour),
-    ("2006", Element::Year),
-    ("1", Element::Month),
-    ("2", Element::Day),
-    ("_2", Element::Day),
-    ("3", Element::Hour12),
-    ("4", Element::Minute),
-    ("5", Element::Second),
-    ("-07:00:00", Element::Offset(3)),
-    ("-070000", Element::Offset(3)),
-    ("-07:00", Element::Offset(2)),
-    ("-0700", Element::Offset(2)),
-    ("-07", Element::Offset(1)),
-    ("Z07:00:00", Element::Offset(3)),
-    ("Z070000", Element::Offset(3)),
-    ("Z07:00", Element::Offset(2)),
-    ("Z0700", Element::IsoOffset),
-    ("Z07", Element::Offset(1)),
-];
-
 /// A compiled format.
 #[derive(Debug)]
 pub(super) struct TimeLayout {
-    elements: Vec<Element>,
+    layout: Layout,
     /// Whether times without a zone are in UTC instead of the system time zone.
     is_utc: bool,
     /// The zones of abbreviations, which take precedence over the zone of [`TimeLayout::read`].
@@ -122,29 +60,38 @@ impl TimeLayout {
         if format.is_empty() {
             return Err("expected a format, such as \"%Y-%m-%dT%H:%M:%SZ\"".to_owned());
         }
-        let (mut elements, mut layout) = (Vec::new(), String::new());
+
+        let mut layout = Layout::default();
+        let mut expanded = String::new();
         let mut characters = format.chars();
         while let Some(character) = characters.next() {
             if character != '%' {
-                layout.push(character);
+                expanded.push(character);
                 continue;
             }
+
             let letter = characters.next().unwrap_or('%');
             let Some((_, expansion)) = DIRECTIVES.iter().find(|(letters, _)| letters.contains(letter)) else {
                 return Err(format!("unknown time format directive `%{letter}`"));
             };
-            if "Lfs".contains(letter) && !layout.ends_with(['.', ',']) {
-                tokenize(&std::mem::take(&mut layout), &mut elements);
-                elements.push(if letter == 's' { Element::UnixSeconds } else { Element::FractionDigits });
-            } else if layout.ends_with('_') && matches!(letter, 'g' | 'Y' | 'F') {
+
+            if "Lfs".contains(letter) && !expanded.ends_with(['.', ',']) {
+                layout.push(&std::mem::take(&mut expanded));
+                if letter == 's' {
+                    layout.push_unix_seconds();
+                } else {
+                    layout.push_fraction_digits();
+                }
+            } else if expanded.ends_with('_') && matches!(letter, 'g' | 'Y' | 'F') {
                 // The underscore is literal text, not the start of `_2`.
-                tokenize(&std::mem::replace(&mut layout, (*expansion).to_owned()), &mut elements);
+                layout.push(&std::mem::replace(&mut expanded, (*expansion).to_owned()));
             } else {
-                layout.push_str(expansion);
+                expanded.push_str(expansion);
             }
         }
-        tokenize(&layout, &mut elements);
-        Ok(Self { elements, is_utc: format.ends_with('Z'), abbreviations: Vec::new() })
+
+        layout.push(&expanded);
+        Ok(Self { layout, is_utc: format.ends_with('Z'), abbreviations: Vec::new() })
     }
 
     /// Parses a time. `zone` applies if the text has no offset.
@@ -154,23 +101,19 @@ impl TimeLayout {
         zone: Option<&TimeZone>,
         locale: Locale,
     ) -> Result<(Timestamp, TimeZone), RunError> {
-        let mut fields = Fields { rest: text, month: 1, day: 1, ..Fields::default() };
-        let is_match =
-            self.elements.iter().enumerate().all(|(at, element)| {
-                fields.read(*element, self.elements.get(at + 1).copied(), locale).is_some()
-            });
-        if text.is_empty() || !is_match || !fields.rest.is_empty() {
+        let fields = self.layout.parse_lenient(text, &|names, rest| locale.find(names, rest));
+        let Some(mut fields) = fields.filter(|_| !text.is_empty()) else {
             let text = model::Truncated(&text);
             return Err(format!("{text:.60?} does not match the time format").into());
-        }
+        };
 
         let mapped = self.abbreviations.iter().find(|(name, _)| fields.abbreviation == Some(name.as_str()));
         if let Some((name, zone)) = mapped {
             // The zone database may not know the abbreviation. The time is then the zone's local time.
             let is_known =
-                fields.datetime(zone).is_ok_and(|time| abbreviation_offset(name, zone, time).is_some());
+                datetime(&fields, zone).is_ok_and(|time| abbreviation_offset(name, zone, time).is_some());
             fields.abbreviation = fields.abbreviation.filter(|_| is_known);
-            return fields.resolve(zone.clone());
+            return resolve(&fields, zone.clone());
         }
 
         let zone = match zone {
@@ -178,226 +121,52 @@ impl TimeLayout {
             None if self.is_utc => TimeZone::UTC,
             None => TimeZone::system(),
         };
-        fields.resolve(zone)
+        resolve(&fields, zone)
     }
 }
 
-fn tokenize(mut layout: &str, elements: &mut Vec<Element>) {
-    while let Some(first) = layout.chars().next() {
-        let (element, len) = next_element(layout).unwrap_or((Element::Literal(first), first.len_utf8()));
-        if element != Element::Literal(' ') || elements.last() != Some(&element) {
-            elements.push(element);
+/// Returns the instant and the zone of a parsed time.
+fn resolve(fields: &Fields<'_>, zone: TimeZone) -> Result<(Timestamp, TimeZone), RunError> {
+    let out_of_range = |_: jiff::Error| RunError::from("time is out of range");
+    if let Some(seconds) = fields.unix_seconds {
+        return Ok((Timestamp::new(seconds, fields.nanosecond).map_err(out_of_range)?, zone));
+    }
+
+    let time = datetime(fields, &zone).map_err(out_of_range)?;
+    let offset = match (fields.offset, fields.abbreviation) {
+        (Some(offset), _) => offset,
+        (None, Some(name)) => abbreviation_offset(name, &zone, time)
+            .or_else(|| {
+                let named = TimeZone::get(name).ok()?;
+                abbreviation_offset(name, &named, time).or_else(|| local_offset(&named, time).ok())
+            })
+            .ok_or_else(|| {
+                format!("unknown time zone abbreviation {name:?}; pass a location that uses it")
+            })?,
+        (None, None) => {
+            let offset = local_offset(&zone, time).map_err(out_of_range)?;
+            return Ok((offset.to_timestamp(time).map_err(out_of_range)?, zone));
         }
-        layout = &layout[len..];
-    }
+    };
+
+    let timestamp = offset.to_timestamp(time).map_err(out_of_range)?;
+    Ok((timestamp, if zone.to_offset(timestamp) == offset { zone } else { TimeZone::fixed(offset) }))
 }
 
-fn next_element(layout: &str) -> Option<(Element, usize)> {
-    if let Some(digits) = layout.strip_prefix(['.', ',']) {
-        let digit = digits.chars().next().filter(|digit| matches!(digit, '0' | '9'))?;
-        let rest = digits.trim_start_matches(digit);
-        let is_fraction = !rest.starts_with(|next: char| next.is_ascii_digit());
-        return is_fraction.then_some((Element::Fraction, layout.len() - rest.len()));
-    }
-    let &(text, element) = ELEMENTS.iter().find(|(text, _)| layout.starts_with(*text))?;
-    // The `Mon` in `Monitor` is not a weekday.
-    let is_word =
-        matches!(text, "Jan" | "Mon") && layout[3..].starts_with(|next: char| next.is_ascii_lowercase());
-    (!is_word && !layout.starts_with("_2006")).then_some((element, text.len()))
-}
-
-/// The remaining input and the fields parsed so far.
-#[derive(Default)]
-struct Fields<'t> {
-    rest: &'t str,
-    year: Option<i16>,
-    month: i8,
-    day: i8,
-    day_of_year: Option<i16>,
-    hour: i8,
-    minute: i8,
-    second: i8,
-    nanos: i32,
-    unix_seconds: Option<i64>,
-    is_pm: Option<bool>,
-    offset: Option<Offset>,
-    abbreviation: Option<&'t str>,
-}
-
-impl<'t> Fields<'t> {
-    fn read(&mut self, element: Element, next: Option<Element>, locale: Locale) -> Option<()> {
-        match element {
-            Element::Literal(' ') => {
-                let rest = self.rest.trim_start();
-                if rest.len() == self.rest.len() && !rest.is_empty() {
-                    return None;
-                }
-                self.rest = rest;
-            }
-            Element::Literal(character) => self.rest = self.rest.strip_prefix(character)?,
-            Element::Year | Element::ShortYear => {
-                let digits = self.digits(if element == Element::Year { 4 } else { 2 });
-                let year: i16 = digits.parse().ok()?;
-                self.year = Some(match digits.len() {
-                    4 => year,
-                    2 if year >= 69 => 1900 + year,
-                    2 => 2000 + year,
-                    _ => return None,
-                });
-            }
-            Element::Month => self.month = self.number()?,
-            Element::Day => self.day = self.number()?,
-            Element::DayOfYear => {
-                self.rest = self.rest.trim_start_matches(' ');
-                self.day_of_year = Some(self.digits(3).parse().ok()?);
-            }
-            Element::Hour => self.hour = self.number()?,
-            Element::Hour12 => self.hour = self.number().filter(|hour| *hour <= 12)?,
-            Element::Minute => self.minute = self.number()?,
-            Element::Second => {
-                self.second = self.number()?;
-                // The input may have a fraction even if the layout does not.
-                if !matches!(next, Some(Element::Literal('.' | ','))) {
-                    self.read(Element::Fraction, None, locale)?;
-                }
-            }
-            Element::Fraction => {
-                if let Some(rest) = self.rest.strip_prefix(['.', ','])
-                    && rest.starts_with(|next: char| next.is_ascii_digit())
-                {
-                    self.rest = rest;
-                    self.read(Element::FractionDigits, None, locale)?;
-                }
-            }
-            Element::FractionDigits => {
-                self.nanos = format!("{:0<9.9}", self.digits(usize::MAX)).parse().ok()?
-            }
-            Element::UnixSeconds => self.unix_seconds = Some(self.digits(12).parse().ok()?),
-            Element::Name(names) => {
-                let (index, len) = locale.find(names, self.rest)?;
-                self.rest = &self.rest[len..];
-                match names {
-                    Names::ShortMonths | Names::LongMonths => self.month = index as i8 + 1,
-                    Names::DayPeriods => self.is_pm = Some(index == 1),
-                    Names::ShortDays | Names::LongDays => {}
-                }
-            }
-            Element::Abbreviation => self.read_abbreviation()?,
-            Element::Offset(count) => self.read_offset(count)?,
-            Element::IsoOffset => {
-                let has_minutes = matches!(self.rest.as_bytes().get("+01".len()), Some(b'0'..=b'9' | b':'));
-                self.read_offset(if has_minutes { 2 } else { 1 })?;
-            }
-        }
-        Some(())
+/// Returns the local time. Without a year, it is the most recent one with that date.
+fn datetime(fields: &Fields<'_>, zone: &TimeZone) -> Result<DateTime, jiff::Error> {
+    if let Some(year) = fields.year {
+        return fields.datetime_in(year);
     }
 
-    fn digits(&mut self, max: usize) -> &'t str {
-        let (digits, rest) =
-            self.rest.split_at(self.rest.bytes().take(max).take_while(u8::is_ascii_digit).count());
-        self.rest = rest;
-        digits
+    let today = zone.to_datetime(Timestamp::now()).date();
+    let this_year = fields.datetime_in(today.year())?;
+
+    // A December log that is read in January belongs to the previous year.
+    if this_year.date() > today.saturating_add(Span::new().days(7)) {
+        return fields.datetime_in(today.year() - 1);
     }
-
-    fn number(&mut self) -> Option<i8> {
-        self.rest = self.rest.strip_prefix(' ').unwrap_or(self.rest);
-        self.digits(2).parse().ok()
-    }
-
-    /// Consumes a name such as `CEST` or `GMT+3`, or `+03` for a zone without one.
-    fn read_abbreviation(&mut self) -> Option<()> {
-        let (name, rest) = self.rest.split_at(self.rest.bytes().take_while(u8::is_ascii_alphabetic).count());
-        self.rest = rest;
-        let explicit = self.offset;
-        match name {
-            "" | "GMT" if rest.starts_with(['+', '-']) => self.read_offset(1)?,
-            "UTC" | "GMT" => self.offset = Some(Offset::UTC),
-            _ if (3..=5).contains(&name.len()) => self.abbreviation = Some(name),
-            _ => return None,
-        }
-        self.offset = explicit.or(self.offset);
-        Some(())
-    }
-
-    fn read_offset(&mut self, count: usize) -> Option<()> {
-        let sign = self.rest.chars().next().filter(|sign| matches!(sign, 'Z' | '+' | '-'))?;
-        self.rest = &self.rest[1..];
-        let mut seconds = 0;
-        for unit in [3600, 60, 1].into_iter().take(if sign == 'Z' { 0 } else { count }) {
-            self.rest = self.rest.strip_prefix(':').unwrap_or(self.rest);
-            seconds += self.digits(2).parse::<i32>().ok()? * unit;
-        }
-        self.offset = Some(Offset::from_seconds(if sign == '-' { -seconds } else { seconds }).ok()?);
-        Some(())
-    }
-
-    fn resolve(&self, zone: TimeZone) -> Result<(Timestamp, TimeZone), RunError> {
-        let out_of_range = |_: jiff::Error| RunError::from("time is out of range");
-        if let Some(seconds) = self.unix_seconds {
-            return Ok((Timestamp::new(seconds, self.nanos).map_err(out_of_range)?, zone));
-        }
-        let time = self.datetime(&zone).map_err(out_of_range)?;
-        let offset = match (self.offset, self.abbreviation) {
-            (Some(offset), _) => offset,
-            (None, Some(name)) => abbreviation_offset(name, &zone, time)
-                .or_else(|| {
-                    let named = TimeZone::get(name).ok()?;
-                    abbreviation_offset(name, &named, time).or_else(|| local_offset(&named, time).ok())
-                })
-                .ok_or_else(|| {
-                    format!("unknown time zone abbreviation {name:?}; pass a location that uses it")
-                })?,
-            (None, None) => {
-                let offset = local_offset(&zone, time).map_err(out_of_range)?;
-                return Ok((offset.to_timestamp(time).map_err(out_of_range)?, zone));
-            }
-        };
-        let timestamp = offset.to_timestamp(time).map_err(out_of_range)?;
-        Ok((timestamp, if zone.to_offset(timestamp) == offset { zone } else { TimeZone::fixed(offset) }))
-    }
-
-    fn datetime(&self, zone: &TimeZone) -> Result<DateTime, jiff::Error> {
-        let date_in = |year: i16| match self.day_of_year {
-            Some(day) => Date::new(year, 1, 1)?.with().day_of_year(day).build(),
-            None => Date::new(year, self.month, self.day),
-        };
-        let date = match self.year {
-            Some(year) => date_in(year)?,
-            None => {
-                let today = zone.to_datetime(Timestamp::now()).date();
-                let date = date_in(today.year())?;
-                // A December log that is read in January belongs to the previous year.
-                if date > today.saturating_add(Span::new().days(7)) {
-                    date_in(today.year() - 1)?
-                } else {
-                    date
-                }
-            }
-        };
-        let hour = match self.is_pm {
-            Some(true) if self.hour < 12 => self.hour + 12,
-            Some(false) if self.hour == 12 => 0,
-            _ => self.hour,
-        };
-        DateTime::new(date.year(), date.month(), date.day(), hour, self.minute, self.second, self.nanos)
-    }
-}
-
-/// Returns the offset of a local time. Go estimates it by reading the time as UTC and corrects it once, which
-/// determines the result for times that a clock change skips or repeats.
-fn local_offset(zone: &TimeZone, time: DateTime) -> Result<Offset, jiff::Error> {
-    let estimate = zone.to_offset(Offset::UTC.to_timestamp(time)?);
-    Ok(zone.to_offset(estimate.to_timestamp(time)?))
-}
-
-/// Returns the offset that an abbreviation such as `CEST` denotes in `zone` around `time`. As in Go, the
-/// abbreviation decides the offset even if it belongs to the other season.
-fn abbreviation_offset(name: &str, zone: &TimeZone, time: DateTime) -> Option<Offset> {
-    let at = zone.to_timestamp(time).ok()?;
-    [0_i64, 1, -1, -91, -182, -273].into_iter().find_map(|days| {
-        let info = zone.to_offset_info(at.checked_add(SignedDuration::from_hours(24 * days)).ok()?);
-        (info.abbreviation() == name).then_some(info.offset())
-    })
+    Ok(this_year)
 }
 
 #[cfg(test)]

@@ -75,7 +75,7 @@ pub(super) const FUNCTIONS: &[FunctionDef] = &[
     }),
     converter("Duration", &[required("duration", Text)], |arguments, eval_context| {
         let text = arguments.text(0, eval_context)?;
-        let duration = syntax::parse_signed_duration(&text).map_err(|_| {
+        let duration = go_compat::duration::parse(&text).map_err(|_| {
             format!("{text:.40?} is not a duration such as \"1m30s\"", text = model::Truncated(&text))
         })?;
         Ok(Datum::Duration(duration))

@@ -177,7 +177,7 @@ fn parse_int<'v>(arguments: &'v Arguments, eval_context: EvalContext<'_, 'v>) ->
         Some(digits) => ("-", digits),
         None => ("", text.strip_prefix('+').unwrap_or(&text)),
     };
-    if digits.contains(['-', '+']) || !crate::number::has_valid_underscores(digits) {
+    if digits.contains(['-', '+']) || !go_compat::float::has_valid_underscores(digits) {
         return Err(invalid_number());
     }
     let infers_base = base == 0;

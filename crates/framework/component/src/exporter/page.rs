@@ -98,9 +98,7 @@ impl Page {
             _ if (value as i32 as f64) == value || (value as u64 as f64) == value && value < 1e18 => {
                 writeln!(self.text, "{}", value as i64)
             }
-            f64::INFINITY => writeln!(self.text, "+Inf"),
-            f64::NEG_INFINITY => writeln!(self.text, "-Inf"),
-            _ => writeln!(self.text, "{value}"),
+            _ => writeln!(self.text, "{}", go_compat::float::Decimal(value)),
         };
     }
 

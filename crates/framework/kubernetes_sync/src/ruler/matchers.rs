@@ -164,18 +164,7 @@ fn split_selector(selector: &str) -> Option<Vec<&str>> {
 
 /// Returns the length of a quoted string, including its quotes.
 fn string_len(text: &str) -> Option<usize> {
-    let quote = text.chars().next()?;
-    let mut is_escaped = false;
-    for (index, character) in text.char_indices().skip(1) {
-        if is_escaped {
-            is_escaped = false;
-        } else if character == '\\' && quote != '`' {
-            is_escaped = true;
-        } else if character == quote {
-            return Some(index + 1);
-        }
-    }
-    None
+    go_compat::string::split_literal(text).map(|(literal, _)| literal.len())
 }
 
 /// Returns the length up to and including the first `delimiter` outside strings and comments.

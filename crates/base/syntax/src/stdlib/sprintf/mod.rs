@@ -2,7 +2,6 @@
 //! in `%!d(string=x)`.
 
 mod directive;
-mod float;
 mod verbs;
 
 use crate::value::Value;

@@ -2,8 +2,10 @@
 
 use std::fmt::Write;
 
+use go_compat::float::Verb;
+use go_compat::string::{Charset, quote, quote_character, quote_with};
+
 use super::directive::Directive;
-use super::float;
 use crate::value::{Number, Value};
 
 /// Returns the name of the Go type that the value has in Alloy.
@@ -143,7 +145,7 @@ impl<'a> Printer<'a> {
             'x' => ("0x", format!("{magnitude:x}")),
             'X' => ("0X", format!("{magnitude:X}")),
             'c' => return self.write_padded(character.encode_utf8(&mut [0; 4])),
-            'q' => return self.write_padded(&quoted_character(character, self.plus)),
+            'q' => return self.write_padded(&quote_character(character, self.charset())),
             'U' => return self.write_padded_with(&unicode(magnitude, negative, self.sharp), ' '),
             _ => return self.bad_verb(value),
         };
@@ -191,7 +193,8 @@ impl<'a> Printer<'a> {
             let sign = self.sign(number < 0.0, self.plus || number == f64::INFINITY);
             return self.write_padded_with(&format!("{sign}{text}"), ' ');
         }
-        let digits = float::digits(number, self.verb, precision, self.sharp);
+
+        let digits = Verb { letter: self.verb, precision, is_sharp: self.sharp }.format_magnitude(number);
         let sign = self.sign(number.is_sign_negative(), self.plus);
         match self.directive.width {
             Some(width) if self.fills_with_zeros() => {
@@ -200,6 +203,11 @@ impl<'a> Printer<'a> {
             }
             _ => self.write_padded_with(&format!("{sign}{digits}"), ' '),
         }
+    }
+
+    /// The `+` flag makes `%q` escape non-ASCII characters.
+    fn charset(&self) -> Charset {
+        if self.plus { Charset::Ascii } else { Charset::Unicode }
     }
 
     /// Truncates a string to the precision, in characters.
@@ -213,7 +221,7 @@ impl<'a> Printer<'a> {
     fn text(&mut self, value: &Value, text: &str) {
         let truncated = self.truncate(text);
         match self.verb {
-            'v' if self.is_go_syntax() => self.write_padded(&go_quoted(&truncated, false)),
+            'v' if self.is_go_syntax() => self.write_padded(&quote(&truncated)),
             'v' | 's' => self.write_padded(&truncated),
             'q' if self.sharp
                 && !truncated.contains(|character: char| {
@@ -222,7 +230,7 @@ impl<'a> Printer<'a> {
             {
                 self.write_padded(&format!("`{truncated}`"))
             }
-            'q' => self.write_padded(&go_quoted(&truncated, self.plus)),
+            'q' => self.write_padded(&quote_with(&truncated, self.charset())),
             'x' => self.write_padded(&hexadecimal(text, self.directive, |byte| format!("{byte:02x}"), "0x")),
             'X' => self.write_padded(&hexadecimal(text, self.directive, |byte| format!("{byte:02X}"), "0X")),
             _ => self.bad_verb(value),
@@ -259,47 +267,6 @@ fn hexadecimal(text: &str, directive: &Directive, byte: fn(u8) -> String, prefix
         }
         _ => bytes.collect::<Vec<_>>().join(separator),
     }
-}
-
-/// Quotes a string in Go syntax. `ascii` also escapes non-ASCII characters.
-fn go_quoted(text: &str, ascii: bool) -> String {
-    let mut quoted = String::from("\"");
-    for character in text.chars() {
-        match character {
-            '"' => quoted.push_str("\\\""),
-            other => quoted.push_str(&go_escaped(other, ascii)),
-        }
-    }
-    quoted.push('"');
-    quoted
-}
-
-fn quoted_character(character: char, ascii: bool) -> String {
-    if character == '\'' { "'\\''".to_owned() } else { format!("'{}'", go_escaped(character, ascii)) }
-}
-
-fn go_escaped(character: char, ascii: bool) -> String {
-    let code = u32::from(character);
-    match character {
-        '\\' => "\\\\".to_owned(),
-        '\u{7}' => "\\a".to_owned(),
-        '\u{8}' => "\\b".to_owned(),
-        '\u{c}' => "\\f".to_owned(),
-        '\n' => "\\n".to_owned(),
-        '\r' => "\\r".to_owned(),
-        '\t' => "\\t".to_owned(),
-        '\u{b}' => "\\v".to_owned(),
-        other if other.is_ascii_control() => format!("\\x{code:02x}"),
-        other if other.is_ascii() || !ascii && is_printable(other) => other.to_string(),
-        _ if code <= 0xffff => format!("\\u{code:04x}"),
-        _ => format!("\\U{code:08x}"),
-    }
-}
-
-/// Go's `unicode.IsPrint` for a non-ASCII character. `escape_debug` has the same definition, except that it
-/// also escapes a combining mark at the start of a string.
-fn is_printable(character: char) -> bool {
-    format!("a{character}").escape_debug().count() == 2
 }
 
 /// `U+0041 'A'`; negative numbers in two's complement.
