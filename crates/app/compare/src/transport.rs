@@ -11,13 +11,14 @@ use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::body::Incoming;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::server::conn::auto;
+use loadtest::http::{AcceptLimits, accept};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::task::JoinSet;
 
 /// The maximum size of a body, before and after decompression.
 pub const MAX_BODY_BYTES: usize = 64 << 20;
-/// The maximum number of open connections per listener. Further clients wait in the accept queue.
-const MAX_CONNECTIONS: usize = 256;
+/// The limits of each listener.
+pub const ACCEPT_LIMITS: AcceptLimits =
+    AcceptLimits { max_connections: 256, error_delay: Duration::from_millis(100) };
 
 /// The trailers of a response, stored in its extensions. gRPC sends its status in them.
 #[derive(Clone, Debug)]
@@ -30,31 +31,13 @@ pub fn text_response(status: StatusCode, text: impl Into<Bytes>) -> Response<Byt
     response
 }
 
-/// Runs a task for each connection. Dropping the future closes all of them.
-pub async fn accept<F>(listener: TcpListener, mut connection: impl FnMut(TcpStream) -> F)
-where
-    F: Future<Output = ()> + Send + 'static,
-{
-    let mut tasks = JoinSet::new();
-    loop {
-        tokio::select! {
-            accepted = listener.accept(), if tasks.len() < MAX_CONNECTIONS => match accepted {
-                Ok((stream, _)) => drop(tasks.spawn(connection(stream))),
-                // The usual cause is a lack of file descriptors, which a closing connection resolves.
-                Err(_) => tokio::time::sleep(Duration::from_millis(100)).await,
-            },
-            Some(_) = tasks.join_next() => {}
-        }
-    }
-}
-
 /// Serves requests until the future is dropped.
 pub async fn serve<H, F>(listener: TcpListener, handler: H)
 where
     H: Fn(Request<Bytes>) -> F + Clone + Send + Sync + 'static,
     F: Future<Output = Response<Bytes>> + Send + 'static,
 {
-    accept(listener, move |stream| {
+    accept(listener, ACCEPT_LIMITS, move |stream| {
         let handler = handler.clone();
         let service = hyper::service::service_fn(move |request: Request<Incoming>| {
             let handler = handler.clone();

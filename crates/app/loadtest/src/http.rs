@@ -23,12 +23,11 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::task::{JoinHandle, JoinSet};
 
-/// The maximum number of connections per listener. Agents keep one open per target.
-const MAX_CONNECTIONS: usize = 16_384;
+/// The limits of a synthetic server. Agents keep one connection open per target.
+pub const ACCEPT_LIMITS: AcceptLimits =
+    AcceptLimits { max_connections: 16_384, error_delay: Duration::from_millis(50) };
 /// The listen backlog, equal to tokio's default.
 const BACKLOG: u32 = 1024;
-/// The delay after a failed accept, which prevents a busy loop when file descriptors run out.
-const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 
 /// An ephemeral loopback port.
 pub const LOOPBACK: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
@@ -67,10 +66,10 @@ impl Server {
     }
 
     fn serve<H: Handler>(listener: TcpListener, handler: Arc<H>) -> io::Result<Self> {
-        Ok(Self {
-            address: listener.local_addr()?,
-            accept_task: tokio::spawn(accept(listener, boxed(handler))),
-        })
+        let address = listener.local_addr()?;
+        let handler = boxed(handler);
+        let accept_loop = accept(listener, ACCEPT_LIMITS, move |stream| serve(stream, Arc::clone(&handler)));
+        Ok(Self { address, accept_task: tokio::spawn(accept_loop) })
     }
 
     /// Closes the listener and its connections but keeps the port bound, so that new connections are refused.
@@ -107,14 +106,26 @@ impl Drop for Server {
     }
 }
 
-/// Accepts connections until the task is aborted, which also aborts the connection tasks.
-async fn accept(listener: TcpListener, boxed_handler: BoxHandler) {
+/// The limits of an [`accept`] loop.
+#[derive(Clone, Copy, Debug)]
+pub struct AcceptLimits {
+    /// The maximum number of open connections. Further clients wait in the listen backlog.
+    pub max_connections: usize,
+    /// The delay after a failed accept, which prevents a busy loop when file descriptors run out.
+    pub error_delay: Duration,
+}
+
+/// Runs a task for each connection. Dropping the future closes the listener and all connections.
+pub async fn accept<F>(listener: TcpListener, limits: AcceptLimits, mut serve: impl FnMut(TcpStream) -> F)
+where
+    F: Future<Output = ()> + Send + 'static,
+{
     let mut connections = JoinSet::new();
     loop {
         tokio::select! {
-            accepted = listener.accept(), if connections.len() < MAX_CONNECTIONS => match accepted {
-                Ok((stream, _)) => { connections.spawn(serve(stream, Arc::clone(&boxed_handler))); }
-                Err(_) => tokio::time::sleep(ACCEPT_BACKOFF).await,
+            accepted = listener.accept(), if connections.len() < limits.max_connections => match accepted {
+                Ok((stream, _)) => drop(connections.spawn(serve(stream))),
+                Err(_) => tokio::time::sleep(limits.error_delay).await,
             },
             Some(_) = connections.join_next() => {}
         }

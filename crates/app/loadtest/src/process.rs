@@ -4,7 +4,7 @@
 use std::io::{Read as _, Seek as _, SeekFrom};
 use std::net::{Ipv4Addr, TcpListener};
 use std::path::{Path, PathBuf};
-use std::process::{ExitCode, ExitStatus, Stdio};
+use std::process::{ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
 use tokio::process::{Child, Command};
@@ -264,22 +264,6 @@ fn tail(path: &Path) -> std::io::Result<String> {
     let mut end = Vec::new();
     file.take(TAIL_BYTES).read_to_end(&mut end)?;
     Ok(String::from_utf8_lossy(&end).into_owned())
-}
-
-/// Runs `work` until it finishes or a signal arrives. Prints any error, prefixed with `name`.
-pub async fn until_interrupted<E: std::fmt::Display>(
-    name: &str,
-    work: impl Future<Output = Result<(), E>>,
-) -> ExitCode {
-    let outcome = tokio::select! {
-        outcome = work => outcome,
-        () = interrupted() => return ExitCode::FAILURE,
-    };
-    if let Err(error) = outcome {
-        eprintln!("{name}: {error}");
-        return ExitCode::FAILURE;
-    }
-    ExitCode::SUCCESS
 }
 
 /// Waits for Ctrl-C or SIGTERM. Code that spawns processes must wait for this and then drop them, because

@@ -4,9 +4,8 @@
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use benchmarks::{AggregationLoad, measure_aggregation};
+use benchmarks::{AggregationLoad, measure_aggregation, until_interrupted};
 use clap::Parser;
-use loadtest::process::until_interrupted;
 
 /// Runs the collector with and without aggregation, and then vmagent with the same rules, for 45 s each.
 #[derive(Debug, Parser)]

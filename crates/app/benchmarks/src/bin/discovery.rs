@@ -4,9 +4,8 @@
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use benchmarks::{DiscoveryAgent, DiscoveryLoad, measure_discovery};
+use benchmarks::{DiscoveryAgent, DiscoveryLoad, measure_discovery, until_interrupted};
 use clap::Parser;
-use loadtest::process::until_interrupted;
 
 /// Runs each agent in turn to discover changing pods through a Kubernetes watch and over HTTP.
 #[derive(Debug, Parser)]

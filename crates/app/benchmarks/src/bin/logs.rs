@@ -4,9 +4,8 @@
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use benchmarks::{LogAgent, LogLoad, ReportOptions, compare_logs};
+use benchmarks::{LogAgent, LogLoad, ReportOptions, compare_logs, until_interrupted};
 use clap::Parser;
-use loadtest::process::until_interrupted;
 
 /// Measures the collector and each agent whose path is given, with the same log files.
 #[derive(Debug, Parser)]

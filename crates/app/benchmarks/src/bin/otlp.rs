@@ -4,9 +4,8 @@
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use benchmarks::{OtlpAgent, OtlpLoad, ReportOptions, compare_otlp};
+use benchmarks::{OtlpAgent, OtlpLoad, ReportOptions, compare_otlp, until_interrupted};
 use clap::Parser;
-use loadtest::process::until_interrupted;
 
 /// Measures the collector and each agent whose path is given, with the same spans and log records.
 #[derive(Debug, Parser)]

@@ -6,12 +6,11 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use benchmarks::{Agent, CompareOptions, measure_outage};
+use benchmarks::{Agent, CompareOptions, measure_outage, until_interrupted};
 use clap::Parser;
 use futures_util::future::try_join_all;
 use loadtest::clock::parse_duration;
 use loadtest::load::{Load, LoadDefaults};
-use loadtest::process::until_interrupted;
 
 /// The default load.
 const LOAD_DEFAULTS: LoadDefaults =

@@ -14,10 +14,12 @@ use std::sync::atomic::Ordering::Relaxed;
 use http::{HeaderValue, Request, StatusCode};
 use hyper::body::Incoming;
 use loadtest::clock::now_ms;
-use loadtest::http::{Handler, HttpResponse, LOOPBACK, Server, serve_stream, with_content_type};
+use loadtest::http::{
+    ACCEPT_LIMITS, Handler, HttpResponse, LOOPBACK, Server, accept, serve_stream, with_content_type,
+};
 use rustls::pki_types::PrivatePkcs8KeyDer;
 use serde_json::{Value, json};
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio_rustls::TlsAcceptor;
 
@@ -72,7 +74,10 @@ impl KubernetesTargets {
                 let listener = TcpListener::bind(LOOPBACK).await?;
                 let target = Arc::new(target);
                 catalog.push((listener.local_addr()?, target.clone()));
-                listeners.spawn(accept(listener, target, tls.clone()));
+                let tls = tls.clone();
+                listeners.spawn(accept(listener, ACCEPT_LIMITS, move |stream| {
+                    serve(stream, target.clone(), tls.clone())
+                }));
             }
         }
 
@@ -114,20 +119,12 @@ fn tls_acceptor() -> io::Result<TlsAcceptor> {
     Ok(Arc::new(config).into())
 }
 
-async fn accept(listener: TcpListener, target: Arc<Target>, tls: TlsAcceptor) {
-    let mut connections = JoinSet::new();
-    while let Ok((stream, _)) = listener.accept().await {
-        while connections.try_join_next().is_some() {}
-        let _ = stream.set_nodelay(true);
+async fn serve(stream: TcpStream, target: Arc<Target>, tls: TlsAcceptor) {
+    let _ = stream.set_nodelay(true);
 
-        let target = target.clone();
-        let tls = tls.clone();
-        connections.spawn(async move {
-            if !target.kind.uses_tls() {
-                serve_stream(stream, target).await;
-            } else if let Ok(stream) = tls.accept(stream).await {
-                serve_stream(stream, target).await;
-            }
-        });
+    if !target.kind.uses_tls() {
+        serve_stream(stream, target).await;
+    } else if let Ok(stream) = tls.accept(stream).await {
+        serve_stream(stream, target).await;
     }
 }

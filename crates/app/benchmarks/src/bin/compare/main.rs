@@ -7,12 +7,14 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use benchmarks::{Agent, CompareOptions, Measurement, ReportOptions, ScrapeRun, Workload, measure_scraping};
+use benchmarks::{
+    Agent, CompareOptions, Measurement, ReportOptions, ScrapeRun, Workload, measure_scraping,
+    until_interrupted,
+};
 use clap::Parser;
 use futures_util::future::join_all;
 use loadtest::clock::parse_duration;
 use loadtest::load::Load;
-use loadtest::process::until_interrupted;
 
 /// Measures the collector and each agent whose path is given, with identical targets.
 #[derive(Debug, Parser)]

@@ -8,10 +8,10 @@ mod transfer;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
+use benchmarks::until_interrupted;
 use clap::{Parser, ValueEnum as _};
 use futures_util::future::try_join_all;
 use futures_util::{StreamExt as _, stream};
-use loadtest::process::until_interrupted;
 
 use events::Event;
 
