@@ -1,19 +1,20 @@
 //! A mock HTTP server on loopback that calls a test's handler and records the requests.
 
 use std::convert::Infallible;
+use std::error::Error;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use http::{Request, Response, StatusCode};
 use http_body_util::{BodyExt as _, Full};
-use hyper::body::Incoming;
+use hyper::body::{Body, Incoming};
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::server::conn::auto::Builder;
 use parking_lot::Mutex;
 use tokio::net::TcpListener;
-use tokio::task::JoinHandle;
+use tokio::task::{JoinHandle, JoinSet};
 
 type Handler = dyn Fn(&Request<Bytes>) -> Response<Bytes> + Send + Sync;
 
@@ -44,22 +45,12 @@ impl Server {
         let listener = TcpListener::bind(address).await.unwrap_or_else(|error| panic!("{address}: {error}"));
         let address = listener.local_addr().unwrap_or(address);
         let requests = Arc::new(Mutex::new(Vec::new()));
-        let (handler, log): (Arc<Handler>, _) = (Arc::new(handler), requests.clone());
-        let task = tokio::spawn(async move {
-            // Dropping the set closes the connections together with the server.
-            let mut connections = tokio::task::JoinSet::new();
-            while let Ok((stream, _)) = listener.accept().await {
-                let (handler, log) = (handler.clone(), log.clone());
-                connections.spawn(async move {
-                    let service =
-                        service_fn(move |request| handle_request(request, handler.clone(), log.clone()));
-                    // A client that disconnects is not an error.
-                    let _ = Builder::new(TokioExecutor::new())
-                        .serve_connection(TokioIo::new(stream), service)
-                        .await;
-                });
-            }
-        });
+
+        let handler: Arc<Handler> = Arc::new(handler);
+        let log = requests.clone();
+        let task = tokio::spawn(serve(listener, move |request| {
+            handle_request(request, handler.clone(), log.clone())
+        }));
         Self { address, requests, task }
     }
 
@@ -85,6 +76,25 @@ impl Server {
 impl Drop for Server {
     fn drop(&mut self) {
         self.task.abort();
+    }
+}
+
+/// Serves HTTP/1.1 and HTTP/2, for mocks that delay, stream or abort their responses. Dropping the future
+/// closes all connections.
+pub async fn serve<H, F, B, E>(listener: TcpListener, handler: H)
+where
+    H: Fn(Request<Incoming>) -> F + Clone + Send + 'static,
+    F: Future<Output = Result<Response<B>, E>> + Send + 'static,
+    B: Body<Data = Bytes, Error = Infallible> + Send + 'static,
+    E: Error + Send + Sync + 'static,
+{
+    let mut connections = JoinSet::new();
+    while let Ok((stream, _)) = listener.accept().await {
+        let service = service_fn(handler.clone());
+        connections.spawn(async move {
+            // A client that disconnects is not an error.
+            let _ = Builder::new(TokioExecutor::new()).serve_connection(TokioIo::new(stream), service).await;
+        });
     }
 }
 

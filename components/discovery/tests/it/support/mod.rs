@@ -5,11 +5,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 pub use conformance::RunningComponent;
-use http::{HeaderMap, Request, Response};
+use http::{HeaderMap, Response};
 use http_body_util::Full;
-use hyper::body::Incoming;
-use hyper::service::service_fn;
-use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
 use tokio::net::TcpListener;
 
@@ -35,27 +32,17 @@ impl Server {
         let requests: Arc<Mutex<Vec<HeaderMap>>> = Arc::default();
         let recorded = requests.clone();
         let respond = Arc::new(respond);
-        tokio::spawn(async move {
-            while let Ok((socket, _)) = listener.accept().await {
-                let recorded = recorded.clone();
-                let respond = respond.clone();
-                let service = service_fn(move |request: Request<Incoming>| {
-                    let number = recorded.lock().len();
-                    recorded.lock().push(request.headers().clone());
-                    let response = respond(number);
-                    async move {
-                        match response {
-                            Some(response) => Ok::<_, Infallible>(response),
-                            None => std::future::pending().await,
-                        }
-                    }
-                });
-                tokio::spawn(
-                    hyper::server::conn::http1::Builder::new()
-                        .serve_connection(TokioIo::new(socket), service),
-                );
+        tokio::spawn(testkit::server::serve(listener, move |request| {
+            let number = recorded.lock().len();
+            recorded.lock().push(request.headers().clone());
+            let response = respond(number);
+            async move {
+                match response {
+                    Some(response) => Ok::<_, Infallible>(response),
+                    None => std::future::pending().await,
+                }
             }
-        });
+        }));
         Self { url, requests }
     }
 }

@@ -1,15 +1,8 @@
 //! Tests against mock cloud metadata services.
 
-use std::convert::Infallible;
-
-use bytes::Bytes;
-use http::Response;
-use http_body_util::Full;
-use hyper::service::service_fn;
-use hyper_util::rt::TokioIo;
 use serde_json::json;
 use syntax::Scope;
-use tokio::net::TcpListener;
+use testkit::server::{Server, build_response};
 
 use super::*;
 
@@ -54,7 +47,8 @@ fn render(detected: &DetectedAttributes) -> String {
 
 #[tokio::test]
 async fn container_platform_detectors_return_attributes() {
-    let url = start_mock_cloud().await;
+    let server = start_mock_cloud().await;
+    let url = server.url("");
     let host = url.replace("http", "tcp");
     let api = Api::new(
         Access::Server { url: url.parse().unwrap(), client: Box::default() },
@@ -83,29 +77,20 @@ async fn container_platform_detectors_return_attributes() {
     );
 }
 
-async fn start_mock_cloud() -> String {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let url = format!("http://{}", listener.local_addr().unwrap());
-    tokio::spawn(async move {
-        while let Ok((socket, _)) = listener.accept().await {
-            let service = service_fn(async |request: http::Request<hyper::body::Incoming>| {
-                let content =
-                    mock_response(request.uri().path(), |name| request.headers().contains_key(name));
-                let status = if content.is_some() { 200 } else { 404 };
-                let body = Full::new(Bytes::from(content.unwrap_or_default()));
-                Ok::<_, Infallible>(Response::builder().status(status).body(body).unwrap())
-            });
-            tokio::spawn(
-                hyper::server::conn::http1::Builder::new().serve_connection(TokioIo::new(socket), service),
-            );
+async fn start_mock_cloud() -> Server {
+    Server::start(|request| {
+        match mock_response(request.uri().path(), |name| request.headers().contains_key(name)) {
+            Some(content) => build_response(200, content),
+            None => build_response(404, ""),
         }
-    });
-    url
+    })
+    .await
 }
 
 #[tokio::test]
 async fn cloud_detectors_return_attributes() {
-    let url = start_mock_cloud().await;
+    let server = start_mock_cloud().await;
+    let url = server.url("");
     for (detector, expected) in [
         (
             "ec2",

@@ -11,9 +11,8 @@ use bytes::Bytes;
 use http::{HeaderMap, Method, Request, StatusCode, header};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Incoming;
-use hyper::service::service_fn;
 use hyper_util::client::legacy::{Client, connect::HttpConnector};
-use hyper_util::rt::{TokioExecutor, TokioIo};
+use hyper_util::rt::TokioExecutor;
 use parking_lot::Mutex;
 use prometheus::Registry;
 use remote_write::{Delivery, EXCERPT_BYTES, Metrics, Post, PostError, Response};
@@ -77,15 +76,7 @@ async fn respond(
 async fn serve(received: ReceivedRequests) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
-    tokio::spawn(async move {
-        while let Ok((stream, _)) = listener.accept().await {
-            let received = received.clone();
-            let service = service_fn(move |request| respond(request, received.clone()));
-            tokio::spawn(
-                hyper::server::conn::http1::Builder::new().serve_connection(TokioIo::new(stream), service),
-            );
-        }
-    });
+    tokio::spawn(testkit::server::serve(listener, move |request| respond(request, received.clone())));
     address
 }
 

@@ -11,9 +11,6 @@ use bytes::Bytes;
 use http::{Request, Response};
 use http_body_util::{BodyExt as _, Full};
 use hyper::body::Incoming;
-use hyper::service::service_fn;
-use hyper_util::rt::{TokioExecutor, TokioIo};
-use hyper_util::server::conn::auto::Builder;
 use parking_lot::Mutex;
 use testkit::kafka_mock::{MockBroker, ProduceReply};
 use tokio::net::TcpListener;
@@ -68,18 +65,7 @@ impl Receiver {
             _broker: None,
         });
         let serving = receiver.clone();
-        runtime.spawn(async move {
-            while let Ok((stream, _)) = listener.accept().await {
-                let receiver = serving.clone();
-                tokio::spawn(async move {
-                    let service = service_fn(|request| receiver.clone().handle(request));
-                    // Resets and timeouts end connections with an error on purpose.
-                    let _ = Builder::new(TokioExecutor::new())
-                        .serve_connection(TokioIo::new(stream), service)
-                        .await;
-                });
-            }
-        });
+        runtime.spawn(testkit::server::serve(listener, move |request| serving.clone().handle(request)));
         receiver
     }
 

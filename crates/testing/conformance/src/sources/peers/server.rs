@@ -10,13 +10,10 @@ use http::{Request, Response};
 use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt as _, Full};
 use hyper::body::Incoming;
-use hyper::service::service_fn;
-use hyper_util::rt::{TokioExecutor, TokioIo};
-use hyper_util::server::conn::auto;
 use tokio::net::TcpListener;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
-use tokio::task::{JoinHandle, JoinSet};
+use tokio::task::JoinHandle;
 
 use super::Availability;
 
@@ -39,7 +36,10 @@ impl MockServer {
         let address = listener.local_addr()?;
 
         let (availability, observed) = watch::channel(Availability::Reachable);
-        let task = runtime.spawn(serve(listener, Arc::new(handler), observed));
+        let handler: Arc<Handler> = Arc::new(handler);
+        let task = runtime.spawn(testkit::server::serve(listener, move |request| {
+            respond(request, handler.clone(), *observed.borrow())
+        }));
         Ok(Self { address, availability, task })
     }
 
@@ -55,24 +55,6 @@ impl MockServer {
 impl Drop for MockServer {
     fn drop(&mut self) {
         self.task.abort();
-    }
-}
-
-async fn serve(listener: TcpListener, handler: Arc<Handler>, availability: watch::Receiver<Availability>) {
-    // Dropping the set closes the connections together with the server.
-    let mut connections = JoinSet::new();
-
-    while let Ok((stream, _)) = listener.accept().await {
-        let handler = handler.clone();
-        let availability = availability.clone();
-        let service = service_fn(move |request| respond(request, handler.clone(), *availability.borrow()));
-
-        connections.spawn(async move {
-            // A client that disconnects is not an error.
-            let _ = auto::Builder::new(TokioExecutor::new())
-                .serve_connection(TokioIo::new(stream), service)
-                .await;
-        });
     }
 }
 
