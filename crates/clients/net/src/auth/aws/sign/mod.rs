@@ -1,23 +1,26 @@
-//! AWS Signature Version 4 in the `Authorization` header, as described in "Create a signed AWS API request".
-//! The canonical request is hashed, and the hash is signed with a key derived from the date, region and
-//! service.
+//! Signs requests with AWS Signature Version 4. `aws-sigv4` computes the signature; this module selects the
+//! headers and normalizes the path as Prometheus does.
 
+use std::borrow::Cow;
 use std::fmt::Write as _;
 
-use hmac::{Hmac, KeyInit, Mac};
+use aws_sdk_sts::config::Credentials;
+use aws_sigv4::http_request::{
+    self, PayloadChecksumKind, PercentEncodingMode, SignableBody, SignableRequest, SigningSettings,
+    UriPathNormalizationMode,
+};
+use aws_sigv4::sign::v4::SigningParams;
 use http::header::{AUTHORIZATION, HOST};
 use http::request::Parts;
 use http::uri::PathAndQuery;
 use http::{HeaderValue, Uri};
 use jiff::Timestamp;
-use jiff::tz::TimeZone;
-use sha2::{Digest, Sha256};
-use url::form_urlencoded;
 
 use super::Keys;
-use crate::client::headers::sensitive;
 
-const ALGORITHM: &str = "AWS4-HMAC-SHA256";
+const INVALID_KEYS: &str = "the keys contain characters that are invalid in an HTTP header";
+/// `aws-sigv4` panics if a URL exceeds 64 KiB after percent-encoding, which can triple its length.
+const MAX_URL_BYTES: usize = 21_000;
 /// S3 is special: its paths are signed exactly as sent, and it requires the body hash in a header.
 const S3: &str = "s3";
 
@@ -44,72 +47,71 @@ pub(crate) struct Scope<'a> {
 /// Adds `X-Amz-Date`, the signature and, for temporary keys, `X-Amz-Security-Token`.
 ///
 /// # Errors
-/// Fails if the path is invalid or the keys contain characters that are not allowed in a header.
+/// Fails if the URL is invalid or too long, or if the keys are not valid in a header.
 pub(crate) fn sign(request: &mut Parts, body: &[u8], keys: &Keys, scope: &Scope<'_>) -> Result<(), String> {
-    let is_s3 = scope.service == S3;
-    if !is_s3 {
+    if scope.service != S3 {
         request.uri = normalize_path(&request.uri)?;
     }
-    let time = scope.time.to_zoned(TimeZone::UTC).strftime("%Y%m%dT%H%M%SZ").to_string();
-    let invalid_keys = || "the keys contain characters that are invalid in an HTTP header".to_owned();
-    request.headers.insert("x-amz-date", HeaderValue::try_from(&time).map_err(|_| invalid_keys())?);
+
+    let url = request.uri.to_string();
+    if url.len() > MAX_URL_BYTES {
+        return Err(format!("the URL is longer than {MAX_URL_BYTES} bytes"));
+    }
+
+    // An earlier attempt may have used temporary keys.
     request.headers.remove("x-amz-security-token");
-    if let Some(token) = &keys.session_token {
-        request.headers.insert("x-amz-security-token", sensitive(token.expose()).ok_or_else(invalid_keys)?);
+
+    let token = keys.session_token.as_ref().map(|token| token.expose().to_owned());
+    let identity = Credentials::new(keys.id.as_str(), keys.secret.expose(), token, None, "collector").into();
+    let parameters = SigningParams::builder()
+        .identity(&identity)
+        .region(scope.region)
+        .name(scope.service)
+        .time(scope.time.into())
+        .settings(settings(scope.service))
+        .build()
+        .map_err(|error| error.to_string())?;
+
+    let headers = sent_headers(request);
+    let headers = headers.iter().map(|(name, value)| (*name, value.as_ref()));
+    let signable = SignableRequest::new(request.method.as_str(), url, headers, SignableBody::Bytes(body))
+        .map_err(|error| error.to_string())?;
+
+    // The session token is the only input that has not been validated.
+    let output = http_request::sign(signable, &parameters.into()).map_err(|_| INVALID_KEYS)?;
+    let (instructions, _signature) = output.into_parts();
+    let (new_headers, _query) = instructions.into_parts();
+
+    for header in new_headers {
+        let mut value = HeaderValue::try_from(header.value()).map_err(|_| INVALID_KEYS)?;
+        value.set_sensitive(header.sensitive() || AUTHORIZATION == header.name());
+        request.headers.insert(header.name(), value);
     }
-    if is_s3 {
-        let hash = HeaderValue::try_from(hex(&Sha256::digest(body)));
-        request.headers.insert("x-amz-content-sha256", hash.map_err(|_| invalid_keys())?);
-    }
-    let (canonical, signed_headers) = canonical(request, body, is_s3);
-    let day = &time[..8];
-    let credential_scope = format!("{day}/{}/{}/aws4_request", scope.region, scope.service);
-    let string_to_sign =
-        format!("{ALGORITHM}\n{time}\n{credential_scope}\n{}", hex(&Sha256::digest(canonical.as_bytes())));
-    let initial_key = format!("AWS4{}", keys.secret.expose()).into_bytes();
-    let key = [day, scope.region, scope.service, "aws4_request"]
-        .into_iter()
-        .fold(initial_key, |key, part| mac(&key, part));
-    let signature = hex(&mac(&key, &string_to_sign));
-    let header = format!(
-        "{ALGORITHM} Credential={}/{credential_scope}, SignedHeaders={signed_headers}, Signature={signature}",
-        keys.id
-    );
-    request.headers.insert(AUTHORIZATION, sensitive(&header).ok_or_else(invalid_keys)?);
     Ok(())
 }
 
-/// Returns the canonical request and the names of the signed headers.
-fn canonical(request: &Parts, body: &[u8], is_s3: bool) -> (String, String) {
-    let mut headers: Vec<(&str, String)> = Vec::with_capacity(request.headers.len() + 1);
+fn settings(service: &str) -> SigningSettings {
+    let mut settings = SigningSettings::default();
+    settings.excluded_headers = Some(UNSIGNED_HEADERS.map(Cow::Borrowed).to_vec());
+    // The library would normalize only the signed path, not the one that is sent.
+    settings.uri_path_normalization_mode = UriPathNormalizationMode::Disabled;
+
+    if service == S3 {
+        settings.percent_encoding_mode = PercentEncodingMode::Single;
+        settings.payload_checksum_kind = PayloadChecksumKind::XAmzSha256;
+    }
+    settings
+}
+
+/// Returns the headers as the client sends them.
+fn sent_headers(request: &Parts) -> Vec<(&str, Cow<'_, str>)> {
     let host_header = request.headers.get(HOST).and_then(|host| host.to_str().ok());
-    headers.push((HOST.as_str(), host_header.map_or_else(|| host(&request.uri), str::to_owned)));
-    for name in request
-        .headers
-        .keys()
-        .map(http::HeaderName::as_str)
-        .filter(|name| *name != "host" && !UNSIGNED_HEADERS.contains(name))
-    {
-        let values = request
-            .headers
-            .get_all(name)
-            .iter()
-            .map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned());
-        let values: Vec<String> =
-            values.map(|value| value.split_ascii_whitespace().collect::<Vec<_>>().join(" ")).collect();
-        headers.push((name, values.join(",")));
+    let mut headers = vec![("host", host_header.map_or_else(|| host(&request.uri).into(), Cow::Borrowed))];
+
+    for (name, value) in request.headers.iter().filter(|(name, _)| **name != HOST) {
+        headers.push((name.as_str(), String::from_utf8_lossy(value.as_bytes())));
     }
-    headers.sort_unstable();
-    let names = headers.iter().map(|(name, _)| *name).collect::<Vec<_>>().join(";");
-    let path = request.uri.path();
-    let path = if is_s3 { path.to_owned() } else { encoded(path, true) };
-    let mut text = format!("{}\n{path}\n{}\n", request.method, canonical_query(&request.uri));
-    for (name, value) in &headers {
-        // Writing to a string can't fail.
-        let _ = writeln!(text, "{name}:{value}");
-    }
-    let _ = write!(text, "\n{names}\n{}", hex(&Sha256::digest(body)));
-    (text, names)
+    headers
 }
 
 /// Returns the `Host` value as the client sends it, without the scheme's default port.
@@ -119,32 +121,6 @@ pub(crate) fn host(uri: &Uri) -> String {
         (_, None) | (Some("http"), Some(80)) | (Some("https"), Some(443)) => name.to_owned(),
         (_, Some(port)) => format!("{name}:{port}"),
     }
-}
-
-/// Returns the canonical query string, sorted by name and value.
-fn canonical_query(uri: &Uri) -> String {
-    let mut parameters: Vec<(String, String)> =
-        form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes())
-            .map(|(name, value)| (encoded(&name, false), encoded(&value, false)))
-            .collect();
-    parameters.sort_unstable();
-    parameters.into_iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join("&")
-}
-
-/// Percent-encodes everything except the unreserved characters of RFC 3986. An encoded path is encoded again,
-/// as AWS requires for all services except S3.
-fn encoded(text: &str, is_path: bool) -> String {
-    let mut encoded = String::with_capacity(text.len());
-    for byte in text.bytes() {
-        match byte {
-            b'A'..=b'Z' | b'a'..=b'z' | b'0'..=b'9' | b'-' | b'.' | b'_' | b'~' => encoded.push(byte.into()),
-            b'/' if is_path => encoded.push('/'),
-            _ => {
-                let _ = write!(encoded, "%{byte:02X}");
-            }
-        }
-    }
-    encoded
 }
 
 /// Removes empty segments, `.`, `..` and a trailing slash from the path, as Prometheus does before it signs
@@ -169,17 +145,6 @@ fn normalize_path(uri: &Uri) -> Result<Uri, String> {
     let mut uri = uri.clone().into_parts();
     uri.path_and_query = Some(normalized.parse::<PathAndQuery>().map_err(|error| error.to_string())?);
     Uri::from_parts(uri).map_err(|error| error.to_string())
-}
-
-fn mac(key: &[u8], text: &str) -> Vec<u8> {
-    // HMAC accepts keys of any length (RFC 2104).
-    let Ok(mut mac) = Hmac::<Sha256>::new_from_slice(key) else { return Vec::new() };
-    mac.update(text.as_bytes());
-    mac.finalize().into_bytes().to_vec()
-}
-
-fn hex(bytes: &[u8]) -> String {
-    data_encoding::HEXLOWER.encode(bytes)
 }
 
 #[cfg(test)]

@@ -126,3 +126,13 @@ fn rejects_invalid_keys_without_leaking_them() {
             .unwrap_err();
     assert!(!error.contains("hunter2") && !parts.headers.contains_key("authorization"), "{error}");
 }
+
+#[test]
+fn rejects_url_that_percent_encoding_would_overflow() {
+    let mut parts =
+        Request::get(format!("http://h/?{}", "+".repeat(30_000))).body(()).unwrap().into_parts().0;
+    let keys = Keys { id: "A".to_owned(), secret: Secret::new("s"), session_token: None };
+    let scope = Scope { region: "r", service: "s", time: Timestamp::UNIX_EPOCH };
+
+    assert_eq!(sign(&mut parts, b"", &keys, &scope).unwrap_err(), "the URL is longer than 21000 bytes");
+}
