@@ -8,6 +8,7 @@ use hickory_resolver::{
     net::NetError,
     proto::rr::{Name, RData},
 };
+use net::dns::{Sources, system_resolver};
 
 use super::dns::{Dns, LookupError};
 
@@ -20,11 +21,8 @@ impl SystemDns {
     /// Reads the system's configuration. A failure is deferred to the first lookup, since IP addresses need
     /// no resolver.
     pub fn new() -> Self {
-        let built = TokioResolver::builder_tokio().and_then(|mut builder| {
-            // Peers change faster than record TTLs, so a cached response would hide new ones.
-            builder.options_mut().cache_size = 0;
-            builder.build()
-        });
+        // Peers change faster than record TTLs, so a cached response would hide new ones.
+        let built = system_resolver(Sources::Uncached);
         Self {
             resolver: built.map_err(|error| format!("the system's DNS configuration is unusable: {error}")),
         }
@@ -79,7 +77,7 @@ fn lookup_error(error: NetError) -> LookupError {
 
 #[cfg(test)]
 mod tests {
-    use hickory_resolver::{config::ResolverConfig, net::runtime::TokioRuntimeProvider};
+    use hickory_resolver::config::{ResolverConfig, ResolverOpts};
 
     use super::*;
 
@@ -87,7 +85,7 @@ mod tests {
     async fn names_with_underscores_are_looked_up() {
         // No servers are needed, because the resolver handles names below `invalid` locally.
         let config = ResolverConfig::from_parts(None, Vec::new(), Vec::new());
-        let resolver = TokioResolver::builder_with_config(config, TokioRuntimeProvider::default()).build();
+        let resolver = net::dns::resolver(config, ResolverOpts::default(), Sources::Uncached);
         let dns = SystemDns { resolver: Ok(resolver.unwrap()) };
         assert_eq!(dns.ips("tasks.shop_collector.invalid.").await, Err(LookupError::NoRecords));
         assert_eq!(dns.srv_targets("tasks.shop_collector.invalid.").await, Err(LookupError::NoRecords));

@@ -1,8 +1,8 @@
 //! DNS seed list discovery for `mongodb+srv://`
 //! (<https://github.com/mongodb/specifications/blob/master/source/initial-dns-seedlist-discovery/initial-dns-seedlist-discovery.md>).
 
-use hickory_resolver::TokioResolver;
 use hickory_resolver::proto::rr::RData;
+use net::dns::{Sources, system_resolver};
 
 use super::uri::{Address, Uri};
 
@@ -11,9 +11,8 @@ pub async fn resolve_seed_list(uri: &Uri) -> Result<Uri, String> {
     let Some(Address::Tcp(name, _)) = uri.hosts.first() else {
         return Err("mongodb_uri has no host name".to_owned());
     };
-    let resolver_result = TokioResolver::builder_tokio().and_then(|builder| builder.build());
-    let resolver =
-        resolver_result.map_err(|error| format!("cannot use the system's DNS configuration: {error}"))?;
+    let resolver = system_resolver(Sources::All)
+        .map_err(|error| format!("cannot use the system's DNS configuration: {error}"))?;
     let service = format!("_{}._tcp.{name}.", uri.srv_service);
     let lookup = resolver.srv_lookup(service).await.map_err(|error| format!("{name}: {error}"))?;
     let servers = lookup.answers().iter().filter_map(|record| match &record.data {

@@ -2,11 +2,10 @@
 
 use component::Target;
 use hickory_resolver::TokioResolver;
-use hickory_resolver::config::ResolveHosts;
-use hickory_resolver::net::runtime::TokioRuntimeProvider;
 use hickory_resolver::proto::rr::{Name, RData, RecordType};
 use hickory_resolver::system_conf::read_system_conf;
 use model::{Labels, LabelsBuilder};
+use net::dns::{self, Sources};
 
 /// The supported DNS record types.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -74,15 +73,15 @@ pub(super) fn system_resolver() -> Result<Resolver, String> {
     let describe_error = |error: &dyn std::fmt::Display| {
         format!("cannot use the system's DNS configuration (/etc/resolv.conf): {error}")
     };
-    let (config, mut options) = read_system_conf().map_err(|error| describe_error(&error))?;
-    options.cache_size = 0;
-    options.use_hosts_file = ResolveHosts::Never;
+    let (config, options) = read_system_conf().map_err(|error| describe_error(&error))?;
+
     let mut search = config.search().to_vec();
     if search.is_empty() {
         search.extend(config.domain().cloned());
     }
-    let builder = TokioResolver::builder_with_config(config, TokioRuntimeProvider::default());
-    let servers = builder.with_options(options).build().map_err(|error| describe_error(&error))?;
+
+    let servers =
+        dns::resolver(config, options, Sources::NameServers).map_err(|error| describe_error(&error))?;
     Ok(Resolver { servers, search })
 }
 

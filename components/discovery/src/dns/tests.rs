@@ -4,9 +4,7 @@ use std::collections::HashMap;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
-use hickory_resolver::TokioResolver;
-use hickory_resolver::config::{ConnectionConfig, NameServerConfig, ResolverConfig};
-use hickory_resolver::net::runtime::TokioRuntimeProvider;
+use hickory_resolver::config::{ConnectionConfig, NameServerConfig, ResolverConfig, ResolverOpts};
 use hickory_resolver::proto::op::{Message, ResponseCode};
 use hickory_resolver::proto::rr::rdata::{A, AAAA, CNAME, MX, NS, SRV};
 use hickory_resolver::proto::rr::{Name, RData, Record, RecordType};
@@ -52,10 +50,10 @@ fn resolver(address: SocketAddr) -> lookup::Resolver {
     connection.port = address.port();
     let server = NameServerConfig::new(address.ip(), true, vec![connection]);
     let config = ResolverConfig::from_parts(None, Vec::new(), vec![server]);
-    let mut builder = TokioResolver::builder_with_config(config, TokioRuntimeProvider::default());
-    builder.options_mut().cache_size = 0;
-    builder.options_mut().attempts = 0;
-    lookup::Resolver { servers: builder.build().unwrap(), search: vec![name("one."), name("two.")] }
+    let mut options = ResolverOpts::default();
+    options.attempts = 0;
+    let servers = net::dns::resolver(config, options, net::dns::Sources::Uncached).unwrap();
+    lookup::Resolver { servers, search: vec![name("one."), name("two.")] }
 }
 
 fn name(text: &str) -> Name {

@@ -8,7 +8,7 @@ use syntax::{Block, ByteSize, Stability};
 
 use super::socket::{Listeners, Pipeline, SocketReceiver, check_address};
 use super::text_input::{
-    Boundary, DATAGRAM_SIZE, DEFAULT_MAX_LOG_SIZE, Framing, HostNames, Parsing, TextInput, fuzz_framing,
+    Boundary, DATAGRAM_SIZE, DEFAULT_MAX_LOG_SIZE, Framing, Parsing, TextInput, fuzz_framing, host_name_cache,
 };
 use crate::Output;
 use crate::output::DebugMetrics;
@@ -199,7 +199,7 @@ impl SocketReceiver for Syslog {
         let input = |listener: &Listener, framing: Framing, parser: SyslogParser| TextInput {
             pipeline: pipeline.clone(),
             framing,
-            host_names: listener.add_attributes.then(HostNames::default),
+            host_names: listener.add_attributes.then(host_name_cache),
             parsing: Some(Parsing {
                 parser,
                 drops_on_error: matches!(arguments.on_error, OnError::Drop | OnError::DropQuiet),

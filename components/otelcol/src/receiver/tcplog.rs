@@ -7,7 +7,7 @@ use operators::{Multiline, RetryOnFailure, Trim};
 use syntax::{Block, ByteSize, Stability};
 
 use super::socket::{Listeners, Pipeline, SocketReceiver, check_address};
-use super::text_input::{DEFAULT_MAX_LOG_SIZE, Framing, HostNames, TextInput};
+use super::text_input::{DEFAULT_MAX_LOG_SIZE, Framing, TextInput, host_name_cache};
 use crate::Output;
 use crate::output::DebugMetrics;
 use crate::server::ServerTls;
@@ -78,7 +78,7 @@ impl SocketReceiver for TcpLog {
         let input = TextInput {
             pipeline: pipeline.clone(),
             framing: arguments.framing().map_err(BuildError::new)?,
-            host_names: arguments.add_attributes.then(HostNames::default),
+            host_names: arguments.add_attributes.then(host_name_cache),
             parsing: None,
         };
         input.listen_tcp(&arguments.listen_address, arguments.tls.as_ref(), listeners)

@@ -14,6 +14,7 @@ mod auth;
 mod client;
 mod compression;
 mod config;
+pub mod dns;
 mod environment;
 mod error;
 mod executor;

@@ -12,13 +12,11 @@ use std::time::Duration;
 use std::{io, vec};
 
 use futures_util::future::BoxFuture;
-use hickory_resolver::TokioResolver;
-use hickory_resolver::config::{
-    LookupIpStrategy, ResolveHosts, ResolverConfig, ResolverOpts, ServerOrderingStrategy,
-};
-use hickory_resolver::net::runtime::TokioRuntimeProvider;
+use hickory_resolver::config::{LookupIpStrategy, ResolverConfig, ResolverOpts, ServerOrderingStrategy};
 use hickory_resolver::proto::rr::Name;
 use hickory_resolver::system_conf::read_system_conf;
+
+use crate::dns::{self, Sources};
 
 /// The maximum time that the fallback adds to a failed lookup.
 const TIMEOUT: Duration = Duration::from_secs(2);
@@ -54,14 +52,12 @@ async fn fallback(host: &str) -> Option<Vec<IpAddr>> {
 }
 
 async fn lookup_with(config: ResolverConfig, mut options: ResolverOpts, host: &str) -> Option<Vec<IpAddr>> {
-    options.cache_size = 0;
-    // The system resolver has already checked the hosts file.
-    options.use_hosts_file = ResolveHosts::Never;
     options.ip_strategy = LookupIpStrategy::Ipv4thenIpv6;
     options.server_ordering_strategy = ServerOrderingStrategy::UserProvidedOrder;
     options.num_concurrent_reqs = 1;
-    let builder = TokioResolver::builder_with_config(config, TokioRuntimeProvider::default());
-    let resolver = builder.with_options(options).build().ok()?;
+    // The system resolver has already checked the hosts file.
+    let resolver = dns::resolver(config, options, Sources::NameServers).ok()?;
+
     // Strict parsing rejects underscores, as in Docker's `tasks.stack_service`.
     let name = Name::from_str_relaxed(host).ok()?;
     let addresses: Vec<IpAddr> = resolver.lookup_ip(name).await.ok()?.iter().collect();

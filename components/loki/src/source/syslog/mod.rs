@@ -9,6 +9,7 @@ use std::sync::Arc;
 use arc_swap::ArcSwap;
 use component::{BuildError, Component, Context, Event, Fanout, NoExports, RunError, Setup};
 use model::flow::Downstream as _;
+use net::dns::ReverseCache;
 use stages::Warning;
 use syntax::Block;
 use tokio::time::{Duration, interval};
@@ -16,7 +17,7 @@ use tokio::time::{Duration, interval};
 pub use arguments::Arguments;
 use arguments::Protocol;
 use listener::RunningListener;
-use processor::MessageProcessor;
+use processor::{HOSTNAME_POLICY, MessageProcessor};
 
 /// How often health is updated.
 const HEALTH_INTERVAL: Duration = Duration::from_secs(1);
@@ -104,8 +105,7 @@ impl Component for Syslog {
                 "ignored structured data that is too large for labels",
             ),
             incomplete_messages: component::StateLimit::new(setup, "incomplete_messages", 8)?,
-            resolver: Default::default(),
-            hostnames: Default::default(),
+            hostnames: ReverseCache::new(HOSTNAME_POLICY),
         });
         let start = |listener| RunningListener::start(listener, &processor).map_err(BuildError::new);
         let listeners = arguments.listener.iter().map(start).collect::<Result<_, _>>()?;

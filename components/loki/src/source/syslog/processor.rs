@@ -8,16 +8,14 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use component::{Fanout, RelabelRules};
 use futures_util::future::join_all;
-use hickory_resolver::TokioResolver;
 use model::flow::{Capacity, Downstream as _};
 use model::logs::Logs;
 use model::{Labels, Receipt, Throttle};
-use parking_lot::Mutex;
+use net::dns::{Eviction, Expiry, ReverseCache, ReversePolicy};
 use prometheus::IntCounter;
 use stages::Warning;
 use syslog::{Message, canonical};
-use tokio::sync::OnceCell;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::sleep;
 
 use super::arguments::{Format, Listener};
 use crate::labels::apply_relabel_rules;
@@ -25,11 +23,14 @@ use crate::source::remote::{Batch, Line};
 
 /// The interval between capacity checks under backpressure.
 const BACKPRESSURE_RETRY: Duration = Duration::from_millis(50);
-/// The timeout of a reverse DNS lookup, and how long its result is cached.
-const LOOKUP_TIMEOUT: Duration = Duration::from_millis(500);
-const HOSTNAME_TTL: Duration = Duration::from_secs(600);
-/// The capacity of the host name cache.
-const MAX_CACHED_HOSTNAMES: usize = 1000;
+/// How senders are named: by all their reverse DNS names, or by an empty string.
+pub(super) const HOSTNAME_POLICY: ReversePolicy = ReversePolicy {
+    format: |names| names.join(","),
+    ttl: Duration::from_secs(600),
+    expiry: Expiry::RefreshInBackground,
+    capacity: 1000,
+    eviction: Eviction::Oldest,
+};
 /// Lines at which a batch is forwarded. Finding the stream of a line takes time in proportion to the batch.
 const BATCH_LINES: usize = 1000;
 /// Bytes of the labels that the structured data of one message may become. Each label repeats the ID of its
@@ -53,8 +54,7 @@ pub(super) struct MessageProcessor {
     pub structured_data_too_large: Warning,
     /// The limit for the incomplete messages of all TCP connections.
     pub incomplete_messages: component::StateLimit,
-    pub resolver: OnceCell<Option<TokioResolver>>,
-    pub hostnames: Mutex<HashMap<IpAddr, (Instant, String)>>,
+    pub hostnames: Arc<ReverseCache>,
 }
 
 impl MessageProcessor {
@@ -72,7 +72,7 @@ impl MessageProcessor {
 
     /// The labels of senders.
     pub async fn labels_by_sender(
-        self: &Arc<Self>,
+        &self,
         address: impl Iterator<Item = IpAddr>,
     ) -> HashMap<IpAddr, SenderLabels> {
         let address: BTreeSet<IpAddr> = address.collect();
@@ -83,57 +83,14 @@ impl MessageProcessor {
     }
 
     /// The labels of a sender's connection.
-    pub async fn sender_labels(self: &Arc<Self>, address: IpAddr) -> SenderLabels {
+    pub async fn sender_labels(&self, address: IpAddr) -> SenderLabels {
         if self.rules.load().is_none() {
             return Vec::new(); // only rules can use them
         }
         vec![
             ("__syslog_connection_ip_address", address.to_string()),
-            ("__syslog_connection_hostname", self.hostname(address).await),
+            ("__syslog_connection_hostname", self.hostnames.name(address).await),
         ]
-    }
-
-    /// Returns the reverse DNS name of an address, or an empty string. An expired cache entry is returned and
-    /// refreshed in the background.
-    async fn hostname(self: &Arc<Self>, address: IpAddr) -> String {
-        let cached = self.hostnames.lock().get_mut(&address).map(|(cached_at, hostname)| {
-            let is_expired = cached_at.elapsed() >= HOSTNAME_TTL;
-            if is_expired {
-                *cached_at = Instant::now();
-            }
-            (is_expired, hostname.clone())
-        });
-        match cached {
-            Some((is_expired, hostname)) => {
-                if is_expired {
-                    let processor = self.clone();
-                    drop(attribution::spawn(async move { processor.reverse_lookup(address).await }));
-                }
-                hostname
-            }
-            None => self.reverse_lookup(address).await,
-        }
-    }
-
-    async fn reverse_lookup(&self, address: IpAddr) -> String {
-        let resolver = self.resolver.get_or_init(async || TokioResolver::builder_tokio().ok()?.build().ok());
-        let mut hostname = String::new();
-        if let Some(resolver) = resolver.await
-            && let Ok(Ok(response)) = timeout(LOOKUP_TIMEOUT, resolver.reverse_lookup(address)).await
-        {
-            let hostnames = response.answers().iter().map(|record| record.data.to_string());
-            hostname = hostnames.collect::<Vec<_>>().join(",");
-        }
-        let mut hostnames = self.hostnames.lock();
-        if hostnames.len() >= MAX_CACHED_HOSTNAMES {
-            let oldest =
-                hostnames.iter().min_by_key(|(_, (cached_at, _))| *cached_at).map(|(address, _)| *address);
-            if let Some(oldest) = oldest {
-                hostnames.remove(&oldest);
-            }
-        }
-        hostnames.insert(address, (Instant::now(), hostname.clone()));
-        hostname
     }
 
     /// Parses a message and adds its line to the batch.

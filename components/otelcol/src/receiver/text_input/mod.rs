@@ -11,6 +11,7 @@ use component::BuildError;
 use futures_util::FutureExt as _;
 use futures_util::future::join_all;
 use model::Receipt;
+use net::dns::ReverseCache;
 use net::server::canonical;
 use operators::{Encoding, Entry, Multiline, Records, Splitter, SyslogParser, Trim, Value};
 use syntax::ByteSize;
@@ -22,7 +23,7 @@ use super::socket::{Connection, Listeners, Pipeline, ReadBuffer};
 use crate::server::ServerTls;
 use framing::Framer;
 pub use framing::{Boundary, Framing};
-pub use host_names::HostNames;
+pub use host_names::host_name_cache;
 
 /// The default of `max_log_size`.
 pub const DEFAULT_MAX_LOG_SIZE: ByteSize = ByteSize(1 << 20);
@@ -83,7 +84,7 @@ pub struct TextInput {
     /// How input is split into records.
     pub framing: Framing,
     /// Present if records get the `net.*` attributes.
-    pub host_names: Option<HostNames>,
+    pub host_names: Option<Arc<ReverseCache>>,
     /// Present if the records are syslog messages.
     pub parsing: Option<Parsing>,
 }
@@ -179,7 +180,9 @@ impl TextInput {
 
     async fn attributes(&self, transport: &'static str, peer: SocketAddr, local: SocketAddr) -> Attributes {
         let Some(host_names) = &self.host_names else { return Attributes::new() };
-        let (peer_name, local_name) = (host_names.get(peer.ip()).await, host_names.get(local.ip()).await);
+        let peer_name = host_names.name(peer.ip()).await;
+        let local_name = host_names.name(local.ip()).await;
+
         vec![
             ("net.transport", transport.to_owned()),
             ("net.peer.ip", peer.ip().to_string()),
