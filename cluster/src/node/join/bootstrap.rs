@@ -31,6 +31,7 @@ use std::{
     time::Duration,
 };
 
+use pacing::{Backoff, Jitter};
 use rand::seq::SliceRandom;
 use tokio::time::Instant;
 
@@ -50,8 +51,8 @@ pub(super) const STALE_GRACE: Duration = Duration::from_secs(40);
 /// to the cluster.
 const UNTRIED_GRACE: Duration = Duration::from_secs(300);
 
-/// The initial and maximum backoff between rounds while not in a cluster.
-const BACKOFF_RANGE: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(2));
+/// The backoff between rounds while not in a cluster.
+const ROUND_BACKOFF: Backoff = Backoff::new(Duration::from_millis(250), Duration::from_secs(2), Jitter::None);
 
 /// The result of dialling an address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -274,7 +275,7 @@ impl Bootstrap {
 
     /// Returns the backoff after this round while not in a cluster.
     pub(super) fn backoff(&self) -> Duration {
-        BACKOFF_RANGE.0.saturating_mul(1 << self.rounds.saturating_sub(1).min(8)).min(BACKOFF_RANGE.1)
+        ROUND_BACKOFF.delay_after(self.rounds.saturating_sub(1))
     }
 
     /// Returns the join addresses and peer sources that are not accounted for, as text.

@@ -1,8 +1,7 @@
 //! Rate-limited logging of membership changes. A large cluster may start all at once, but a peer that invents
 //! changes must not fill the disk. The metrics count every change.
 
-use std::time::Duration;
-
+use pacing::{Refill, TokenBucket};
 use tokio::time::Instant;
 
 use crate::{membership::table::Change, node::context::Context};
@@ -10,20 +9,20 @@ use crate::{membership::table::Change, node::context::Context};
 /// The burst size in lines: a few for each node of the largest cluster.
 const BURST: u32 = 2_000;
 
-/// The interval at which one more line is allowed after the burst is used up.
-const REFILL_INTERVAL: Duration = Duration::from_secs(1);
+/// The lines per second that are allowed after the burst is used up.
+const RATE: f64 = 1.0;
 
-/// The token bucket for log lines.
+/// The log of membership changes.
 #[derive(Debug)]
 pub(super) struct MemberLog {
-    tokens: u32,
-    refilled_at: Instant,
+    lines: TokenBucket,
     suppressed: u64,
 }
 
 impl MemberLog {
     pub(super) fn new(now: Instant) -> Self {
-        Self { tokens: BURST, refilled_at: now, suppressed: 0 }
+        let lines = TokenBucket::new(RATE, f64::from(BURST), Refill::WholeTokens, now.into_std());
+        Self { lines, suppressed: 0 }
     }
 
     pub(super) fn record(&mut self, cx: &Context, change: &Change) {
@@ -71,24 +70,18 @@ impl MemberLog {
     /// Takes a token. Returns the number of lines suppressed since the last one, or `None` if this line must
     /// be suppressed.
     fn take_token(&mut self, now: Instant) -> Option<u64> {
-        let earned =
-            u32::try_from(now.duration_since(self.refilled_at).as_secs() / REFILL_INTERVAL.as_secs())
-                .unwrap_or(BURST);
-        if earned > 0 {
-            self.tokens = self.tokens.saturating_add(earned).min(BURST);
-            self.refilled_at = now;
-        }
-        if self.tokens == 0 {
+        if !self.lines.try_take(1, now.into_std()) {
             self.suppressed += 1;
             return None;
         }
-        self.tokens -= 1;
         Some(std::mem::take(&mut self.suppressed))
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
 
     #[test]
@@ -97,9 +90,9 @@ mod tests {
         let mut budget = MemberLog::new(start);
         assert_eq!((0..BURST).filter_map(|_| budget.take_token(start)).count(), BURST as usize);
         assert_eq!((budget.take_token(start), budget.take_token(start)), (None, None));
-        assert_eq!(budget.take_token(start + REFILL_INTERVAL), Some(2), "suppressed lines must be counted");
-        assert_eq!(budget.take_token(start + REFILL_INTERVAL), None);
-        let later = start + REFILL_INTERVAL * (2 * BURST);
-        assert_eq!((0..2 * BURST).filter_map(|_| budget.take_token(later)).count(), BURST as usize);
+
+        let later = start + Duration::from_secs(1);
+        assert_eq!(budget.take_token(later), Some(2), "suppressed lines must be counted");
+        assert_eq!(budget.take_token(later), None);
     }
 }

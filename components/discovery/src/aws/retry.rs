@@ -1,9 +1,9 @@
 //! Retries of AWS requests after throttling and transient errors, like the standard mode of the AWS SDKs.
 
-use std::hash::{BuildHasher as _, RandomState};
 use std::time::Duration;
 
 use net::FetchError;
+use pacing::{Backoff, Jitter};
 use tokio::time::Instant;
 
 /// The maximum number of attempts per request.
@@ -29,21 +29,21 @@ impl Retry {
         if self.attempt >= MAX_ATTEMPTS || Instant::now() >= self.deadline {
             return None;
         }
-        let base_millis: u64 = match error {
+        let base = match error {
             FetchError::Rejected { status, body_excerpt, .. }
                 if status.as_u16() == 429
                     || THROTTLING_CODES.iter().any(|code| body_excerpt.contains(*code)) =>
             {
-                1000
+                Duration::from_secs(1)
             }
             FetchError::Rejected { status, .. } if !matches!(status.as_u16(), 500 | 502..=504) => {
                 return None;
             }
-            _ => 50,
+            _ => Duration::from_millis(50),
         };
-        // Each `RandomState` has a different random key.
-        let millis = RandomState::new().hash_one(self.attempt) % (base_millis << self.attempt);
+
+        let delay = Backoff::new(base, Duration::MAX, Jitter::Full).delay_after(self.attempt);
         self.attempt += 1;
-        Some(Duration::from_millis(millis))
+        Some(delay)
     }
 }

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use bytes::Bytes;
 use component::exporter::{Families, Kind, Metric, Points};
-use delivery::{Backoff, retry_after};
+use delivery::retry_after;
 use futures_util::{Stream, StreamExt as _, stream};
 use http::header::{CONTENT_TYPE, RETRY_AFTER};
 use http::{Method, Request, StatusCode};
@@ -20,6 +20,7 @@ use memory::{Exhausted, Reservation};
 use net::{
     BodyError, Client, ClientOptions, CloudAuthConfig, HttpClientConfig, ProxyConfig, Step, read_body,
 };
+use pacing::{Backoff, Jitter};
 use rand::seq::SliceRandom as _;
 use serde_json::Value;
 use tokio::sync::Semaphore;
@@ -110,7 +111,7 @@ impl CloudApi {
         body: Option<&Value>,
         deadline: Instant,
     ) -> Result<Value, String> {
-        let mut backoff = Backoff::new(Duration::from_millis(500), Duration::from_secs(5));
+        let mut backoff = Backoff::new(Duration::from_millis(500), Duration::from_secs(5), Jitter::Equal);
         let path = url.path();
         let mut retries = 0;
 
@@ -120,7 +121,7 @@ impl CloudApi {
                 Err(failure) => failure,
             };
 
-            let delay = backoff.next_delay(failure.retry_after, rand::random());
+            let delay = backoff.requested_or_next_delay(failure.retry_after);
             let has_time = delay < deadline.saturating_duration_since(Instant::now());
             if !failure.is_retryable || retries == MAX_RETRIES || !has_time {
                 return Err(format!("{path}: {}", failure.message));

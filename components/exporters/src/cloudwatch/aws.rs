@@ -12,6 +12,7 @@ use http_body_util::Full;
 use net::{
     Client, ClientOptions, CloudAuthConfig, FetchError, HttpClientConfig, ProxyConfig, SigV4Config, xml,
 };
+use pacing::{Backoff, Jitter};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::time::Instant;
@@ -23,9 +24,10 @@ use super::arguments::{Arguments, Role};
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// The timeout for the optional account alias. IAM is unreachable from private networks.
 const ALIAS_TIMEOUT: Duration = Duration::from_secs(2);
-/// The backoff after a repeated failure of the alias lookup. It doubles up to `MAX_ALIAS_DOUBLINGS` times.
-const ALIAS_BACKOFF: Duration = Duration::from_secs(30);
-const MAX_ALIAS_DOUBLINGS: u32 = 6;
+/// The backoff after a repeated failure of the alias lookup.
+const ALIAS_BACKOFF: Backoff = Backoff::new(Duration::from_secs(30), Duration::from_mins(32), Jitter::None);
+/// The backoff between the attempts of a request. `MAX_ATTEMPTS` bounds it.
+const RETRY_BACKOFF: Backoff = Backoff::new(Duration::from_secs(2), Duration::MAX, Jitter::Full);
 /// The page limit of a listing, far above what real accounts need.
 pub const MAX_PAGES: usize = 10_000;
 
@@ -232,8 +234,7 @@ impl Aws {
             }
             match response {
                 Err(error) if attempt < MAX_ATTEMPTS && is_retryable(&error) => {
-                    let max_backoff = (1_u32 << attempt) as f32;
-                    tokio::time::sleep(Duration::from_secs_f32(max_backoff * rand::random::<f32>())).await;
+                    tokio::time::sleep(RETRY_BACKOFF.delay_after(attempt - 1)).await;
                 }
                 response => {
                     return response
@@ -351,7 +352,7 @@ impl Aws {
         }
         let backoff = match failures {
             0 => Duration::ZERO,
-            _ => ALIAS_BACKOFF * 2_u32.pow((failures - 1).min(MAX_ALIAS_DOUBLINGS)),
+            _ => ALIAS_BACKOFF.delay_after(failures - 1),
         };
         let retry_at = Instant::now() + backoff;
         aliases.insert(role.clone(), CachedAlias::Failed { failures: failures + 1, retry_at });
@@ -496,7 +497,7 @@ mod tests {
         assert_eq!(aws.alias(&role, std::future::pending()).await, "");
         assert_eq!(aws.alias(&role, std::future::ready(Err("denied".to_owned()))).await, "");
         assert_eq!(aws.alias(&role, success()).await, "");
-        tokio::time::advance(ALIAS_BACKOFF).await;
+        tokio::time::advance(ALIAS_BACKOFF.delay_after(0)).await;
         assert_eq!(aws.alias(&role, success()).await, "shop");
         assert_eq!(aws.alias(&role, std::future::pending()).await, "shop");
     }

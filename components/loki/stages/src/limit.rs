@@ -5,6 +5,7 @@ use std::time::Instant;
 
 use component::BuildError;
 use model::{PauseGuard, Receipt};
+use pacing::{Refill, TokenBucket};
 use parking_lot::Mutex;
 use prometheus::{IntCounter, IntCounterVec};
 use reassembly::ReleaseScope;
@@ -52,6 +53,10 @@ impl Limit {
         Ok(())
     }
 
+    fn bucket(&self) -> TokenBucket {
+        TokenBucket::new(self.rate, f64::from(self.burst), Refill::Continuous, Instant::now())
+    }
+
     pub(super) fn build(&self, context: &BuildContext<'_>) -> Result<Box<dyn Stage>, BuildError> {
         let dropped = context.dropped_counter("ratelimit_drop_stage")?;
         if !self.drop {
@@ -64,7 +69,7 @@ impl Limit {
         let reset = "stage.limit reset its per-label limits; raise max_distinct_labels";
         Ok(Box::new(DroppingLimiter {
             block: self.clone(),
-            bucket: Mutex::new(TokenBucket::new(self)),
+            bucket: Mutex::new(self.bucket()),
             buckets: Mutex::default(),
             dropped,
             by_label: by_label.transpose().map_err(BuildError::new)?,
@@ -83,41 +88,11 @@ struct DroppingLimiter {
     reset: Warning,
 }
 
-/// A token bucket.
-struct TokenBucket {
-    tokens: f64,
-    updated_at: Instant,
-}
-
-impl TokenBucket {
-    fn new(limit: &Limit) -> Self {
-        Self { tokens: f64::from(limit.burst), updated_at: Instant::now() }
-    }
-
-    fn refill(&mut self, limit: &Limit) -> f64 {
-        self.refill_to(f64::from(limit.burst), limit.rate, Instant::now())
-    }
-
-    fn refill_to(&mut self, capacity: f64, rate: f64, now: Instant) -> f64 {
-        let refill = now.saturating_duration_since(self.updated_at).as_secs_f64() * rate;
-        self.tokens = (self.tokens + refill).min(capacity);
-        self.updated_at = self.updated_at.max(now);
-        self.tokens
-    }
-
-    /// Takes a token and returns whether one was available.
-    fn try_take(&mut self, limit: &Limit) -> bool {
-        let has_token = self.refill(limit) >= 1.0;
-        self.tokens -= f64::from(u8::from(has_token));
-        has_token
-    }
-}
-
 impl Stage for DroppingLimiter {
     fn run<'a>(&'a self, row: Row<'a>, next: &mut dyn FnMut(Row<'a>)) {
         let limit = &self.block;
         let Some(by_label) = &self.by_label else {
-            if self.bucket.lock().try_take(limit) {
+            if self.bucket.lock().try_take(1, Instant::now()) {
                 next(row)
             } else {
                 self.dropped.inc()
@@ -128,7 +103,7 @@ impl Stage for DroppingLimiter {
         let mut buckets = self.buckets.lock();
         let max = limit.max_distinct_labels.max(MIN_VALUES);
         if buckets.len() >= max && !buckets.contains_key(&*value) {
-            buckets.retain(|_, bucket| bucket.refill(limit) < f64::from(limit.burst));
+            buckets.retain(|_, bucket| !bucket.is_full(Instant::now()));
             // If most values are active, every new one would otherwise scan the map and then grow it.
             if buckets.len() > max / 4 * 3 {
                 buckets.clear();
@@ -137,9 +112,9 @@ impl Stage for DroppingLimiter {
             by_label.reset();
         }
         let is_allowed = match buckets.get_mut(&*value) {
-            Some(bucket) => bucket.try_take(limit),
+            Some(bucket) => bucket.try_take(1, Instant::now()),
             None => {
-                buckets.entry(value.to_string()).or_insert_with(|| TokenBucket::new(limit)).try_take(limit)
+                buckets.entry(value.to_string()).or_insert_with(|| limit.bucket()).try_take(1, Instant::now())
             }
         };
         drop(buckets);
@@ -178,7 +153,7 @@ struct DelayQueue {
 impl DelayingLimiter {
     fn new(block: &Limit, context: &BuildContext<'_>) -> Result<Self, BuildError> {
         let queue = DelayQueue {
-            bucket: TokenBucket::new(block),
+            bucket: block.bucket(),
             rows: VecDeque::new(),
             bytes: 0,
             released: 0,
@@ -200,7 +175,7 @@ impl DelayingLimiter {
 impl Stage for DelayingLimiter {
     fn run<'a>(&'a self, row: Row<'a>, next: &mut dyn FnMut(Row<'a>)) {
         let mut queue = self.queue.lock();
-        if queue.rows.is_empty() && queue.bucket.try_take(&self.block) {
+        if queue.rows.is_empty() && queue.bucket.try_take(1, Instant::now()) {
             drop(queue);
             return next(row);
         }
@@ -220,17 +195,14 @@ impl Stage for DelayingLimiter {
     }
 
     fn release<'a>(&'a self, scope: ReleaseScope, next: &mut dyn FnMut(Row<'a>)) {
-        let Limit { rate, burst, .. } = self.block;
         let mut queue = self.queue.lock();
         let count = match scope {
             ReleaseScope::All => queue.rows.len(),
             ReleaseScope::Due(tick) if !tick.has_capacity || queue.rows.is_empty() => return,
             ReleaseScope::Due(tick) => {
                 // Tokens that accrue between two ticks count even if they exceed `burst`.
-                let tokens = queue.bucket.refill_to(f64::from(burst) + rate * LEAD_SECONDS, rate, tick.now);
-                let count = queue.rows.len().min(tokens as usize);
-                queue.bucket.tokens -= count as f64;
-                count
+                let waiting = queue.rows.len();
+                queue.bucket.take_up_to(waiting, self.block.rate * LEAD_SECONDS, tick.now)
             }
         };
         let due: Vec<_> = queue.rows.drain(..count).collect();

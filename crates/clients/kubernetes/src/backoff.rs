@@ -1,6 +1,8 @@
-//! Backoff between requests to an API server.
+//! Chooses the delay between requests to an API server.
 
 use std::time::Duration;
+
+use pacing::{Backoff, Jitter};
 
 use crate::error::RequestError;
 
@@ -13,21 +15,23 @@ const RESET_AFTER: Duration = Duration::from_secs(120);
 /// nothing.
 const PERMISSION_RETRY_DELAY: Duration = Duration::from_secs(30);
 
-/// Exponential backoff with full jitter.
-#[derive(Debug, Default)]
-pub(crate) struct Backoff {
-    failures: u32,
+/// The retry state of one watch.
+#[derive(Debug)]
+pub(crate) struct WatchRetry {
+    backoff: Backoff,
 }
 
-impl Backoff {
+impl WatchRetry {
+    pub fn new() -> Self {
+        Self { backoff: Backoff::new(INITIAL_DELAY, MAX_DELAY, Jitter::Full) }
+    }
+
     /// Returns the delay after an attempt that took `elapsed`.
     pub fn next(&mut self, elapsed: Duration) -> Duration {
         if elapsed >= RESET_AFTER {
-            self.failures = 0;
+            self.backoff.reset();
         }
-        let ceiling = (INITIAL_DELAY * 2_u32.pow(self.failures.min(10))).min(MAX_DELAY);
-        self.failures += 1;
-        ceiling.mul_f64(rand::random_range(0.0..=1.0))
+        self.backoff.next_delay()
     }
 
     /// Returns the delay after an error, and honours `Retry-After`.
@@ -37,7 +41,7 @@ impl Backoff {
             (_, Some(requested)) => {
                 requested.min(Duration::from_secs(300)) + delay.min(Duration::from_secs(1))
             }
-            (Some(401), _) if self.failures == 1 => Duration::ZERO, // retry with new credentials
+            (Some(401), _) if self.backoff.retries() == 1 => Duration::ZERO, // retry with new credentials
             (Some(403 | 404), _) => PERMISSION_RETRY_DELAY,
             _ => delay,
         }
@@ -50,7 +54,7 @@ mod tests {
 
     #[test]
     fn backoff_resets_after_stable_period() {
-        let mut backoff = Backoff::default();
+        let mut backoff = WatchRetry::new();
         let total: Duration = (0..50).map(|_| backoff.next(Duration::ZERO)).sum();
         assert!(total > Duration::from_secs(200) && total < MAX_DELAY * 50, "{total:?}");
         assert!(backoff.next(RESET_AFTER) <= INITIAL_DELAY);
@@ -63,7 +67,7 @@ mod tests {
             retry_after,
             ..RequestError::default()
         };
-        let after_error = |error: &RequestError| Backoff::default().after_error(error, Duration::ZERO);
+        let after_error = |error: &RequestError| WatchRetry::new().after_error(error, Duration::ZERO);
         assert_eq!(after_error(&error(403, None)), PERMISSION_RETRY_DELAY);
         assert_eq!(after_error(&error(401, None)), Duration::ZERO);
         let requested = Duration::from_secs(7);

@@ -9,7 +9,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::api::Api;
-use crate::backoff::Backoff;
+use crate::backoff::WatchRetry;
 use crate::error::RequestError;
 use crate::event::Event;
 use crate::lines::{Lines, StreamEnd};
@@ -48,17 +48,17 @@ impl Reflector {
 
     /// Runs forever.
     pub async fn run(mut self) {
-        let mut backoff = Backoff::default();
+        let mut retry = WatchRetry::new();
         loop {
             let started = Instant::now();
             let delay = match self.attempt().await {
                 Ok(()) if started.elapsed() >= MIN_HEALTHY_DURATION => {
-                    backoff = Backoff::default();
+                    retry = WatchRetry::new();
                     continue;
                 }
-                Ok(()) => backoff.next(started.elapsed()),
+                Ok(()) => retry.next(started.elapsed()),
                 Err(error) => {
-                    let delay = backoff.after_error(&error, started.elapsed());
+                    let delay = retry.after_error(&error, started.elapsed());
                     self.record_failure(error);
                     delay
                 }

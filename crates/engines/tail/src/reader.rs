@@ -20,7 +20,7 @@ use crate::mark::Mark;
 use crate::options::Options;
 use crate::position_index::PositionClaim;
 use crate::positions::Positions;
-use crate::rewind::RewindBackoff;
+use crate::rewind::Rewind;
 use crate::split_characters::SplitCharacters;
 
 /// The number of bytes that are read and forwarded at a time.
@@ -100,7 +100,7 @@ pub(crate) struct FileReader {
     /// Present only while lines are unacknowledged, because most files are idle.
     ledger: Option<Ledger<u64>>,
     /// Present only while lost lines are being read again.
-    rewind_backoff: Option<Box<RewindBackoff>>,
+    last_rewind: Option<Box<Rewind>>,
     /// Held between two turns while the file has unread lines. Other files can take longer than the timeout
     /// of a stage that waits for the rest of a record, and the pause suspends that timeout.
     turn_pause: Option<PauseGuard>,
@@ -132,7 +132,7 @@ impl FileReader {
             offset: mark.acknowledged,
             mark,
             ledger: None,
-            rewind_backoff: None,
+            last_rewind: None,
             turn_pause: None,
             encoding: None,
             configured_encoding,
@@ -212,8 +212,8 @@ impl FileReader {
         }
         let Some(acknowledged) = self.ledger.as_ref().and_then(Ledger::take_lost) else { return };
 
-        let backoff = RewindBackoff::after(self.rewind_backoff.as_deref(), self.offset, now);
-        self.rewind_backoff = Some(Box::new(backoff));
+        let rewind = Rewind::after(self.last_rewind.as_deref(), self.offset, now);
+        self.last_rewind = Some(Box::new(rewind));
         self.offset = acknowledged;
         self.at_end = false;
     }
@@ -224,7 +224,7 @@ impl FileReader {
 
     /// Whether lines were lost again, and it is too early to repeat them.
     pub fn is_backing_off(&self, now: Instant) -> bool {
-        self.rewind_backoff.as_ref().is_some_and(|backoff| backoff.is_active(now)) && self.has_lost_lines()
+        self.last_rewind.as_ref().is_some_and(|rewind| rewind.delays_next(now)) && self.has_lost_lines()
     }
 
     /// Detects the encoding, or returns `None` if the file is still empty.
@@ -377,7 +377,7 @@ impl FileReader {
             // The order matters, because a receipt may be acknowledged between these calls.
             let is_acknowledged = ledger.is_acknowledged();
             self.mark.acknowledge(ledger.acknowledged());
-            self.rewind_backoff.take_if(|backoff| backoff.is_recovered(self.mark.acknowledged));
+            self.last_rewind.take_if(|rewind| rewind.is_recovered(self.mark.acknowledged));
             if is_acknowledged {
                 self.ledger = None;
             }

@@ -5,29 +5,31 @@
 
 use std::time::{Duration, Instant};
 
-/// The minimum time between the first rewind, which is immediate, and the second one.
-const MIN_DELAY: Duration = Duration::from_secs(1);
-/// The limit of the delay. It bounds how long a file waits after its outputs have recovered.
-const MAX_DELAY: Duration = Duration::from_secs(30);
+use pacing::{Backoff, Jitter};
 
-/// Exponential backoff for the rewinds of one file.
-pub(crate) struct RewindBackoff {
-    rewound_at: Instant,
-    delay: Duration,
+/// The delays between rewinds; the first rewind is immediate. The maximum bounds how long a file waits after
+/// its outputs have recovered.
+const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(30), Jitter::None);
+
+/// The last rewind of one file, which delays the next.
+pub(crate) struct Rewind {
+    backoff: Backoff,
+    next_allowed_at: Instant,
     /// The offset that had been read before the rewind.
     repeated_until: u64,
 }
 
-impl RewindBackoff {
-    /// Returns the backoff that follows a rewind from `offset`.
+impl Rewind {
+    /// Records a rewind from `offset`.
     pub fn after(previous: Option<&Self>, offset: u64, now: Instant) -> Self {
-        let delay = previous.map_or(MIN_DELAY, |previous| MAX_DELAY.min(previous.delay * 2));
-        Self { rewound_at: now, delay, repeated_until: offset }
+        let mut backoff = previous.map_or(BACKOFF, |previous| previous.backoff.clone());
+        let next_allowed_at = now + backoff.next_delay();
+        Self { backoff, next_allowed_at, repeated_until: offset }
     }
 
     /// Whether the next rewind must wait.
-    pub fn is_active(&self, now: Instant) -> bool {
-        now < self.rewound_at + self.delay
+    pub fn delays_next(&self, now: Instant) -> bool {
+        now < self.next_allowed_at
     }
 
     /// Whether all repeated lines are acknowledged, which ends the backoff.

@@ -8,6 +8,7 @@ use component::{
     WorkOutcome,
 };
 use kubernetes::object::{Namespace, Object, Resource};
+use pacing::{Backoff, Jitter};
 use self_metrics::Metrics;
 use syntax::Stability;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -18,7 +19,8 @@ use crate::{Failure, Mirror, SyncResult};
 /// Changes within this time are applied together.
 const DEBOUNCE: Duration = Duration::from_secs(1);
 /// The initial and maximum retry backoff.
-const BACKOFF_RANGE: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(60));
+const MIN_BACKOFF: Duration = Duration::from_secs(2);
+const MAX_BACKOFF: Duration = Duration::from_secs(60);
 /// The maximum number of failures to report.
 const MAX_REPORTED_FAILURES: usize = 5;
 
@@ -31,7 +33,7 @@ pub struct MirrorComponent<M: Mirror> {
     /// Present only while this node is the leader.
     objects: Option<WatchedObjects<M::Object>>,
     next_sync: Instant,
-    backoff: Duration,
+    backoff: Backoff,
 }
 
 impl<M: Mirror> Component for MirrorComponent<M> {
@@ -63,7 +65,7 @@ impl<M: Mirror> Component for MirrorComponent<M> {
             metrics,
             objects: None,
             next_sync: Instant::now(),
-            backoff: BACKOFF_RANGE.0,
+            backoff: Backoff::new(MIN_BACKOFF, MAX_BACKOFF, Jitter::None),
         };
         component.count_config_updates(0);
         Ok((component, NoExports {}))
@@ -137,7 +139,7 @@ impl<M: Mirror> MirrorComponent<M> {
                 result.failures.extend(watch_failures);
                 return result;
             }
-            self.next_sync = Instant::now() + BACKOFF_RANGE.1;
+            self.next_sync = Instant::now() + MAX_BACKOFF;
             let failures: Vec<Failure> = watch_failures.collect();
             if !failures.is_empty() || !missing.is_empty() {
                 return SyncResult { failures, summary: missing.join(", "), ..SyncResult::default() };
@@ -151,11 +153,10 @@ impl<M: Mirror> MirrorComponent<M> {
         self.next_sync = Instant::now() + M::source(&self.arguments).sync_interval;
         if failures.iter().any(|failure| !failure.is_permanent) {
             self.count_event("events_retried_total", "Number of retried events.", trigger);
-            self.next_sync = self.next_sync.min(Instant::now() + self.backoff);
-            self.backoff = (self.backoff * 2).min(BACKOFF_RANGE.1);
+            self.next_sync = self.next_sync.min(Instant::now() + self.backoff.next_delay());
             return;
         }
-        self.backoff = BACKOFF_RANGE.0;
+        self.backoff.reset();
         if !failures.is_empty() {
             self.count_event("events_failed_total", "Number of events that failed.", trigger);
         }

@@ -13,7 +13,7 @@ use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinError};
 
 use crate::plan::Kind;
-use crate::restart::{Backoff, Restarts};
+use crate::restart::{RestartState, Restarts};
 
 /// How long after an update a component is expected to publish new exports.
 const EXPORT_WAIT: Duration = Duration::from_secs(60);
@@ -41,7 +41,7 @@ struct State {
     instance: Option<Instance>,
     /// The time of the last update, if the component has not published exports since.
     updated_at: Option<Instant>,
-    backoff: Backoff,
+    restart: RestartState,
     /// Why the instance was restarted with older arguments than `arguments`, until it gets an update.
     fallback: Option<Health>,
     /// Set while the data of a pipeline ends at this component.
@@ -61,7 +61,7 @@ impl Default for State {
             run: created,
             instance: None,
             updated_at: None,
-            backoff: Backoff::default(),
+            restart: RestartState::new(),
             fallback: None,
             dead_end: None,
         }
@@ -81,7 +81,7 @@ impl State {
             stopping: false,
         });
         self.fallback = None;
-        self.backoff.built();
+        self.restart.built();
     }
 }
 
@@ -151,7 +151,7 @@ impl LiveState {
         let state = self.0.lock();
         let instance_state = match &state.instance {
             None => InstanceState::None,
-            Some(_) if state.backoff.due().is_some() => InstanceState::Failed,
+            Some(_) if state.restart.due().is_some() => InstanceState::Failed,
             Some(Instance { task: Some(task), .. }) if task.is_finished() => InstanceState::Exited,
             Some(_) => InstanceState::Alive,
         };
@@ -250,7 +250,7 @@ impl LiveState {
     /// Schedules another attempt after the component could not be built.
     pub fn build_failed(&self, id: &Arc<str>, error: &str, restarts: &Restarts) {
         let mut state = self.0.lock();
-        let backoff = restarts.schedule(id, &mut state.backoff);
+        let backoff = restarts.schedule(id, &mut state.restart);
         state.run.set(HealthState::Unhealthy, format!("component could not be restarted: {error}"));
         drop(state);
         tracing::error!(component_id = &**id, error, ?backoff, "failed to start component; retrying");
@@ -258,12 +258,12 @@ impl LiveState {
 
     /// Whether the component has failed and its backoff has elapsed.
     pub fn is_restart_due(&self) -> bool {
-        self.0.lock().backoff.due().is_some_and(|due| due <= tokio::time::Instant::now())
+        self.0.lock().restart.due().is_some_and(|due| due <= tokio::time::Instant::now())
     }
 
     /// How often the component was restarted after a failure.
     pub fn restarts(&self) -> u64 {
-        self.0.lock().backoff.restarts()
+        self.0.lock().restart.restarts()
     }
 
     /// Stores new exports. Returns false if they come from an instance that has been replaced.
@@ -320,7 +320,7 @@ impl LiveState {
             Err(join_error) => Some(describe_join_error(join_error)),
         };
         if !stopping && let Some(error) = &error {
-            let backoff = restarts.schedule(id, &mut state.backoff);
+            let backoff = restarts.schedule(id, &mut state.restart);
             state.run = Health::now(HealthState::Unhealthy, format!("component failed: {error}"));
             drop(state);
             tracing::error!(component_id = &**id, error, ?backoff, "component failed; restarting");

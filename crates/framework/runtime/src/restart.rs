@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use pacing::{Backoff, Jitter};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until};
@@ -15,26 +16,30 @@ const MAX_BACKOFF: Duration = Duration::from_secs(60);
 const RESET_AFTER: Duration = Duration::from_secs(120);
 
 /// The restart state of one component.
-#[derive(Default)]
-pub(crate) struct Backoff {
-    /// The delay after the last failure.
-    delay: Duration,
+pub(crate) struct RestartState {
+    backoff: Backoff,
     /// When the next attempt is due; `None` unless the component has failed.
     due: Option<Instant>,
     last_restart: Option<Instant>,
     restarts: u64,
 }
 
-impl Backoff {
+impl RestartState {
+    pub fn new() -> Self {
+        let backoff = Backoff::new(MIN_BACKOFF, MAX_BACKOFF, Jitter::None);
+        Self { backoff, due: None, last_restart: None, restarts: 0 }
+    }
+
     /// Records a failure of the component or of an attempt to restart it. Returns the delay until the next
     /// attempt.
     pub fn failed(&mut self) -> Duration {
         if self.last_restart.take().is_some_and(|restart| restart.elapsed() >= RESET_AFTER) {
-            self.delay = Duration::ZERO;
+            self.backoff.reset();
         }
-        self.delay = (self.delay * 2).clamp(MIN_BACKOFF, MAX_BACKOFF);
-        self.due = Some(Instant::now() + self.delay);
-        self.delay
+
+        let delay = self.backoff.next_delay();
+        self.due = Some(Instant::now() + delay);
+        delay
     }
 
     /// Records that an instance was built. That is a restart if the component had failed.
@@ -65,9 +70,9 @@ pub(crate) struct Restarts {
 
 impl Restarts {
     /// Records a failure of the component `id` and schedules its restart.
-    pub fn schedule(&self, id: &Arc<str>, backoff: &mut Backoff) -> Duration {
-        let delay = backoff.failed();
-        if let Some(due) = backoff.due() {
+    pub fn schedule(&self, id: &Arc<str>, state: &mut RestartState) -> Duration {
+        let delay = state.failed();
+        if let Some(due) = state.due() {
             self.pending.lock().insert((due, id.clone()));
         }
         self.added.notify_one();
@@ -99,17 +104,17 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn backoff_doubles_to_a_limit_and_resets_when_stable() {
-        let mut backoff = Backoff::default();
+        let mut state = RestartState::new();
         let mut delays = Vec::new();
         for _ in 0..8 {
-            delays.push(backoff.failed().as_secs());
-            backoff.built();
+            delays.push(state.failed().as_secs());
+            state.built();
         }
         assert_eq!(delays, [1, 2, 4, 8, 16, 32, 60, 60]);
         tokio::time::advance(RESET_AFTER).await;
-        assert_eq!(backoff.failed(), MIN_BACKOFF);
+        assert_eq!(state.failed(), MIN_BACKOFF);
         // A failed restart does not reset the backoff, regardless of the elapsed time.
         tokio::time::advance(RESET_AFTER).await;
-        assert_eq!((backoff.failed(), backoff.restarts()), (2 * MIN_BACKOFF, 8));
+        assert_eq!((state.failed(), state.restarts()), (2 * MIN_BACKOFF, 8));
     }
 }

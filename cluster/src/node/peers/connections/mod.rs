@@ -12,6 +12,7 @@ use std::{
     time::Duration,
 };
 
+use pacing::{Backoff, Jitter};
 use tokio::time::Instant;
 
 use crate::{
@@ -106,7 +107,7 @@ impl PeerConnection {
         match self.failures {
             _ if self.queue == DialQueue::Lost && !self.is_open() => LOST_RETRY_INTERVAL,
             1 => Duration::ZERO,
-            failures => INITIAL_BACKOFF.saturating_mul(1 << (failures - 2).min(8)).min(MAX_BACKOFF),
+            failures => Backoff::new(INITIAL_BACKOFF, MAX_BACKOFF, Jitter::None).delay_after(failures - 2),
         }
     }
 }

@@ -8,7 +8,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use delivery::Backoff;
 use futures_util::future::join_all;
 use http::Request;
 use http_body_util::{BodyExt as _, Full, Limited};
@@ -18,6 +17,7 @@ use net::{
     Client, ClientOptions, CloudAuthConfig, Environment, GoogleIamConfig, Http2Use, HttpClientConfig,
     ProxyConfig, grpc,
 };
+use pacing::{Backoff, Jitter};
 use prost::Message;
 use push_source::PushState;
 use stages::Warning;
@@ -155,8 +155,8 @@ impl<'a> Subscriber<'a> {
 
     /// Processes batches until the arguments change.
     async fn work(&self, batch_size: usize, mut updates: watch::Receiver<Arc<Arguments>>) {
-        let new_backoff = || Backoff::new(Duration::from_secs(1), Duration::from_secs(10));
-        let (mut backoff, mut delay) = (new_backoff(), Duration::ZERO);
+        let mut backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(10), Jitter::Equal);
+        let mut delay = Duration::ZERO;
         loop {
             let pulled = tokio::select! {
                 biased;
@@ -170,9 +170,9 @@ impl<'a> Subscriber<'a> {
             };
             if let Err(error) = &result {
                 self.failed.add_with_detail(error);
-                delay = backoff.next_delay(None, rand::random());
+                delay = backoff.next_delay();
             } else {
-                backoff = new_backoff();
+                backoff.reset();
                 delay = if is_empty { IDLE_DELAY } else { Duration::ZERO };
             }
             *self.state.push.pull_error.lock() = result.err();
@@ -229,14 +229,14 @@ impl<'a> Subscriber<'a> {
     async fn acknowledge(&self, ids: Vec<String>) -> Result<(), String> {
         let request = AcknowledgeRequest { subscription: self.name.clone(), ack_ids: ids };
         let deadline = Instant::now() + ACKNOWLEDGE_RETRY_PERIOD;
-        let mut backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(2));
+        let mut backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(2), Jitter::Equal);
 
         loop {
             match self.call("Acknowledge", request.encode_to_vec(), CALL_TIMEOUT).await {
                 Err(error) if Instant::now() < deadline => *self.state.push.pull_error.lock() = Some(error),
                 result => return result.map(drop),
             }
-            tokio::time::sleep(backoff.next_delay(None, rand::random())).await;
+            tokio::time::sleep(backoff.next_delay()).await;
         }
     }
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use model::Labels;
 use model::flow::{Capacity, Downstream as _};
+use pacing::{Backoff, Jitter};
 use parking_lot::Mutex;
 use tail::Ledger;
 use tokio::sync::watch;
@@ -23,7 +24,8 @@ const DUPLICATE_WAIT: Duration = Duration::from_secs(2);
 /// Attempts to read the last lines of a log that is no longer wanted.
 const DRAIN_ATTEMPTS: u32 = 4;
 /// The initial and maximum retry backoff.
-const BACKOFF_RANGE: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(30));
+const MIN_BACKOFF: Duration = Duration::from_secs(1);
+const MAX_BACKOFF: Duration = Duration::from_secs(30);
 
 /// Follows one log.
 pub(super) struct Follower<L> {
@@ -63,16 +65,16 @@ impl<L: RemoteLog> Follower<L> {
             let _ = previous_task.await; // it was aborted
         }
         let mut cursor = self.ledger.end();
-        let (min_backoff, max_backoff) = BACKOFF_RANGE;
-        let (mut backoff, mut attempts_left) = (min_backoff, DRAIN_ATTEMPTS);
+        let mut backoff = Backoff::new(MIN_BACKOFF, MAX_BACKOFF, Jitter::None);
+        let mut attempts_left = DRAIN_ATTEMPTS;
         let mut watchdog = Watchdog::default();
         loop {
             let end = match self.log.open(&cursor).await {
                 Ok(Some(open)) => {
                     let opened = Instant::now();
                     let end = self.read(open, &mut cursor, &mut watchdog).await;
-                    if opened.elapsed() > max_backoff {
-                        backoff = min_backoff;
+                    if opened.elapsed() > MAX_BACKOFF {
+                        backoff.reset();
                     }
                     end
                 }
@@ -99,10 +101,10 @@ impl<L: RemoteLog> Follower<L> {
                             return;
                         }
                     }
-                    backoff = tokio::select! {
-                        () = sleep(backoff) => (backoff * 2).min(max_backoff),
-                        Ok(()) = self.is_removed.changed() => min_backoff,
-                    };
+                    tokio::select! {
+                        () = sleep(backoff.next_delay()) => {}
+                        Ok(()) = self.is_removed.changed() => backoff.reset(),
+                    }
                 }
             }
             cursor = self.ledger.take_lost().unwrap_or(cursor);

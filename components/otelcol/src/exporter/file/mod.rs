@@ -12,8 +12,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use component::{BuildError, Component, Context, Event, FailureLog, RunError, Setup, Stop};
-use delivery::Backoff;
 use otlp::Telemetry;
+use pacing::{Backoff, Jitter};
 use parking_lot::Mutex;
 use syntax::{Block, Stability};
 use tokio::time::{Instant, sleep_until};
@@ -251,8 +251,8 @@ impl File {
             self.buffer.has_data.notify_one();
         } else if report.error.is_some() {
             let mut backoff =
-                previous.map_or_else(|| Backoff::new(MIN_BACKOFF, MAX_BACKOFF), |retry| retry.backoff);
-            let at = Instant::now() + backoff.next_delay(None, rand::random());
+                previous.map_or(Backoff::new(MIN_BACKOFF, MAX_BACKOFF, Jitter::Equal), |retry| retry.backoff);
+            let at = Instant::now() + backoff.next_delay();
             self.retry = Some(Retry { at, backoff });
         }
 

@@ -5,6 +5,7 @@ use std::time::Instant;
 
 use otlp::{Level, Message, Telemetry, Value};
 use ottl::{Context, Scratch};
+use pacing::{Refill, TokenBucket};
 use parking_lot::Mutex;
 use regex::Regex;
 
@@ -126,31 +127,10 @@ pub(super) enum CompiledPolicy {
 
 type Conditions = Vec<(String, ottl::Condition)>;
 
-/// A token bucket.
-pub(super) struct TokenBucket {
-    rate: f64,
-    burst: f64,
-    tokens: f64,
-    refilled_at: Instant,
-}
-
-impl TokenBucket {
-    /// Creates a full bucket. A `burst` of 0 means twice the rate.
-    fn new(rate: u64, burst: u64) -> Mutex<Self> {
-        let burst = if burst == 0 { 2 * rate } else { burst } as f64;
-        Mutex::new(Self { rate: rate as f64, burst, tokens: burst, refilled_at: Instant::now() })
-    }
-
-    fn try_take(&mut self, amount: usize) -> bool {
-        let now = Instant::now();
-        self.tokens = (self.tokens + (now - self.refilled_at).as_secs_f64() * self.rate).min(self.burst);
-        self.refilled_at = now;
-        let has_capacity = self.tokens >= amount as f64;
-        if has_capacity {
-            self.tokens -= amount as f64;
-        }
-        has_capacity
-    }
+/// Creates a full bucket. A `burst` of 0 means twice the rate.
+fn token_bucket(rate: u64, burst: u64) -> Mutex<TokenBucket> {
+    let burst = if burst == 0 { 2 * rate } else { burst };
+    Mutex::new(TokenBucket::new(rate as f64, burst as f64, Refill::Continuous, Instant::now()))
 }
 
 /// Compiles the policies and returns them with their names.
@@ -198,10 +178,10 @@ fn compile_composite(composite: &Composite) -> Result<CompiledPolicy, String> {
         let share = rate_allocation.iter().find(|share| share.policy == *name).map(|share| share.percent);
         let share = share.filter(|percent| *percent > 0);
         let rate = share.map_or(total / sub_policies.len().max(1) as u64, |percent| total * percent / 100);
-        Ok((compiled_policy, TokenBucket::new(rate, rate)))
+        Ok((compiled_policy, token_bucket(rate, rate)))
     };
     let parts = sub_policies.iter().map(part).collect::<Result<_, String>>()?;
-    Ok(CompiledPolicy::Composite { total: TokenBucket::new(*total, *total), parts })
+    Ok(CompiledPolicy::Composite { total: token_bucket(*total, *total), parts })
 }
 
 fn compile_simple(policy: &BasePolicy) -> Result<CompiledPolicy, String> {
@@ -217,11 +197,11 @@ fn compile_simple(policy: &BasePolicy) -> Result<CompiledPolicy, String> {
         "probabilistic" => compile_probabilistic(policy.probabilistic.as_ref().ok_or_else(missing)?),
         "rate_limiting" => {
             let limit = policy.rate_limiting.as_ref().ok_or_else(missing)?;
-            CompiledPolicy::SpanRate(TokenBucket::new(limit.spans_per_second, limit.burst_capacity))
+            CompiledPolicy::SpanRate(token_bucket(limit.spans_per_second, limit.burst_capacity))
         }
         "bytes_limiting" => {
             let limit = policy.bytes_limiting.as_ref().ok_or_else(missing)?;
-            CompiledPolicy::ByteRate(TokenBucket::new(limit.bytes_per_second, limit.burst_capacity))
+            CompiledPolicy::ByteRate(token_bucket(limit.bytes_per_second, limit.burst_capacity))
         }
         "status_code" => {
             let code = |code: &String| {
@@ -336,8 +316,8 @@ impl CompiledPolicy {
             Self::Status(codes) => {
                 keep(trace.any(|_, span| codes.contains(&Message::from_cow(span.bytes(STATUS)).number(3))))
             }
-            Self::SpanRate(bucket) => keep(bucket.lock().try_take(trace.spans)),
-            Self::ByteRate(bucket) => keep(bucket.lock().try_take(trace.bytes)),
+            Self::SpanRate(bucket) => keep(bucket.lock().try_take(trace.spans, Instant::now())),
+            Self::ByteRate(bucket) => keep(bucket.lock().try_take(trace.bytes, Instant::now())),
             Self::Count(SpanCount { min_spans, max_spans }) => {
                 keep(trace.spans >= *min_spans && (*max_spans == 0 || trace.spans <= *max_spans))
             }
@@ -363,7 +343,10 @@ impl CompiledPolicy {
                         Decision::NoMatch => {}
                         Decision::Keep => {
                             let spans = trace.spans;
-                            return keep(bucket.lock().try_take(spans) && total.lock().try_take(spans));
+                            return keep(
+                                bucket.lock().try_take(spans, Instant::now())
+                                    && total.lock().try_take(spans, Instant::now()),
+                            );
                         }
                         decision => return decision,
                     }

@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
 use component::{BuildError, Setup};
+use pacing::{Refill, TokenBucket};
 use parking_lot::Mutex;
 use prometheus::{IntCounterVec, IntGauge};
 use syntax::Block;
@@ -43,36 +44,25 @@ pub struct RateLimiting {
     pub burst_size: f64,
 }
 
+impl RateLimiting {
+    fn bucket(&self) -> TokenBucket {
+        TokenBucket::new(self.rate, self.burst_size, Refill::Continuous, Instant::now())
+    }
+
+    /// Takes a token for one request.
+    fn try_take(&self, bucket: &mut TokenBucket) -> bool {
+        // Buckets outlive a reload, which may have changed the limit.
+        bucket.set_limit(self.rate, self.burst_size);
+        bucket.try_take(1, Instant::now())
+    }
+}
+
 /// The state of the rate limiters.
 pub(super) struct RateLimiters {
     global: Mutex<Option<TokenBucket>>,
     apps: Mutex<HashMap<(String, String), TokenBucket>>,
     active: IntGauge,
     decisions: IntCounterVec,
-}
-
-#[derive(Clone, Copy)]
-struct TokenBucket {
-    tokens: f64,
-    refilled_at: Instant,
-}
-
-impl TokenBucket {
-    fn full(limit: &RateLimiting) -> Self {
-        Self { tokens: limit.burst_size, refilled_at: Instant::now() }
-    }
-
-    fn try_take(&mut self, limit: &RateLimiting) -> bool {
-        let now = Instant::now();
-        let refill = now.saturating_duration_since(self.refilled_at).as_secs_f64() * limit.rate;
-        self.tokens = (self.tokens + refill).min(limit.burst_size);
-        self.refilled_at = now;
-        let has_token = self.tokens >= 1.0;
-        if has_token {
-            self.tokens -= 1.0;
-        }
-        has_token
-    }
 }
 
 impl RateLimiters {
@@ -102,7 +92,7 @@ impl RateLimiters {
             return true;
         }
         // In Alloy, the global bucket starts empty and fills at the configured rate.
-        limit.rate > 0.0 && self.global.lock().get_or_insert_with(|| TokenBucket::full(limit)).try_take(limit)
+        limit.rate > 0.0 && limit.try_take(self.global.lock().get_or_insert_with(|| limit.bucket()))
     }
 
     /// Returns whether the application's limit admits one more request. Always `true` for other strategies.
@@ -114,9 +104,8 @@ impl RateLimiters {
         let is_new = !apps.contains_key(&(app.to_owned(), environment.to_owned()));
         // Further applications share one bucket, so that arbitrary names cannot exhaust memory.
         let (app, environment) = if is_new && apps.len() >= MAX_APPS { ("", "") } else { (app, environment) };
-        let bucket =
-            apps.entry((app.to_owned(), environment.to_owned())).or_insert_with(|| TokenBucket::full(limit));
-        let is_allowed = bucket.try_take(limit);
+        let bucket = apps.entry((app.to_owned(), environment.to_owned())).or_insert_with(|| limit.bucket());
+        let is_allowed = limit.try_take(bucket);
         self.active.set(apps.len() as i64);
         self.decisions
             .with_label_values(&[app, environment, if is_allowed { "true" } else { "false" }])
@@ -127,7 +116,7 @@ impl RateLimiters {
     pub fn remove_idle(&self) {
         let mut apps = self.apps.lock();
         apps.retain(|(app, environment), bucket| {
-            let keep = bucket.refilled_at.elapsed() < IDLE_TIMEOUT;
+            let keep = bucket.refilled_at().elapsed() < IDLE_TIMEOUT;
             if !keep {
                 for allowed in ["true", "false"] {
                     let _ = self.decisions.remove_label_values(&[app, environment, allowed]); // May be absent

@@ -69,6 +69,7 @@ const WORKSPACE_CRATES: &[&str] = &[
     "otelcol_components",
     "otlp",
     "ottl",
+    "pacing",
     "perf_events",
     "platform",
     "profiler",

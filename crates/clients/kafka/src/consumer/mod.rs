@@ -19,6 +19,7 @@ use attribution::Account;
 use bytes::Bytes;
 use futures_util::future::join_all;
 use model::Receipt;
+use pacing::{Backoff, Jitter};
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
@@ -161,7 +162,7 @@ impl Consumer {
         let config = &self.source.config;
         let mut strategies = config.strategy_lists();
         let mut first_start = FirstStart::new(config);
-        let mut backoff = MIN_BACKOFF;
+        let mut backoff = Backoff::new(MIN_BACKOFF, MAX_BACKOFF, Jitter::None);
 
         while !self.stop.is_cancelled() {
             let started = Instant::now();
@@ -174,13 +175,12 @@ impl Consumer {
             self.report(Health::Unhealthy(error.to_string()));
 
             if started.elapsed() > 4 * MAX_BACKOFF {
-                backoff = MIN_BACKOFF;
+                backoff.reset();
             }
-            let resume_at = Instant::now() + backoff;
+            let resume_at = Instant::now() + backoff.next_delay();
             while Instant::now() < resume_at && !self.stop.is_cancelled() {
                 std::thread::sleep(10 * CHECK_INTERVAL);
             }
-            backoff = (backoff * 2).min(MAX_BACKOFF);
         }
     }
 

@@ -3,11 +3,11 @@
 
 use std::time::Duration;
 
+use pacing::{Backoff, Jitter};
 use tokio::time::Instant;
 
 use crate::config::QueueConfig;
 use crate::response::Response;
-use crate::retry::Backoff;
 
 /// Probing starts after this many failures, or after two failures that are this far apart.
 const FIRST_PROBE: (u32, Duration) = (6, Duration::from_secs(2));
@@ -36,7 +36,8 @@ pub(super) struct RetryState {
 
 impl RetryState {
     pub fn new(config: &QueueConfig, now: Instant) -> Self {
-        let backoff = Backoff::new(config.min_backoff, config.max_backoff);
+        // Unlike in Prometheus, jitter keeps the nodes of a cluster from retrying simultaneously.
+        let backoff = Backoff::new(config.min_backoff, config.max_backoff, Jitter::Equal);
         Self {
             failures: 0,
             started: now,
@@ -103,6 +104,6 @@ impl RetryState {
 
     /// Returns the delay before the next attempt.
     pub fn delay(&mut self, response: &Response) -> Duration {
-        self.backoff.next_delay(response.retry_after, rand::random())
+        self.backoff.requested_or_next_delay(response.retry_after)
     }
 }

@@ -9,10 +9,11 @@ mod families;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use delivery::{Backoff, Outcome};
+use delivery::Outcome;
 use futures_util::future::join_all;
 use http::HeaderMap;
 use model::Metadata;
+use pacing::{Backoff, Jitter};
 use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep, timeout};
 
 pub(crate) use families::FamilyTracker;
@@ -65,7 +66,7 @@ async fn send_all(
 async fn send(sender: &Sender, families: &[Arc<Metadata>], tenant: Option<&str>) -> bool {
     let Sender { config, reporter, negotiation, .. } = sender;
     let metrics = &reporter.metrics;
-    let mut backoff = Backoff::new(config.queue.min_backoff, config.queue.max_backoff);
+    let mut backoff = Backoff::new(config.queue.min_backoff, config.queue.max_backoff, Jitter::Equal);
     let mut attempts = 0_u32;
 
     loop {
@@ -92,7 +93,7 @@ async fn send(sender: &Sender, families: &[Arc<Metadata>], tenant: Option<&str>)
                 attempts = attempts.saturating_add(1);
                 metrics.metadata_retried.inc_by(families.len() as u64);
                 reporter.report_metadata_failure(&response.message, true);
-                sleep(backoff.next_delay(response.retry_after, rand::random())).await;
+                sleep(backoff.requested_or_next_delay(response.retry_after)).await;
             }
             Outcome::Renegotiated => {}
             Outcome::TooLarge if families.len() > 1 => return false,

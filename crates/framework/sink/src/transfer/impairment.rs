@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use cluster::{Cluster, QueueId};
+use pacing::{Backoff, Jitter};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 use transfer::NodeName;
@@ -15,14 +16,13 @@ use transfer::NodeName;
 use super::probe::Reference;
 
 /// How long an endpoint whose probes succeed first counts as impaired. The time doubles with each relapse.
-const MIN_SUSPENSION: Duration = Duration::from_secs(30);
-const MAX_SUSPENSION: Duration = Duration::from_secs(480);
+const SUSPENSION: Backoff = Backoff::new(Duration::from_secs(30), Duration::from_secs(480), Jitter::None);
 
 /// The time for which only an accepted request with data ends an impairment. A node without targets has no
 /// such requests, so it takes targets again afterwards.
 struct Suspension {
     since: Instant,
-    length: Duration,
+    relapses: u32,
 }
 
 /// Whether an endpoint fails only on this node. The state outlasts a restart of the endpoint, for as long as
@@ -74,15 +74,14 @@ impl Impairment {
     /// Begins a [`Suspension`].
     pub(super) fn suspend(&self) {
         let mut suspension = self.suspension.lock();
-        let length = suspension.as_ref().map_or(MIN_SUSPENSION, |last| MAX_SUSPENSION.min(last.length * 2));
-        *suspension = Some(Suspension { since: Instant::now(), length });
+        let relapses = suspension.as_ref().map_or(0, |last| last.relapses.saturating_add(1));
+        *suspension = Some(Suspension { since: Instant::now(), relapses });
     }
 
     pub(super) fn is_suspended(&self) -> bool {
-        self.suspension
-            .lock()
-            .as_ref()
-            .is_some_and(|suspension| suspension.since.elapsed() < suspension.length)
+        self.suspension.lock().as_ref().is_some_and(|suspension| {
+            suspension.since.elapsed() < SUSPENSION.delay_after(suspension.relapses)
+        })
     }
 
     /// Notes that the receiver accepts data.
