@@ -5,6 +5,7 @@ use anyhow::{Result, bail};
 use crate::repository;
 
 const GUIDE: &str = "docs/get-started/kubernetes.md";
+const MIGRATION: &str = "docs/migrate/alloy-kubernetes.md";
 
 /// A fenced code block, identified by its file and by text that occurs in no other block of that file.
 #[derive(Clone, Copy)]
@@ -20,10 +21,10 @@ pub const FORCE_CONFLICTS: CodeBlock = CodeBlock(GUIDE, "--force-conflicts");
 pub const EXTERNAL_METRIC_VALUES: CodeBlock = CodeBlock(GUIDE, "type: External");
 pub const ADAPTER_RULE: CodeBlock = CodeBlock(GUIDE, "externalRules:");
 pub const PLAIN_MANIFESTS: CodeBlock = CodeBlock(GUIDE, "kubectl create namespace");
-pub const REPLACEMENT_VALUES: CodeBlock = CodeBlock(GUIDE, "# collector.yaml");
-pub const PREVIEW_REPLACEMENT: CodeBlock = CodeBlock(GUIDE, "helm template alloy");
-pub const REPLACE_STATEFULSET: CodeBlock = CodeBlock(GUIDE, "delete statefulset alloy");
-pub const REPLACE_DAEMONSET: CodeBlock = CodeBlock(GUIDE, "```sh\nhelm upgrade alloy");
+pub const REPLACEMENT_VALUES: CodeBlock = CodeBlock(MIGRATION, "# collector.yaml");
+pub const PREVIEW_REPLACEMENT: CodeBlock = CodeBlock(MIGRATION, "helm template alloy");
+pub const REPLACE_STATEFULSET: CodeBlock = CodeBlock(MIGRATION, "delete statefulset alloy");
+pub const REPLACE_DAEMONSET: CodeBlock = CodeBlock(MIGRATION, "```sh\nhelm upgrade alloy");
 pub const LOG_DAEMONSET_VALUES: CodeBlock = CodeBlock("docs/guides/logs.md", "type: daemonset");
 
 impl CodeBlock {
