@@ -1,4 +1,4 @@
-//! The registry of component families, which is the only link between the program and its components.
+//! The registry of component families, through which the runtime finds every component by name.
 
 pub mod reference;
 pub mod schema;
