@@ -10,8 +10,10 @@ use hashbrown::HashMap;
 
 use crate::codec::{Reader, Writer};
 use crate::member::{Member, Members, Observer};
+use crate::member_index::{MemberIndex, SortedMembers};
 use crate::output::OutputGroups;
 use crate::partial::Partial;
+use crate::partition::ReceivedFrame;
 
 /// A series with several observers.
 #[derive(Clone, Copy)]
@@ -32,7 +34,7 @@ struct HeldPartial {
 #[derive(Clone, Default)]
 struct Roster {
     /// The observer of each series in combined partials.
-    combined: HashMap<u64, Observer>,
+    combined: MemberIndex,
     /// The isolated partials by series and observer.
     isolated: HashMap<u64, BTreeMap<Observer, HeldPartial>>,
     /// The groups of which a combined partial was omitted.
@@ -64,14 +66,15 @@ impl Duplicates {
         self.known.keys().copied()
     }
 
-    /// Records the members of a partial for an unwritten window.
+    /// Records the members of a partial in a frame for an unwritten window.
     pub(crate) fn screen(
         &mut self,
-        window: i64,
+        frame: &ReceivedFrame<'_>,
         group: u64,
         members: Members<'_>,
         partial: Partial,
     ) -> Screening {
+        let window = frame.window;
         let roster = self.rosters.entry(window).or_default();
         let encoded = match members {
             Members::Combined(encoded) => encoded,
@@ -81,18 +84,22 @@ impl Duplicates {
             }
         };
 
-        let members = Member::decode_all(encoded);
-        roster.combined.reserve(members.len());
+        if let Some(sorted) = SortedMembers::new(encoded, &frame.members)
+            && !roster.has_other_observer(group, &sorted, &self.known)
+        {
+            roster.combined.insert_sorted(group, sorted);
+            return Screening::Accepted(partial);
+        }
 
         let mut has_duplicate = false;
-        for Member { series, observer } in members {
-            let holder = match self.known.get(&series) {
-                Some(known) if known.holder != observer => known.holder,
-                _ => *roster.combined.entry(series).or_insert(observer),
-            };
-            if holder != observer {
-                self.known.insert(series, Duplicate { holder, seen: window });
+        for member in Member::decode_all(encoded) {
+            let listed = roster.combined.observers_in(group)(member.series);
+
+            if let Some(holder) = other_holder(member, listed, &self.known) {
+                self.known.insert(member.series, Duplicate { holder, seen: window });
                 has_duplicate = true;
+            } else if listed.is_none() {
+                roster.combined.insert(member);
             }
         }
 
@@ -112,7 +119,9 @@ impl Duplicates {
                 output.merge(group, window, Partial::incomplete());
             }
             for (series, candidates) in roster.isolated {
-                let combined = roster.combined.get(&series).copied();
+                let group = candidates.values().next().map(|held| held.group);
+                let combined = group.and_then(|group| roster.combined.observers_in(group)(series));
+
                 if let Some(held) = self.select(series, window, combined, candidates) {
                     output.merge(held.group, window, held.partial);
                 }
@@ -161,7 +170,7 @@ impl Duplicates {
 
         for (window, other) in sibling.rosters {
             let roster = self.rosters.entry(window).or_default();
-            roster.combined.extend(other.combined);
+            roster.combined.absorb(other.combined);
             roster.incomplete.extend(other.incomplete);
 
             for (series, candidates) in other.isolated {
@@ -199,15 +208,36 @@ impl Duplicates {
     }
 }
 
+/// Returns the observer that counts instead of a member's own, if any. `listed` has its series in the window.
+#[inline]
+fn other_holder(
+    member: Member,
+    listed: Option<Observer>,
+    known: &HashMap<u64, Duplicate>,
+) -> Option<Observer> {
+    let holder = known.get(&member.series).map(|known| known.holder);
+    [holder, listed].into_iter().flatten().find(|other| *other != member.observer)
+}
+
 impl Roster {
+    /// Whether another observer counts for any of these members of a group.
+    fn has_other_observer(
+        &self,
+        group: u64,
+        members: &SortedMembers,
+        known: &HashMap<u64, Duplicate>,
+    ) -> bool {
+        let observer_of = self.combined.observers_in(group);
+        members.iter().any(|member| other_holder(member, observer_of(member.series), known).is_some())
+    }
+
     fn hold(&mut self, member: Member, new: HeldPartial) {
         let candidates = self.isolated.entry(member.series).or_default();
         candidates.entry(member.observer).and_modify(|held| held.partial.merge(&new.partial)).or_insert(new);
     }
 
     fn encode(&self, out: &mut Writer) {
-        let combined = self.combined.iter().map(|(&series, &observer)| Member { series, observer });
-        out.bytes(&Vec::from_iter(combined.flat_map(Member::to_bytes)));
+        out.bytes(&Vec::from_iter(self.combined.iter().flat_map(Member::to_bytes)));
 
         out.count(self.isolated.values().map(BTreeMap::len).sum());
         for (series, candidates) in &self.isolated {
@@ -224,8 +254,8 @@ impl Roster {
     }
 
     fn decode(input: &mut Reader<'_>) -> Option<Self> {
-        let combined = Member::decode_all(input.bytes()?).map(|member| (member.series, member.observer));
-        let mut roster = Self { combined: combined.collect(), ..Self::default() };
+        let mut roster = Self::default();
+        Member::decode_all(input.bytes()?).for_each(|member| roster.combined.insert(member));
 
         for _ in 0..input.count()? {
             let member = Member { series: input.fixed()?, observer: Observer::decode(input)? };

@@ -1,6 +1,7 @@
 //! The first stage of a rule, which runs where the samples arrive and produces partials.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 
 use hashbrown::HashMap;
@@ -10,9 +11,10 @@ use model::source_state::SourceId;
 use crate::codec::{Reader, Writer};
 use crate::group_table::GroupTable;
 use crate::input::{Input, is_markers};
-use crate::open_window::{CombinedPartial, Contributor, OpenWindow, Payload};
+use crate::member::SharedLists;
+use crate::open_window::{Contributor, OpenWindow, Payload};
 use crate::output::{OutputGroups, Window};
-use crate::partial::{Omission, Partial};
+use crate::partial::{Omission, Partial, Sample};
 use crate::pushed::{PushedSample, PushedState};
 use crate::rule::Rule;
 use crate::share::{self, Share};
@@ -35,7 +37,7 @@ impl FirstStage {
     pub(crate) fn bytes(&self) -> usize {
         // The charge of a group covers two windows. Slow senders open more.
         let further_partials = self.windows.len().saturating_sub(2) * self.table.capacity();
-        self.table.bytes + self.pushed.bytes() + further_partials * size_of::<CombinedPartial>()
+        self.table.bytes + self.pushed.bytes() + further_partials * size_of::<Partial>()
     }
 
     /// Returns the state of the target of a batch.
@@ -71,21 +73,25 @@ impl FirstStage {
         let is_last = target.closes(input, window);
         let counted_until = target.follow_schedule(input.slot);
 
-        let mut current = self.windows.remove(&window).unwrap_or_default();
-        target.read(input, Some(window), &mut self.table, report, |contributor, sample, period| {
-            let partial = current.partial_of(contributor, input.isolated);
+        let current = self.windows.remove(&window).unwrap_or_default();
+        let mut windows = ScrapeWindows {
+            current,
+            current_end: window,
+            others: &mut self.windows,
+            interval,
+            counted_until,
+        };
+
+        target.read(input, &mut self.table, report, |contributor, sample, period| {
+            let partial = windows.current.partial_of(contributor, input.isolated);
             let Period::Since(since) = period else { return partial.add(sample, is_last) };
 
             partial.add_without_increase(sample, is_last);
-            let period = counters::gap_period(since, input.slot);
-
-            for (end, share) in share::by_window(period, counted_until, interval) {
-                let is_listed = end == window;
-                let open = if is_listed { &mut current } else { self.windows.entry(end).or_default() };
-                open.partial_of(Contributor { is_listed, ..contributor }, input.isolated)
-                    .add_share(sample, share);
-            }
+            windows.add_shares(input, contributor, sample, counters::gap_period(since, input.slot));
         });
+
+        let mut current = windows.current;
+        target.list_members(input, &mut current.listing);
         self.windows.insert(window, current);
     }
 
@@ -147,11 +153,11 @@ impl FirstStage {
     }
 
     /// Removes the windows that have ended by `now`, and returns their partials.
-    pub(crate) fn seal(&mut self, now: i64) -> Vec<Payload> {
+    pub(crate) fn seal(&mut self, now: i64, lists: &mut SharedLists) -> Vec<Payload> {
         let mut payloads: Vec<Payload> = Vec::new();
         while let Some(entry) = self.windows.first_entry().filter(|entry| *entry.key() <= now) {
             let (end, window) = entry.remove_entry();
-            payloads.extend(window.encode(end, &self.table));
+            payloads.extend(window.encode(end, &self.table, lists));
 
             for number in window.groups() {
                 if let Some(key) = self.table.get_mut(number) {
@@ -219,12 +225,12 @@ impl FirstStage {
     }
 
     /// Removes the state of a source, and returns it.
-    pub(crate) fn export(&mut self, rule: &Rule, source: SourceId) -> Option<Vec<u8>> {
+    pub(crate) fn export(&mut self, source: SourceId) -> Option<Vec<u8>> {
         let targets = self.targets.remove(&source)?;
 
         let mut out = Writer::default();
         out.count(targets.len());
-        targets.iter().for_each(|target| target.encode(rule, &mut out));
+        targets.iter().for_each(|target| target.encode(&mut out));
         targets.iter().for_each(|target| target.encode_extension(&mut out));
         Some(out.0)
     }
@@ -252,6 +258,38 @@ impl Divisible for FirstStage {
     }
 }
 
+/// The windows that a scrape can add to.
+struct ScrapeWindows<'a> {
+    /// The window that contains its slot.
+    current: OpenWindow,
+    current_end: i64,
+    others: &'a mut BTreeMap<i64, OpenWindow>,
+    interval: i64,
+    /// See [`Target::follow_schedule`].
+    counted_until: i64,
+}
+
+impl ScrapeWindows<'_> {
+    /// Divides the increase of a sample between the windows of `period`.
+    // Inlined, this would keep the work for a regular sample from being inlined into the loop over the rows.
+    #[cold]
+    fn add_shares(
+        &mut self,
+        input: &Input<'_>,
+        contributor: Contributor,
+        sample: Sample<'_>,
+        period: Range<i64>,
+    ) {
+        for (end, share) in share::by_window(period, self.counted_until, self.interval) {
+            let is_listed = end == self.current_end;
+            let open = if is_listed { &mut self.current } else { self.others.entry(end).or_default() };
+
+            open.partial_of(Contributor { is_listed, ..contributor }, input.isolated)
+                .add_share(sample, share);
+        }
+    }
+}
+
 /// Adds a scrape to the outputs of its target.
 fn add_scrape(target: &mut Target, input: &Input<'_>, table: &mut GroupTable, report: &mut RuleReport) {
     let slot = input.slot;
@@ -259,7 +297,7 @@ fn add_scrape(target: &mut Target, input: &Input<'_>, table: &mut GroupTable, re
     // The increases of missed scrapes, by group and by the time of the first of them.
     let mut missed: HashMap<(u32, i64), Partial> = HashMap::new();
 
-    target.read(input, None, table, report, |Contributor { group, .. }, sample, period| {
+    target.read(input, table, report, |Contributor { group, .. }, sample, period| {
         let partial = partials.entry(group).or_default();
 
         // Like its input, a total gets no sample until a timestamp advances. It can then catch up.

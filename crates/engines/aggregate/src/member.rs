@@ -4,12 +4,13 @@
 //! among them, and the senders then *isolate* those series: each gets a partial of its own, which the owner
 //! can accept or ignore.
 
-use hashbrown::HashMap;
+use bytes::Bytes;
+use hashbrown::{HashMap, HashSet};
 
 use crate::codec::{Reader, Writer};
 
 /// The encoded size of a [`Member`].
-const MEMBER_BYTES: usize = 12;
+pub(crate) const MEMBER_BYTES: usize = 12;
 
 /// Identifies one sequence of observations of a target, and moves with its baselines. Two nodes that scrape
 /// the same target without a handover between them have different observers.
@@ -31,7 +32,7 @@ impl Observer {
 }
 
 /// An input series, as one observer has it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Member {
     /// The stable hash of the labels.
     pub(crate) series: u64,
@@ -46,16 +47,48 @@ impl Member {
         bytes
     }
 
+    #[inline]
+    pub(crate) fn from_bytes(&[series @ .., a, b, c, d]: &[u8; MEMBER_BYTES]) -> Self {
+        Self { series: u64::from_le_bytes(series), observer: Observer(u32::from_le_bytes([a, b, c, d])) }
+    }
+
     /// Decodes a concatenation of [`Member::to_bytes`].
     pub(crate) fn decode_all(bytes: &[u8]) -> impl ExactSizeIterator<Item = Self> {
-        bytes.as_chunks::<MEMBER_BYTES>().0.iter().map(|&[series @ .., a, b, c, d]| Self {
-            series: u64::from_le_bytes(series),
-            observer: Observer(u32::from_le_bytes([a, b, c, d])),
-        })
+        bytes.as_chunks::<MEMBER_BYTES>().0.iter().map(Self::from_bytes)
+    }
+
+    /// Orders members by series and then by observer. Unlike a pair, one number compares without a branch.
+    #[inline]
+    pub(crate) fn sort_key(self) -> u128 {
+        u128::from(self.series) << 64 | u128::from(self.observer.0)
     }
 }
 
-/// The series that a partial consists of.
+/// The series that a partial consists of, on its sender.
+#[derive(Clone, Copy)]
+pub(crate) enum SentMembers<'a> {
+    /// Sorted members, which may repeat.
+    Combined(&'a [Member]),
+    Isolated(Member),
+}
+
+impl SentMembers<'_> {
+    /// Encodes each member once, for [`Members::decode`].
+    pub(crate) fn encode(self, out: &mut Writer) {
+        let members = match &self {
+            Self::Combined(members) => members,
+            Self::Isolated(member) => std::slice::from_ref(member),
+        };
+
+        out.flag(matches!(self, Self::Isolated(_)));
+        out.count(members.chunk_by(PartialEq::eq).count() * MEMBER_BYTES);
+        for equal in members.chunk_by(PartialEq::eq) {
+            out.0.extend_from_slice(&equal[0].to_bytes());
+        }
+    }
+}
+
+/// The series that a partial consists of, in a received frame.
 #[derive(Clone, Copy)]
 pub(crate) enum Members<'a> {
     /// Any number of encoded members. 1.0.0 lists none.
@@ -64,14 +97,6 @@ pub(crate) enum Members<'a> {
 }
 
 impl<'a> Members<'a> {
-    pub(crate) fn encode(self, out: &mut Writer) {
-        out.flag(matches!(self, Self::Isolated(_)));
-        match self {
-            Self::Combined(bytes) => out.bytes(bytes),
-            Self::Isolated(member) => out.bytes(&member.to_bytes()),
-        }
-    }
-
     pub(crate) fn decode(input: &mut Reader<'a>) -> Option<Self> {
         let is_isolated = input.flag()?;
         let bytes = input.bytes()?;
@@ -81,6 +106,32 @@ impl<'a> Members<'a> {
         } else {
             Some(Self::Combined(bytes))
         }
+    }
+}
+
+/// Keeps one copy of equal member lists of frames. The outbox and the partition of one node have the same
+/// lists, and consecutive windows mostly do too.
+#[derive(Default)]
+pub(crate) struct SharedLists(HashSet<Bytes>);
+
+impl SharedLists {
+    /// Returns the shared copy of the lists of a frame.
+    pub(crate) fn share(&mut self, encoded: &[u8]) -> Bytes {
+        if encoded.is_empty() {
+            return Bytes::new();
+        }
+        self.0.get_or_insert_with(encoded, Bytes::copy_from_slice).clone()
+    }
+
+    /// Frees the lists that no frame and no window refers to.
+    pub(crate) fn release_unused(&mut self) {
+        self.0.retain(|encoded| !encoded.is_unique());
+    }
+
+    /// Returns the size of all lists.
+    #[cfg(test)]
+    pub(crate) fn bytes(&self) -> usize {
+        self.0.iter().map(Bytes::len).sum()
     }
 }
 

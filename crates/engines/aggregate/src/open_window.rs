@@ -1,23 +1,17 @@
 //! The partials that a node collects for one window, and their encoding as frames.
 
+use bytes::Bytes;
 use hashbrown::HashMap;
 
 use crate::codec::Writer;
 use crate::group_table::{GroupKey, GroupTable};
-use crate::member::{IsolatedSeries, Member, Members};
+use crate::listing::Listing;
+use crate::member::{IsolatedSeries, Member, SentMembers, SharedLists};
 use crate::partial::Partial;
 use crate::{PARTITIONS, annotations};
 
 /// A frame is completed when it reaches this size.
 const FRAME_BYTES: usize = 1 << 20;
-
-/// The partial of a group's series that are not isolated.
-#[derive(Default)]
-pub(crate) struct CombinedPartial {
-    partial: Partial,
-    /// The encoded [`Member`]s. One can occur several times.
-    members: Vec<u8>,
-}
 
 /// A series that adds to a window.
 #[derive(Clone, Copy)]
@@ -25,14 +19,16 @@ pub(crate) struct Contributor {
     pub(crate) group: u32,
     /// `None` if several observers may add different samples of the series.
     pub(crate) member: Option<Member>,
-    /// Whether the window already lists the member.
+    /// Whether the window lists the member through its plan.
     pub(crate) is_listed: bool,
 }
 
 #[derive(Default)]
 pub(crate) struct OpenWindow {
-    /// By group number.
-    combined: Vec<CombinedPartial>,
+    /// The partials of the series that are not isolated, by group number.
+    combined: Vec<Partial>,
+    /// The members of `combined`.
+    pub(crate) listing: Listing,
     isolated: HashMap<(u32, Member), Partial>,
 }
 
@@ -41,30 +37,31 @@ impl OpenWindow {
     #[inline]
     pub(crate) fn partial_of(&mut self, contributor: Contributor, isolated: &IsolatedSeries) -> &mut Partial {
         if let Some(member) = contributor.member.filter(|member| isolated.contains(member.series)) {
-            return self.isolated.entry((contributor.group, member)).or_default();
+            return self.isolated_partial(contributor.group, member);
+        }
+
+        if let Some(member) = contributor.member.filter(|_| !contributor.is_listed) {
+            self.listing.add(contributor.group, member);
         }
 
         let group = contributor.group as usize;
         if group >= self.combined.len() {
-            self.combined.resize_with(group + 1, CombinedPartial::default);
+            self.combined.resize_with(group + 1, Partial::default);
         }
-
-        let combined = &mut self.combined[group];
-        if let Some(member) = contributor.member.filter(|_| !contributor.is_listed) {
-            combined.members.extend_from_slice(&member.to_bytes());
-        }
-        &mut combined.partial
+        &mut self.combined[group]
     }
 
-    /// Iterates over the partials that have data, with the numbers of their groups.
-    fn partials(&self) -> impl Iterator<Item = (u32, &Partial, Members<'_>)> {
-        let combined = (0..)
-            .zip(&self.combined)
-            .map(|(group, combined)| (group, &combined.partial, Members::Combined(&combined.members)));
-        let isolated = self
-            .isolated
-            .iter()
-            .map(|((group, member), partial)| (*group, partial, Members::Isolated(*member)));
+    #[cold]
+    fn isolated_partial(&mut self, group: u32, member: Member) -> &mut Partial {
+        self.isolated.entry((group, member)).or_default()
+    }
+
+    /// Iterates over the partials that have data, with the numbers of their groups. An isolated partial also
+    /// has its member.
+    fn partials(&self) -> impl Iterator<Item = (u32, &Partial, Option<Member>)> {
+        let combined = (0..).zip(&self.combined).map(|(group, partial)| (group, partial, None));
+        let isolated =
+            self.isolated.iter().map(|((group, member), partial)| (*group, partial, Some(*member)));
 
         combined.chain(isolated).filter(|(_, partial, _)| !partial.is_empty())
     }
@@ -76,24 +73,28 @@ impl OpenWindow {
 
     /// Removes the partials of the groups whose entry in `is_kept` is false.
     pub(crate) fn retain(&mut self, is_kept: &[bool]) {
-        for (combined, _) in self.combined.iter_mut().zip(is_kept).filter(|(_, is_kept)| !**is_kept) {
-            *combined = CombinedPartial::default();
+        for (partial, _) in self.combined.iter_mut().zip(is_kept).filter(|(_, is_kept)| !**is_kept) {
+            *partial = Partial::default();
         }
+        self.listing.retain(is_kept);
         self.isolated.retain(|(group, _), _| is_kept[*group as usize]);
     }
 
     /// Encodes the partials. `window` is the end of this window.
-    pub(crate) fn encode(&self, window: i64, table: &GroupTable) -> Vec<Payload> {
+    pub(crate) fn encode(&self, window: i64, table: &GroupTable, lists: &mut SharedLists) -> Vec<Payload> {
+        let listed = self.listing.by_group(table.capacity());
+
         let mut entries: Vec<PendingEntry<'_>> = self
             .partials()
-            .filter_map(|(group, partial, members)| {
+            .filter_map(|(group, partial, isolated)| {
+                let members = isolated.map_or(SentMembers::Combined(listed.of(group)), SentMembers::Isolated);
                 Some(PendingEntry { key: table.get(group as usize)?, partial, members })
             })
             .collect();
         entries.sort_unstable_by_key(|entry| (entry.partition(), entry.key.family));
 
         let mut remaining = entries.as_slice();
-        std::iter::from_fn(|| Payload::take_from(&mut remaining, window)).collect()
+        std::iter::from_fn(|| Payload::take_from(&mut remaining, window, lists)).collect()
     }
 }
 
@@ -101,7 +102,7 @@ impl OpenWindow {
 struct PendingEntry<'a> {
     key: &'a GroupKey,
     partial: &'a Partial,
-    members: Members<'a>,
+    members: SentMembers<'a>,
 }
 
 impl PendingEntry<'_> {
@@ -117,15 +118,15 @@ pub(crate) struct Payload {
     pub(crate) samples: u64,
     /// For each entry, the group's hash, family and labels, followed by the partial.
     pub(crate) bytes: Vec<u8>,
-    /// The [`Members`] of each entry.
-    pub(crate) members: Vec<u8>,
+    /// The [`SentMembers`] of each entry.
+    pub(crate) members: Bytes,
     /// See [`annotations`].
     pub(crate) annotations: Vec<u8>,
 }
 
 impl Payload {
     /// Encodes the first groups of `entries` that fit into one frame, and removes them.
-    fn take_from(entries: &mut &[PendingEntry<'_>], window: i64) -> Option<Self> {
+    fn take_from(entries: &mut &[PendingEntry<'_>], window: i64, lists: &mut SharedLists) -> Option<Self> {
         let partition = entries.first()?.partition();
         let mut out = Writer::default();
         let mut members = Writer::default();
@@ -148,14 +149,13 @@ impl Payload {
 
         let taken = entries.split_off(..count)?;
         out.0.shrink_to_fit();
-        members.0.shrink_to_fit();
 
         Some(Self {
             partition,
             window,
             samples: taken.iter().map(|entry| entry.partial.samples()).sum(),
             bytes: out.0,
-            members: members.0,
+            members: lists.share(&members.0),
             annotations: annotations::encode(
                 taken.iter().map(|entry| (entry.key.hash, &entry.key.annotation)),
             ),

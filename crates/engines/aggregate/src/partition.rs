@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use model::{Batch, Slot, SlotPart};
 
 use crate::admission::Admission;
@@ -48,14 +49,14 @@ pub(crate) struct ReceivedFrame<'a> {
     pub(crate) entries: &'a [u8],
     pub(crate) annotations: &'a [u8],
     /// Empty if the sender or the recipient is 1.0.0.
-    pub(crate) members: &'a [u8],
+    pub(crate) members: Bytes,
 }
 
-impl<'a> ReceivedFrame<'a> {
+impl ReceivedFrame<'_> {
     /// Returns `None` if the frame is malformed.
-    pub(crate) fn decode_entries(&self) -> Option<Vec<Entry<'a>>> {
+    pub(crate) fn decode_entries(&self) -> Option<Vec<Entry<'_>>> {
         let mut input = Reader(self.entries);
-        let mut members = Reader(self.members);
+        let mut members = Reader(&self.members);
         let mut entries = Vec::new();
 
         while !input.is_empty() {
@@ -164,7 +165,8 @@ impl Partition {
             } else if let Err(problem) = self.admit(&entry, window, context) {
                 context.report.count(problem, samples);
             } else {
-                let partial = match self.duplicates.screen(window, entry.hash, entry.members, entry.partial) {
+                let screening = self.duplicates.screen(frame, entry.hash, entry.members, entry.partial);
+                let partial = match screening {
                     Screening::Accepted(partial) => partial,
                     // The window must be open, so that it is not skipped.
                     Screening::Held => Partial::default(),

@@ -1,5 +1,7 @@
 //! Assigns the series of a chunk to groups. Labels are only examined when a chunk is new.
 
+use std::sync::Arc;
+
 use hashbrown::HashSet;
 use model::Chunk;
 
@@ -13,26 +15,33 @@ use crate::stats::Problem;
 /// A series that has a group.
 pub(crate) struct Row {
     pub(crate) hash: u64,
-    /// The previous float value.
-    pub(crate) baseline: f64,
     pub(crate) group: u32,
     /// The row in the chunk.
     pub(crate) row: u16,
-    /// How often the value has fallen by less than half, which a reset rarely does.
-    pub(crate) dips: u8,
 }
 
 /// The matching series of a chunk.
 pub(crate) struct Plan {
     /// The chunk's ID, or `None` if series were skipped and the plan must not be reused.
     pub(crate) chunk: Option<u64>,
-    pub(crate) rows: Box<[Row]>,
+    /// Shared with the windows that [list](crate::listing) the series.
+    pub(crate) rows: Arc<[Row]>,
+    /// The previous float value of each row. Empty if the rule has no counter outputs.
+    pub(crate) baselines: Box<[f64]>,
+    /// How often the value of each row has fallen by less than half, which a reset rarely does. Empty until
+    /// one has.
+    pub(crate) dips: Box<[u8]>,
     /// The number of series that have no row because their group was rejected, and the reason.
     pub(crate) rejection: Option<(u64, Problem)>,
     /// The problem of each series whose type does not suit the rule.
     pub(crate) warnings: Box<[Problem]>,
-    /// The last window that lists the rows as its members.
-    pub(crate) listed_in: Option<i64>,
+}
+
+impl Plan {
+    /// Iterates over the hash and the baseline of each series, if the rule has counter outputs.
+    pub(crate) fn baselines_by_hash(&self) -> impl Iterator<Item = (u64, f64)> {
+        self.rows.iter().map(|row| row.hash).zip(self.baselines.iter().copied())
+    }
 }
 
 /// Plans the new chunks of one batch.
@@ -69,10 +78,19 @@ impl<'a> Planner<'a> {
 
             warnings.extend(rule.contradiction(series));
             match table.resolve(self.input, series, &mut self.admission) {
-                Ok(group) => rows.push(Row { hash, baseline: UNKNOWN, group, row, dips: 0 }),
+                Ok(group) => rows.push(Row { hash, group, row }),
                 Err(problem) => rejection.get_or_insert((0, problem)).0 += 1,
             }
         }
-        Plan { chunk: id, rows: rows.into(), rejection, warnings: warnings.into(), listed_in: None }
+
+        let baselines = if rule.has_counters() { vec![UNKNOWN; rows.len()] } else { Vec::new() };
+        Plan {
+            chunk: id,
+            rows: rows.into(),
+            baselines: baselines.into(),
+            dips: Box::default(),
+            rejection,
+            warnings: warnings.into(),
+        }
     }
 }

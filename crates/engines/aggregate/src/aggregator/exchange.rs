@@ -181,7 +181,7 @@ impl Aggregator {
 
         let mut merged = MergedRequest { sender, rules: None, partitions: BTreeSet::new() };
         while !input.is_empty() {
-            let delivery = Delivery::decode(&mut input, version)?;
+            let delivery = Delivery::decode(&mut input, version, &mut self.member_lists)?;
             if delivery.rule != GREETING {
                 merged.partitions.insert(delivery.partition);
                 self.merge_delivery(sender, &delivery, &free_bytes, now)?;

@@ -8,6 +8,7 @@ use std::cell::Cell;
 use super::Aggregator;
 use crate::admission::Admission;
 use crate::codec::{Reader, Version};
+use crate::member::SharedLists;
 use crate::partition::{Entry, Merge, Partition, ReceivedFrame};
 use crate::rule::Rule;
 
@@ -21,7 +22,7 @@ pub(super) struct Delivery<'a> {
 }
 
 impl<'a> Delivery<'a> {
-    pub(super) fn decode(input: &mut Reader<'a>, version: Version) -> Option<Self> {
+    pub(super) fn decode(input: &mut Reader<'a>, version: Version, lists: &mut SharedLists) -> Option<Self> {
         let mut delivery = Self {
             version,
             rule: input.fixed()?,
@@ -35,7 +36,7 @@ impl<'a> Delivery<'a> {
                 window: input.time()?,
                 entries: input.bytes()?,
                 annotations: if version == Version::V2 { input.bytes()? } else { &[] },
-                members: if version == Version::V2 { input.bytes()? } else { &[] },
+                members: lists.share(if version == Version::V2 { input.bytes()? } else { &[] }),
             });
         }
         Some(delivery)

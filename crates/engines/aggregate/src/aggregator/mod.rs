@@ -18,7 +18,7 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 use crate::attendance::{Attendance, DeliveryTimes};
 use crate::first_stage::FirstStage;
 use crate::input::{FirstValues, is_markers};
-use crate::member::IsolatedSeries;
+use crate::member::{IsolatedSeries, SharedLists};
 use crate::outbox::Outbox;
 use crate::output::Window;
 use crate::partition::{Emit, Partition};
@@ -113,6 +113,7 @@ pub struct Aggregator {
     exported_sources: u64,
     first_values: FirstValues,
     isolated: IsolatedSeries,
+    member_lists: SharedLists,
     attendance: Attendance,
     delivered: DeliveryTimes,
     /// This node has discarded samples from before this time.
@@ -146,6 +147,7 @@ impl Aggregator {
             exported_sources: 0,
             first_values: FirstValues::Witnessed,
             isolated: IsolatedSeries::default(),
+            member_lists: SharedLists::default(),
             attendance: Attendance::default(),
             delivered: [now; PARTITIONS],
             discarded_until: 0,
@@ -253,6 +255,8 @@ impl Aggregator {
 
         self.seal(now);
         self.exchange_locally(now);
+        self.member_lists.release_unused();
+
         if !(now..=now + EXPIRY_INTERVAL).contains(&self.next_expiry) {
             self.expire(now);
         }
@@ -291,7 +295,7 @@ impl Aggregator {
         let mut discarded_until = 0;
 
         for state in &mut self.states {
-            for payload in state.first.seal(until) {
+            for payload in state.first.seal(until, &mut self.member_lists) {
                 if pending_bytes + payload.size() > self.settings.max_pending_bytes {
                     state.report.count(Problem::Memory, payload.samples);
                     discarded_until = payload.window.max(discarded_until);
@@ -310,6 +314,12 @@ impl Aggregator {
     #[must_use]
     pub fn pending_bytes(&self) -> usize {
         self.states.iter().flat_map(|state| &state.outboxes).map(Outbox::bytes).sum()
+    }
+
+    /// Returns the memory of the member lists in all frames and windows.
+    #[cfg(test)]
+    pub(crate) fn member_list_bytes(&self) -> usize {
+        self.member_lists.bytes()
     }
 
     /// Returns the output of a partition's windows that are due. The caller must hold the partition's lease.

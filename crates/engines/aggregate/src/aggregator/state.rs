@@ -75,7 +75,7 @@ impl Aggregator {
     /// Removes the state of a source, and returns it in at most `max_bytes`.
     pub fn export_source(&mut self, source: SourceId, max_bytes: usize) -> Option<Vec<u8>> {
         self.exported_sources += 1;
-        let state = self.encode_by_rule(max_bytes, |state| state.first.export(&state.rule, source));
+        let state = self.encode_by_rule(max_bytes, |state| state.first.export(source));
 
         let Some(coverage) = self.replacement.remove(source) else { return state };
 

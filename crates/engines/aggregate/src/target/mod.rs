@@ -1,6 +1,6 @@
 //! The state of one rule for one target: the plans of its chunks, and the counters' baselines.
 //!
-//! A baseline is stored beside its row, and is carried over by the series' hash when the chunk is replaced.
+//! A baseline is stored in the plan of its row, and is carried over by the series' hash when the chunk is replaced.
 
 mod transfer;
 mod updates;
@@ -14,11 +14,12 @@ use crate::counters::{self, StartTimes, UNKNOWN};
 use crate::group_table::GroupTable;
 use crate::histogram::HistogramSum;
 use crate::input::{FirstValues, Input, is_markers};
+use crate::listing::Listing;
 use crate::member::{Member, Observer};
 use crate::open_window::Contributor;
 use crate::output::OutputGroups;
 use crate::partial::Sample;
-use crate::plan::{Plan, Planner, Row};
+use crate::plan::{Plan, Planner};
 use crate::rule::{Kind, Rule};
 use crate::stats::{Problem, RuleReport};
 use crate::{retention, window_end};
@@ -26,7 +27,7 @@ use updates::Updates;
 
 /// How often rejected groups are tried again.
 const RETRY_INTERVAL: i64 = 60_000;
-/// A series without metadata is taken for a gauge after this many [`Row::dips`].
+/// A series without metadata is taken for a gauge after this many [`Plan::dips`].
 const GAUGE_DIPS: u8 = 3;
 
 /// The time in which a counter has grown by the increase of a sample.
@@ -149,12 +150,10 @@ impl Target {
         self.counted_until
     }
 
-    /// Calls `add` with each matching series, its sample and the period of its increase. `window` is the end
-    /// of the window that receives them, if the rule has windows.
+    /// Calls `add` with each matching series, its sample and the period of its increase.
     pub(crate) fn read(
         &mut self,
         input: &Input<'_>,
-        window: Option<i64>,
         table: &mut GroupTable,
         report: &mut RuleReport,
         mut add: impl FnMut(Contributor, Sample<'_>, Period),
@@ -182,18 +181,18 @@ impl Target {
         let mut offset = 0;
         let plans = &mut self.lanes[usize::from(input.is_report())].plans;
         for (plan, chunk) in plans.iter_mut().zip(batch.layout.chunks()) {
-            let is_listed = std::mem::replace(&mut plan.listed_in, window) == window;
-
-            for row in &mut *plan.rows {
+            for (position, row) in plan.rows.iter().enumerate() {
                 let index = offset + usize::from(row.row);
                 if has_exemplars {
                     table.keep_exemplar(row.group, batch, index);
                 }
 
                 let member = Member { series: row.hash, observer };
-                let contributor = Contributor { group: row.group, member: Some(member), is_listed };
+                let contributor = Contributor { group: row.group, member: Some(member), is_listed: true };
 
-                let mut has_baseline = !row.baseline.is_nan();
+                let mut no_baseline = UNKNOWN;
+                let baseline = plan.baselines.get_mut(position).unwrap_or(&mut no_baseline);
+                let mut has_baseline = !baseline.is_nan();
                 let mut period = if has_gaps {
                     times.period(row.hash, input.slot, self.counted_until)
                 } else {
@@ -213,7 +212,7 @@ impl Target {
                         let previous =
                             previous.filter(|(_, time)| *time >= oldest).map(|(previous, _)| previous);
                         has_baseline |= previous.is_some();
-                        counters::advance_histogram(&mut row.baseline, previous, &value, &mut report.counters)
+                        counters::advance_histogram(baseline, previous, &value, &mut report.counters)
                     } else {
                         value.cleared()
                     };
@@ -225,30 +224,54 @@ impl Target {
                 }
 
                 let value = batch.values[index];
-                if value < row.baseline && value > row.baseline / 2.0 {
-                    row.dips = row.dips.saturating_add(1);
+                if value < *baseline && value > *baseline / 2.0 {
+                    if plan.dips.is_empty() {
+                        plan.dips = vec![0; plan.rows.len()].into();
+                    }
+                    let dips = &mut plan.dips[position];
+                    *dips = dips.saturating_add(1);
+
                     let series = chunk.series(usize::from(row.row));
                     let is_untyped =
                         series.metadata().is_none() && input.rule.contradiction(series).is_none();
-                    report.count(Problem::WrongType, u64::from(is_untyped && row.dips >= GAUGE_DIPS));
+                    report.count(Problem::WrongType, u64::from(is_untyped && *dips >= GAUGE_DIPS));
                 }
 
                 // A database keeps the first of two values with the same timestamp.
                 let increase = if has_counters && period != Period::Repeated {
-                    counters::advance(&mut row.baseline, value, &mut report.counters)
+                    counters::advance(baseline, value, &mut report.counters)
                 } else {
                     0.0
                 };
                 if input.accepts(value) {
                     let period = if has_baseline { period } else { Period::Slot };
                     add(contributor, Sample::Float { value, increase }, period);
-                } else {
-                    // A later scrape of the window may have a value, and must then list the series.
-                    plan.listed_in = None;
                 }
             }
 
             count_samples(plan, report);
+            offset += chunk.len();
+        }
+    }
+
+    /// Lists the series that [`Target::read`] has just added to combined partials.
+    pub(crate) fn list_members(&self, input: &Input<'_>, listing: &mut Listing) {
+        let Some(observer) = self.observer else { return };
+        let batch = input.batch;
+        let details = batch.details.as_deref();
+
+        let mut offset = 0;
+        let plans = &self.lanes[usize::from(input.is_report())].plans;
+        for (plan, chunk) in plans.iter().zip(batch.layout.chunks()) {
+            if !plan.rows.is_empty() {
+                listing.add_plan(&plan.rows, observer, |row| {
+                    let index = offset + usize::from(row.row);
+                    let has_sample = input.accepts(batch.values[index])
+                        || details.is_some_and(|details| details.histogram(index as u32).is_some());
+
+                    has_sample && !input.isolated.contains(row.hash)
+                });
+            }
             offset += chunk.len();
         }
     }
@@ -292,34 +315,34 @@ impl Target {
             lane.retry_at = now + RETRY_INTERVAL;
         }
 
-        let has_counters = input.rule.has_counters();
         let mut reused: HashMap<u64, Option<Plan>> = chunks.iter().map(|chunk| (chunk.id(), None)).collect();
         for plan in std::mem::take(&mut lane.plans) {
             if let Some(entry) = valid_chunk(&plan).and_then(|id| reused.get_mut(&id)) {
                 *entry = Some(plan);
-            } else if has_counters {
-                self.detached.extend(plan.rows.iter().map(|row| (row.hash, (row.baseline, previous))));
+            } else {
+                self.detached.extend(plan.baselines_by_hash().map(|(hash, value)| (hash, (value, previous))));
             }
         }
 
         let starts = StartTimes::new(input.batch);
         let mut planner = Planner::new(input);
 
+        lane.plans.reserve_exact(chunks.len());
         let mut offset = 0;
         for chunk in chunks {
             let plan = reused.remove(&chunk.id()).flatten().unwrap_or_else(|| {
                 let mut plan = planner.plan(chunk, &lane.earlier_series, table);
-                for row in plan.rows.iter_mut().filter(|_| has_counters) {
+                for (row, baseline) in plan.rows.iter().zip(&mut plan.baselines) {
                     let index = offset + usize::from(row.row);
                     let known = self.detached.remove(&row.hash).filter(|(_, time)| *time >= oldest);
 
-                    let (baseline, time) = known.unwrap_or_else(|| {
+                    let (value, time) = known.unwrap_or_else(|| {
                         let is_new = starts_from_zero(input, index, &starts, previous);
                         report.counters.counted_first_values += u64::from(is_new);
                         (if is_new { 0.0 } else { UNKNOWN }, previous)
                     });
 
-                    row.baseline = baseline;
+                    *baseline = value;
                     if time != previous {
                         times.others.insert(row.hash, time);
                     }
@@ -336,8 +359,9 @@ impl Target {
     /// Discards the plans and keeps the baselines, because the rule selects other series.
     pub(crate) fn discard_plans(&mut self) {
         for lane in &mut self.lanes {
-            let rows = lane.plans.drain(..).flat_map(|plan| plan.rows).filter(|row| !row.baseline.is_nan());
-            self.detached.extend(rows.map(|row| (row.hash, (row.baseline, lane.slot))));
+            let plans = std::mem::take(&mut lane.plans);
+            let known = plans.iter().flat_map(Plan::baselines_by_hash).filter(|(_, value)| !value.is_nan());
+            self.detached.extend(known.map(|(hash, value)| (hash, (value, lane.slot))));
         }
     }
 
@@ -390,11 +414,11 @@ impl Target {
 
     /// Iterates over the numbers of the groups that the target's series belong to.
     pub(crate) fn groups(&self) -> impl Iterator<Item = usize> {
-        self.rows().map(|row| row.group as usize)
+        self.plans().flat_map(|plan| plan.rows.iter()).map(|row| row.group as usize)
     }
 
-    fn rows(&self) -> impl Iterator<Item = &Row> {
-        self.lanes.iter().flat_map(|lane| &lane.plans).flat_map(|plan| plan.rows.iter())
+    fn plans(&self) -> impl Iterator<Item = &Plan> {
+        self.lanes.iter().flat_map(|lane| &lane.plans)
     }
 }
 

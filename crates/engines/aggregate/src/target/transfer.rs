@@ -9,6 +9,7 @@ use crate::codec::{Reader, Writer};
 use crate::histogram::HistogramSum;
 use crate::member::Observer;
 use crate::output::OutputGroups;
+use crate::plan::Plan;
 use crate::rule::Rule;
 use crate::siblings::Divisible;
 
@@ -19,7 +20,7 @@ impl Target {
         time >= self.oldest_baseline(self.seen) && time >= self.lanes[0].slot
     }
 
-    pub(crate) fn encode(&self, rule: &Rule, out: &mut Writer) {
+    pub(crate) fn encode(&self, out: &mut Writer) {
         // The last time and the flags are read only by 1.0.0.
         out.fixed(self.id);
         for time in [self.seen, self.interval, self.lanes[0].slot, 0] {
@@ -30,7 +31,7 @@ impl Target {
             lane.output.encode(out);
         }
 
-        let planned = self.rows().filter(|_| rule.has_counters()).map(|row| (row.hash, row.baseline));
+        let planned = self.plans().flat_map(Plan::baselines_by_hash);
         let detached = self.detached.iter().filter(|(_, (_, time))| self.is_transferable(*time));
         let is_current = |hash: u64| !self.updates.is_behind(hash, self.lanes[0].slot);
 

@@ -1,10 +1,13 @@
 //! A series counts once, however many targets and nodes have it. Counters grow by 1 per second.
 
+use std::ops::Range;
+
 use model::source_state::SourceId;
 use model::stale::is_stale;
 
 use super::*;
 use crate::Problem;
+use crate::member::MEMBER_BYTES;
 
 const SECONDS: i64 = 40;
 
@@ -54,6 +57,14 @@ impl Pair {
         assert!(sums.iter().all(|(second, sum)| *sum == count * *second as f64), "{sums:?}");
         assert!(sums.len() >= 14, "{sums:?}");
     }
+}
+
+/// Returns a scrape of `target` with the series `m` of each of these instances.
+fn federating(target: u64, instances: Range<u64>, second: i64) -> Batch {
+    let names = Vec::from_iter(instances.map(|instance| format!("m instance={instance}")));
+    let body = Vec::from_iter(names.iter().map(|name| (name.as_str(), second as f64)));
+
+    scrape(target, START + 1000 * second, &body)
 }
 
 /// Returns a scrape of `target` whose series has the label `instance` of another target.
@@ -142,4 +153,86 @@ fn counter_that_is_pushed_to_two_nodes_counts_once() {
     let increases = series(&written, "m:2s_without_instance_increase");
     assert!(increases.iter().all(|(_, increase)| *increase <= 2.0), "{increases:?}");
     assert_eq!(increases.last().map(|sample| sample.1), Some(2.0));
+}
+
+#[test]
+fn duplicate_in_long_lists_counts_once() {
+    // The lists are kept apart or merged, depending on their lengths.
+    for (first, second_node) in [(0..100, 99..120), (0..50, 49..120), (0..110, 109..120)] {
+        for node in [0, 1] {
+            let pair = Pair::run(|_, second| {
+                let other = federating(2, second_node.clone(), second);
+                vec![(0, federating(1, first.clone(), second)), (node, other)]
+            });
+
+            pair.assert_counts(120.0);
+        }
+    }
+}
+
+#[test]
+fn duplicate_is_found_in_merged_lists_and_after_a_move() {
+    for moves in [false, true] {
+        let mut node = standalone(&[rule(&["sum"])]);
+
+        // Each scrape arrives after the end of its window, and so has a frame of its own.
+        for (target, instances) in [(1, 0..40), (2, 40..80), (3, 80..100), (4, 39..40)] {
+            assert!(!node.take_reports()[0].problems.contains_key(&Problem::Duplicate));
+            node.consume(&federating(target, instances, 3), START + 4000);
+            node.tick(START + 4000);
+
+            for index in (0..PARTITIONS).filter(|_| moves) {
+                let state = node.release(index, usize::MAX);
+                node.acquire(index, state.as_deref(), START + 4000);
+            }
+        }
+
+        assert_eq!(node.take_reports()[0].problems[&Problem::Duplicate], 1);
+    }
+}
+
+#[test]
+fn slow_scrape_of_a_duplicate_counts_once() {
+    let mut nodes = [0, 1].map(|id| new_aggregator(&[rule(&["total"])], id, START));
+    nodes[1].set_node_name("second");
+    nodes[0].acquire_all(START);
+
+    // A scrape reuses the layout of its target, and so the plans.
+    let layout = exposing(1, 1, 0).layout;
+    let slow = Batch { layout: layout.clone(), ..exposing(2, 1, 1) };
+    nodes[0].consume(&exposing(1, 1, 0), START);
+    nodes[0].consume(&exposing(1, 1, 1), START + 1000);
+    nodes[1].consume(&Batch { layout, ..exposing(2, 1, 0) }, START);
+
+    for now in [START + 2000, START + 2250, START + 2500] {
+        nodes.iter_mut().for_each(|node| drop(node.tick(now)));
+        exchange_both_ways(&mut nodes, now);
+
+        if now == START + 2000 {
+            nodes[1].consume(&slow, now);
+        }
+    }
+
+    assert_eq!(series(&write_until(&mut nodes[0], 2000), TOTAL), [(2, 0.0), (2000, 1.0)]);
+}
+
+#[test]
+fn unwritten_windows_share_one_list_of_their_series() {
+    let mut node = standalone(&[rule(&["total"])]);
+
+    for second in 0..10 {
+        let now = START + 1000 * second;
+        node.consume(&federating(1, 0..1000, second), now);
+        write_due(&mut node, now);
+    }
+
+    let one_list = 1000 * MEMBER_BYTES;
+    assert!(node.pending_bytes() > 2 * one_list);
+    assert!((one_list..one_list + 100).contains(&node.member_list_bytes()));
+
+    for offset in [20_000, 21_000] {
+        write_until(&mut node, offset);
+    }
+    node.tick(START + 26_000);
+    assert_eq!(node.member_list_bytes(), 0);
 }
