@@ -26,6 +26,8 @@ type SeriesId = (u64, usize);
 
 struct Group {
     labels: Arc<[u8]>,
+    /// The labels before [`OutputGroups::update_labels`], until their series has had a staleness marker.
+    superseded: Option<Arc<[u8]>>,
     annotation: Annotation,
     total: f64,
     histogram_total: OptionalHistogram,
@@ -96,6 +98,8 @@ struct Rows {
     values: Vec<f64>,
     histograms: Vec<(u32, Histogram)>,
     exemplars: Vec<(u32, Exemplar)>,
+    /// The labels of further series, which follow `series` and get staleness markers.
+    superseded: Vec<Arc<[u8]>>,
 }
 
 impl Rows {
@@ -110,7 +114,9 @@ impl Rows {
         self.series.push(series);
     }
 
-    fn into_batch(self, source: u64, layout: Arc<Layout>, timestamp: i64) -> Batch {
+    fn into_batch(mut self, source: u64, layout: Arc<Layout>, timestamp: i64) -> Batch {
+        self.values.extend(self.superseded.iter().map(|_| STALE_NAN));
+
         let details = Details {
             histograms: self.histograms.into(),
             exemplars: self.exemplars.into(),
@@ -199,6 +205,7 @@ impl OutputGroups {
             self.bytes += group_bytes(&labels);
             Group {
                 labels,
+                superseded: None,
                 annotation: Annotation::default(),
                 total: 0.0,
                 histogram_total: None,
@@ -213,7 +220,7 @@ impl OutputGroups {
     /// Gives a group the labels of a partial if they are longer, and returns whether the group exists.
     ///
     /// Only some partials of a total have the label that distinguishes it from one of its inputs. With that
-    /// label it is another series, which starts from zero.
+    /// label it is another series, which starts from zero. The next window ends the previous one.
     pub(crate) fn update_labels(&mut self, hash: u64, labels: &[u8]) -> bool {
         let Some(group) = self.groups.get_mut(&hash) else { return false };
 
@@ -221,7 +228,11 @@ impl OutputGroups {
             self.bytes = self.bytes + group_bytes(labels) - group_bytes(&group.labels);
             self.layout = None;
 
-            group.labels = labels.into();
+            let previous = std::mem::replace(&mut group.labels, labels.into());
+            if std::mem::take(&mut group.live) != 0 {
+                group.superseded = Some(previous);
+            }
+
             group.total = 0.0;
             group.histogram_total = None;
             group.is_new = true;
@@ -265,8 +276,13 @@ impl OutputGroups {
     pub(crate) fn write(&mut self, rule: &Rule, source: u64, window: Window) -> Vec<Batch> {
         let timestamp = window.end;
         let due = self.take_due(timestamp);
-        let (mut zeros, mut samples, mut markers) = (Rows::default(), Rows::default(), Rows::default());
+        let mut zeros = Rows::default();
+        let mut samples = Rows::default();
+        let mut markers = Rows::default();
+
         for (hash, group) in &mut self.groups {
+            markers.superseded.extend(group.superseded.take());
+
             let partial = due.get(hash);
             let omission = partial.map_or(Omission::None, |partial| partial.omission);
             let is_incomplete = window.is_incomplete || omission == Omission::AllButTotal;
@@ -306,18 +322,19 @@ impl OutputGroups {
                 }
             }
         }
+
         let mut batches = Vec::new();
-        if let Some(layout) = self.build_layout(rule, &zeros.series) {
+        if let Some(layout) = self.build_layout(rule, &zeros) {
             batches.push(zeros.into_batch(source, layout, window.zero_at.unwrap_or(timestamp)));
         }
         if self.layout.as_ref().is_none_or(|(series, _)| *series != samples.series) {
             self.layout =
-                self.build_layout(rule, &samples.series).map(|layout| (samples.series.clone(), layout));
+                self.build_layout(rule, &samples).map(|layout| (samples.series.clone(), layout));
         }
         if let Some((_, layout)) = &self.layout {
             batches.push(samples.into_batch(source, layout.clone(), timestamp));
         }
-        if let Some(layout) = self.build_layout(rule, &markers.series) {
+        if let Some(layout) = self.build_layout(rule, &markers) {
             let live_layouts: Arc<[Arc<Layout>]> = self.layout.iter().map(|(_, live)| live.clone()).collect();
             batches.push(Batch {
                 live_layouts: Some(live_layouts),
@@ -385,13 +402,14 @@ impl OutputGroups {
         due
     }
 
-    /// Returns the layout of `series`, or `None` if there are none.
-    fn build_layout(&self, rule: &Rule, series: &[SeriesId]) -> Option<Arc<Layout>> {
-        if series.is_empty() {
+    /// Returns the layout of `rows`, or `None` if there are none.
+    fn build_layout(&self, rule: &Rule, rows: &Rows) -> Option<Arc<Layout>> {
+        if rows.series.is_empty() && rows.superseded.is_empty() {
             return None;
         }
+
         let mut layout = LayoutBuilder::default();
-        for (hash, output) in series {
+        for (hash, output) in &rows.series {
             let group = self.groups.get(hash)?;
             let mut labels: LabelsBuilder = decode_labels(&group.labels)?.into_iter().collect();
             let metric = labels.get(METRIC_NAME).unwrap_or_default();
@@ -400,6 +418,11 @@ impl OutputGroups {
 
             rule.rename(&mut labels, *output);
             layout.push_with_metadata(labels.iter(), metadata.as_ref()).ok()?;
+        }
+
+        // Only a total under the name of its input is superseded, so its labels are final.
+        for labels in &rows.superseded {
+            layout.push(decode_labels(labels)?.into_iter()).ok()?;
         }
         Some(Arc::new(layout.finish()))
     }
@@ -415,6 +438,28 @@ impl OutputGroups {
 
     pub(crate) fn encode_annotations(&self) -> Vec<u8> {
         annotations::encode(self.groups.iter().map(|(hash, group)| (*hash, &group.annotation)))
+    }
+
+    /// Encodes the previous labels of groups whose series still needs a staleness marker.
+    pub(crate) fn encode_superseded(&self, out: &mut Writer) {
+        let superseded = self.groups.iter().filter_map(|(hash, group)| Some((*hash, group.superseded.as_ref()?)));
+
+        out.count(superseded.clone().count());
+        for (hash, labels) in superseded {
+            out.fixed(hash);
+            out.bytes(labels);
+        }
+    }
+
+    pub(crate) fn decode_superseded(&mut self, input: &mut Reader<'_>) -> Option<()> {
+        for _ in 0..input.count()? {
+            let group = self.groups.get_mut(&input.fixed()?)?;
+            let labels = input.bytes()?;
+
+            decode_labels(labels)?;
+            group.superseded = Some(labels.into());
+        }
+        Some(())
     }
 
     pub(crate) fn encode(&self, out: &mut Writer) {
@@ -447,6 +492,7 @@ impl OutputGroups {
             decode_labels(labels)?;
             let mut group = Group {
                 labels: labels.into(),
+                superseded: None,
                 annotation: Annotation::default(),
                 total: input.float()?,
                 histogram_total: histogram::decode_optional(input)?,

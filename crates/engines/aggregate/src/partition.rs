@@ -349,6 +349,7 @@ impl Partition {
         out.bytes(&self.output.encode_annotations());
         out.time(self.starting.end);
         self.duplicates.encode(&mut out);
+        self.output.encode_superseded(&mut out);
         out.0
     }
 
@@ -379,6 +380,7 @@ impl Partition {
             partition.annotate(input.bytes()?);
             partition.starting.end = input.time()?;
             partition.duplicates = Duplicates::decode(&mut input)?;
+            partition.output.decode_superseded(&mut input)?;
         }
         Some(partition)
     }

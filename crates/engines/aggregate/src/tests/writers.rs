@@ -52,13 +52,32 @@ fn total_becomes_another_series_when_an_input_with_its_labels_appears() {
         feed(&mut aggregator, 1, 1000 * second, &body[..if second < 7 { 1 } else { 2 }]);
         written.extend(write_due(&mut aggregator, START + 1000 * second));
     }
+
+    // The partition moves between the change of the labels and the next window.
+    aggregator.tick(START + 8000);
+    for index in 0..PARTITIONS {
+        let state = aggregator.release(index, usize::MAX);
+        aggregator.acquire(index, state.as_deref(), START + 8000);
+    }
     written.extend(write_until(&mut aggregator, 8000));
 
-    assert_eq!(series(&written, "m instance=1"), [(2, 0.0), (2000, 1.0)]);
+    let previous = series(&written, "m instance=1");
+    assert!(matches!(previous[..], [(2, 0.0), (2000, 1.0), (4000, last)] if is_stale(last)), "{previous:?}");
     assert_eq!(
         series(&written, "m aggregated=total instance=1"),
         [(2002, 0.0), (4000, 2.0), (6000, 4.0), (8000, 6.0)]
     );
+}
+
+#[test]
+fn total_within_a_scrape_ends_when_it_becomes_another_series() {
+    let mut aggregator = standalone(&[RuleConfig { keep_metric_names: true, ..total_without_cpu("") }]);
+    feed(&mut aggregator, 1, 0, &[("m cpu=0", 0.0)]);
+
+    let written = [1000, 2000].map(|offset| feed(&mut aggregator, 1, offset, &[("m cpu=0", 1.0), ("m", 0.0)]));
+
+    let previous = series(&written.concat(), "m instance=1");
+    assert!(matches!(previous[..], [(1000, value)] if is_stale(value)), "{previous:?}");
 }
 
 #[test]
