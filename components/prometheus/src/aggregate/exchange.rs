@@ -10,7 +10,7 @@ use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use tokio::runtime::Handle;
 
-use super::shared::Shared;
+use super::shared::{Shared, process_of};
 
 /// The error of a node that has never had the component.
 const NO_HANDLER: &str = "no handler for requests";
@@ -75,7 +75,10 @@ impl Exchange {
         // A peer gets one request at a time.
         self.finish_requests().await;
 
-        self.shared.aggregator.lock().depart();
+        let members = self.shared.cluster.as_ref().map(Cluster::peers).unwrap_or_default();
+        let Some(own) = members.iter().find(|peer| peer.is_self) else { return };
+
+        self.shared.aggregator.lock().depart(&process_of(own));
         self.send();
         self.finish_requests().await;
     }

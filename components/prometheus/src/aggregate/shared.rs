@@ -5,7 +5,7 @@ use std::time::UNIX_EPOCH;
 
 use aggregate::{Aggregator, PeerProcess};
 use arc_swap::ArcSwap;
-use cluster::{Clock, Cluster, State};
+use cluster::{Clock, Cluster, Peer, State};
 use component::Fanout;
 use model::flow::{Consume, CopyCost, Downstream as _, QueueControl, Samples};
 use model::source_state::{SourceId, SourceState, visit_with_state};
@@ -30,6 +30,15 @@ pub(super) fn now_ms(clock: &Clock) -> i64 {
     i64::try_from(clock.now().wall_ms).unwrap_or(i64::MAX)
 }
 
+/// Describes a member of the cluster for the aggregator.
+pub(super) fn process_of(peer: &Peer) -> PeerProcess {
+    PeerProcess {
+        name: peer.name.clone(),
+        incarnation: peer.started.duration_since(UNIX_EPOCH).map_or(0, |time| time.as_millis() as u64),
+        is_working: peer.state != State::Viewer,
+    }
+}
+
 impl Shared {
     pub(super) fn now(&self) -> i64 {
         now_ms(&self.clock)
@@ -50,12 +59,7 @@ impl Shared {
     pub(super) fn follow_members(&self) {
         let Some(cluster) = &self.cluster else { return };
         let members = cluster.peers();
-        let peers = members.iter().filter(|peer| !peer.is_self).map(|peer| PeerProcess {
-            name: peer.name.clone(),
-            incarnation: peer.started.duration_since(UNIX_EPOCH).map_or(0, |time| time.as_millis() as u64),
-            is_working: peer.state != State::Viewer,
-        });
-        let peers: Vec<PeerProcess> = peers.collect();
+        let peers: Vec<PeerProcess> = members.iter().filter(|peer| !peer.is_self).map(process_of).collect();
         let latest_loss = cluster.lost_nodes().iter().map(|node| node.ago).min();
 
         let now = self.now();

@@ -4,17 +4,21 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
 use crate::PARTITIONS;
 
 /// The usual time from the loss of a node until its targets are scraped again.
 const TAKEOVER_TIME: i64 = 2000;
 /// The part of the delay that is left for a confirmation. The part before it is for slow scrapes.
 const CONFIRMATION_TIME: i64 = 5000;
+/// How long a departure is kept. It can arrive before the membership shows its process.
+const DEPARTURE_RETENTION: i64 = 60_000;
 
 /// For each partition, the time up to which its owner has merged all that a node has collected.
 pub(crate) type DeliveryTimes = [i64; PARTITIONS];
 
-/// Another node of the cluster.
+/// The process of a node in the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PeerProcess {
     /// The name of the node.
@@ -25,11 +29,20 @@ pub struct PeerProcess {
     pub is_working: bool,
 }
 
+/// Identifies one process of a node. Peers derive it from the membership, so they know it without a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct ProcessId(pub(crate) u64);
+
+impl ProcessId {
+    pub(crate) fn of(process: &PeerProcess) -> Self {
+        Self(xxh3_64_with_seed(process.name.as_bytes(), process.incarnation))
+    }
+}
+
 /// A peer whose confirmation is needed.
 struct Attendee {
-    incarnation: Option<u64>,
-    /// Its ID in requests, once it has responded.
-    sender: Option<u64>,
+    /// `None` until the membership shows the peer.
+    process: Option<ProcessId>,
     /// `None` after it has delivered its last partials.
     delivered: Option<DeliveryTimes>,
 }
@@ -37,7 +50,7 @@ struct Attendee {
 impl Attendee {
     /// Creates a peer that has just begun to work.
     fn new(now: i64) -> Self {
-        Self { incarnation: None, sender: None, delivered: Some([now; PARTITIONS]) }
+        Self { process: None, delivered: Some([now; PARTITIONS]) }
     }
 
     fn delivered_until(&self, partition: usize) -> i64 {
@@ -49,6 +62,8 @@ impl Attendee {
 #[derive(Default)]
 pub(crate) struct Attendance {
     attendees: BTreeMap<String, Attendee>,
+    /// When each process has announced that it has delivered its last partials.
+    departures: BTreeMap<ProcessId, i64>,
     /// Some node has lost samples from before this time.
     lost_until: i64,
 }
@@ -57,10 +72,12 @@ impl Attendance {
     /// Follows the members of the cluster.
     pub(crate) fn set_peers(&mut self, peers: &[PeerProcess], now: i64) {
         self.attendees.retain(|name, _| peers.iter().any(|peer| peer.name == *name));
+        self.departures.retain(|_, time| (now - *time).abs() < DEPARTURE_RETENTION);
 
         for peer in peers {
-            let is_restarted =
-                |known: &Attendee| known.incarnation.is_some_and(|old| old != peer.incarnation);
+            let process = ProcessId::of(peer);
+
+            let is_restarted = |known: &Attendee| known.process.is_some_and(|old| old != process);
             if self.attendees.get(&peer.name).is_some_and(is_restarted) {
                 let previous = self.attendees.remove(&peer.name);
                 if previous.is_some_and(|previous| previous.delivered.is_some()) {
@@ -72,24 +89,26 @@ impl Attendance {
                 self.attendees.insert(peer.name.clone(), Attendee::new(now));
             }
             if let Some(attendee) = self.attendees.get_mut(&peer.name) {
-                attendee.incarnation = Some(peer.incarnation);
+                attendee.process = Some(process);
+                attendee.delivered.take_if(|_| self.departures.contains_key(&process));
             }
         }
     }
 
     /// Records the confirmations in a response.
-    pub(crate) fn confirm(&mut self, name: &str, sender: Option<u64>, times: DeliveryTimes) {
+    pub(crate) fn confirm(&mut self, name: &str, times: DeliveryTimes) {
         let attendee = self.attendees.entry(name.to_owned()).or_insert_with(|| Attendee::new(0));
-        attendee.sender = sender;
 
         for (known, time) in attendee.delivered.iter_mut().flatten().zip(times) {
             *known = time;
         }
     }
 
-    /// Records that a sender has delivered its last partials.
-    pub(crate) fn dismiss(&mut self, sender: u64) {
-        for attendee in self.attendees.values_mut().filter(|attendee| attendee.sender == Some(sender)) {
+    /// Records that a process has delivered its last partials.
+    pub(crate) fn dismiss(&mut self, process: ProcessId, now: i64) {
+        self.departures.insert(process, now);
+
+        for attendee in self.attendees.values_mut().filter(|attendee| attendee.process == Some(process)) {
             attendee.delivered = None;
         }
     }

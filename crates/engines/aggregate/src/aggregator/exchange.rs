@@ -14,7 +14,7 @@ use super::configure::PROPAGATION_TIME;
 use super::merge::Delivery;
 use super::response::{PeerStatus, Progress, Response};
 use super::{Aggregator, Participation};
-use crate::attendance::{self, PeerProcess};
+use crate::attendance::{self, PeerProcess, ProcessId};
 use crate::codec::{Reader, Version, Writer};
 use crate::directory::Directory;
 use crate::ending::Ending;
@@ -26,9 +26,11 @@ use crate::{MIN_RETENTION, PARTITIONS, retention, window_end};
 const REQUEST_BYTES: usize = 8 << 20;
 /// The same for this node's own partitions, where more requests cost nothing.
 const LOCAL_REQUEST_BYTES: usize = 256 << 10;
-/// The rule hash of the greeting, whose mark is the hash of the sender's rules. Its partition is 1 if the
-/// sender has delivered its last partials.
+/// The rule hash of the greeting, whose mark is the hash of the sender's rules.
 const GREETING: u64 = 0;
+/// The rule hash of the announcement that the sender has delivered its last partials. Its mark is the
+/// sender's [`ProcessId`].
+const DEPARTURE: u64 = 1;
 /// The minimum time between requests that only poll the rules of a peer.
 const POLL_INTERVAL: i64 = 750;
 
@@ -57,6 +59,14 @@ impl Peer {
     pub(super) fn has_no_rules(&self) -> bool {
         self.directory.as_ref().is_some_and(|directory| directory.ids.is_empty())
     }
+}
+
+/// Encodes a delivery without frames.
+fn encode_announcement(rule: u64, mark: u64, out: &mut Writer) {
+    out.fixed(rule);
+    out.count(0);
+    out.varint(mark);
+    out.flag(false);
 }
 
 impl Aggregator {
@@ -102,10 +112,10 @@ impl Aggregator {
         }
     }
 
-    /// Makes the next requests announce that this node has delivered its last partials. Peers then take its
-    /// restart for a planned one.
-    pub fn depart(&mut self) {
-        self.has_departed = true;
+    /// Makes the next requests announce that this node, which its peers know as `own`, has delivered its last
+    /// partials. They then take its restart for a planned one.
+    pub fn depart(&mut self, own: &PeerProcess) {
+        self.departed_as = Some(ProcessId::of(own));
         self.poll_peers_now();
     }
 
@@ -134,10 +144,10 @@ impl Aggregator {
         let mut out = Writer(vec![peer.version as u8]);
         out.fixed(self.sender);
 
-        out.fixed(GREETING);
-        out.count(self.has_departed.into());
-        out.varint(self.rules.directory.hash());
-        out.flag(false);
+        encode_announcement(GREETING, self.rules.directory.hash(), &mut out);
+        if let Some(ProcessId(process)) = self.departed_as {
+            encode_announcement(DEPARTURE, process, &mut out);
+        }
 
         let mut frames = Vec::new();
         for (state, hash) in self.states.iter().zip(self.hashes_on(peer)) {
@@ -182,16 +192,17 @@ impl Aggregator {
         let mut merged = MergedRequest { sender, rules: None, partitions: BTreeSet::new() };
         while !input.is_empty() {
             let delivery = Delivery::decode(&mut input, version, &mut self.member_lists)?;
-            if delivery.rule != GREETING {
-                merged.partitions.insert(delivery.partition);
-                self.merge_delivery(sender, &delivery, &free_bytes, now)?;
-                continue;
-            }
 
-            merged.rules = Some(delivery.presumed_mark);
-            self.record_announcement(delivery.presumed_mark, now);
-            if delivery.partition > 0 {
-                self.attendance.dismiss(sender);
+            match delivery.rule {
+                GREETING => {
+                    merged.rules = Some(delivery.presumed_mark);
+                    self.record_announcement(delivery.presumed_mark, now);
+                }
+                DEPARTURE => self.attendance.dismiss(ProcessId(delivery.presumed_mark), now),
+                _ => {
+                    merged.partitions.insert(delivery.partition);
+                    self.merge_delivery(sender, &delivery, &free_bytes, now)?;
+                }
             }
         }
         Some(merged)
@@ -218,7 +229,6 @@ impl Aggregator {
             participation: self.participation,
             directory: self.rules.directory.clone(),
             retired: Ending::retired_rules(&self.rules.endings(), self.now),
-            sender: self.sender,
             lost_until: self.discarded_until,
             delivered: self.delivered,
             duplicates,
@@ -246,7 +256,7 @@ impl Aggregator {
             peer.participation = status.participation;
         } else {
             // 1.0.0 cannot confirm its deliveries, so it must suffice that it is reachable.
-            self.attendance.confirm(name, None, [self.now; PARTITIONS]);
+            self.attendance.confirm(name, [self.now; PARTITIONS]);
             self.replacement.old_peers_until = self.now + MIN_RETENTION;
         }
 
@@ -267,7 +277,7 @@ impl Aggregator {
             self.meet_rules(&status.retired);
         }
 
-        self.attendance.confirm(name, Some(status.sender), status.delivered);
+        self.attendance.confirm(name, status.delivered);
         // The limit keeps a wrong clock from omitting windows for long.
         self.attendance.record_loss(status.lost_until.min(self.now + PROPAGATION_TIME));
         self.isolate(&status.duplicates);
@@ -288,7 +298,7 @@ impl Aggregator {
     /// Records that a peer has neither the component nor targets, so that no window lacks its samples.
     pub fn handle_idle_peer(&mut self, name: &str) {
         self.handle_response(name, None);
-        self.attendance.confirm(name, None, [self.now; PARTITIONS]);
+        self.attendance.confirm(name, [self.now; PARTITIONS]);
     }
 
     fn acknowledge(&mut self, index: usize, response: &Response, hashes: &[u64]) {

@@ -15,7 +15,7 @@ use std::sync::Arc;
 use model::{Batch, Slot};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
-use crate::attendance::{Attendance, DeliveryTimes};
+use crate::attendance::{Attendance, DeliveryTimes, ProcessId};
 use crate::first_stage::FirstStage;
 use crate::input::{FirstValues, is_markers};
 use crate::member::{IsolatedSeries, SharedLists};
@@ -118,8 +118,8 @@ pub struct Aggregator {
     delivered: DeliveryTimes,
     /// This node has discarded samples from before this time.
     discarded_until: i64,
-    /// Whether requests announce that this node has delivered its last partials.
-    has_departed: bool,
+    /// Set once requests announce that this node has delivered its last partials.
+    departed_as: Option<ProcessId>,
     started_at: i64,
     /// The memory for the groups of all rules, in each stage.
     group_memory: usize,
@@ -151,7 +151,7 @@ impl Aggregator {
             attendance: Attendance::default(),
             delivered: [now; PARTITIONS],
             discarded_until: 0,
-            has_departed: false,
+            departed_as: None,
             started_at: now,
             group_memory: usize::MAX,
             peers: BTreeMap::new(),

@@ -21,7 +21,6 @@ pub(super) struct PeerStatus {
     pub(super) directory: Directory,
     /// Its previous rules, as far as results may still include their series.
     pub(super) retired: Directory,
-    pub(super) sender: u64,
     /// The node has discarded samples from before this time.
     pub(super) lost_until: i64,
     pub(super) delivered: DeliveryTimes,
@@ -42,7 +41,6 @@ impl PeerStatus {
         }
 
         self.retired.encode(out);
-        out.fixed(self.sender);
         out.time(self.lost_until);
         self.delivered.iter().for_each(|time| out.time(*time));
 
@@ -61,7 +59,6 @@ impl PeerStatus {
         };
 
         let retired = Directory::decode(input)?;
-        let sender = input.fixed()?;
         let lost_until = input.time()?;
         let mut delivered = [0; PARTITIONS];
         for time in &mut delivered {
@@ -69,7 +66,7 @@ impl PeerStatus {
         }
 
         let duplicates = (0..input.count()?).map(|_| input.fixed()).collect::<Option<_>>()?;
-        Some(Self { participation, directory, retired, sender, lost_until, delivered, duplicates })
+        Some(Self { participation, directory, retired, lost_until, delivered, duplicates })
     }
 }
 

@@ -10,6 +10,23 @@ enum Incident {
     BrokenLink,
     Crash,
     CleanRestart,
+    /// Two clean restarts. The process between them is never polled.
+    BriefProcess,
+    /// The same, and its departure arrives before the membership shows it.
+    BriefProcessSeenLate,
+}
+
+/// Lets the second node deliver its last partials and announce that. The first sends no request.
+fn leave(nodes: &mut [Aggregator; 2], incarnation: u64, now: i64) {
+    let [peer, leaving] = nodes;
+    leaving.flush(now);
+
+    let response = leaving.request("peer").and_then(|request| peer.respond(&request, now));
+    leaving.handle_response("peer", response.as_deref());
+    assert!(leaving.is_delivered());
+
+    leaving.depart(&peer_process(incarnation));
+    peer.respond(&leaving.request("peer").unwrap(), now).unwrap();
 }
 
 /// Returns the ends of the windows that have a sum, and asserts that each has the gauges of both nodes.
@@ -24,16 +41,27 @@ fn complete_windows(incident: Incident) -> Vec<i64> {
         let now = START + offset;
 
         if offset == 11_500 && !matches!(incident, Incident::BrokenLink) {
-            if matches!(incident, Incident::CleanRestart) {
-                nodes[1].flush(now);
-                exchange_both_ways(&mut nodes, now);
-                nodes[1].depart();
-                exchange_both_ways(&mut nodes, now);
+            if !matches!(incident, Incident::Crash) {
+                leave(&mut nodes, incarnation, now);
             }
+
+            if matches!(incident, Incident::BriefProcess | Incident::BriefProcessSeenLate) {
+                incarnation += 1;
+                nodes[1] = new_aggregator(&configs, incarnation, now);
+
+                if matches!(incident, Incident::BriefProcess) {
+                    nodes[0].set_peers(&[peer_process(incarnation)], now);
+                    leave(&mut nodes, incarnation, now);
+                } else {
+                    leave(&mut nodes, incarnation, now);
+                    nodes[0].set_peers(&[peer_process(incarnation)], now);
+                }
+            }
+
             incarnation += 1;
             nodes[1] = new_aggregator(&configs, incarnation, now);
         }
-        nodes[0].set_peers(&[PeerProcess { name: "peer".to_owned(), incarnation, is_working: true }], now);
+        nodes[0].set_peers(&[peer_process(incarnation)], now);
 
         if offset % SCRAPE_INTERVAL == 0 {
             feed(&mut nodes[0], 0, offset, &[("m", 1.0)]);
@@ -68,13 +96,20 @@ fn clean_restart_omits_nothing() {
 }
 
 #[test]
+fn process_that_leaves_before_it_is_polled_omits_nothing() {
+    for incident in [Incident::BriefProcess, Incident::BriefProcessSeenLate] {
+        assert_eq!(complete_windows(incident), Vec::from_iter((2..=24).step_by(2)));
+    }
+}
+
+#[test]
 fn peer_without_the_component_and_without_targets_omits_nothing() {
     let mut node = standalone(&[rule(&["sum"])]);
 
     let mut written = Vec::new();
     for offset in (0..=8000).step_by(1000) {
         node.set_peers(
-            &[PeerProcess { name: "peer".to_owned(), incarnation: 1, is_working: true }],
+            &[peer_process(1)],
             START + offset,
         );
         feed(&mut node, 0, offset, &[("m", 1.0)]);

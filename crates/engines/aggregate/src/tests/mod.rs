@@ -86,6 +86,11 @@ fn write_due(aggregator: &mut Aggregator, now: i64) -> Vec<Batch> {
     markers.into_iter().chain((0..PARTITIONS).flat_map(|index| aggregator.write(index, now))).collect()
 }
 
+/// Returns a process of the node that the other one knows as "peer".
+fn peer_process(incarnation: u64) -> PeerProcess {
+    PeerProcess { name: "peer".to_owned(), incarnation, is_working: true }
+}
+
 /// Lets each of two nodes send its request to the other, which it knows as "peer".
 fn exchange_both_ways(nodes: &mut [Aggregator; 2], now: i64) {
     for index in [1, 0] {
