@@ -27,11 +27,6 @@ impl BackgroundFile {
         self.start(|path| replace(path, &encode()?));
     }
 
-    /// Starts to remove the file.
-    pub(super) fn remove(&mut self) {
-        self.start(|path| std::fs::remove_file(path));
-    }
-
     /// Waits for the change that is in progress.
     pub(super) async fn wait(&mut self) {
         if let Some(change) = self.pending.take() {
@@ -40,7 +35,8 @@ impl BackgroundFile {
         }
     }
 
-    fn start(&mut self, change: impl FnOnce(&Path) -> io::Result<()> + Send + 'static) {
+    /// Starts a change, which gets the path of the file.
+    pub(super) fn start(&mut self, change: impl FnOnce(&Path) -> io::Result<()> + Send + 'static) {
         let path = self.path.clone();
 
         self.pending = Some(attribution::spawn_blocking(move || {
@@ -53,16 +49,27 @@ impl BackgroundFile {
 
 /// Replaces a file atomically, because a truncated list would look complete.
 fn replace(path: &Path, content: &[u8]) -> io::Result<()> {
-    if let Some(directory) = path.parent() {
-        std::fs::create_dir_all(directory)?;
-    }
+    let (_, temporary) = write_temporary(path, content)?;
+    std::fs::rename(temporary, path)
+}
 
+/// Writes and syncs a file that can replace the one at `path`, and returns it with its own path.
+pub(super) fn write_temporary(path: &Path, content: &[u8]) -> io::Result<(File, PathBuf)> {
     let mut temporary = path.as_os_str().to_owned();
     temporary.push(".tmp");
+    let temporary = PathBuf::from(temporary);
 
-    let mut file = File::create(&temporary)?;
+    let mut file = create_file(&temporary)?;
     file.write_all(content)?;
     file.sync_all()?;
 
-    std::fs::rename(&temporary, path)
+    Ok((file, temporary))
+}
+
+/// Creates an empty file, and its directory if necessary.
+pub(super) fn create_file(path: &Path) -> io::Result<File> {
+    if let Some(directory) = path.parent() {
+        std::fs::create_dir_all(directory)?;
+    }
+    File::create(path)
 }

@@ -5,7 +5,10 @@ mod arguments;
 mod background_file;
 mod electorate;
 mod exchange;
+#[cfg(test)]
+mod crash_tests;
 mod gauge_file;
+mod gauge_journal;
 mod orphans;
 mod partitions;
 mod shared;
@@ -31,8 +34,9 @@ use tokio::time::{Instant, Interval, MissedTickBehavior};
 
 pub use arguments::{Arguments, Clustering, Exports, Rule};
 use exchange::{Exchange, PeerResponse};
-pub use gauge_file::FinalReceivers;
 use gauge_file::GaugeFile;
+pub use gauge_journal::FinalReceivers;
+use gauge_journal::GaugeJournal;
 pub use orphans::end_orphaned_gauges;
 use partitions::Partitions;
 use shared::{Input, Shared};
@@ -105,7 +109,9 @@ impl Component for Aggregate {
             aggregator.set_node_name(cluster.node_name());
         }
 
-        let (gauge_file, record) = GaugeFile::open(setup, &arguments.forward_to);
+        let (journal, record) = GaugeJournal::open(setup, &arguments.forward_to);
+        let journal = Arc::new(journal);
+        let gauge_file = GaugeFile::new(journal.clone(), record.clone());
         let markers = record.map(|record| aggregator.recall_gauges(record, now));
 
         // This cannot wait for `run`: a batch before it would write totals that start from zero. With
@@ -121,6 +127,7 @@ impl Component for Aggregate {
             id: setup.id().to_owned(),
             aggregator: Mutex::new(aggregator),
             next: ArcSwap::from_pointee(next),
+            journal,
             cluster,
             clock,
             is_test: setup.services().get::<TestDoubles>().is_some(),
@@ -243,8 +250,7 @@ impl Aggregate {
             self.exchange.send();
         }
         if is_slow_tick && self.gauge_file.is_due() {
-            let record = self.shared.aggregator.lock().gauge_record();
-            self.gauge_file.update(record);
+            self.gauge_file.update(|| self.shared.aggregator.lock().gauge_record());
         }
         if self.standing.may_write() || !self.partitions.is_clustered() {
             self.partitions.write(now);

@@ -8,7 +8,7 @@ use model::flow::Consume as _;
 use syntax::{FromValue as _, Value};
 
 use super::Aggregate;
-use super::gauge_file::{self, FILE_NAME};
+use super::gauge_journal::{self, FILE_NAME};
 
 /// The directories of these components contain no modules, but can be large.
 const SKIPPED_PREFIXES: [&str; 4] = ["prometheus.", "loki.", "otelcol.", "import."];
@@ -25,7 +25,7 @@ pub fn end_orphaned_gauges(storage: &Path, time: i64, exports: &dyn Fn(&str) -> 
 
     for id in stored_components(storage, MAX_DEPTH).into_iter().filter(|id| exports(id).is_none()) {
         let path = storage.join(&id).join(FILE_NAME);
-        let Some((destinations, record)) = gauge_file::read(&path) else { continue };
+        let Some((destinations, record)) = gauge_journal::read(&path) else { continue };
 
         // A component that followed it, such as a limit, may have been removed too.
         let next: Option<Vec<MetricsReceiver>> = destinations.next.iter().map(receiver_of).collect();

@@ -105,6 +105,7 @@ impl Partitions {
             self.shared.cluster.as_ref().map_or(Duration::ZERO, standing::time_until_lost_nodes_stop);
         let starts_at = self.shared.now() + overlap.as_millis() as i64;
         self.shared.aggregator.lock().acquire(index, state.as_deref(), starts_at);
+        self.shared.record_gauges(source_of(key));
     }
 
     fn stop(&mut self, stop: StopEvent) {
@@ -144,6 +145,7 @@ impl Partitions {
         for (index, lease) in &self.held {
             if lease.as_ref().is_none_or(Lease::is_held) {
                 let batches = self.shared.aggregator.lock().write(*index, now);
+                self.shared.record_gauges(source_of(self.keys[*index]));
                 self.shared.forward(batches);
             }
         }

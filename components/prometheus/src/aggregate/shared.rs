@@ -12,6 +12,7 @@ use model::source_state::{SourceId, SourceState, visit_with_state};
 use model::{Batch, Slot};
 use parking_lot::Mutex;
 
+use super::gauge_journal::GaugeJournal;
 use super::standing;
 
 pub(super) struct Shared {
@@ -19,6 +20,7 @@ pub(super) struct Shared {
     /// Never locked while batches are forwarded.
     pub(super) aggregator: Mutex<Aggregator>,
     pub(super) next: ArcSwap<Fanout>,
+    pub(super) journal: Arc<GaugeJournal>,
     pub(super) cluster: Option<Cluster>,
     pub(super) clock: Clock,
     /// Whether the component runs in `collector test`, where each batch is a complete window.
@@ -48,6 +50,12 @@ impl Shared {
         for batch in batches {
             self.next.load().consume(batch);
         }
+    }
+
+    /// Stores the gauges that a target or partition has gained. This must precede their samples.
+    pub(super) fn record_gauges(&self, source: SourceId) {
+        let entries = self.aggregator.lock().take_unrecorded_gauges(source);
+        self.journal.append(&entries);
     }
 
     pub(super) fn for_each_queue(&self, action: impl FnMut(&dyn QueueControl)) {
@@ -107,6 +115,7 @@ impl SourceState for Shared {
 
     fn import(&self, source: SourceId, state: Option<&[u8]>) {
         self.aggregator.lock().import_source(source, state);
+        self.record_gauges(source);
     }
 }
 
@@ -131,6 +140,10 @@ impl Consume<Samples> for Input {
         };
         let rules = aggregator.rules();
         drop(aggregator);
+
+        if let Some(slot) = batch.slot.filter(|_| !outputs.is_empty() && !shared.is_test) {
+            shared.record_gauges(SourceId { key: batch.source, replica: slot.replica });
+        }
 
         // Once a limit has had samples of a target, it drops the markers of those that it does not know.
         shared.forward(outputs);

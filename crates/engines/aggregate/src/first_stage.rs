@@ -198,9 +198,7 @@ impl FirstStage {
 
     /// Returns staleness markers at `time` for the outputs of a source's targets, which can still continue.
     pub(crate) fn interrupt(&mut self, rule: &Rule, source: SourceId, time: i64) -> Vec<Batch> {
-        let targets = self.targets.get_mut(&source).into_iter().flatten();
-        let outputs = targets.flat_map(|target| &mut target.lanes).map(|lane| &mut lane.output);
-
+        let outputs = self.outputs_of(source);
         outputs.flat_map(|output| output.interrupt(rule, source.key, time.max(output.written + 1))).collect()
     }
 
@@ -209,6 +207,12 @@ impl FirstStage {
         self.targets.iter().flat_map(|(source, targets)| {
             targets.iter().flat_map(|target| &target.lanes).map(|lane| (*source, &lane.output))
         })
+    }
+
+    /// Iterates over the outputs of a source's targets.
+    pub(crate) fn outputs_of(&mut self, source: SourceId) -> impl Iterator<Item = &mut OutputGroups> {
+        let targets = self.targets.get_mut(&source).into_iter().flatten();
+        targets.flat_map(|target| &mut target.lanes).map(|lane| &mut lane.output)
     }
 
     /// Whether the series with this hash has recently been pushed.

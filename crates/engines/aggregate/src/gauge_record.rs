@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use hashbrown::HashSet;
 use model::source_state::SourceId;
 use model::{Batch, LayoutBuilder, Slot, SlotPart};
 
@@ -45,7 +46,9 @@ impl GaugeRecord {
     /// Returns staleness markers at `time` for all results.
     #[must_use]
     pub fn markers(&self, time: i64) -> Vec<Batch> {
-        self.results.iter().filter_map(|results| results.markers(time)).collect()
+        // An appended entry can repeat series of the record.
+        let mut marked = HashSet::new();
+        self.results.iter().filter_map(|results| results.markers(time, &mut marked)).collect()
     }
 
     /// Returns the stored form.
@@ -57,45 +60,52 @@ impl GaugeRecord {
         out.count(self.sources.len());
         self.sources.iter().for_each(|source| out.source(*source));
 
-        for results in &self.results {
-            out.fixed(results.rule);
-            out.source(results.source);
-            out.count(results.series.len());
-            results.series.iter().for_each(|labels| out.bytes(labels));
-        }
+        self.results.iter().for_each(|results| results.encode(&mut out));
         out.0
     }
 
-    /// Returns `None` if the bytes are malformed.
+    /// Returns `None` if the bytes are malformed. Ignores the last results if a crash has truncated them.
     #[must_use]
     pub fn decode(bytes: &[u8]) -> Option<Self> {
         let mut input = Reader::versioned(bytes)?;
         let coverage = input.bytes()?.to_vec();
         let sources = (0..input.count()?).map(|_| input.source()).collect::<Option<_>>()?;
 
-        let mut results = Vec::new();
-        while !input.is_empty() {
-            results.push(RecordedResults {
-                rule: input.fixed()?,
-                source: input.source()?,
-                series: (0..input.count()?).map(|_| input.bytes().map(Arc::from)).collect::<Option<_>>()?,
-            });
-        }
+        let results = std::iter::from_fn(|| RecordedResults::decode(&mut input)).collect();
         Some(Self { coverage, sources, results })
     }
 }
 
 impl RecordedResults {
-    /// The markers have the source of the results, so that they follow those that are still queued.
-    fn markers(&self, time: i64) -> Option<Batch> {
+    pub(crate) fn encode(&self, out: &mut Writer) {
+        out.fixed(self.rule);
+        out.source(self.source);
+
+        out.count(self.series.len());
+        self.series.iter().for_each(|labels| out.bytes(labels));
+    }
+
+    fn decode(input: &mut Reader<'_>) -> Option<Self> {
+        Some(Self {
+            rule: input.fixed()?,
+            source: input.source()?,
+            series: (0..input.count()?).map(|_| input.bytes().map(Arc::from)).collect::<Option<_>>()?,
+        })
+    }
+
+    /// Returns markers for the series that are not in `marked`, and adds them to it. The markers have the
+    /// source of the results, so that they follow those that are still queued.
+    fn markers<'a>(&'a self, time: i64, marked: &mut HashSet<&'a [u8]>) -> Option<Batch> {
         let mut layout = LayoutBuilder::default();
         for labels in &self.series {
-            layout.push(decode_labels(labels)?.into_iter()).ok()?;
+            if marked.insert(labels) {
+                layout.push(decode_labels(labels)?.into_iter()).ok()?;
+            }
         }
 
         let slot =
             Slot { start: time, replica: self.source.replica, part: SlotPart::Window, ..Slot::default() };
         let markers = Batch::markers(self.source.key, Arc::new(layout.finish()), time);
-        Some(Batch { slot: Some(slot), live_layouts: Some(Arc::default()), ..markers })
+        (!markers.is_empty()).then(|| Batch { slot: Some(slot), live_layouts: Some(Arc::default()), ..markers })
     }
 }

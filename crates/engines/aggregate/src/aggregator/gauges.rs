@@ -4,6 +4,7 @@ use model::Batch;
 use model::source_state::SourceId;
 
 use super::{Aggregator, RuleState};
+use crate::codec::Writer;
 use crate::gauge_record::{GaugeRecord, RecordedResults};
 use crate::partition::Emit;
 use crate::rule::Kind;
@@ -66,6 +67,25 @@ impl Aggregator {
             sources: self.replacement.replaced().collect(),
             results,
         })
+    }
+
+    /// Returns the gauges that a target or partition has gained since the last call, in a form that can be
+    /// appended to an encoded [`GaugeRecord`]. The caller must store them before it forwards their samples.
+    pub fn take_unrecorded_gauges(&mut self, source: SourceId) -> Vec<u8> {
+        let mut out = Writer::default();
+
+        for state in self.states.iter_mut().filter(|state| state.rule.replaces_gauges()) {
+            let index = self.keys.iter().position(|key| *key == source.key);
+            let partition = index.and_then(|index| state.partitions.get_mut(&index));
+
+            for output in state.first.outputs_of(source).chain(partition.map(|held| &mut held.output)) {
+                let series = output.take_unrecorded();
+                if !series.is_empty() {
+                    RecordedResults { rule: state.rule.id.hash, source, series }.encode(&mut out);
+                }
+            }
+        }
+        out.0
     }
 
     /// Continues from the record of the previous process, and returns staleness markers for its results.
