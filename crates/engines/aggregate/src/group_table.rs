@@ -6,6 +6,7 @@ use hashbrown::HashMap;
 use model::labels::{METRIC_NAME, hash_pairs};
 use model::{Batch, Exemplar, LabelsBuilder, SeriesRef};
 
+use crate::PARTITIONS;
 use crate::admission::{Admission, group_bytes};
 use crate::annotations::Annotation;
 use crate::codec::encode_labels;
@@ -25,6 +26,13 @@ pub(crate) struct GroupKey {
     /// The encoded labels, with the metric name of the input. The hashes ignore [`DISTINGUISHING_LABEL`].
     pub(crate) labels: Arc<[u8]>,
     pub(crate) annotation: Annotation,
+}
+
+impl GroupKey {
+    /// Returns the index of the group's partition.
+    pub(crate) fn partition(&self) -> usize {
+        (self.family % PARTITIONS as u64) as usize
+    }
 }
 
 #[derive(Default)]
@@ -49,6 +57,10 @@ impl GroupTable {
 
     pub(crate) fn contains(&self, hash: u64) -> bool {
         self.by_hash.contains_key(&hash)
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &GroupKey> {
+        self.groups.iter().flatten()
     }
 
     pub(crate) fn get(&self, number: usize) -> Option<&GroupKey> {

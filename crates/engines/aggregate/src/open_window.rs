@@ -8,7 +8,7 @@ use crate::group_table::{GroupKey, GroupTable};
 use crate::listing::Listing;
 use crate::member::{IsolatedSeries, Member, SentMembers, SharedLists};
 use crate::partial::Partial;
-use crate::{PARTITIONS, annotations};
+use crate::annotations;
 
 /// A frame is completed when it reaches this size.
 const FRAME_BYTES: usize = 1 << 20;
@@ -91,7 +91,7 @@ impl OpenWindow {
                 Some(PendingEntry { key: table.get(group as usize)?, partial, members })
             })
             .collect();
-        entries.sort_unstable_by_key(|entry| (entry.partition(), entry.key.family));
+        entries.sort_unstable_by_key(|entry| (entry.key.partition(), entry.key.family));
 
         let mut remaining = entries.as_slice();
         std::iter::from_fn(|| Payload::take_from(&mut remaining, window, lists)).collect()
@@ -103,12 +103,6 @@ struct PendingEntry<'a> {
     key: &'a GroupKey,
     partial: &'a Partial,
     members: SentMembers<'a>,
-}
-
-impl PendingEntry<'_> {
-    fn partition(&self) -> usize {
-        (self.key.family % PARTITIONS as u64) as usize
-    }
 }
 
 /// The encoded partials of one partition and window.
@@ -127,14 +121,14 @@ pub(crate) struct Payload {
 impl Payload {
     /// Encodes the first groups of `entries` that fit into one frame, and removes them.
     fn take_from(entries: &mut &[PendingEntry<'_>], window: i64, lists: &mut SharedLists) -> Option<Self> {
-        let partition = entries.first()?.partition();
+        let partition = entries.first()?.key.partition();
         let mut out = Writer::default();
         let mut members = Writer::default();
         let mut count = 0;
 
         // A classic histogram stays in one frame, so that it is merged whole or not at all.
         for family in entries.chunk_by(|first, second| first.key.family == second.key.family) {
-            if family[0].partition() != partition || out.0.len() + members.0.len() >= FRAME_BYTES {
+            if family[0].key.partition() != partition || out.0.len() + members.0.len() >= FRAME_BYTES {
                 break;
             }
             for entry in family {

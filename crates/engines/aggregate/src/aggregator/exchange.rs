@@ -260,6 +260,8 @@ impl Aggregator {
             self.replacement.old_peers_until = self.now + MIN_RETENTION;
         }
 
+        self.attendance.record_partitions(name, response.held);
+
         let hashes = self.hashes_on(&peer);
         self.peers.insert(name.to_owned(), peer);
 

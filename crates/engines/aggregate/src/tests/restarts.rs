@@ -122,3 +122,45 @@ fn results_within_a_scrape_continue_in_a_cluster_even_without_clustering() {
         assert_eq!(marked(&markers).len(), expected);
     }
 }
+
+/// Returns a node whose peer has written the sum of its gauge, and has then restarted without storage.
+fn survivor_of_crash(now: i64) -> Aggregator {
+    let mut nodes = [0, 1].map(|id| new_aggregator(&[replacing("sum")], id, START));
+    nodes[1].acquire_all(START);
+    nodes[0].set_peers(&[peer_process(1)], START);
+
+    let mut written = Vec::new();
+    for offset in (0..now - START).step_by(1000) {
+        feed(&mut nodes[0], 1, offset, &[("m", 1.0)]);
+        nodes[0].tick(START + offset);
+        exchange_both_ways(&mut nodes, START + offset);
+        written.extend(write_due(&mut nodes[1], START + offset));
+    }
+    assert!(!series(&written, "m").is_empty());
+
+    let [mut survivor, _] = nodes;
+    survivor.set_peers(&[peer_process(2)], now);
+    survivor.acquire_all(now);
+    survivor
+}
+
+#[test]
+fn peers_end_the_gauges_of_a_node_that_returns_without_storage_and_without_their_rule() {
+    let now = START + 10_000;
+
+    let mut survivor = survivor_of_crash(now);
+    survivor.handle_absence("peer");
+    assert_eq!(marked(&survivor.tick(now)), ["m"]);
+
+    let without_rule = Rules::new(&[rule(&["total"])], false).unwrap();
+    assert_eq!(marked(&survivor_of_crash(now).configure(without_rule, SETTINGS, now)), ["m"]);
+}
+
+#[test]
+fn peers_do_not_end_the_gauges_of_a_crashed_node_that_another_rule_continues() {
+    let now = START + 10_000;
+    let wider = RuleConfig { selector: r#"{__name__=~"m|n"}"#.to_owned(), ..replacing("sum") };
+
+    let markers = survivor_of_crash(now).configure(Rules::new(&[wider], false).unwrap(), SETTINGS, now);
+    assert!(marked(&markers).is_empty());
+}
