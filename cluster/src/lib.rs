@@ -179,9 +179,9 @@ pub use config::{
 pub use discovery::{DiscoveryError, PeerDiscovery, ServiceEndpoints};
 pub use membership::{Backlogs, MAX_NAME_BYTES, QueueId, State};
 pub use node::{
-    Cluster, Connectivity, DiscoveryStatus, ForecastError, IncompleteDiscovery, JoinEvent, Leadership,
-    LeaveReport, LostNode, Majority, MoveEntry, MoveLog, MovedWay, NextOwner, Obstacle, Peer, StartError,
-    StatusReader,
+    Cluster, Connectivity, DiscoveryStatus, ForecastError, IncompleteDiscovery, JoinEvent, JoinScope,
+    Leadership, LeaveReport, LostNode, Majority, MoveEntry, MoveLog, MovedWay, NextOwner, Obstacle, Peer,
+    StartError, StatusReader,
 };
 pub use placement::{
     Basis, Forecast, MAX_RANKS, Move as PlannedMove, Version as PlacementVersion, domain_of_rank,

@@ -32,7 +32,7 @@ use super::{
     keys::{MoveLog, NextOwner, next_owner},
     leave,
     lost::LostNode,
-    majority::Majority,
+    majority::{JoinScope, Majority},
     peer::{LeaveReport, Peer},
     start::{Environment, RunningNode, start},
     status::StatusReader,
@@ -224,6 +224,20 @@ impl Cluster {
     #[must_use]
     pub fn voters(&self) -> Vec<String> {
         self.shared.node.majority.voters()
+    }
+
+    /// Returns whether the configuration leads this node to its peers, or they only found it.
+    #[must_use]
+    pub fn join_scope(&self) -> JoinScope {
+        let config = &self.shared.config;
+
+        if config.sources().is_empty() {
+            JoinScope::Unconfigured
+        } else if self.shared.node.majority.lists_only_this_node() {
+            JoinScope::OnlyThisNode(config.rejoin_interval)
+        } else {
+            JoinScope::Peers
+        }
     }
 
     /// Makes the node wait for a majority of the [`Self::voters`] of its previous process. Call this before

@@ -46,6 +46,18 @@ pub enum Majority {
     Missing,
 }
 
+/// Which nodes a process would expect if it started without [recalled voters](crate::Cluster::recall_voters).
+/// One that expects no peers is a majority by itself, even in a network partition.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum JoinScope {
+    /// The node has neither join addresses nor peer discovery.
+    Unconfigured,
+    /// The last lookup returned only this node. It is repeated at this interval, or never if that is zero.
+    OnlyThisNode(Duration),
+    /// The join addresses may list other nodes.
+    Peers,
+}
+
 /// The state behind a [`MajorityTracker`].
 struct Tracking {
     voters: Voters,
@@ -96,6 +108,12 @@ impl MajorityTracker {
         names.sort_unstable();
         names.dedup();
         names
+    }
+
+    /// Returns whether the join addresses resolve to this node and no other.
+    pub(super) fn lists_only_this_node(&self) -> bool {
+        // A complete list includes this node.
+        self.0.lock().addresses.listed.as_ref().is_some_and(|listed| listed.len() == 1)
     }
 
     pub(super) fn recall(&self, names: &[String]) {

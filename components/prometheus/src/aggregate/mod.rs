@@ -3,14 +3,15 @@
 
 mod arguments;
 mod background_file;
-mod electorate;
-mod exchange;
 #[cfg(test)]
 mod crash_tests;
+mod electorate;
+mod exchange;
 mod gauge_file;
 mod gauge_journal;
 mod orphans;
 mod partitions;
+mod seed_check;
 mod shared;
 #[cfg(test)]
 mod split_tests;
@@ -39,6 +40,7 @@ pub use gauge_journal::FinalReceivers;
 use gauge_journal::GaugeJournal;
 pub use orphans::end_orphaned_gauges;
 use partitions::Partitions;
+use seed_check::SeedCheck;
 use shared::{Input, Shared};
 use standing::{PeerReports, Standing};
 use status::Status;
@@ -75,6 +77,7 @@ pub struct Aggregate {
     exchange: Exchange,
     status: Status,
     standing: Standing,
+    seed_check: SeedCheck,
     /// `None` without a cluster.
     voter_file: Option<VoterFile>,
     gauge_file: GaugeFile,
@@ -150,6 +153,7 @@ impl Component for Aggregate {
             exchange,
             status,
             standing,
+            seed_check: SeedCheck::default(),
             voter_file,
             gauge_file,
             ticks,
@@ -298,9 +302,15 @@ impl Aggregate {
         let now = self.shared.now();
         let mut aggregator = self.shared.aggregator.lock();
         let (reports, pending_bytes) = (aggregator.take_reports(), aggregator.pending_bytes());
-        let longest_interval = aggregator.rules().longest_interval();
-        let needs_majority = self.partitions.is_clustered() || aggregator.has_assigned_targets();
+        let rules = aggregator.rules();
+        let is_clustered = self.partitions.is_clustered();
+        let needs_majority = is_clustered || aggregator.has_assigned_targets();
         drop(aggregator);
+
+        let shares_results = is_clustered || needs_majority && rules.has_scrape_totals();
+        let cluster = self.shared.cluster.as_ref().filter(|_| shares_results);
+        self.status.seed_warning = self.seed_check.update(cluster, self.setup.id());
+
         self.status.record(reports, now);
         self.status.pending_bytes.set(pending_bytes as i64);
         self.status.partitions.set(self.partitions.count() as i64);
@@ -309,7 +319,7 @@ impl Aggregate {
             return self.setup.health().degraded(message);
         }
         let has_peers = self.shared.cluster.as_ref().is_some_and(|cluster| cluster.peers().len() > 1);
-        self.status.report_health(self.setup.health(), longest_interval, has_peers, now);
+        self.status.report_health(self.setup.health(), rules.longest_interval(), has_peers, now);
     }
 
     async fn shutdown(mut self, stop: Stop) {

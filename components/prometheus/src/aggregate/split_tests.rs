@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use cluster::memory::Network;
 use cluster::{Clock, Cluster, Config};
-use component::{Component as _, MetricsReceiver, Services, Setup};
+use component::{Component as _, HealthCell, MetricsReceiver, Services, Setup};
 use model::flow::Consume as _;
 use model::stale::is_stale;
 use model::{Batch, Slot};
@@ -38,6 +38,7 @@ fn addr(number: u8) -> SocketAddr {
 /// A node that scrapes a target of its own, whose counters grow by 1 per second. Dropping it is a crash.
 struct Node {
     cluster: Cluster,
+    health: HealthCell,
     task: JoinHandle<()>,
 }
 
@@ -88,7 +89,7 @@ impl Fixture {
                 }
             }
         });
-        Node { cluster, task }
+        Node { cluster, health: setup.health().clone(), task }
     }
 
     /// Returns the timestamps and values of each total, as a database would order them.
@@ -221,5 +222,47 @@ async fn totals_restart_only_when_a_lost_owner_must_have_stopped() {
     let restarts = samples.filter(|(at_ms, value)| *value == 0.0 && *at_ms > lost_ms - 10_000);
     let first_restart_ms = restarts.map(|(at_ms, _)| at_ms).min().unwrap();
     assert!(first_restart_ms > lost_ms + 2_000, "{}", first_restart_ms - lost_ms);
+    fixture.assert_totals_are_never_too_high();
+}
+
+#[tokio::test(start_paused = true)]
+async fn node_without_a_join_address_for_its_peers_reports_the_remedy() {
+    let is_warned = |node: &Node| node.health.get().message.contains("--cluster.join-addresses");
+
+    for (join_addresses, expected) in [
+        (&[][..], [true, true]),
+        (&["10.0.0.1:1"], [false, true]),
+        (&["10.0.0.1:1", "10.0.0.2:1"], [false, false]),
+    ] {
+        let fixture = Fixture::new();
+        let storage = tempfile::tempdir().unwrap();
+        let seed = fixture.start(1, join_addresses, &storage.path().join("1"));
+        sleep(Duration::from_secs(10)).await;
+        assert!(!is_warned(&seed));
+
+        let peer = fixture.start(2, &["10.0.0.1:1"], &storage.path().join("2"));
+        for (seconds, expected) in [30, 160].into_iter().zip(expected) {
+            sleep(Duration::from_secs(seconds)).await;
+            assert_eq!([is_warned(&seed), is_warned(&peer)], [expected, false], "{join_addresses:?}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn node_that_lists_its_peer_and_restarts_without_storage_in_a_split_writes_nothing() {
+    const ALL: [&str; 2] = ["10.0.0.1:1", "10.0.0.2:1"];
+
+    let fixture = Fixture::new();
+    let storage = tempfile::tempdir().unwrap();
+    let _first = fixture.start(1, &ALL, &storage.path().join("1"));
+    let second = fixture.start(2, &ALL, &storage.path().join("2"));
+    sleep(Duration::from_secs(60)).await;
+
+    fixture.network.refuse(addr(1), addr(2));
+    drop(second);
+    sleep(Duration::from_secs(1)).await;
+
+    let _restarted = fixture.start(2, &ALL, &storage.path().join("empty"));
+    sleep(Duration::from_secs(30)).await;
     fixture.assert_totals_are_never_too_high();
 }

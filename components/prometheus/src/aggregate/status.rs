@@ -29,6 +29,8 @@ pub(super) struct Status {
     groups: GaugeVec,
     /// A problem of the configuration.
     pub(super) warning: Option<String>,
+    /// A problem of the join addresses.
+    pub(super) seed_warning: Option<&'static str>,
     pub(super) partitions: IntGauge,
     pub(super) pending_bytes: IntGauge,
     rules: BTreeMap<String, RuleStatus>,
@@ -62,6 +64,7 @@ impl Status {
                 &["rule", "event"],
             )?,
             warning: None,
+            seed_warning: None,
             groups: metrics
                 .gauges("collector_aggregate_groups", "Number of groups of a rule on this node.", &["rule"])
                 .map_err(BuildError::new)?,
@@ -141,6 +144,8 @@ impl Status {
                 idle.push(format!("rule {name} matches no series on this node; check its match argument"));
             }
         }
+        messages.extend(self.seed_warning.map(str::to_owned));
+
         let is_degraded = !messages.is_empty() || (!idle.is_empty() && !has_peers);
         messages.append(&mut idle);
         messages.truncate(MAX_PROBLEMS);
