@@ -106,6 +106,10 @@ impl RecordedResults {
         let slot =
             Slot { start: time, replica: self.source.replica, part: SlotPart::Window, ..Slot::default() };
         let markers = Batch::markers(self.source.key, Arc::new(layout.finish()), time);
-        (!markers.is_empty()).then(|| Batch { slot: Some(slot), live_layouts: Some(Arc::default()), ..markers })
+        (!markers.is_empty()).then(|| Batch {
+            slot: Some(slot),
+            live_layouts: Some(Arc::default()),
+            ..markers
+        })
     }
 }

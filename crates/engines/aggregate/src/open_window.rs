@@ -3,12 +3,12 @@
 use bytes::Bytes;
 use hashbrown::HashMap;
 
+use crate::annotations;
 use crate::codec::Writer;
 use crate::group_table::{GroupKey, GroupTable};
 use crate::listing::Listing;
 use crate::member::{IsolatedSeries, Member, SentMembers, SharedLists};
 use crate::partial::Partial;
-use crate::annotations;
 
 /// A frame is completed when it reaches this size.
 const FRAME_BYTES: usize = 1 << 20;

@@ -349,8 +349,7 @@ impl OutputGroups {
             batches.push(zeros.into_batch(source, layout, window.zero_at.unwrap_or(timestamp)));
         }
         if self.layout.as_ref().is_none_or(|(series, _)| *series != samples.series) {
-            self.layout =
-                self.build_layout(rule, &samples).map(|layout| (samples.series.clone(), layout));
+            self.layout = self.build_layout(rule, &samples).map(|layout| (samples.series.clone(), layout));
         }
         if let Some((_, layout)) = &self.layout {
             batches.push(samples.into_batch(source, layout.clone(), timestamp));
@@ -463,7 +462,8 @@ impl OutputGroups {
 
     /// Encodes the previous labels of groups whose series still needs a staleness marker.
     pub(crate) fn encode_superseded(&self, out: &mut Writer) {
-        let superseded = self.groups.iter().filter_map(|(hash, group)| Some((*hash, group.superseded.as_ref()?)));
+        let superseded =
+            self.groups.iter().filter_map(|(hash, group)| Some((*hash, group.superseded.as_ref()?)));
 
         out.count(superseded.clone().count());
         for (hash, labels) in superseded {

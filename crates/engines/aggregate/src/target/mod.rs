@@ -1,6 +1,7 @@
 //! The state of one rule for one target: the plans of its chunks, and the counters' baselines.
 //!
-//! A baseline is stored in the plan of its row, and is carried over by the series' hash when the chunk is replaced.
+//! A baseline is stored in the plan of its row, and is carried over by the hash of the series when the chunk
+//! is replaced.
 
 mod transfer;
 mod updates;

@@ -108,10 +108,7 @@ fn peer_without_the_component_and_without_targets_omits_nothing() {
 
     let mut written = Vec::new();
     for offset in (0..=8000).step_by(1000) {
-        node.set_peers(
-            &[peer_process(1)],
-            START + offset,
-        );
+        node.set_peers(&[peer_process(1)], START + offset);
         feed(&mut node, 0, offset, &[("m", 1.0)]);
 
         written.extend(write_due(&mut node, START + offset));

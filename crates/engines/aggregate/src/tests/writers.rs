@@ -74,7 +74,8 @@ fn total_within_a_scrape_ends_when_it_becomes_another_series() {
     let mut aggregator = standalone(&[RuleConfig { keep_metric_names: true, ..total_without_cpu("") }]);
     feed(&mut aggregator, 1, 0, &[("m cpu=0", 0.0)]);
 
-    let written = [1000, 2000].map(|offset| feed(&mut aggregator, 1, offset, &[("m cpu=0", 1.0), ("m", 0.0)]));
+    let written =
+        [1000, 2000].map(|offset| feed(&mut aggregator, 1, offset, &[("m cpu=0", 1.0), ("m", 0.0)]));
 
     let previous = series(&written.concat(), "m instance=1");
     assert!(matches!(previous[..], [(1000, value)] if is_stale(value)), "{previous:?}");
