@@ -106,7 +106,7 @@ impl GaugeJournal {
         match File::options().append(true).open(&self.path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 let empty = self.encode(&GaugeRecord::default())?;
-                create_file(&self.path)?.write_all(&[&empty, entries].concat())
+                create_file(&self.path)?.write_all(&[empty.as_slice(), entries].concat())
             }
             file => file?.write_all(entries),
         }
