@@ -18,6 +18,7 @@ use tokio::sync::oneshot;
 use crate::connection::{Connection, Sasl};
 use crate::error::Error;
 use crate::native::AnyClient;
+use crate::producer::ProducerConfig;
 use crate::tls::{self, Certificates};
 use crate::token::{self, TokenError};
 
@@ -225,7 +226,7 @@ pub(crate) struct Detached {
 }
 
 impl Detached {
-    fn new(client: Client<NativeProducer>) -> Self {
+    pub(crate) fn new(client: Client<NativeProducer>) -> Self {
         Self { _last_reference: DropOnThread(Some(Arc::clone(&client.native))), client }
     }
 
@@ -249,21 +250,17 @@ impl Drop for DropOnThread {
     }
 }
 
-/// Creates a client from its settings.
-type Factory = dyn Fn(&Connection) -> Result<Client<NativeProducer>, Error> + Send + Sync;
-
-/// A client for async callers. It is created on first use, and again after a fatal error or a change of the
+/// The client of a producer. It is created on first use, and again after a fatal error or a change of the
 /// certificates.
 pub(crate) struct SharedClient {
-    connection: Arc<Connection>,
-    factory: Arc<Factory>,
+    config: Arc<ProducerConfig>,
     /// The client, and the time at which its certificates were last compared with the files.
     current: tokio::sync::Mutex<Option<(Arc<Detached>, Instant)>>,
 }
 
 impl SharedClient {
-    pub(crate) fn new(connection: Connection, factory: Arc<Factory>) -> Self {
-        Self { connection: Arc::new(connection), factory, current: tokio::sync::Mutex::default() }
+    pub(crate) fn new(config: Arc<ProducerConfig>) -> Self {
+        Self { config, current: tokio::sync::Mutex::default() }
     }
 
     /// Returns the current client.
@@ -278,11 +275,10 @@ impl SharedClient {
         }
 
         let previous = current.as_ref().map(|(client, _)| Arc::clone(client));
-        let connection = Arc::clone(&self.connection);
-        let factory = Arc::clone(&self.factory);
+        let config = Arc::clone(&self.config);
         let client = blocking(move || match previous {
-            Some(client) if !client.client.has_outdated_certificates(&connection) => Ok(client),
-            _ => Ok(Arc::new(Detached::new(factory(&connection)?))),
+            Some(client) if !client.client.has_outdated_certificates(&config.connection) => Ok(client),
+            _ => Ok(Arc::new(Detached::new(config.create_client()?))),
         })
         .await?;
 

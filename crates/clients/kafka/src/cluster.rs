@@ -8,9 +8,8 @@ use futures_util::future::BoxFuture;
 use rdkafka::Offset;
 use rdkafka::error::{KafkaError, RDKafkaErrorCode as Code};
 use rdkafka::metadata::Metadata;
-use tokio::runtime::Handle;
 
-use crate::client::{Client, Context, NativeProducer, SharedClient, blocking};
+use crate::client::{Client, Context, Detached, NativeProducer, blocking};
 use crate::connection::Connection;
 use crate::error::Error;
 use crate::native::{self, AnyClient, GroupKind, Membership, Offsets, Request};
@@ -71,14 +70,17 @@ pub struct GroupState {
     pub committed: BTreeMap<TopicPartition, i64>,
 }
 
-/// Queries a cluster. It keeps its connections between successful queries.
-pub struct Inspector(Arc<SharedClient>);
+/// Queries a cluster.
+///
+/// Each query has its own client. The library sends lookups to any connected broker, also to one that has
+/// frozen since the last query, whereas a new client never completes its handshake with that broker.
+pub struct Inspector(Arc<Connection>);
 
 impl Inspector {
     /// Creates an inspector without connecting.
     #[must_use]
     pub fn new(connection: Connection) -> Self {
-        Self(Arc::new(SharedClient::new(connection, Arc::new(create_client))))
+        Self(Arc::new(connection))
     }
 
     /// Returns what the brokers report before the deadline.
@@ -90,22 +92,12 @@ impl Inspector {
         selection: Arc<dyn Selection>,
         deadline: Instant,
     ) -> BoxFuture<'_, Result<ClusterState, Error>> {
-        Box::pin(async move {
-            let client = self.0.get().await?;
-            let shared = Arc::clone(&self.0);
+        let connection = Arc::clone(&self.0);
 
-            blocking(move || {
-                let result = inspect(&client.to_any(), &*selection, deadline);
-
-                // Requests to coordinators may still be pending. The library would also keep sending lookups
-                // to a frozen broker, whereas a new client never completes its handshake with it.
-                if !result.as_ref().is_ok_and(|cluster| cluster.errors.is_empty()) {
-                    Handle::current().block_on(shared.reset());
-                }
-                result
-            })
-            .await
-        })
+        Box::pin(blocking(move || {
+            let client = Detached::new(create_client(&connection)?);
+            inspect(&client.to_any(), &*selection, deadline)
+        }))
     }
 }
 
@@ -125,7 +117,6 @@ fn inspect(
     let deadline = fraction_of(deadline, 0.9);
 
     let mut cluster = ClusterState::fetch(&**client, &|topic| selection.includes_topic(topic), deadline)?;
-    client.base().context().clear_error();
 
     let newest = OffsetQuery::start(client, &cluster, Offset::End, deadline)?;
     let oldest = OffsetQuery::start(client, &cluster, Offset::Beginning, deadline)?;

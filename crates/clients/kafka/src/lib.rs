@@ -7,7 +7,6 @@ mod client;
 mod cluster;
 mod connection;
 mod consumer;
-mod decompression;
 mod error;
 mod native;
 mod producer;

@@ -16,7 +16,7 @@ use crate::client::{Client, Context, NativeProducer, SharedClient, blocking};
 use crate::cluster::{self, ClusterState};
 use crate::connection::{Connection, millis};
 use crate::error::{Error, ErrorKind};
-use crate::native::MemoryCharge;
+use crate::native::{MemoryCharge, Request};
 use crate::topics::Topics;
 
 /// The target size of a record batch.
@@ -97,7 +97,7 @@ pub struct ProducerConfig {
 }
 
 impl ProducerConfig {
-    fn create_client(&self) -> Result<Client<NativeProducer>, Error> {
+    pub(crate) fn create_client(&self) -> Result<Client<NativeProducer>, Error> {
         let acks = match self.acks {
             Acks::None => "0",
             Acks::Leader => "1",
@@ -190,10 +190,9 @@ impl Producer {
     #[must_use]
     pub fn new(config: ProducerConfig) -> Self {
         let config = Arc::new(config);
-        let settings = Arc::clone(&config);
 
         Self {
-            client: SharedClient::new(config.connection.clone(), Arc::new(move |_| settings.create_client())),
+            client: SharedClient::new(Arc::clone(&config)),
             config,
             buffer: Semaphore::new(BUFFER_BYTES as usize),
             topics: Mutex::default(),
@@ -263,6 +262,23 @@ impl Producer {
             let client = cluster::create_client(&config.connection)?;
             ClusterState::fetch(&*client.native, &|_| false, Instant::now() + config.timeout).map(drop)
         }))
+    }
+
+    /// Returns whether a topic that has rejected a message without a key will reject all of them, because it
+    /// is compacted.
+    pub fn requires_keys<'a>(&'a self, topic: &'a str) -> BoxFuture<'a, bool> {
+        Box::pin(async move {
+            let Ok(client) = self.client.get().await else { return false };
+            let topic = topic.to_owned();
+            let deadline = Instant::now() + self.config.timeout;
+
+            let query = move || Request::cleanup_policy(client.to_any(), &topic, deadline).wait(deadline);
+            match blocking(query).await {
+                Ok(policy) => policy.contains("compact"),
+                // Producers often lack this permission, and Apache Kafka does not validate a record's value.
+                Err(error) => error.kind() == ErrorKind::Denied,
+            }
+        })
     }
 
     fn check(&self, message: &Message) -> Result<(), Error> {

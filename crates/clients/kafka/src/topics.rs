@@ -11,9 +11,27 @@ use crate::error::Error;
 /// The topics in which brokers keep their own state (`org.apache.kafka.common.internals.Topic`).
 const INTERNAL_TOPICS: [&str; 3] = ["__consumer_offsets", "__transaction_state", "__share_group_state"];
 
-/// The UUID that distinguishes a topic from an earlier one with the same name.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct TopicId(pub(crate) i64, pub(crate) i64);
+/// Starts the metadata of a committed offset. The ID of the offset's topic follows.
+const TOPIC_ID_PREFIX: &str = "topic-id=";
+
+/// The UUID that distinguishes a topic from an earlier one with the same name, in Base64.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct TopicId(Arc<str>);
+
+impl TopicId {
+    pub(crate) fn new(base64: &str) -> Self {
+        Self(base64.into())
+    }
+
+    /// Returns `None` for an offset that another client or version has committed.
+    pub(crate) fn from_metadata(metadata: &[u8]) -> Option<Self> {
+        str::from_utf8(metadata).ok()?.strip_prefix(TOPIC_ID_PREFIX).map(Self::new)
+    }
+
+    pub(crate) fn to_metadata(&self) -> String {
+        format!("{TOPIC_ID_PREFIX}{}", self.0)
+    }
+}
 
 /// Identifies a partition of a topic.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

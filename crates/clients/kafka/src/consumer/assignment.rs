@@ -1,6 +1,7 @@
 //! The partitions of a member: forwarding their records, committing their offsets, and giving them up.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -12,12 +13,13 @@ use rdkafka::{Offset, Statistics, TopicPartitionList};
 use super::listing::committed_offsets;
 use super::metrics::SkipReason;
 use super::oversize_probe::find_oversized;
-use super::partition::{BatchSearch, Partition, SearchStep};
-use super::{CHECK_INTERVAL, Record, Records, Source};
+use super::partition::Partition;
+use super::reader::{Fetched, Reader};
+use super::{CHECK_INTERVAL, Records, Source};
 use crate::client::NativeConsumer;
 use crate::error::Error;
-use crate::native::{self, FetchQueue, Fetched, Offsets, Request, TopicIds};
-use crate::topics::{TopicPartition, partition_list};
+use crate::native::{self, FetchQueue, Offsets, Request, TopicIds};
+use crate::topics::TopicPartition;
 
 /// How long a revocation waits for pending acknowledgements. The next owner reads the remainder again.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
@@ -25,8 +27,6 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
 const SEEK_TIMEOUT: Duration = Duration::from_secs(30);
 /// Reading pauses at this number of unacknowledged batches. Each takes about 200 bytes.
 const MAX_PENDING_BATCHES: usize = 50_000;
-/// The records that are forwarded between two checks of the capacity.
-const READ_BYTES: usize = 1 << 20;
 /// A working broker responds at most this much later than `max_fetch_wait`.
 const RESPONSE_MARGIN: Duration = Duration::from_secs(2);
 /// A partition is unhealthy after this long without a successful fetch, in addition to `max_fetch_wait`. A
@@ -39,9 +39,8 @@ const PROBE_DELAY: Duration = Duration::from_secs(1);
 pub(super) struct Assignment<'a> {
     source: &'a Source,
     consumer: Arc<NativeConsumer>,
-    queue: FetchQueue,
+    reader: Reader,
     partitions: BTreeMap<TopicPartition, Partition>,
-    /// The last known ID of each subscribed topic.
     topic_ids: TopicIds,
     member_id: String,
     throttle: Throttle,
@@ -54,10 +53,10 @@ impl<'a> Assignment<'a> {
     pub(super) fn new(source: &'a Source, consumer: Arc<NativeConsumer>) -> Self {
         Self {
             source,
-            queue: FetchQueue::new(Arc::clone(&consumer)),
+            reader: Reader::new(FetchQueue::new(Arc::clone(&consumer))),
+            topic_ids: TopicIds::new(Arc::clone(&consumer)),
             consumer,
             partitions: BTreeMap::new(),
-            topic_ids: TopicIds::new(),
             member_id: String::new(),
             throttle: Throttle::default(),
             running_commit: None,
@@ -71,15 +70,20 @@ impl<'a> Assignment<'a> {
 
     /// Starts to fetch partitions at their committed offsets.
     pub(super) fn assign(&mut self, list: &TopicPartitionList) -> Result<(), Error> {
+        // An earlier change of an ID does not concern offsets that are committed now.
+        self.restart_recreated_topics()?;
+
         let committed = committed_offsets(&self.consumer, list)?;
         self.member_id = native::member_id(&self.consumer);
 
         for id in partition_ids(list) {
-            self.queue.attach(&id)?;
+            self.reader.queue.attach(&id)?;
             self.source.metrics.add_partition(&id);
 
-            let partition = Partition::new(committed.get(&id).copied());
-            self.partitions.insert(id, partition);
+            let start = committed.get(&id).map(|committed| committed.offset);
+            let topic_id = committed.get(&id).and_then(|committed| committed.topic_id.clone());
+            self.reader.reset(&id, start);
+            self.partitions.insert(id, Partition::new(start, topic_id));
         }
         self.confirm_assignment(list)
     }
@@ -106,6 +110,7 @@ impl<'a> Assignment<'a> {
 
         for id in &revoked {
             self.partitions.remove(id);
+            self.reader.reset(id, None);
             self.source.metrics.remove_partition(id);
         }
         match self.consumer.rebalance_protocol() {
@@ -134,29 +139,36 @@ impl<'a> Assignment<'a> {
         pending < MAX_PENDING_BATCHES && !self.throttle.is_paused() && self.source.handler.has_capacity()
     }
 
-    /// Forwards some of the fetched records, and returns the memory that they took in the queue.
-    pub(super) fn read(&mut self, timeout: Duration) -> Result<usize, Error> {
-        let mut bytes = 0;
-        let mut moved = Vec::new();
+    /// Returns whether the next batch does not fit in the memory budget.
+    pub(super) fn is_waiting_for_memory(&self) -> bool {
+        self.reader.is_waiting_for_memory()
+    }
 
-        for (id, fetched) in self.queue.read(timeout, READ_BYTES) {
-            if let Fetched::Records(records) = &fetched {
-                bytes += records.iter().map(Record::size).sum::<usize>();
+    /// Forwards some of the fetched records, and returns the memory that this has freed in the queue.
+    pub(super) fn read(&mut self, timeout: Duration) -> Result<usize, Error> {
+        let chunk = self.reader.read(timeout);
+
+        // A seek outdates the results that were read before it.
+        let mut moved = self.restart_recreated_topics()?;
+
+        for (id, fetched) in chunk.results {
+            if moved.contains(&id) {
+                continue;
             }
 
-            // A seek outdates the results that were read before it.
-            if !moved.contains(&id)
-                && let Some(offset) = self.process(&id, fetched)
-            {
-                self.seek(&id, offset)?;
+            if self.has_offsets_of_deleted_topic(&id, &fetched) {
+                self.restart(&id)?;
+                moved.push(id);
+            } else if let Some(unreadable) = self.process(&id, fetched) {
+                self.skip(&id, unreadable)?;
                 moved.push(id);
             }
         }
-        Ok(bytes)
+        Ok(chunk.dequeued_bytes)
     }
 
-    /// Handles a result of a fetch. Returns an offset if the partition must continue there.
-    fn process(&mut self, id: &TopicPartition, fetched: Fetched) -> Option<i64> {
+    /// Handles a result of a fetch. Returns the offsets that must be skipped, if there are any.
+    fn process(&mut self, id: &TopicPartition, fetched: Fetched) -> Option<Range<i64>> {
         let partition = self.partitions.get_mut(id)?;
         if let Fetched::Failed(error) = fetched {
             partition.error = Some(error);
@@ -164,18 +176,14 @@ impl<'a> Assignment<'a> {
         }
         partition.record_fetch();
 
-        if let Some(search) = &mut partition.search {
-            search.narrow(matches!(fetched, Fetched::Unreadable(base) if base == search.base));
-            return self.continue_search(id);
+        if partition.topic_id.is_none() {
+            partition.topic_id = self.topic_ids.get(&id.topic).cloned();
         }
 
         let next = partition.offsets.next();
         match fetched {
             Fetched::Records(records) => {
-                let offsets = records.first()?.offset..=records.last()?.offset;
-                partition.was_reset |= next.is_some_and(|next| *offsets.start() < next);
-
-                let receipt = partition.offsets.track(*offsets.start(), *offsets.end());
+                let receipt = partition.offsets.track(records.first()?.offset, records.last()?.offset);
                 let receipt = receipt.throttled_by(&self.throttle);
                 self.count_deleted(id, next, records.iter().map(|record| record.offset));
 
@@ -189,15 +197,14 @@ impl<'a> Assignment<'a> {
                 receipt.acknowledge();
             }
             Fetched::End(offset) => {
-                partition.was_reset |= next.is_some_and(|next| offset < next);
                 partition.offsets.skip_to(offset);
                 self.count_deleted(id, next, std::iter::once(offset));
             }
-            Fetched::Unreadable(base) => {
-                let end = self.queue.retained_offsets(id).end;
-                partition.search = Some(BatchSearch::new(base, next.unwrap_or(base)..end));
-                self.count_deleted(id, next, std::iter::once(base));
-                return self.continue_search(id);
+            Fetched::Unreadable(offsets) => return Some(offsets),
+            Fetched::Blocked(offset) => {
+                // If the batch continues after this offset, the library reports it again.
+                let first = next.unwrap_or(offset).max(self.reader.queue.log_start(id));
+                return Some(first..first.max(offset) + 1);
             }
             Fetched::Failed(_) => {}
         }
@@ -212,7 +219,7 @@ impl<'a> Assignment<'a> {
         for offset in arrived {
             if let Some(expected) = next.filter(|expected| *expected < offset) {
                 // Gaps after the start of the log come from compaction and transactions.
-                let log_start = *log_start.get_or_insert_with(|| self.queue.retained_offsets(id).start);
+                let log_start = *log_start.get_or_insert_with(|| self.reader.queue.log_start(id));
                 messages += u64::try_from(offset.min(log_start) - expected).unwrap_or(0);
             }
             next = Some(offset + 1);
@@ -229,15 +236,12 @@ impl<'a> Assignment<'a> {
         }
     }
 
-    /// Returns the next offset to fetch for a partition with an unreadable batch.
-    fn continue_search(&mut self, id: &TopicPartition) -> Option<i64> {
-        let partition = self.partitions.get_mut(id)?;
-        let skipped = match partition.search.as_ref()?.step() {
-            SearchStep::Probe(offset) => return Some(offset),
-            SearchStep::Skip(offsets) => offsets,
-        };
-        partition.search = None;
+    /// Counts unreadable records, and continues after them.
+    fn skip(&mut self, id: &TopicPartition, skipped: Range<i64>) -> Result<(), Error> {
+        let Some(partition) = self.partitions.get_mut(id) else { return Ok(()) };
+        let next = partition.offsets.next();
         partition.offsets.skip_to(skipped.end);
+        self.count_deleted(id, next, std::iter::once(skipped.start));
 
         let messages = skipped.end.abs_diff(skipped.start);
         self.source.metrics.count_skipped(id, SkipReason::Unreadable, messages);
@@ -249,7 +253,7 @@ impl<'a> Assignment<'a> {
             "skipped a Kafka record batch that is corrupt or too large; raise --memory.limit, or make \
              the producer's batches smaller"
         );
-        Some(skipped.end)
+        self.seek(id, Offset::Offset(skipped.end))
     }
 
     /// Marks the partitions of the broker that an error message names.
@@ -272,26 +276,21 @@ impl<'a> Assignment<'a> {
         let id = id.clone();
 
         // If the probe fails or is too early, the library repeats its error within 30 seconds.
-        let result = find_oversized(&self.source.config, &id, partition.position());
+        let result = find_oversized(&self.source.config, &id, partition.offsets.next());
         let result = result.inspect_err(|error| tracing::debug!(%error, "failed to probe a Kafka partition"));
         let Ok(Some(offset)) = result else {
             partition.probe_at = None;
             return Ok(());
         };
 
-        if let Some(search) = &mut partition.search {
-            search.narrow(false);
-        } else {
-            // Oversized batches look alike, so a binary search could skip the records between two of them.
-            let next = partition.offsets.next();
-            partition.search = Some(BatchSearch::new(offset, offset..offset + 1));
-            self.count_deleted(&id, next, std::iter::once(offset));
-        }
-        self.continue_search(&id).map_or(Ok(()), |offset| self.seek(&id, offset))
+        // The end of the batch is unknown, so the next record is probed too.
+        self.skip(&id, offset..offset + 1)
     }
 
-    fn seek(&self, id: &TopicPartition, offset: i64) -> Result<(), Error> {
-        let result = self.consumer.seek(&id.topic, id.partition, Offset::Offset(offset), SEEK_TIMEOUT);
+    fn seek(&mut self, id: &TopicPartition, offset: Offset) -> Result<(), Error> {
+        self.reader.reset(id, offset.to_raw().filter(|offset| *offset >= 0));
+
+        let result = self.consumer.seek(&id.topic, id.partition, offset, SEEK_TIMEOUT);
         result.map_err(|error| Error::from(error).context(id))
     }
 
@@ -302,13 +301,12 @@ impl<'a> Assignment<'a> {
         for (id, partition) in &mut self.partitions {
             if let Some(offset) = partition.offsets.advance() {
                 partition.offsets.rewind();
-                partition.search = None;
                 lost.push((id.clone(), offset));
             }
         }
 
         for (id, offset) in &lost {
-            self.seek(id, *offset)?;
+            self.seek(id, Offset::Offset(*offset))?;
         }
         Ok(!lost.is_empty())
     }
@@ -324,18 +322,25 @@ impl<'a> Assignment<'a> {
     }
 
     fn start_commit(&mut self) -> Result<(), Error> {
-        let mut offsets = Vec::new();
+        let mut list = TopicPartitionList::new();
         for (id, partition) in &mut self.partitions {
             partition.offsets.advance();
-            offsets.extend(partition.offsets.uncommitted().map(|offset| (id, Offset::Offset(offset))));
+            let Some(offset) = partition.offsets.uncommitted() else { continue };
+
+            let mut element = list.add_partition(&id.topic, id.partition);
+            element.set_offset(Offset::Offset(offset))?;
+
+            // A broker accepts the commit even if the topic has been recreated meanwhile.
+            if let Some(topic_id) = &partition.topic_id {
+                element.set_metadata(topic_id.to_metadata());
+            }
         }
 
-        if offsets.is_empty() {
+        if list.count() == 0 {
             self.commit_error = None;
             return Ok(());
         }
 
-        let list = partition_list(offsets)?;
         self.running_commit = Some(Request::commit(Arc::<NativeConsumer>::clone(&self.consumer), &list)?);
         Ok(())
     }
@@ -361,30 +366,42 @@ impl<'a> Assignment<'a> {
         }
     }
 
-    /// Returns to the start of each topic whose ID has changed. The library does so only if the old offset is
-    /// out of range, and otherwise continues at that offset in the new topic.
-    pub(super) fn restart_recreated_topics(&mut self, ids: TopicIds) -> Result<(), Error> {
-        if ids.is_empty() {
-            return Ok(());
-        }
-        let previous = std::mem::replace(&mut self.topic_ids, ids);
+    /// Returns to the start of each topic whose ID the library has changed, and returns those partitions.
+    pub(super) fn restart_recreated_topics(&mut self) -> Result<Vec<TopicPartition>, Error> {
+        let mut restarted = Vec::new();
 
-        for (id, partition) in &mut self.partitions {
-            let known_ids = previous.get(&*id.topic).zip(self.topic_ids.get(&*id.topic));
-            let was_reset = std::mem::take(&mut partition.was_reset);
-            if was_reset || known_ids.is_none_or(|(old, new)| old == new) {
-                continue;
+        for topic in self.topic_ids.update() {
+            for (id, partition) in &self.partitions {
+                // Another member may have committed an offset of the new topic.
+                if *id.topic == topic && partition.topic_id.as_ref() != self.topic_ids.get(&topic) {
+                    restarted.push(id.clone());
+                }
             }
-
-            tracing::warn!(
-                topic = &*id.topic,
-                partition = id.partition,
-                "a Kafka topic was recreated; reading it from its start"
-            );
-            *partition = Partition::new(None);
-            self.consumer.seek(&id.topic, id.partition, Offset::Beginning, SEEK_TIMEOUT)?;
         }
-        Ok(())
+
+        restarted.iter().try_for_each(|id| self.restart(id))?;
+        Ok(restarted)
+    }
+
+    /// Returns whether the committed offset is from an earlier topic with the same name. Only a successful
+    /// fetch proves that the library's ID is the current one.
+    fn has_offsets_of_deleted_topic(&self, id: &TopicPartition, fetched: &Fetched) -> bool {
+        let own = self.partitions.get(id).and_then(|partition| partition.topic_id.as_ref());
+        let ids = own.zip(self.topic_ids.get(&id.topic));
+
+        !matches!(fetched, Fetched::Failed(_)) && ids.is_some_and(|(own, current)| own != current)
+    }
+
+    fn restart(&mut self, id: &TopicPartition) -> Result<(), Error> {
+        tracing::warn!(
+            topic = &*id.topic,
+            partition = id.partition,
+            "a Kafka topic was recreated; reading it from its start"
+        );
+
+        let topic_id = self.topic_ids.get(&id.topic).cloned();
+        self.partitions.insert(id.clone(), Partition::new(None, topic_id));
+        self.seek(id, Offset::Beginning)
     }
 
     /// Applies the end offsets of a listing.

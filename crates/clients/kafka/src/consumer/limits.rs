@@ -1,15 +1,15 @@
-//! Bounds the responses that the library fetches, and its queue of records. [`crate::decompression`] bounds
-//! what a response expands to.
+//! Bounds the responses that the library fetches, and its queue.
 
 use rdkafka::ClientConfig;
-
-use super::Record;
 
 /// The queue may use this fraction of the memory limit.
 const QUEUE_DIVISOR: usize = 32;
 /// A larger queue does not increase throughput, because it already holds several responses.
 const MAX_QUEUE_BYTES: usize = 16 << 20;
-/// A fetch may use this fraction of the memory limit, so that typical logs decompress without a deferral.
+/// The memory that the library needs for a queued envelope in addition to its content. A record needs less.
+const ENVELOPE_OVERHEAD: usize = 1024;
+/// A fetch may use this fraction of the memory limit. Each broker has a fetch in flight, and a response of
+/// tiny batches takes 15 times its size.
 const FETCH_DIVISOR: usize = 1024;
 /// The library's minimum. A broker returns at least one record batch, whatever its size.
 const MIN_FETCH_BYTES: usize = 1000;
@@ -43,8 +43,10 @@ impl Limits {
             (self.memory_limit / RESPONSE_DIVISOR).clamp(MIN_RESPONSE_BYTES, MAX_RESPONSE_BYTES);
 
         properties
+            // The envelopes depend on the checksum function.
+            .set("check.crcs", "true")
             .set("queued.max.messages.kbytes", (self.queue_bytes() >> 10).to_string())
-            .set("queued.min.messages", (self.queue_bytes() / Record::OVERHEAD).to_string())
+            .set("queued.min.messages", (self.queue_bytes() / ENVELOPE_OVERHEAD).to_string())
             // The default would leave the queue empty for most of a second.
             .set("fetch.queue.backoff.ms", "10")
             .set("fetch.error.backoff.ms", "250")

@@ -11,8 +11,8 @@ use super::ConsumerConfig;
 use crate::client::NativeConsumer;
 use crate::cluster::{ClusterState, OffsetQuery};
 use crate::error::Error;
-use crate::native::{AnyClient, Request, TopicIds};
-use crate::topics::TopicPartition;
+use crate::native::{self, AnyClient};
+use crate::topics::{TopicId, TopicPartition};
 
 /// The timeout of each step of a listing, and of a lookup of committed offsets.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -22,7 +22,7 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 pub(super) enum Detail {
     /// Only the names, which any broker provides.
     Names,
-    /// Also the IDs and the end offsets. A broker that does not respond delays them.
+    /// Also the end offsets. A broker that does not respond delays them.
     Full,
 }
 
@@ -33,12 +33,10 @@ pub(super) struct Listing {
     /// The end offsets of the partitions whose leaders responded. Fetch responses contain them too, but there
     /// are none under backpressure, when the lag matters most.
     pub(super) ends: BTreeMap<TopicPartition, i64>,
-    /// Empty if the query failed.
-    pub(super) ids: TopicIds,
 }
 
 impl Listing {
-    /// Queries the brokers. This also makes the library notice new partitions, and rebalance the group.
+    /// Queries the brokers. This also makes the library notice new partitions and recreated topics.
     pub(super) fn fetch(
         client: &Arc<dyn AnyClient>,
         config: &ConsumerConfig,
@@ -53,35 +51,38 @@ impl Listing {
         let mut names: Vec<String> = cluster.partitions.keys().map(|id| id.topic.to_string()).collect();
         names.dedup();
         if detail == Detail::Names || names.is_empty() {
-            return Ok(Self { topics: names, ends: BTreeMap::new(), ids: TopicIds::new() });
+            return Ok(Self { topics: names, ends: BTreeMap::new() });
         }
 
-        let deadline = Instant::now() + timeout;
-        let ids = Request::topic_ids(Arc::clone(client), &names, deadline);
-        let ends = OffsetQuery::start(client, &cluster, Offset::End, deadline)?;
+        let ends = OffsetQuery::start(client, &cluster, Offset::End, Instant::now() + timeout)?;
 
         // A broker that fails is reported by the health of its partitions.
-        Ok(Self {
-            topics: names,
-            ends: ends.wait(&mut Vec::new()),
-            ids: ids.wait(deadline).unwrap_or_default(),
-        })
+        Ok(Self { topics: names, ends: ends.wait(&mut Vec::new()) })
     }
+}
+
+/// The position of a group in a partition.
+pub(super) struct Committed {
+    pub(super) offset: i64,
+    /// The topic that the offset belongs to, if the commit has recorded it.
+    pub(super) topic_id: Option<TopicId>,
 }
 
 /// Returns the group's offsets for those of the partitions that have one.
 pub(super) fn committed_offsets(
     consumer: &NativeConsumer,
     partitions: &TopicPartitionList,
-) -> Result<BTreeMap<TopicPartition, i64>, Error> {
+) -> Result<BTreeMap<TopicPartition, Committed>, Error> {
     let mut offsets = BTreeMap::new();
     if partitions.count() == 0 {
         return Ok(offsets);
     }
 
-    for element in consumer.committed_offsets(partitions.clone(), TIMEOUT)?.elements() {
+    let list = consumer.committed_offsets(partitions.clone(), TIMEOUT)?;
+    for (element, metadata) in list.elements().iter().zip(native::offset_metadata(&list)) {
         if let (Ok(()), Offset::Offset(offset)) = (element.error(), element.offset()) {
-            offsets.insert(TopicPartition::new(element.topic(), element.partition()), offset);
+            let id = TopicPartition::new(element.topic(), element.partition());
+            offsets.insert(id, Committed { offset, topic_id: TopicId::from_metadata(metadata) });
         }
     }
     Ok(offsets)

@@ -1,7 +1,9 @@
 //! The interface of the group consumer, and the thread that runs it.
 
 mod assignment;
+mod batch;
 mod config;
+mod decompression;
 mod first_start;
 mod health;
 mod limits;
@@ -10,6 +12,7 @@ mod metrics;
 mod offsets;
 mod oversize_probe;
 mod partition;
+mod reader;
 mod session;
 
 use std::sync::Arc;
@@ -24,7 +27,9 @@ use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
+pub(crate) use self::batch::{Batch, Header};
 pub use self::config::{Assignor, ConsumerConfig};
+pub(crate) use self::decompression::max_batch_bytes;
 use self::first_start::FirstStart;
 pub use self::health::Health;
 use self::health::Reporter;
@@ -58,10 +63,13 @@ impl Record {
     /// The memory that the library needs for a queued record in addition to its content.
     pub(crate) const OVERHEAD: usize = 512;
 
-    /// Returns the memory that the record took in the library's queue.
+    /// Estimates the memory that the record takes on its way through the consumer.
     pub(crate) fn size(&self) -> usize {
-        let header_values = self.headers.iter().filter_map(|(_, value)| value.as_ref());
-        Self::OVERHEAD + self.key.len() + self.value.len() + header_values.map(Bytes::len).sum::<usize>()
+        let mut bytes = Self::OVERHEAD + self.key.len() + self.value.len();
+        for header @ (name, value) in &self.headers {
+            bytes += size_of_val(header) + name.len() + value.as_ref().map_or(0, Bytes::len);
+        }
+        bytes
     }
 }
 

@@ -1,22 +1,20 @@
 //! The state of an assigned partition: its position, its lag and whether its fetches succeed.
 
-use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use rdkafka::statistics;
 
 use super::offsets::PartitionOffsets;
 use crate::error::Error;
+use crate::topics::TopicId;
 
 /// A partition during one assignment.
 pub(super) struct Partition {
     pub(super) offsets: PartitionOffsets,
-    /// Set while the consumer looks for the end of a batch that it cannot read.
-    pub(super) search: Option<BatchSearch>,
+    /// The topic that the offsets belong to, if it is known.
+    pub(super) topic_id: Option<TopicId>,
     /// When to probe whether the next batch makes the broker's responses too large.
     pub(super) probe_at: Option<Instant>,
-    /// Whether the library has returned to an earlier offset on its own since the last listing.
-    pub(super) was_reset: bool,
     /// The offsets that the broker has, as far as they are known.
     pub(super) start: Option<i64>,
     pub(super) end: Option<i64>,
@@ -29,12 +27,11 @@ pub(super) struct Partition {
 }
 
 impl Partition {
-    pub(super) fn new(committed: Option<i64>) -> Self {
+    pub(super) fn new(committed: Option<i64>, topic_id: Option<TopicId>) -> Self {
         Self {
             offsets: PartitionOffsets::new(committed),
-            search: None,
+            topic_id,
             probe_at: None,
-            was_reset: false,
             start: None,
             end: None,
             last_fetch: Instant::now(),
@@ -76,82 +73,9 @@ impl Partition {
         }
     }
 
-    /// Returns the offset that the consumer needs next, if it is known.
-    pub(super) fn position(&self) -> Option<i64> {
-        match self.search.as_ref().map(BatchSearch::step) {
-            Some(SearchStep::Probe(offset)) => Some(offset),
-            _ => self.offsets.next(),
-        }
-    }
-
     /// Returns the number of records that are not acknowledged yet, including those that are not fetched.
     pub(super) fn lag(&self) -> Option<i64> {
         let position = self.offsets.acknowledged().max(self.start)?;
         Some((self.end? - position).max(0))
-    }
-}
-
-/// A binary search for the end of an unreadable batch. The library reports only where the batch starts, and a
-/// fetch at any of its offsets returns the whole batch again.
-pub(super) struct BatchSearch {
-    /// The offset by which errors identify the batch.
-    pub(super) base: i64,
-    /// The first record that is skipped.
-    first: i64,
-    /// The highest offset that is known to be in the batch.
-    inside: i64,
-    /// The lowest offset that is known to follow the batch.
-    beyond: i64,
-}
-
-/// The next step of a [`BatchSearch`].
-#[derive(Debug, PartialEq, Eq)]
-pub(super) enum SearchStep {
-    /// Fetch at this offset, and pass the result to [`BatchSearch::narrow`].
-    Probe(i64),
-    /// These are the remaining offsets of the batch.
-    Skip(Range<i64>),
-}
-
-impl BatchSearch {
-    /// `remaining` is the part of the partition from the consumer's position on.
-    pub(super) fn new(base: i64, remaining: Range<i64>) -> Self {
-        let first = base.max(remaining.start);
-        Self { base, first, inside: first, beyond: remaining.end.max(first + 1) }
-    }
-
-    pub(super) fn step(&self) -> SearchStep {
-        if self.beyond - self.inside > 1 {
-            SearchStep::Probe(self.inside.midpoint(self.beyond))
-        } else {
-            SearchStep::Skip(self.first..self.beyond)
-        }
-    }
-
-    /// Records whether the probe returned the same batch.
-    pub(super) fn narrow(&mut self, is_inside: bool) {
-        let probe = self.inside.midpoint(self.beyond);
-        if is_inside {
-            self.inside = probe;
-        } else {
-            self.beyond = probe;
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn search_finds_exactly_the_rest_of_the_batch() {
-        for (batch, position, end) in [(5..6, 5, 6), (5..6, 5, 900), (5..700, 9, 700), (5..700, 0, 1 << 40)] {
-            let mut search = BatchSearch::new(batch.start, position..end);
-            while let SearchStep::Probe(offset) = search.step() {
-                search.narrow(batch.contains(&offset));
-            }
-
-            assert_eq!(search.step(), SearchStep::Skip(batch.start.max(position)..batch.end));
-        }
     }
 }

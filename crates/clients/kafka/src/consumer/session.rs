@@ -13,9 +13,8 @@ use super::limits::Limits;
 use super::listing::{Detail, Listing};
 use super::{CHECK_INTERVAL, Consumer, Health, Record};
 use crate::client::{Client, Context, Event, NativeConsumer};
-use crate::decompression;
 use crate::error::{Error, ErrorKind};
-use crate::native::{AnyClient, MemoryCharge};
+use crate::native::{AnyClient, MemoryCharge, TopicIds};
 
 /// The interval at which events, acknowledgements and health are handled.
 const TICK: Duration = Duration::from_millis(50);
@@ -27,6 +26,8 @@ const LISTING_INTERVAL: Duration = Duration::from_secs(30);
 const LISTING_RETRY_INTERVAL: Duration = Duration::from_secs(2);
 /// The delay before lost batches are read again, and the shortest pause that is reported.
 const PAUSE: Duration = Duration::from_millis(500);
+/// The delay before another attempt to decompress a batch for which there was no memory.
+const MEMORY_RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// A consumer that has been joining its group for this long, in addition to the session timeout, is
 /// unhealthy.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(60);
@@ -75,7 +76,10 @@ impl<'a> Session<'a> {
 
         let (sender, events) = mpsc::channel();
         let context = Context::new(&config.connection).with_events(sender);
-        let client = Client::new(&config.connection, config.properties(strategies, &limits)?, context)?;
+
+        let mut properties = config.properties(strategies, &limits)?;
+        TopicIds::configure(&mut properties);
+        let client = Client::new(&config.connection, properties, context)?;
 
         let now = Instant::now();
         Ok(Self {
@@ -105,6 +109,7 @@ impl<'a> Session<'a> {
         while !self.consumer.stop.is_cancelled() {
             self.handle_events()?;
             self.list_topics()?;
+            self.assignment.restart_recreated_topics()?;
             self.acknowledge()?;
             self.assignment.skip_oversized_record()?;
             if let Some(health) = self.health() {
@@ -142,7 +147,12 @@ impl<'a> Session<'a> {
 
             let bytes = self.assignment.read(remaining.max(Duration::from_millis(1)))?;
             self.queued.resize(self.queued.bytes().saturating_sub(bytes));
-            self.paused_since = None;
+
+            if self.assignment.is_waiting_for_memory() {
+                self.resume_at = Instant::now() + MEMORY_RETRY_INTERVAL;
+            } else {
+                self.paused_since = None;
+            }
         }
         Ok(())
     }
@@ -277,7 +287,6 @@ impl<'a> Session<'a> {
 
     fn subscribe(&mut self, listing: Listing) -> Result<(), Error> {
         self.first_start.observe(&listing, &self.consumer.source.config);
-        self.assignment.restart_recreated_topics(listing.ids)?;
         self.assignment.set_ends(&listing.ends);
         if self.topics.as_ref() == Some(&listing.topics) {
             return Ok(());
@@ -327,7 +336,7 @@ impl<'a> Session<'a> {
         let missing = config.topics.missing(topics);
         Some(match self.assignment.failure(self.reading_since) {
             Some(failure) => Health::Unhealthy(failure),
-            None if self.is_paused() || decompression::is_waiting_for_memory() => Health::Degraded(
+            None if self.is_paused() => Health::Degraded(
                 "fetching is paused by downstream backpressure or the memory limit".to_owned(),
             ),
             None if !missing.is_empty() => no_topic_matches(&missing.join(", ")),

@@ -4,7 +4,6 @@
 //! name their partition and offset, and a header name that is not UTF-8 does not cause a panic.
 
 use std::ffi::CString;
-use std::ops::Range;
 use std::ptr::{self, NonNull};
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,29 +13,34 @@ use rdkafka::bindings as sys;
 use rdkafka::error::RDKafkaErrorCode as Code;
 use rdkafka::types::RDKafkaRespErr::RD_KAFKA_RESP_ERR_NO_ERROR as NO_ERROR;
 
-use super::{Queue, slice, text, timeout_ms};
+use super::{Queue, envelope, slice, text, timeout_ms};
 use crate::client::NativeConsumer;
-use crate::consumer::Record;
+use crate::consumer::{Batch, Record};
 use crate::error::Error;
 use crate::topics::TopicPartition;
 
-/// A result of fetching one partition.
-pub(crate) enum Fetched {
-    /// Records in offset order. There is at least one.
-    Records(Vec<Record>),
+/// An entry of the queue.
+pub(crate) enum Queued {
+    Record(Record),
+    /// The content of an [`envelope`].
+    Batch(Batch),
     /// The consumer has reached the end of the partition, which is at this offset.
     End(i64),
-    /// The record batch that starts at this offset is corrupt or too large to decompress.
-    Unreadable(i64),
+    /// The library cannot decompress the batch that contains this offset.
+    Blocked(i64),
     Failed(Error),
 }
 
 /// The queue of a consumer. The library stops fetching while it is full.
-pub(crate) struct FetchQueue(Queue);
+pub(crate) struct FetchQueue {
+    queue: Queue,
+    /// The partition of the last entry, which saves an allocation for most others.
+    last_partition: TopicPartition,
+}
 
 impl FetchQueue {
     pub(crate) fn new(consumer: Arc<NativeConsumer>) -> Self {
-        Self(Queue::new(consumer))
+        Self { queue: Queue::new(consumer), last_partition: TopicPartition::new("", 0) }
     }
 
     /// Directs a partition's records to this queue. Must precede each assignment of the partition.
@@ -47,69 +51,51 @@ impl FetchQueue {
         // outlives it.
         unsafe {
             let source =
-                sys::rd_kafka_queue_get_partition(self.0.client_pointer(), topic.as_ptr(), id.partition);
+                sys::rd_kafka_queue_get_partition(self.queue.client_pointer(), topic.as_ptr(), id.partition);
             if source.is_null() {
                 return Err(Error::from(Code::UnknownPartition).context(id));
             }
-            sys::rd_kafka_queue_forward(source, self.0.pointer);
+            sys::rd_kafka_queue_forward(source, self.queue.pointer);
             sys::rd_kafka_queue_destroy(source);
         }
         Ok(())
     }
 
-    /// Returns the offsets that a partition had in the last fetch response. Unknown bounds are negative.
-    pub(crate) fn retained_offsets(&self, id: &TopicPartition) -> Range<i64> {
+    /// Returns the oldest offset that a partition had in the last fetch response, or a negative number.
+    pub(crate) fn log_start(&self, id: &TopicPartition) -> i64 {
         let topic = CString::new(&*id.topic).unwrap_or_default();
         let mut offsets = -1..-1;
 
         // SAFETY: the client is alive, and the function only writes the two numbers.
         unsafe {
             sys::rd_kafka_get_watermark_offsets(
-                self.0.client_pointer(),
+                self.queue.client_pointer(),
                 topic.as_ptr(),
                 id.partition,
                 &raw mut offsets.start,
                 &raw mut offsets.end,
             );
         }
-        offsets
+        offsets.start
     }
 
-    /// Waits up to `timeout` for a first result, and returns what is queued, up to about `max_bytes`.
-    pub(crate) fn read(&self, mut timeout: Duration, max_bytes: usize) -> Vec<(TopicPartition, Fetched)> {
-        let mut results: Vec<(TopicPartition, Fetched)> = Vec::new();
-        let mut bytes = 0;
-
-        while bytes < max_bytes
-            && let Some(message) = self.pop(std::mem::take(&mut timeout))
-        {
-            if let Some(event) = message.event() {
-                bytes += Record::OVERHEAD;
-                results.push((message.partition(), event));
-                continue;
-            }
-
-            let record = message.record();
-            bytes += record.size();
-            match results.last_mut() {
-                Some((id, Fetched::Records(records))) if message.belongs_to(id) => records.push(record),
-                _ => results.push((message.partition(), Fetched::Records(vec![record]))),
-            }
-        }
-        results
-    }
-
-    fn pop(&self, timeout: Duration) -> Option<Message<'_>> {
+    /// Waits up to `timeout` for an entry. Returns its partition and the memory that it took too.
+    pub(crate) fn pop(&mut self, timeout: Duration) -> Option<(TopicPartition, Queued, usize)> {
         // SAFETY: the queue is alive. The function returns null, or a message that the caller must destroy.
-        let pointer = unsafe { sys::rd_kafka_consume_queue(self.0.pointer, timeout_ms(timeout)) };
-        NonNull::new(pointer).map(|pointer| Message { pointer, _queue: self })
+        let pointer = unsafe { sys::rd_kafka_consume_queue(self.queue.pointer, timeout_ms(timeout)) };
+        let message = Message { pointer: NonNull::new(pointer)?, _queue: &self.queue };
+
+        if !message.belongs_to(&self.last_partition) {
+            self.last_partition = message.partition();
+        }
+        Some((self.last_partition.clone(), message.content(), Record::OVERHEAD + message.fields().len))
     }
 }
 
 /// A record or an event of a partition, which this value owns.
 struct Message<'a> {
     pointer: NonNull<sys::rd_kafka_message_t>,
-    _queue: &'a FetchQueue,
+    _queue: &'a Queue,
 }
 
 impl Message<'_> {
@@ -135,30 +121,34 @@ impl Message<'_> {
         self.fields().partition == id.partition && *self.topic() == *id.topic
     }
 
-    /// Returns `None` if the message is a record.
-    fn event(&self) -> Option<Fetched> {
-        match Code::from(self.fields().err) {
-            Code::NoError => None,
-            Code::PartitionEOF => Some(Fetched::End(self.fields().offset)),
-            Code::BadCompression => Some(Fetched::Unreadable(self.fields().offset)),
-            code => Some(Fetched::Failed(code.into())),
-        }
-    }
-
-    /// Copies the record, so that it does not keep the whole fetch response in memory.
-    fn record(&self) -> Record {
+    /// Copies the content, so that it does not keep the whole fetch response in memory.
+    fn content(&self) -> Queued {
         let message = self.fields();
-
-        // SAFETY: the message owns its key and value, and the timestamp's type is optional.
-        unsafe {
-            Record {
-                offset: message.offset,
-                timestamp: sys::rd_kafka_message_timestamp(self.pointer.as_ptr(), ptr::null_mut()),
-                key: Bytes::copy_from_slice(slice(message.key.cast(), message.key_len)),
-                value: Bytes::copy_from_slice(slice(message.payload.cast(), message.len)),
-                headers: self.headers(),
-            }
+        match Code::from(message.err) {
+            Code::NoError => {}
+            Code::PartitionEOF => return Queued::End(message.offset),
+            Code::BadCompression => return Queued::Blocked(message.offset),
+            code => return Queued::Failed(code.into()),
         }
+
+        // SAFETY: the message owns its key and its value.
+        let key = unsafe { slice(message.key.cast::<u8>(), message.key_len) };
+        let value = unsafe { slice(message.payload.cast::<u8>(), message.len) };
+
+        if key == *envelope::KEY
+            && let Some(batch) = Batch::new(value)
+        {
+            return Queued::Batch(batch);
+        }
+
+        Queued::Record(Record {
+            offset: message.offset,
+            // SAFETY: the message is valid, and the timestamp's type is optional.
+            timestamp: unsafe { sys::rd_kafka_message_timestamp(self.pointer.as_ptr(), ptr::null_mut()) },
+            key: Bytes::copy_from_slice(key),
+            value: Bytes::copy_from_slice(value),
+            headers: self.headers(),
+        })
     }
 
     fn headers(&self) -> Vec<(String, Option<Bytes>)> {

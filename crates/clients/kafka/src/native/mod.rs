@@ -4,26 +4,29 @@
 #![allow(unsafe_code)]
 
 mod all_groups;
-mod codecs;
+mod envelope;
 mod fetch_queue;
 mod handshake;
 mod memory_charge;
 mod requests;
+mod topic_ids;
 
 use std::borrow::Cow;
 use std::ffi::{CStr, c_char, c_int};
 use std::sync::Arc;
 use std::time::Duration;
 
+use rdkafka::TopicPartitionList;
 use rdkafka::consumer::Consumer as _;
 use rdkafka::producer::Producer as _;
 use rdkafka_sys::bindings as sys;
 
 pub(crate) use self::all_groups::{GroupKind, list_all_groups};
-pub(crate) use self::fetch_queue::{FetchQueue, Fetched};
+pub(crate) use self::fetch_queue::{FetchQueue, Queued};
 pub(crate) use self::handshake::Handshake;
 pub(crate) use self::memory_charge::MemoryCharge;
-pub(crate) use self::requests::{Membership, Offsets, Request, TopicIds};
+pub(crate) use self::requests::{Membership, Offsets, Request};
+pub(crate) use self::topic_ids::TopicIds;
 use crate::client::{Context, NativeConsumer, NativeProducer};
 
 // librdkafka contains a client for Windows authentication, whose library rdkafka-sys does not link.
@@ -84,6 +87,15 @@ pub(crate) fn member_id(consumer: &NativeConsumer) -> String {
         let copy = text(id).into_owned();
         sys::rd_kafka_mem_free(client, id.cast());
         copy
+    }
+}
+
+/// Returns the metadata of each offset in a list. rdkafka panics if that is not UTF-8.
+pub(crate) fn offset_metadata(list: &TopicPartitionList) -> impl Iterator<Item = &[u8]> {
+    // SAFETY: the list owns its elements and their metadata.
+    unsafe {
+        let elements = slice((*list.ptr()).elems, list.count());
+        elements.iter().map(|element| slice(element.metadata.cast::<u8>(), element.metadata_size))
     }
 }
 

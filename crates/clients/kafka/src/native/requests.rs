@@ -1,4 +1,4 @@
-//! Requests that run in the background: offset commits, and queries about offsets and groups.
+//! Requests that run in the background: offset commits, and queries about offsets, groups and topics.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::CString;
@@ -12,7 +12,7 @@ use rdkafka::error::RDKafkaErrorCode as Code;
 
 use super::{AnyClient, Queue, slice, text, timeout_ms};
 use crate::error::Error;
-use crate::topics::{TopicId, TopicPartition};
+use crate::topics::TopicPartition;
 
 /// How long after its deadline the library may take to report that a request has timed out.
 const GRACE_PERIOD: Duration = Duration::from_millis(50);
@@ -23,9 +23,6 @@ const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// The result of a request for each partition.
 pub(crate) type Offsets = BTreeMap<TopicPartition, Result<i64, Code>>;
-
-/// The ID of each topic, by its name. Brokers before Kafka 2.8 have no IDs.
-pub(crate) type TopicIds = BTreeMap<String, TopicId>;
 
 /// The groups of the brokers that responded, and the errors of the others.
 pub(crate) struct GroupList {
@@ -171,17 +168,20 @@ impl Request<Membership> {
     }
 }
 
-impl Request<TopicIds> {
-    /// Queries the IDs of topics.
-    pub(crate) fn topic_ids(client: Arc<dyn AnyClient>, topics: &[String], deadline: Instant) -> Self {
-        let names: Vec<CString> = topics.iter().filter_map(|topic| CString::new(&**topic).ok()).collect();
-        let mut pointers: Vec<_> = names.iter().map(|name| name.as_ptr()).collect();
+impl Request<String> {
+    /// Queries the `cleanup.policy` of a topic.
+    pub(crate) fn cleanup_policy(client: Arc<dyn AnyClient>, topic: &str, deadline: Instant) -> Self {
+        let topic = CString::new(topic).unwrap_or_default();
 
-        // SAFETY: `admin` passes valid pointers, and the names and their collection are copied.
-        Self::admin(client, deadline, decode_topic_ids, |client, options, queue| unsafe {
-            let collection = sys::rd_kafka_TopicCollection_of_topic_names(pointers.as_mut_ptr(), names.len());
-            sys::rd_kafka_DescribeTopics(client, collection, options, queue);
-            sys::rd_kafka_TopicCollection_destroy(collection);
+        // SAFETY: `admin` passes valid pointers, and the resource is copied. It is null only without a name.
+        Self::admin(client, deadline, decode_cleanup_policy, |client, options, queue| unsafe {
+            let kind = sys::rd_kafka_ResourceType_t::RD_KAFKA_RESOURCE_TOPIC;
+            let mut resource = sys::rd_kafka_ConfigResource_new(kind, topic.as_ptr());
+
+            if !resource.is_null() {
+                sys::rd_kafka_DescribeConfigs(client, &raw mut resource, 1, options, queue);
+                sys::rd_kafka_ConfigResource_destroy(resource);
+            }
         })
     }
 }
@@ -249,23 +249,23 @@ unsafe fn decode_membership(event: *mut sys::rd_kafka_event_t) -> Result<Members
     }
 }
 
-unsafe fn decode_topic_ids(event: *mut sys::rd_kafka_event_t) -> Result<TopicIds, Error> {
-    let mut ids = TopicIds::new();
+unsafe fn decode_cleanup_policy(event: *mut sys::rd_kafka_event_t) -> Result<String, Error> {
     unsafe {
-        for topic in array(|len| sys::rd_kafka_DescribeTopics_result_topics(event, len)) {
-            let uuid = sys::rd_kafka_TopicDescription_topic_id(*topic);
-            let high = sys::rd_kafka_Uuid_most_significant_bits(uuid);
-            let low = sys::rd_kafka_Uuid_least_significant_bits(uuid);
+        let topics = array(|len| sys::rd_kafka_DescribeConfigs_result_resources(event, len));
+        let topic = *topics.first().ok_or(Code::UnknownTopic)?;
 
-            if (high, low) != (0, 0) {
-                ids.insert(
-                    text(sys::rd_kafka_TopicDescription_name(*topic)).into_owned(),
-                    TopicId(high, low),
-                );
+        let code = Code::from(sys::rd_kafka_ConfigResource_error(topic));
+        if code != Code::NoError {
+            return Err(code.into());
+        }
+
+        for setting in array(|len| sys::rd_kafka_ConfigResource_configs(topic, len)) {
+            if text(sys::rd_kafka_ConfigEntry_name(*setting)) == "cleanup.policy" {
+                return Ok(text(sys::rd_kafka_ConfigEntry_value(*setting)).into_owned());
             }
         }
+        Ok(String::new())
     }
-    Ok(ids)
 }
 
 /// Calls a function that returns an array and writes its length to the argument.

@@ -10,9 +10,9 @@ use kafka::{Compression, ErrorKind, Inspector, Message, Partitioner, Producer, P
 use rdkafka::mocking::MockCluster;
 use rdkafka::producer::DefaultProducerContext;
 use rdkafka::types::{RDKafkaApiKey, RDKafkaRespErr};
-use testkit::kafka_mock::MockBroker;
+use testkit::kafka_mock::{MockBroker, encode_batch, encode_records};
 
-use crate::support::{TestConsumer, consumer_config, message, producer_config};
+use crate::support::{Recorder, TestConsumer, consumer_config, message, producer_config};
 
 /// Starts three brokers with the topic `logs`, and returns their addresses too.
 fn cluster(partitions: i32) -> (MockCluster<'static, DefaultProducerContext>, String) {
@@ -124,6 +124,25 @@ async fn lost_batch_is_read_again_and_lag_grows_under_backpressure() {
     consumer.recorder.is_full.store(false, Ordering::Relaxed);
     consumer.until_received(5).await;
     assert_eq!(consumer.offsets(0), [0, 1, 2, 3, 4]);
+    consumer.stop().await;
+}
+
+#[tokio::test]
+async fn consumer_starts_and_rewinds_within_a_batch() {
+    let broker = MockBroker::start();
+    broker.create_topic("logs", 1);
+    broker.append_encoded("logs", |_| (9000, encode_batch(0..9000, 0, &encode_records([b"tea"; 9000]))));
+    broker.commit("logs", "logs", 0, 1234);
+
+    let recorder = Recorder { loses_batch: true.into(), ..Recorder::default() };
+    let consumer =
+        TestConsumer::with_recorder(consumer_config(&broker.address().to_string(), "logs"), recorder);
+    consumer.until("the batch is committed", || broker.is_caught_up("logs", "logs")).await;
+
+    // The chunks that follow the lost one may arrive twice.
+    let offsets = consumer.offsets(0);
+    assert!(offsets.ends_with(&Vec::from_iter(1234..9000)));
+    assert_eq!(offsets.iter().min(), Some(&1234));
     consumer.stop().await;
 }
 

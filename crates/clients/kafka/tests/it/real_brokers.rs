@@ -8,15 +8,17 @@ use std::time::{Duration, Instant};
 use bytes::{Buf as _, BufMut as _};
 use kafka::{
     Assignor, ClusterState, Compression, Connection, ErrorKind, Inspector, Producer, ProducerConfig, Sasl,
-    TopicPartition,
+    TopicPartition, Topics,
 };
 use net::{TlsConfig, TlsVersion};
+use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer as _};
+use rdkafka::{ClientConfig, Offset, TopicPartitionList};
 use testkit::kafka::Cluster;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
 use crate::mock_cluster::Everything;
-use crate::support::{TestConsumer, consumer_config, message, producer_config};
+use crate::support::{TestConsumer, consumer_config, message, process_memory, producer_config};
 
 const MEMORY_LIMIT: usize = 256 << 20;
 
@@ -43,7 +45,8 @@ async fn client_copes_with_the_faults_of_three_brokers() {
         deleted_records_are_counted_and_the_rest_is_read(&cluster),
         brokers_accept_every_compression(&cluster),
         compacted_topic_gets_the_messages_with_keys(&cluster),
-        recreated_topic_is_read_from_its_start(&cluster),
+        recreated_topic_is_read_once_from_its_start(&cluster),
+        offset_of_a_deleted_topic_is_ignored(&cluster),
         message_above_the_response_limit_is_skipped(&cluster),
         cooperative_members_share_partitions_and_join_an_eager_group(&cluster),
         group_of_another_protocol_type_is_reported(&cluster),
@@ -59,13 +62,6 @@ async fn client_copes_with_the_faults_of_three_brokers() {
 async fn inspect(cluster: &Cluster, timeout: Duration) -> ClusterState {
     let inspector = Inspector::new(Connection::new(vec![cluster.address().to_owned()]));
     inspector.inspect(Arc::new(Everything), Instant::now() + timeout).await.unwrap()
-}
-
-/// Returns a field of the process's status in bytes.
-fn process_memory(field: &str) -> usize {
-    let status = std::fs::read_to_string("/proc/self/status").unwrap();
-    let kibibytes = status.lines().find_map(|line| line.strip_prefix(field)?.strip_suffix("kB")).unwrap();
-    kibibytes.trim().parse::<usize>().unwrap() << 10
 }
 
 /// The topic has 810 MB in about 100 kB, which a single fetch from each broker returns.
@@ -215,28 +211,74 @@ async fn message_above_the_response_limit_is_skipped(cluster: &Cluster) {
     consumer.stop().await;
 }
 
-/// The library's queue is full meanwhile, so no fetch finds its offset out of range.
-async fn recreated_topic_is_read_from_its_start(cluster: &Cluster) {
-    cluster.run("create recreated 1");
-    let consumer = TestConsumer::start(consumer_config(cluster.address(), "recreated"));
-    consumer.until_consuming(1).await;
+/// The new topic is shorter than the old one, as long, or longer. The size of a value identifies its topic.
+async fn recreated_topic_is_read_once_from_its_start(cluster: &Cluster) {
+    for count in [5, 30, 150] {
+        let topic = format!("recreated-{count}");
+        cluster.run(&format!("create {topic} 1"));
 
-    consumer.recorder.is_full.store(true, Ordering::Relaxed);
-    consumer.until_health("Degraded(\"fetching is paused").await;
-    cluster.run("produce recreated 0 30 900000");
-    consumer.until_metric(r#"lag_messages{partition="0",topic="recreated"} 30"#).await;
+        // The library does not fetch while its queue is full, and so does not see the topic missing.
+        let mut config = consumer_config(cluster.address(), &topic);
+        config.connection.metadata_max_age = Duration::from_secs(600);
+        let consumer = TestConsumer::start(config);
+        consumer.until_consuming(1).await;
 
-    cluster.run("delete recreated");
-    cluster.run("create recreated 1");
-    cluster.run("produce recreated 0 150 10");
-    consumer.recorder.is_full.store(false, Ordering::Relaxed);
+        cluster.run(&format!("produce {topic} 0 20 20"));
+        consumer.until_received(20).await;
+        consumer.recorder.is_full.store(true, Ordering::Relaxed);
+        consumer.until_health("Degraded(\"fetching is paused").await;
+        cluster.run(&format!("produce {topic} 0 10 900000"));
+        consumer.until_metric(&format!(r#"lag_messages{{partition="0",topic="{topic}"}} 10"#)).await;
 
-    let new_offsets = || {
-        let records = consumer.recorder.records.lock();
-        let new = records.values().flatten().filter(|record| record.value.len() == 10);
-        new.map(|record| record.offset).collect::<BTreeSet<_>>()
-    };
-    consumer.until("all records of the new topic arrive", || new_offsets().len() == 150).await;
+        cluster.run(&format!("delete {topic}"));
+        cluster.run(&format!("create {topic} 1"));
+        cluster.run(&format!("produce {topic} 0 {count} 10"));
+        consumer.recorder.is_full.store(false, Ordering::Relaxed);
+
+        let new_offsets = || {
+            let records = consumer.recorder.records.lock();
+            let new = records.values().flatten().filter(|record| record.value.len() == 10);
+            new.map(|record| record.offset).collect::<Vec<_>>()
+        };
+        consumer.until("all records of the new topic arrive", || new_offsets().len() >= count).await;
+        assert_eq!(new_offsets(), Vec::from_iter(0..count as i64));
+        consumer.stop().await;
+    }
+}
+
+/// A broker deletes the offsets of a deleted topic, but a member that has not noticed commits them again.
+async fn offset_of_a_deleted_topic_is_ignored(cluster: &Cluster) {
+    cluster.run("create replaced 1");
+    let mut config = consumer_config(cluster.address(), "replaced");
+    cluster.run("produce replaced 0 5 10");
+
+    let consumer = TestConsumer::start(config.clone());
+    consumer.until_received(5).await;
+    consumer.stop().await;
+
+    // The group's offset and its metadata are copied to a topic with another ID.
+    cluster.run("create replacement 1");
+    cluster.run("produce replacement 0 8 10");
+    let client: BaseConsumer = ClientConfig::new()
+        .set("bootstrap.servers", cluster.address())
+        .set("group.id", "replaced")
+        .create()
+        .unwrap();
+
+    let mut old = TopicPartitionList::new();
+    old.add_partition("replaced", 0);
+    let old = client.committed_offsets(old, Duration::from_secs(120)).unwrap();
+
+    let mut new = TopicPartitionList::new();
+    let mut element = new.add_partition("replacement", 0);
+    element.set_offset(Offset::Offset(5)).unwrap();
+    element.set_metadata(old.elements()[0].metadata());
+    client.commit(&new, CommitMode::Sync).unwrap();
+
+    config.topics = Topics::new(&["replacement".to_owned()], &[]).unwrap();
+    let consumer = TestConsumer::start(config);
+    consumer.until("the last record arrives", || consumer.offsets(0).contains(&7)).await;
+    assert_eq!(consumer.offsets(0), Vec::from_iter(0..8));
     consumer.stop().await;
 }
 
@@ -356,10 +398,15 @@ async fn compacted_topic_gets_the_messages_with_keys(cluster: &Cluster) {
     let mut messages = vec![message("compacted", "tea"); 6];
     messages.iter_mut().step_by(2).for_each(|message| message.key = Some("key".into()));
 
-    let failure = Producer::new(producer_config(cluster.address())).send(&messages).await.unwrap_err();
+    let producer = Producer::new(producer_config(cluster.address()));
+    let failure = producer.send(&messages).await.unwrap_err();
 
     assert_eq!((failure.error.kind(), failure.delivered), (ErrorKind::Invalid, vec![0, 2, 4]));
     assert_eq!(cluster.run("count compacted"), "3");
+
+    cluster.run("create uncompacted 1");
+    assert!(producer.requires_keys("compacted").await);
+    assert!(!producer.requires_keys("uncompacted").await);
 }
 
 async fn tls_and_sasl_settings_apply(cluster: &Cluster) {
@@ -419,16 +466,23 @@ async fn frozen_broker_stops_only_its_partitions(cluster: &Cluster) {
     cluster.run("create frozen 1,2");
     let consumer = TestConsumer::start(consumer_config(cluster.address(), "frozen"));
     consumer.until_consuming(2).await;
+    cluster.run("produce frozen 0 1 10");
+
+    // An inspector that kept its connections would send some lookups to the frozen broker.
+    let inspector = Inspector::new(Connection::new(vec![cluster.address().to_owned()]));
+    let inspect = || inspector.inspect(Arc::new(Everything), Instant::now() + Duration::from_secs(20));
+    let groups_before = inspect().await.unwrap().groups;
 
     cluster.run("signal 2 STOP");
-    cluster.run("produce frozen 0 3 10");
-    consumer.until_received(3).await;
-    consumer.until_health("Unhealthy(\"failed to fetch 1 of 2 partitions; partition 1 of topic frozen").await;
-
-    let state = inspect(cluster, Duration::from_secs(30)).await;
+    let state = inspect().await.unwrap();
     let ends =
         [0, 1].map(|partition| state.partitions[&TopicPartition::new("frozen", partition)].newest_offset);
-    assert_eq!(ends, [Some(3), None]);
+    assert_eq!(ends, [Some(1), None]);
+    assert_eq!(Vec::from_iter(state.groups.keys()), Vec::from_iter(groups_before.keys()));
+
+    cluster.run("produce frozen 0 2 10");
+    consumer.until_received(3).await;
+    consumer.until_health("Unhealthy(\"failed to fetch 1 of 2 partitions; partition 1 of topic frozen").await;
 
     cluster.run("signal 2 CONT");
     consumer.until_consuming(2).await;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::time::{Duration, Instant};
 
 use kafka::{
@@ -50,6 +50,13 @@ pub fn message(topic: &str, value: impl Into<String>) -> Message {
     Message { topic: topic.to_owned(), value: value.into().into(), ..Message::default() }
 }
 
+/// Returns a field of the process's status in bytes.
+pub fn process_memory(field: &str) -> usize {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap();
+    let kibibytes = status.lines().find_map(|line| line.strip_prefix(field)?.strip_suffix("kB")).unwrap();
+    kibibytes.trim().parse::<usize>().unwrap() << 10
+}
+
 /// What a consumer has reported, and how its pipeline behaves.
 #[derive(Default)]
 pub struct Recorder {
@@ -59,6 +66,10 @@ pub struct Recorder {
     pub is_full: AtomicBool,
     /// Makes the pipeline drop the next batch without acknowledging it.
     pub loses_batch: AtomicBool,
+    /// Leaves `records` empty, and updates `consecutive` instead.
+    pub only_counts: bool,
+    /// The number of records that have arrived in order from offset 0.
+    pub consecutive: AtomicI64,
 }
 
 impl Handler for Recorder {
@@ -69,6 +80,13 @@ impl Handler for Recorder {
     fn handle(&self, records: Records<'_>, receipt: &Receipt) {
         if self.loses_batch.swap(false, Ordering::Relaxed) {
             return drop(receipt.clone());
+        }
+
+        if self.only_counts {
+            for record in records.records {
+                assert_eq!(record.offset, self.consecutive.fetch_add(1, Ordering::Relaxed));
+            }
+            return;
         }
 
         records.member_id.clone_into(&mut self.member_id.lock());
@@ -95,7 +113,11 @@ pub struct TestConsumer {
 
 impl TestConsumer {
     pub fn start(config: ConsumerConfig) -> Self {
-        let recorder = Arc::new(Recorder::default());
+        Self::with_recorder(config, Recorder::default())
+    }
+
+    pub fn with_recorder(config: ConsumerConfig, recorder: Recorder) -> Self {
+        let recorder = Arc::new(recorder);
         let metrics = Metrics::detached();
         let source =
             Source { config, handler: recorder.clone(), metrics: ConsumerMetrics::new(&metrics).unwrap() };

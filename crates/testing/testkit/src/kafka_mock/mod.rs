@@ -14,6 +14,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use parking_lot::Mutex;
 
+pub use self::wire::{encode_batch, encode_records};
+
 /// A topic and the number of one of its partitions.
 type PartitionId = (String, i32);
 type ProduceHandler = dyn Fn(&[u8]) -> ProduceReply + Send + Sync;
@@ -38,14 +40,25 @@ struct Broker {
     state: Mutex<State>,
 }
 
+struct StoredBatch {
+    /// The offset after the last record.
+    end: i64,
+    encoded: Vec<u8>,
+}
+
+/// Returns the offset after the last record of a partition.
+fn log_end(log: &[StoredBatch]) -> i64 {
+    log.last().map_or(0, |batch| batch.end)
+}
+
 #[derive(Default)]
 struct State {
-    /// The record batches in each partition of each topic. A batch has one offset.
-    topics: BTreeMap<String, Vec<Vec<Vec<u8>>>>,
+    /// The record batches in each partition of each topic.
+    topics: BTreeMap<String, Vec<Vec<StoredBatch>>>,
     /// The committed offsets of each group.
     groups: BTreeMap<String, BTreeMap<PartitionId, i64>>,
+    compacted_topics: BTreeSet<String>,
     connections: Vec<TcpStream>,
-    fetched_offsets: BTreeSet<i64>,
     transferred_bytes: usize,
     holds_coordinator_lookups: bool,
     is_unreachable: bool,
@@ -82,19 +95,33 @@ impl MockBroker {
 
     /// Creates an empty topic. A topic that a client names first is created with one partition.
     pub fn create_topic(&self, topic: &str, partitions: usize) {
-        self.0.state.lock().topics.insert(topic.to_owned(), vec![Vec::new(); partitions]);
+        self.0.state.lock().topics.insert(topic.to_owned(), (0..partitions).map(|_| Vec::new()).collect());
+    }
+
+    /// Makes the broker describe a topic as compacted.
+    pub fn compact(&self, topic: &str) {
+        self.0.state.lock().compacted_topics.insert(topic.to_owned());
     }
 
     /// Appends an uncompressed record to the first partition of a topic.
     pub fn append(&self, topic: &str, value: &[u8]) {
-        self.append_batch(topic, 0, &encode_record(value));
+        self.append_batch(topic, 0, &encode_records([value]));
     }
 
     /// Appends a batch with one offset to the first partition. `codec` is the ID of its compression.
     pub fn append_batch(&self, topic: &str, codec: i16, records: &[u8]) {
+        self.append_encoded(topic, |offset| (1, encode_batch(offset..offset + 1, codec, records)));
+    }
+
+    /// Appends any data to the first partition. `encode` gets the first offset, and returns the number of
+    /// offsets and the data.
+    pub fn append_encoded(&self, topic: &str, encode: impl FnOnce(i64) -> (i64, Vec<u8>)) {
         let mut state = self.0.state.lock();
         let log = &mut state.topics.get_mut(topic).unwrap()[0];
-        log.push(wire::encode_batch(log.len() as i64, codec, records));
+
+        let start = log_end(log);
+        let (count, encoded) = encode(start);
+        log.push(StoredBatch { end: start + count, encoded });
     }
 
     /// Sets the offset of a group, and creates the group if necessary.
@@ -108,13 +135,7 @@ impl MockBroker {
     pub fn is_caught_up(&self, group: &str, topic: &str) -> bool {
         let state = self.0.state.lock();
         let committed = state.groups.get(group).and_then(|offsets| offsets.get(&(topic.to_owned(), 0)));
-        committed.copied().unwrap_or(0) == state.topics[topic][0].len() as i64
-    }
-
-    /// Returns the distinct offsets of all fetch requests so far, in ascending order.
-    #[must_use]
-    pub fn fetched_offsets(&self) -> Vec<i64> {
-        self.0.state.lock().fetched_offsets.iter().copied().collect()
+        committed.copied().unwrap_or(0) == log_end(&state.topics[topic][0])
     }
 
     /// Returns the size of all requests and responses so far.
@@ -189,19 +210,4 @@ impl Broker {
             stream.write_all(&[&(response.len() as u32).to_be_bytes()[..], &response].concat())?;
         }
     }
-}
-
-/// Encodes the first record of a batch, without a key or headers.
-#[must_use]
-pub fn encode_record(value: &[u8]) -> Vec<u8> {
-    // The attributes, the deltas of the timestamp and the offset, and the null key.
-    let mut body = vec![0, 0, 0, 1];
-    wire::put_length(&mut body, value.len());
-    body.extend_from_slice(value);
-    body.push(0);
-
-    let mut record = Vec::new();
-    wire::put_length(&mut record, body.len());
-    record.extend(body);
-    record
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::{Buf as _, BufMut as _, Bytes};
 
 use super::wire::{ReadFields as _, WriteFields as _};
-use super::{Broker, ProduceReply};
+use super::{Broker, ProduceReply, log_end};
 
 const NODE_ID: i32 = 1;
 const MEMBER_ID: &str = "member";
@@ -17,9 +17,6 @@ const LATEST: i64 = -1;
 /// How long a fetch without records waits.
 const FETCH_WAIT: Duration = Duration::from_millis(20);
 
-/// A larger batch is returned only as the first one of its partition, and alone.
-const MAX_SHARED_BATCH_BYTES: usize = 1 << 20;
-
 const PRODUCE: i16 = 0;
 const API_VERSIONS: i16 = 18;
 const PRODUCE_VERSION: i16 = 3;
@@ -28,7 +25,7 @@ const PRODUCE_VERSION: i16 = 3;
 type Handler = fn(&Broker, &mut Bytes, &mut Vec<u8>);
 
 /// The key, the version and the handler of each request that always gets a response.
-const HANDLERS: [(i16, i16, Handler); 13] = [
+const HANDLERS: [(i16, i16, Handler); 14] = [
     (1, 5, Broker::fetch),
     (2, 1, Broker::list_offsets),
     (3, 2, Broker::metadata),
@@ -41,6 +38,7 @@ const HANDLERS: [(i16, i16, Handler); 13] = [
     (14, 0, Broker::sync_group),
     (15, 0, Broker::describe_groups),
     (16, 0, Broker::list_groups),
+    (32, 0, Broker::describe_configs),
     (API_VERSIONS, 3, Broker::api_versions),
 ];
 
@@ -133,30 +131,36 @@ impl Broker {
         Ok(Some(out))
     }
 
-    /// Ignores the client's size limits.
+    /// Applies the size limit of a response to each partition.
     fn fetch(&self, request: &mut Bytes, out: &mut Vec<u8>) {
-        request.advance(17); // Replica, wait, sizes and isolation level
+        request.advance(12); // Replica, wait and minimum size
+        let max_bytes = request.get_i32() as usize;
+        request.advance(1); // Isolation level
         let topics = request.get_topics(|fields| (fields.get_i32(), fields.get_i64(), fields.split_to(12)));
 
         let mut is_empty = true;
         out.put_i32(NO_THROTTLE);
         out.put_topics(&topics.unwrap(), |out, topic, (partition, offset, _)| {
-            let mut state = self.state.lock();
-            state.fetched_offsets.insert(*offset);
-
+            let state = self.state.lock();
             let log = &state.topics[topic][*partition as usize];
-            let remaining = &log[*offset as usize..];
-            let first_large = remaining.iter().position(|batch| batch.len() > MAX_SHARED_BATCH_BYTES);
-            let batches = first_large.map_or(remaining, |position| &remaining[..position.max(1)]);
+
+            // The first batch is returned whatever its size.
+            let mut batches = Vec::new();
+            for batch in log.iter().filter(|batch| batch.end > *offset) {
+                if !batches.is_empty() && batches.len() + batch.encoded.len() > max_bytes {
+                    break;
+                }
+                batches.extend_from_slice(&batch.encoded);
+            }
             is_empty &= batches.is_empty();
 
             out.put_i32(*partition);
             out.put_i16(NO_ERROR);
-            out.put_i64(log.len() as i64); // High watermark
-            out.put_i64(log.len() as i64); // Last stable offset
+            out.put_i64(log_end(log)); // High watermark
+            out.put_i64(log_end(log)); // Last stable offset
             out.put_i64(0); // Start of the log
             out.put_i32(0); // Aborted transactions
-            out.put_sized_bytes(&batches.concat());
+            out.put_sized_bytes(&batches);
         });
 
         if is_empty {
@@ -170,7 +174,7 @@ impl Broker {
 
         let state = self.state.lock();
         out.put_topics(&topics, |out, topic, (partition, timestamp)| {
-            let end = state.topics[topic][*partition as usize].len() as i64;
+            let end = log_end(&state.topics[topic][*partition as usize]);
             out.put_i32(*partition);
             out.put_i16(NO_ERROR);
             out.put_i64(-1); // Timestamp
@@ -249,6 +253,26 @@ impl Broker {
 
     fn confirm(&self, _: &mut Bytes, out: &mut Vec<u8>) {
         out.put_i16(NO_ERROR);
+    }
+
+    /// Describes only the cleanup policy of one topic.
+    fn describe_configs(&self, request: &mut Bytes, out: &mut Vec<u8>) {
+        request.advance(4); // Number of resources
+        let resource_type = request.get_i8();
+        let topic = request.get_string();
+        let is_compacted = self.state.lock().compacted_topics.contains(&topic);
+
+        out.put_i32(NO_THROTTLE);
+        out.put_i32(1); // Number of resources
+        out.put_i16(NO_ERROR);
+        out.put_string(""); // Error message
+        out.put_i8(resource_type);
+        out.put_string(&topic);
+
+        out.put_i32(1); // Number of settings
+        out.put_string("cleanup.policy");
+        out.put_string(if is_compacted { "compact" } else { "delete" });
+        out.put_bytes(0, 3); // Not read-only, default or sensitive
     }
 
     fn list_groups(&self, _: &mut Bytes, out: &mut Vec<u8>) {

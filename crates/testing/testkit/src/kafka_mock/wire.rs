@@ -1,5 +1,7 @@
 //! The primitive types of the Kafka protocol (<https://kafka.apache.org/protocol>).
 
+use std::ops::Range;
+
 use bytes::{Buf as _, BufMut as _, Bytes};
 
 /// Reads the fields of a request. Panics if it is truncated.
@@ -69,28 +71,49 @@ impl WriteFields for Vec<u8> {
     }
 }
 
-/// Writes a length as a varint in zigzag encoding.
-pub(super) fn put_length(out: &mut Vec<u8>, length: usize) {
-    prost::encoding::encode_varint(2 * length as u64, out);
+/// Writes a varint in zigzag encoding.
+fn put_number(out: &mut Vec<u8>, number: usize) {
+    prost::encoding::encode_varint(2 * number as u64, out);
 }
 
-/// Encodes a record batch with one offset.
-pub(super) fn encode_batch(offset: i64, codec: i16, records: &[u8]) -> Vec<u8> {
+/// Encodes the records of a batch, without keys or headers.
+#[must_use]
+pub fn encode_records(values: impl IntoIterator<Item = impl AsRef<[u8]>>) -> Vec<u8> {
+    let mut records = Vec::new();
+
+    for (offset_delta, value) in values.into_iter().enumerate() {
+        let mut body = vec![0, 0]; // The attributes and the delta of the timestamp
+        put_number(&mut body, offset_delta);
+        body.put_u8(1); // Null key
+        put_number(&mut body, value.as_ref().len());
+        body.put_slice(value.as_ref());
+        body.put_u8(0); // Number of headers
+
+        put_number(&mut records, body.len());
+        records.extend(body);
+    }
+    records
+}
+
+/// Encodes a record batch. `codec` is the ID of the compression of `records`.
+#[must_use]
+pub fn encode_batch(offsets: Range<i64>, codec: i16, records: &[u8]) -> Vec<u8> {
     let timestamp = jiff::Timestamp::now().as_millisecond();
+    let count = (offsets.end - offsets.start) as i32;
 
     let mut body = Vec::new();
     body.put_i32(-1); // Leader epoch
     body.put_i8(2); // Format
-    body.put_u32(0); // The checksum, which librdkafka does not verify by default
+    body.put_u32(1); // The checksum, which the collector does not verify unless it is 0
     body.put_i16(codec);
-    body.put_i32(0); // Delta of the last offset
+    body.put_i32(count - 1); // Delta of the last offset
     body.put_i64(timestamp);
     body.put_i64(timestamp);
     body.put_bytes(0xff, 14); // No producer ID, epoch or sequence
-    body.put_i32(1); // Number of records
+    body.put_i32(count);
     body.put_slice(records);
 
-    let mut batch = offset.to_be_bytes().to_vec();
+    let mut batch = offsets.start.to_be_bytes().to_vec();
     batch.put_sized_bytes(&body);
     batch
 }

@@ -1,0 +1,133 @@
+//! Turns the library's queue into small chunks of records, however many records a batch has.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::time::Duration;
+
+use super::Record;
+use super::batch::{Batch, BatchError};
+use crate::error::Error;
+use crate::native::{FetchQueue, Queued};
+use crate::topics::TopicPartition;
+
+/// The records that are forwarded between two checks of the capacity.
+const CHUNK_BYTES: usize = 1 << 20;
+
+/// A result of fetching one partition.
+pub(super) enum Fetched {
+    /// Records in offset order. There is at least one.
+    Records(Vec<Record>),
+    /// The consumer has reached the end of the partition, which is at this offset.
+    End(i64),
+    /// The records with these offsets are corrupt or too large to decompress.
+    Unreadable(Range<i64>),
+    /// The library cannot decompress the batch that contains this offset, and keeps fetching it.
+    Blocked(i64),
+    Failed(Error),
+}
+
+/// The results of one read.
+#[derive(Default)]
+pub(super) struct Chunk {
+    pub(super) results: Vec<(TopicPartition, Fetched)>,
+    /// The memory that the read has freed in the library's queue.
+    pub(super) dequeued_bytes: usize,
+    record_bytes: usize,
+}
+
+impl Chunk {
+    fn push_record(&mut self, id: &TopicPartition, record: Record) {
+        self.record_bytes += record.size();
+
+        match self.results.last_mut() {
+            Some((last, Fetched::Records(records))) if last == id => records.push(record),
+            _ => self.results.push((id.clone(), Fetched::Records(vec![record]))),
+        }
+    }
+}
+
+/// Reads the fetched records of all assigned partitions. It decompresses one batch at a time.
+pub(super) struct Reader {
+    pub(super) queue: FetchQueue,
+    /// The offset at which each partition starts, until its first result. That may be within a batch.
+    starts: BTreeMap<TopicPartition, i64>,
+    /// The batch that the last chunk has not finished.
+    open: Option<(TopicPartition, Batch)>,
+    is_waiting_for_memory: bool,
+}
+
+impl Reader {
+    pub(super) fn new(queue: FetchQueue) -> Self {
+        Self { queue, starts: BTreeMap::new(), open: None, is_waiting_for_memory: false }
+    }
+
+    /// Discards the unread records of a partition. Must accompany each assignment, seek and revocation.
+    /// `start` is the offset at which the library continues, if it is known.
+    pub(super) fn reset(&mut self, id: &TopicPartition, start: Option<i64>) {
+        self.open.take_if(|(open, _)| open == id);
+
+        match start {
+            Some(offset) => self.starts.insert(id.clone(), offset),
+            None => self.starts.remove(id),
+        };
+    }
+
+    /// Returns whether the last read ended at a batch that does not fit in the memory budget.
+    pub(super) fn is_waiting_for_memory(&self) -> bool {
+        self.is_waiting_for_memory
+    }
+
+    /// Waits up to `timeout` for a first result, and returns what is available, up to about [`CHUNK_BYTES`].
+    pub(super) fn read(&mut self, mut timeout: Duration) -> Chunk {
+        let mut chunk = Chunk::default();
+        self.is_waiting_for_memory = false;
+
+        while chunk.record_bytes.max(chunk.dequeued_bytes) < CHUNK_BYTES && !self.is_waiting_for_memory {
+            let timeout = std::mem::take(&mut timeout);
+
+            if self.open.is_some() {
+                self.continue_batch(&mut chunk);
+            } else if let Some((id, queued, bytes)) = self.queue.pop(timeout) {
+                chunk.dequeued_bytes += bytes;
+                self.accept(id, queued, &mut chunk);
+            } else {
+                break;
+            }
+        }
+        chunk
+    }
+
+    fn continue_batch(&mut self, chunk: &mut Chunk) {
+        let Some((id, batch)) = &mut self.open else { return };
+
+        match batch.next_record() {
+            Ok(Some(record)) => chunk.push_record(id, record),
+            Ok(None) => self.open = None,
+            Err(BatchError::OutOfMemory) => self.is_waiting_for_memory = true,
+            Err(BatchError::Unreadable(offsets)) => {
+                chunk.results.push((id.clone(), Fetched::Unreadable(offsets)));
+                self.open = None;
+            }
+        }
+    }
+
+    fn accept(&mut self, id: TopicPartition, queued: Queued, chunk: &mut Chunk) {
+        // Later batches are read whole, because the library moves back by itself when a log is truncated.
+        let start = if matches!(queued, Queued::Failed(_)) { None } else { self.starts.remove(&id) };
+
+        match queued {
+            Queued::Record(record) => chunk.push_record(&id, record),
+            Queued::Batch(mut batch) => {
+                // A broker also returns a whole batch if the start of the log is within it.
+                batch.start_at(self.queue.log_start(&id));
+                if let Some(start) = start {
+                    batch.start_at(start);
+                }
+                self.open = Some((id, batch));
+            }
+            Queued::End(offset) => chunk.results.push((id, Fetched::End(offset))),
+            Queued::Blocked(offset) => chunk.results.push((id, Fetched::Blocked(offset))),
+            Queued::Failed(error) => chunk.results.push((id, Fetched::Failed(error))),
+        }
+    }
+}
