@@ -1,16 +1,27 @@
 //! What a Kafka queue remembers of its failed requests. It outlasts a reload, as the queue does.
 
+use std::future::poll_fn;
 use std::time::{Duration, Instant, SystemTime};
 
 use delivery::{Failure, Status};
+use futures_util::StreamExt as _;
+use futures_util::future::BoxFuture;
+use futures_util::stream::FuturesUnordered;
 use parking_lot::Mutex;
 
-use super::delivered::DeliveredItems;
+use super::delivered::{DeliveredItems, Fingerprint};
+
+/// The rest of a canceled attempt, which returns the items that are stored.
+type CanceledAttempt = BoxFuture<'static, Vec<Fingerprint>>;
 
 /// The history of one queue.
 #[derive(Default)]
 pub(in crate::exporter) struct KafkaHistory {
     pub(super) delivered: Mutex<DeliveredItems>,
+    /// At most one for each shard, because a shard finishes them before its next attempt.
+    canceled: Mutex<FuturesUnordered<CanceledAttempt>>,
+    /// Held while `canceled` is polled, because that wakes only one task.
+    finishing: tokio::sync::Mutex<()>,
     outage: Mutex<Option<Outage>>,
 }
 
@@ -21,6 +32,25 @@ struct Outage {
 }
 
 impl KafkaHistory {
+    /// Records items that must not be sent again.
+    pub(super) fn remember(&self, items: Vec<Fingerprint>) {
+        let mut delivered = self.delivered.lock();
+        items.into_iter().for_each(|item| delivered.insert(item));
+    }
+
+    pub(super) fn add_canceled(&self, attempt: CanceledAttempt) {
+        self.canceled.lock().push(attempt);
+    }
+
+    /// Waits for the results of the canceled attempts, each of which ends at its timeout.
+    pub(super) async fn finish_canceled(&self) {
+        let _turn = self.finishing.lock().await;
+
+        while let Some(items) = poll_fn(|context| self.canceled.lock().poll_next_unpin(context)).await {
+            self.remember(items);
+        }
+    }
+
     /// Records that a partition is unavailable. If that lasts, another attempt fails within a few timeouts.
     pub(super) fn record_outage(&self, message: &str, timeout: Duration) {
         let mut outage = self.outage.lock();

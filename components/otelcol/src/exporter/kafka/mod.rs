@@ -1,5 +1,6 @@
 //! `otelcol.exporter.kafka`: writes telemetry to Kafka topics.
 
+mod attempt;
 mod delivered;
 mod history;
 mod messages;

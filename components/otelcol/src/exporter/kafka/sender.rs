@@ -7,20 +7,22 @@ use delivery::{Outcome, Response};
 use kafka::{Error, ErrorKind, Message, Producer, Topics};
 use otlp::Level;
 
+use super::attempt::Attempt;
 use super::delivered::Fingerprint;
 use super::history::KafkaHistory;
-use super::messages::{Items, KafkaTarget, export_request};
+use super::messages::{KafkaTarget, Key, export_request};
 
 /// The producer of one signal.
 pub(in crate::exporter) struct KafkaSender {
-    target: KafkaTarget,
-    producer: Producer,
+    target: Arc<KafkaTarget>,
+    producer: Arc<Producer>,
     history: Arc<KafkaHistory>,
 }
 
 impl KafkaSender {
     pub(in crate::exporter) fn new(target: &KafkaTarget, history: Arc<KafkaHistory>) -> Self {
-        Self { target: target.clone(), producer: Producer::new(target.producer.clone()), history }
+        let producer = Arc::new(Producer::new(target.producer.clone()));
+        Self { target: Arc::new(target.clone()), producer, history }
     }
 
     /// Tests the route to the brokers and the credentials.
@@ -30,27 +32,50 @@ impl KafkaSender {
 
     /// Sends those items of an export request that an earlier attempt has not delivered.
     pub(in crate::exporter) async fn send(&self, request: &Bytes, metadata: &str) -> Response {
-        let (remaining, skipped) = self.take_delivered(request, metadata);
-        if remaining.is_empty() {
+        self.history.finish_canceled().await;
+
+        let Some(attempt) = self.prepare(request, metadata).map(Arc::new) else { return accepted() };
+        let Err(failure) = attempt.run(Arc::clone(&self.producer), &self.history).await else {
             return accepted();
-        }
-
-        let (messages, items): (Vec<Message>, Vec<Items>) =
-            self.target.messages(remaining, metadata).into_iter().unzip();
-
-        let Err(failure) = self.producer.send(&messages).await else { return accepted() };
-
-        // The queue sends the items of this request again, in any number of requests.
-        self.remember(skipped, failure.delivered.iter().map(|index| &items[*index]), metadata);
+        };
 
         // The queue keeps rejected data while nothing is accepted, but no setting makes these names valid.
-        if messages.iter().all(|message| Topics::check_name(&message.topic).is_err()) {
+        if attempt.messages.iter().all(|message| Topics::check_name(&message.topic).is_err()) {
             return Response::unsendable(failure.error.to_string());
         }
+
+        // The queue would drop these items as invalid once another topic accepts data.
+        if failure.error.kind() == ErrorKind::Invalid && self.lacks_required_keys(&attempt.messages).await {
+            let remedy = "set message_key_from_metadata_key or a partition argument";
+            return topic_failure(format!("{}; {remedy}", failure.error));
+        }
+
         if failure.error.kind() == ErrorKind::Unavailable {
             self.history.record_outage(&failure.error.to_string(), self.target.producer.timeout);
         }
         classify(&failure.error)
+    }
+
+    /// Builds the messages for the items that are not delivered yet, if there are any.
+    fn prepare(&self, request: &Bytes, metadata: &str) -> Option<Attempt> {
+        let (remaining, skipped) = self.take_delivered(request, metadata);
+        if remaining.is_empty() {
+            return None;
+        }
+
+        let (messages, items) = self.target.messages(remaining, metadata).into_iter().unzip();
+        let target = Arc::clone(&self.target);
+        Some(Attempt { target, metadata: metadata.to_owned(), messages, items, skipped })
+    }
+
+    /// Returns whether the topic requires keys that the settings do not provide, whatever the items are.
+    async fn lacks_required_keys(&self, messages: &[Message]) -> bool {
+        // The messages of a request share their metadata, and their topic.
+        let Some(message) = messages.first() else { return false };
+
+        self.target.key == Key::Metadata
+            && message.key.is_none()
+            && self.producer.requires_keys(&message.topic).await
     }
 
     /// Forgets the delivered items of a request that the queue has dropped, and returns their number.
@@ -77,31 +102,15 @@ impl KafkaSender {
         // Resources without items must not become a message.
         (if remaining.items() == 0 { Bytes::new() } else { export_request(remaining) }, skipped)
     }
-
-    fn remember<'a>(
-        &self,
-        mut items: Vec<Fingerprint>,
-        stored: impl Iterator<Item = &'a Items>,
-        metadata: &str,
-    ) {
-        for content in stored {
-            match content {
-                Items::Body(item) => items.push(*item),
-                Items::Request(request) => {
-                    self.target.visit_items(request.clone(), &mut |entry| {
-                        items.push(Fingerprint::of(entry, metadata))
-                    });
-                }
-            }
-        }
-
-        let mut delivered = self.history.delivered.lock();
-        items.into_iter().for_each(|item| delivered.insert(item));
-    }
 }
 
 fn accepted() -> Response {
     Response::new(Outcome::Accepted, 200, String::new())
+}
+
+/// A failure of one topic, whose data is kept and must not block other topics.
+fn topic_failure(message: String) -> Response {
+    Response::new(Outcome::Failed, 401, message)
 }
 
 /// Converts a failure for the delivery policy, which is defined in terms of HTTP statuses.
@@ -110,16 +119,73 @@ fn classify(error: &Error) -> Response {
     match error.kind() {
         ErrorKind::TooLarge => Response::new(Outcome::TooLarge, 413, message),
         ErrorKind::Invalid => Response::new(Outcome::Rejected, 400, message),
-        // Both concern one topic, whose data must not block other topics.
-        ErrorKind::Denied | ErrorKind::MissingTopic => Response::new(Outcome::Failed, 401, message),
+        ErrorKind::Denied | ErrorKind::MissingTopic => topic_failure(message),
         ErrorKind::IncompatibleGroup | ErrorKind::Unavailable => Response::transport_error(message),
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::sync::atomic::{AtomicUsize, Ordering};
+
+    use kafka::SendError;
+    use testkit::kafka_mock::{MockBroker, ProduceReply};
+
     use super::*;
     use crate::exporter::kafka::messages::tests::{request, target};
+
+    fn sender_to(broker: &MockBroker, settings: &str, history: &Arc<KafkaHistory>) -> KafkaSender {
+        let common = format!("brokers = [\"{}\"]\ntimeout = \"2m\"", broker.address());
+        KafkaSender::new(&target(&format!("{common}\n{settings}")), Arc::clone(history))
+    }
+
+    #[tokio::test]
+    async fn request_that_a_reload_cancels_is_not_repeated() {
+        let batches = Arc::new(AtomicUsize::new(0));
+        let gate = Arc::new(tokio::sync::Mutex::new(()));
+        let closed_gate = Arc::clone(&gate).lock_owned().await;
+
+        let received = Arc::clone(&batches);
+        let broker = MockBroker::with_produce_handler(move |_| {
+            received.fetch_add(1, Ordering::Relaxed);
+            drop(gate.blocking_lock());
+            ProduceReply::Code(0)
+        });
+
+        let history = Arc::default();
+        let old = sender_to(&broker, "", &history);
+        let request = request();
+        tokio::select! {
+            response = old.send(&request, "") => panic!("{response:?}"),
+            _ = testkit::until("the batch arrives", || batches.load(Ordering::Relaxed) == 1) => {}
+        }
+        drop((old, closed_gate));
+
+        // The second request has the same items, but is new.
+        let new = sender_to(&broker, "client_id = \"new\"", &history);
+        for expected_batches in [1, 2] {
+            assert_eq!(new.send(&request, "").await, accepted());
+            assert_eq!(batches.load(Ordering::Relaxed), expected_batches);
+        }
+    }
+
+    #[tokio::test]
+    async fn data_is_kept_if_the_settings_give_a_compacted_topic_no_keys() {
+        const INVALID_RECORD: i16 = 87;
+        let broker = MockBroker::with_produce_handler(|_| ProduceReply::Code(INVALID_RECORD));
+        broker.compact("compacted");
+
+        for (settings, outcome) in [
+            ("topic = \"compacted\"", Outcome::Failed),
+            ("topic = \"compacted\"\npartition_logs_by_trace_id = true", Outcome::Rejected),
+            ("topic = \"ordinary\"", Outcome::Rejected),
+        ] {
+            let response = sender_to(&broker, settings, &Arc::default()).send(&request(), "").await;
+
+            assert_eq!(response.outcome, outcome, "{settings}");
+            assert!(response.message.contains("messages need a key"), "{response:?}");
+        }
+    }
 
     #[test]
     fn errors_are_split_dropped_or_retried() {
@@ -140,9 +206,8 @@ mod tests {
             ["encoding = \"raw\"", "partition_logs_by_trace_id = true", "producer { max_message_bytes = 30 }"]
         {
             let sender = KafkaSender::new(&target(settings), Arc::default());
-            let messages = sender.target.messages(request(), "");
-            let (_, items) = &messages[0];
-            sender.remember(Vec::new(), [items].into_iter(), "");
+            let failure = SendError { error: Error::new(ErrorKind::Unavailable, ""), delivered: vec![0] };
+            sender.history.remember(sender.prepare(&request(), "").unwrap().stored_items(&Err(failure)));
 
             assert!(sender.take_delivered(&request(), "tenant: other\n").1.is_empty(), "{settings}");
 
