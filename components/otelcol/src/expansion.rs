@@ -3,7 +3,7 @@
 //! A request stores a resource once for all of its items. Components that regroup or convert telemetry copy
 //! it into each trace, log line or series, so their output can be quadratic in the size of the request.
 
-use otlp::{FieldValue, Kind, Message, Points, Telemetry};
+use otlp::{Kind, Metric, Telemetry};
 use push_source::Rejection;
 
 /// A request may expand to this multiple of its size, within the two bounds below. A resource with a Java
@@ -45,14 +45,17 @@ pub(crate) fn check(telemetry: &Telemetry) -> Result<(), Rejection> {
         return Ok(());
     }
     let mut repeated = 0;
-    for resource in telemetry.resources() {
-        let resource_bytes = resource.header().content().len() + resource.schema_url().len();
-        for scope in resource.scopes() {
-            let shared = resource_bytes + scope.header().content().len() + scope.schema_url().len();
+    for group in telemetry.resources() {
+        let resource = group.resource();
+        let resource_bytes = resource.content().len() + resource.schema_url().len();
+
+        for group in group.scopes() {
+            let scope = group.scope();
+            let shared = resource_bytes + scope.content().len() + scope.schema_url().len();
             repeated += if is_metrics {
-                scope.items().map(|metric| repeated_by_metric(metric.content(), shared)).sum()
+                group.metrics().map(|metric| repeated_by_metric(&metric, shared)).sum()
             } else {
-                shared * scope.items().count()
+                shared * group.encoded_items().count()
             };
         }
     }
@@ -61,33 +64,25 @@ pub(crate) fn check(telemetry: &Telemetry) -> Result<(), Rejection> {
 
 /// The bytes that the points of a metric repeat: `shared`, the metric's own fields, and their attributes for
 /// each bucket, which is a series of its own in Prometheus.
-fn repeated_by_metric(metric: &[u8], shared: usize) -> usize {
-    let Some(points) = Points::from_metric(metric) else { return 0 };
-    let (mut count, mut metric_bytes, mut bucket_bytes) = (0, metric.len(), 0);
+fn repeated_by_metric(metric: &Metric<'_>, shared: usize) -> usize {
+    let Some(points) = metric.points() else { return 0 };
+    let mut count = 0;
+    let mut metric_bytes = metric.content().len();
+    let mut bucket_bytes = 0;
+
     for point in points.iter() {
+        let size = point.content().len();
         count += 1;
         // The key and the length of the field take the fewest bytes that this length allows.
-        metric_bytes =
-            metric_bytes.saturating_sub(1 + proto::write::varint_len(point.len() as u64) + point.len());
+        metric_bytes = metric_bytes.saturating_sub(1 + proto::write::varint_len(size as u64) + size);
+
         // A smaller point cannot exceed the ratio.
-        if point.len() > MAX_RATIO * BUCKET_BYTES {
-            let attributes = field_bytes(point, points.shape.attributes());
-            bucket_bytes += attributes * ((point.len() - attributes) / BUCKET_BYTES);
+        if size > MAX_RATIO * BUCKET_BYTES {
+            let attributes: usize = point.attributes().encoded().map(<[u8]>::len).sum();
+            bucket_bytes += attributes * ((size - attributes) / BUCKET_BYTES);
         }
     }
     (shared + metric_bytes) * count + bucket_bytes
-}
-
-/// The total size of a repeated field of a message.
-fn field_bytes(message: &[u8], field: u32) -> usize {
-    let mut bytes = 0;
-    Message::new(message).for_each_field(&mut |number, value| {
-        if let (true, FieldValue::Bytes(content)) = (number == field, value) {
-            bytes += content.len();
-        }
-        true
-    });
-    bytes
 }
 
 #[cfg(test)]

@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 
 use model::Receipt;
-use otlp::{Kind, Part, Telemetry, write_pair};
-use proto::write;
+use otlp::{Kind, LogRecordWriter, Part, RequestWriter, ResourceWriter, ScopeGroupWriter, Telemetry};
 
 use crate::entry::{Entry, Value, make_map, severity_name};
 
@@ -39,13 +38,16 @@ impl Records {
             return;
         }
         // Equal resources must have equal bytes.
-        make_map(&mut entry.resource).sort_by(|a, b| a.0.cmp(&b.0));
+        let attributes = make_map(&mut entry.resource);
+        attributes.sort_by(|a, b| a.0.cmp(&b.0));
         let mut resource = Vec::new();
-        write_attributes(1, &entry.resource, &mut resource);
+        for (key, value) in attributes.iter() {
+            ResourceWriter::new(&mut resource).attribute(key, value);
+        }
         let scope = std::mem::take(&mut entry.scope_name);
         let out = self.resources.entry(resource).or_default().entry(scope).or_default();
         let start = out.len();
-        write::message(2, out, |out| write_record(&entry, out));
+        ScopeGroupWriter::new(out).log_record(|record| write_record(&entry, record));
         self.size += out.len() - start;
         self.count += 1;
     }
@@ -98,14 +100,14 @@ impl Records {
         }
         let mut out = Vec::with_capacity(self.size + 256);
         for (resource, scopes) in &self.resources {
-            write::message(1, &mut out, |out| {
-                write::bytes(1, resource, out);
+            RequestWriter::new(&mut out).resource_group(|group| {
+                group.encoded_resource(resource);
                 for (name, records) in scopes {
-                    write::message(2, out, |out| {
+                    group.scope_group(|group| {
                         if !name.is_empty() {
-                            write::message(1, out, |out| write::bytes(1, name.as_bytes(), out));
+                            group.scope(|scope| scope.name(name));
                         }
-                        out.extend_from_slice(records);
+                        group.append(records);
                     });
                 }
             });
@@ -115,36 +117,34 @@ impl Records {
     }
 }
 
-fn write_attributes(field: u32, attributes: &Value, out: &mut Vec<u8>) {
-    let Value::Map(pairs) = attributes else { return };
-    for (key, value) in pairs {
-        write::message(field, out, |out| write_pair(key, value, out));
-    }
-}
-
-/// Writes a `LogRecord`.
-fn write_record(entry: &Entry, out: &mut Vec<u8>) {
+fn write_record(entry: &Entry, record: &mut LogRecordWriter<'_>) {
     if entry.time != 0 {
-        write::fixed64(1, entry.time, out);
+        record.time(entry.time);
     }
     if entry.severity != 0 {
-        write::number(2, u64::from(entry.severity), out);
+        record.severity(i32::from(entry.severity).into());
     }
     if !entry.severity_text.is_empty() {
-        write::bytes(3, entry.severity_text.as_bytes(), out);
+        record.severity_text(&entry.severity_text);
     } else if entry.severity != 0 {
-        write::bytes(3, severity_name(entry.severity).as_bytes(), out);
+        record.severity_text(&severity_name(entry.severity));
     }
-    write::message(5, out, |out| entry.body.write(out));
-    write_attributes(6, &entry.attributes, out);
+
+    record.body(&entry.body);
+    if let Value::Map(pairs) = &entry.attributes {
+        for (key, value) in pairs {
+            record.attribute(key, value);
+        }
+    }
+
     if entry.trace_flags != 0 {
-        write::fixed32(8, u32::from(entry.trace_flags), out);
+        record.flags(entry.trace_flags.into());
     }
     if let Some(id) = &entry.trace_id {
-        write::bytes(9, id, out);
+        record.trace_id(id);
     }
     if let Some(id) = &entry.span_id {
-        write::bytes(10, id, out);
+        record.span_id(id);
     }
-    write::fixed64(11, entry.observed_time, out);
+    record.observed_time(entry.observed_time);
 }

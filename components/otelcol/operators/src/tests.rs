@@ -215,8 +215,7 @@ fn position_stays_before_buffered_lines() {
     assert!(feed(4, "P d").is_none());
     assert_eq!(ledger.acknowledged(), 0);
     let validated = Telemetry::validate(Kind::Logs, telemetry.parts()[0].bytes.clone()).unwrap();
-    let scope = validated.resources().next().unwrap().scopes().next().unwrap();
-    let body = scope.items().next().unwrap().value(5).map(otlp::Value::into_owned);
+    let body = validated.log_records().next().unwrap().body().map(otlp::Value::into_owned);
     assert_eq!(body, Some(Value::from("ab\nc;")));
     for part in telemetry.into_parts() {
         part.receipt.acknowledge();

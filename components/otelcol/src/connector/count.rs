@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use component::{BuildError, Fanout, Setup, Transform};
 use model::flow::{Consume as _, Signal as _};
 use otlp::encode::{self, EncodedAttributes, TimeRange};
-use otlp::{Entry, Kind, Level, Message, MetricKind, Otlp, Telemetry};
+use otlp::{Attributes, Entry, Kind, MetricKind, Otlp, Telemetry};
 use ottl::{Context, Scratch};
 use syntax::{Block, Stability};
 
@@ -161,18 +161,12 @@ impl Transform for Count {
                 if *context == Context::SpanEvent {
                     entry.retain_events(|entry, index| {
                         scratch.next_event(index);
-                        self.count(counts, entry, (&entry.event, 3), &scratch, &mut table);
+                        self.count(counts, entry, entry.event.attributes(), &scratch, &mut table);
                         true
                     });
                 } else {
                     scratch.next();
-                    // Metrics have no attributes of their own.
-                    let field = if context.level() == Level::Metric && kind == Kind::Metrics {
-                        0
-                    } else {
-                        entry.attributes()
-                    };
-                    self.count(counts, entry, (&entry.item, field), &scratch, &mut table);
+                    self.count(counts, entry, entry.attributes(), &scratch, &mut table);
                 }
                 true
             });
@@ -191,7 +185,7 @@ impl Count {
         &self,
         counts: &[CountMetric],
         entry: &Entry<'_>,
-        item: (&Message<'_>, u32),
+        item_attributes: Attributes<'_, '_>,
         scratch: &Scratch,
         table: &mut CountTable,
     ) {
@@ -207,19 +201,17 @@ impl Count {
                 continue;
             }
             let mut pairs = EncodedAttributes::default();
-            let sources = [item, (&entry.scope, 3), (&entry.resource, 1)];
+            let sources = [item_attributes, entry.scope.attributes(), entry.resource.attributes()];
             let mut is_complete = true;
             for (attribute, default) in count_metric.metric.attributes.iter().zip(&count_metric.defaults) {
-                let found =
-                    sources.iter().find_map(|(message, field)| message.attribute(*field, &attribute.key));
+                let found = sources.iter().find_map(|source| source.get(&attribute.key));
                 match found.as_ref().or(default.as_ref()) {
                     Some(value) => pairs.push(&attribute.key, value),
                     None => is_complete = false,
                 }
             }
             if is_complete {
-                let mut resource = Vec::new();
-                entry.resource.write(&mut resource);
+                let resource = entry.resource.encode().into_vec();
                 *table.entry((resource, index)).or_default().entry(pairs).or_default() += 1;
             }
         }

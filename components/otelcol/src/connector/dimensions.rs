@@ -2,10 +2,8 @@
 
 use go_compat::glob::{Dialect, Wildcard};
 use otlp::encode::EncodedAttributes;
-use otlp::{Message, Value};
+use otlp::{Attributes, Value};
 use syntax::Block;
-
-use super::field::ATTRIBUTES;
 
 /// A span or resource attribute that is added to generated series.
 #[derive(Block, Clone, Debug, PartialEq)]
@@ -44,12 +42,11 @@ impl Dimensions {
         blocks.iter().map(|block| Ok((block.clone(), block.glob()?))).collect::<Result<_, _>>().map(Self)
     }
 
-    /// Appends the dimensions found in `messages` to `pairs`. Earlier messages take precedence.
-    pub fn write(&self, messages: &[(&Message<'_>, u32)], pairs: &mut EncodedAttributes) {
+    /// Appends the dimensions found in `sources` to `pairs`. Earlier sources take precedence.
+    pub fn write(&self, sources: &[Attributes<'_, '_>], pairs: &mut EncodedAttributes) {
         for (dimension, glob) in &self.0 {
             if let Some(glob) = glob {
-                let attributes =
-                    messages.iter().rev().flat_map(|(message, field)| message.attributes(*field));
+                let attributes = sources.iter().rev().flat_map(|source| source.to_vec());
                 let found: std::collections::BTreeMap<_, _> = attributes
                     .filter(|(name, _)| glob.is_match(name))
                     .collect::<Vec<_>>()
@@ -59,20 +56,11 @@ impl Dimensions {
                 found.iter().for_each(|(name, value)| pairs.push(name, value));
                 continue;
             }
-            let found =
-                messages.iter().find_map(|(message, field)| message.attribute(*field, &dimension.name));
+            let found = sources.iter().find_map(|source| source.get(&dimension.name));
             let default = || dimension.default.as_deref().map(Value::from);
             if let Some(value) = found.or_else(default) {
                 pairs.push(&dimension.name, &value);
             }
         }
     }
-}
-
-/// A span with its resource, for [`Dimensions::write`].
-pub(super) fn attribute_sources<'a, 'b>(
-    span: &'a Message<'b>,
-    resource: &'a Message<'b>,
-) -> [(&'a Message<'b>, u32); 2] {
-    [(span, ATTRIBUTES), (resource, 1)]
 }

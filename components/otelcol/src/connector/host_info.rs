@@ -85,9 +85,9 @@ impl Transform for HostInfo {
 
     fn apply(&self, telemetry: Telemetry, _: &Fanout<Otlp>) {
         let mut state = self.state.lock();
-        for resource in telemetry.resources() {
-            let resource_message = resource.header();
-            for host in self.identifiers.iter().filter_map(|name| resource_message.attribute(1, name)) {
+        for group in telemetry.resources() {
+            let resource = group.resource();
+            for host in self.identifiers.iter().filter_map(|name| resource.attributes().get(name)) {
                 let host = host.to_text();
                 if state.0.contains_key(&*host) {
                     continue;

@@ -8,13 +8,12 @@ use component::{BuildError, Fanout, Setup, StateCharge, StateLimit, Transform};
 use hashbrown::HashMap;
 use model::flow::Signal as _;
 use otlp::encode::{self, EncodedAttributes, Histogram, TimeRange};
-use otlp::{Kind, Message, MetricKind, Otlp, Telemetry, Value};
+use otlp::{Kind, MetricKind, Otlp, Resource, Span, SpanKind, StatusCode, Telemetry, Value};
 use parking_lot::Mutex;
 use prometheus::IntCounter;
 use syntax::Block;
 
-use super::dimensions::attribute_sources;
-use super::{BUCKETS, duration, field, generated_telemetry, now, status};
+use super::{BUCKETS, duration, generated_telemetry, now};
 use crate::output::DebugMetrics;
 use crate::{Consumer, Exports, Output, flush};
 
@@ -93,12 +92,15 @@ impl Arguments {
     }
 
     /// Returns the value of the first attribute in `names` that is present.
-    fn first_attribute(names: &[String], span: &Message<'_>, resource: &Message<'_>) -> Option<String> {
-        let sources = attribute_sources(span, resource);
-        let value =
-            |name: &String| sources.iter().rev().find_map(|(message, field)| message.attribute(*field, name));
-        names.iter().find_map(|name| value(name).map(|value| value.to_text().into_owned()))
+    fn first_attribute(names: &[String], span: &Span<'_>, resource: &Resource<'_>) -> Option<String> {
+        let value = names.iter().find_map(|name| find_attribute(name, span, resource))?;
+        Some(value.to_text().into_owned())
     }
+}
+
+/// Returns an attribute of the resource or, if it has none of this name, of the span.
+fn find_attribute<'a>(name: &str, span: &Span<'a>, resource: &Resource<'a>) -> Option<Value<'a>> {
+    resource.attributes().get(name).or_else(|| span.attributes().get(name))
 }
 
 /// A request between two services. One side may still be missing.
@@ -190,11 +192,12 @@ impl Transform for ServiceGraph {
 
     fn apply(&self, telemetry: Telemetry, _: &Fanout<Otlp>) {
         let mut state = self.state.lock();
-        for resource in telemetry.resources() {
-            let resource_message = resource.header();
-            let Some(service) = resource_message.attribute(1, "service.name") else { continue };
-            for span in resource.scopes().flat_map(|scope| scope.items()) {
-                self.record_span(&mut state, &service.to_text(), &resource_message, &span);
+        for group in telemetry.resources() {
+            let resource = group.resource();
+            let Some(service) = resource.attributes().get("service.name") else { continue };
+
+            for span in group.scopes().flat_map(|scope| scope.spans()) {
+                self.record_span(&mut state, &service.to_text(), &resource, &span);
             }
         }
         drop(state);
@@ -219,17 +222,18 @@ impl Transform for ServiceGraph {
 }
 
 impl ServiceGraph {
-    fn record_span(&self, state: &mut State, service: &str, resource: &Message<'_>, span: &Message<'_>) {
-        // Producers are treated as clients and consumers as servers (`SpanKind` in trace.proto).
-        let (is_client, connection) = match span.number(field::KIND) {
-            3 => (true, ""),
-            4 => (true, "messaging_system"),
-            2 => (false, ""),
-            5 => (false, "messaging_system"),
+    fn record_span(&self, state: &mut State, service: &str, resource: &Resource<'_>, span: &Span<'_>) {
+        // Producers are treated as clients and consumers as servers.
+        let (is_client, connection) = match span.kind() {
+            SpanKind::CLIENT => (true, ""),
+            SpanKind::PRODUCER => (true, "messaging_system"),
+            SpanKind::SERVER => (false, ""),
+            SpanKind::CONSUMER => (false, "messaging_system"),
             _ => return,
         };
-        let id = span.bytes(if is_client { field::ID } else { field::PARENT }).into_owned();
-        let key = (span.bytes(field::TRACE).into_owned(), id);
+
+        let client_span_id = if is_client { span.span_id() } else { span.parent_span_id() };
+        let key = (span.trace_id().into_owned(), client_span_id.into_owned());
         if !state.pending_edges.contains_key(&key) {
             if state.pending_edges.len() >= self.arguments.store.max_items {
                 return self.dropped.inc();
@@ -240,17 +244,14 @@ impl ServiceGraph {
         let (edge, _) =
             state.pending_edges.entry(key.clone()).or_insert_with(|| (Edge::default(), Instant::now()));
         let elapsed = duration(span);
-        edge.has_failed |= status(span) == 2;
+        edge.has_failed |= span.status().code() == StatusCode::ERROR;
         edge.is_root |= is_root;
         if !connection.is_empty() {
             edge.connection = connection;
         }
         let side = if is_client { "client" } else { "server" };
         for name in &self.arguments.dimensions {
-            let value = attribute_sources(span, resource)
-                .iter()
-                .rev()
-                .find_map(|(message, field)| message.attribute(*field, name));
+            let value = find_attribute(name, span, resource);
             edge.dimensions.extend(value.map(|value| (format!("{side}_{name}"), value.into_owned())));
         }
         if is_client {

@@ -4,11 +4,14 @@ use std::sync::Once;
 
 use component::{BuildError, Fanout, Setup, Transform};
 use model::flow::{Consume as _, Signal as _};
-use otlp::{FieldValue, Kind, Message, Otlp, Telemetry, Value};
+use otlp::{
+    Attributes, Kind, LogRecord, Otlp, RequestWriter, Resource, ScopeGroupWriter, Span, StatusCode,
+    Telemetry, Value,
+};
 use prometheus::IntCounter;
 use syntax::Block;
 
-use super::{field, generated_telemetry, status};
+use super::generated_telemetry;
 use crate::{Consumer, Exports, Output, expansion, logfmt};
 
 /// Generates a logfmt log record for each span, root span, process or span event.
@@ -102,27 +105,28 @@ impl Transform for SpanLogs {
     fn apply(&self, telemetry: Telemetry, next: &Fanout<Otlp>) {
         let (mut out, mut lines) = (Vec::new(), 0);
         let (limit, mut dropped) = (expansion::connector_limit(telemetry.len()), 0);
-        for resource in telemetry.resources() {
-            let resource_message = resource.header();
+        for group in telemetry.resources() {
+            let resource = group.resource();
             let mut records = Vec::new();
-            for scope in resource.scopes() {
+            for scope in group.scopes() {
                 let mut last_trace = Vec::new();
-                for span in scope.items() {
-                    let trace = span.bytes(field::TRACE).into_owned();
+                for span in scope.spans() {
+                    let trace = span.trace_id().into_owned();
                     let is_new_trace = trace != last_trace;
-                    self.lines_for_span(&resource_message, &span, is_new_trace, &mut |kind, pairs| {
+                    self.lines_for_span(&resource, &span, is_new_trace, &mut |kind, pairs| {
                         if out.len() + records.len() >= limit {
                             dropped += 1;
                             return;
                         }
                         lines += 1;
-                        proto::write::message(2, &mut records, |out| self.record(kind, pairs, out));
+                        let record = self.record(kind, pairs);
+                        ScopeGroupWriter::new(&mut records).log_record(|fields| fields.copy(&record));
                     });
                     last_trace = trace;
                 }
             }
             if !records.is_empty() {
-                proto::write::message(1, &mut out, |out| proto::write::bytes(2, &records, out));
+                RequestWriter::new(&mut out).resource_group(|group| group.encoded_scope_group(&records));
             }
         }
         if dropped > 0 {
@@ -148,22 +152,17 @@ impl SpanLogs {
     /// Calls `write` for each log line that a span produces.
     fn lines_for_span(
         &self,
-        resource: &Message<'_>,
-        span: &Message<'_>,
+        resource: &Resource<'_>,
+        span: &Span<'_>,
         is_new_trace: bool,
         write: &mut dyn FnMut(&str, &Pairs<'_>),
     ) {
         let Arguments { spans, roots, processes, events, overrides, .. } = &self.arguments;
-        let is_root = *roots && span.bytes(field::PARENT).iter().all(|byte| *byte == 0);
-        let trace = (&*overrides.trace_id_key, Value::from(otlp::id(&span.bytes(field::TRACE))));
-        let mut process: Pairs<'_> = vec![(
-            &overrides.service_key,
-            resource
-                .attribute(1, "service.name")
-                .filter(|name| name.as_text().is_some())
-                .unwrap_or_else(|| "".into()),
-        )];
-        copy_attributes(resource, 1, &self.arguments.process_attributes, &mut process);
+        let is_root = *roots && span.is_root();
+        let trace = (&*overrides.trace_id_key, Value::from(otlp::id(&span.trace_id())));
+        let service = resource.attributes().get("service.name").filter(|name| name.as_text().is_some());
+        let mut process: Pairs<'_> = vec![(&overrides.service_key, service.unwrap_or_else(|| "".into()))];
+        copy_attributes(resource.attributes(), &self.arguments.process_attributes, &mut process);
         set_pair(&mut process, trace);
         if *processes && is_new_trace {
             write("process", &process);
@@ -171,16 +170,17 @@ impl SpanLogs {
         if !(*spans || is_root || *events) {
             return;
         }
-        let nanos = span.number(field::END).wrapping_sub(span.number(field::START)) as i64;
+        let nanos = span.end_time().wrapping_sub(span.start_time()) as i64;
         let mut pairs: Pairs<'_> = vec![
-            (&overrides.span_name_key, Value::Text(span.text(field::NAME))),
+            (&overrides.span_name_key, Value::Text(span.name())),
             (&overrides.duration_key, format!("{nanos}ns").into()),
         ];
-        let status = ["", "Ok", "Error"].get(status(span) as usize).copied().unwrap_or_default();
-        if !status.is_empty() {
-            pairs.push((&*overrides.status_key, status.into()));
+        match span.status().code() {
+            StatusCode::OK => pairs.push((&overrides.status_key, "Ok".into())),
+            StatusCode::ERROR => pairs.push((&overrides.status_key, "Error".into())),
+            _ => {}
         }
-        copy_attributes(span, field::ATTRIBUTES, &self.arguments.span_attributes, &mut pairs);
+        copy_attributes(span.attributes(), &self.arguments.span_attributes, &mut pairs);
         for pair in process {
             set_pair(&mut pairs, pair);
         }
@@ -191,34 +191,32 @@ impl SpanLogs {
             write("root", &pairs);
         }
         if *events {
-            span.for_each_field(&mut |number, value| {
-                if let (field::EVENTS, FieldValue::Bytes(event)) = (number, value) {
-                    let event = Message::from_cow(event.clone());
-                    let mut pairs = pairs.clone();
-                    copy_attributes(&event, 3, &self.arguments.event_attributes, &mut pairs);
-                    write("event", &pairs);
-                }
-                true
-            });
+            for event in span.events() {
+                let mut pairs = pairs.clone();
+                copy_attributes(event.attributes(), &self.arguments.event_attributes, &mut pairs);
+                write("event", &pairs);
+            }
         }
     }
 
-    fn record(&self, kind: &str, pairs: &Pairs<'_>, out: &mut Vec<u8>) {
-        let mut record = Message::default();
-        record.set_value(5, &line(pairs).into());
-        record.set_attribute(6, &self.arguments.overrides.logs_instance_tag, &kind.into());
-        for (key, value) in
-            pairs.iter().filter(|(key, _)| self.arguments.labels.iter().any(|label| label == key))
-        {
-            record.set_attribute(6, key, value);
+    fn record(&self, kind: &str, pairs: &Pairs<'_>) -> LogRecord<'static> {
+        let mut record = LogRecord::default();
+        record.set_body(&line(pairs).into());
+
+        let mut attributes = record.attributes_mut();
+        attributes.set(&self.arguments.overrides.logs_instance_tag, &kind.into());
+        for (key, value) in pairs {
+            if self.arguments.labels.iter().any(|label| label == key) {
+                attributes.set(key, value);
+            }
         }
-        record.write(out);
+        record
     }
 }
 
-fn copy_attributes<'a>(source: &Message<'a>, field: u32, names: &'a [String], pairs: &mut Pairs<'a>) {
+fn copy_attributes<'a>(source: Attributes<'_, 'a>, names: &'a [String], pairs: &mut Pairs<'a>) {
     for name in names {
-        if let Some(value) = source.attribute(field, name) {
+        if let Some(value) = source.get(name) {
             set_pair(pairs, (name.as_str(), value));
         }
     }

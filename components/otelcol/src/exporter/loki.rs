@@ -10,8 +10,7 @@ use hashbrown::HashMap;
 use model::flow::Consume as _;
 use model::logs::{Entry, Lines, Logs};
 use model::{Labels, LabelsBuilder, Receipt};
-use otlp::schema::SEVERITIES;
-use otlp::{Kind, Message, Otlp, Part, Telemetry, Value, json_object, json_text};
+use otlp::{Kind, LogRecord, Otlp, Part, Severity, Telemetry, Value, json_object, json_text};
 use prometheus::IntCounter;
 use syntax::Block;
 
@@ -29,17 +28,6 @@ const RESOURCE_LABELS: &str = "loki.resource.labels";
 const TENANT_HINT: &str = "loki.tenant";
 const FORMAT: &str = "loki.format";
 const HINTS: [&str; 4] = [ATTRIBUTE_LABELS, RESOURCE_LABELS, TENANT_HINT, FORMAT];
-
-/// Field numbers of a log record (see the schema in the `otlp` crate).
-const TIME: u32 = 1;
-const SEVERITY_NUMBER: u32 = 2;
-const SEVERITY_TEXT: u32 = 3;
-const BODY: u32 = 5;
-const ATTRIBUTES: u32 = 6;
-const FLAGS: u32 = 8;
-const TRACE_ID: u32 = 9;
-const SPAN_ID: u32 = 10;
-const OBSERVED: u32 = 11;
 
 /// Converts OTLP log records to Loki entries and forwards them to `loki.*` components. The attributes listed
 /// in the hints `loki.attribute.labels` and `loki.resource.labels` become labels. Lines are JSON unless the
@@ -120,11 +108,11 @@ impl EntryBatch {
         let mut batch = Self::default();
         let telemetry = Telemetry::from_part(Kind::Logs, part);
         for group in telemetry.resources() {
-            let resource = Resource::new(group.header().attributes(1));
-            for scope in group.scopes() {
-                let scope_message = scope.header();
-                let scope_name = (scope_message.text(1), scope_message.text(2));
-                for record in scope.items() {
+            let resource = Resource::new(group.resource().attributes().to_vec());
+            for group in group.scopes() {
+                let scope = group.scope();
+                let scope_name = (scope.name(), scope.version());
+                for record in group.log_records() {
                     batch.add(&record, &resource, &scope_name);
                     if batch.bytes >= BATCH_BYTES {
                         emit(std::mem::take(&mut batch));
@@ -135,16 +123,17 @@ impl EntryBatch {
         emit(batch);
     }
 
-    fn add(&mut self, record: &Message<'_>, resource: &Resource<'_>, scope: &(Cow<'_, str>, Cow<'_, str>)) {
-        let mut attributes = record.attributes(ATTRIBUTES);
-        let severity = record.number(SEVERITY_NUMBER) as usize;
-        if severity > 0 && !attributes.iter().any(|(key, _)| key == "level") {
-            attributes.push(("level".into(), (*SEVERITIES.get(severity).unwrap_or(&"")).into()));
+    fn add(&mut self, record: &LogRecord<'_>, resource: &Resource<'_>, scope: &(Cow<'_, str>, Cow<'_, str>)) {
+        let mut attributes = record.attributes().to_vec();
+        let severity = record.severity();
+        let has_severity = severity != Severity::UNSPECIFIED;
+        if has_severity && !attributes.iter().any(|(key, _)| key == "level") {
+            attributes.push(("level".into(), severity.name().unwrap_or_default().into()));
         }
         let mut promoted = resource.promoted.clone();
         promote(find(&attributes, RESOURCE_LABELS), &resource.attributes, &mut promoted);
         promote(find(&attributes, ATTRIBUTE_LABELS), &attributes, &mut promoted);
-        if severity > 0 {
+        if has_severity {
             promote(Some(&"level".into()), &attributes, &mut promoted);
         }
         if !resource.has_tenant {
@@ -162,7 +151,7 @@ impl EntryBatch {
         let resource_attributes =
             resource.attributes.iter().filter(|pair| stays_in_line(pair)).cloned().collect::<Vec<_>>();
         let line = if is_raw {
-            record.value(BODY).unwrap_or_default().to_text().into_owned()
+            record.body().unwrap_or_default().to_text().into_owned()
         } else if is_logfmt {
             logfmt(record, &attributes, &resource_attributes, scope)
         } else {
@@ -261,14 +250,13 @@ fn set(labels: &mut Vec<(String, String)>, name: &str, value: String) {
 }
 
 /// Returns the record's timestamp in nanoseconds since the epoch.
-fn time(record: &Message<'_>) -> i64 {
-    let timestamp = [TIME, OBSERVED].into_iter().map(|field| record.number(field)).find(|time| *time > 0);
-    timestamp.unwrap_or_else(otlp::now) as i64
+fn time(record: &LogRecord<'_>) -> i64 {
+    record.effective_time().unwrap_or_else(otlp::now) as i64
 }
 
 /// Formats a record as a JSON object.
 fn json(
-    record: &Message<'_>,
+    record: &LogRecord<'_>,
     attributes: &Attributes<'_>,
     resource: &Attributes<'_>,
     (name, version): &(Cow<'_, str>, Cow<'_, str>),
@@ -279,17 +267,17 @@ fn json(
         json_text(name, out);
         out.push(':');
     };
-    if let Some(body) = record.value(BODY).filter(|body| *body != Value::Empty) {
+    if let Some(body) = record.body().filter(|body| *body != Value::Empty) {
         key("body", &mut out);
         body.write_json(&mut out);
     }
-    let ids = [("traceid", otlp::id(&record.bytes(TRACE_ID))), ("spanid", otlp::id(&record.bytes(SPAN_ID)))];
-    let severity = ("severity", record.text(SEVERITY_TEXT).into_owned());
+    let ids = [("traceid", otlp::id(&record.trace_id())), ("spanid", otlp::id(&record.span_id()))];
+    let severity = ("severity", record.severity_text().into_owned());
     for (name, text) in ids.into_iter().chain([severity]).filter(|(_, text)| !text.is_empty()) {
         key(name, &mut out);
         json_text(&text, &mut out);
     }
-    let flags = record.number(FLAGS);
+    let flags = record.flags();
     if flags > 0 {
         key("flags", &mut out);
         out.push_str(&flags.to_string());
@@ -313,13 +301,13 @@ fn json(
 
 /// Formats a record as logfmt.
 fn logfmt(
-    record: &Message<'_>,
+    record: &LogRecord<'_>,
     attributes: &Attributes<'_>,
     resource: &Attributes<'_>,
     (name, version): &(Cow<'_, str>, Cow<'_, str>),
 ) -> String {
     let mut out = String::new();
-    match record.value(BODY).unwrap_or_default() {
+    match record.body().unwrap_or_default() {
         // A body that already looks like logfmt is kept unchanged.
         Value::Text(text) if text.split(' ').next().is_some_and(|word| word.contains('=')) => {
             out.push_str(&text)
@@ -330,11 +318,11 @@ fn logfmt(
         list @ Value::List(_) => flatten("body", &list, &mut out),
         other => flatten("msg", &other, &mut out),
     }
-    let flags = record.number(FLAGS);
+    let flags = record.flags();
     for (name, text) in [
-        ("traceID", otlp::id(&record.bytes(TRACE_ID))),
-        ("spanID", otlp::id(&record.bytes(SPAN_ID))),
-        ("severity", record.text(SEVERITY_TEXT).into_owned()),
+        ("traceID", otlp::id(&record.trace_id())),
+        ("spanID", otlp::id(&record.span_id())),
+        ("severity", record.severity_text().into_owned()),
         ("flags", if flags > 0 { flags.to_string() } else { String::new() }),
     ] {
         if !text.is_empty() {

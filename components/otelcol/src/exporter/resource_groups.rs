@@ -2,16 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use otlp::{Message, Part, Telemetry};
-use proto::wire::{Reader, Value};
-
-/// The field number of the resources in an export request.
-const RESOURCES: u32 = 1;
+use otlp::{RequestWriter, Resource, Telemetry};
 
 /// Divides telemetry by the key of each resource. Every group carries the receipts of its data.
 pub(super) fn group_by_resource<K: Ord>(
     telemetry: Telemetry,
-    mut key_of: impl FnMut(&Message<'_>) -> K,
+    mut key_of: impl FnMut(&Resource<'_>) -> K,
 ) -> BTreeMap<K, Telemetry> {
     let kind = telemetry.kind();
     let mut groups = BTreeMap::new();
@@ -19,8 +15,9 @@ pub(super) fn group_by_resource<K: Ord>(
     for part in telemetry.into_parts() {
         let content = Telemetry::from_part(kind, part.content());
         let mut requests: BTreeMap<K, Vec<u8>> = BTreeMap::new();
-        for (resource, encoded) in content.resources().zip(encoded_resources(&part)) {
-            proto::write::bytes(RESOURCES, encoded, requests.entry(key_of(&resource.header())).or_default());
+        for group in content.resources() {
+            let request = requests.entry(key_of(&group.resource())).or_default();
+            RequestWriter::new(request).encoded_resource_group(group.content());
         }
 
         for (key, request) in requests {
@@ -35,18 +32,6 @@ pub(super) fn group_by_resource<K: Ord>(
     groups
 }
 
-/// Returns the encoded form of each item of [`Telemetry::resources`].
-fn encoded_resources(part: &Part) -> Vec<&[u8]> {
-    let mut resources = Vec::new();
-    let mut reader = Reader::new(&part.bytes);
-    while let Ok(Some((_, value))) = reader.field() {
-        if let Value::Bytes(content) = value {
-            resources.push(content.rest());
-        }
-    }
-    resources
-}
-
 #[cfg(test)]
 mod tests {
     use std::sync::{Arc, OnceLock};
@@ -59,7 +44,9 @@ mod tests {
 
     #[test]
     fn each_resource_is_visited_once_and_the_receipt_waits_for_all_groups() {
-        let resource_with_one_record = b"\x0a\x04\x12\x02\x12\x00";
+        let mut resource_with_one_record = Vec::new();
+        RequestWriter::new(&mut resource_with_one_record)
+            .resource_group(|group| group.scope_group(|group| group.log_record(|_| {})));
         let result = Arc::new(OnceLock::new());
         let reported = result.clone();
         let receipt = Receipt::new(move |is_safe| reported.set(is_safe).unwrap());

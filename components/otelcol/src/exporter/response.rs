@@ -10,6 +10,7 @@ use base64::alphabet::STANDARD as ALPHABET;
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use delivery::{Outcome, RejectedRows, Response};
 use http::HeaderMap;
+use otlp::PartialSuccess;
 use proto::wire::{Reader, Value};
 use sink::HttpResponse;
 
@@ -148,18 +149,8 @@ fn percent_decode(text: &str) -> String {
 /// Returns the rejected item count and error message of the `Export…PartialSuccess` in an
 /// `Export…ServiceResponse`.
 fn partial_success(body: &[u8]) -> (u64, String) {
-    let (mut rejected, mut message) = (0, String::new());
-    for inner in messages(body, 1) {
-        let mut rest = Reader::new(inner);
-        while let Ok(Some((number, value))) = rest.field() {
-            match (number, value) {
-                (1, Value::Varint(count)) => rejected = count,
-                (2, Value::Bytes(text)) => message = String::from_utf8_lossy(text.rest()).into_owned(),
-                _ => {}
-            }
-        }
-    }
-    (rejected, message)
+    let PartialSuccess { rejected_items, error_message } = PartialSuccess::from_response(body);
+    (rejected_items, error_message)
 }
 
 /// Like `partial_success`, for a JSON response.
@@ -297,11 +288,7 @@ mod tests {
 
     #[test]
     fn partial_success_reports_rejected_items() {
-        let mut body = Vec::new();
-        write::message(1, &mut body, |out| {
-            write::number(1, 2, out);
-            write::bytes(2, b"too old", out);
-        });
+        let body = PartialSuccess { rejected_items: 2, error_message: "too old".to_owned() }.to_response();
         let expected = Response::new(Outcome::Partial(RejectedRows::Exactly(2)), 200, "too old".to_owned());
         let json = br#"{"partialSuccess": {"rejectedSpans": "2", "errorMessage": "too old"}}"#;
         for body in [&body[..], json] {

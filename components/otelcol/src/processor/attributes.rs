@@ -169,32 +169,33 @@ impl CompiledAction {
     }
 
     fn run(&self, entry: &mut Entry<'_>) {
-        let field = entry.attributes();
+        let origin = entry.origin;
+        let mut attributes = entry.attributes_mut();
         match self {
             Self::Set { overwrite, insert, key, source } => {
                 let found = match source {
                     Source::Fixed(value) => Some(value.clone()),
-                    Source::Attribute(source_key) => entry.item.attribute(field, source_key),
-                    Source::Origin(name) => entry.origin.and_then(|origin| origin_value(origin, name)),
+                    Source::Attribute(source_key) => attributes.get(source_key),
+                    Source::Origin(name) => origin.and_then(|origin| origin_value(origin, name)),
                 };
                 let Some(value) = found else { return };
-                if (*overwrite && *insert) || entry.item.attribute(field, key).is_some() == *overwrite {
-                    entry.item.set_attribute(field, key, &value);
+                if (*overwrite && *insert) || attributes.get(key).is_some() == *overwrite {
+                    attributes.set(key, &value);
                 }
             }
             Self::Delete(key, pattern) => {
                 let should_remove = |name: &str| {
                     name == key || pattern.as_ref().is_some_and(|pattern| pattern.is_match(name))
                 };
-                entry.item.retain_attributes(field, |name| !should_remove(name));
+                attributes.retain(|name| !should_remove(name));
             }
             Self::Hash(key, pattern) => {
-                if let Some(value) = entry.item.attribute(field, key) {
-                    entry.item.set_attribute(field, key, &hash_value(&value));
+                if let Some(value) = attributes.get(key) {
+                    attributes.set(key, &hash_value(&value));
                 }
                 // If the pattern also matches `key`, the value is hashed twice, so that it equals Alloy's.
                 let Some(pattern) = pattern else { return };
-                let mut pairs = entry.item.attributes(field);
+                let mut pairs = attributes.to_vec();
                 let mut is_changed = false;
                 for (_, value) in pairs.iter_mut().filter(|(name, _)| pattern.is_match(name)) {
                     *value = hash_value(value);
@@ -202,21 +203,21 @@ impl CompiledAction {
                 }
                 // Setting each attribute separately would search all attributes each time.
                 if is_changed {
-                    entry.item.set_attributes(field, &pairs);
+                    attributes.set_all(&pairs);
                 }
             }
             Self::Extract(key, ExtractPattern { pattern, names }) => {
-                let Some(Value::Text(text)) = entry.item.attribute(field, key) else { return };
+                let Some(Value::Text(text)) = attributes.get(key) else { return };
                 let Some(found) = pattern.captures(&text) else { return };
                 for (group, name) in names.iter().enumerate() {
                     let part = found.get(group + 1).map_or("", |part| part.as_str());
-                    entry.item.set_attribute(field, name, &part.into());
+                    attributes.set(name, &part.into());
                 }
             }
             Self::Convert(key, target_type) => {
-                let Some(value) = entry.item.attribute(field, key) else { return };
+                let Some(value) = attributes.get(key) else { return };
                 if let Some(value) = convert_value(&value, *target_type) {
-                    entry.item.set_attribute(field, key, &value);
+                    attributes.set(key, &value);
                 }
             }
         }

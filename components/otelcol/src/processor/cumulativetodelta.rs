@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use component::{BuildError, Fanout, Setup, Transform};
 use model::flow::Consume as _;
-use otlp::{Entry, FieldValue, Kind, Level, MetricKind, Otlp, Telemetry};
+use otlp::{DataPoint, Entry, Kind, Level, MetricKind, Otlp, Telemetry, Temporality};
 use parking_lot::Mutex;
 use regex::Regex;
 use syntax::Block;
 
-use super::point_value::{PointValue, has_number};
+use super::point_value::PointValue;
 use super::select::pattern;
-use super::streams::{CUMULATIVE, DELTA, START, Streams, TIME, has_no_value, has_temporality, is_monotonic};
+use super::streams::{Streams, has_temporality, is_monotonic};
 use crate::output::DebugMetrics;
 use crate::{Consumer, Exports, Output};
 
@@ -168,12 +168,12 @@ impl Transform for CumulativeToDelta {
         }
         let mut streams = self.streams.lock();
         let deltas = telemetry.rewrite(Level::Item, &mut |entry| {
-            let is_convertible =
-                !matches!(entry.shape, MetricKind::Gauge | MetricKind::Summary) && is_monotonic(entry);
-            let name = entry.metric.text(1);
+            let shape = entry.data.kind();
+            let is_convertible = shape.has_temporality() && is_monotonic(entry);
+            let name = entry.metric.name();
             let is_selected = is_convertible
-                && self.include.matches(&name, entry.shape, true) == [true; 2]
-                && self.exclude.matches(&name, entry.shape, false) == [false; 2];
+                && self.include.matches(&name, shape, true) == [true; 2]
+                && self.exclude.matches(&name, shape, false) == [false; 2];
             !is_selected || self.convert_point(entry, &mut streams)
         });
         drop(streams);
@@ -190,20 +190,25 @@ impl Transform for CumulativeToDelta {
 impl CumulativeToDelta {
     /// Converts a point to a delta in place. Returns whether the point should be forwarded.
     fn convert_point(&self, entry: &mut Entry<'_>, streams: &mut Streams<Vec<Baseline>>) -> bool {
-        if !has_temporality(entry, CUMULATIVE) {
+        if !has_temporality(entry, Temporality::CUMULATIVE) {
             return true;
         }
-        entry.data.set(2, Some(FieldValue::Number(DELTA)));
-        if has_no_value(entry) {
+        entry.data.set_temporality(Temporality::DELTA);
+        if entry.point.has_no_recorded_value() {
             return false;
         }
-        let Some(mut current) = PointValue::from_entry(entry) else { return true };
-        let (start, time) = (entry.item.number(START), entry.item.number(TIME));
-        let histogram = (entry.shape == MetricKind::Histogram).then(|| {
-            let bounds: Vec<u8> = entry.item.fixed64s(7).into_iter().flat_map(u64::to_le_bytes).collect();
-            (entry.item.number(4), xxhash_rust::xxh3::xxh3_64(&bounds))
-        });
-        let is_empty = entry.shape == MetricKind::Sum && !has_number(entry);
+        let Some(mut current) = PointValue::read(&entry.point) else { return true };
+        let start = entry.point.start_time();
+        let time = entry.point.time();
+        let histogram = match &entry.point {
+            DataPoint::Histogram(point) => {
+                let bounds: Vec<u8> =
+                    point.explicit_bounds().into_iter().flat_map(f64::to_le_bytes).collect();
+                Some((point.count(), xxhash_rust::xxh3::xxh3_64(&bounds)))
+            }
+            _ => None,
+        };
+        let is_empty = matches!(&entry.point, DataPoint::Number(point) if point.value().is_none());
         let baselines = streams.get_or_insert(entry, usize::MAX, || {
             (Vec::with_capacity(1), size_of::<Baseline>() + current.heap_bytes())
         });
@@ -223,15 +228,7 @@ impl CumulativeToDelta {
             baselines.remove(0);
         }
         baselines.push(Baseline { start, time, value: current, is_empty, histogram });
-        // The minimum and maximum cover the whole cumulative period.
-        let extremes: &[u32] = match entry.shape {
-            MetricKind::Histogram => &[11, 12],
-            MetricKind::Exponential => &[12, 13],
-            _ => &[],
-        };
-        for field in extremes {
-            entry.item.set(*field, None);
-        }
+        remove_extremes(&mut entry.point);
         let Some(previous) = previous else {
             return match self.initial_value {
                 InitialValue::Auto => start >= self.started_at && start != time,
@@ -239,12 +236,27 @@ impl CumulativeToDelta {
                 InitialValue::Drop => false,
             };
         };
-        entry.item.set(START, Some(FieldValue::Fixed64(previous.time)));
+        entry.point.set_start_time(previous.time);
         if let Some(delta) = delta {
-            delta.write(&mut entry.item);
+            delta.write(&mut entry.point);
             return true;
         }
         // After a reset, only a histogram with unchanged bounds is forwarded, with its whole value.
         histogram.zip(previous.histogram).is_some_and(|(now, before)| now.0 < before.0 && now.1 == before.1)
+    }
+}
+
+/// Removes the minimum and the maximum of a histogram, which cover the whole cumulative period.
+fn remove_extremes(point: &mut DataPoint<'_>) {
+    match point {
+        DataPoint::Histogram(point) => {
+            point.set_min(None);
+            point.set_max(None);
+        }
+        DataPoint::Exponential(point) => {
+            point.set_min(None);
+            point.set_max(None);
+        }
+        DataPoint::Number(_) | DataPoint::Summary(_) => {}
     }
 }

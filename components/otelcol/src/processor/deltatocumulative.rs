@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use component::{BuildError, Fanout, Setup, Transform};
 use model::flow::Consume as _;
-use otlp::{FieldValue, Kind, Level, Otlp, Telemetry};
+use otlp::{Kind, Level, Otlp, Telemetry, Temporality};
 use parking_lot::Mutex;
 use prometheus::{IntCounterVec, IntGauge};
 use syntax::Block;
 
 use super::point_value::PointValue;
-use super::streams::{CUMULATIVE, DELTA, START, Streams, TIME, has_temporality};
+use super::streams::{Streams, has_temporality};
 use crate::output::DebugMetrics;
 use crate::{Consumer, Exports, Output};
 
@@ -103,18 +103,19 @@ impl Transform for DeltaToCumulative {
         let (mut streams, max) =
             (self.streams.lock(), usize::try_from(self.arguments.max_streams).unwrap_or(usize::MAX));
         let mut add = |entry: &mut otlp::Entry<'_>| {
-            if !has_temporality(entry, DELTA) {
+            if !has_temporality(entry, Temporality::DELTA) {
                 return Ok(());
             }
-            entry.data.set(2, Some(FieldValue::Number(CUMULATIVE)));
-            let Some(delta) = PointValue::from_entry(entry) else {
+            entry.data.set_temporality(Temporality::CUMULATIVE);
+            let Some(delta) = PointValue::read(&entry.point) else {
                 // A NaN is not added. With its own start time, it would signal a reset of the series.
                 if let Some(sum) = streams.get(entry) {
-                    entry.item.set(START, Some(FieldValue::Fixed64(sum.start)));
+                    entry.point.set_start_time(sum.start);
                 }
                 return Ok(());
             };
-            let (start, time) = (entry.item.number(START), entry.item.number(TIME));
+            let start = entry.point.start_time();
+            let time = entry.point.time();
             let mut is_new = false;
             let sum = streams.get_or_insert(entry, max, || {
                 is_new = true;
@@ -136,8 +137,8 @@ impl Transform for DeltaToCumulative {
                 None => *sum = AccumulatedSeries { value: delta, start, last_time: time },
             }
             sum.last_time = time;
-            sum.value.write(&mut entry.item);
-            entry.item.set(START, Some(FieldValue::Fixed64(sum.start)));
+            sum.value.write(&mut entry.point);
+            entry.point.set_start_time(sum.start);
             Ok(())
         };
         let summed = telemetry.rewrite(Level::Item, &mut |entry| {

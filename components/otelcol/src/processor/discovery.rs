@@ -124,19 +124,19 @@ impl Discovery {
         let Some(labels) = address.and_then(|address| self.labels_by_host.get(&address)) else { return };
         for (name, value) in labels.iter().filter(|(name, _)| !name.starts_with("__")) {
             let should_set = match self.operation {
-                Operation::Insert => entry.resource.attribute(1, name).is_none(),
-                Operation::Update => entry.resource.attribute(1, name).is_some(),
+                Operation::Insert => entry.resource.attributes().get(name).is_none(),
+                Operation::Update => entry.resource.attributes().get(name).is_some(),
                 Operation::Upsert => true,
             };
             if should_set {
-                entry.resource.set_attribute(1, name, &Value::from(value));
+                entry.resource.attributes_mut().set(name, &Value::from(value));
             }
         }
     }
 }
 
 fn address(association: Association, entry: &Entry<'_>) -> Option<String> {
-    let attribute = |key: &str| match entry.resource.attribute(1, key) {
+    let attribute = |key: &str| match entry.resource.attributes().get(key) {
         Some(Value::Text(text)) if !text.is_empty() => Some(text.into_owned()),
         _ => None,
     };

@@ -37,11 +37,11 @@ impl GroupByAttrs {
         let mut copy = Telemetry::empty(kind);
         parts.iter().for_each(|part| copy.push(part.content()));
         let _unchanged = copy.rewrite(Level::Item, &mut |entry| {
-            let (field, mut regrouped) = (entry.attributes(), entry.clone());
+            let mut regrouped = entry.clone();
             for key in &self.keys {
-                if let Some(value) = regrouped.item.attribute(field, key) {
-                    regrouped.resource.set_attribute(1, key, &value);
-                    regrouped.item.remove_attribute(field, key);
+                if let Some(value) = regrouped.attributes().get(key) {
+                    regrouped.resource.attributes_mut().set(key, &value);
+                    regrouped.attributes_mut().remove(key);
                 }
             }
             builder.add(&regrouped);

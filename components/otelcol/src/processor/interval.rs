@@ -4,11 +4,14 @@ use std::time::{Duration, Instant};
 
 use component::{BuildError, Fanout, Setup, Transform};
 use model::flow::{Consume as _, Signal as _};
-use otlp::{Entry, ExportBuilder, Kind, Level, Message, MetricKind, Otlp, Part, Telemetry};
+use otlp::{
+    DataPoint, Entry, ExportBuilder, Kind, Level, Metric, MetricData, MetricKind, Otlp, Part, Resource,
+    Scope, Telemetry, Temporality,
+};
 use parking_lot::Mutex;
 use syntax::Block;
 
-use super::streams::{CUMULATIVE, Streams, TIME, has_temporality, is_monotonic};
+use super::streams::{Streams, has_temporality, is_monotonic};
 use crate::output::DebugMetrics;
 use crate::{Consumer, Exports, Output, flush};
 
@@ -45,14 +48,62 @@ impl Arguments {
     }
 }
 
-/// The latest point of a series, with its enclosing messages.
+/// The latest point of a series, with its enclosing messages in encoded form.
 struct LatestPoint {
-    /// The encoded resource, scope, metric, data message (such as `Sum`) and point.
-    messages: [Vec<u8>; 5],
-    /// The schema URLs of the resource and the scope.
-    schema_urls: [String; 2],
+    resource: Vec<u8>,
+    resource_schema_url: String,
+    scope: Vec<u8>,
+    scope_schema_url: String,
+    metric: Vec<u8>,
+    data: Vec<u8>,
+    point: Vec<u8>,
     shape: MetricKind,
     time: u64,
+}
+
+impl LatestPoint {
+    fn new(entry: &Entry<'_>, time: u64) -> Self {
+        let mut data = Vec::new();
+        entry.data.write(&mut data);
+
+        Self {
+            resource: entry.resource.encode().into_vec(),
+            resource_schema_url: entry.resource.schema_url().into_owned(),
+            scope: entry.scope.encode().into_vec(),
+            scope_schema_url: entry.scope.schema_url().into_owned(),
+            metric: entry.metric.encode().into_vec(),
+            data,
+            point: entry.point.encode().into_vec(),
+            shape: entry.data.kind(),
+            time,
+        }
+    }
+
+    fn heap_bytes(&self) -> usize {
+        [&self.resource, &self.scope, &self.metric, &self.data, &self.point]
+            .into_iter()
+            .map(Vec::capacity)
+            .sum()
+    }
+
+    fn to_entry(&self) -> Entry<'_> {
+        let mut entry = Entry {
+            resource: Resource::new(&self.resource),
+            scope: Scope::new(&self.scope),
+            metric: Metric::new(&self.metric),
+            data: MetricData::new(self.shape, &self.data),
+            point: DataPoint::new(self.shape, &self.point),
+            ..Entry::empty(Kind::Metrics, Level::Item)
+        };
+
+        if !self.resource_schema_url.is_empty() {
+            entry.resource.set_schema_url(&self.resource_schema_url);
+        }
+        if !self.scope_schema_url.is_empty() {
+            entry.scope.set_schema_url(&self.scope_schema_url);
+        }
+        entry
+    }
 }
 
 /// The `otelcol.processor.interval` component.
@@ -103,27 +154,8 @@ impl Transform for Interval {
         let latest_points: Vec<LatestPoint> = streams.take().collect();
         drop(state);
         let mut builder = ExportBuilder::new(Kind::Metrics);
-        for LatestPoint { messages, schema_urls, shape, .. } in &latest_points {
-            let [mut resource, mut scope, metric, data, item] =
-                messages.each_ref().map(|message| Message::new(message));
-            for (message, url) in [&mut resource, &mut scope].into_iter().zip(schema_urls) {
-                if !url.is_empty() {
-                    message.set_schema_url(url.clone());
-                }
-            }
-            let (kind, event) = (Kind::Metrics, Message::default());
-            builder.add(&Entry {
-                kind,
-                resource,
-                scope,
-                metric,
-                data,
-                point_count: 0,
-                shape: *shape,
-                item,
-                event,
-                origin: None,
-            });
+        for point in &latest_points {
+            builder.add(&point.to_entry());
         }
         let part = Part { bytes: builder.finish(), items: latest_points.len(), ..Part::default() };
         flush::forward(Telemetry::from_part(Kind::Metrics, part), next);
@@ -136,36 +168,26 @@ impl Transform for Interval {
 
 impl Interval {
     fn is_passthrough(&self, entry: &Entry<'_>) -> bool {
-        match entry.shape {
+        match entry.data.kind() {
             MetricKind::Gauge => self.arguments.passthrough.gauge,
             MetricKind::Summary => self.arguments.passthrough.summary,
-            _ => !has_temporality(entry, CUMULATIVE) || !is_monotonic(entry),
+            _ => !has_temporality(entry, Temporality::CUMULATIVE) || !is_monotonic(entry),
         }
     }
 }
 
 /// Stores the point unless a newer one is already stored. Returns `false` if the series limit is reached.
 fn store_latest(streams: &mut Streams<LatestPoint>, entry: &Entry<'_>) -> bool {
-    let time = entry.item.number(TIME);
-    let to_latest_point = || {
-        let encode = |message: &Message<'_>| {
-            let mut out = Vec::new();
-            message.write(&mut out);
-            out
-        };
-        let messages = [&entry.resource, &entry.scope, &entry.metric, &entry.data, &entry.item].map(encode);
-        let schema_urls = [&entry.resource, &entry.scope].map(|message| message.schema_url().into_owned());
-        LatestPoint { messages, schema_urls, shape: entry.shape, time }
-    };
+    let time = entry.point.time();
     let new = || {
-        let point = to_latest_point();
+        let point = LatestPoint::new(entry, time);
         // A flush copies the messages.
-        let heap_bytes = 2 * point.messages.iter().map(Vec::capacity).sum::<usize>();
+        let heap_bytes = 2 * point.heap_bytes();
         (point, heap_bytes)
     };
     let Some(stored) = streams.get_or_insert(entry, usize::MAX, new) else { return false };
     if time > stored.time {
-        *stored = to_latest_point();
+        *stored = LatestPoint::new(entry, time);
     }
     true
 }

@@ -5,20 +5,18 @@ use std::time::Duration;
 
 use component::{BuildError, Fanout, Setup, Transform};
 use model::flow::Consume as _;
-use otlp::{Entry, FieldValue, Kind, Level, Message, MetricKind, Otlp, Points, Telemetry};
+use otlp::encode::Number;
+use otlp::{DataPoint, Entry, Kind, Level, MetricKind, Otlp, Telemetry, Temporality};
 use parking_lot::Mutex;
 use regex::Regex;
 use syntax::Block;
 
 use super::point_value::PointValue;
 use super::select::pattern;
-use super::streams::{CUMULATIVE, START, Streams, TIME, has_no_value};
+use super::streams::Streams;
 use crate::output::DebugMetrics;
 use crate::{Consumer, Exports, Output};
 
-/// Fields that summaries and both histogram types share.
-const COUNT: u32 = 4;
-const SUM: u32 = 5;
 const NANOS_PER_SECOND: u64 = 1_000_000_000;
 /// A series that was reset starts this many nanoseconds before its first point after the reset.
 const RESET_OFFSET: u64 = 1_000_000;
@@ -87,14 +85,15 @@ enum Total {
 
 impl Total {
     /// Returns `None` for a point without a recorded value.
-    fn from_entry(entry: &Entry<'_>) -> Option<Self> {
-        if has_no_value(entry) {
+    fn read(point: &DataPoint<'_>) -> Option<Self> {
+        if point.has_no_recorded_value() {
             return None;
         }
-        let sum = entry.item.double(SUM).unwrap_or(0.0);
-        match entry.shape {
-            MetricKind::Summary => Some(Self::Summary(entry.item.number(COUNT), sum)),
-            _ => PointValue::from_entry(entry).map(|value| Self::Point(value, sum)),
+
+        let sum = point.sum().unwrap_or(0.0);
+        match point {
+            DataPoint::Summary(summary) => Some(Self::Summary(summary.count(), sum)),
+            _ => PointValue::read(point).map(|value| Self::Point(value, sum)),
         }
     }
 
@@ -115,16 +114,20 @@ impl Total {
     }
 
     /// Replaces the value of `point` with the increase since `initial`.
-    fn write_increase(&self, initial: &Self, point: &mut Message<'_>) {
-        match (self, initial) {
-            (Self::Point(value, _), Self::Point(initial, _)) => {
+    fn write_increase(&self, initial: &Self, point: &mut DataPoint<'_>) {
+        match (self, initial, point) {
+            (Self::Point(value, _), Self::Point(initial, _), point) => {
                 if let Some(increase) = value.delta_since(initial) {
                     increase.write(point);
                 }
             }
-            (Self::Summary(count, sum), Self::Summary(initial_count, initial_sum)) => {
-                point.set(COUNT, Some(FieldValue::Fixed64(count.saturating_sub(*initial_count))));
-                point.set(SUM, Some(FieldValue::Fixed64((sum - initial_sum).to_bits())));
+            (
+                Self::Summary(count, sum),
+                Self::Summary(initial_count, initial_sum),
+                DataPoint::Summary(point),
+            ) => {
+                point.set_count(count.saturating_sub(*initial_count));
+                point.set_sum_unless_zero(sum - initial_sum);
             }
             _ => {}
         }
@@ -203,38 +206,34 @@ impl Transform for MetricStartTime {
 impl MetricStartTime {
     /// Returns the value of the first start time metric in the batch, in nanoseconds.
     fn start_from_metric(&self, telemetry: &Telemetry) -> Option<u64> {
-        let scopes = telemetry.resources().flat_map(|resource| resource.scopes());
-        let mut metrics = scopes.flat_map(|scope| scope.items());
-        let metric = metrics.find(|metric| self.metric_pattern.is_match(&metric.text(1)))?;
-        let points = Points::from_metric(metric.content())?;
-        if !matches!(points.shape, MetricKind::Gauge | MetricKind::Sum) {
-            return None;
-        }
-        let point = Message::new(points.iter().next()?);
-        let seconds = point.double(4).unwrap_or_else(|| point.number(6) as i64 as f64);
+        let mut metrics = telemetry.scopes().flat_map(|scope| scope.metrics());
+        let metric = metrics.find(|metric| self.metric_pattern.is_match(&metric.name()))?;
+        let DataPoint::Number(point) = metric.points()?.iter().next()? else { return None };
+
+        let seconds = point.value().map_or(0.0, Number::to_f64);
         let nanos = (seconds.fract() * 1e9) as u64;
         (seconds as u64).checked_mul(NANOS_PER_SECOND)?.checked_add(nanos)
     }
 
     fn needs_start_time(&self, entry: &Entry<'_>) -> bool {
-        let is_eligible = match (entry.shape, self.strategy) {
+        let is_eligible = match (entry.data.kind(), self.strategy) {
             (MetricKind::Gauge, _) => false,
             // Alloy does not check the temporality in these cases.
             (MetricKind::Summary, _)
             | (_, Strategy::StartTimeMetric)
             | (MetricKind::Sum, Strategy::TrueResetPoint) => true,
-            _ => entry.data.number(2) == CUMULATIVE,
+            _ => entry.data.temporality() == Temporality::CUMULATIVE,
         };
-        let start = entry.item.number(START);
-        is_eligible && (start == 0 || start == entry.item.number(TIME))
+        let start = entry.point.start_time();
+        is_eligible && (start == 0 || start == entry.point.time())
     }
 
     /// Sets the start time of a point. Returns whether the point should be forwarded.
     fn adjust(&self, entry: &mut Entry<'_>, batch_start: Option<u64>, streams: &mut Streams<Series>) -> bool {
-        let time = entry.item.number(TIME);
-        let Some(total) = Total::from_entry(entry) else {
+        let time = entry.point.time();
+        let Some(total) = Total::read(&entry.point) else {
             let start = streams.get(entry).map(|series| series.start).or(batch_start).unwrap_or(time);
-            entry.item.set(START, Some(FieldValue::Fixed64(start)));
+            entry.point.set_start_time(start);
             return true;
         };
         let series = streams.get_or_insert(entry, usize::MAX, || (Series::default(), 2 * total.heap_bytes()));
@@ -255,9 +254,9 @@ impl MetricStartTime {
             Some(false) => {}
         }
         if let Some(initial) = &series.initial {
-            total.write_increase(initial, &mut entry.item);
+            total.write_increase(initial, &mut entry.point);
         }
-        entry.item.set(START, Some(FieldValue::Fixed64(series.start)));
+        entry.point.set_start_time(series.start);
         series.previous = Some(total);
         true
     }

@@ -2,26 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use otlp::{Entry, FieldValue, Message, MetricKind};
-use proto::wire::signed;
-use proto::write::{self, zigzag};
-
-/// Fields of `NumberDataPoint`.
-const DOUBLE: u32 = 4;
-const INT: u32 = 6;
-/// Fields that both histogram types share.
-const COUNT: u32 = 4;
-const SUM: u32 = 5;
-/// Fields of `HistogramDataPoint`.
-const COUNTS: u32 = 6;
-const BOUNDS: u32 = 7;
-const EXTREMES: [u32; 2] = [11, 12];
-/// Fields of `ExponentialHistogramDataPoint`.
-const SCALE: u32 = 6;
-const ZERO_COUNT: u32 = 7;
-const SIDES: [u32; 2] = [8, 9];
-const EXPONENTIAL_EXTREMES: [u32; 2] = [12, 13];
-const ZERO_THRESHOLD: u32 = 14;
+use otlp::{BucketsWriter, DataPoint, Encoded, ExponentialPoint, HistogramPoint, NumberPoint};
 
 /// The maximum number of buckets per side of an added histogram; beyond it, the scale is reduced. This is the
 /// SDK default and the limit in the OpenTelemetry Collector
@@ -56,11 +37,6 @@ type Side = BTreeMap<i64, u64>;
 /// Checked addition or subtraction.
 type Operation = fn(u64, u64) -> Option<u64>;
 
-/// Returns whether a sum or gauge point has an integer or a double.
-pub(super) fn has_number(entry: &Entry<'_>) -> bool {
-    entry.item.get(INT).is_some() || entry.item.get(DOUBLE).is_some()
-}
-
 impl PointValue {
     /// Returns the estimated heap memory of the value.
     pub fn heap_bytes(&self) -> usize {
@@ -74,43 +50,35 @@ impl PointValue {
 
     /// Reads the value of a data point. A point without a value counts as 0. Returns `None` for summaries
     /// and NaN.
-    pub fn from_entry(entry: &Entry<'_>) -> Option<Self> {
-        let item = &entry.item;
-        let (buckets, extremes) = match entry.shape {
-            MetricKind::Summary => return None,
-            MetricKind::Sum | MetricKind::Gauge => {
-                return match (item.double(DOUBLE), item.get(INT)) {
-                    (_, Some(FieldValue::Fixed64(bits))) => Some(Self::Int(bits as i64)),
-                    (None, _) => Some(Self::Int(0)),
-                    (number, _) => number.filter(|number| !number.is_nan()).map(Self::Double),
-                };
-            }
-            MetricKind::Histogram => {
-                (Buckets::Explicit { counts: item.fixed64s(COUNTS), bounds: item.fixed64s(BOUNDS) }, EXTREMES)
-            }
-            MetricKind::Exponential => {
-                let buckets = Buckets::Exponential {
-                    scale: i64::from(signed(item.number(SCALE)) as i32),
-                    zero_threshold: item.number(ZERO_THRESHOLD),
-                    zero_count: item.number(ZERO_COUNT),
-                    sides: SIDES.map(|field| read_side(&Message::new(&item.bytes(field)))),
-                };
-                (buckets, EXPONENTIAL_EXTREMES)
-            }
+    pub fn read(point: &DataPoint<'_>) -> Option<Self> {
+        let histogram = match point {
+            DataPoint::Summary(_) => return None,
+            DataPoint::Number(point) => return Self::from_number(point),
+            DataPoint::Histogram(point) => Histogram::from_explicit(point),
+            DataPoint::Exponential(point) => Histogram::from_exponential(point),
         };
-        let (count, sum) = (item.number(COUNT), item.double(SUM));
-        let extremes = extremes.map(|field| item.double(field));
-        Some(Self::Histogram(Box::new(Histogram { count, sum, extremes, buckets })))
+        Some(Self::Histogram(Box::new(histogram)))
     }
 
-    pub fn write(&self, item: &mut Message<'_>) {
-        match self {
-            Self::Int(number) => item.replace(INT, [FieldValue::Fixed64(*number as u64)]),
-            Self::Double(number) => {
-                item.set(INT, None);
-                item.replace(DOUBLE, [FieldValue::Fixed64(number.to_bits())]);
+    fn from_number(point: &NumberPoint<'_>) -> Option<Self> {
+        match (point.as_int(), point.as_double()) {
+            (Some(number), _) => Some(Self::Int(number)),
+            (None, None) => Some(Self::Int(0)),
+            (None, Some(number)) => (!number.is_nan()).then_some(Self::Double(number)),
+        }
+    }
+
+    /// Stores the value in a point of the series from which it was calculated.
+    pub fn write(&self, point: &mut DataPoint<'_>) {
+        match (self, point) {
+            (Self::Int(number), DataPoint::Number(point)) => point.set_as_int(Some(*number)),
+            (Self::Double(number), DataPoint::Number(point)) => {
+                point.set_as_int(None);
+                point.set_as_double(Some(*number));
             }
-            Self::Histogram(histogram) => histogram.write(item),
+            (Self::Histogram(histogram), point) => histogram.write(point),
+            // The type is part of the identity of a series.
+            _ => {}
         }
     }
 
@@ -166,6 +134,21 @@ impl PointValue {
 }
 
 impl Histogram {
+    fn from_explicit(point: &HistogramPoint<'_>) -> Self {
+        let bounds = point.explicit_bounds().into_iter().map(f64::to_bits).collect();
+        let buckets = Buckets::Explicit { counts: point.bucket_counts(), bounds };
+        Self { count: point.count(), sum: point.sum(), extremes: [point.min(), point.max()], buckets }
+    }
+
+    fn from_exponential(point: &ExponentialPoint<'_>) -> Self {
+        let buckets = Buckets::Exponential {
+            scale: i64::from(point.scale() as i32),
+            zero_threshold: point.zero_threshold().to_bits(),
+            zero_count: point.zero_count(),
+            sides: [read_side(&point.positive()), read_side(&point.negative())],
+        };
+        Self { count: point.count(), sum: point.sum(), extremes: [point.min(), point.max()], buckets }
+    }
     /// Adds or subtracts `other`, depending on `operation`. The result has no sum, minimum or maximum.
     fn combine(&self, other: &Self, operation: Operation) -> Option<Self> {
         Some(Self {
@@ -176,28 +159,32 @@ impl Histogram {
         })
     }
 
-    fn write(&self, item: &mut Message<'_>) {
-        let double = |number: f64| FieldValue::Fixed64(number.to_bits());
-        item.set(COUNT, Some(FieldValue::Fixed64(self.count)));
-        item.replace(SUM, self.sum.map(double));
-        let fields = match &self.buckets {
-            Buckets::Explicit { counts, .. } => {
-                let packed: Vec<u8> = counts.iter().flat_map(|count| count.to_le_bytes()).collect();
-                item.set(COUNTS, Some(FieldValue::Bytes(packed.into())));
-                EXTREMES
+    fn write(&self, point: &mut DataPoint<'_>) {
+        let [min, max] = self.extremes;
+
+        match (&self.buckets, point) {
+            (Buckets::Explicit { counts, .. }, DataPoint::Histogram(point)) => {
+                point.set_count(self.count);
+                point.set_sum(self.sum);
+                point.set_bucket_counts(counts.iter().copied());
+                point.set_min(min);
+                point.set_max(max);
             }
-            Buckets::Exponential { scale, zero_threshold, zero_count, sides } => {
-                item.set(ZERO_THRESHOLD, Some(FieldValue::Fixed64(*zero_threshold)));
-                item.set(SCALE, Some(FieldValue::Number(zigzag(*scale))));
-                item.set(ZERO_COUNT, Some(FieldValue::Fixed64(*zero_count)));
-                for (field, side) in SIDES.into_iter().zip(sides) {
-                    item.set(field, Some(FieldValue::Bytes(encode_side(side).into())));
-                }
-                EXPONENTIAL_EXTREMES
+            (
+                Buckets::Exponential { scale, zero_threshold, zero_count, sides },
+                DataPoint::Exponential(point),
+            ) => {
+                point.set_count(self.count);
+                point.set_sum(self.sum);
+                point.set_zero_threshold(f64::from_bits(*zero_threshold));
+                point.set_scale(*scale);
+                point.set_zero_count(*zero_count);
+                point.set_positive(encode_side(&sides[0]));
+                point.set_negative(encode_side(&sides[1]));
+                point.set_min(min);
+                point.set_max(max);
             }
-        };
-        for (field, extreme) in fields.into_iter().zip(self.extremes) {
-            item.replace(field, extreme.map(double));
+            _ => {}
         }
     }
 }
@@ -290,18 +277,18 @@ fn range(side: &Side) -> Option<(i64, i64)> {
 }
 
 /// Reads a `Buckets` message, which holds an offset and the counts from that index on.
-fn read_side(buckets: &Message<'_>) -> Side {
-    let first = i64::from(signed(buckets.number(1)) as i32);
-    (first..).zip(buckets.varints(2)).filter(|(_, count)| *count > 0).collect()
+fn read_side(buckets: &otlp::Buckets<'_>) -> Side {
+    let first = i64::from(buckets.offset() as i32);
+    (first..).zip(buckets.bucket_counts()).filter(|(_, count)| *count > 0).collect()
 }
 
-fn encode_side(side: &Side) -> Vec<u8> {
+/// Encodes a `Buckets` message. Returns `None` for a side without counts.
+fn encode_side(side: &Side) -> Option<Encoded<'static, otlp::Buckets<'static>>> {
+    let (first, last) = range(side)?;
+
     let mut out = Vec::new();
-    if let Some((first, last)) = range(side) {
-        write::number(1, zigzag(first), &mut out);
-        write::message(2, &mut out, |out| {
-            (first..=last).for_each(|index| write::varint(side.get(&index).copied().unwrap_or(0), out));
-        });
-    }
-    out
+    let mut buckets = BucketsWriter::new(&mut out);
+    buckets.offset(first);
+    buckets.bucket_counts((first..=last).map(|index| side.get(&index).copied().unwrap_or(0)));
+    Some(Encoded::from_bytes(out.into()))
 }

@@ -3,19 +3,13 @@
 
 use component::{BuildError, Fanout, Setup, Transform};
 use model::flow::Consume as _;
-use otlp::{FieldValue, Kind, Level, Message, Otlp, Telemetry, Value};
+use otlp::{Entry, Kind, Level, LogRecord, Otlp, Span, Telemetry, Value};
 use prometheus::IntCounter;
 use syntax::Block;
 
 use super::consistent::{self, NEVER, SamplingState};
 use crate::output::DebugMetrics;
 use crate::{Consumer, Exports, Output};
-
-/// Fields of `Span` and `LogRecord`.
-const TRACE_STATE: u32 = 3;
-const SPAN_ATTRIBUTES: u32 = 9;
-const LOG_ATTRIBUTES: u32 = 6;
-const LOG_TRACE_ID: u32 = 9;
 
 syntax::text_enum! {
     /// The sampling mode.
@@ -112,9 +106,10 @@ pub struct Sampler {
 
 impl Sampler {
     /// Returns the randomness value of a span or log record.
-    fn randomness(&self, kind: Kind, item: &Message<'_>, sampling_state: SamplingState) -> Option<u64> {
+    fn randomness(&self, entry: &Entry<'_>, sampling_state: SamplingState) -> Option<u64> {
         let Arguments { hash_seed, attribute_source, from_attribute, .. } = &self.arguments;
-        let id = item.bytes(if kind == Kind::Traces { 1 } else { LOG_TRACE_ID });
+        let kind = entry.kind;
+        let id = entry.trace_id();
         let by_hash = self.mode == Mode::HashSeed;
         let by_trace = kind == Kind::Traces || *attribute_source == AttributeSource::TraceId || !by_hash;
         let from_trace_id = match by_hash {
@@ -130,7 +125,7 @@ impl Sampler {
         }
         let hash =
             |bytes: &[u8]| (!bytes.is_empty()).then(|| consistent::hashed_randomness(bytes, *hash_seed));
-        let value = item.attribute(LOG_ATTRIBUTES, from_attribute)?;
+        let value = entry.record.attributes().get(from_attribute)?;
         match &value {
             Value::Bytes(bytes) => hash(bytes),
             value => hash(value.to_text().as_bytes()),
@@ -150,19 +145,20 @@ impl Sampler {
     }
 
     /// Returns whether an item is kept, and updates its sampling state if so.
-    fn should_keep(&self, kind: Kind, item: &mut Message<'_>) -> bool {
-        let priority = if kind == Kind::Traces { priority(item) } else { None };
+    fn should_keep(&self, entry: &mut Entry<'_>) -> bool {
+        let kind = entry.kind;
+        let priority = if kind == Kind::Traces { priority(&entry.span) } else { None };
         if priority == Some(false) {
             return false;
         }
-        let parsed = sampling_state(kind, item);
+        let parsed = sampling_state(entry);
         let mut state = parsed.unwrap_or_default();
         let by_hash = self.mode == Mode::HashSeed && self.base_threshold < NEVER;
         let randomness = if self.base_threshold == NEVER {
             // At 0%, only a priority keeps an item, and every priority does.
             Some(NEVER - 1)
         } else {
-            self.randomness(kind, item, state).filter(|_| by_hash || parsed.is_some())
+            self.randomness(entry, state).filter(|_| by_hash || parsed.is_some())
         };
         let mut is_valid = parsed.is_some() && randomness.is_some();
         let was_sampled = by_hash && state != SamplingState::default();
@@ -174,7 +170,8 @@ impl Sampler {
             // The earlier sampler should have dropped the item, so its threshold is wrong.
             (is_valid, state.threshold) = (false, None);
         }
-        let overriding = if kind == Kind::Logs { self.priority_threshold(item) } else { priority.map(|_| 0) };
+        let overriding =
+            if kind == Kind::Logs { self.priority_threshold(&entry.record) } else { priority.map(|_| 0) };
         let threshold = match overriding {
             Some(threshold) => threshold,
             None if is_valid => self.threshold(state),
@@ -188,16 +185,16 @@ impl Sampler {
             }
             // The recorded threshold never decreases.
             state.threshold = Some(state.threshold.unwrap_or(0).max(threshold));
-            write_sampling_state(kind, item, state);
+            write_sampling_state(entry, state);
         }
         keep
     }
 
     /// Returns the threshold from a log record's `sampling_priority` attribute, if that is a valid
     /// percentage.
-    fn priority_threshold(&self, record: &Message<'_>) -> Option<u64> {
+    fn priority_threshold(&self, record: &LogRecord<'_>) -> Option<u64> {
         let name = &self.arguments.sampling_priority;
-        let percentage = match record.attribute(LOG_ATTRIBUTES, name).filter(|_| !name.is_empty())? {
+        let percentage = match record.attributes().get(name).filter(|_| !name.is_empty())? {
             Value::Int(number) => number as f64,
             Value::Double(number) => number,
             _ => return None,
@@ -209,8 +206,8 @@ impl Sampler {
 
 /// Returns the decision that a span's `sampling.priority` attribute forces, if any
 /// (<https://github.com/opentracing/specification/blob/main/semantic_conventions.md>).
-fn priority(span: &Message<'_>) -> Option<bool> {
-    let number = match span.attribute(SPAN_ATTRIBUTES, "sampling.priority")? {
+fn priority(span: &Span<'_>) -> Option<bool> {
+    let number = match span.attributes().get("sampling.priority")? {
         Value::Int(number) => number as f64,
         Value::Double(number) => number,
         Value::Text(text) => go_compat::float::parse(&text)?,
@@ -220,11 +217,11 @@ fn priority(span: &Message<'_>) -> Option<bool> {
 }
 
 /// Returns the state that earlier samplers recorded, or `None` if it is invalid.
-fn sampling_state(kind: Kind, item: &Message<'_>) -> Option<SamplingState> {
-    if kind == Kind::Traces {
-        return SamplingState::from_trace_state(&item.text(TRACE_STATE));
+fn sampling_state(entry: &Entry<'_>) -> Option<SamplingState> {
+    if entry.kind == Kind::Traces {
+        return SamplingState::from_trace_state(&entry.span.trace_state());
     }
-    let text = |name| item.attribute(LOG_ATTRIBUTES, name);
+    let text = |name| entry.record.attributes().get(name);
     let (randomness, threshold) = (text("sampling.randomness"), text("sampling.threshold"));
     let text = |value: &'_ Option<Value<'_>>| {
         value.as_ref().and_then(Value::as_text).filter(|text| !text.is_empty()).map(str::to_owned)
@@ -233,24 +230,22 @@ fn sampling_state(kind: Kind, item: &Message<'_>) -> Option<SamplingState> {
 }
 
 /// Records the sampling state in the item, so that downstream consumers know its sampling probability.
-fn write_sampling_state(kind: Kind, item: &mut Message<'_>, sampling_state: SamplingState) {
-    if kind == Kind::Traces {
-        let state = item.text(TRACE_STATE).into_owned();
+fn write_sampling_state(entry: &mut Entry<'_>, sampling_state: SamplingState) {
+    if entry.kind == Kind::Traces {
+        let state = entry.span.trace_state();
         let updated = sampling_state.into_trace_state(&state);
         if updated != state {
-            item.set(TRACE_STATE, Some(FieldValue::Bytes(updated.into_bytes().into())));
+            entry.span.set_trace_state(updated);
         }
         return;
     }
+
+    let mut attributes = entry.record.attributes_mut();
     if let Some(randomness) = sampling_state.randomness {
-        item.set_attribute(LOG_ATTRIBUTES, "sampling.randomness", &format!("{randomness:014x}").into());
+        attributes.set("sampling.randomness", &format!("{randomness:014x}").into());
     }
     if let Some(threshold) = sampling_state.threshold {
-        item.set_attribute(
-            LOG_ATTRIBUTES,
-            "sampling.threshold",
-            &consistent::encode_threshold(threshold).into(),
-        );
+        attributes.set("sampling.threshold", &consistent::encode_threshold(threshold).into());
     }
 }
 
@@ -303,7 +298,7 @@ impl Transform for Sampler {
             return next.consume(telemetry);
         }
         let before = telemetry.items();
-        let kept = telemetry.rewrite(Level::Item, &mut |entry| self.should_keep(kind, &mut entry.item));
+        let kept = telemetry.rewrite(Level::Item, &mut |entry| self.should_keep(entry));
         let [dropped, sampled] = &self.counts[usize::from(kind == Kind::Logs)];
         dropped.inc_by((before - kept.items()) as u64);
         sampled.inc_by(kept.items() as u64);

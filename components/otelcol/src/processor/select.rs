@@ -4,8 +4,7 @@
 use std::borrow::Cow;
 
 use model::re2;
-use otlp::schema::SEVERITIES;
-use otlp::{Entry, Kind, Message, Value};
+use otlp::{Attributes, Entry, Kind, LogRecord, Scope, Span, Value};
 use regex::Regex;
 use syntax::Block;
 
@@ -89,11 +88,15 @@ pub struct Severity {
 
 impl Severity {
     fn validate(&self) -> Result<(), String> {
-        if self.number() > 0 { Ok(()) } else { Err(format!("unrecognized severity level {:?}", self.min)) }
+        if self.number() != otlp::Severity::UNSPECIFIED {
+            Ok(())
+        } else {
+            Err(format!("unrecognized severity level {:?}", self.min))
+        }
     }
 
-    fn number(&self) -> u64 {
-        SEVERITIES.iter().position(|name| *name == self.min).unwrap_or(0) as u64
+    fn number(&self) -> otlp::Severity {
+        otlp::Severity::from_name(&self.min).unwrap_or_default()
     }
 }
 
@@ -195,7 +198,7 @@ struct Matcher {
     span_kinds: Vec<TextMatcher>,
     bodies: Vec<TextMatcher>,
     severity_texts: Vec<TextMatcher>,
-    severity: Option<(u64, bool)>,
+    severity: Option<(otlp::Severity, bool)>,
     attributes: Vec<AttributeMatcher>,
     resource: Vec<AttributeMatcher>,
     libraries: Vec<(TextMatcher, Option<TextMatcher>)>,
@@ -252,49 +255,48 @@ impl Matcher {
             let text = text();
             texts.iter().any(|matcher| matcher.matches(&text))
         };
-        let service = || match entry.resource.attribute(1, "service.name") {
+        let service = || match entry.resource.attributes().get("service.name") {
             Some(name) => name.to_text().into_owned(),
             // Alloy matches against this placeholder, so `.+` includes resources without a service.
             None => "<nil-service-name>".to_owned(),
         };
-        let (name_source, field) = match entry.kind {
-            Kind::Traces => (&entry.item, 5),
-            Kind::Metrics => (&entry.metric, 1),
-            Kind::Logs => (&entry.item, 0),
+        let name = || match entry.kind {
+            Kind::Traces => entry.span.name().into_owned(),
+            Kind::Metrics => entry.metric.name().into_owned(),
+            Kind::Logs => String::new(),
         };
         any_matches(&self.services, &service)
-            && any_matches(&self.names[entry.kind as usize], &|| name_source.text(field).into_owned())
-            && (entry.kind != Kind::Traces || any_matches(&self.span_kinds, &|| kind_of(&entry.item)))
-            && (entry.kind != Kind::Logs || self.matches_log(&entry.item))
-            && all_attributes_match(&self.attributes, &entry.item, entry.attributes())
-            && all_attributes_match(&self.resource, &entry.resource, 1)
+            && any_matches(&self.names[entry.kind as usize], &name)
+            && (entry.kind != Kind::Traces || any_matches(&self.span_kinds, &|| kind_of(&entry.span)))
+            && (entry.kind != Kind::Logs || self.matches_log(&entry.record))
+            && all_attributes_match(&self.attributes, entry.attributes())
+            && all_attributes_match(&self.resource, entry.resource.attributes())
             && (self.libraries.is_empty()
                 || self.libraries.iter().any(|library| matches_scope(library, &entry.scope)))
     }
 
-    fn matches_log(&self, record: &Message<'_>) -> bool {
+    fn matches_log(&self, record: &LogRecord<'_>) -> bool {
         let any_matches = |texts: &[TextMatcher], text: Cow<'_, str>| {
             texts.is_empty() || texts.iter().any(|matcher| matcher.matches(&text))
         };
-        let body = record.value(5).unwrap_or_default();
-        let number = record.number(2);
+        let body = record.body().unwrap_or_default();
+        let severity = record.severity();
         any_matches(&self.bodies, body.to_text())
-            && any_matches(&self.severity_texts, record.text(3))
-            && self.severity.is_none_or(
-                |(min, match_undefined)| if number == 0 { match_undefined } else { number >= min },
-            )
+            && any_matches(&self.severity_texts, record.severity_text())
+            && self.severity.is_none_or(|(min, match_undefined)| {
+                if severity == otlp::Severity::UNSPECIFIED { match_undefined } else { severity >= min }
+            })
     }
 }
 
 /// Returns a span's kind as it is written in the configuration.
-fn kind_of(span: &Message<'_>) -> String {
-    let kinds = ["UNSPECIFIED", "INTERNAL", "SERVER", "CLIENT", "PRODUCER", "CONSUMER"];
-    format!("SPAN_KIND_{}", kinds.get(span.number(6) as usize).unwrap_or(&"UNSPECIFIED"))
+fn kind_of(span: &Span<'_>) -> String {
+    format!("SPAN_KIND_{}", span.kind().name().unwrap_or("UNSPECIFIED"))
 }
 
-fn all_attributes_match(matchers: &[AttributeMatcher], message: &Message<'_>, field: u32) -> bool {
+fn all_attributes_match(matchers: &[AttributeMatcher], attributes: Attributes<'_, '_>) -> bool {
     matchers.iter().all(|(key, value)| {
-        let Some(found) = message.attribute(field, key) else { return false };
+        let Some(found) = attributes.get(key) else { return false };
         match value {
             None => true,
             Some(Ok(expected)) => *expected == found,
@@ -303,6 +305,6 @@ fn all_attributes_match(matchers: &[AttributeMatcher], message: &Message<'_>, fi
     })
 }
 
-fn matches_scope((name, version): &(TextMatcher, Option<TextMatcher>), scope: &Message<'_>) -> bool {
-    name.matches(&scope.text(1)) && version.as_ref().is_none_or(|version| version.matches(&scope.text(2)))
+fn matches_scope((name, version): &(TextMatcher, Option<TextMatcher>), scope: &Scope<'_>) -> bool {
+    name.matches(&scope.name()) && version.as_ref().is_none_or(|version| version.matches(&scope.version()))
 }

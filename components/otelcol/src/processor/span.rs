@@ -4,19 +4,12 @@ use std::fmt::Write as _;
 
 use component::{BuildError, Fanout, Setup, Transform};
 use model::flow::Consume as _;
-use otlp::{Entry, FieldValue, Kind, Level, Message, Otlp, Telemetry};
+use otlp::{Entry, Kind, Level, Otlp, StatusCode, Telemetry};
 use syntax::Block;
 
 use super::select::{ExtractPattern, Properties, Selector, scalar_text};
 use crate::output::DebugMetrics;
 use crate::{Consumer, Exports, Output};
-
-/// Fields of `Span` and `Status` (opentelemetry/proto/trace/v1/trace.proto).
-const NAME: u32 = 5;
-const ATTRIBUTES: u32 = 9;
-const STATUS: u32 = 15;
-const STATUS_MESSAGE: u32 = 2;
-const STATUS_CODE: u32 = 3;
 
 /// Renames spans from their attributes, extracts attributes from span names, and sets the span status.
 /// Metrics and logs pass through unchanged.
@@ -85,19 +78,19 @@ impl Arguments {
     fn validate(&self) -> Result<(), String> {
         Selector::new(self.include.as_ref(), self.exclude.as_ref())?;
         rules(self.name.to_attributes.as_ref())?;
-        self.status.as_ref().map_or(Ok(()), |status| status.number().map(drop))
+        self.status.as_ref().map_or(Ok(()), |status| status.parse_code().map(drop))
     }
 }
 
 impl Status {
-    fn number(&self) -> Result<u64, String> {
+    fn parse_code(&self) -> Result<StatusCode, String> {
         match &*self.code {
-            "Error" => Ok(2),
+            "Error" => Ok(StatusCode::ERROR),
             "Ok" | "Unset" if !self.description.is_empty() => {
                 Err("status description should be empty for non-error status codes".to_owned())
             }
-            "Ok" => Ok(1),
-            "Unset" => Ok(0),
+            "Ok" => Ok(StatusCode::OK),
+            "Unset" => Ok(StatusCode::UNSET),
             other => Err(format!("status code {other:?} must be \"Ok\", \"Error\" or \"Unset\"")),
         }
     }
@@ -113,16 +106,16 @@ pub struct Span {
     selector: Selector,
     name: Name,
     rules: Vec<ExtractPattern>,
-    status: Option<(u64, String)>,
+    status: Option<(StatusCode, String)>,
 }
 
 impl Span {
-    fn edit(&self, span: &mut Message<'_>) {
+    fn edit(&self, span: &mut otlp::Span<'_>) {
         if let Some(name) = self.name_from_attributes(span) {
-            set_name(span, name);
+            span.set_name(name);
         }
         if let Some(settings) = &self.name.to_attributes
-            && !span.bytes(NAME).is_empty()
+            && !span.name().is_empty()
         {
             for rule in &self.rules {
                 let is_match = extract_attributes(span, rule, settings.keep_original_name);
@@ -132,39 +125,33 @@ impl Span {
             }
         }
         if let Some((code, description)) = &self.status {
-            let mut status = Message::default();
-            status.set(STATUS_MESSAGE, Some(FieldValue::Bytes(description.as_bytes().to_vec().into())));
-            status.set(STATUS_CODE, Some(FieldValue::Number(*code)));
-            let mut content = Vec::new();
-            status.write(&mut content);
-            span.set(STATUS, Some(FieldValue::Bytes(content.into())));
+            let mut status = otlp::Status::default();
+            status.set_message(description);
+            status.set_code(*code);
+            span.set_status(status.encode().non_empty());
         }
     }
 
     /// Builds a name from `from_attributes`. Returns `None` if the list is empty or an attribute is missing.
-    fn name_from_attributes(&self, span: &Message<'_>) -> Option<String> {
+    fn name_from_attributes(&self, span: &otlp::Span<'_>) -> Option<String> {
         let mut name = String::new();
         for (at, key) in self.name.from_attributes.iter().enumerate() {
             name.push_str(if at > 0 { &self.name.separator } else { "" });
-            let value = span.attribute(ATTRIBUTES, key)?;
+            let value = span.attributes().get(key)?;
             name.push_str(scalar_text(&value).as_deref().unwrap_or("<unknown-attribute-type>"));
         }
         if self.name.from_attributes.is_empty() { None } else { Some(name) }
     }
 }
 
-fn set_name(span: &mut Message<'_>, name: String) {
-    span.set(NAME, Some(FieldValue::Bytes(name.into_bytes().into())));
-}
-
 /// Applies an extraction rule to the span name. Returns whether it matched.
-fn extract_attributes(span: &mut Message<'_>, rule: &ExtractPattern, keeps_name: bool) -> bool {
-    let name = span.text(NAME).into_owned();
+fn extract_attributes(span: &mut otlp::Span<'_>, rule: &ExtractPattern, keeps_name: bool) -> bool {
+    let name = span.name();
     let Some(captures) = rule.pattern.captures(&name) else { return false };
     let (mut new_name, mut copied_until) = (String::new(), 0);
     for (group, key) in rule.names.iter().enumerate() {
         let part = captures.get(group + 1);
-        span.set_attribute(ATTRIBUTES, key, &part.map_or("", |part| part.as_str()).into());
+        span.attributes_mut().set(key, &part.map_or("", |part| part.as_str()).into());
         // A nested group has already been replaced with its outer group.
         if let Some(part) = part.filter(|part| part.start() >= copied_until) {
             new_name.push_str(&name[copied_until..part.start()]);
@@ -174,7 +161,7 @@ fn extract_attributes(span: &mut Message<'_>, rule: &ExtractPattern, keeps_name:
     }
     if !keeps_name {
         new_name.push_str(&name[copied_until..]);
-        set_name(span, new_name);
+        span.set_name(new_name);
     }
     true
 }
@@ -187,7 +174,7 @@ impl Transform for Span {
     type Exports = Exports;
 
     fn new(arguments: &Arguments, _: &Setup) -> Result<Self, BuildError> {
-        let status = |status: &Status| Ok::<_, String>((status.number()?, status.description.clone()));
+        let status = |status: &Status| Ok::<_, String>((status.parse_code()?, status.description.clone()));
         Ok(Self {
             selector: Selector::new(arguments.include.as_ref(), arguments.exclude.as_ref())
                 .map_err(BuildError::new)?,
@@ -211,7 +198,7 @@ impl Transform for Span {
         }
         next.consume(telemetry.rewrite(Level::Item, &mut |entry: &mut Entry<'_>| {
             if self.selector.selects(entry) {
-                self.edit(&mut entry.item);
+                self.edit(&mut entry.span);
             }
             true
         }));

@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use component::{BuildError, Setup, StateCharge, StateLimit};
 use hashbrown::{HashMap, hash_map};
-use otlp::{Entry, MetricKind};
+use otlp::{Entry, MetricKind, Temporality};
 
 use crate::identity::attributes_hash;
 
@@ -65,38 +65,25 @@ impl<T> Streams<T> {
 /// Hashes the identity of a series: resource, scope, metric name, unit, type and point attributes.
 fn id(entry: &Entry<'_>) -> u128 {
     let mut bytes = Vec::with_capacity(256);
-    for (message, field) in [(&entry.resource, 1), (&entry.scope, 3), (&entry.item, entry.attributes())] {
-        bytes.extend_from_slice(&attributes_hash(message, field).to_le_bytes());
+    for attributes in [entry.resource.attributes(), entry.scope.attributes(), entry.point.attributes()] {
+        bytes.extend_from_slice(&attributes_hash(attributes).to_le_bytes());
     }
-    for (message, field) in [(&entry.scope, 1), (&entry.scope, 2), (&entry.metric, 1), (&entry.metric, 3)] {
-        bytes.extend_from_slice(&message.bytes(field));
+    for text in [entry.scope.name(), entry.scope.version(), entry.metric.name(), entry.metric.unit()] {
+        bytes.extend_from_slice(text.as_bytes());
         bytes.push(0);
     }
-    bytes.extend([entry.shape as u8, u8::from(is_monotonic(entry))]);
+
+    bytes.extend([entry.data.kind() as u8, u8::from(is_monotonic(entry))]);
     xxhash_rust::xxh3::xxh3_128(&bytes)
 }
 
-/// Fields that all data point types share.
-pub(super) const START: u32 = 2;
-pub(super) const TIME: u32 = 3;
-
-/// Values of `AggregationTemporality`.
-pub(super) const DELTA: u64 = 1;
-pub(super) const CUMULATIVE: u64 = 2;
-
 /// Returns whether a point arrived with this temporality. A processor rewrites the metric's temporality at
 /// its first point, so a modified metric also counts as a match.
-pub(super) fn has_temporality(entry: &Entry<'_>, temporality: u64) -> bool {
-    entry.data.number(2) == temporality || entry.data.is_changed()
-}
-
-/// Returns whether a point is flagged as having no recorded value (`DataPointFlags`).
-pub(super) fn has_no_value(entry: &Entry<'_>) -> bool {
-    let field = if matches!(entry.shape, MetricKind::Histogram | MetricKind::Exponential) { 10 } else { 8 };
-    entry.item.number(field) & 1 != 0
+pub(super) fn has_temporality(entry: &Entry<'_>, temporality: Temporality) -> bool {
+    entry.data.temporality() == temporality || entry.data.is_changed()
 }
 
 /// Returns whether a metric is monotonic. Histograms always are.
 pub(super) fn is_monotonic(entry: &Entry<'_>) -> bool {
-    entry.shape != MetricKind::Sum || entry.data.number(3) != 0
+    entry.data.kind() != MetricKind::Sum || entry.data.is_monotonic()
 }

@@ -7,8 +7,7 @@ use hashbrown::HashMap;
 use model::Labels;
 use model::flow::Consume as _;
 use model::logs::{Entry, Lines, Logs, Pairs};
-use otlp::{Kind, Otlp, Part, Telemetry};
-use proto::write;
+use otlp::{Kind, LogRecordWriter, Otlp, Part, RequestWriter, Telemetry};
 use syntax::Block;
 
 use crate::{Consumer, Output};
@@ -60,11 +59,13 @@ impl Bridge for Loki {
         let attributes: Vec<Vec<Attribute<'_>>> = lines.streams.iter().map(attributes).collect();
         let now = otlp::now();
         let mut out = Vec::with_capacity(lines.entries.iter().map(|entry| entry.line.len() + 256).sum());
-        write::message(1, &mut out, |out| {
-            write::message(2, out, |out| {
+        RequestWriter::new(&mut out).resource_group(|group| {
+            group.scope_group(|group| {
                 for entry in lines.entries {
                     let labels = attributes.get(entry.stream as usize).map_or(&[][..], Vec::as_slice);
-                    write::message(2, out, |out| record(entry, labels, lines.metadata_of(entry), now, out));
+                    group.log_record(|record| {
+                        write_record(entry, labels, lines.metadata_of(entry), now, record)
+                    });
                 }
             });
         });
@@ -81,24 +82,29 @@ impl Bridge for Loki {
 /// The name of an attribute, and the encoded attribute.
 type Attribute<'a> = (&'a str, Vec<u8>);
 
-/// Writes a `LogRecord`.
-fn record(entry: &Entry<'_>, labels: &[Attribute<'_>], metadata: Pairs<'_>, now: u64, out: &mut Vec<u8>) {
-    let time = if entry.time == 0 { now } else { entry.time as u64 };
-    write::fixed64(1, time, out);
-    write::message(5, out, |out| write::bytes(1, entry.line.as_bytes(), out));
+fn write_record(
+    entry: &Entry<'_>,
+    labels: &[Attribute<'_>],
+    metadata: Pairs<'_>,
+    now: u64,
+    record: &mut LogRecordWriter<'_>,
+) {
+    record.time(if entry.time == 0 { now } else { entry.time as u64 });
+    record.body(&entry.line.into());
+
     // OTLP requires unique keys, so the last value of each name replaces the others.
     let mut remaining: HashMap<&str, &str> = metadata.iter().copied().collect();
     for (name, encoded) in labels {
         if !remaining.contains_key(*name) {
-            out.extend_from_slice(encoded);
+            record.append(encoded);
         }
     }
     for &(name, _) in metadata {
         if let Some(value) = remaining.remove(name) {
-            attribute(name, value, out);
+            record.attribute(name, &value.into());
         }
     }
-    write::fixed64(11, now, out);
+    record.observed_time(now);
 }
 
 /// Encodes the labels of a stream as log record attributes.
@@ -128,15 +134,8 @@ fn attributes(labels: &Labels) -> Vec<Attribute<'_>> {
 
 fn encode<'a>(name: &'a str, value: &str) -> Attribute<'a> {
     let mut out = Vec::new();
-    attribute(name, value, &mut out);
+    LogRecordWriter::new(&mut out).attribute(name, &value.into());
     (name, out)
-}
-
-fn attribute(name: &str, value: &str, out: &mut Vec<u8>) {
-    write::message(6, out, |out| {
-        write::bytes(1, name.as_bytes(), out);
-        write::message(2, out, |out| write::bytes(1, value.as_bytes(), out));
-    });
 }
 
 #[cfg(test)]
@@ -163,10 +162,9 @@ mod tests {
         Loki.convert(lines, &next);
         let telemetry = collected.take().remove(0);
         let validated = Telemetry::validate(Kind::Logs, telemetry.parts()[0].bytes.clone()).unwrap();
-        let scope = validated.resources().next().unwrap().scopes().next().unwrap();
-        let record = scope.items().next().unwrap();
-        assert_eq!((record.number(1), record.value(5)), (5, Some("hello".into())));
-        let text = |key| record.attribute(6, key).as_ref().and_then(Value::as_text).map(str::to_owned);
+        let record = validated.log_records().next().unwrap();
+        assert_eq!((record.time(), record.body()), (5, Some("hello".into())));
+        let text = |key| record.attributes().get(key).as_ref().and_then(Value::as_text).map(str::to_owned);
         let actual = ["app", "log.file.name", "loki.attribute.labels", "user", "__b"].map(text);
         let expected = [Some("web"), Some("a.log"), Some("app,filename"), Some("1"), None];
         assert_eq!(actual, expected.map(|text| text.map(str::to_owned)));
@@ -185,10 +183,10 @@ mod tests {
         let lines = Lines { entries: &entries, streams: &streams, metadata: &[metadata], receipt: &receipt };
         Loki.convert(lines, &next);
         let telemetry = collected.take().remove(0);
-        let scope = telemetry.resources().next().unwrap().scopes().next().unwrap();
-        let record = scope.items().next().unwrap();
+        let record = telemetry.log_records().next().unwrap();
+        let attributes = record.attributes().to_vec();
         let actual: Vec<String> =
-            record.attributes(6).iter().map(|(key, value)| format!("{key}={}", value.to_text())).collect();
+            attributes.iter().map(|(key, value)| format!("{key}={}", value.to_text())).collect();
         assert_eq!(actual, ["loki.attribute.labels=level", "level=error"]);
     }
 }

@@ -22,6 +22,7 @@ mod partial;
 mod pending;
 pub(crate) mod polling;
 pub mod prometheus;
+mod protobuf;
 pub(crate) mod socket;
 mod spans;
 pub mod syslog;

@@ -179,9 +179,11 @@ mod tests {
         assert_eq!(metrics.items(), collection.points);
         let mut points = Vec::new();
         let _ = metrics.rewrite(Level::Item, &mut |entry| {
-            let state = entry.item.attribute(7, "state").unwrap_or_default();
-            let (name, is_monotonic) = (entry.metric.text(1), entry.data.number(3) == 1);
-            points.push(format!("{name}[{}] {is_monotonic} {}", state.to_text(), entry.item.number(6)));
+            let otlp::DataPoint::Number(point) = &entry.point else { panic!("expected a number") };
+            let state = point.attributes().get("state").unwrap_or_default();
+            let name = entry.metric.name();
+            let is_monotonic = entry.data.is_monotonic();
+            points.push(format!("{name}[{}] {is_monotonic} {}", state.to_text(), point.as_int().unwrap()));
             true
         });
         let expected = [

@@ -9,7 +9,7 @@ use component::{BuildError, Setup};
 use futures_util::future::BoxFuture;
 use http::{HeaderValue, Method, Request, Response, StatusCode, header};
 use net::server::{HttpServerConfig, Reply, RequestBody};
-use otlp::{Kind, Otlp};
+use otlp::{Kind, Otlp, PartialSuccess};
 use percent_encoding::percent_decode_str;
 use proto::write;
 use push_source::{Push, PushState, Rejection};
@@ -284,18 +284,11 @@ async fn handle_http(
 /// Encodes an export response, whose `partial_success` is empty unless items were skipped
 /// (<https://opentelemetry.io/docs/specs/otlp/#partial-success>).
 fn protobuf_response(skipped: &SkippedItems) -> Vec<u8> {
-    const PARTIAL_SUCCESS: u32 = 1;
-    const REJECTED_ITEMS: u32 = 1;
-    const ERROR_MESSAGE: u32 = 2;
-
-    let mut response = Vec::new();
-    write::message(PARTIAL_SUCCESS, &mut response, |out| {
-        if let Some(error) = &skipped.first_error {
-            write::number(REJECTED_ITEMS, skipped.count, out);
-            write::bytes(ERROR_MESSAGE, error.as_bytes(), out);
-        }
-    });
-    response
+    let partial_success = match &skipped.first_error {
+        Some(error) => PartialSuccess { rejected_items: skipped.count, error_message: error.clone() },
+        None => PartialSuccess::default(),
+    };
+    partial_success.to_response()
 }
 
 /// Like [`protobuf_response`], in JSON.

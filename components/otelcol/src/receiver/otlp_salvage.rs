@@ -353,10 +353,10 @@ mod tests {
         // The invalid spans have a short trace ID, a name that is a number, and a truncated name.
         let spans: [&[u8]; 5] = [b"\x2a\x01a", b"\x0a\x01\x01", b"\x28\x01", b"\x2a\x7f", b"\x2a\x01b"];
         let mut request = Vec::new();
-        write::message(1, &mut request, |out| {
-            write::message(2, out, |out| {
-                write::bytes(1, b"\x0a\x03lib", out);
-                spans.iter().for_each(|span| write::bytes(2, span, out));
+        otlp::RequestWriter::new(&mut request).resource_group(|group| {
+            group.scope_group(|group| {
+                group.scope(|scope| scope.name("lib"));
+                spans.iter().for_each(|span| group.encoded_item(span));
             });
         });
 

@@ -2,11 +2,9 @@
 
 use std::collections::{BTreeMap, HashSet};
 
-use otlp::span::write_attributes;
 pub(super) use otlp::span::{Attributes, Event, Link, Span};
-use otlp::{Kind, Part, Telemetry, Value};
+use otlp::{Kind, Part, RequestWriter, ResourceWriter, ScopeWriter, Telemetry, Value};
 use proto::wire::Reader;
-use proto::write;
 use push_source::Rejection;
 
 use super::partial::{Decoded, SkippedItems};
@@ -147,14 +145,21 @@ impl SpanCollector {
         scope: [&str; 2],
         span: &Span<'_>,
     ) -> Result<(), Rejection> {
-        let (mut resource_bytes, mut scope_bytes) = (Vec::new(), Vec::new());
-        write_attributes(1, resource, &mut resource_bytes);
+        let mut resource_bytes = Vec::new();
+        for (key, value) in resource {
+            ResourceWriter::new(&mut resource_bytes).attribute(key, value);
+        }
         self.repeated_bytes += resource_bytes.len();
         if self.repeated_bytes > self.max_repeated_bytes {
             return Err(expansion::exceeded(self.max_repeated_bytes));
         }
-        for (field, text) in (1..).zip(scope).filter(|(_, text)| !text.is_empty()) {
-            write::bytes(field, text.as_bytes(), &mut scope_bytes);
+        let [name, version] = scope;
+        let mut scope_bytes = Vec::new();
+        if !name.is_empty() {
+            ScopeWriter::new(&mut scope_bytes).name(name);
+        }
+        if !version.is_empty() {
+            ScopeWriter::new(&mut scope_bytes).version(version);
         }
         let spans = self.resources.entry(resource_bytes).or_default().entry(scope_bytes).or_default();
         let before = spans.len();
@@ -173,12 +178,12 @@ impl SpanCollector {
     pub fn finish(self) -> Decoded {
         let mut out = Vec::with_capacity(self.bytes + 1024);
         for (resource_bytes, scopes) in self.resources {
-            write::message(1, &mut out, |out| {
-                write::bytes(1, &resource_bytes, out);
+            RequestWriter::new(&mut out).resource_group(|group| {
+                group.encoded_resource(&resource_bytes);
                 for (scope_bytes, spans) in scopes {
-                    write::message(2, out, |out| {
-                        write::bytes(1, &scope_bytes, out);
-                        out.extend(spans);
+                    group.scope_group(|group| {
+                        group.encoded_scope(&scope_bytes);
+                        group.append(&spans);
                     });
                 }
             });

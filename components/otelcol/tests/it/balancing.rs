@@ -68,8 +68,7 @@ async fn trace_ids_by_backend(backends: &[TestReceiver]) -> Vec<BTreeSet<Vec<u8>
 /// Returns the trace IDs that a backend has received since the previous call.
 fn trace_ids(backend: &TestReceiver) -> BTreeSet<Vec<u8>> {
     let received = backend.collected.take();
-    let scopes = received.iter().flat_map(Telemetry::resources).flat_map(|resource| resource.scopes());
-    scopes.flat_map(|scope| scope.items()).map(|span| span.bytes(1).into_owned()).collect()
+    received.iter().flat_map(Telemetry::spans).map(|span| span.trace_id().into_owned()).collect()
 }
 
 /// Returns two backends that reject all data and two that accept it.

@@ -11,13 +11,12 @@ use otelcol_components::processor::{
     batch::Batch, interval::Interval, memory_limiter::MemoryLimiter, tail_sampling::TailSampling,
 };
 use otelcol_components::receiver::otlp::Receiver;
-use otlp::{Kind, Otlp, Telemetry};
+use otlp::{Kind, MetricKind, Otlp, SpanKind, Telemetry};
 use syntax::ToValue as _;
 use tokio::sync::oneshot;
 
 use crate::pipeline::{
-    GRPC_TRACES, MockQueue, PROTOBUF, RunningComponent, attribute, call, export_request, field, listen,
-    metric, post,
+    GRPC_TRACES, MockQueue, PROTOBUF, RunningComponent, call, export_request, listen, metric, post,
 };
 use crate::support::{GRPC_AND_HTTP, request, scope, telemetry};
 
@@ -35,11 +34,16 @@ fn large_text(number: usize) -> String {
 fn large_spans() -> Vec<Telemetry> {
     let build = |number: usize| {
         let name = large_text(number);
-        let resource = [attribute(1, "service.name", &name), attribute(1, "host.id", &name)].concat();
         let id = (number as u128 + 1).to_be_bytes();
-        let client = vec![6 << 3, 3];
-        let span = [field(1, &id), field(2, &id[8..]), client, attribute(9, "db.name", "orders")].concat();
-        Telemetry::validate(Kind::Traces, export_request(&resource, [span])).unwrap()
+        let request = export_request(&[("service.name", &name), ("host.id", &name)], |items| {
+            items.span(|span| {
+                span.trace_id(&id);
+                span.span_id(&id[8..]);
+                span.kind(SpanKind::CLIENT);
+                span.attribute("db.name", &"orders".into());
+            });
+        });
+        Telemetry::validate(Kind::Traces, request).unwrap()
     };
     (0..ITEMS).map(build).collect()
 }
@@ -47,8 +51,15 @@ fn large_spans() -> Vec<Telemetry> {
 /// Gauge points of different series.
 fn large_points() -> Vec<Telemetry> {
     let build = |number| {
-        let gauge = field(5, &field(1, &attribute(7, "series", &large_text(number))));
-        Telemetry::validate(Kind::Metrics, export_request(&[], [gauge])).unwrap()
+        let series = large_text(number).into();
+        let request = export_request(&[], |items| {
+            items.metric(|metric| {
+                metric.data(MetricKind::Gauge, |data| {
+                    data.number_point(|point| point.attribute("series", &series))
+                });
+            });
+        });
+        Telemetry::validate(Kind::Metrics, request).unwrap()
     };
     (0..ITEMS).map(build).collect()
 }

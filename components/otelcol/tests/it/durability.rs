@@ -19,8 +19,8 @@ use testkit::until;
 
 use crate::buffering::{OUTPUT, SAMPLE_ALL};
 use crate::pipeline::{
-    GRPC_JAEGER, GRPC_TRACES, JSON, MockQueue, PROTOBUF, RunningComponent, call, export_request, field,
-    listen, metric, post,
+    GRPC_JAEGER, GRPC_TRACES, JSON, MockQueue, PROTOBUF, RunningComponent, call, export_request, listen,
+    metric, post,
 };
 use crate::support::{GRPC_AND_HTTP, TestReceiver, request, scope, telemetry};
 
@@ -185,7 +185,7 @@ async fn full_disk_queue_rejects_requests_and_keeps_acknowledged_data() {
     let (directory, backend) = (tempfile::tempdir().unwrap(), Backend::unavailable());
     let exporter = backend.exporter("disk_queue { max_bytes = 1048576 }", &directory);
     let (receiver, _) = listen::<Receiver>(&format!("{HTTP}\n{OUTPUT}"), &scope(&exporter.input()));
-    let body = export_request(&[], [field(5, &[b'x'; 20_000])]);
+    let body = export_request(&[], |items| items.span(|span| span.name(&"x".repeat(20_000))));
     let mut acknowledged = 0;
     loop {
         match post(receiver.address(), "/v1/traces", &[PROTOBUF], body.clone()).await {

@@ -6,12 +6,10 @@ use component::{Fanout, Services, Setup, Transform};
 use otelcol_components::Consumer;
 use otelcol_components::connector::{spanlogs::SpanLogs, spanmetrics::SpanMetrics};
 use otelcol_components::receiver::{jaeger::Jaeger, zipkin::Zipkin};
-use otlp::{Kind, Otlp, Telemetry};
+use otlp::{Kind, MetricKind, MetricWriter, Otlp, Telemetry};
 use testkit::CollectedTelemetry;
 
-use crate::pipeline::{
-    GRPC_JAEGER, MockQueue, PROTOBUF, attribute, call, export_request, field, listen, metric, post,
-};
+use crate::pipeline::{GRPC_JAEGER, MockQueue, PROTOBUF, call, export_request, field, listen, metric, post};
 use crate::support::{TestReceiver, scope};
 
 const RESOURCE_EXHAUSTED: u16 = 8;
@@ -27,17 +25,25 @@ async fn otlp_requests_that_repeat_too_much_are_rejected() {
     let large = large_text();
     // The number of repetitions that makes 10 MB, and 500 MB.
     for (count, expected) in [(100, 200), (5000, 413)] {
-        let points = field(5, &field(1, &[]).repeat(count));
-        let buckets = [field(6, &vec![0; 8 * (count + 1)]), field(7, &vec![0; 8 * count])].concat();
-        let histogram = field(9, &field(1, &[attribute(9, "a", &large), buckets].concat()));
+        let spans = export_request(&[("a", &large)], |items| (0..count).for_each(|_| items.span(|_| {})));
+        let gauge = |metric: &mut MetricWriter<'_>| {
+            metric.description(&large);
+            metric.data(MetricKind::Gauge, |data| (0..count).for_each(|_| data.number_point(|_| {})));
+        };
+        let histogram = |metric: &mut MetricWriter<'_>| {
+            metric.data(MetricKind::Histogram, |data| {
+                data.histogram_point(|point| {
+                    point.attribute("a", &large.as_str().into());
+                    point.bucket_counts(vec![0; count + 1]);
+                    point.explicit_bounds(vec![0.0; count]);
+                });
+            });
+        };
+
         for (case, path, body) in [
-            ("resource", "/v1/traces", export_request(&attribute(1, "a", &large), vec![vec![]; count])),
-            (
-                "description",
-                "/v1/metrics",
-                export_request(&[], [[field(2, large.as_bytes()), points].concat()]),
-            ),
-            ("buckets", "/v1/metrics", export_request(&[], [histogram])),
+            ("resource", "/v1/traces", spans),
+            ("description", "/v1/metrics", export_request(&[], |items| items.metric(gauge))),
+            ("buckets", "/v1/metrics", export_request(&[], |items| items.metric(histogram))),
         ] {
             assert_eq!(
                 post(receiver.addresses()[0], path, &[PROTOBUF], body).await,
@@ -83,9 +89,14 @@ fn output_for_many_events<T: Transform<Signal = Otlp>>(settings: &str) -> (usize
     let setup = Setup::detached(T::NAME, Path::new("/nowhere"), Services::default());
     let (connector, next) =
         (T::new(&arguments, &setup).unwrap(), Fanout::new(vec![consumer], &setup).unwrap());
-    let events = (0..2000).flat_map(|number| field(11, &attribute(3, "n", &number.to_string())));
-    let span = field(5, large_text().as_bytes()).into_iter().chain(events).collect();
-    let request = export_request(&attribute(1, "service.name", "shop"), [span]);
+    let request = export_request(&[("service.name", "shop")], |items| {
+        items.span(|span| {
+            span.name(&large_text());
+            for number in 0..2000 {
+                span.event(|event| event.attribute("n", &number.to_string().into()));
+            }
+        });
+    });
     connector.apply(Telemetry::validate(Kind::Traces, request).unwrap(), &next);
     connector.release(true, &next);
     (collected.take().iter().map(Telemetry::len).sum(), setup)

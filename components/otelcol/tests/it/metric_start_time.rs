@@ -1,7 +1,7 @@
 //! Tests of `otelcol.processor.metric_start_time`.
 
 use otelcol_components::processor::metric_start_time::MetricStartTime;
-use otlp::{Kind, Level, MetricKind, Telemetry, from_json};
+use otlp::{DataPoint, Kind, Level, MetricKind, Telemetry, from_json};
 
 use crate::edits::process_all;
 
@@ -12,9 +12,12 @@ fn starts_and_values(json: &str) -> Vec<(u64, u64)> {
     let bytes = from_json(Kind::Metrics, json.as_bytes()).unwrap();
     let mut points = Vec::new();
     let _ = Telemetry::validate(Kind::Metrics, bytes.into()).unwrap().rewrite(Level::Item, &mut |entry| {
-        let field = if entry.shape == MetricKind::Sum { 6 } else { 4 };
-        if entry.shape != MetricKind::Gauge {
-            points.push((entry.item.number(2) / 1_000_000, entry.item.number(field)));
+        let value = match &entry.point {
+            DataPoint::Number(point) => point.as_int().map(i64::cast_unsigned),
+            point => point.count(),
+        };
+        if entry.data.kind() != MetricKind::Gauge {
+            points.push((entry.point.start_time() / 1_000_000, value.unwrap_or(0)));
         }
         true
     });

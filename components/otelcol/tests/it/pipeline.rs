@@ -11,7 +11,7 @@ use http_body_util::{BodyExt as _, Full};
 use model::flow::{Capacity, Consume, QueueControl, Signal as _};
 use net::Http2Use;
 use otelcol_components::Consumer;
-use otlp::{Kind, Otlp, Telemetry};
+use otlp::{Kind, Otlp, RequestWriter, ScopeGroupWriter, Telemetry};
 use parking_lot::Mutex;
 use proto::write;
 use push_source::{Push, PushComponent};
@@ -159,15 +159,18 @@ pub fn field(number: u32, content: &[u8]) -> Vec<u8> {
     out
 }
 
-/// An OTLP attribute with a string value.
-pub fn attribute(number: u32, key: &str, value: &str) -> Vec<u8> {
-    field(number, &[field(1, key.as_bytes()), field(2, &field(1, value.as_bytes()))].concat())
-}
-
-/// An export request with one resource and one scope. `items` are encoded spans, metrics or log records.
-pub fn export_request(resource: &[u8], items: impl IntoIterator<Item = Vec<u8>>) -> Bytes {
-    let items: Vec<Vec<u8>> = items.into_iter().map(|item| field(2, &item)).collect();
-    field(1, &[field(1, resource), field(2, &items.concat())].concat()).into()
+/// An export request with one resource, which has these attributes, and one scope with `items`.
+pub fn export_request(attributes: &[(&str, &str)], items: impl FnOnce(&mut ScopeGroupWriter<'_>)) -> Bytes {
+    let mut request = Vec::new();
+    RequestWriter::new(&mut request).resource_group(|group| {
+        group.resource(|resource| {
+            for (key, value) in attributes {
+                resource.attribute(key, &(*value).into());
+            }
+        });
+        group.scope_group(items);
+    });
+    request.into()
 }
 
 pub const PROTOBUF: (&str, &str) = ("content-type", "application/x-protobuf");

@@ -19,8 +19,7 @@ use hyper_util::rt::TokioExecutor;
 use loadtest::http::{Handler, HttpResponse, LOOPBACK, Server, text};
 use loadtest::process::{PortReservation, Process, Signal};
 use loadtest::stats::ProcessStats;
-use proto::wire::{Reader, Value};
-use proto::write;
+use otlp::{Kind, Part, RequestWriter, ScopeGroupWriter, Severity, SpanKind, Telemetry};
 use serde::Serialize;
 use tempfile::TempDir;
 use tokio::process::Command;
@@ -118,50 +117,51 @@ impl OtlpCase {
 
     /// A request with items of 300 bytes.
     fn request(self) -> Bytes {
-        let write_attribute = |field: u32, name: &str, value: &str, out: &mut Vec<u8>| {
-            write::message(field, out, |out| {
-                write::bytes(1, name.as_bytes(), out);
-                write::message(2, out, |out| write::bytes(1, value.as_bytes(), out));
-            });
-        };
-        let item = |number: u64, out: &mut Vec<u8>| {
-            let is_span = self == Self::Spans;
-            let time = 1_700_000_000_000_000_000 + number;
-            if is_span {
-                write::bytes(1, &(u128::from(number) << 64 | 7).to_be_bytes(), out);
-                write::bytes(2, &(number + 1).to_be_bytes(), out);
-                write::bytes(5, b"GET /api/v1/items", out);
-                write::number(6, 2, out);
-                write::fixed64(7, time, out);
-                write::fixed64(8, time + 5_000_000, out);
-            } else {
-                write::fixed64(1, time, out);
-                write::number(2, 9, out);
-                write::bytes(3, b"INFO", out);
-                write::message(5, out, |out| write::bytes(1, b"request handled within its time", out));
-            }
-            let field = if is_span { 9 } else { 6 };
-            write_attribute(field, "http.request.method", "GET", out);
-            write_attribute(field, "url.path", &format!("/api/v1/items/{}", number * 7919 % 100_000), out);
-            write_attribute(field, "http.response.status_code", "200", out);
-            write_attribute(field, "user_agent.original", "Mozilla/5.0 (X11; Linux x86_64)", out);
-            write_attribute(field, "client.address", "192.0.2.17", out);
-        };
         let mut out = Vec::new();
-        write::message(1, &mut out, |out| {
-            write::message(1, out, |out| {
-                for (name, value) in
-                    [("service.name", "shop"), ("host.name", "node-1"), ("service.version", "1.2")]
-                {
-                    write_attribute(1, name, value, out);
-                }
+        RequestWriter::new(&mut out).resource_group(|group| {
+            group.resource(|resource| {
+                resource.attribute("service.name", &"shop".into());
+                resource.attribute("host.name", &"node-1".into());
+                resource.attribute("service.version", &"1.2".into());
             });
-            write::message(2, out, |out| {
-                write::message(1, out, |out| write::bytes(1, b"bench", out));
-                (0..ITEMS_PER_REQUEST).for_each(|number| write::message(2, out, |out| item(number, out)));
+            group.scope_group(|group| {
+                group.scope(|scope| scope.name("bench"));
+                (0..ITEMS_PER_REQUEST).for_each(|number| self.write_item(number, group));
             });
         });
         out.into()
+    }
+
+    fn write_item(self, number: u64, group: &mut ScopeGroupWriter<'_>) {
+        let time = 1_700_000_000_000_000_000 + number;
+        let path = format!("/api/v1/items/{}", number * 7919 % 100_000);
+        let attributes = [
+            ("http.request.method", "GET"),
+            ("url.path", &path),
+            ("http.response.status_code", "200"),
+            ("user_agent.original", "Mozilla/5.0 (X11; Linux x86_64)"),
+            ("client.address", "192.0.2.17"),
+        ];
+
+        if self == Self::Spans {
+            group.span(|span| {
+                span.trace_id(&(u128::from(number) << 64 | 7).to_be_bytes());
+                span.span_id(&(number + 1).to_be_bytes());
+                span.name("GET /api/v1/items");
+                span.kind(SpanKind::SERVER);
+                span.start_time(time);
+                span.end_time(time + 5_000_000);
+                attributes.into_iter().for_each(|(key, value)| span.attribute(key, &value.into()));
+            });
+        } else {
+            group.log_record(|record| {
+                record.time(time);
+                record.severity(Severity::INFO);
+                record.severity_text("INFO");
+                record.body(&"request handled within its time".into());
+                attributes.into_iter().for_each(|(key, value)| record.attribute(key, &value.into()));
+            });
+        }
     }
 }
 
@@ -326,21 +326,16 @@ impl Handler for Sink {
             }
             body = plain.into();
         }
-        self.0.fetch_add(count_items(&body, 0), Ordering::Relaxed);
+        self.0.fetch_add(count_items(body), Ordering::Relaxed);
         text(StatusCode::OK, "")
     }
 }
 
-/// Counts items by descending through request, resource and scope. Items are field 2 of a scope.
-fn count_items(content: &[u8], depth: usize) -> u64 {
-    let (mut rest, mut items) = (Reader::new(content), 0);
-    let expected = if depth == 0 { 1 } else { 2 };
-    while let Ok(Some((number, value))) = rest.field() {
-        if let (true, Value::Bytes(inner)) = (number == expected, value) {
-            items += if depth == 2 { 1 } else { count_items(inner.rest(), depth + 1) };
-        }
-    }
-    items
+/// Counts the spans or log records of a request. Validating it would take CPU time from the measured agent.
+fn count_items(request: Bytes) -> u64 {
+    // Both signals nest their items in the same way, so the kind does not matter.
+    let telemetry = Telemetry::from_part(Kind::Logs, Part { bytes: request, ..Part::default() });
+    telemetry.scopes().flat_map(|scope| scope.encoded_items()).count() as u64
 }
 
 /// A running agent with its client and sink. Dropping it kills the agent.

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::flow::{Capacity, Consume as _, Downstream as _};
-use otlp::span::{Attributes, Span, write_attributes};
-use otlp::{Kind, Part, Telemetry, encode, now};
+use otlp::span::Span;
+use otlp::{Kind, Part, ResourceWriter, Telemetry, encode, now};
 use parking_lot::Mutex;
 use prometheus::{IntCounter, Registry};
 use runtime::{Controller, TracingConfig};
@@ -142,9 +142,12 @@ impl Spans {
 /// Encodes a `ResourceSpans` field of a request. The service name is Alloy's, which dashboards query.
 fn resource(spans: &[u8]) -> Vec<u8> {
     let service = [("service.name", "alloy"), ("service.version", env!("CARGO_PKG_VERSION"))];
-    let service: Attributes<'_> = service.map(|(name, value)| (name.into(), value.into())).into();
-    let (mut attributes, mut out) = (Vec::new(), Vec::with_capacity(spans.len() + 128));
-    write_attributes(1, &service, &mut attributes);
+    let mut attributes = Vec::new();
+    for (key, value) in service {
+        ResourceWriter::new(&mut attributes).attribute(key, &value.into());
+    }
+
+    let mut out = Vec::with_capacity(spans.len() + 128);
     encode::resource(&attributes, "collector", &mut out, |out| out.extend_from_slice(spans));
     out
 }

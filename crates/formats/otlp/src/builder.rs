@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use proto::write::{self, OpenMessage};
 
+use crate::entry::Entry;
 use crate::message::Message;
-use crate::rewrite::Entry;
 use crate::telemetry::Kind;
 
 /// A builder for an export request.
@@ -42,20 +42,18 @@ impl ExportBuilder {
             }
             out
         };
-        let encode = |message: &Message<'_>| {
-            let mut out = Vec::new();
-            message.write(&mut out);
-            out
-        };
-        let mut group = self.request.children.entry((1, encode_as_field(&entry.resource))).or_default();
-        group = group.children.entry((2, encode_as_field(&entry.scope))).or_default();
+        let mut group = self.request.children.entry((1, encode_as_field(&entry.resource.0))).or_default();
+        group = group.children.entry((2, encode_as_field(&entry.scope.0))).or_default();
         let mut number = 2;
         if self.kind == Kind::Metrics {
-            group = group.children.entry((2, encode(&entry.metric))).or_default();
-            group = group.children.entry((entry.shape as u32, encode(&entry.data))).or_default();
+            group = group.children.entry((2, entry.metric.0.to_vec())).or_default();
+            group = group
+                .children
+                .entry((entry.data.kind.field_number(), entry.data.message.to_vec()))
+                .or_default();
             number = 1;
         }
-        write::message(number, &mut group.items, |out| entry.item.write(out));
+        write::message(number, &mut group.items, |out| entry.write_item(out));
     }
 
     /// Encodes the export request.

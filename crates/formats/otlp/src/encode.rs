@@ -1,13 +1,14 @@
 //! Encodes the OTLP metrics that components generate. Attribute sets are encoded once and identified by their
 //! bytes.
 
+use std::borrow::Cow;
 use std::collections::VecDeque;
 
 use proto::wire::Reader;
 use proto::write;
 
 use crate::value::{self, Value, length_delimited_fields};
-use crate::walk::MetricKind;
+use crate::views::{MetricKind, NumberPoint};
 
 /// Attributes, encoded as fields of a number data point. Equal attributes in the same order have equal bytes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -30,8 +31,14 @@ impl EncodedAttributes {
         self.0.clear();
     }
 
+    /// Decodes the attributes.
+    #[must_use]
+    pub fn to_vec(&self) -> Vec<(Cow<'_, str>, Value<'_>)> {
+        NumberPoint::new(&self.0).attributes().to_vec()
+    }
+
     /// Writes the attributes with another field number.
-    pub fn write(&self, field: u32, out: &mut Vec<u8>) {
+    pub(crate) fn write(&self, field: u32, out: &mut Vec<u8>) {
         length_delimited_fields(Reader::new(&self.0)).for_each(|(_, pair)| write::bytes(field, pair, out));
     }
 }
@@ -126,7 +133,7 @@ fn write_metric(
         for (field, text) in [(2, description), (3, unit)].into_iter().filter(|(_, text)| !text.is_empty()) {
             write::bytes(field, text.as_bytes(), out);
         }
-        write::message(shape as u32, out, |out| {
+        write::message(shape.field_number(), out, |out| {
             points(out);
             if shape != MetricKind::Gauge {
                 write::number(2, if is_delta { 1 } else { 2 }, out);

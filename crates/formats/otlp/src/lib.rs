@@ -3,17 +3,22 @@
 //! The bytes are validated once on arrival ([`Telemetry::validate`]). Merging concatenates export requests,
 //! and only edits copy data ([`Telemetry::rewrite`]).
 //!
+//! Views such as [`Span`] read and edit the encoded messages, and writers such as [`SpanWriter`] create new
+//! ones. Protobuf field numbers are private to this crate.
+//!
 //! The crate contains no networking or configuration code. The typed messages in `proto` are used only by
 //! tests.
 
 mod builder;
 mod check;
 pub mod encode;
+mod entry;
 mod json;
 mod message;
 mod origin;
 mod packed;
 mod render;
+mod response;
 mod rewrite;
 pub mod schema;
 mod seek;
@@ -21,18 +26,20 @@ pub mod span;
 mod split;
 mod telemetry;
 mod value;
+mod views;
 mod walk;
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
 pub use builder::ExportBuilder;
+pub use entry::{Entry, Level};
 pub use json::{from_json, hex, id, to_json};
-pub use message::{FieldValue, Message};
 pub use origin::{NameValuePairs, Origin};
-pub use rewrite::{Entry, Level};
+pub use response::PartialSuccess;
 pub use telemetry::{Kind, Otlp, Part, Telemetry};
-pub use value::{MAX_VALUE_DEPTH, Value, json_object, json_text, write_pair};
-pub use walk::{Group, MetricKind, Points};
+pub use value::{MAX_VALUE_DEPTH, Value, json_object, json_text};
+pub use views::*;
+pub use walk::{ResourceGroup, ScopeGroup};
 
 /// Returns the current time in nanoseconds since the epoch.
 #[must_use]

@@ -1,5 +1,5 @@
 //! An editable protobuf message. Reads use the encoded bytes in place; the first edit "opens" the message
-//! into a list of fields.
+//! into a list of fields. Other crates use it through the typed views.
 
 use std::borrow::Cow;
 
@@ -11,7 +11,7 @@ use crate::value::{self, Value};
 
 /// A field value in its wire representation.
 #[derive(Clone, Debug, PartialEq)]
-pub enum FieldValue<'a> {
+pub(crate) enum FieldValue<'a> {
     /// A varint.
     Number(u64),
     /// Eight bytes.
@@ -64,7 +64,7 @@ impl FieldValue<'_> {
 
 /// An editable view of an encoded message.
 #[derive(Clone, Debug, Default)]
-pub struct Message<'a> {
+pub(crate) struct Message<'a> {
     /// The original bytes, which are authoritative until the message is opened.
     content: &'a [u8],
     fields: Vec<(u32, FieldValue<'a>)>,
@@ -88,14 +88,12 @@ struct AppendedAttributes {
 
 impl<'a> Message<'a> {
     /// Wraps an encoded message.
-    #[must_use]
-    pub fn new(content: &'a [u8]) -> Self {
+    pub(crate) fn new(content: &'a [u8]) -> Self {
         Self { content, ..Self::default() }
     }
 
     /// Wraps borrowed or owned bytes, such as the result of an edit.
-    #[must_use]
-    pub fn from_cow(content: Cow<'a, [u8]>) -> Self {
+    pub(crate) fn from_cow(content: Cow<'a, [u8]>) -> Self {
         match content {
             Cow::Borrowed(content) => Self::new(content),
             Cow::Owned(content) => {
@@ -124,13 +122,12 @@ impl<'a> Message<'a> {
     }
 
     /// Returns the schema URL of a resource or scope. It is empty for other messages.
-    #[must_use]
-    pub fn schema_url(&self) -> Cow<'a, str> {
+    pub(crate) fn schema_url(&self) -> Cow<'a, str> {
         self.schema_url.clone()
     }
 
     /// Sets the schema URL of a resource or scope.
-    pub fn set_schema_url(&mut self, url: String) {
+    pub(crate) fn set_schema_url(&mut self, url: String) {
         self.open();
         self.schema_url = Cow::Owned(url);
     }
@@ -141,19 +138,17 @@ impl<'a> Message<'a> {
     }
 
     /// Returns the original bytes, without edits.
-    #[must_use]
-    pub fn content(&self) -> &'a [u8] {
+    pub(crate) fn content(&self) -> &'a [u8] {
         self.content
     }
 
     /// Returns whether the message has been edited.
-    #[must_use]
-    pub fn is_changed(&self) -> bool {
+    pub(crate) fn is_changed(&self) -> bool {
         self.is_changed
     }
 
     /// Encodes the message's fields.
-    pub fn write(&self, out: &mut Vec<u8>) {
+    pub(crate) fn write(&self, out: &mut Vec<u8>) {
         if self.is_open {
             self.fields.iter().for_each(|(number, value)| value.write(*number, out));
         } else {
@@ -162,6 +157,13 @@ impl<'a> Message<'a> {
             out.extend_from_slice(added);
             out.extend_from_slice(after);
         }
+    }
+
+    /// Encodes the message's fields into a new buffer.
+    pub(crate) fn to_vec(&self) -> Vec<u8> {
+        let mut out = Vec::new();
+        self.write(&mut out);
+        out
     }
 
     /// Returns the bytes before the added attributes, the added attributes, and the bytes after them. Valid
@@ -174,7 +176,7 @@ impl<'a> Message<'a> {
     }
 
     /// Calls `visit` for each field in order, until it returns false.
-    pub fn for_each_field(&self, visit: &mut dyn FnMut(u32, &FieldValue<'a>) -> bool) {
+    pub(crate) fn for_each_field(&self, visit: &mut dyn FnMut(u32, &FieldValue<'a>) -> bool) {
         if self.is_open {
             let _all = self.fields.iter().all(|(number, value)| visit(*number, value));
             return;
@@ -185,9 +187,20 @@ impl<'a> Message<'a> {
             && fields_of(after).all(|(number, value)| visit(number, &value));
     }
 
+    /// Iterates over the values of a length-delimited field without copying them.
+    pub(crate) fn payloads(&self, number: u32) -> impl Iterator<Item = &[u8]> {
+        // A message has either a list of fields or valid pieces, so one of the two iterators is empty.
+        let opened = self.fields.iter().filter_map(move |field| match field {
+            (other, FieldValue::Bytes(content)) if *other == number => Some(&**content),
+            _ => None,
+        });
+        let pieces: [&[u8]; 3] = if self.is_open { [&[]; 3] } else { self.pieces().into() };
+
+        opened.chain(pieces.into_iter().flat_map(move |piece| payloads_of(piece, number)))
+    }
+
     /// Returns the value of a field, or the last value if the field is repeated.
-    #[must_use]
-    pub fn get(&self, number: u32) -> Option<FieldValue<'a>> {
+    pub(crate) fn get(&self, number: u32) -> Option<FieldValue<'a>> {
         if self.is_open {
             return self.fields.iter().rfind(|(other, _)| *other == number).map(|(_, value)| value.clone());
         }
@@ -204,8 +217,7 @@ impl<'a> Message<'a> {
     }
 
     /// Returns an integer field or the bits of a double, or 0 if the field is absent.
-    #[must_use]
-    pub fn number(&self, number: u32) -> u64 {
+    pub(crate) fn number(&self, number: u32) -> u64 {
         match self.get(number) {
             Some(FieldValue::Number(value) | FieldValue::Fixed64(value)) => value,
             Some(FieldValue::Fixed32(value)) => value.into(),
@@ -213,21 +225,18 @@ impl<'a> Message<'a> {
         }
     }
 
-    /// Returns a double field, if present.
-    #[must_use]
-    pub fn double(&self, number: u32) -> Option<f64> {
-        if let Some(FieldValue::Fixed64(bits)) = self.get(number) { Some(f64::from_bits(bits)) } else { None }
+    /// Returns the bits of an eight-byte field, if present.
+    pub(crate) fn fixed64(&self, number: u32) -> Option<u64> {
+        if let Some(FieldValue::Fixed64(bits)) = self.get(number) { Some(bits) } else { None }
     }
 
     /// Returns a bytes field, which is empty if absent.
-    #[must_use]
-    pub fn bytes(&self, number: u32) -> Cow<'a, [u8]> {
+    pub(crate) fn bytes(&self, number: u32) -> Cow<'a, [u8]> {
         if let Some(FieldValue::Bytes(content)) = self.get(number) { content } else { Cow::default() }
     }
 
     /// Returns a string field, which is empty if absent.
-    #[must_use]
-    pub fn text(&self, number: u32) -> Cow<'a, str> {
+    pub(crate) fn text(&self, number: u32) -> Cow<'a, str> {
         match self.bytes(number) {
             Cow::Borrowed(content) => value::text(content),
             Cow::Owned(content) => value::text(&content).into_owned().into(),
@@ -235,8 +244,7 @@ impl<'a> Message<'a> {
     }
 
     /// Returns an `AnyValue` field, if present.
-    #[must_use]
-    pub fn value(&self, number: u32) -> Option<Value<'a>> {
+    pub(crate) fn value(&self, number: u32) -> Option<Value<'a>> {
         match self.get(number)? {
             FieldValue::Bytes(Cow::Borrowed(content)) => Some(Value::read(content)),
             FieldValue::Bytes(Cow::Owned(content)) => Some(Value::read(&content).into_owned()),
@@ -244,13 +252,28 @@ impl<'a> Message<'a> {
         }
     }
 
-    /// Sets a field. `None`, 0 and empty values remove it.
-    pub fn set(&mut self, number: u32, value: Option<FieldValue<'a>>) {
-        self.replace(number, value.filter(|value| !value.is_default()));
+    /// Sets a field. 0 and empty values remove it.
+    pub(crate) fn set(&mut self, number: u32, value: FieldValue<'a>) {
+        self.replace(number, (!value.is_default()).then_some(value));
+    }
+
+    /// Sets a varint field. 0 removes it.
+    pub(crate) fn set_varint(&mut self, number: u32, value: u64) {
+        self.set(number, FieldValue::Number(value));
+    }
+
+    /// Sets a length-delimited field. Empty content removes it.
+    pub(crate) fn set_bytes(&mut self, number: u32, content: Vec<u8>) {
+        self.set(number, FieldValue::Bytes(content.into()));
+    }
+
+    /// Sets or removes an optional eight-byte field.
+    pub(crate) fn replace_fixed64(&mut self, number: u32, bits: Option<u64>) {
+        self.replace(number, bits.map(FieldValue::Fixed64));
     }
 
     /// Replaces all values of a field. Default values are kept, as members of a `oneof` require.
-    pub fn replace(&mut self, number: u32, values: impl IntoIterator<Item = FieldValue<'a>>) {
+    pub(crate) fn replace(&mut self, number: u32, values: impl IntoIterator<Item = FieldValue<'a>>) {
         let fields = self.open();
         let at = fields.iter().position(|(other, _)| *other >= number).unwrap_or(fields.len());
         fields.retain(|(other, _)| *other != number);
@@ -258,7 +281,7 @@ impl<'a> Message<'a> {
     }
 
     /// Sets an `AnyValue` field.
-    pub fn set_value(&mut self, number: u32, value: &Value<'a>) {
+    pub(crate) fn set_value(&mut self, number: u32, value: &Value<'_>) {
         let mut content = Vec::new();
         value.write(&mut content);
         self.replace(number, [FieldValue::Bytes(content.into())]);
@@ -282,8 +305,7 @@ impl<'a> Message<'a> {
 /// Access to attributes, which are the `KeyValue`s in the field `number`.
 impl<'a> Message<'a> {
     /// Returns the value of an attribute.
-    #[must_use]
-    pub fn attribute(&self, number: u32, key: &str) -> Option<Value<'a>> {
+    pub(crate) fn attribute(&self, number: u32, key: &str) -> Option<Value<'a>> {
         if !self.is_open {
             let added = || pair(self.pieces().1, number, key).ok().map(|pair| value_of(pair).into_owned());
             return pair(self.content, number, key).ok().map(value_of).or_else(added);
@@ -300,8 +322,7 @@ impl<'a> Message<'a> {
     }
 
     /// Returns all attributes.
-    #[must_use]
-    pub fn attributes(&self, number: u32) -> Vec<(Cow<'a, str>, Value<'a>)> {
+    pub(crate) fn attributes(&self, number: u32) -> Vec<(Cow<'a, str>, Value<'a>)> {
         let mut pairs = Vec::new();
         self.for_each_field(&mut |other, field| {
             if other == number {
@@ -313,7 +334,7 @@ impl<'a> Message<'a> {
     }
 
     /// Replaces an attribute, or appends it if it is new.
-    pub fn set_attribute(&mut self, number: u32, key: &str, value: &Value<'_>) {
+    pub(crate) fn set_attribute(&mut self, number: u32, key: &str, value: &Value<'_>) {
         if let Some(added) = self.append_buffer(number, key) {
             return write::message(number, added, |out| value::write_pair(key, value, out));
         }
@@ -348,7 +369,7 @@ impl<'a> Message<'a> {
     }
 
     /// Replaces all attributes.
-    pub fn set_attributes(&mut self, number: u32, pairs: &[(Cow<'_, str>, Value<'_>)]) {
+    pub(crate) fn set_attributes(&mut self, number: u32, pairs: &[(Cow<'_, str>, Value<'_>)]) {
         let write = |(key, value): &(Cow<'_, str>, Value<'_>)| {
             let mut content = Vec::new();
             value::write_pair(key, value, &mut content);
@@ -358,7 +379,7 @@ impl<'a> Message<'a> {
     }
 
     /// Retains the attributes for which `keep` returns true. The message is opened only if one is removed.
-    pub fn retain_attributes(&mut self, number: u32, mut keep: impl FnMut(&str) -> bool) {
+    pub(crate) fn retain_attributes(&mut self, number: u32, mut keep: impl FnMut(&str) -> bool) {
         let mut should_remove = false;
         self.for_each_field(&mut |other, field| {
             should_remove |= other == number && !keep(&key_of(field));
@@ -370,7 +391,7 @@ impl<'a> Message<'a> {
     }
 
     /// Removes an attribute and returns whether it was present.
-    pub fn remove_attribute(&mut self, number: u32, key: &str) -> bool {
+    pub(crate) fn remove_attribute(&mut self, number: u32, key: &str) -> bool {
         let is_match = |(other, field): &(u32, FieldValue<'a>)| *other == number && has_key(field, key);
         let is_present = if self.is_open {
             self.fields.iter().any(is_match)
@@ -387,6 +408,14 @@ impl<'a> Message<'a> {
 fn fields_of(content: &[u8]) -> impl Iterator<Item = (u32, FieldValue<'_>)> {
     let mut rest = Reader::new(content);
     std::iter::from_fn(move || rest.field().ok()?.map(|(number, value)| (number, value.into())))
+}
+
+fn payloads_of(mut rest: &[u8], number: u32) -> impl Iterator<Item = &[u8]> {
+    std::iter::from_fn(move || {
+        let (payload, after) = seek(rest, number).and_then(split_payload)?;
+        rest = after;
+        Some(payload)
+    })
 }
 
 /// Finds the `KeyValue` with this key. If there is none, the error is the end offset of the last attribute,
@@ -430,12 +459,6 @@ mod tests {
         out
     }
 
-    fn encode(message: &Message<'_>) -> Vec<u8> {
-        let mut out = Vec::new();
-        message.write(&mut out);
-        out
-    }
-
     #[test]
     fn unedited_message_is_written_unchanged() {
         let content = message(&[("a", 1.into())]);
@@ -443,7 +466,7 @@ mod tests {
         assert_eq!((message.text(5).as_ref(), message.number(10)), ("name", 3));
         assert_eq!(message.attribute(9, "a"), Some(Value::Int(1)));
         assert!(!message.remove_attribute(9, "b") && !message.is_changed());
-        assert_eq!(encode(&message), content);
+        assert_eq!(message.to_vec(), content);
     }
 
     #[test]
@@ -454,7 +477,7 @@ mod tests {
         edited.set_attribute(9, "c", &Value::Double(0.5));
         assert!(edited.remove_attribute(9, "b"));
         let expected = [("a", Value::Bool(true)), ("c", Value::Double(0.5))];
-        assert_eq!(encode(&edited), message(&expected));
+        assert_eq!(edited.to_vec(), message(&expected));
     }
 
     proptest! {
@@ -475,7 +498,7 @@ mod tests {
                 prop_assert_eq!(closed.attribute(9, &key), open.attribute(9, &key));
                 prop_assert_eq!(closed.attributes(9), open.attributes(9));
                 prop_assert_eq!((closed.get(9), closed.get(10)), (open.get(9), open.get(10)));
-                prop_assert_eq!(encode(&closed), encode(&open));
+                prop_assert_eq!(closed.to_vec(), open.to_vec());
             }
         }
     }
@@ -483,9 +506,9 @@ mod tests {
     #[test]
     fn fields_are_written_in_numeric_order_without_defaults() {
         let mut edited = Message::default();
-        edited.set(10, Some(FieldValue::Number(3)));
-        edited.set(5, Some(FieldValue::Bytes(b"name"[..].into())));
-        edited.set(7, Some(FieldValue::Fixed64(0)));
-        assert_eq!(encode(&edited), message(&[]));
+        edited.set(10, FieldValue::Number(3));
+        edited.set(5, FieldValue::Bytes(b"name"[..].into()));
+        edited.set(7, FieldValue::Fixed64(0));
+        assert_eq!(edited.to_vec(), message(&[]));
     }
 }

@@ -5,31 +5,29 @@ use std::time::Duration;
 
 use model::{Content, ItemRef};
 
+use crate::encode::Number;
 use crate::json::id;
-use crate::message::{FieldValue, Message};
-use crate::schema::SEVERITIES;
 use crate::telemetry::{Kind, Telemetry};
-use crate::walk::{MetricKind, Points};
+use crate::views::{Attributes, DataPoint, LogRecord, Metric, Resource, Span, StatusCode};
 
 type Labels<'a> = Vec<(Cow<'a, str>, Cow<'a, str>)>;
 
 /// Iterates over all items. The labels of each item include its resource attributes.
 pub(crate) fn items(telemetry: &Telemetry) -> impl Iterator<Item = ItemRef<'_>> {
     let kind = telemetry.kind();
-    telemetry.resources().flat_map(move |resource| {
-        let resource_message = resource.header();
-        let items = resource.scopes().flat_map(|scope| scope.items());
+    telemetry.resources().flat_map(move |group| {
+        let resource = group.resource();
+        let items = group.scopes().flat_map(|scope| scope.encoded_items());
         items.flat_map(move |item| match kind {
-            Kind::Traces => vec![span(&resource_message, &item)],
-            Kind::Logs => vec![record(&resource_message, &item)],
-            Kind::Metrics => points(&resource_message, &item),
+            Kind::Traces => vec![span(&resource, &Span::new(item))],
+            Kind::Logs => vec![record(&resource, &LogRecord::new(item))],
+            Kind::Metrics => points(&resource, &Metric::new(item)),
         })
     })
 }
 
-fn labels<'a>(resource: &Message<'a>, item: &Message<'a>, field: u32) -> Labels<'a> {
-    let item_attributes = item.attributes(field);
-    let attributes = resource.attributes(1).into_iter().chain(item_attributes);
+fn labels<'a>(resource: &Resource<'a>, item_attributes: Attributes<'_, 'a>) -> Labels<'a> {
+    let attributes = resource.attributes().to_vec().into_iter().chain(item_attributes.to_vec());
     attributes.map(|(name, value)| (name, value.to_text().into_owned().into())).collect()
 }
 
@@ -44,53 +42,62 @@ fn debug_item<'a>(
     ItemRef { time: (nanos / 1_000_000) as i64, labels, metadata: &[], content: Content::Text(text.into()) }
 }
 
-fn span<'a>(resource: &Message<'a>, span: &Message<'a>) -> ItemRef<'a> {
-    let (start, end) = (span.number(7), span.number(8));
-    let duration = Duration::from_nanos(end.saturating_sub(start));
-    let has_failed = Message::new(&span.bytes(15)).number(3) == 2;
-    let text = format!("{} ({duration:.1?}{})", span.text(5), if has_failed { ", failed" } else { "" });
-    let ids = [("trace_id", 1), ("span_id", 2), ("parent_span_id", 4)];
+fn span<'a>(resource: &Resource<'a>, span: &Span<'a>) -> ItemRef<'a> {
+    let start = span.start_time();
+    let duration = Duration::from_nanos(span.end_time().saturating_sub(start));
+    let outcome = if span.status().code() == StatusCode::ERROR { ", failed" } else { "" };
+    let text = format!("{} ({duration:.1?}{outcome})", span.name());
+
+    let ids = [
+        ("trace_id", id(&span.trace_id())),
+        ("span_id", id(&span.span_id())),
+        ("parent_span_id", id(&span.parent_span_id())),
+    ];
+    debug_item(start, labels(resource, span.attributes()), ids, text)
+}
+
+fn record<'a>(resource: &Resource<'a>, record: &LogRecord<'a>) -> ItemRef<'a> {
+    let mut severity = record.severity_text();
+    if severity.is_empty() {
+        severity = record.severity().name().unwrap_or_default().into();
+    }
+
+    let extra_labels = [
+        ("severity", severity.into_owned()),
+        ("trace_id", id(&record.trace_id())),
+        ("span_id", id(&record.span_id())),
+    ];
+    let text = record.body().map(|body| body.to_text().into_owned()).unwrap_or_default();
     debug_item(
-        start,
-        labels(resource, span, 9),
-        ids.map(|(name, field)| (name, id(&span.bytes(field)))),
+        record.effective_time().unwrap_or(0),
+        labels(resource, record.attributes()),
+        extra_labels,
         text,
     )
 }
 
-fn record<'a>(resource: &Message<'a>, record: &Message<'a>) -> ItemRef<'a> {
-    let time = [1, 11].into_iter().map(|field| record.number(field)).find(|time| *time > 0);
-    let severity = record.text(3);
-    let severity_name = SEVERITIES.get(record.number(2) as usize).copied().unwrap_or_default();
-    let severity = if severity.is_empty() { severity_name.to_owned() } else { severity.into_owned() };
-    let extra_labels =
-        [("severity", severity), ("trace_id", id(&record.bytes(9))), ("span_id", id(&record.bytes(10)))];
-    let text = record.value(5).map(|body| body.to_text().into_owned()).unwrap_or_default();
-    debug_item(time.unwrap_or(0), labels(resource, record, 6), extra_labels, text)
+fn points<'a>(resource: &Resource<'a>, metric: &Metric<'a>) -> Vec<ItemRef<'a>> {
+    let Some(points) = metric.points() else { return Vec::new() };
+    let name = metric.name();
+
+    let items = points.iter().map(|point| {
+        let extra_labels = [("unit", metric.unit().into_owned()), ("", String::new()), ("", String::new())];
+        let text = format!("{name} {}", point_value(&point));
+        debug_item(point.time(), labels(resource, point.attributes()), extra_labels, text)
+    });
+    items.collect()
 }
 
-fn points<'a>(resource: &Message<'a>, metric: &Message<'a>) -> Vec<ItemRef<'a>> {
-    let Some(points) = Points::from_metric(metric.content()) else { return Vec::new() };
-    let name = metric.text(1);
-    let point = |content| {
-        let point = Message::new(content);
-        let value = match points.shape {
-            MetricKind::Gauge | MetricKind::Sum => match (point.double(4), point.get(6)) {
-                (Some(number), _) => number.to_string(),
-                (None, Some(FieldValue::Fixed64(bits))) => (bits as i64).to_string(),
-                _ => "no value".to_owned(),
-            },
-            _ => format!("count {}, sum {}", point.number(4), point.double(5).unwrap_or(0.0)),
-        };
-        let extra_labels = [("unit", metric.text(3).into_owned()), ("", String::new()), ("", String::new())];
-        debug_item(
-            point.number(3),
-            labels(resource, &point, points.shape.attributes()),
-            extra_labels,
-            format!("{name} {value}"),
-        )
+fn point_value(point: &DataPoint<'_>) -> String {
+    let DataPoint::Number(point) = point else {
+        return format!("count {}, sum {}", point.count().unwrap_or(0), point.sum().unwrap_or(0.0));
     };
-    points.iter().map(point).collect()
+
+    match point.value() {
+        Some(Number::Double(number)) => number.to_string(),
+        Some(Number::Int(number)) => number.to_string(),
+        None => "no value".to_owned(),
+    }
 }
 
 #[cfg(test)]

@@ -5,90 +5,13 @@ use proto::wire::Reader;
 use proto::write::{self, OpenMessage, varint_len};
 
 use crate::check;
+use crate::entry::{Entry, Level};
 use crate::message::{FieldValue, Message};
-use crate::origin::Origin;
 use crate::schema;
 use crate::telemetry::{Kind, Part, Telemetry};
 use crate::value::length_delimited_fields;
-use crate::walk::{Group, MetricKind};
-
-/// The level at which entries are visited.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Level {
-    /// Resources.
-    Resource,
-    /// Scopes.
-    Scope,
-    /// Whole metrics. For traces and logs, this is the same as [`Level::Item`].
-    Metric,
-    /// Spans, data points and log records.
-    Item,
-}
-
-/// An item being edited, with its enclosing messages. All of the messages can be modified.
-#[derive(Clone, Debug)]
-pub struct Entry<'a> {
-    /// The signal type.
-    pub kind: Kind,
-    /// The `Resource`.
-    pub resource: Message<'a>,
-    /// The `InstrumentationScope`; empty at [`Level::Resource`].
-    pub scope: Message<'a>,
-    /// The `Metric` of a data point without its points; empty elsewhere.
-    pub metric: Message<'a>,
-    /// The metric's data message, such as a `Sum`, without its points.
-    pub data: Message<'a>,
-    /// The number of points that the metric of a data point had before this pass; 0 elsewhere.
-    pub point_count: usize,
-    /// The metric type.
-    pub shape: MetricKind,
-    /// The span, log record or data point; at [`Level::Metric`], the metric with its points.
-    pub item: Message<'a>,
-    /// The current span event while iterating over events; empty otherwise.
-    pub event: Message<'a>,
-    /// The metadata of the request that carried the item.
-    pub origin: Option<&'a Origin>,
-}
-
-impl Entry<'_> {
-    /// Returns the field number of the item's attributes.
-    #[must_use]
-    pub const fn attributes(&self) -> u32 {
-        match self.kind {
-            Kind::Traces => 9,
-            Kind::Logs => 6,
-            Kind::Metrics => self.shape.attributes(),
-        }
-    }
-
-    /// Calls `edit` for each span event, with the event in [`Entry::event`] and its index as the argument.
-    /// Events for which `edit` returns false are removed.
-    pub fn retain_events(&mut self, mut edit: impl FnMut(&mut Self, usize) -> bool) {
-        const EVENTS: u32 = 11;
-        let (mut events, mut is_changed) = (Vec::new(), false);
-        self.item.for_each_field(&mut |number, field| {
-            if let (EVENTS, FieldValue::Bytes(content)) = (number, field) {
-                events.push(content.clone());
-            }
-            true
-        });
-        let mut retained = Vec::with_capacity(events.len());
-        for (number, content) in events.into_iter().enumerate() {
-            self.event = Message::from_cow(content.clone());
-            let keep = edit(self, number);
-            is_changed |= !keep || self.event.is_changed();
-            if keep {
-                let mut bytes = Vec::new();
-                self.event.write(&mut bytes);
-                retained.push(FieldValue::Bytes(bytes.into()));
-            }
-        }
-        self.event = Message::default();
-        if is_changed {
-            self.item.replace(EVENTS, retained);
-        }
-    }
-}
+use crate::views::{DataPoint, Metric, MetricData, MetricKind, Points};
+use crate::walk::Group;
 
 /// A callback that edits an entry and returns whether to keep it.
 type Edit<'e> = dyn FnMut(&mut Entry<'_>) -> bool + 'e;
@@ -128,7 +51,6 @@ fn rewrite(kind: Kind, level: Level, part: Part, edit: &mut Edit<'_>) -> Part {
 
 /// One pass through a part.
 struct RewritePass<'a, 'e, 'f> {
-    level: Level,
     edit: &'e mut Edit<'f>,
     entry: Entry<'a>,
     out: Vec<u8>,
@@ -141,23 +63,21 @@ struct RewritePass<'a, 'e, 'f> {
 
 impl<'a, 'e, 'f> RewritePass<'a, 'e, 'f> {
     fn new(kind: Kind, level: Level, part: &'a Part, edit: &'e mut Edit<'f>) -> Self {
-        let [resource, scope, metric, data, item, event] = [(); 6].map(|()| Message::default());
-        let (shape, origin) = (MetricKind::default(), part.origin.as_deref());
-        let entry = Entry { kind, resource, scope, metric, data, point_count: 0, shape, item, event, origin };
+        let entry = Entry { origin: part.origin.as_deref(), ..Entry::empty(kind, level) };
         // Reserve space for one new attribute per item, because growing would copy the whole buffer.
         let out = Vec::with_capacity(part.bytes.len() + part.items * 32 + 1024);
-        Self { level, edit, entry, out, is_changed: false, removed_items: 0, field_buffer: Vec::new() }
+        Self { edit, entry, out, is_changed: false, removed_items: 0, field_buffer: Vec::new() }
     }
 
     fn group_header(&mut self, depth: usize) -> &mut Message<'a> {
-        if depth == 0 { &mut self.entry.resource } else { &mut self.entry.scope }
+        if depth == 0 { &mut self.entry.resource.0 } else { &mut self.entry.scope.0 }
     }
 
     /// Rewrites a resource or a scope and returns whether it is kept.
     fn rewrite_group(&mut self, content: &'a [u8], depth: usize) -> bool {
         let group = Group::read(content);
         *self.group_header(depth) = group.header();
-        let is_target_level = matches!((self.level, depth), (Level::Resource, 0) | (Level::Scope, 1));
+        let is_target_level = matches!((self.entry.level, depth), (Level::Resource, 0) | (Level::Scope, 1));
         if is_target_level && !(self.edit)(&mut self.entry) {
             return self.drop_group(content, depth);
         }
@@ -210,7 +130,7 @@ impl<'a, 'e, 'f> RewritePass<'a, 'e, 'f> {
     /// Rewrites a child of a group and returns whether it is kept.
     fn rewrite_child(&mut self, content: &'a [u8], depth: usize) -> bool {
         let is_metric = self.entry.kind == Kind::Metrics;
-        match (depth, self.level) {
+        match (depth, self.entry.level) {
             (0, Level::Resource) | (1, Level::Resource | Level::Scope) => {
                 write::bytes(2, content, &mut self.out);
                 true
@@ -230,17 +150,17 @@ impl<'a, 'e, 'f> RewritePass<'a, 'e, 'f> {
             write::bytes(2, content, &mut self.out);
             return true;
         };
-        self.entry.shape = shape;
+        self.entry.point = DataPoint::new(shape, &[]);
         self.entry.point_count =
             length_delimited_fields(Reader::new(data)).filter(|(number, _)| *number == 1).count();
         self.entry.metric =
-            Message::without(content, |number| MetricKind::from_field_number(number).is_some());
-        self.entry.data = Message::without(data, |number| number == 1);
+            Metric(Message::without(content, |number| MetricKind::from_field_number(number).is_some()));
+        self.entry.data = MetricData { kind: shape, message: Message::without(data, |number| number == 1) };
         let open = OpenMessage::new(2, varint_len(content.len() as u64), &mut self.out);
         let header_at = self.out.len();
         self.entry.metric.write(&mut self.out);
         let header_end = self.out.len();
-        let open_data = OpenMessage::new(shape as u32, varint_len(data.len() as u64), &mut self.out);
+        let open_data = OpenMessage::new(shape.field_number(), varint_len(data.len() as u64), &mut self.out);
         let (mut points, mut retained_count) = (0, 0);
         for (_, point) in length_delimited_fields(Reader::new(data)).filter(|(number, _)| *number == 1) {
             points += 1;
@@ -252,8 +172,8 @@ impl<'a, 'e, 'f> RewritePass<'a, 'e, 'f> {
         }
         self.entry.data.write(&mut self.out);
         open_data.close(&mut self.out);
-        self.is_changed |= self.entry.data.is_changed() || self.entry.metric.is_changed();
-        if self.entry.metric.is_changed() {
+        self.is_changed |= self.entry.data.is_changed() || self.entry.metric.0.is_changed();
+        if self.entry.metric.0.is_changed() {
             let mut header = Vec::new();
             self.entry.metric.write(&mut header);
             self.out.splice(header_at..header_end, header);
@@ -264,9 +184,9 @@ impl<'a, 'e, 'f> RewritePass<'a, 'e, 'f> {
 
     /// Edits an item and returns whether it is kept.
     fn rewrite_item(&mut self, number: u32, content: &'a [u8]) -> bool {
-        self.entry.item = Message::reusing(content, std::mem::take(&mut self.field_buffer));
+        *self.entry.visited_message() = Message::reusing(content, std::mem::take(&mut self.field_buffer));
         let keep = (self.edit)(&mut self.entry);
-        let item = std::mem::take(&mut self.entry.item);
+        let item = std::mem::take(self.entry.visited_message());
         if !keep {
             self.is_changed = true;
             self.removed_items += self.items_in(content);
@@ -283,8 +203,8 @@ impl<'a, 'e, 'f> RewritePass<'a, 'e, 'f> {
     }
 
     fn items_in(&self, item: &[u8]) -> usize {
-        if self.entry.kind == Kind::Metrics && self.level == Level::Metric {
-            crate::Points::from_metric(item).map_or(0, |points| points.iter().count())
+        if self.entry.kind == Kind::Metrics && self.entry.level == Level::Metric {
+            Points::from_metric(item).map_or(0, |points| points.iter().count())
         } else {
             1
         }

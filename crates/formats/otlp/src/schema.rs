@@ -182,20 +182,17 @@ static SCOPE: Message = Message::new(&[
     singular(4, "droppedAttributesCount", FieldType::Int32),
 ]);
 
+/// The span kinds in numeric order from 0.
+pub const SPAN_KINDS: &[&str] = &["UNSPECIFIED", "INTERNAL", "SERVER", "CLIENT", "PRODUCER", "CONSUMER"];
+/// The status codes in numeric order from 0.
+pub const STATUS_CODES: &[&str] = &["UNSET", "OK", "ERROR"];
 static SPAN: Message = Message::item(&[
     singular(1, "traceId", FieldType::Id(16)),
     singular(2, "spanId", FieldType::Id(8)),
     singular(3, "traceState", FieldType::Text),
     singular(4, "parentSpanId", FieldType::Id(8)),
     singular(5, "name", FieldType::Text),
-    singular(
-        6,
-        "kind",
-        FieldType::Enum(
-            "SPAN_KIND_",
-            &["UNSPECIFIED", "INTERNAL", "SERVER", "CLIENT", "PRODUCER", "CONSUMER"],
-        ),
-    ),
+    singular(6, "kind", FieldType::Enum("SPAN_KIND_", SPAN_KINDS)),
     singular(7, "startTimeUnixNano", FieldType::Fixed64),
     singular(8, "endTimeUnixNano", FieldType::Fixed64),
     messages(9, "attributes", &KEY_VALUE),
@@ -223,7 +220,7 @@ static LINK: Message = Message::new(&[
 ]);
 static STATUS: Message = Message::new(&[
     singular(2, "message", FieldType::Text),
-    singular(3, "code", FieldType::Enum("STATUS_CODE_", &["UNSET", "OK", "ERROR"])),
+    singular(3, "code", FieldType::Enum("STATUS_CODE_", STATUS_CODES)),
 ]);
 
 /// The severity names in numeric order from 0.
@@ -246,8 +243,9 @@ static LOG_RECORD: Message = Message::item(&[
     singular(12, "eventName", FieldType::Text),
 ]);
 
-const TEMPORALITY: FieldType =
-    FieldType::Enum("AGGREGATION_TEMPORALITY_", &["UNSPECIFIED", "DELTA", "CUMULATIVE"]);
+/// The aggregation temporalities in numeric order from 0.
+pub const TEMPORALITIES: &[&str] = &["UNSPECIFIED", "DELTA", "CUMULATIVE"];
+const TEMPORALITY: FieldType = FieldType::Enum("AGGREGATION_TEMPORALITY_", TEMPORALITIES);
 static METRIC: Message = Message::new(&[
     singular(1, "name", FieldType::Text),
     singular(2, "description", FieldType::Text),

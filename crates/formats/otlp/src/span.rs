@@ -2,14 +2,13 @@
 
 use std::borrow::Cow;
 
-use proto::write;
-
-use crate::value::{Value, write_pair};
+use crate::value::Value;
+use crate::views::{ScopeGroupWriter, SpanEventWriter, SpanKind, SpanLinkWriter, SpanWriter, StatusCode};
 
 /// A list of attributes.
 pub type Attributes<'a> = Vec<(Cow<'a, str>, Value<'a>)>;
 
-/// A span (`Span` in opentelemetry/proto/trace/v1/trace.proto). Times are nanoseconds since the epoch.
+/// A span under construction. [`crate::Span`] reads an encoded one. Times are nanoseconds since the epoch.
 #[derive(Debug, Default, PartialEq)]
 pub struct Span<'a> {
     /// The trace ID.
@@ -68,63 +67,78 @@ pub struct Link<'a> {
     pub dropped_attributes: u32,
 }
 
-/// Writes attributes as fields of a message.
-pub fn write_attributes(field: u32, attributes: &Attributes<'_>, out: &mut Vec<u8>) {
-    for (name, value) in attributes {
-        write::message(field, out, |out| write_pair(name, value, out));
-    }
-}
-
 impl Span<'_> {
     /// Writes the span as a field of a `ScopeSpans`.
     pub fn write(&self, out: &mut Vec<u8>) {
-        write::message(2, out, |out| self.write_fields(out));
+        ScopeGroupWriter::new(out).span(|span| self.write_fields(span));
     }
 
-    fn write_fields(&self, out: &mut Vec<u8>) {
-        let text = |field, text: &str, out: &mut Vec<u8>| {
-            if !text.is_empty() {
-                write::bytes(field, text.as_bytes(), out);
-            }
-        };
-        let count = |field, count: u32, out: &mut Vec<u8>| {
-            if count > 0 {
-                write::number(field, u64::from(count), out);
-            }
-        };
-        write::bytes(1, &self.trace.to_be_bytes(), out);
-        write::bytes(2, &self.id.to_be_bytes(), out);
-        text(3, &self.state, out);
-        if self.parent != 0 {
-            write::bytes(4, &self.parent.to_be_bytes(), out);
+    fn write_fields(&self, span: &mut SpanWriter<'_>) {
+        span.trace_id(&self.trace.to_be_bytes());
+        span.span_id(&self.id.to_be_bytes());
+        if !self.state.is_empty() {
+            span.trace_state(&self.state);
         }
-        text(5, &self.name, out);
-        write::number(6, self.kind, out);
-        write::fixed64(7, self.start, out);
-        write::fixed64(8, self.end, out);
-        write_attributes(9, &self.attributes, out);
+        if self.parent != 0 {
+            span.parent_span_id(&self.parent.to_be_bytes());
+        }
+        if !self.name.is_empty() {
+            span.name(&self.name);
+        }
+        span.kind(SpanKind(self.kind));
+        span.start_time(self.start);
+        span.end_time(self.end);
+
+        for (key, value) in &self.attributes {
+            span.attribute(key, value);
+        }
         for event in &self.events {
-            write::message(11, out, |out| {
-                write::fixed64(1, event.time, out);
-                text(2, &event.name, out);
-                write_attributes(3, &event.attributes, out);
-                count(4, event.dropped_attributes, out);
-            });
+            span.event(|writer| event.write_fields(writer));
         }
         for link in &self.links {
-            write::message(13, out, |out| {
-                write::bytes(1, &link.trace.to_be_bytes(), out);
-                write::bytes(2, &link.id.to_be_bytes(), out);
-                text(3, &link.state, out);
-                write_attributes(4, &link.attributes, out);
-                count(5, link.dropped_attributes, out);
+            span.link(|writer| link.write_fields(writer));
+        }
+
+        if self.status != 0 || !self.message.is_empty() {
+            span.status(|status| {
+                if !self.message.is_empty() {
+                    status.message(&self.message);
+                }
+                status.code(StatusCode(self.status));
             });
         }
-        if self.status != 0 || !self.message.is_empty() {
-            write::message(15, out, |out| {
-                text(2, &self.message, out);
-                write::number(3, self.status, out);
-            });
+    }
+}
+
+impl Event<'_> {
+    fn write_fields(&self, event: &mut SpanEventWriter<'_>) {
+        event.time(self.time);
+        if !self.name.is_empty() {
+            event.name(&self.name);
+        }
+
+        for (key, value) in &self.attributes {
+            event.attribute(key, value);
+        }
+        if self.dropped_attributes > 0 {
+            event.dropped_attributes_count(self.dropped_attributes);
+        }
+    }
+}
+
+impl Link<'_> {
+    fn write_fields(&self, link: &mut SpanLinkWriter<'_>) {
+        link.trace_id(&self.trace.to_be_bytes());
+        link.span_id(&self.id.to_be_bytes());
+        if !self.state.is_empty() {
+            link.trace_state(&self.state);
+        }
+
+        for (key, value) in &self.attributes {
+            link.attribute(key, value);
+        }
+        if self.dropped_attributes > 0 {
+            link.dropped_attributes_count(self.dropped_attributes);
         }
     }
 }

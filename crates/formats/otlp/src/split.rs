@@ -6,7 +6,7 @@ use proto::wire::{Reader, Value};
 use proto::write::{self, OpenMessage};
 
 use crate::telemetry::{Kind, Part, Telemetry};
-use crate::walk::MetricKind;
+use crate::views::MetricKind;
 
 impl Telemetry {
     /// Splits into pieces of at most `max_items` items and `max_bytes` bytes. A single larger item exceeds

@@ -260,7 +260,7 @@ pub(crate) fn has_key(pair: &[u8], expected_key: &str) -> bool {
 }
 
 /// Writes a `KeyValue`.
-pub fn write_pair(key: &str, value: &Value<'_>, out: &mut Vec<u8>) {
+pub(crate) fn write_pair(key: &str, value: &Value<'_>, out: &mut Vec<u8>) {
     write::bytes(1, key.as_bytes(), out);
     write::message(2, out, |out| value.write(out));
 }

@@ -1,16 +1,15 @@
 //! Iterates over resources, scopes and items in place.
 
-use std::borrow::Cow;
-
-use proto::wire::{Reader, Value};
+use proto::wire::Reader;
 
 use crate::message::Message;
 use crate::telemetry::Telemetry;
 use crate::value::{length_delimited_fields, text};
+use crate::views::{LogRecord, Metric, Resource, Scope, Span};
 
 /// A resource or a scope, with its children.
 #[derive(Clone, Copy, Debug)]
-pub struct Group<'a> {
+pub(crate) struct Group<'a> {
     /// The `Resource` or `InstrumentationScope`.
     header: &'a [u8],
     schema_url: &'a [u8],
@@ -32,25 +31,8 @@ impl<'a> Group<'a> {
     }
 
     /// The resource or scope itself.
-    #[must_use]
-    pub fn header(&self) -> Message<'a> {
-        Message::with_schema_url(self.header, self.schema_url())
-    }
-
-    /// Returns the schema URL.
-    #[must_use]
-    pub fn schema_url(&self) -> Cow<'a, str> {
-        text(self.schema_url)
-    }
-
-    /// The scopes of a resource.
-    pub fn scopes(&self) -> impl Iterator<Item = Self> + use<'a> {
-        self.children().map(Self::read)
-    }
-
-    /// The spans, metrics or log records of a scope.
-    pub fn items(&self) -> impl Iterator<Item = Message<'a>> + use<'a> {
-        self.children().map(Message::new)
+    pub(crate) fn header(&self) -> Message<'a> {
+        Message::with_schema_url(self.header, text(self.schema_url))
     }
 
     pub(crate) fn children(&self) -> impl Iterator<Item = &'a [u8]> + use<'a> {
@@ -60,90 +42,83 @@ impl<'a> Group<'a> {
     }
 }
 
-/// The type of a metric. The discriminants are field numbers of `Metric`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub enum MetricKind {
-    /// A gauge.
-    #[default]
-    Gauge = 5,
-    /// A sum.
-    Sum = 7,
-    /// A histogram with explicit bounds.
-    Histogram = 9,
-    /// An exponential histogram.
-    Exponential = 10,
-    /// A summary.
-    Summary = 11,
-}
+/// A resource with its scopes: a `ResourceSpans`, `ResourceMetrics` or `ResourceLogs`.
+#[derive(Clone, Copy, Debug)]
+pub struct ResourceGroup<'a>(Group<'a>);
 
-impl MetricKind {
-    pub(crate) fn from_field_number(number: u32) -> Option<Self> {
-        Some(match number {
-            5 => Self::Gauge,
-            7 => Self::Sum,
-            9 => Self::Histogram,
-            10 => Self::Exponential,
-            11 => Self::Summary,
-            _ => return None,
-        })
-    }
-
-    /// Returns the field number of a data point's attributes.
+impl<'a> ResourceGroup<'a> {
+    /// Returns the resource.
     #[must_use]
-    pub const fn attributes(self) -> u32 {
-        match self {
-            Self::Gauge | Self::Sum | Self::Summary => 7,
-            Self::Histogram => 9,
-            Self::Exponential => 1,
-        }
+    pub fn resource(&self) -> Resource<'a> {
+        Resource(self.0.header())
     }
-}
 
-/// The points of a metric.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Points<'a> {
-    /// The metric type.
-    pub shape: MetricKind,
-    /// The aggregation temporality: 0 for unspecified, 1 for delta, 2 for cumulative.
-    pub temporality: u64,
-    /// Whether a sum is monotonic.
-    pub is_monotonic: bool,
-    content: &'a [u8],
-}
+    /// Iterates over the scopes.
+    pub fn scopes(&self) -> impl Iterator<Item = ScopeGroup<'a>> + use<'a> {
+        self.0.children().map(|content| ScopeGroup(Group::read(content)))
+    }
 
-impl<'a> Points<'a> {
-    /// Reads the data points of a `Metric`. Returns `None` if the metric has no data.
+    /// Returns the encoded group.
     #[must_use]
-    pub fn from_metric(metric: &'a [u8]) -> Option<Self> {
-        let (shape, content) = length_delimited_fields(Reader::new(metric))
-            .filter_map(|(number, content)| Some((MetricKind::from_field_number(number)?, content)))
-            .last()?;
-        let mut points = Self { shape, content, ..Self::default() };
-        let mut rest = Reader::new(content);
-        while let Ok(Some((number, value))) = rest.field() {
-            match (number, value) {
-                (2, Value::Varint(temporality)) => points.temporality = temporality,
-                (3, Value::Varint(flag)) => points.is_monotonic = flag != 0,
-                _ => {}
-            }
-        }
-        Some(points)
+    pub fn content(&self) -> &'a [u8] {
+        self.0.content
+    }
+}
+
+/// A scope with its items: a `ScopeSpans`, `ScopeMetrics` or `ScopeLogs`. The caller must select the
+/// iterator that matches [`Telemetry::kind`].
+#[derive(Clone, Copy, Debug)]
+pub struct ScopeGroup<'a>(Group<'a>);
+
+impl<'a> ScopeGroup<'a> {
+    /// Returns the scope.
+    #[must_use]
+    pub fn scope(&self) -> Scope<'a> {
+        Scope(self.0.header())
     }
 
-    /// Iterates over the encoded data points.
-    pub fn iter(&self) -> impl Iterator<Item = &'a [u8]> + use<'a> {
-        length_delimited_fields(Reader::new(self.content))
-            .filter(|(number, _)| *number == 1)
-            .map(|(_, content)| content)
+    /// Iterates over the spans of traces.
+    pub fn spans(&self) -> impl Iterator<Item = Span<'a>> + use<'a> {
+        self.0.children().map(Span::new)
+    }
+
+    /// Iterates over the metrics.
+    pub fn metrics(&self) -> impl Iterator<Item = Metric<'a>> + use<'a> {
+        self.0.children().map(Metric::new)
+    }
+
+    /// Iterates over the records of logs.
+    pub fn log_records(&self) -> impl Iterator<Item = LogRecord<'a>> + use<'a> {
+        self.0.children().map(LogRecord::new)
+    }
+
+    /// Iterates over the encoded spans, metrics or log records.
+    pub fn encoded_items(&self) -> impl Iterator<Item = &'a [u8]> + use<'a> {
+        self.0.children()
     }
 }
 
 impl Telemetry {
     /// Iterates over the resources.
-    pub fn resources(&self) -> impl Iterator<Item = Group<'_>> {
+    pub fn resources(&self) -> impl Iterator<Item = ResourceGroup<'_>> {
         let parts = self.parts().iter();
         parts
             .flat_map(|part| length_delimited_fields(Reader::new(&part.bytes)))
-            .map(|(_, content)| Group::read(content))
+            .map(|(_, content)| ResourceGroup(Group::read(content)))
+    }
+
+    /// Iterates over the scopes of all resources.
+    pub fn scopes(&self) -> impl Iterator<Item = ScopeGroup<'_>> {
+        self.resources().flat_map(|group| group.scopes())
+    }
+
+    /// Iterates over all spans. The telemetry must be traces.
+    pub fn spans(&self) -> impl Iterator<Item = Span<'_>> {
+        self.scopes().flat_map(|group| group.spans())
+    }
+
+    /// Iterates over all log records. The telemetry must be logs.
+    pub fn log_records(&self) -> impl Iterator<Item = LogRecord<'_>> {
+        self.scopes().flat_map(|group| group.log_records())
     }
 }

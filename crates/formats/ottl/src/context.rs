@@ -1,5 +1,6 @@
 //! Contexts: the item that statements operate on, and the names that are defined for it.
 
+use otlp::schema::{SEVERITIES, SPAN_KINDS, STATUS_CODES, TEMPORALITIES};
 use otlp::{Kind, Level};
 
 use crate::fields::{self, Fields};
@@ -23,25 +24,13 @@ pub enum Context {
     Log,
 }
 
-/// The message of an entry that contains a field.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum EntryPart {
-    Resource,
-    Scope,
-    /// The metric of a data point.
-    Metric,
-    /// The entry's own item: a span, metric, data point or log record.
-    Item,
-    Event,
-}
+/// A path prefix and the fields that it refers to.
+pub(crate) type PathPrefix = (&'static str, Fields);
 
-/// A path prefix, with the message and the fields that it refers to.
-pub(crate) type PathPrefix = (&'static str, EntryPart, Fields);
-
-const RESOURCE: PathPrefix = ("resource", EntryPart::Resource, fields::RESOURCE);
-const SCOPE: PathPrefix = ("scope", EntryPart::Scope, fields::SCOPE);
-const OLD_SCOPE: PathPrefix = ("instrumentation_scope", EntryPart::Scope, fields::SCOPE);
-const SPAN: PathPrefix = ("span", EntryPart::Item, fields::SPAN);
+const RESOURCE: PathPrefix = ("resource", fields::RESOURCE);
+const SCOPE: PathPrefix = ("scope", fields::SCOPE);
+const OLD_SCOPE: PathPrefix = ("instrumentation_scope", fields::SCOPE);
+const SPAN: PathPrefix = ("span", fields::SPAN);
 
 impl Context {
     /// All contexts, lowest first, which is the search order for context inference.
@@ -89,33 +78,25 @@ impl Context {
             Self::Resource => &[RESOURCE],
             Self::Scope => &[SCOPE, OLD_SCOPE, RESOURCE],
             Self::Span => &[SPAN, SCOPE, OLD_SCOPE, RESOURCE],
-            Self::SpanEvent => {
-                &[("spanevent", EntryPart::Event, fields::SPAN_EVENT), SPAN, SCOPE, OLD_SCOPE, RESOURCE]
+            Self::SpanEvent => &[("spanevent", fields::SPAN_EVENT), SPAN, SCOPE, OLD_SCOPE, RESOURCE],
+            Self::Metric => &[("metric", fields::METRIC), SCOPE, OLD_SCOPE, RESOURCE],
+            Self::DataPoint => {
+                &[("datapoint", fields::DATA_POINT), ("metric", fields::METRIC), SCOPE, OLD_SCOPE, RESOURCE]
             }
-            Self::Metric => &[("metric", EntryPart::Item, fields::METRIC), SCOPE, OLD_SCOPE, RESOURCE],
-            Self::DataPoint => &[
-                ("datapoint", EntryPart::Item, fields::DATA_POINT),
-                ("metric", EntryPart::Metric, fields::METRIC),
-                SCOPE,
-                OLD_SCOPE,
-                RESOURCE,
-            ],
-            Self::Log => &[("log", EntryPart::Item, fields::LOG), SCOPE, OLD_SCOPE, RESOURCE],
+            Self::Log => &[("log", fields::LOG), SCOPE, OLD_SCOPE, RESOURCE],
         }
     }
 
     /// Returns the context's enums, each as a name prefix and the value names in numeric order.
     pub(crate) const fn enums(self) -> &'static [(&'static str, &'static [&'static str])] {
-        const METRIC: (&str, &[&str]) = ("AGGREGATION_TEMPORALITY_", &["UNSPECIFIED", "DELTA", "CUMULATIVE"]);
+        const METRIC: (&str, &[&str]) = ("AGGREGATION_TEMPORALITY_", TEMPORALITIES);
         const TYPE: (&str, &[&str]) = ("METRIC_DATA_TYPE_", &fields::METRIC_TYPES);
         match self {
             Self::Resource | Self::Scope => &[],
-            Self::Span | Self::SpanEvent => {
-                &[("SPAN_KIND_", &fields::SPAN_KINDS), ("STATUS_CODE_", &["UNSET", "OK", "ERROR"])]
-            }
+            Self::Span | Self::SpanEvent => &[("SPAN_KIND_", SPAN_KINDS), ("STATUS_CODE_", STATUS_CODES)],
             Self::Metric => &[METRIC, TYPE],
             Self::DataPoint => &[METRIC, TYPE, ("FLAG_", &["NONE", "NO_RECORDED_VALUE"])],
-            Self::Log => &[("SEVERITY_NUMBER_", otlp::schema::SEVERITIES)],
+            Self::Log => &[("SEVERITY_NUMBER_", SEVERITIES)],
         }
     }
 

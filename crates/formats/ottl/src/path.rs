@@ -2,13 +2,13 @@
 
 use std::borrow::Cow;
 
-use otlp::{Entry, Message, Value};
+use otlp::{Entry, Value};
 
-use crate::context::{Context, EntryPart, PathPrefix};
+use crate::context::{Context, PathPrefix};
 use crate::datum::Datum;
 use crate::error::{CompileError, RunError, with_suggestion};
 use crate::expression::{Compiler, Expression};
-use crate::fields::Access;
+use crate::fields::{Access, EditAttributes, GetAttributes};
 use crate::request::{self, RequestField};
 use crate::scratch::Scratch;
 use crate::tree::{Node, NodeKind, Path};
@@ -20,32 +20,9 @@ pub(crate) struct EvalContext<'e, 'v> {
     pub scratch: &'e Scratch,
 }
 
-impl<'e, 'v> EvalContext<'e, 'v> {
-    pub(crate) fn message(self, part: EntryPart) -> &'e Message<'v> {
-        match part {
-            EntryPart::Resource => &self.entry.resource,
-            EntryPart::Scope => &self.entry.scope,
-            EntryPart::Metric => &self.entry.metric,
-            EntryPart::Item => &self.entry.item,
-            EntryPart::Event => &self.entry.event,
-        }
-    }
-}
-
-pub(crate) fn message_mut<'m, 'a>(entry: &'m mut Entry<'a>, part: EntryPart) -> &'m mut Message<'a> {
-    match part {
-        EntryPart::Resource => &mut entry.resource,
-        EntryPart::Scope => &mut entry.scope,
-        EntryPart::Metric => &mut entry.metric,
-        EntryPart::Item => &mut entry.item,
-        EntryPart::Event => &mut entry.event,
-    }
-}
-
 /// A resolved path.
 #[derive(Debug)]
 pub(crate) struct ResolvedPath {
-    pub part: EntryPart,
     /// `None` refers to the cache.
     pub access: Option<Access>,
     pub keys: Vec<Key>,
@@ -62,7 +39,7 @@ pub(crate) enum Key {
 }
 
 /// The `otelcol.*` paths. They do not read a message of the entry.
-const REQUEST: PathPrefix = (request::PREFIX, EntryPart::Resource, request::FIELDS);
+const REQUEST: PathPrefix = (request::PREFIX, request::FIELDS);
 
 impl ResolvedPath {
     pub(crate) fn compile(path: &Path, compiler: Compiler) -> Result<Self, CompileError> {
@@ -71,7 +48,7 @@ impl ResolvedPath {
         let group =
             groups.iter().chain([&REQUEST]).find(|(name, ..)| *name == first.name && path.fields.len() > 1);
         let skipped = usize::from(group.is_some());
-        let (group, part, fields) = *group.unwrap_or(&groups[0]);
+        let (group, fields) = *group.unwrap_or(&groups[0]);
         let rest = &path.fields[skipped..];
         let name = path.name();
         let name = if skipped > 0 { &name[first.name.len() + 1..] } else { &name };
@@ -87,34 +64,30 @@ impl ResolvedPath {
                 );
                 return Err(CompileError::new(path.at, message));
             }
-            return Ok(Self { part, access: None, keys, name: "cache" });
+            return Ok(Self { access: None, keys, name: "cache" });
         }
         let Some((name, access)) = fields.iter().find(|(candidate, _)| *candidate == name) else {
             return Err(unknown_path_error(path, name, group, compiler.context));
         };
         match access {
-            Access::Attributes(_) | Access::Value(_) | Access::TraceState => {}
-            Access::Point(crate::fields::PointField::Attributes) => {}
+            Access::Attributes(..) | Access::Body | Access::TraceState => {}
             Access::Request(field) if *field != RequestField::Address => {}
             _ if keys.is_empty() => {}
             _ => return Err(CompileError::new(last.keys[0].at, format!("`{name}` cannot be indexed"))),
         }
-        if *access == Access::TraceState && !matches!(keys.as_slice(), [] | [Key::Name(_)]) {
+        if matches!(access, Access::TraceState) && !matches!(keys.as_slice(), [] | [Key::Name(_)]) {
             return Err(CompileError::new(
                 last.keys[0].at,
                 "`trace_state` takes one string literal as its key",
             ));
         }
-        Ok(Self { part, access: Some(*access), keys, name })
+        Ok(Self { access: Some(*access), keys, name })
     }
 
-    /// Returns the field number if the path refers to a message's whole attribute map, which can be edited in
-    /// place.
-    pub(crate) fn attribute_map_field(&self, entry: &Entry<'_>) -> Option<u32> {
+    /// Returns the accessors if the path refers to a whole attribute map, which can be edited in place.
+    pub(crate) fn attribute_map(&self) -> Option<(GetAttributes, EditAttributes)> {
         match self.access {
-            _ if !self.keys.is_empty() => None,
-            Some(Access::Attributes(number)) => Some(number),
-            Some(Access::Point(crate::fields::PointField::Attributes)) => Some(entry.shape.attributes()),
+            Some(Access::Attributes(get, edit)) if self.keys.is_empty() => Some((get, edit)),
             _ => None,
         }
     }

@@ -4,8 +4,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use otlp::{Entry, Kind, Origin, Part, Telemetry, Value};
-use proto::write;
+use otlp::{Entry, Kind, Metric, Origin, Part, RequestWriter, Telemetry, Value};
 
 /// The state of one list of statements on one record. [`Scratch::next`] resets it for the next record.
 #[derive(Debug, Default)]
@@ -54,26 +53,20 @@ impl Scratch {
     }
 
     /// Stores a metric for [`Scratch::take_added`].
-    pub(crate) fn add_metric(&mut self, entry: &Entry<'_>, metric: &[u8], points: usize) {
+    pub(crate) fn add_metric(&mut self, entry: &Entry<'_>, metric: &Metric<'_>, points: usize) {
         if self.added.last().is_none_or(|added| added.origin.as_ref() != entry.origin) {
             self.added.push(AddedMetrics { origin: entry.origin.cloned(), ..AddedMetrics::default() });
         }
         let Some(added) = self.added.last_mut() else { return };
         added.points += points;
-        write::message(1, &mut added.bytes, |out| {
-            write::message(1, out, |out| entry.resource.write(out));
-            write::message(2, out, |out| {
-                write::message(1, out, |out| entry.scope.write(out));
-                write::bytes(2, metric, out);
-                write_schema_url(&entry.scope.schema_url(), out);
+        RequestWriter::new(&mut added.bytes).resource_group(|group| {
+            group.resource(|resource| resource.copy(&entry.resource));
+            group.scope_group(|group| {
+                group.scope(|scope| scope.copy(&entry.scope));
+                group.metric(|fields| fields.copy(metric));
+                group.schema_url(&entry.scope.schema_url());
             });
-            write_schema_url(&entry.resource.schema_url(), out);
+            group.schema_url(&entry.resource.schema_url());
         });
-    }
-}
-
-fn write_schema_url(url: &str, out: &mut Vec<u8>) {
-    if !url.is_empty() {
-        write::bytes(3, url.as_bytes(), out);
     }
 }

@@ -2,15 +2,15 @@
 
 use std::borrow::Cow;
 
-use otlp::{Entry, FieldValue, Message, MetricKind, Value};
-use proto::write::{self, zigzag};
+use otlp::encode::Number;
+use otlp::schema::SPAN_KINDS;
+use otlp::{DataPoint, Encoded, Entry, Level, MetricKind, Span, SpanKind, Status, Value};
 
-use crate::context::EntryPart;
 use crate::datum::{Datum, Pairs};
 use crate::error::RunError;
-use crate::fields::{Access, MetricField, PointField, SPAN_KINDS};
-use crate::path::{EvalContext, Key, ResolvedPath, message_mut, store_at};
-use crate::points::{self, data_of, encode_packed};
+use crate::fields::{Access, EditAttributes, GetAttributes, IdKind, KindFormat, MetricField, PointField};
+use crate::path::{EvalContext, Key, ResolvedPath, store_at};
+use crate::points::{self, data_of, set_data};
 use crate::read::kind_name;
 use crate::scratch::Scratch;
 
@@ -24,67 +24,37 @@ impl ResolvedPath {
     ) -> Result<(), RunError> {
         let Some(access) = self.access else { return self.write_cache(entry, scratch, datum) };
         match access {
-            Access::Attributes(number) => return self.write_attributes(number, entry, scratch, datum),
-            Access::Value(number) => return self.write_value(number, entry, scratch, datum),
-            Access::Point(field) => return self.write_point(field, entry, scratch, datum),
-            Access::Metric(field) => return self.write_metric(field, entry, datum),
-            _ => {}
-        }
-        let message = message_mut(entry, self.part);
-        match access {
-            Access::Text(number) => set_text(message, number, datum.into_text()?),
-            Access::Count(number) => {
-                message.set(number, Some(FieldValue::Number((datum.into_int()? as u32).into())))
-            }
-            Access::Enum(number) => {
-                message.set(number, Some(FieldValue::Number(encode_enum(datum.into_int()?))))
-            }
-            Access::Flags(number, is_checked) => {
+            Access::Attributes(get, edit) => self.write_attributes(get, edit, entry, scratch, datum)?,
+            Access::Text(_, set) => set(entry, datum.into_text()?.into_owned()),
+            Access::Unsigned(_, set) => set(entry, datum.into_int()? as u32),
+            Access::Enum(_, set) => set(entry, datum.into_int()? as i32),
+            Access::Nanos(_, set) => set(entry, datum.into_int()? as u64),
+            Access::Time(_, set) => set(entry, datum.into_time()?.0.as_nanosecond() as u64),
+            Access::Id(kind, _, set) => set(entry, clear_if_zero(id(&datum, kind)?)),
+            Access::IdText(kind, _, set) => set(entry, clear_if_zero(parse_id(&datum.into_text()?, kind)?)),
+            Access::Body => self.write_body(entry, scratch, datum)?,
+            Access::BodyText => entry.record.set_body(&Value::Text(datum.into_text()?)),
+            Access::KindText(format) => entry.span.set_kind(parse_kind(&datum.into_text()?, format)?),
+            Access::SpanFlags => {
                 let flags = datum.into_int()?;
-                if is_checked && u32::try_from(flags).is_err() {
-                    return Err(format!("{flags} is out of range").into());
-                }
-                message.set(number, Some(FieldValue::Fixed32(flags as u32)));
-            }
-            Access::Nanos(number) => message.set(number, Some(FieldValue::Fixed64(datum.into_int()? as u64))),
-            Access::Time(number) => {
-                let nanos = datum.into_time()?.0.as_nanosecond();
-                message.set(number, Some(FieldValue::Fixed64(nanos as u64)));
-            }
-            Access::Id(number, len) => set_id(message, number, &id(&datum, len)?),
-            Access::IdText(number, len) => {
-                let text = datum.into_text()?;
-                let id = from_hex(&text).filter(|id| id.len() == len);
-                let id = id.ok_or_else(|| {
-                    format!(
-                        "{text:.40?} must have {} hexadecimal digits",
-                        2 * len,
-                        text = model::Truncated(&text)
-                    )
-                })?;
-                set_id(message, number, &id);
-            }
-            Access::ValueText(number) => {
-                let value = Value::Text(datum.into_text()?);
-                replace_value(message, number, &value);
-            }
-            Access::KindText(is_prefixed) => {
-                let number = kind(&datum.into_text()?, is_prefixed)?;
-                message.set(6, Some(FieldValue::Number(number)));
+                entry.span.set_flags(u32::try_from(flags).map_err(|_| format!("{flags} is out of range"))?);
             }
             Access::StatusCode => {
-                let code = encode_enum(datum.into_int()?);
-                edit_nested(message, 15, |status| status.set(3, Some(FieldValue::Number(code))));
+                let code = datum.into_int()? as i32;
+                edit_status(&mut entry.span, |status| status.set_code(code.into()));
             }
             Access::StatusMessage => {
                 let text = datum.into_text()?;
-                edit_nested(message, 15, |status| set_text(status, 2, text));
+                edit_status(&mut entry.span, |status| status.set_message(text));
             }
-            Access::Messages(number) => write_messages(message, number, self.name, datum)?,
-            Access::TraceState => self.write_trace_state(message, datum)?,
-            Access::SchemaUrl => message.set_schema_url(datum.into_text()?.into_owned()),
+            Access::Status => entry.span.set_status(messages(datum, self.name)?.pop()),
+            Access::Events => entry.span.set_events(messages(datum, self.name)?),
+            Access::Links => entry.span.set_links(messages(datum, self.name)?),
+            Access::TraceState => self.write_trace_state(&mut entry.span, datum.into_text()?),
+            Access::Metric(field) => write_metric(field, entry, datum)?,
+            Access::Point(field) => self.write_point(field, entry, datum)?,
             Access::Request(_) => return Err(format!("`otelcol.{}` is read-only", self.name).into()),
-            _ => return Err("the event index is read-only".into()),
+            Access::EventIndex => return Err("the event index is read-only".into()),
         }
         Ok(())
     }
@@ -116,32 +86,32 @@ impl ResolvedPath {
 
     fn write_attributes<'v, 'a: 'v>(
         &'v self,
-        number: u32,
+        get: GetAttributes,
+        edit: EditAttributes,
         entry: &mut Entry<'a>,
         scratch: &Scratch,
         datum: Datum<'v>,
     ) -> Result<(), RunError> {
         let Some((first, rest)) = self.keys.split_first() else {
             let pairs = if datum.is_nil() { Vec::new() } else { datum.into_map()? };
-            message_mut(entry, self.part).set_attributes(number, &pairs);
+            edit(entry).set_all(&pairs);
             return Ok(());
         };
         let eval_context = EvalContext { entry, scratch };
         let name = first.name(eval_context)?;
         let mut value = datum.into_value()?;
         if !rest.is_empty() {
-            let mut root = eval_context.message(self.part).attribute(number, &name).unwrap_or_default();
+            let mut root = get(entry).get(&name).unwrap_or_default();
             store_at(&mut root, rest, value, eval_context)?;
             value = root;
         }
-        message_mut(entry, self.part).set_attribute(number, &name, &value);
+        edit(entry).set(&name, &value);
         Ok(())
     }
 
     /// Writes a log record's body.
-    fn write_value<'v, 'a: 'v>(
+    fn write_body<'v, 'a: 'v>(
         &'v self,
-        number: u32,
         entry: &mut Entry<'a>,
         scratch: &Scratch,
         datum: Datum<'v>,
@@ -149,140 +119,104 @@ impl ResolvedPath {
         let mut value = datum.into_value()?;
         if !self.keys.is_empty() {
             let eval_context = EvalContext { entry, scratch };
-            let mut root = eval_context.message(self.part).value(number).unwrap_or_default();
+            let mut root = entry.record.body().unwrap_or_default();
             if !matches!(root, Value::Map(_) | Value::List(_)) {
                 return Err(format!("{} cannot be indexed", crate::datum::type_name(&root)).into());
             }
             store_at(&mut root, &self.keys, value, eval_context)?;
             value = root;
         }
-        replace_value(message_mut(entry, self.part), number, &value);
+        entry.record.set_body(&value);
         Ok(())
     }
 
-    fn write_trace_state(&self, message: &mut Message<'_>, datum: Datum<'_>) -> Result<(), RunError> {
-        let value = datum.into_text()?;
-        let Some(Key::Name(key)) = self.keys.first() else {
-            set_text(message, 3, value);
-            return Ok(());
-        };
+    fn write_trace_state(&self, span: &mut Span<'_>, value: Cow<'_, str>) {
+        let Some(Key::Name(key)) = self.keys.first() else { return span.set_trace_state(value) };
+
         // As in the reference implementation, an invalid state or member is not an error.
-        let updated = crate::trace_state::insert(&message.text(3), key, &value);
-        if let Some(state) = updated {
-            set_text(message, 3, state.into());
+        if let Some(state) = crate::trace_state::insert(&span.trace_state(), key, &value) {
+            span.set_trace_state(state);
         }
-        Ok(())
     }
 
-    fn write_metric(
+    fn write_point(
         &self,
-        field: MetricField,
+        field: PointField,
         entry: &mut Entry<'_>,
         datum: Datum<'_>,
     ) -> Result<(), RunError> {
-        let (Some(shape), mut data) = data_of(self.part, entry) else { return Ok(()) };
-        match field {
-            // As upstream, the type is read-only. The `convert_…` functions change it.
-            MetricField::Type => return Ok(()),
-            MetricField::Temporality => {
-                let temporality = encode_enum(datum.into_int()?);
-                if !points::has_temporality(shape) {
-                    return Ok(());
-                }
-                data.set(2, Some(FieldValue::Number(temporality)));
-            }
-            MetricField::IsMonotonic => {
-                let is_monotonic = datum.into_bool()?;
-                if shape != MetricKind::Sum {
-                    return Ok(());
-                }
-                data.set(3, Some(FieldValue::Number(is_monotonic.into())));
-            }
-            MetricField::DataPoints if self.part == EntryPart::Metric => {
-                return Err("cannot replace the data points of a metric while editing one of them".into());
-            }
-            MetricField::DataPoints => write_messages(&mut data, 1, points::point_type_name(shape), datum)?,
-        }
-        write_data(self.part, entry, shape, data);
-        Ok(())
-    }
+        use DataPoint::{Exponential, Histogram, Summary};
 
-    fn write_point<'v, 'a: 'v>(
-        &'v self,
-        field: PointField,
-        entry: &mut Entry<'a>,
-        scratch: &Scratch,
-        datum: Datum<'v>,
-    ) -> Result<(), RunError> {
-        let Some(number) = points::number(field, entry.shape) else {
-            return Err(
-                format!("{} have no field `{}`", points::point_type_name(entry.shape), self.name).into()
-            );
-        };
-        if field == PointField::Attributes {
-            return self.write_attributes(number, entry, scratch, datum);
-        }
-        let shape = entry.shape;
-        let point = &mut entry.item;
-        match field {
-            PointField::Double | PointField::Int => {
-                let is_double = field == PointField::Double;
-                let bits = if is_double { datum.into_double()?.to_bits() } else { datum.into_int()? as u64 };
-                point.replace(if is_double { 6 } else { 4 }, []);
-                point.replace(number, [FieldValue::Fixed64(bits)]);
+        match (field, &mut entry.point) {
+            (PointField::Double, DataPoint::Number(point)) => {
+                point.set_value(Number::Double(datum.into_double()?))
             }
-            PointField::Sum if shape == MetricKind::Summary => {
-                point.set(number, Some(FieldValue::Fixed64(datum.into_double()?.to_bits())));
+            (PointField::Int, DataPoint::Number(point)) => point.set_value(Number::Int(datum.into_int()?)),
+            (PointField::Exemplars, DataPoint::Number(point)) => {
+                point.set_exemplars(messages(datum, self.name)?)
             }
-            PointField::Sum => point.replace(number, [FieldValue::Fixed64(datum.into_double()?.to_bits())]),
-            PointField::Flags => {
-                point.set(number, Some(FieldValue::Number((datum.into_int()? as u32).into())))
+            (PointField::Exemplars, Histogram(point)) => point.set_exemplars(messages(datum, self.name)?),
+            (PointField::Exemplars, Exponential(point)) => point.set_exemplars(messages(datum, self.name)?),
+            (PointField::Count, Histogram(point)) => point.set_count(datum.into_int()? as u64),
+            (PointField::Count, Exponential(point)) => point.set_count(datum.into_int()? as u64),
+            (PointField::Count, Summary(point)) => point.set_count(datum.into_int()? as u64),
+            (PointField::Sum, Histogram(point)) => point.set_sum(Some(datum.into_double()?)),
+            (PointField::Sum, Exponential(point)) => point.set_sum(Some(datum.into_double()?)),
+            (PointField::Sum, Summary(point)) => point.set_sum_unless_zero(datum.into_double()?),
+            (PointField::BucketCounts, Histogram(point)) => point.set_bucket_counts(ints(datum)?),
+            (PointField::ExplicitBounds, Histogram(point)) => point.set_explicit_bounds(doubles(datum)?),
+            (PointField::Scale, Exponential(point)) => point.set_scale(wrap_to_i32(datum.into_int()?)),
+            (PointField::ZeroCount, Exponential(point)) => point.set_zero_count(datum.into_int()? as u64),
+            (PointField::Buckets(sign), Exponential(point)) => {
+                sign.set_buckets(point, messages(datum, "buckets")?.pop())
             }
-            PointField::Count | PointField::ZeroCount => {
-                point.set(number, Some(FieldValue::Fixed64(datum.into_int()? as u64)))
+            (PointField::Offset(sign), Exponential(point)) => {
+                let offset = wrap_to_i32(datum.into_int()?);
+                sign.edit_buckets(point, |buckets| buckets.set_offset(offset));
             }
-            PointField::Scale => point.set(number, Some(FieldValue::Number(signed(datum.into_int()?)))),
-            PointField::BucketCounts => point.set(number, Some(encode_packed(&ints(datum)?))),
-            PointField::ExplicitBounds => {
-                let bounds = if datum.is_nil() { Vec::new() } else { datum.into_list()? };
-                let bounds =
-                    bounds.into_iter().map(|bound| Datum::Plain(bound).into_double().map(f64::to_bits));
-                point.set(number, Some(encode_packed(&bounds.collect::<Result<Vec<_>, _>>()?)));
+            (PointField::ScaledCounts(sign), Exponential(point)) => {
+                let counts = ints(datum)?;
+                sign.edit_buckets(point, |buckets| buckets.set_bucket_counts(counts));
             }
-            PointField::Offset(_) => {
-                let offset = signed(datum.into_int()?);
-                edit_nested(point, number, |buckets| buckets.set(1, Some(FieldValue::Number(offset))));
+            (PointField::Quantiles, Summary(point)) => point.set_quantiles(messages(datum, self.name)?),
+            _ => {
+                let type_name = points::point_type_name(entry.data.kind());
+                return Err(format!("{type_name} have no field `{}`", self.name).into());
             }
-            PointField::ScaledCounts(_) => {
-                let mut packed = Vec::new();
-                ints(datum)?.into_iter().for_each(|count| write::varint(count, &mut packed));
-                edit_nested(point, number, |buckets| buckets.set(2, Some(FieldValue::Bytes(packed.into()))));
-            }
-            PointField::Buckets(_) => write_messages(point, number, "buckets", datum)?,
-            _ => write_messages(point, number, self.name, datum)?,
         }
         Ok(())
     }
 }
 
-/// Writes back a metric's data message.
-pub(crate) fn write_data<'a>(part: EntryPart, entry: &mut Entry<'a>, shape: MetricKind, data: Message<'a>) {
-    if part == EntryPart::Metric {
-        entry.data = data;
-    } else {
-        let mut content = Vec::new();
-        data.write(&mut content);
-        for other in [
-            MetricKind::Gauge,
-            MetricKind::Sum,
-            MetricKind::Histogram,
-            MetricKind::Exponential,
-            MetricKind::Summary,
-        ] {
-            entry.item.replace(other as u32, []);
+fn write_metric(field: MetricField, entry: &mut Entry<'_>, datum: Datum<'_>) -> Result<(), RunError> {
+    let Some(mut data) = data_of(entry) else { return Ok(()) };
+    let shape = data.kind();
+
+    match field {
+        // As upstream, the type is read-only. The `convert_…` functions change it.
+        MetricField::Type => return Ok(()),
+        MetricField::Temporality => {
+            let temporality = datum.into_int()? as i32;
+            if !shape.has_temporality() {
+                return Ok(());
+            }
+            data.set_temporality(temporality.into());
         }
-        entry.item.replace(shape as u32, [FieldValue::Bytes(content.into())]);
+        MetricField::IsMonotonic => {
+            let is_monotonic = datum.into_bool()?;
+            if shape != MetricKind::Sum {
+                return Ok(());
+            }
+            data.set_monotonic(is_monotonic);
+        }
+        MetricField::DataPoints if entry.level == Level::Item => {
+            return Err("cannot replace the data points of a metric while editing one of them".into());
+        }
+        MetricField::DataPoints => data.set_points(messages(datum, points::point_type_name(shape))?),
     }
+
+    set_data(entry, data);
+    Ok(())
 }
 
 fn ints(datum: Datum<'_>) -> Result<Vec<u64>, RunError> {
@@ -290,73 +224,63 @@ fn ints(datum: Datum<'_>) -> Result<Vec<u64>, RunError> {
     numbers.into_iter().map(|number| Datum::Plain(number).into_int().map(|number| number as u64)).collect()
 }
 
-fn encode_enum(number: i64) -> u64 {
-    i64::from(number as i32) as u64
+fn doubles(datum: Datum<'_>) -> Result<Vec<f64>, RunError> {
+    let numbers = if datum.is_nil() { Vec::new() } else { datum.into_list()? };
+    numbers.into_iter().map(|number| Datum::Plain(number).into_double()).collect()
 }
 
-fn signed(number: i64) -> u64 {
-    zigzag((number as i32).into())
+fn wrap_to_i32(number: i64) -> i64 {
+    (number as i32).into()
 }
 
-/// Parses a span kind in the form `SPAN_KIND_SERVER` or `Server`.
-fn kind(text: &str, is_prefixed: bool) -> Result<u64, RunError> {
-    let found = (0..SPAN_KINDS.len() as u64).find(|number| kind_name(*number, is_prefixed) == text);
+fn parse_kind(text: &str, format: KindFormat) -> Result<SpanKind, RunError> {
+    let mut kinds = (0..SPAN_KINDS.len() as i32).map(SpanKind::from);
+    let found = kinds.find(|kind| kind_name(*kind, format) == text);
     found.ok_or_else(|| format!("{text:.40?} is not a span kind", text = model::Truncated(&text)).into())
 }
 
-fn id(datum: &Datum<'_>, len: usize) -> Result<Vec<u8>, RunError> {
-    match datum {
-        Datum::TraceId(id) if len == 16 => Ok(id.to_vec()),
-        Datum::SpanId(id) if len == 8 => Ok(id.to_vec()),
-        _ => datum.type_mismatch(if len == 16 { "a trace ID" } else { "a span ID" }),
+fn id(datum: &Datum<'_>, kind: IdKind) -> Result<Vec<u8>, RunError> {
+    match (kind, datum) {
+        (IdKind::Trace, Datum::TraceId(id)) => Ok(id.to_vec()),
+        (IdKind::Span, Datum::SpanId(id)) => Ok(id.to_vec()),
+        (IdKind::Trace, _) => datum.type_mismatch("a trace ID"),
+        (IdKind::Span, _) => datum.type_mismatch("a span ID"),
     }
 }
 
-/// Sets an ID. An all-zero ID clears the field.
-fn set_id(message: &mut Message<'_>, number: u32, id: &[u8]) {
-    let is_valid = id.iter().any(|byte| *byte != 0);
-    message.set(number, is_valid.then(|| FieldValue::Bytes(id.to_vec().into())));
+fn parse_id(text: &str, kind: IdKind) -> Result<Vec<u8>, RunError> {
+    from_hex(text).filter(|id| id.len() == kind.size()).ok_or_else(|| {
+        let digits = 2 * kind.size();
+        format!("{text:.40?} must have {digits} hexadecimal digits", text = model::Truncated(&text)).into()
+    })
+}
+
+/// An ID of zeros is invalid, so assigning it clears the field.
+fn clear_if_zero(id: Vec<u8>) -> Vec<u8> {
+    if id.iter().all(|byte| *byte == 0) { Vec::new() } else { id }
 }
 
 pub(crate) fn from_hex(text: &str) -> Option<Vec<u8>> {
     data_encoding::HEXLOWER_PERMISSIVE.decode(text.as_bytes()).ok()
 }
 
-pub(crate) fn set_text(message: &mut Message<'_>, number: u32, text: Cow<'_, str>) {
-    message.set(number, Some(FieldValue::Bytes(text.into_owned().into_bytes().into())));
+/// Edits the status of a span, and removes it if no field remains.
+fn edit_status(span: &mut Span<'_>, edit: impl FnOnce(&mut Status<'_>)) {
+    let mut status = span.status();
+    edit(&mut status);
+
+    let edited = status.encode();
+    span.set_status(edited.non_empty());
 }
 
-pub(crate) fn replace_value(message: &mut Message<'_>, number: u32, value: &Value<'_>) {
-    let mut content = Vec::new();
-    value.write(&mut content);
-    message.replace(number, [FieldValue::Bytes(content.into())]);
-}
-
-/// Edits a nested message.
-fn edit_nested(message: &mut Message<'_>, number: u32, edit: impl FnOnce(&mut Message<'_>)) {
-    let before = message.bytes(number).into_owned();
-    let mut inner = Message::new(&before);
-    edit(&mut inner);
-    let mut content = Vec::new();
-    inner.write(&mut content);
-    message.set(number, Some(FieldValue::Bytes(content.into())));
-}
-
-/// Replaces a repeated field with messages of the same type.
-fn write_messages(
-    message: &mut Message<'_>,
-    number: u32,
-    type_name: &'static str,
-    datum: Datum<'_>,
-) -> Result<(), RunError> {
+/// Copies messages that were read from a path with this type name. `nil` has no messages.
+fn messages<M>(datum: Datum<'_>, type_name: &'static str) -> Result<Vec<Encoded<'static, M>>, RunError> {
     let encoded = match datum {
         Datum::Messages(messages) if messages.type_name == type_name => messages.encoded,
         other if other.is_nil() => Vec::new(),
         other => return other.type_mismatch(type_name),
     };
-    message
-        .replace(number, encoded.into_iter().map(|content| FieldValue::Bytes(content.into_owned().into())));
-    Ok(())
+    Ok(encoded.into_iter().map(|content| Encoded::from_bytes(content).into_owned()).collect())
 }
 
 impl ResolvedPath {

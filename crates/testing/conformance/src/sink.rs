@@ -49,8 +49,6 @@ impl CollectedItems {
     /// Removes the items. Returns the text of each log record, the name of each sample, the labels of each
     /// profile, and the JSON of each OTLP request with spans or metrics.
     pub fn take(&self) -> Vec<String> {
-        const BODY_FIELD: u32 = 5;
-
         let mut texts: Vec<String> = self.lines.take().into_iter().map(|line| line.text).collect();
         texts.extend(self.profiles.take().iter().map(|profile| profile.labels.to_string()));
         for batch in self.samples.take() {
@@ -64,9 +62,8 @@ impl CollectedItems {
                 continue;
             }
 
-            let scopes = telemetry.resources().flat_map(|resource| resource.scopes());
-            for record in scopes.flat_map(|scope| scope.items()) {
-                texts.extend(record.value(BODY_FIELD).map(|body| body.to_text().into_owned()));
+            for record in telemetry.log_records() {
+                texts.extend(record.body().map(|body| body.to_text().into_owned()));
             }
         }
         texts

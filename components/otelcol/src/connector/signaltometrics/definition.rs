@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use otlp::encode::{EncodedAttributes, Number};
-use otlp::{Entry, Message, MetricKind, Value};
+use otlp::{Entry, MetricKind, Resource, Value};
 use ottl::{Condition, Context, RunError, Scratch, ValueExpression};
 
 use super::arguments::{Arguments, Attribute, Metric, default_bounds};
@@ -153,7 +153,7 @@ impl Definition {
     pub fn point_attributes(&self, entry: &Entry<'_>) -> Option<EncodedAttributes> {
         let mut pairs = EncodedAttributes::default();
         for (key, fallback) in &self.attributes {
-            match (entry.item.attribute(entry.attributes(), key), fallback) {
+            match (entry.attributes().get(key), fallback) {
                 (Some(value), _) => pairs.push(key, &value),
                 (None, Fallback::Constant(value)) => pairs.push(key, value),
                 (None, Fallback::Optional) => {}
@@ -164,11 +164,12 @@ impl Definition {
     }
 
     /// Returns the resource attributes to keep, sorted by key so that equal resources have equal encodings.
-    pub fn resource_attributes<'a>(&self, resource: &Message<'a>) -> Vec<(Cow<'a, str>, Value<'a>)> {
-        let (mut pairs, included) = (resource.attributes(1), &self.included_resource_attributes);
+    pub fn resource_attributes<'a>(&self, resource: &Resource<'a>) -> Vec<(Cow<'a, str>, Value<'a>)> {
+        let included = &self.included_resource_attributes;
+        let mut pairs = resource.attributes().to_vec();
         pairs.retain(|(key, _)| included.is_empty() || included.contains_key(&**key));
         for (key, fallback) in included {
-            if let (None, Fallback::Constant(value)) = (resource.attribute(1, key), fallback) {
+            if let (None, Fallback::Constant(value)) = (resource.attributes().get(key), fallback) {
                 pairs.push((Cow::Owned(key.clone()), value.clone()));
             }
         }

@@ -9,7 +9,7 @@ use std::sync::LazyLock;
 use component::{BuildError, Fanout, Setup, Transform};
 use model::flow::{Consume as _, Signal as _};
 use otlp::encode::{self, EncodedAttributes, Histogram, Number, TimeRange};
-use otlp::{Entry, Kind, Level, Message, MetricKind, Otlp, Telemetry, Value};
+use otlp::{Entry, Kind, Level, MetricKind, Otlp, Resource, Telemetry, Value};
 use ottl::Scratch;
 use syntax::Stability;
 
@@ -168,18 +168,17 @@ fn aggregate(
 
 impl Table {
     /// Returns the index in `points` of the resource that the definition with this index derives.
-    fn resource_index(&mut self, index: usize, definition: &Definition, resource: &Message<'_>) -> usize {
+    fn resource_index(&mut self, index: usize, definition: &Definition, resource: &Resource<'_>) -> usize {
         let identity = (resource.content().as_ptr().addr(), resource.content().len());
         if let Some((last, position)) = self.last_resources.get(&index)
             && *last == identity
         {
             return *position;
         }
-        let mut output = Message::default();
-        output.set_attributes(1, &definition.resource_attributes(resource));
-        output.set_attribute(1, INSTANCE_KEY, &Value::from(INSTANCE_ID.as_str()));
-        let mut encoded = Vec::new();
-        output.write(&mut encoded);
+        let mut output = Resource::default();
+        output.attributes_mut().set_all(&definition.resource_attributes(resource));
+        output.attributes_mut().set(INSTANCE_KEY, &Value::from(INSTANCE_ID.as_str()));
+        let encoded = output.encode().into_vec();
         let position = *self.resources.entry(encoded).or_insert(self.points.len());
         if position == self.points.len() {
             self.points.push(ResourcePoints::new());

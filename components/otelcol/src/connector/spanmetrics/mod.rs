@@ -9,12 +9,12 @@ use component::{BuildError, Fanout, Setup, StateCharge, StateLimit, Transform};
 use hashbrown::HashMap;
 use model::flow::Signal as _;
 use otlp::encode::{self, EncodedAttributes, Exemplar, Histogram, TimeRange};
-use otlp::{FieldValue, Group, Kind, Message, MetricKind, Otlp, Telemetry};
+use otlp::{Kind, MetricKind, Otlp, Resource, ResourceWriter, ScopeGroup, Span, Telemetry};
 use parking_lot::Mutex;
 use prometheus::IntGauge;
 
-use super::dimensions::{Dimensions, attribute_sources};
-use super::{duration, field, generated_telemetry, now, status};
+use super::dimensions::Dimensions;
+use super::{duration, generated_telemetry, now};
 use crate::processor::consistent::adjusted_count;
 use crate::{Consumer, Exports, expansion, flush};
 pub use arguments::Arguments;
@@ -34,8 +34,6 @@ const SERIES_BYTES: usize = 512;
 const EXEMPLAR_BYTES: usize = 256;
 /// The attribute of the overflow series (OpenTelemetry metrics specification, "Cardinality limits").
 const OVERFLOW: &str = "otel.metric.overflow";
-const KINDS: [&str; 6] = ["UNSPECIFIED", "INTERNAL", "SERVER", "CLIENT", "PRODUCER", "CONSUMER"];
-const STATUSES: [&str; 3] = ["STATUS_CODE_UNSET", "STATUS_CODE_OK", "STATUS_CODE_ERROR"];
 
 /// The `otelcol.connector.spanmetrics` component.
 pub struct SpanMetrics {
@@ -76,10 +74,8 @@ type Table<T> = HashMap<EncodedAttributes, Series<T>>;
 
 /// Converts all attribute values to strings.
 fn with_string_values(pairs: &EncodedAttributes) -> EncodedAttributes {
-    let mut bytes = Vec::with_capacity(pairs.size());
-    pairs.write(1, &mut bytes);
     let mut converted = EncodedAttributes::default();
-    for (name, value) in Message::new(&bytes).attributes(1) {
+    for (name, value) in pairs.to_vec() {
         converted.push(&name, &otlp::Value::Text(value.to_text()));
     }
     converted
@@ -145,15 +141,15 @@ impl Transform for SpanMetrics {
         let mut state = self.state.lock();
         let mut pairs = EncodedAttributes::default();
         let mut budget = expansion::connector_limit(telemetry.len());
-        for resource in telemetry.resources() {
-            let resource_message = resource.header();
+        for group in telemetry.resources() {
+            let resource = group.resource();
             // As upstream, skip resources without a service name, because their metrics would be useless.
-            let Some(service) = resource_message.attribute(1, "service.name") else { continue };
-            let resource_series = self.resource_series(&mut state, &resource_message);
-            for scope in resource.scopes() {
-                for span in scope.items() {
-                    self.base_attributes(&service.to_text(), &scope, &span, &resource_message, &mut pairs);
-                    self.record_span(resource_series, &span, &resource_message, &pairs, &mut budget);
+            let Some(service) = resource.attributes().get("service.name") else { continue };
+            let resource_series = self.resource_series(&mut state, &resource);
+            for scope in group.scopes() {
+                for span in scope.spans() {
+                    self.base_attributes(&service.to_text(), &scope, &span, &resource, &mut pairs);
+                    self.record_span(resource_series, &span, &resource, &pairs, &mut budget);
                 }
             }
         }
@@ -189,24 +185,21 @@ impl SpanMetrics {
         self.arguments.aggregation_temporality == Temporality::Delta
     }
 
-    fn resource_series<'s>(
-        &self,
-        state: &'s mut State,
-        resource_message: &Message<'_>,
-    ) -> &'s mut ResourceSeries {
-        let mut key = EncodedAttributes::default();
-        let mut attributes = resource_message.attributes(1);
+    fn resource_series<'s>(&self, state: &'s mut State, resource: &Resource<'_>) -> &'s mut ResourceSeries {
+        let mut attributes = resource.attributes().to_vec();
         let key_names = &self.arguments.resource_metrics_key_attributes;
         attributes
             .retain(|(name, _)| key_names.is_empty() || key_names.iter().any(|key_name| key_name == name));
         attributes.sort_by(|(entry, _), (other, _)| entry.cmp(other));
-        attributes.iter().for_each(|(name, value)| key.push(name, value));
         let mut bytes = Vec::new();
-        key.write(1, &mut bytes);
+        for (name, value) in &attributes {
+            ResourceWriter::new(&mut bytes).attribute(name, value);
+        }
+
         let resources = &mut state.resources;
         let (mut content, mut charge) = (Vec::new(), None);
         if !resources.contains_key(&bytes) {
-            resource_message.write(&mut content);
+            resource.write(&mut content);
             if resources.len()
                 < self.arguments.resource_metrics_cache_size.saturating_add(MAX_EXTRA_RESOURCES)
             {
@@ -215,10 +208,8 @@ impl SpanMetrics {
                 self.limit.record_limit_reached();
             }
             if charge.is_none() {
-                key.clear();
-                key.push(OVERFLOW, &otlp::Value::Bool(true));
                 bytes.clear();
-                key.write(1, &mut bytes);
+                ResourceWriter::new(&mut bytes).attribute(OVERFLOW, &otlp::Value::Bool(true));
                 content.clone_from(&bytes);
             }
         }
@@ -238,15 +229,20 @@ impl SpanMetrics {
     fn base_attributes(
         &self,
         service: &str,
-        scope: &Group<'_>,
-        span: &Message<'_>,
-        resource: &Message<'_>,
+        scope: &ScopeGroup<'_>,
+        span: &Span<'_>,
+        resource: &Resource<'_>,
         pairs: &mut EncodedAttributes,
     ) {
         pairs.clear();
-        let kind = format!("SPAN_KIND_{}", KINDS.get(span.number(field::KIND) as usize).unwrap_or(&KINDS[0]));
-        let name = span.text(field::NAME);
-        let status = STATUSES.get(status(span) as usize).unwrap_or(&STATUSES[0]);
+        let kind = format!("SPAN_KIND_{}", span.kind().name().unwrap_or("UNSPECIFIED"));
+        let name = span.name();
+        let status = match span.status().code() {
+            otlp::StatusCode::OK => "STATUS_CODE_OK",
+            otlp::StatusCode::ERROR => "STATUS_CODE_ERROR",
+            _ => "STATUS_CODE_UNSET",
+        };
+
         let builtin =
             [("service.name", service), ("span.name", &name), ("span.kind", &kind), ("status.code", status)];
         for (name, value) in builtin {
@@ -259,8 +255,8 @@ impl SpanMetrics {
         }
         let included_scopes = &self.arguments.include_instrumentation_scope;
         if !included_scopes.is_empty() {
-            let scope = scope.header();
-            let (name, version) = (scope.text(1), scope.text(2));
+            let scope = scope.scope();
+            let (name, version) = (scope.name(), scope.version());
             if included_scopes.iter().any(|included| *included == *name) {
                 pairs.push("span.instrumentation.scope.name", &(&*name).into());
                 if !version.is_empty() {
@@ -268,25 +264,25 @@ impl SpanMetrics {
                 }
             }
         }
-        self.common_dimensions.write(&attribute_sources(span, resource), pairs);
+        self.common_dimensions.write(&[span.attributes(), resource.attributes()], pairs);
     }
 
     /// Records a span. `budget` is the number of bytes that the request may still add as new event series.
     fn record_span(
         &self,
         resource_series: &mut ResourceSeries,
-        span: &Message<'_>,
-        resource: &Message<'_>,
+        span: &Span<'_>,
+        resource: &Resource<'_>,
         base_attributes: &EncodedAttributes,
         budget: &mut usize,
     ) {
         let with_dimensions = |dimensions: &Dimensions| {
             let mut pairs = base_attributes.clone();
-            dimensions.write(&attribute_sources(span, resource), &mut pairs);
+            dimensions.write(&[span.attributes(), resource.attributes()], &mut pairs);
             pairs
         };
         let elapsed = self.arguments.histogram.in_unit(duration(span));
-        let count = adjusted_count(&span.text(field::TRACE_STATE));
+        let count = adjusted_count(&span.trace_state());
         let calls = self.series(&mut resource_series.calls, with_dimensions(&self.calls_dimensions), 0, || 0);
         calls.value = calls.value.saturating_add(count);
         self.add_exemplar(calls, span, elapsed);
@@ -304,32 +300,28 @@ impl SpanMetrics {
             self.add_exemplar(durations, span, elapsed);
         }
         if self.arguments.events.enabled {
-            span.for_each_field(&mut |number, value| {
-                if let (field::EVENTS, FieldValue::Bytes(event)) = (number, value) {
-                    let event = Message::from_cow(event.clone());
-                    let mut pairs = EncodedAttributes::default();
-                    if *budget > 0 {
-                        pairs.clone_from(base_attributes);
-                        self.event_dimensions
-                            .write(&[(span, field::ATTRIBUTES), (&event, 3), (resource, 1)], &mut pairs);
-                    } else {
-                        pairs.push(OVERFLOW, &otlp::Value::Bool(true));
-                    }
-                    let size = pairs.size();
-                    let new = || {
-                        *budget = budget.saturating_sub(size);
-                        0
-                    };
-                    let events = self.series(&mut resource_series.events, pairs, 0, new);
-                    events.value = events.value.saturating_add(count);
-                    self.add_exemplar(events, span, elapsed);
+            for event in span.events() {
+                let mut pairs = EncodedAttributes::default();
+                if *budget > 0 {
+                    pairs.clone_from(base_attributes);
+                    let sources = [span.attributes(), event.attributes(), resource.attributes()];
+                    self.event_dimensions.write(&sources, &mut pairs);
+                } else {
+                    pairs.push(OVERFLOW, &otlp::Value::Bool(true));
                 }
-                true
-            });
+                let size = pairs.size();
+                let new = || {
+                    *budget = budget.saturating_sub(size);
+                    0
+                };
+                let events = self.series(&mut resource_series.events, pairs, 0, new);
+                events.value = events.value.saturating_add(count);
+                self.add_exemplar(events, span, elapsed);
+            }
         }
     }
 
-    fn add_exemplar<T>(&self, series: &mut Series<T>, span: &Message<'_>, value: f64) {
+    fn add_exemplar<T>(&self, series: &mut Series<T>, span: &Span<'_>, value: f64) {
         let settings = &self.arguments.exemplars;
         let max = settings.max_per_data_point;
         if !settings.enabled
@@ -338,17 +330,12 @@ impl SpanMetrics {
         {
             return;
         }
-        let trace = span.bytes(field::TRACE).into_owned();
+        let trace = span.trace_id().into_owned();
         if trace.iter().any(|byte| *byte != 0)
             && let Some(charge) = self.limit.admit(EXEMPLAR_BYTES)
         {
             series.exemplar_charges.push(charge);
-            series.exemplars.push(Exemplar {
-                time: now(),
-                value,
-                trace,
-                span: span.bytes(field::ID).into_owned(),
-            });
+            series.exemplars.push(Exemplar { time: now(), value, trace, span: span.span_id().into_owned() });
         }
     }
 

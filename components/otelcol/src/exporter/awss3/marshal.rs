@@ -6,12 +6,6 @@ use std::fmt::Write as _;
 use jiff::Timestamp;
 use otlp::{Telemetry, Value};
 
-/// Field numbers in `Resource` and `LogRecord`.
-pub(super) const RESOURCE_ATTRIBUTES: u32 = 1;
-const BODY: u32 = 5;
-const ATTRIBUTES: u32 = 6;
-const OBSERVED_TIME: u32 = 11;
-
 /// The resource attributes that Sumo Logic requires, and their keys in a line.
 const SUMO_SOURCES: [(&str, &str); 3] =
     [("_sourceName", "sourceName"), ("_sourceHost", "sourceHost"), ("_sourceCategory", "sourceCategory")];
@@ -19,8 +13,8 @@ const SUMO_SOURCES: [(&str, &str); 3] =
 /// Writes the body of each record on its own line.
 pub(super) fn bodies(logs: &Telemetry) -> String {
     let mut out = String::new();
-    for record in logs.resources().flat_map(|resource| resource.scopes()).flat_map(|scope| scope.items()) {
-        out.push_str(&record.value(BODY).unwrap_or_default().to_text());
+    for record in logs.log_records() {
+        out.push_str(&record.body().unwrap_or_default().to_text());
         out.push('\n');
     }
     out
@@ -29,11 +23,11 @@ pub(super) fn bodies(logs: &Telemetry) -> String {
 /// Writes one line per record in the format of Sumo Logic's installed collector.
 pub(super) fn sumo(logs: &Telemetry) -> Result<String, String> {
     let mut out = String::new();
-    for resource in logs.resources() {
-        let header = resource.header();
+    for group in logs.resources() {
+        let resource = group.resource();
         let mut common = String::new();
         for (attribute, key) in SUMO_SOURCES {
-            let value = header.attribute(RESOURCE_ATTRIBUTES, attribute).ok_or_else(|| {
+            let value = resource.attributes().get(attribute).ok_or_else(|| {
                 format!(
                     "the sumo_ic format requires the resource attribute {attribute}; add it with a processor"
                 )
@@ -42,17 +36,17 @@ pub(super) fn sumo(logs: &Telemetry) -> Result<String, String> {
             otlp::json_text(&value.to_text(), &mut common);
             common.push(',');
         }
-        let mut fields = header.attributes(RESOURCE_ATTRIBUTES);
+        let mut fields = resource.attributes().to_vec();
         fields.retain(|(key, _)| SUMO_SOURCES.iter().all(|(attribute, _)| &**key != *attribute));
         common.push_str("\"fields\":");
         Value::Map(fields).write_json(&mut common);
-        for record in resource.scopes().flat_map(|scope| scope.items()) {
-            let time = Timestamp::from_nanosecond(record.number(OBSERVED_TIME).into()).unwrap_or_default();
+        for record in group.scopes().flat_map(|scope| scope.log_records()) {
+            let time = Timestamp::from_nanosecond(record.observed_time().into()).unwrap_or_default();
             let date = time.strftime("%Y-%m-%d %H:%M:%S%.f +0000 UTC");
             let _ = write!(out, "{{\"date\": \"{date}\",{common},\"message\":");
-            let mut message = record.attributes(ATTRIBUTES);
+            let mut message = record.attributes().to_vec();
             message.retain(|(key, _)| &**key != "log");
-            message.push((Cow::Borrowed("log"), record.value(BODY).unwrap_or_default()));
+            message.push((Cow::Borrowed("log"), record.body().unwrap_or_default()));
             Value::Map(message).write_json(&mut out);
             out.push_str("}\n");
         }

@@ -9,12 +9,11 @@ use http::{HeaderMap, HeaderValue, Uri};
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use net::HttpUrl;
-use otlp::{Kind, Message, Telemetry};
+use otlp::{Kind, Resource, Telemetry};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use sink::{HttpResponse, Poster};
 
-use super::marshal::{self, RESOURCE_ATTRIBUTES};
-use super::{Arguments, Format};
+use super::{Arguments, Format, marshal};
 use crate::client::Compression;
 use crate::exporter::resource_groups::group_by_resource;
 
@@ -68,10 +67,10 @@ impl Uploader {
         let Some(names) = &self.arguments.resource_attrs_to_s3 else {
             return vec![(Box::default(), telemetry)];
         };
-        let overrides = |resource: &Message<'_>| {
+        let overrides = |resource: &Resource<'_>| {
             let mut lines = String::new();
             for (label, name) in [(BUCKET, &names.s3_bucket), (PREFIX, &names.s3_prefix)] {
-                let value = resource.attribute(RESOURCE_ATTRIBUTES, name).unwrap_or_default();
+                let value = resource.attributes().get(name).unwrap_or_default();
                 let value = escape(&value.to_text());
                 if !name.is_empty() && !value.is_empty() {
                     lines.extend([label, value.as_str(), "\n"]);

@@ -6,14 +6,12 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use net::{BodyEncoding, Encoding};
-use otlp::{Kind, Message, Telemetry, Value};
+use otlp::{Kind, Resource, Telemetry, Value};
 use platform::fs::OpenOptionsExt as _;
 
 use super::{Arguments, Format};
 use crate::exporter::resource_groups::group_by_resource;
 
-/// The field number of a resource's attributes.
-const RESOURCE_ATTRIBUTES: u32 = 1;
 /// The coarsest resolution of modification times among common file systems.
 const MTIME_RESOLUTION: Duration = Duration::from_secs(2);
 
@@ -81,7 +79,7 @@ impl FileWriter {
             return vec![(Some(self.arguments.path.clone()), telemetry)];
         };
 
-        let path_of = |resource: &Message<'_>| match resource.attribute(RESOURCE_ATTRIBUTES, key) {
+        let path_of = |resource: &Resource<'_>| match resource.attributes().get(key) {
             Some(Value::Text(group)) => Some(group_path(&self.arguments.path, &group)),
             _ => None,
         };

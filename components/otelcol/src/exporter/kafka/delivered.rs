@@ -20,11 +20,17 @@ pub(super) struct Fingerprint(u64);
 impl Fingerprint {
     pub(super) fn of(entry: &Entry<'_>, metadata: &str) -> Self {
         let mut content = metadata.as_bytes().to_vec();
-        for message in [&entry.resource, &entry.scope, &entry.metric, &entry.data, &entry.item] {
-            // Field numbers start at 1, so this byte separates the messages.
-            content.push(0);
-            message.write(&mut content);
-        }
+        // Field numbers start at 1, so a zero byte separates the messages.
+        content.push(0);
+        entry.resource.write(&mut content);
+        content.push(0);
+        entry.scope.write(&mut content);
+        content.push(0);
+        entry.metric.write(&mut content);
+        content.push(0);
+        entry.data.write(&mut content);
+        content.push(0);
+        entry.write_item(&mut content);
         Self(xxh3_64(&content))
     }
 }

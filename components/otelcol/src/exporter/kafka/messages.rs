@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use kafka::{Message, ProducerConfig, Topics};
-use otlp::{Entry, ExportBuilder, Kind, Level, Origin, Telemetry, Value};
+use otlp::{Entry, ExportBuilder, Kind, Level, Origin, Resource, Telemetry, Value};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::delivered::Fingerprint;
@@ -158,8 +158,8 @@ impl KafkaTarget {
         }));
     }
 
-    fn topic_for(&self, resource: &otlp::Message<'_>) -> String {
-        match resource.attribute(1, &self.topic_attribute) {
+    fn topic_for(&self, resource: &Resource<'_>) -> String {
+        match resource.attributes().get(&self.topic_attribute) {
             Some(Value::Text(topic)) if !topic.is_empty() && !self.topic_attribute.is_empty() => {
                 topic.into_owned()
             }
@@ -170,9 +170,9 @@ impl KafkaTarget {
     fn key_for(&self, entry: &Entry<'_>) -> Option<Bytes> {
         match self.key {
             Key::Metadata => None,
-            Key::Resource => Some(Bytes::copy_from_slice(&digest(&entry.resource, 1))),
+            Key::Resource => Some(Bytes::copy_from_slice(&digest(entry.resource.attributes()))),
             Key::TraceId => {
-                let trace = entry.item.bytes(if self.kind == Kind::Logs { 9 } else { 1 });
+                let trace = entry.trace_id();
                 trace.iter().any(|byte| *byte != 0).then(|| Bytes::from(otlp::hex(&trace)))
             }
         }
@@ -182,7 +182,7 @@ impl KafkaTarget {
     fn bodies(&self, request: Bytes, metadata: &str) -> Vec<(Bytes, Items)> {
         let mut values = Vec::new();
         self.visit_items(request, &mut |entry| {
-            let value = match entry.item.value(5) {
+            let value = match entry.record.body() {
                 None | Some(Value::Empty) => return,
                 Some(Value::Bytes(bytes)) => Bytes::copy_from_slice(&bytes),
                 Some(body) => {

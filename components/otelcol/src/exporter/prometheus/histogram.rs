@@ -2,8 +2,7 @@
 //! buckets.
 
 use model::{CUSTOM_BUCKETS_SCHEMA, Counts, EXPONENTIAL_SCHEMAS, Histogram, ResetHint, Span};
-use otlp::Message;
-use proto::wire::signed;
+use otlp::{Buckets, ExponentialPoint, HistogramPoint};
 
 /// The default threshold of the zero bucket (Prometheus' `defaultZeroThreshold` for OTLP).
 const DEFAULT_ZERO_THRESHOLD: f64 = 1e-128;
@@ -12,28 +11,28 @@ const MIN_SPAN_GAP: i64 = 3;
 
 /// Converts an `ExponentialHistogramDataPoint`. Returns `None` if its buckets are wider than Prometheus
 /// supports.
-pub(super) fn from_exponential(point: &Message<'_>) -> Option<Histogram> {
-    let scale = signed(point.number(6)) as i32;
+pub(super) fn from_exponential(point: &ExponentialPoint<'_>) -> Option<Histogram> {
+    let scale = point.scale() as i32;
     let (min_schema, max_schema) = (*EXPONENTIAL_SCHEMAS.start(), *EXPONENTIAL_SCHEMAS.end());
     if scale < min_schema {
         return None;
     }
     let scale_reduction = (scale - max_schema).max(0);
-    let convert_buckets = |field| {
-        let bytes = point.bytes(field);
-        let buckets = Message::new(&bytes);
+    let convert_buckets = |buckets: Buckets<'_>| {
         // Index 0 is the first bucket above 1 in OpenTelemetry, but the bucket that ends at 1 in Prometheus.
-        let first = signed(buckets.number(1));
+        let first = buckets.offset();
         let index = |at: usize| ((first + at as i64) >> scale_reduction.min(63)) + 1;
-        sparse(buckets.varints(2).into_iter().enumerate().map(|(at, count)| (index(at), count)))
+        sparse(buckets.bucket_counts().into_iter().enumerate().map(|(at, count)| (index(at), count)))
     };
-    let ((positive_spans, positive), (negative_spans, negative)) = (convert_buckets(8), convert_buckets(9));
-    let threshold = point.double(14).filter(|threshold| *threshold > 0.0);
+    let (positive_spans, positive) = convert_buckets(point.positive());
+    let (negative_spans, negative) = convert_buckets(point.negative());
+
+    let threshold = point.zero_threshold();
     Some(Histogram {
         schema: scale.min(max_schema),
-        zero_threshold: threshold.unwrap_or(DEFAULT_ZERO_THRESHOLD),
-        sum: point.double(5).unwrap_or(0.0),
-        counts: Counts::Integer { count: point.number(4), zero_count: point.number(7), positive, negative },
+        zero_threshold: if threshold > 0.0 { threshold } else { DEFAULT_ZERO_THRESHOLD },
+        sum: point.sum().unwrap_or(0.0),
+        counts: Counts::Integer { count: point.count(), zero_count: point.zero_count(), positive, negative },
         positive_spans,
         negative_spans,
         custom_values: Box::default(),
@@ -42,8 +41,9 @@ pub(super) fn from_exponential(point: &Message<'_>) -> Option<Histogram> {
 }
 
 /// Converts a `HistogramDataPoint`. Returns `None` if the numbers of bounds and counts do not match.
-pub(super) fn from_explicit(point: &Message<'_>) -> Option<Histogram> {
-    let (bounds, counts) = (point.doubles(7), point.fixed64s(6));
+pub(super) fn from_explicit(point: &HistogramPoint<'_>) -> Option<Histogram> {
+    let bounds = point.explicit_bounds();
+    let counts = point.bucket_counts();
     if bounds.len() + 1 != counts.len() {
         return None;
     }
@@ -52,8 +52,8 @@ pub(super) fn from_explicit(point: &Message<'_>) -> Option<Histogram> {
     Some(Histogram {
         schema: CUSTOM_BUCKETS_SCHEMA,
         zero_threshold: 0.0,
-        sum: point.double(5).unwrap_or(0.0),
-        counts: Counts::Integer { count: point.number(4), zero_count: 0, positive, negative: Box::default() },
+        sum: point.sum().unwrap_or(0.0),
+        counts: Counts::Integer { count: point.count(), zero_count: 0, positive, negative: Box::default() },
         positive_spans,
         negative_spans: Box::default(),
         custom_values: bounds.into(),

@@ -15,7 +15,7 @@ use hashbrown::HashMap;
 use model::flow::{Consume as _, Samples, Signal as _};
 use model::stale::STALE_NAN;
 use model::{Batch, Details, Layout};
-use otlp::{Group, Kind, Otlp, Telemetry};
+use otlp::{Kind, Otlp, ResourceGroup, Telemetry};
 use parking_lot::Mutex;
 use prometheus::IntCounter;
 use syntax::Block;
@@ -146,8 +146,8 @@ impl Bridge for Prometheus {
 
 impl Prometheus {
     /// Converts the metrics of one resource to a batch of samples.
-    fn batch(&self, group: &Group<'_>) -> Option<Batch> {
-        let resource = Resource::new(group.header(), &self.arguments);
+    fn batch(&self, group: &ResourceGroup<'_>) -> Option<Batch> {
+        let resource = Resource::new(&group.resource(), &self.arguments);
         let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |now| now.as_millis() as i64);
         let mut rows = Rows::new(&self.arguments, &resource, now);
         if self.arguments.include_target_info && self.is_target_info_due(resource.hash) {

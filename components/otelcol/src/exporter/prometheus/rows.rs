@@ -6,25 +6,21 @@ use std::sync::Arc;
 
 use model::stale::STALE_NAN;
 use model::{Counts, Exemplar, Histogram, Labels, LabelsBuilder, Metadata, MetricType};
-use otlp::{FieldValue, Group, Message, MetricKind, Points, Value};
+use otlp::encode::Number;
+use otlp::{DataPoint, HistogramPoint, Metric, MetricKind, ScopeGroup, SummaryPoint, Temporality, Value};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::{Arguments, histogram};
 use crate::identity::attributes_hash;
 use crate::names;
 
-/// The flag of a data point that has no value and marks its series as stale (`DataPointFlags`).
-const NO_VALUE: u64 = 1;
-/// Cumulative temporality (`AggregationTemporality`).
-const CUMULATIVE: u64 = 2;
-
 /// A sample and the data from which its labels are built.
 pub(super) struct Row<'a> {
     /// A hash that identifies the series across requests.
     pub identity: u64,
     family: Rc<Family<'a>>,
-    attributes: Message<'a>,
-    attributes_field: u32,
+    /// The source of the point's attributes. It is empty for info metrics.
+    point: DataPoint<'a>,
     extra_label: Option<(&'static str, f64)>,
     suffix: &'static str,
     pub metadata: Option<Arc<Metadata>>,
@@ -57,7 +53,7 @@ impl Row<'_> {
         for (name, value) in defaults {
             labels.set(name, value);
         }
-        for (key, value) in self.attributes.attributes(self.attributes_field) {
+        for (key, value) in self.point.attributes().to_vec() {
             labels.set(&names::label(&key), &value.to_text());
         }
         for (name, value) in overrides.iter().filter(|(_, value)| !value.is_empty()) {
@@ -86,8 +82,8 @@ pub(super) struct Resource<'a> {
 }
 
 impl<'a> Resource<'a> {
-    pub fn new(header: Message<'a>, arguments: &Arguments) -> Self {
-        let attributes = header.attributes(1);
+    pub fn new(resource: &otlp::Resource<'a>, arguments: &Arguments) -> Self {
+        let attributes = resource.attributes().to_vec();
         let text = |key: &str| {
             let value = attributes.iter().find(|(other, _)| other == key).map(|(_, value)| value.to_text());
             value.unwrap_or_default().into_owned()
@@ -107,7 +103,7 @@ impl<'a> Resource<'a> {
             };
             labels.extend(attributes.iter().map(label));
         }
-        Self { hash: attributes_hash(&header, 1) as u64, job, instance, attributes, labels }
+        Self { hash: attributes_hash(resource.attributes()) as u64, job, instance, attributes, labels }
     }
 }
 
@@ -155,40 +151,40 @@ impl<'a, 'r> Rows<'a, 'r> {
     }
 
     /// Adds the rows of a scope.
-    pub fn scope(&mut self, scope: &Group<'a>) {
-        let header = scope.header();
-        let (name, version) = (header.text(1).into_owned(), header.text(2).into_owned());
+    pub fn scope(&mut self, group: &ScopeGroup<'a>) {
+        let scope = group.scope();
+        let name = scope.name().into_owned();
+        let version = scope.version().into_owned();
         let hash = xxh3_64_with_seed(format!("{name}\0{version}").as_bytes(), self.resource.hash);
         let scope_labels = [("otel_scope_name".into(), name), ("otel_scope_version".into(), version)];
         if self.arguments.include_scope_info {
             let mut labels = self.resource.labels[..2].to_vec();
             labels.extend(scope_labels.clone());
-            let attributes = header.attributes(3);
+            let attributes = scope.attributes().to_vec();
             labels.extend(
                 attributes
                     .iter()
                     .map(|(key, value)| (names::label(key).into(), value.to_text().into_owned())),
             );
-            self.info("otel_scope_info", "", labels, hash ^ attributes_hash(&header, 3) as u64);
+            self.info("otel_scope_info", "", labels, hash ^ attributes_hash(scope.attributes()) as u64);
         }
         let mut labels = self.resource.labels.clone();
         if self.arguments.include_scope_labels {
             labels.splice(2..2, scope_labels);
         }
         let labels = Rc::new(labels);
-        scope.items().for_each(|metric| self.metric(&metric, &labels, hash));
+        group.metrics().for_each(|metric| self.metric(&metric, &labels, hash));
     }
 
-    fn metric(&mut self, metric: &Message<'a>, labels: &Rc<Vec<(Cow<'a, str>, String)>>, scope: u64) {
-        let Some(points) = Points::from_metric(metric.content()) else { return };
+    fn metric(&mut self, metric: &Metric<'a>, labels: &Rc<Vec<(Cow<'a, str>, String)>>, scope: u64) {
+        let Some(points) = metric.points() else { return };
         let is_counter = points.shape == MetricKind::Sum && points.is_monotonic;
-        let is_supported = points.temporality == CUMULATIVE
-            || matches!(points.shape, MetricKind::Gauge | MetricKind::Summary);
+        let is_supported = points.temporality == Temporality::CUMULATIVE || !points.shape.has_temporality();
         if !is_supported {
             self.dropped += points.iter().count() as u64;
             return;
         }
-        let (original, unit) = (metric.text(1), metric.text(3));
+        let (original, unit) = (metric.name(), metric.unit());
         let suffixes = self.arguments.add_metric_suffixes;
         let name = names::metric(&original, &unit, points.shape, points.is_monotonic, suffixes);
         let kind = match points.shape {
@@ -197,77 +193,95 @@ impl<'a, 'r> Rows<'a, 'r> {
             MetricKind::Histogram | MetricKind::Exponential => MetricType::Histogram,
             MetricKind::Summary => MetricType::Summary,
         };
-        let metadata = self.metadata(&name, kind, &metric.text(2), &unit);
+        let metadata = self.metadata(&name, kind, &metric.description(), &unit);
         let identity = xxh3_64_with_seed(name.as_bytes(), scope);
         // `job` and `instance` come first, followed by the two scope labels.
         let overridable = if self.arguments.include_scope_labels { 4 } else { 2 };
         let family = Rc::new(Family { name, labels: labels.clone(), overridable });
         for point in points.iter() {
-            let point = Point::new(Message::new(point), points.shape, &family, identity, metadata.clone());
+            let point = Point::new(point, &family, identity, metadata.clone());
             self.point(&point, is_counter);
         }
     }
 
     fn point(&mut self, point: &Point<'a>, is_counter: bool) {
-        let with_start_times = self.arguments.start_timestamp_zero_ingestion;
         let first_row = self.rows.len();
-        match point.shape {
-            MetricKind::Gauge | MetricKind::Sum => {
-                let exemplars = if is_counter { exemplars(&point.message, 5) } else { Vec::new() };
-                self.rows.push(Row { exemplars, ..point.row("", None, point.number()) });
+
+        match &point.data {
+            DataPoint::Number(number) => {
+                let exemplars = if is_counter { exemplars(number.exemplars()) } else { Vec::new() };
+                let value = number.value().map_or(0.0, Number::to_f64);
+                self.rows.push(Row { exemplars, ..point.row("", None, value) });
             }
-            MetricKind::Summary => {
-                self.rows.push(point.row("_sum", None, point.message.double(5).unwrap_or(0.0)));
-                self.rows.push(point.row("_count", None, point.message.number(4) as f64));
-                point.message.for_each_field(&mut |number, value| {
-                    if let (6, FieldValue::Bytes(Cow::Borrowed(content))) = (number, value) {
-                        let value_at_quantile = Message::new(content);
-                        let quantile = Some(("quantile", value_at_quantile.double(1).unwrap_or(0.0)));
-                        self.rows.push(point.row("", quantile, value_at_quantile.double(2).unwrap_or(0.0)));
-                    }
-                    true
-                });
+            DataPoint::Summary(summary) => self.quantiles(point, summary),
+            DataPoint::Histogram(explicit) if self.arguments.convert_classic_histograms_to_nhcb => {
+                self.native_histogram(point, histogram::from_explicit(explicit), explicit.exemplars());
             }
-            MetricKind::Histogram if !self.arguments.convert_classic_histograms_to_nhcb => {
-                self.buckets(point)
-            }
-            MetricKind::Histogram | MetricKind::Exponential => {
-                let (converted, field) = match point.shape {
-                    MetricKind::Histogram => (histogram::from_explicit(&point.message), 8),
-                    _ => (histogram::from_exponential(&point.message), 11),
-                };
-                let Some(mut histogram) = converted else {
-                    self.dropped += 1;
-                    return;
-                };
-                if point.is_stale {
-                    // As in Prometheus' OTLP translation, the sum and the count both carry the marker.
-                    histogram.sum = STALE_NAN;
-                    if let Counts::Integer { count, .. } = &mut histogram.counts {
-                        *count = STALE_NAN.to_bits();
-                    }
-                }
-                let exemplars = exemplars(&point.message, field);
-                let row = point.row("", None, histogram.sum);
-                self.rows.push(Row { histogram: Some(Box::new(histogram)), exemplars, ..row });
+            DataPoint::Histogram(explicit) => self.buckets(point, explicit),
+            DataPoint::Exponential(exponential) => {
+                self.native_histogram(
+                    point,
+                    histogram::from_exponential(exponential),
+                    exponential.exemplars(),
+                );
             }
         }
-        if with_start_times && (is_counter || !matches!(point.shape, MetricKind::Gauge | MetricKind::Sum)) {
-            let start_millis = point.message.number(2) / 1_000_000;
+
+        let is_gauge = matches!(point.data, DataPoint::Number(_)) && !is_counter;
+        if self.arguments.start_timestamp_zero_ingestion && !is_gauge {
+            let start_millis = point.data.start_time() / 1_000_000;
             let created = if start_millis > 0 { Some(start_millis as i64) } else { None };
             self.rows[first_row..].iter_mut().for_each(|row| row.created = created);
         }
     }
 
+    /// Adds the `_sum`, `_count` and quantile rows of a summary.
+    fn quantiles(&mut self, point: &Point<'a>, summary: &SummaryPoint<'a>) {
+        self.rows.push(point.row("_sum", None, summary.sum().unwrap_or(0.0)));
+        self.rows.push(point.row("_count", None, summary.count() as f64));
+
+        for quantile in summary.quantiles() {
+            let label = ("quantile", quantile.quantile());
+            self.rows.push(point.row("", Some(label), quantile.value().unwrap_or(0.0)));
+        }
+    }
+
+    /// Adds the row of a native histogram, or counts the point as dropped if it could not be converted.
+    fn native_histogram<'e>(
+        &mut self,
+        point: &Point<'a>,
+        converted: Option<Histogram>,
+        point_exemplars: impl Iterator<Item = otlp::Exemplar<'e>>,
+    ) {
+        let Some(mut histogram) = converted else {
+            self.dropped += 1;
+            return;
+        };
+
+        if point.is_stale {
+            // As in Prometheus' OTLP translation, the sum and the count both carry the marker.
+            histogram.sum = STALE_NAN;
+            if let Counts::Integer { count, .. } = &mut histogram.counts {
+                *count = STALE_NAN.to_bits();
+            }
+        }
+
+        let exemplars = exemplars(point_exemplars);
+        let row = point.row("", None, histogram.sum);
+        self.rows.push(Row { histogram: Some(Box::new(histogram)), exemplars, ..row });
+    }
+
     /// Adds the `_sum`, `_count` and `_bucket` rows of an explicit-bucket histogram.
-    fn buckets(&mut self, point: &Point<'a>) {
-        let count = point.message.number(4) as f64;
-        if let Some(sum) = point.message.double(5) {
+    fn buckets(&mut self, point: &Point<'a>, histogram: &HistogramPoint<'a>) {
+        let count = histogram.count() as f64;
+        if let Some(sum) = histogram.sum() {
             self.rows.push(point.row("_sum", None, sum));
         }
         self.rows.push(point.row("_count", None, count));
-        let (bounds, counts) = (point.message.doubles(7), point.message.fixed64s(6));
-        let mut remaining = exemplars(&point.message, 8);
+
+        let bounds = histogram.explicit_bounds();
+        let counts = histogram.bucket_counts();
+        let mut remaining = exemplars(histogram.exemplars());
         let mut total = 0.0;
         let mut buckets: Vec<(f64, u64)> = bounds.into_iter().zip(counts).collect();
         buckets.sort_by(|(bound, _), (other, _)| bound.total_cmp(other));
@@ -287,8 +301,7 @@ impl<'a> Row<'a> {
         Self {
             identity,
             family,
-            attributes: Message::default(),
-            attributes_field: 0,
+            point: DataPoint::default(),
             extra_label: None,
             suffix: "",
             metadata: None,
@@ -304,8 +317,7 @@ impl<'a> Row<'a> {
 
 /// A data point.
 struct Point<'a> {
-    message: Message<'a>,
-    shape: MetricKind,
+    data: DataPoint<'a>,
     family: Rc<Family<'a>>,
     metadata: Option<Arc<Metadata>>,
     identity: u64,
@@ -314,43 +326,13 @@ struct Point<'a> {
 }
 
 impl<'a> Point<'a> {
-    fn new(
-        message: Message<'a>,
-        shape: MetricKind,
-        family: &Rc<Family<'a>>,
-        seed: u64,
-        metadata: Option<Arc<Metadata>>,
-    ) -> Self {
-        let (attributes, mut identity) = (shape.attributes(), seed);
-        message.for_each_field(&mut |number, value| {
-            if let (true, FieldValue::Bytes(content)) = (number == attributes, value) {
-                identity = xxh3_64_with_seed(content, identity);
-            }
-            true
-        });
-        let flags = message.number(if matches!(shape, MetricKind::Histogram | MetricKind::Exponential) {
-            10
-        } else {
-            8
-        });
-        let time = (message.number(3) / 1_000_000) as i64;
-        Self {
-            message,
-            shape,
-            family: family.clone(),
-            metadata,
-            identity,
-            time,
-            is_stale: flags & NO_VALUE != 0,
-        }
-    }
+    fn new(data: DataPoint<'a>, family: &Rc<Family<'a>>, seed: u64, metadata: Option<Arc<Metadata>>) -> Self {
+        let pairs = data.attributes().encoded();
+        let identity = pairs.fold(seed, |hash, pair| xxh3_64_with_seed(pair, hash));
+        let time = (data.time() / 1_000_000) as i64;
+        let is_stale = data.has_no_recorded_value();
 
-    /// The value of a `NumberDataPoint`.
-    fn number(&self) -> f64 {
-        match (self.message.double(4), self.message.get(6)) {
-            (None, Some(FieldValue::Fixed64(bits))) => bits as i64 as f64,
-            (value, _) => value.unwrap_or(0.0),
-        }
+        Self { data, family: family.clone(), metadata, identity, time, is_stale }
     }
 
     fn row(&self, suffix: &'static str, extra_label: Option<(&'static str, f64)>, value: f64) -> Row<'a> {
@@ -359,8 +341,7 @@ impl<'a> Point<'a> {
             identity = xxh3_64_with_seed(&value.to_bits().to_le_bytes(), identity ^ name.len() as u64);
         }
         Row {
-            attributes: self.message.clone(),
-            attributes_field: self.shape.attributes(),
+            point: self.data.clone(),
             extra_label,
             suffix,
             metadata: self.metadata.clone(),
@@ -372,25 +353,17 @@ impl<'a> Point<'a> {
     }
 }
 
-/// Converts the exemplars in the given field of a point.
-fn exemplars(point: &Message<'_>, field: u32) -> Vec<Exemplar> {
-    let mut converted = Vec::new();
-    point.for_each_field(&mut |number, value| {
-        if let (true, FieldValue::Bytes(content)) = (number == field, value) {
-            let exemplar = Message::new(content);
-            let ids = [("span_id", exemplar.bytes(4)), ("trace_id", exemplar.bytes(5))];
-            let ids = ids.iter().map(|(name, id)| (*name, otlp::id(id)));
-            let ids: Vec<(&str, String)> = ids.filter(|(_, id)| !id.is_empty()).collect();
-            let int_value = || {
-                if let Some(FieldValue::Fixed64(bits)) = exemplar.get(6) { bits as i64 as f64 } else { 0.0 }
-            };
-            converted.push(Exemplar {
-                labels: ids.iter().map(|(name, id)| (*name, id.as_str())).collect(),
-                value: exemplar.double(3).unwrap_or_else(int_value),
-                timestamp: Some((exemplar.number(2) / 1_000_000) as i64).filter(|at| *at > 0),
-            });
+/// Converts the exemplars of a point.
+fn exemplars<'e>(exemplars: impl Iterator<Item = otlp::Exemplar<'e>>) -> Vec<Exemplar> {
+    let converted = exemplars.map(|exemplar| {
+        let ids = [("span_id", otlp::id(&exemplar.span_id())), ("trace_id", otlp::id(&exemplar.trace_id()))];
+        let present_ids = ids.iter().filter(|(_, id)| !id.is_empty());
+
+        Exemplar {
+            labels: present_ids.map(|(name, id)| (*name, id.as_str())).collect(),
+            value: exemplar.value().map_or(0.0, Number::to_f64),
+            timestamp: Some((exemplar.time() / 1_000_000) as i64).filter(|at| *at > 0),
         }
-        true
     });
-    converted
+    converted.collect()
 }

@@ -6,7 +6,7 @@
 
 use std::borrow::Cow;
 
-use otlp::{Entry, Kind, Level, Message, MetricKind, Value};
+use otlp::{Attributes, Entry, Kind, Level, MetricKind, Value};
 use xxhash_rust::xxh64::xxh64;
 
 syntax::text_enum! {
@@ -37,15 +37,19 @@ impl RoutingKey {
 
     /// Returns the key of an entry at that level.
     pub(super) fn key_for<'a>(self, entry: &Entry<'a>) -> Cow<'a, [u8]> {
-        let service = || entry.resource.attribute(1, "service.name").unwrap_or_default();
+        let service = || entry.resource.attributes().get("service.name").unwrap_or_default();
         let text = match (self, entry.kind) {
-            (Self::TraceId, Kind::Traces) | (Self::Metric, Kind::Metrics) => return entry.item.bytes(1),
-            (Self::TraceId, Kind::Logs) => match entry.item.bytes(9) {
+            (Self::TraceId, Kind::Traces) => return entry.span.trace_id(),
+            (Self::Metric, Kind::Metrics) => match entry.metric.name() {
+                Cow::Borrowed(name) => return name.as_bytes().into(),
+                Cow::Owned(name) => name,
+            },
+            (Self::TraceId, Kind::Logs) => match entry.record.trace_id() {
                 // Logs without a trace ID are distributed randomly.
                 trace if trace.iter().all(|byte| *byte == 0) => rand::random::<u64>().to_string(),
                 trace => otlp::id(&trace),
             },
-            (Self::Resource, _) => format!("resource/{:x}", fnv(&[&digest(&entry.resource, 1)])),
+            (Self::Resource, _) => format!("resource/{:x}", fnv(&[&digest(entry.resource.attributes())])),
             (Self::StreamId, Kind::Metrics) => format!("stream/{:x}", stream_hash(entry)),
             (_, Kind::Traces) => format!("service.name={}|", service().to_text()),
             _ => service().as_text().unwrap_or_default().to_owned(),
@@ -56,24 +60,24 @@ impl RoutingKey {
 
 /// Hashes the identity of a data point's series.
 fn stream_hash(entry: &Entry<'_>) -> u64 {
-    let temporality = entry.data.number(2) as u8;
+    let temporality = i32::from(entry.data.temporality()) as u8;
     // The type as numbered by `pmetric.MetricType`, the monotonic flag and the temporality.
-    let type_bytes = match entry.shape {
+    let type_bytes = match entry.data.kind() {
         MetricKind::Gauge => [1, 0, 0],
-        MetricKind::Sum => [2, u8::from(entry.data.number(3) != 0), temporality],
+        MetricKind::Sum => [2, u8::from(entry.data.is_monotonic()), temporality],
         MetricKind::Histogram => [3, 1, temporality],
         MetricKind::Exponential => [4, 1, temporality],
         MetricKind::Summary => [5, 0, 0],
     };
     fnv(&[
-        &digest(&entry.resource, 1),
-        &entry.scope.bytes(1),
-        &entry.scope.bytes(2),
-        &digest(&entry.scope, 3),
-        &entry.metric.bytes(1),
-        &entry.metric.bytes(3),
+        &digest(entry.resource.attributes()),
+        entry.scope.name().as_bytes(),
+        entry.scope.version().as_bytes(),
+        &digest(entry.scope.attributes()),
+        entry.metric.name().as_bytes(),
+        entry.metric.unit().as_bytes(),
         &type_bytes,
-        &digest(&entry.item, entry.attributes()),
+        &digest(entry.point.attributes()),
     ])
 }
 
@@ -84,9 +88,9 @@ fn fnv(parts: &[&[u8]]) -> u64 {
 }
 
 /// Hashes attributes independently of their order.
-pub(in crate::exporter) fn digest(message: &Message<'_>, field: u32) -> [u8; 16] {
+pub(in crate::exporter) fn digest(attributes: Attributes<'_, '_>) -> [u8; 16] {
     let mut bytes = Vec::new();
-    write_map(message.attributes(field), &mut bytes);
+    write_map(attributes.to_vec(), &mut bytes);
     if bytes.is_empty() {
         return [0; 16];
     }

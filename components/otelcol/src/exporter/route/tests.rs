@@ -61,7 +61,11 @@ fn owners(key: RoutingKey, kind: Kind, backends: u8) -> String {
     for (letter, sink) in ('a'..).zip(&sinks) {
         for telemetry in sink.take() {
             Otlp::acknowledge(telemetry.rewrite(otlp::Level::Item, &mut |entry| {
-                let number = entry.item.number([7, 2, 1][kind as usize]) as usize;
+                let number = match kind {
+                    Kind::Traces => entry.span.start_time(),
+                    Kind::Metrics => entry.point.start_time(),
+                    Kind::Logs => entry.record.time(),
+                } as usize;
                 assert_eq!(
                     std::mem::replace(&mut owners[number - 1], letter),
                     '-',

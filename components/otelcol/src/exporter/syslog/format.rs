@@ -3,11 +3,8 @@
 use std::ops::RangeInclusive;
 
 use jiff::Timestamp;
-use otlp::{Message, Value};
+use otlp::{LogRecord, Value};
 
-/// The field numbers of `LogRecord`.
-const TIME: u32 = 1;
-const ATTRIBUTES: u32 = 6;
 /// The facility `local4` with the severity `notice`.
 const DEFAULT_PRIORITY: u16 = 165;
 /// The ranges of the numbers in the header (RFC 5424, 6).
@@ -22,16 +19,16 @@ const MAX_MSG_ID: usize = 32;
 const NIL: &str = "-";
 
 /// Returns the text of an attribute, or an empty string if it is missing.
-fn attribute(record: &Message<'_>, key: &str) -> String {
-    record.attribute(ATTRIBUTES, key).map(|value| value.to_text().into_owned()).unwrap_or_default()
+fn attribute(record: &LogRecord<'_>, key: &str) -> String {
+    record.attributes().get(key).map(|value| value.to_text().into_owned()).unwrap_or_default()
 }
 
-fn number(record: &Message<'_>, key: &str, valid: RangeInclusive<u16>) -> Option<u16> {
+fn number(record: &LogRecord<'_>, key: &str, valid: RangeInclusive<u16>) -> Option<u16> {
     attribute(record, key).parse().ok().filter(|number| valid.contains(number))
 }
 
 /// Returns an attribute as a header field, which is not empty and ends at the first space.
-fn header_field(record: &Message<'_>, key: &str, max_length: usize) -> String {
+fn header_field(record: &LogRecord<'_>, key: &str, max_length: usize) -> String {
     let mut field = printable(&attribute(record, key), &[]);
     field.truncate(max_length);
     if field.is_empty() { NIL.to_owned() } else { field }
@@ -42,12 +39,12 @@ fn printable(name: &str, reserved: &[char]) -> String {
     name.replace(|character: char| !character.is_ascii_graphic() || reserved.contains(&character), "_")
 }
 
-fn timestamp(record: &Message<'_>) -> Timestamp {
-    Timestamp::from_nanosecond(record.number(TIME).into()).unwrap_or(Timestamp::UNIX_EPOCH)
+fn timestamp(record: &LogRecord<'_>) -> Timestamp {
+    Timestamp::from_nanosecond(record.time().into()).unwrap_or(Timestamp::UNIX_EPOCH)
 }
 
 /// Formats an RFC 3164 message.
-pub(super) fn rfc3164(record: &Message<'_>) -> String {
+pub(super) fn rfc3164(record: &LogRecord<'_>) -> String {
     let priority = number(record, "priority", PRIORITIES).unwrap_or(DEFAULT_PRIORITY);
     let time = timestamp(record).strftime("%b %e %H:%M:%S");
     let host = header_field(record, "hostname", MAX_HOSTNAME);
@@ -63,7 +60,7 @@ pub(super) fn rfc3164(record: &Message<'_>) -> String {
 }
 
 /// Formats an RFC 5424 message.
-pub(super) fn rfc5424(record: &Message<'_>) -> String {
+pub(super) fn rfc5424(record: &LogRecord<'_>) -> String {
     let priority = number(record, "priority", PRIORITIES).unwrap_or(DEFAULT_PRIORITY);
     let version = number(record, "version", VERSIONS).unwrap_or(1);
     // The RFC allows at most six fractional digits.
@@ -85,8 +82,8 @@ fn structured_name(name: &str) -> String {
     if name.is_empty() { "_".to_owned() } else { printable(name, &['=', ']', '"']) }
 }
 
-fn structured_data(record: &Message<'_>) -> String {
-    let Some(Value::Map(elements)) = record.attribute(ATTRIBUTES, "structured_data") else {
+fn structured_data(record: &LogRecord<'_>) -> String {
+    let Some(Value::Map(elements)) = record.attributes().get("structured_data") else {
         return NIL.to_owned();
     };
     let mut out = String::new();
@@ -116,16 +113,15 @@ mod tests {
 
     #[test]
     fn missing_attributes_have_defaults() {
-        let record = Message::new(&[]);
+        let record = LogRecord::default();
         assert_eq!(rfc5424(&record), "<165>1 1970-01-01T00:00:00Z - - - - -");
         assert_eq!(rfc3164(&record), "<165>Jan  1 00:00:00 - ");
     }
 
     #[test]
     fn attributes_fill_the_header_and_structured_data_is_escaped() {
-        let mut bytes = Vec::new();
-        proto::write::fixed64(TIME, 1_500_000_001, &mut bytes);
-        let mut record = Message::new(&bytes);
+        let mut record = LogRecord::default();
+        record.set_time(1_500_000_001);
         let data = Value::Map(vec![("a@1".into(), Value::Map(vec![("b =".into(), "c\"]".into())]))]);
         let attributes = [
             ("priority", Value::Int(14)),
@@ -134,7 +130,7 @@ mod tests {
             ("structured_data", data),
         ];
         for (key, value) in attributes {
-            record.set_attribute(ATTRIBUTES, key, &value);
+            record.attributes_mut().set(key, &value);
         }
         assert_eq!(rfc5424(&record), "<14>1 1970-01-01T00:00:01.5Z - app - - [a@1 b__=\"c\\\"\\]\"] hi");
         assert_eq!(rfc3164(&record), "<14>Jan  1 00:00:01 - app: hi");

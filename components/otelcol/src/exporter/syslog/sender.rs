@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use delivery::{BuiltRequest, Endpoint, Outcome, Payload as _, Protocol, Response};
 use net::{BoxedStream, Dialer};
-use otlp::{Kind, Message};
+use otlp::{Kind, LogRecord};
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::UdpSocket;
 use tokio::time::{Instant, timeout, timeout_at};
@@ -57,8 +57,7 @@ impl Protocol for Sender {
 
         'payloads: for (payload, first_row) in payloads {
             let telemetry = payload.telemetry(Kind::Logs);
-            let scopes = telemetry.resources().flat_map(|resource| resource.scopes());
-            for (index, record) in scopes.flat_map(|scope| scope.items()).skip(first_row).enumerate() {
+            for (index, record) in telemetry.log_records().skip(first_row).enumerate() {
                 let message = self.format(&record);
                 if bytes + message.len() > limit && !messages.is_empty() {
                     rows += index;
@@ -117,7 +116,7 @@ impl Sender {
         self.send(&Vec::new(), 0).await
     }
 
-    fn format(&self, record: &Message<'_>) -> String {
+    fn format(&self, record: &LogRecord<'_>) -> String {
         let message = match self.arguments.protocol {
             Format::Rfc5424 => format::rfc5424(record),
             Format::Rfc3164 => format::rfc3164(record),

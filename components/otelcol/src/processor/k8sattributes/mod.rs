@@ -197,7 +197,7 @@ impl K8sAttributes {
         let pod = self.matcher.find(pods, entry);
         self.lookups[usize::from(pod.is_none())].inc();
         let existing =
-            |name: &str| entry.resource.attribute(1, name).unwrap_or_default().to_text().into_owned();
+            |name: &str| entry.resource.attributes().get(name).unwrap_or_default().to_text().into_owned();
         let new_attributes = match pod {
             Some(pod) => {
                 let mut pod_attributes = self.rules.pod_attributes(&pod, &views.related);
@@ -214,11 +214,11 @@ impl K8sAttributes {
 
 /// Sets a resource attribute, unless it already has a non-empty value.
 fn set_if_missing(entry: &mut Entry<'_>, name: &str, value: &str) {
-    let is_set = entry.resource.attribute(1, name).is_some_and(|existing| !existing.to_text().is_empty());
+    let is_set = entry.resource.attributes().get(name).is_some_and(|existing| !existing.to_text().is_empty());
     if !is_set && !value.is_empty() {
         let value: Value<'_> = value.into();
         let is_list = attributes::LIST_ATTRIBUTES.contains(&name);
-        entry.resource.set_attribute(1, name, &if is_list { Value::List(vec![value]) } else { value });
+        entry.resource.attributes_mut().set(name, &if is_list { Value::List(vec![value]) } else { value });
     }
 }
 

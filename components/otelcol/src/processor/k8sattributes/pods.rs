@@ -146,7 +146,8 @@ fn source_value(entry: &Entry<'_>, source: &Source) -> Option<String> {
 fn text(entry: &Entry<'_>, name: &str) -> Option<String> {
     entry
         .resource
-        .attribute(1, name)
+        .attributes()
+        .get(name)
         .as_ref()
         .and_then(Value::as_text)
         .filter(|text| !text.is_empty())

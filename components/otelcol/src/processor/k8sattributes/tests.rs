@@ -59,8 +59,9 @@ impl Harness {
         let part = Part { bytes: bytes.into(), items: 1, origin: Some(Arc::new(origin)), ..Part::default() };
         self.component.apply(Telemetry::from_part(Kind::Traces, part), &self.next);
         let forwarded = self.collected.take().remove(0);
-        let resource = forwarded.resources().next().unwrap().header();
-        resource.attributes(1).iter().map(|(key, value)| (key.to_string(), json!(value.to_text()))).collect()
+        let resource = forwarded.resources().next().unwrap().resource();
+        let attributes = resource.attributes().to_vec();
+        attributes.iter().map(|(key, value)| (key.to_string(), json!(value.to_text()))).collect()
     }
 }
 

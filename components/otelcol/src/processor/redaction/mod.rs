@@ -8,7 +8,7 @@ use component::{BuildError, Fanout, Setup, Transform};
 use hashbrown::HashSet;
 use md5::Md5;
 use model::flow::Consume as _;
-use otlp::{Kind, Level, Message, Otlp, Telemetry, Value, hex};
+use otlp::{AttributesMut, Kind, Level, LogRecord, Otlp, Telemetry, Value, hex};
 use regex::{Captures, Regex};
 use ring::hmac;
 use sha1::{Digest as _, Sha1};
@@ -18,10 +18,6 @@ use syntax::Stability;
 pub use self::arguments::{Arguments, DbSanitizer, QuerySanitizer, UrlSanitizer};
 use super::select::pattern;
 use crate::{Consumer, Exports};
-
-/// Fields of `LogRecord`.
-const BODY: u32 = 5;
-const LOG_ATTRIBUTES: u32 = 6;
 
 /// The summary attributes of an earlier redaction processor, which are allowed so that they accumulate.
 const SUMMARY_KEYS: [&str; 5] = [
@@ -130,22 +126,21 @@ impl Transform for Redaction {
     fn apply(&self, telemetry: Telemetry, next: &Fanout<Otlp>) {
         // Separate passes visit each resource and scope exactly once, even if it has no items.
         let telemetry = telemetry.rewrite(Level::Resource, &mut |entry| {
-            self.redact_attributes(&mut entry.resource, 1);
+            self.redact_attributes(entry.resource.attributes_mut());
             true
         });
         let telemetry = telemetry.rewrite(Level::Scope, &mut |entry| {
-            self.redact_attributes(&mut entry.scope, 3);
+            self.redact_attributes(entry.scope.attributes_mut());
             true
         });
         next.consume(telemetry.rewrite(Level::Item, &mut |entry| {
-            let field = entry.attributes();
-            self.redact_attributes(&mut entry.item, field);
+            self.redact_attributes(entry.attributes_mut());
             match entry.kind {
                 Kind::Traces => entry.retain_events(|entry, _| {
-                    self.redact_attributes(&mut entry.event, 3);
+                    self.redact_attributes(entry.event.attributes_mut());
                     true
                 }),
-                Kind::Logs => self.redact_body(&mut entry.item),
+                Kind::Logs => self.redact_body(&mut entry.record),
                 Kind::Metrics => {}
             }
             true
@@ -195,13 +190,14 @@ impl Redaction {
         masked.filter(|masked| masked != text)
     }
 
-    fn redact_attributes(&self, message: &mut Message<'_>, field: u32) {
-        let (mut pairs, mut outcome) = (message.attributes(field), Outcome::default());
+    fn redact_attributes(&self, mut attributes: AttributesMut<'_, '_>) {
+        let mut pairs = attributes.to_vec();
+        let mut outcome = Outcome::default();
         pairs.retain_mut(|(key, value)| self.redact_attribute(key, value, &mut outcome));
         if outcome.has_changes() {
-            message.set_attributes(field, &pairs);
+            attributes.set_all(&pairs);
         }
-        self.summarize(outcome, "redaction", message, field);
+        self.summarize(outcome, "redaction", attributes);
     }
 
     /// Masks the value of an attribute, and returns whether the attribute is kept.
@@ -232,14 +228,14 @@ impl Redaction {
         true
     }
 
-    fn redact_body(&self, record: &mut Message<'_>) {
-        let Some(mut body) = record.value(BODY) else { return };
+    fn redact_body(&self, record: &mut LogRecord<'_>) {
+        let Some(mut body) = record.body() else { return };
         let mut outcome = Outcome::default();
         self.redact_value(None, &mut body, &mut outcome);
         if outcome.has_changes() {
-            record.set_value(BODY, &body);
+            record.set_body(&body);
         }
-        self.summarize(outcome, "redaction.body", record, LOG_ATTRIBUTES);
+        self.summarize(outcome, "redaction.body", record.attributes_mut());
     }
 
     /// Redacts the part of a log body at `path`. Validation of the request limits the depth of the recursion.
@@ -290,7 +286,7 @@ impl Redaction {
     }
 
     /// Adds the summary attributes, merged with those of an earlier redaction processor.
-    fn summarize(&self, outcome: Outcome, prefix: &str, message: &mut Message<'_>, field: u32) {
+    fn summarize(&self, outcome: Outcome, prefix: &str, mut attributes: AttributesMut<'_, '_>) {
         if !self.reports_counts {
             return;
         }
@@ -300,17 +296,17 @@ impl Redaction {
             let mut count = keys.len() as i64;
             if self.reports_keys && rule != "ignored" {
                 let name = format!("{prefix}.{rule}.keys");
-                if let Some(Value::Text(existing)) = message.attribute(field, &name) {
+                if let Some(Value::Text(existing)) = attributes.get(&name) {
                     keys.extend(existing.split_terminator(',').map(str::to_owned));
                 }
                 keys.sort();
-                message.set_attribute(field, &name, &Value::from(keys.join(",")));
+                attributes.set(&name, &Value::from(keys.join(",")));
             }
             let name = format!("{prefix}.{rule}.count");
-            if let Some(Value::Int(existing)) = message.attribute(field, &name) {
+            if let Some(Value::Int(existing)) = attributes.get(&name) {
                 count = count.saturating_add(existing);
             }
-            message.set_attribute(field, &name, &Value::Int(count));
+            attributes.set(&name, &Value::Int(count));
         }
     }
 }

@@ -79,8 +79,8 @@ impl Transform for ResourceDetection {
         let detected = self.detected.get().map_or(&[][..], Vec::as_slice);
         next.consume(telemetry.rewrite(Level::Resource, &mut |entry| {
             for (name, value) in detected {
-                if self.arguments.replaces || entry.resource.attribute(1, name).is_none() {
-                    entry.resource.set_attribute(1, name, value);
+                if self.arguments.replaces || entry.resource.attributes().get(name).is_none() {
+                    entry.resource.attributes_mut().set(name, value);
                 }
             }
             true

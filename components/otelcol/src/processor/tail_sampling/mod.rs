@@ -11,19 +11,15 @@ use std::time::{Duration, Instant};
 use component::{BuildError, Fanout, Setup, StateCharge, StateLimit, Transform};
 use hashbrown::{HashMap, HashSet};
 use model::flow::{Capacity, Consume as _, Downstream as _, Signal as _};
-use otlp::{Kind, Message, Otlp, Part, Telemetry};
+use otlp::{Kind, Otlp, Part, RequestWriter, Resource, ScopeGroupWriter, Telemetry};
 use parking_lot::{Mutex, MutexGuard};
 use prometheus::{IntCounter, IntCounterVec, IntGauge};
-use proto::write;
 
 use super::statements::StatementFailures;
 use crate::{Consumer, Exports, flush};
 pub use arguments::Arguments;
 use policy::{CompiledPolicy, Decision, Trace};
 
-/// Fields of `Span`.
-const TRACE: u32 = 1;
-const PARENT: u32 = 4;
 /// The estimated memory of a buffered trace, without its spans.
 const TRACE_BYTES: usize = 256;
 /// The estimated memory of a cached decision.
@@ -231,19 +227,19 @@ impl TailSampling {
         for resource in telemetry.resources() {
             for scope in resource.scopes() {
                 let mut traces: HashMap<TraceId, (Vec<u8>, usize, bool)> = HashMap::new();
-                for span in scope.items() {
-                    let id = span.bytes(TRACE);
+                for span in scope.spans() {
+                    let id = span.trace_id();
                     let (encoded_spans, span_count, has_root) = match traces.get_mut(&*id) {
                         Some(trace) => trace,
                         None => traces.entry((&*id).into()).or_default(),
                     };
-                    write::bytes(2, span.content(), encoded_spans);
+                    ScopeGroupWriter::new(encoded_spans).encoded_item(span.content());
                     *span_count += 1;
-                    *has_root |= span.bytes(PARENT).iter().all(|byte| *byte == 0);
+                    *has_root |= span.is_root();
                 }
                 for (id, (spans, count, has_root)) in traces {
                     let encode_spans =
-                        |out: &mut Vec<u8>| write_spans(&resource.header(), &scope.header(), &spans, out);
+                        |out: &mut Vec<u8>| write_spans(&resource.resource(), &scope.scope(), &spans, out);
                     if state.decided[1].ids.contains(&id) {
                         encode_spans(&mut late);
                         late_spans += count;
@@ -383,12 +379,12 @@ impl State {
 }
 
 /// Writes spans with their resource and scope.
-fn write_spans(resource: &Message<'_>, scope: &Message<'_>, spans: &[u8], out: &mut Vec<u8>) {
-    write::message(1, out, |out| {
-        write::message(1, out, |out| resource.write(out));
-        write::message(2, out, |out| {
-            write::message(1, out, |out| scope.write(out));
-            out.extend_from_slice(spans);
+fn write_spans(resource: &Resource<'_>, scope: &otlp::Scope<'_>, spans: &[u8], out: &mut Vec<u8>) {
+    RequestWriter::new(out).resource_group(|group| {
+        group.resource(|fields| fields.copy(resource));
+        group.scope_group(|group| {
+            group.scope(|fields| fields.copy(scope));
+            group.append(spans);
         });
     });
 }

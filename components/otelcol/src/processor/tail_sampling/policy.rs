@@ -3,7 +3,7 @@
 
 use std::time::Instant;
 
-use otlp::{Level, Message, Telemetry, Value};
+use otlp::{Level, Resource, Span, StatusCode, Telemetry, Value};
 use ottl::{Context, Scratch};
 use pacing::{Refill, TokenBucket};
 use parking_lot::Mutex;
@@ -17,17 +17,8 @@ use crate::processor::consistent::is_valid_trace_state;
 use crate::processor::select::pattern;
 use crate::processor::statements::{ErrorMode, StatementFailures};
 
-/// Fields of `Span`.
-const TRACE: u32 = 1;
-const STATE: u32 = 3;
-const START: u32 = 7;
-const END: u32 = 8;
-const ATTRIBUTES: u32 = 9;
-const STATUS: u32 = 15;
-const FLAGS: u32 = 16;
-
 /// The `sampled` bit of the W3C trace flags.
-const SAMPLED_FLAG: u64 = 1;
+const SAMPLED_FLAG: u32 = 1;
 
 /// The policy types.
 const TYPES: [&str; 17] = [
@@ -72,17 +63,17 @@ pub(super) struct Trace<'a> {
 
 impl Trace<'_> {
     /// Returns whether `predicate` is true for any pair of resource and span.
-    fn any(&self, predicate: impl Fn(&Message<'_>, &Message<'_>) -> bool) -> bool {
-        self.telemetry.resources().any(|resource| {
-            let resource_message = resource.header();
-            resource.scopes().any(|scope| scope.items().any(|span| predicate(&resource_message, &span)))
+    fn any(&self, predicate: impl Fn(&Resource<'_>, &Span<'_>) -> bool) -> bool {
+        self.telemetry.resources().any(|group| {
+            let resource = group.resource();
+            group.scopes().any(|scope| scope.spans().any(|span| predicate(&resource, &span)))
         })
     }
 
     /// Returns whether any span or resource has the attribute `key` with a matching value.
     fn has_attribute(&self, key: &str, predicate: impl Fn(&Value<'_>) -> bool) -> bool {
         self.any(|resource, span| {
-            let found = [resource.attribute(1, key), span.attribute(ATTRIBUTES, key)];
+            let found = [resource.attributes().get(key), span.attributes().get(key)];
             found.into_iter().flatten().any(|value| predicate(&value))
         })
     }
@@ -103,7 +94,7 @@ pub(super) enum CompiledPolicy {
     Boolean(BooleanAttribute),
     /// The highest hash that is sampled, and the hash state after the salt.
     Probabilistic(u64, u64),
-    Status(Vec<u64>),
+    Status(Vec<StatusCode>),
     SpanRate(Mutex<TokenBucket>),
     ByteRate(Mutex<TokenBucket>),
     Count(SpanCount),
@@ -205,8 +196,7 @@ fn compile_simple(policy: &BasePolicy) -> Result<CompiledPolicy, String> {
         }
         "status_code" => {
             let code = |code: &String| {
-                let candidate = ["UNSET", "OK", "ERROR"].iter().position(|candidate| candidate == code);
-                candidate.map(|code| code as u64).ok_or_else(|| {
+                StatusCode::from_name(code).ok_or_else(|| {
                     format!("policy {name:?}: status code {code:?} must be OK, ERROR or UNSET")
                 })
             };
@@ -267,7 +257,7 @@ impl CompiledPolicy {
         let inverted = |inverted: bool, has: bool| keep(has != inverted);
         match self {
             Self::Always => Decision::Keep,
-            Self::SampledFlag => keep(trace.any(|_, span| span.number(FLAGS) & SAMPLED_FLAG != 0)),
+            Self::SampledFlag => keep(trace.any(|_, span| span.flags() & SAMPLED_FLAG != 0)),
             Self::Latency(settings) => keep(matches_latency(trace, settings)),
             Self::Numeric(settings) => {
                 // As upstream, 0 means no bound.
@@ -298,24 +288,17 @@ impl CompiledPolicy {
                     }
                 };
                 let found = trace.any(|resource, span| {
-                    is_match(resource.attribute(1, key), true)
-                        || is_match(span.attribute(ATTRIBUTES, key), false)
+                    is_match(resource.attributes().get(key), true)
+                        || is_match(span.attributes().get(key), false)
                 });
                 inverted(*is_inverted, found)
             }
             Self::Probabilistic(max_hash, seed) => {
-                let first = trace
-                    .telemetry
-                    .resources()
-                    .flat_map(|resource| resource.scopes())
-                    .flat_map(|scope| scope.items())
-                    .next();
-                let id = first.map(|span| span.bytes(TRACE).into_owned()).unwrap_or_default();
+                let first = trace.telemetry.spans().next();
+                let id = first.map(|span| span.trace_id().into_owned()).unwrap_or_default();
                 keep(*max_hash > 0 && fnv(*seed, &id) <= *max_hash)
             }
-            Self::Status(codes) => {
-                keep(trace.any(|_, span| codes.contains(&Message::from_cow(span.bytes(STATUS)).number(3))))
-            }
+            Self::Status(codes) => keep(trace.any(|_, span| codes.contains(&span.status().code()))),
             Self::SpanRate(bucket) => keep(bucket.lock().try_take(trace.spans, Instant::now())),
             Self::ByteRate(bucket) => keep(bucket.lock().try_take(trace.bytes, Instant::now())),
             Self::Count(SpanCount { min_spans, max_spans }) => {
@@ -325,7 +308,7 @@ impl CompiledPolicy {
                 evaluate_conditions(trace, span, event, *mode, failures)
             }
             Self::State { key, values } => keep(trace.any(|_, span| {
-                let state = span.text(STATE);
+                let state = span.trace_state();
                 let found =
                     state.split(',').find_map(|member| member.trim().strip_prefix(&**key)?.strip_prefix('='));
                 found.is_some_and(|value| values.iter().any(|expected| expected == value))
@@ -365,12 +348,11 @@ impl CompiledPolicy {
 /// in Alloy, this is checked after each span, so a trace can match although later spans exceed the upper
 /// bound.
 fn matches_latency(trace: &Trace<'_>, settings: &Latency) -> bool {
-    let mut spans =
-        trace.telemetry.resources().flat_map(|resource| resource.scopes()).flat_map(|scope| scope.items());
+    let mut spans = trace.telemetry.spans();
     let (mut start, mut end) = (0_u64, 0_u64);
     spans.any(|span| {
-        start = if start == 0 { span.number(START) } else { start.min(span.number(START)) };
-        end = end.max(span.number(END));
+        start = if start == 0 { span.start_time() } else { start.min(span.start_time()) };
+        end = end.max(span.end_time());
         let duration_ms = end.saturating_sub(start) / 1_000_000;
         match settings.upper_threshold_ms {
             0 => duration_ms >= settings.threshold_ms,

@@ -45,12 +45,8 @@ impl Harness {
     /// Returns the trace number of each span that was kept.
     fn kept(&self) -> Vec<u8> {
         let forwarded = self.collected.take();
-        let spans = forwarded
-            .iter()
-            .flat_map(Telemetry::resources)
-            .flat_map(|resource| resource.scopes())
-            .flat_map(|scope| scope.items());
-        let mut traces: Vec<u8> = spans.map(|span| span.bytes(TRACE)[15]).collect();
+        let spans = forwarded.iter().flat_map(Telemetry::spans);
+        let mut traces: Vec<u8> = spans.map(|span| span.trace_id()[15]).collect();
         traces.sort_unstable();
         traces
     }

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use component::Stability;
 use otlp::encode::{self, EncodedAttributes, Number, TimeRange};
-use otlp::{Message, MetricKind, Value};
+use otlp::{MetricKind, Resource, Value};
 use regex::Regex;
 use tail::FileSearch;
 
@@ -145,20 +145,20 @@ impl Scanner {
 
     /// Returns the encoded resource of a file, or `None` if a filter excludes the file.
     fn resource(&self, path: &Path) -> Option<Vec<u8>> {
-        let mut resource = Message::default();
+        let mut resource = Resource::default();
         for (key, filter, value) in [
             ("file.name", &self.name, path.file_name().unwrap_or(path.as_os_str()).to_string_lossy()),
             ("file.path", &self.path, path.to_string_lossy()),
         ] {
             match filter {
-                Some(filter) if filter.accepts(&value) => resource.set_attribute(1, key, &Value::Text(value)),
+                Some(filter) if filter.accepts(&value) => {
+                    resource.attributes_mut().set(key, &Value::Text(value))
+                }
                 Some(_) => return None,
                 None => {}
             }
         }
-        let mut encoded = Vec::new();
-        resource.write(&mut encoded);
-        Some(encoded)
+        Some(resource.encode().into_vec())
     }
 
     fn write_file(&self, resource: &[u8], metadata: &Metadata, time_range: TimeRange, into: &mut Collection) {
@@ -242,9 +242,10 @@ mod tests {
         assert_eq!((metrics.items(), collection.partial_error), (collection.points, None));
         let (mut names, mut values) = (Vec::new(), Vec::new());
         let _ = metrics.rewrite(Level::Item, &mut |entry| {
-            let file = entry.resource.attribute(1, "file.name").unwrap_or_default();
-            names.push(format!("{}:{}", file.to_text(), entry.metric.text(1)));
-            values.push(entry.item.number(6));
+            let file = entry.resource.attributes().get("file.name").unwrap_or_default();
+            names.push(format!("{}:{}", file.to_text(), entry.metric.name()));
+            let otlp::DataPoint::Number(point) = &entry.point else { panic!("expected a number") };
+            values.push(point.as_int().unwrap());
             true
         });
         assert_eq!(

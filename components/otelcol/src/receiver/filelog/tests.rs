@@ -88,14 +88,10 @@ impl Fixture {
         receiver.poll_round(self.now);
         let mut records = Vec::new();
         for telemetry in self.collected.take() {
-            for resource in telemetry.resources() {
-                for scope in resource.scopes() {
-                    for record in scope.items() {
-                        let (body, value) =
-                            (record.value(5).unwrap(), record.attribute(6, key).unwrap_or_default());
-                        records.push(format!("{}|{}", body.to_text(), value.to_text()));
-                    }
-                }
+            for record in telemetry.log_records() {
+                let body = record.body().unwrap();
+                let value = record.attributes().get(key).unwrap_or_default();
+                records.push(format!("{}|{}", body.to_text(), value.to_text()));
             }
         }
         records

@@ -6,8 +6,7 @@ use std::collections::BTreeMap;
 
 use net::server::ReadError;
 use net::{BodyEncoding, Encoding};
-use otlp::{MAX_VALUE_DEPTH, Value};
-use proto::write;
+use otlp::{LogRecordWriter, MAX_VALUE_DEPTH, Value, ValueWriter};
 use push_source::{Rejection, WorkingMemory};
 
 use super::msgpack::{self, Token};
@@ -281,42 +280,30 @@ fn write_record(
     is_message_mode: bool,
     time: &[u8],
     record: &[u8],
-    out: &mut Vec<u8>,
+    out: &mut LogRecordWriter<'_>,
 ) -> Result<(), &'static str> {
-    write::fixed64(1, read_time(time).ok_or("the time of an entry is not a number or an EventTime")?, out);
+    out.time(read_time(time).ok_or("the time of an entry is not a number or an EventTime")?);
     let mut pairs = read_map(record)?;
     // Both keys select the body, and the one that comes later in the record wins.
     let bodies = [pairs.remove("message"), pairs.remove("log")];
     if let Some(body) = bodies.into_iter().flatten().max_by_key(|value| value.as_ptr()) {
-        write::message(5, out, |out| write_value(body, 0, out))?;
+        out.body_with(|out| write_value(body, 0, out))?;
     }
+
     if !(is_message_mode && pairs.contains_key(TAG_KEY)) {
         pairs.remove(TAG_KEY);
-        write::message(6, out, |out| otlp::write_pair(TAG_KEY, &Value::from(tag), out));
+        out.attribute(TAG_KEY, &Value::from(tag));
     }
-    write_pairs(6, &pairs, 0, out)?;
-    if out.len() > MAX_OUTPUT_BYTES { Err(TOO_LARGE) } else { Ok(()) }
+    for (key, value) in &pairs {
+        out.attribute_with(key, |out| write_value(value, 0, out))?;
+    }
+
+    if out.buffer_len() > MAX_OUTPUT_BYTES { Err(TOO_LARGE) } else { Ok(()) }
 }
 
-/// Writes a `KeyValue` in `field` for each pair.
-fn write_pairs(
-    field: u32,
-    pairs: &BTreeMap<Cow<'_, str>, &[u8]>,
-    depth: usize,
-    out: &mut Vec<u8>,
-) -> Result<(), &'static str> {
-    for (key, value) in pairs {
-        write::message(field, out, |out| {
-            write::bytes(1, key.as_bytes(), out);
-            write::message(2, out, |out| write_value(value, depth, out))
-        })?;
-    }
-    Ok(())
-}
-
-/// Writes the fields of an `AnyValue`.
-fn write_value(value: &[u8], depth: usize, out: &mut Vec<u8>) -> Result<(), &'static str> {
-    if out.len() > MAX_OUTPUT_BYTES {
+/// Converts a MessagePack value.
+fn write_value(value: &[u8], depth: usize, out: &mut ValueWriter<'_>) -> Result<(), &'static str> {
+    if out.buffer_len() > MAX_OUTPUT_BYTES {
         return Err(TOO_LARGE);
     }
     let mut rest = value;
@@ -333,19 +320,24 @@ fn write_value(value: &[u8], depth: usize, out: &mut Vec<u8>) -> Result<(), &'st
         // The remaining levels stay in MessagePack, which needs no recursion however many there are.
         Token::Array(_) | Token::Map(_) if depth == MAX_VALUE_DEPTH => Value::Bytes(value.into()),
         Token::Array(_) => {
-            return write::message(5, out, |out| {
+            return out.list(|list| {
                 while let Some(item) = msgpack::value(&mut rest) {
-                    write::message(1, out, |out| write_value(item, depth + 1, out))?;
+                    list.item(|out| write_value(item, depth + 1, out))?;
                 }
                 Ok(())
             });
         }
         Token::Map(_) => {
             let pairs = read_map(value)?;
-            return write::message(6, out, |out| write_pairs(1, &pairs, depth + 1, out));
+            return out.map(|map| {
+                for (key, value) in &pairs {
+                    map.pair(key, |out| write_value(value, depth + 1, out))?;
+                }
+                Ok(())
+            });
         }
     };
-    scalar.write(out);
+    out.value(&scalar);
     Ok(())
 }
 

@@ -4,8 +4,7 @@
 use std::collections::BTreeMap;
 
 use otlp::encode::{self, EncodedAttributes, Number, TimeRange};
-use otlp::{Kind, MetricKind, Telemetry};
-use proto::write;
+use otlp::{Kind, MetricDataWriter, MetricKind, RequestWriter, Telemetry};
 use push_source::{Rejection, WorkingMemory};
 
 use super::line::{Field, Line, Parser};
@@ -257,16 +256,16 @@ impl HistogramPoint {
             let overflow = counts.iter().try_fold(self.count, |rest, count| rest.checked_sub(*count));
             counts.push(overflow.unwrap_or(self.count));
         }
-        write::message(1, out, |out| {
-            write::fixed64(2, time_range.start, out);
-            write::fixed64(3, time_range.end, out);
-            write::fixed64(4, self.count, out);
+        MetricDataWriter::new(out).histogram_point(|point| {
+            point.start_time(time_range.start);
+            point.time(time_range.end);
+            point.count(self.count);
             if let Some(sum) = self.sum {
-                write::fixed64(5, sum.to_bits(), out);
+                point.sum(sum);
             }
-            write::bytes(6, &counts.iter().flat_map(|count| count.to_le_bytes()).collect::<Vec<u8>>(), out);
-            write::bytes(7, &bounds.iter().flat_map(|bound| bound.to_le_bytes()).collect::<Vec<u8>>(), out);
-            attributes.write(MetricKind::Histogram.attributes(), out);
+            point.bucket_counts(counts);
+            point.explicit_bounds(bounds);
+            point.encoded_attributes(attributes);
         });
     }
 }
@@ -275,12 +274,12 @@ fn encode_groups(groups: Groups) -> Telemetry {
     let (mut out, mut points) = (Vec::new(), 0);
     for ((resource, scope), metrics) in groups.into_iter().filter(|(_, metrics)| !metrics.is_empty()) {
         points += metrics.values().map(|metric| metric.point_count + metric.partial.len()).sum::<usize>();
-        write::message(1, &mut out, |out| {
-            write::bytes(1, &resource, out);
-            write::message(2, out, |out| {
-                write::bytes(1, &scope, out);
+        RequestWriter::new(&mut out).resource_group(|group| {
+            group.encoded_resource(&resource);
+            group.scope_group(|group| {
+                group.encoded_scope(&scope);
                 for (name, metric) in metrics {
-                    encode::metric(&name, ["", ""], (metric.shape, metric.is_delta), out, |out| {
+                    encode::metric(&name, ["", ""], (metric.shape, metric.is_delta), group.buffer(), |out| {
                         out.extend_from_slice(&metric.points);
                         for ((end, attributes), point) in metric.partial {
                             point.write(&attributes, TimeRange { start: 0, end }, out);

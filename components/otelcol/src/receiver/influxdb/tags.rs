@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 
 use otlp::encode::EncodedAttributes;
-use otlp::{Value, write_pair};
-use proto::write;
+use otlp::{ResourceWriter, ScopeWriter, Value};
 
 /// The resource attributes of the semantic conventions 1.16.0, which Alloy uses.
 #[rustfmt::skip]
@@ -52,11 +51,11 @@ impl Tags {
             match key.as_str() {
                 "le" | "quantile" if has_bucket_tags => {}
                 "start_time" => {}
-                "otel.library.name" => write::bytes(1, text.as_bytes(), &mut encoded.scope),
-                "otel.library.version" => write::bytes(2, text.as_bytes(), &mut encoded.scope),
+                "otel.library.name" => ScopeWriter::new(&mut encoded.scope).name(text),
+                "otel.library.version" => ScopeWriter::new(&mut encoded.scope).version(text),
                 "temporality" if text == "delta" => encoded.is_delta = true,
                 key if is_resource_key(key) => {
-                    write::message(1, &mut encoded.resource, |out| write_pair(key, &value, out));
+                    ResourceWriter::new(&mut encoded.resource).attribute(key, &value);
                 }
                 key => encoded.attributes.push(key, &value),
             }

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use bytes::Bytes;
-use otlp::{Kind, Telemetry, Value};
+use otlp::{Kind, LogRecordWriter, RequestWriter, Telemetry, Value};
 use proto::write;
 
 use crate::receiver::otlp_salvage::{self, Encoding};
@@ -87,14 +87,16 @@ impl Decoder {
 
 /// Encodes an export request with one log record.
 fn log_record(body: &Value<'_>, observed_time: Option<u64>) -> Bytes {
-    let record = |out: &mut Vec<u8>| {
-        write::message(5, out, |out| body.write(out));
+    let fields = |record: &mut LogRecordWriter<'_>| {
+        record.body(body);
         if let Some(time) = observed_time {
-            write::fixed64(11, time, out);
+            record.observed_time(time);
         }
     };
+
     let mut request = Vec::new();
-    write::message(1, &mut request, |out| write::message(2, out, |out| write::message(2, out, record)));
+    RequestWriter::new(&mut request)
+        .resource_group(|group| group.scope_group(|group| group.log_record(fields)));
     request.into()
 }
 
@@ -144,10 +146,10 @@ mod tests {
     #[test]
     fn skips_only_the_invalid_span_of_a_message() {
         let mut otlp_proto = Vec::new();
-        write::message(1, &mut otlp_proto, |out| {
-            write::message(2, out, |out| {
+        RequestWriter::new(&mut otlp_proto).resource_group(|group| {
+            group.scope_group(|group| {
                 for trace_id in [&[1; 16][..], &[1; 3], &[2; 16]] {
-                    write::message(2, out, |out| write::bytes(1, trace_id, out));
+                    group.span(|span| span.trace_id(trace_id));
                 }
             });
         });

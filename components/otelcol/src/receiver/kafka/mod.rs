@@ -163,7 +163,7 @@ impl Forwarder {
             let value = Value::Text(String::from_utf8_lossy(value.as_deref().unwrap_or_default()));
             let key = format!("kafka.header.{name}");
             telemetry = telemetry.rewrite(Level::Resource, &mut |entry| {
-                entry.resource.set_attribute(1, &key, &value);
+                entry.resource.attributes_mut().set(&key, &value);
                 true
             });
         }

@@ -13,13 +13,15 @@ use component::{Bridge, BuildError, Fanout, MetricsReceiver, Setup};
 use hashbrown::HashMap;
 use model::flow::{Consume as _, CopyCost, Samples};
 use model::{Batch, CUSTOM_BUCKETS_SCHEMA, MetricType, SeriesRef};
-use otlp::{Kind, MetricKind, Otlp, Part, Telemetry};
-use proto::write;
+use otlp::{
+    Kind, MetricKind, MetricWriter, Otlp, Part, RequestWriter, ResourceWriter, ScopeGroupWriter, ScopeWriter,
+    Telemetry, Temporality,
+};
 use syntax::Block;
 
 use crate::output::DebugMetrics;
 use crate::{Consumer, Output, names};
-use points::{Points, attribute};
+use points::Points;
 use target_info::{TargetInfo, TargetInfoCache};
 
 /// The scope of series without scope labels, as in Alloy.
@@ -281,80 +283,93 @@ impl<'a> Target<'a> {
     /// Writes a `ResourceMetrics` and returns its number of points.
     fn write(mut self, discovered: &[(&str, &str)], out: &mut Vec<u8>) -> usize {
         self.families.sort_by_key(|family| family.scope); // The sort is stable.
-        let mut items = 0;
         if self.families.is_empty() {
             return 0;
         }
-        write::message(1, out, |out| {
-            write::message(1, out, |out| self.resource(discovered, out));
-            for families in self.families.chunk_by(|a, b| a.scope == b.scope) {
-                write::message(2, out, |out| {
-                    let scope = families[0].scope;
-                    let [name, version] = if scope == [""; 3] { SCOPE } else { [scope[0], scope[1]] };
-                    write::message(1, out, |out| {
-                        write::bytes(1, name.as_bytes(), out);
-                        if !version.is_empty() {
-                            write::bytes(2, version.as_bytes(), out);
-                        }
-                        if let Some(info) = self.scope_info.get(&scope) {
-                            for (name, value) in info.iter().filter(|(name, _)| !is_reserved_label(name)) {
-                                attribute(3, name, value, out);
-                            }
-                        }
-                    });
-                    items += families.iter().map(|family| family.write(out)).sum::<usize>();
-                    if !scope[2].is_empty() {
-                        write::bytes(3, scope[2].as_bytes(), out);
-                    }
-                });
-            }
-        });
-        items
+
+        RequestWriter::new(out).resource_group(|group| {
+            group.resource(|resource| self.write_resource(discovered, resource));
+
+            let scopes = self.families.chunk_by(|a, b| a.scope == b.scope);
+            scopes.map(|families| group.scope_group(|group| self.write_scope_group(families, group))).sum()
+        })
     }
 
-    fn resource(&self, discovered: &[(&str, &str)], out: &mut Vec<u8>) {
+    /// Writes families that have the same scope, and returns their number of points.
+    fn write_scope_group(&self, families: &[Family<'_>], group: &mut ScopeGroupWriter<'_>) -> usize {
+        let key = families[0].scope;
+        let [.., schema_url] = key;
+
+        group.scope(|scope| self.write_scope(key, scope));
+        let points = families.iter().map(|family| group.metric(|metric| family.write(metric))).sum();
+        group.schema_url(schema_url);
+        points
+    }
+
+    fn write_scope(&self, key: [&str; 3], scope: &mut ScopeWriter<'_>) {
+        let [name, version] = if key == [""; 3] { SCOPE } else { [key[0], key[1]] };
+        scope.name(name);
+        if !version.is_empty() {
+            scope.version(version);
+        }
+
+        let Some(info) = self.scope_info.get(&key) else { return };
+        for (name, value) in info.iter().filter(|(name, _)| !is_reserved_label(name)) {
+            scope.attribute(name, &value.into());
+        }
+    }
+
+    fn write_resource(&self, discovered: &[(&str, &str)], resource: &mut ResourceWriter<'_>) {
+        let mut attribute = |name: &str, value: &str| resource.attribute(name, &value.into());
         let [job, instance] = self.key;
         let (host, port) = split_host_port(instance);
-        attribute(1, "service.name", job, out);
-        attribute(1, "service.instance.id", instance, out);
+
+        attribute("service.name", job);
+        attribute("service.instance.id", instance);
         if !instance.is_empty() && !is_local(host) {
-            attribute(1, "net.host.name", host, out);
-            attribute(1, "server.address", host, out);
+            attribute("net.host.name", host);
+            attribute("server.address", host);
         }
-        attribute(1, "net.host.port", port, out);
-        attribute(1, "server.port", port, out);
+        attribute("net.host.port", port);
+        attribute("server.port", port);
+
         for (name, value) in discovered {
             // Attribute keys must be unique, and `target_info` takes precedence.
             if !self.info.iter().any(|(label, _)| label == name) {
-                attribute(1, name, value, out);
+                attribute(name, value);
             }
         }
-        self.info.iter().for_each(|(name, value)| attribute(1, name, value, out));
+        self.info.iter().for_each(|(name, value)| attribute(name, value));
     }
 }
 
 impl Family<'_> {
     /// Writes a `Metric` and returns its number of points.
-    fn write(&self, out: &mut Vec<u8>) -> usize {
-        let (mut items, unit) = (0, names::unit(self.unit));
-        write::message(2, out, |out| {
-            for (field, text) in [(1, self.name), (2, self.help), (3, unit.as_str())] {
-                if !text.is_empty() {
-                    write::bytes(field, text.as_bytes(), out);
-                }
+    fn write(&self, metric: &mut MetricWriter<'_>) -> usize {
+        let unit = names::unit(self.unit);
+        if !self.name.is_empty() {
+            metric.name(self.name);
+        }
+        if !self.help.is_empty() {
+            metric.description(self.help);
+        }
+        if !unit.is_empty() {
+            metric.unit(&unit);
+        }
+
+        let points = metric.data(self.shape, |data| {
+            let points = self.points.write(data);
+            if self.shape.has_temporality() {
+                data.temporality(Temporality::CUMULATIVE);
             }
-            write::message(self.shape as u32, out, |out| {
-                items = self.points.write(out);
-                if !matches!(self.shape, MetricKind::Gauge | MetricKind::Summary) {
-                    write::number(2, 2, out); // cumulative
-                }
-                if self.is_monotonic {
-                    write::number(3, 1, out);
-                }
-            });
-            attribute(12, "prometheus.type", self.kind.name(), out);
+            if self.is_monotonic {
+                data.monotonic();
+            }
+            points
         });
-        items
+
+        metric.attribute("prometheus.type", &self.kind.name().into());
+        points
     }
 }
 

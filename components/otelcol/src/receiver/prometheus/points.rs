@@ -3,8 +3,10 @@
 use hashbrown::HashMap;
 use model::stale::is_stale;
 use model::{Counts, Exemplar, Histogram, SeriesRef, Span};
-use otlp::MetricKind;
-use proto::write;
+use otlp::{
+    BucketsWriter, ExemplarWriter, ExponentialPointWriter, HistogramPointWriter, MetricDataWriter,
+    MetricKind, NO_RECORDED_VALUE, NumberPointWriter, SummaryPointWriter, Value,
+};
 
 use super::{Sample, is_reserved_label};
 
@@ -81,16 +83,16 @@ impl<'a> Points<'a> {
     }
 
     /// Writes the points and returns their number.
-    pub fn write(&self, out: &mut Vec<u8>) -> usize {
+    pub fn write(&self, data: &mut MetricDataWriter<'_>) -> usize {
         let is_merged = matches!(self.shape, MetricKind::Histogram | MetricKind::Summary);
         let complete = || self.points.iter().filter(|point| !is_merged || point.count.is_some());
         for point in complete() {
-            write::message(1, out, |out| match self.shape {
-                MetricKind::Gauge | MetricKind::Sum => point.write_number(out),
-                MetricKind::Histogram => point.write_histogram(out),
-                MetricKind::Exponential => point.write_exponential(out),
-                MetricKind::Summary => point.write_summary(out),
-            });
+            match self.shape {
+                MetricKind::Gauge | MetricKind::Sum => data.number_point(|out| point.write_number(out)),
+                MetricKind::Histogram => data.histogram_point(|out| point.write_histogram(out)),
+                MetricKind::Exponential => data.exponential_point(|out| point.write_exponential(out)),
+                MetricKind::Summary => data.summary_point(|out| point.write_summary(out)),
+            }
         }
         complete().count()
     }
@@ -135,104 +137,120 @@ impl<'a> Point<'a> {
         (self.count, self.sum) = (Some(counts.total()), Some(*sum));
     }
 
-    fn write_times(&self, out: &mut Vec<u8>) {
-        let nanos = |millis: i64| (millis as u64).wrapping_mul(1_000_000);
-        if let Some(created) = self.created {
-            write::fixed64(2, nanos(created), out);
-        }
-        write::fixed64(3, nanos(self.time), out);
+    fn attributes(&self) -> impl Iterator<Item = (&str, Value<'_>)> {
+        self.labels.iter().map(|(name, value)| (*name, Value::from(*value)))
     }
 
-    /// Writes the attributes, exemplars and flags under the given field numbers.
-    fn write_common_fields(&self, attributes: u32, exemplars: u32, flags: u32, out: &mut Vec<u8>) {
-        self.labels.iter().for_each(|(name, value)| attribute(attributes, name, value, out));
-        for exemplar in self.exemplars.iter().filter(|_| exemplars > 0) {
-            write::message(exemplars, out, |out| write_exemplar(exemplar, out));
+    fn write_number(&self, out: &mut NumberPointWriter<'_>) {
+        if let Some(created) = self.created {
+            out.start_time(nanos(created));
+        }
+        out.time(nanos(self.time));
+        if !self.is_stale_marker {
+            out.as_double(self.value);
+        }
+
+        self.attributes().for_each(|(key, value)| out.attribute(key, &value));
+        for exemplar in &self.exemplars {
+            out.exemplar(|out| write_exemplar(exemplar, out));
         }
         if self.is_stale_marker {
-            write::number(flags, 1, out);
+            out.flags(NO_RECORDED_VALUE);
         }
     }
 
-    fn write_number(&self, out: &mut Vec<u8>) {
-        self.write_times(out);
-        if !self.is_stale_marker {
-            write::fixed64(4, self.value.to_bits(), out);
+    fn write_histogram(&self, out: &mut HistogramPointWriter<'_>) {
+        if let Some(created) = self.created {
+            out.start_time(nanos(created));
         }
-        self.write_common_fields(7, 5, 8, out);
-    }
+        out.time(nanos(self.time));
 
-    fn write_histogram(&self, out: &mut Vec<u8>) {
-        self.write_times(out);
         let count = self.count.unwrap_or(0.0);
+        if !self.is_stale_marker {
+            out.count(count as u64);
+            if let Some(sum) = self.sum {
+                out.sum(sum);
+            }
+        }
+
         let mut parts = self.parts.clone();
         parts.retain(|(bound, _)| bound.is_finite());
         parts.sort_by(|(a, _), (b, _)| a.total_cmp(b));
-        if !self.is_stale_marker {
-            write::fixed64(4, count as u64, out);
-            if let Some(sum) = self.sum {
-                write::fixed64(5, sum.to_bits(), out);
-            }
-        }
         let totals = parts.iter().map(|(_, total)| *total).chain([count]);
         let mut previous_total = 0.0;
-        write::message(6, out, |out| {
-            for total in totals {
-                let count = if self.is_stale_marker { 0.0 } else { (total - previous_total).max(0.0) };
-                out.extend_from_slice(&(count as u64).to_le_bytes());
-                previous_total = total;
-            }
-        });
-        write::message(7, out, |out| {
-            parts.iter().for_each(|(bound, _)| out.extend_from_slice(&bound.to_le_bytes()));
-        });
-        self.write_common_fields(9, 8, 10, out);
+        out.bucket_counts(totals.map(|total| {
+            let count = if self.is_stale_marker { 0.0 } else { (total - previous_total).max(0.0) };
+            previous_total = total;
+            count as u64
+        }));
+        out.explicit_bounds(parts.iter().map(|(bound, _)| *bound));
+
+        self.attributes().for_each(|(key, value)| out.attribute(key, &value));
+        for exemplar in &self.exemplars {
+            out.exemplar(|out| write_exemplar(exemplar, out));
+        }
+        if self.is_stale_marker {
+            out.flags(NO_RECORDED_VALUE);
+        }
     }
 
-    fn write_summary(&self, out: &mut Vec<u8>) {
-        self.write_times(out);
-        if !self.is_stale_marker {
-            write::fixed64(4, self.count.unwrap_or(0.0) as u64, out);
-            write::fixed64(5, self.sum.unwrap_or(0.0).to_bits(), out);
+    fn write_summary(&self, out: &mut SummaryPointWriter<'_>) {
+        if let Some(created) = self.created {
+            out.start_time(nanos(created));
         }
+        out.time(nanos(self.time));
+        if !self.is_stale_marker {
+            out.count(self.count.unwrap_or(0.0) as u64);
+            out.sum(self.sum.unwrap_or(0.0));
+        }
+
         let mut parts = self.parts.clone();
         parts.sort_by(|(a, _), (b, _)| a.total_cmp(b));
-        for (quantile, value) in &parts {
-            write::message(6, out, |out| {
-                write::fixed64(1, quantile.to_bits(), out);
-                write::fixed64(2, if self.is_stale_marker { 0 } else { value.to_bits() }, out);
+        for (quantile, value) in parts {
+            out.quantile(|out| {
+                out.quantile(quantile);
+                out.value(if self.is_stale_marker { 0.0 } else { value });
             });
         }
-        self.write_common_fields(7, 0, 8, out);
+
+        self.attributes().for_each(|(key, value)| out.attribute(key, &value));
+        if self.is_stale_marker {
+            out.flags(NO_RECORDED_VALUE);
+        }
     }
 
-    fn write_exponential(&self, out: &mut Vec<u8>) {
-        self.write_common_fields(1, 0, 10, out);
-        self.write_times(out);
-        let Some(Histogram { schema, zero_threshold, sum, counts, positive_spans, negative_spans, .. }) =
-            self.histogram.as_ref().filter(|_| !self.is_stale_marker)
-        else {
-            return;
-        };
-        write::fixed64(4, counts.total() as u64, out);
-        write::fixed64(5, sum.to_bits(), out);
-        write::number(6, write::zigzag((*schema).into()), out);
-        let (zero, positive, negative) = absolute_counts(counts);
-        write::fixed64(7, zero, out);
-        for (field, spans, counts) in [(8, positive_spans, positive), (9, negative_spans, negative)] {
-            if let Some(first) = spans.first() {
-                write::message(field, out, |out| {
-                    // OTLP indexes buckets by their lower bound, Prometheus by their upper bound.
-                    write::number(1, write::zigzag(i64::from(first.offset) - 1), out);
-                    write::message(2, out, |out| write_dense(spans, &counts, out));
-                });
-            }
+    fn write_exponential(&self, out: &mut ExponentialPointWriter<'_>) {
+        self.attributes().for_each(|(key, value)| out.attribute(key, &value));
+        if self.is_stale_marker {
+            out.flags(NO_RECORDED_VALUE);
         }
-        self.exemplars
-            .iter()
-            .for_each(|exemplar| write::message(11, out, |out| write_exemplar(exemplar, out)));
-        write::fixed64(14, zero_threshold.to_bits(), out);
+        if let Some(created) = self.created {
+            out.start_time(nanos(created));
+        }
+        out.time(nanos(self.time));
+
+        let Some(histogram) = self.histogram.as_ref().filter(|_| !self.is_stale_marker) else { return };
+        let (zero, positive, negative) = absolute_counts(&histogram.counts);
+        out.count(histogram.counts.total() as u64);
+        out.sum(histogram.sum);
+        out.scale(histogram.schema.into());
+        out.zero_count(zero);
+        if !histogram.positive_spans.is_empty() {
+            out.positive(|out| write_buckets(&histogram.positive_spans, &positive, out));
+        }
+        if !histogram.negative_spans.is_empty() {
+            out.negative(|out| write_buckets(&histogram.negative_spans, &negative, out));
+        }
+
+        for exemplar in &self.exemplars {
+            out.exemplar(|out| write_exemplar(exemplar, out));
+        }
+        out.zero_threshold(histogram.zero_threshold);
     }
+}
+
+fn nanos(millis: i64) -> u64 {
+    (millis as u64).wrapping_mul(1_000_000)
 }
 
 /// Returns the absolute counts of the zero bucket, the positive buckets and the negative buckets.
@@ -259,28 +277,24 @@ fn decode_deltas(deltas: &[i64]) -> Vec<u64> {
 }
 
 /// Writes the counts of all buckets from the first span on, with zeros for the gaps.
-fn write_dense(spans: &[Span], counts: &[u64], out: &mut Vec<u8>) {
-    let mut counts = counts.iter();
-    for (at, span) in spans.iter().enumerate() {
+fn write_buckets(spans: &[Span], mut counts: &[u64], out: &mut BucketsWriter<'_>) {
+    let Some(first) = spans.first() else { return };
+    // OTLP indexes buckets by their lower bound, Prometheus by their upper bound.
+    out.offset(i64::from(first.offset) - 1);
+
+    out.bucket_counts(spans.iter().enumerate().flat_map(|(at, span)| {
         let gap = if at > 0 { span.offset.max(0) } else { 0 };
-        (0..gap).for_each(|_| write::varint(0, out));
-        counts.by_ref().take(span.length as usize).for_each(|count| write::varint(*count, out));
-    }
+        let (span_counts, rest) = counts.split_at(counts.len().min(span.length as usize));
+        counts = rest;
+        std::iter::repeat_n(0, gap as usize).chain(span_counts.iter().copied())
+    }));
 }
 
-/// Writes a `KeyValue` with a string value.
-pub(super) fn attribute(field: u32, name: &str, value: &str, out: &mut Vec<u8>) {
-    write::message(field, out, |out| {
-        write::bytes(1, name.as_bytes(), out);
-        write::message(2, out, |out| write::bytes(1, value.as_bytes(), out));
-    });
-}
-
-fn write_exemplar(exemplar: &Exemplar, out: &mut Vec<u8>) {
+fn write_exemplar(exemplar: &Exemplar, out: &mut ExemplarWriter<'_>) {
     if let Some(time) = exemplar.timestamp {
-        write::fixed64(2, time as u64 * 1_000_000, out);
+        out.time(nanos(time));
     }
-    write::fixed64(3, exemplar.value.to_bits(), out);
+    out.as_double(exemplar.value);
     for (name, value) in exemplar.labels.iter() {
         let id = |len: usize| {
             let digit = |at: usize| u8::from_str_radix(value.get(at..at + 2)?, 16).ok();
@@ -293,9 +307,9 @@ fn write_exemplar(exemplar: &Exemplar, out: &mut Vec<u8>) {
             padding.chain((0..present).map(|at| digit(2 * at))).collect::<Option<Vec<u8>>>()
         };
         match (name.to_ascii_lowercase().as_str(), id(8), id(16)) {
-            ("span_id", Some(id), _) => write::bytes(4, &id, out),
-            ("trace_id", _, Some(id)) => write::bytes(5, &id, out),
-            _ => attribute(7, name, value, out),
+            ("span_id", Some(id), _) => out.span_id(&id),
+            ("trace_id", _, Some(id)) => out.trace_id(&id),
+            _ => out.attribute(name, &value.into()),
         }
     }
 }

@@ -15,10 +15,9 @@ use component::{
 };
 use model::Receipt;
 use model::flow::{Capacity, Consume as _, Downstream as _};
-use otlp::{Kind, Otlp, Part, Telemetry};
+use otlp::{Kind, LogRecordWriter, Otlp, Part, RequestWriter, ScopeGroupWriter, Telemetry};
 use parking_lot::Mutex;
 use prometheus::IntCounter;
-use proto::write;
 use syntax::{Block, Stability};
 
 use super::invalid_input::{InvalidCounter, InvalidReason};
@@ -70,9 +69,12 @@ pub struct Records {
 
 impl Records {
     /// Adds a record, unless `fields` fails. `fields` writes the fields of a `LogRecord`.
-    pub fn try_add<E>(&mut self, fields: impl FnOnce(&mut Vec<u8>) -> Result<(), E>) -> Result<(), E> {
+    pub fn try_add<E>(
+        &mut self,
+        fields: impl FnOnce(&mut LogRecordWriter<'_>) -> Result<(), E>,
+    ) -> Result<(), E> {
         let start = self.bytes.len();
-        let result = write::message(2, &mut self.bytes, fields);
+        let result = ScopeGroupWriter::new(&mut self.bytes).log_record(fields);
 
         match result {
             Ok(()) => self.count += 1,
@@ -84,7 +86,7 @@ impl Records {
     /// Wraps the records in an export request.
     pub fn into_telemetry(self, receipt: Receipt) -> Telemetry {
         let mut request = Vec::with_capacity(self.bytes.len() + 16);
-        write::message(1, &mut request, |out| write::bytes(2, &self.bytes, out));
+        RequestWriter::new(&mut request).resource_group(|group| group.encoded_scope_group(&self.bytes));
         let part = Part { bytes: request.into(), items: self.count, origin: None, receipt };
         Telemetry::from_part(Kind::Logs, part)
     }
@@ -311,9 +313,9 @@ pub(super) mod testing {
         let validated = Telemetry::validate(Kind::Logs, telemetry.parts()[0].bytes.clone()).unwrap();
         assert_eq!(validated.items(), telemetry.items());
         let mut lines = Vec::new();
-        for record in validated.resources().flat_map(|group| group.scopes()).flat_map(|group| group.items()) {
-            let mut line = format!("{} {} ", record.number(1), record.value(5).unwrap_or_default().to_text());
-            otlp::json_object(&record.attributes(6), &mut line);
+        for record in validated.log_records() {
+            let mut line = format!("{} {} ", record.time(), record.body().unwrap_or_default().to_text());
+            otlp::json_object(&record.attributes().to_vec(), &mut line);
             lines.push(line);
         }
         lines

@@ -2,17 +2,15 @@
 
 use std::ops::Range;
 
+use bytes::Bytes;
+use otlp::{Kind, RequestWriter, Telemetry, Value};
 use parking_lot::Mutex;
-use proto::wire::{Reader, Value};
-use proto::write;
 
 use crate::clock::now_ms;
 use crate::receiver::wire::RequestCounts;
 use crate::receiver::{WriteHandler, WriteRejection};
 use crate::report::OtlpReport;
 
-/// The field numbers of `resource_logs`, `scope_logs`, `log_records`, `body` and `string_value`.
-const BODY_PATH: [u32; 5] = [1, 2, 2, 5, 1];
 /// The rest of a body, after the stream and the record number.
 const MESSAGE: &str = "level=info method=GET path=/api/v1/items status=200 msg=\"request completed\"";
 
@@ -20,13 +18,13 @@ const MESSAGE: &str = "level=info method=GET path=/api/v1/items status=200 msg=\
 pub(super) fn encode(stream: usize, numbers: Range<u64>) -> Vec<u8> {
     let time_ns = now_ms().unsigned_abs() * 1_000_000;
     let mut request = Vec::new();
-    write::message(1, &mut request, |out| {
-        write::message(2, out, |out| {
+    RequestWriter::new(&mut request).resource_group(|group| {
+        group.scope_group(|group| {
             for number in numbers {
                 let body = format!("{stream} {number} {MESSAGE}");
-                write::message(2, out, |out| {
-                    write::fixed64(1, time_ns, out);
-                    write::message(5, out, |out| write::bytes(1, body.as_bytes(), out));
+                group.log_record(|record| {
+                    record.time(time_ns);
+                    record.body(&body.into());
                 });
             }
         });
@@ -34,23 +32,9 @@ pub(super) fn encode(stream: usize, numbers: Range<u64>) -> Vec<u8> {
     request
 }
 
-/// Collects the values of the nested field at `path`.
-fn collect<'a>(mut message: Reader<'a>, path: &[u32], out: &mut Vec<&'a [u8]>) -> Result<(), WriteRejection> {
-    let Some((expected, rest)) = path.split_first() else {
-        out.push(message.rest());
-        return Ok(());
-    };
-    while let Some((number, value)) = message.field().map_err(|error| WriteRejection::Otlp(error.0))? {
-        if let (true, Value::Bytes(inner)) = (number == *expected, value) {
-            collect(inner, rest, out)?;
-        }
-    }
-    Ok(())
-}
-
 /// Returns the stream and the number of an unmodified body.
-fn parse(body: &[u8]) -> Option<(usize, u64)> {
-    let text = std::str::from_utf8(body).ok()?.strip_suffix(MESSAGE)?;
+fn parse(body: &str) -> Option<(usize, u64)> {
+    let text = body.strip_suffix(MESSAGE)?;
     let (stream, number) = text.trim_end().split_once(' ')?;
     Some((stream.parse().ok()?, number.parse().ok()?))
 }
@@ -136,15 +120,16 @@ impl WriteHandler for Ledger {
     }
 
     fn accept(&self, request: &[u8], _: i64) -> Result<RequestCounts, WriteRejection> {
-        let mut bodies = Vec::new();
-        collect(Reader::new(request), &BODY_PATH, &mut bodies)?;
+        let logs = Telemetry::validate(Kind::Logs, Bytes::copy_from_slice(request))
+            .map_err(|error| WriteRejection::Otlp(error.0))?;
         let mut guard = self.0.lock();
         let State { streams, duplicates, unrecognized } = &mut *guard;
-        for body in bodies {
+        for record in logs.log_records() {
+            let Some(Value::Text(body)) = record.body() else { continue };
             let was_sent = |&(stream, number): &(usize, u64)| {
                 streams.get(stream).is_some_and(|stream| number < stream.sent)
             };
-            let Some((stream, number)) = parse(body).filter(was_sent) else {
+            let Some((stream, number)) = parse(&body).filter(was_sent) else {
                 *unrecognized += 1;
                 continue;
             };

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used)] // a panic fails the test
 
 mod random;
+mod views;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -91,13 +92,14 @@ proptest! {
         let telemetry = Telemetry::validate(kind, bytes.clone()).unwrap();
         for level in [Level::Resource, Level::Scope, Level::Metric, Level::Item] {
             let edited = telemetry.clone().rewrite(level, &mut |entry| {
-                let touched = match level {
-                    Level::Resource => &mut entry.resource,
-                    Level::Scope => &mut entry.scope,
-                    _ => &mut entry.item,
+                let mut touched = match level {
+                    Level::Resource => entry.resource.attributes_mut(),
+                    Level::Scope => entry.scope.attributes_mut(),
+                    Level::Metric if kind == Kind::Metrics => entry.metric.metadata_mut(),
+                    _ => entry.attributes_mut(),
                 };
-                touched.set_attribute(900, "new", &Value::Int(1));
-                touched.remove_attribute(900, "new");
+                touched.set("new", &Value::Int(1));
+                touched.remove("new");
                 true
             });
             prop_assert_eq!(edited.items(), telemetry.items());
@@ -137,7 +139,7 @@ fn encoded_items(telemetry: &Telemetry) -> Vec<Vec<u8>> {
     let mut actual = Vec::new();
     Otlp::acknowledge(telemetry.clone().rewrite(Level::Item, &mut |entry| {
         let mut bytes = Vec::new();
-        entry.item.write(&mut bytes);
+        entry.write_item(&mut bytes);
         actual.push(bytes);
         true
     }));
@@ -149,7 +151,7 @@ fn encoded_items(telemetry: &Telemetry) -> Vec<Vec<u8>> {
 fn normalized(kind: Kind, bytes: &Bytes, level: Level) -> Vec<u8> {
     let telemetry = Telemetry::validate(kind, bytes.clone()).unwrap();
     concat_parts(&telemetry.rewrite(level, &mut |entry| {
-        entry.resource.set(900, None);
+        entry.resource.set_schema_url(entry.resource.schema_url());
         true
     }))
 }
@@ -168,12 +170,8 @@ fn logs(text: &[u8]) -> Bytes {
 #[test]
 fn invalid_utf8_is_repaired() {
     let telemetry = Telemetry::validate(Kind::Logs, logs(b"caf\xc3")).unwrap();
-    let records: Vec<String> = telemetry
-        .resources()
-        .flat_map(|resource| resource.scopes())
-        .flat_map(|scope| scope.items())
-        .map(|record| record.text(3).into_owned())
-        .collect();
+    let records: Vec<String> =
+        telemetry.log_records().map(|record| record.severity_text().into_owned()).collect();
     assert_eq!((records, telemetry.items()), (vec!["caf\u{fffd}".to_owned()], 1));
 }
 
@@ -235,13 +233,13 @@ fn dropping_all_items_resolves_receipt() {
 fn item_edit_can_modify_resource_and_scope() {
     let telemetry = Telemetry::validate(Kind::Logs, logs(b"a")).unwrap();
     let edited = telemetry.rewrite(Level::Item, &mut |entry| {
-        entry.resource.set_attribute(1, "host.name", &"a".into());
-        entry.scope.set_attribute(3, "b", &Value::Int(2));
+        entry.resource.attributes_mut().set("host.name", &"a".into());
+        entry.scope.attributes_mut().set("b", &Value::Int(2));
         true
     });
     let resource = edited.resources().next().unwrap();
-    assert_eq!(resource.header().attribute(1, "host.name"), Some("a".into()));
-    assert_eq!(resource.scopes().next().unwrap().header().attribute(3, "b"), Some(Value::Int(2)));
+    assert_eq!(resource.resource().attributes().get("host.name"), Some("a".into()));
+    assert_eq!(resource.scopes().next().unwrap().scope().attributes().get("b"), Some(Value::Int(2)));
     assert_eq!(decode_with_prost(Kind::Logs, &concat_parts(&edited)).0, 1);
 }
 

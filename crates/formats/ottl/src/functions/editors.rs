@@ -1,7 +1,7 @@
 //! Editors that set values or remove keys from maps.
 
 use model::key_index::KeyIndex;
-use otlp::{Entry, FieldValue, Value};
+use otlp::{Entry, Value};
 
 use super::ParameterType::{
     Any, AnyList, BoolLiteral, Int, IntLiteral, Map, Path, Pattern, Text, TextList, TextLiteral,
@@ -10,7 +10,7 @@ use super::ParameterType::{
 use super::{Arguments, FunctionDef, editor, optional, required};
 use crate::datum::{Datum, stringify};
 use crate::error::RunError;
-use crate::path::{EvalContext, message_mut};
+use crate::path::EvalContext;
 use crate::scratch::Scratch;
 
 pub(super) const FUNCTIONS: &[FunctionDef] = &[
@@ -85,8 +85,8 @@ fn set(arguments: &Arguments, entry: &mut Entry<'_>, scratch: &mut Scratch) -> R
 fn delete_key(arguments: &Arguments, entry: &mut Entry<'_>, scratch: &mut Scratch) -> Result<(), RunError> {
     let path = arguments.path(0)?;
     let key = arguments.text(1, EvalContext { entry, scratch })?;
-    if let Some(number) = path.attribute_map_field(entry) {
-        message_mut(entry, path.part).remove_attribute(number, &key);
+    if let Some((_, edit)) = path.attribute_map() {
+        edit(entry).remove(&key);
         return Ok(());
     }
     retain(path, entry, scratch, |other| other != key)
@@ -116,8 +116,8 @@ fn retain(
     scratch: &mut Scratch,
     mut keep: impl FnMut(&str) -> bool,
 ) -> Result<(), RunError> {
-    if let Some(number) = path.attribute_map_field(entry) {
-        message_mut(entry, path.part).retain_attributes(number, keep);
+    if let Some((_, edit)) = path.attribute_map() {
+        edit(entry).retain(keep);
         return Ok(());
     }
     path.edit_map(entry, scratch, |pairs| {
@@ -172,15 +172,11 @@ fn truncate_all(arguments: &Arguments, entry: &mut Entry<'_>, scratch: &mut Scra
     let limit = arguments.int_literal(1).unwrap_or(0) as usize;
     let marker = arguments.text_literal(3).unwrap_or_default();
     let path = arguments.path(0)?;
-    if let Some(number) = path.attribute_map_field(entry) {
-        let mut is_long = false;
-        message_mut(entry, path.part).for_each_field(&mut |other, field| {
-            is_long |= other == number && matches!(field, FieldValue::Bytes(pair) if pair.len() > limit);
-            !is_long
-        });
-        if !is_long {
-            return Ok(()); // the common case, which needs no decoding
-        }
+    // In the common case, no encoded pair exceeds the limit, so nothing needs to be decoded.
+    if let Some((get, _)) = path.attribute_map()
+        && get(entry).encoded().all(|pair| pair.len() <= limit)
+    {
+        return Ok(());
     }
     path.edit_map(entry, scratch, |pairs| {
         let mut is_changed = false;

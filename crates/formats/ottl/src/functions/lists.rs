@@ -75,7 +75,7 @@ fn len<'v>(arguments: &'v Arguments, eval_context: EvalContext<'_, 'v>) -> Resul
         // In the `datapoint` context, the metric is stored without its points.
         Datum::Messages(messages)
             if messages.encoded.is_empty()
-                && messages.type_name == crate::points::point_type_name(eval_context.entry.shape) =>
+                && messages.type_name == crate::points::point_type_name(eval_context.entry.data.kind()) =>
         {
             eval_context.entry.point_count
         }

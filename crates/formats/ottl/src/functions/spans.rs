@@ -3,7 +3,7 @@
 
 use std::borrow::Cow;
 
-use otlp::{Entry, Message, Value};
+use otlp::{Entry, SpanKind, Value};
 
 use super::ParameterType::TextLiteral;
 use super::{Arguments, FunctionDef, editor, optional, required};
@@ -11,7 +11,6 @@ use crate::context::Context;
 use crate::datum::stringify;
 use crate::error::RunError;
 use crate::scratch::Scratch;
-use crate::write::set_text;
 
 pub(super) const FUNCTIONS: &[FunctionDef] = &[editor(
     "set_semconv_span_name",
@@ -47,51 +46,46 @@ fn set_semconv_span_name(
     entry: &mut Entry<'_>,
     _scratch: &mut Scratch,
 ) -> Result<(), RunError> {
-    let span = &mut entry.item;
-    let old = span.text(5);
-    let Some(new) = Attributes(span).name(span.number(6)).filter(|new| !new.is_empty() && *new != old) else {
-        return Ok(());
-    };
-    set_text(span, 5, new.into());
+    let span = &mut entry.span;
+    let old_name = span.name();
+    let new_name = Attributes(span.attributes()).name(span.kind());
+    let Some(new_name) = new_name.filter(|name| !name.is_empty() && *name != old_name) else { return Ok(()) };
+
+    span.set_name(new_name);
     if let Some(key) = arguments.text_literal(1) {
-        span.set_attribute(9, key, &Value::Text(old));
+        span.attributes_mut().set(key, &Value::Text(old_name));
     }
     Ok(())
 }
 
 /// The attributes of a span.
-struct Attributes<'m, 'a>(&'m Message<'a>);
+struct Attributes<'m, 'a>(otlp::Attributes<'m, 'a>);
 
 impl<'a> Attributes<'_, 'a> {
     /// Returns an attribute by its current name, falling back to its deprecated name.
     fn get(&self, name: &str, deprecated_name: &str) -> Option<Cow<'a, str>> {
-        let value = self.0.attribute(9, name);
-        let value = if deprecated_name.is_empty() {
-            value
-        } else {
-            value.or_else(|| self.0.attribute(9, deprecated_name))
-        };
+        let value = self.0.get(name);
+        let value =
+            if deprecated_name.is_empty() { value } else { value.or_else(|| self.0.get(deprecated_name)) };
         value.map(|value| stringify(&value))
     }
 
     fn is_true(&self, name: &str) -> bool {
-        self.0.attribute(9, name) == Some(Value::Bool(true))
+        self.0.get(name) == Some(Value::Bool(true))
     }
 
     /// Derives the name for a span of this kind.
-    fn name(&self, kind: u64) -> Option<String> {
-        const SERVER: u64 = 2;
-        const CLIENT: u64 = 3;
+    fn name(&self, kind: SpanKind) -> Option<String> {
         let not_empty = |name: &String| !name.is_empty();
         match kind {
-            SERVER => (self.http("http.route").filter(not_empty))
+            SpanKind::SERVER => (self.http("http.route").filter(not_empty))
                 .or_else(|| self.rpc().filter(not_empty))
                 .or_else(|| self.messaging()),
-            CLIENT => (self.http("url.template").filter(not_empty))
+            SpanKind::CLIENT => (self.http("url.template").filter(not_empty))
                 .or_else(|| self.rpc().filter(not_empty))
                 .or_else(|| self.database().filter(not_empty))
                 .or_else(|| self.messaging()),
-            4 | 5 => self.messaging(),
+            SpanKind::PRODUCER | SpanKind::CONSUMER => self.messaging(),
             _ => None,
         }
     }

@@ -1,6 +1,6 @@
 //! Functions that test or convert the type of a value.
 
-use otlp::{FieldValue, Value};
+use otlp::Value;
 
 use super::ParameterType::{
     Any, Bool, BoolLike, BytesLike, DoubleLike, Int, IntLike, Map, Text, TextLike, TextLiteral,
@@ -36,26 +36,23 @@ pub(super) const FUNCTIONS: &[FunctionDef] = &[
         Ok(Datum::from_bool(is_empty(&arguments.value(0, eval_context)?)))
     }),
     converter("AdjustedCount", &[], |_, eval_context| {
-        let count = crate::trace_state::adjusted_count(&eval_context.entry.item.text(3));
+        let count = crate::trace_state::adjusted_count(&eval_context.entry.span.trace_state());
         Ok(Datum::double(count.ok_or("the span has an invalid trace state")?))
     })
     .only_in(&[Context::Span]),
-    converter("IsRootSpan", &[], |_, eval_context| {
-        Ok(Datum::from_bool(eval_context.entry.item.bytes(4).iter().all(|byte| *byte == 0)))
-    })
-    .only_in(&[Context::Span]),
+    converter("IsRootSpan", &[], |_, eval_context| Ok(Datum::from_bool(eval_context.entry.span.is_root())))
+        .only_in(&[Context::Span]),
     converter("HasAttrKeyOnDatapoint", &[required("key", TextLiteral)], |arguments, eval_context| {
-        Ok(Datum::from_bool(attribute(arguments, eval_context).is_some()))
+        Ok(Datum::from_bool(has_point_attribute(arguments, eval_context, |_| true)))
     })
     .only_in(&[Context::Metric]),
     converter(
         "HasAttrOnDatapoint",
         &[required("key", TextLiteral), required("expected_val", TextLiteral)],
         |arguments, eval_context| {
-            let found = attribute(arguments, eval_context);
-            Ok(Datum::from_bool(found.is_some_and(|value| {
-                value.as_text().unwrap_or_default() == arguments.text_literal(1).unwrap_or_default()
-            })))
+            let expected = arguments.text_literal(1).unwrap_or_default();
+            let is_expected = |value: &Value<'_>| value.as_text().unwrap_or_default() == expected;
+            Ok(Datum::from_bool(has_point_attribute(arguments, eval_context, is_expected)))
         },
     )
     .only_in(&[Context::Metric]),
@@ -127,18 +124,17 @@ fn is_empty(datum: &Datum<'_>) -> bool {
     }
 }
 
-/// Returns the attribute's value from the first data point of the metric that has it.
-fn attribute<'v>(arguments: &Arguments, eval_context: EvalContext<'_, 'v>) -> Option<Value<'v>> {
-    let (shape, data) = crate::points::data_of(crate::context::EntryPart::Item, eval_context.entry);
-    let (number, key) = (shape?.attributes(), arguments.text_literal(0)?);
-    let mut found = None;
-    data.for_each_field(&mut |field, point| {
-        if let (1, FieldValue::Bytes(point)) = (field, point) {
-            found = otlp::Message::from_cow(point.clone()).attribute(number, key);
-        }
-        found.is_none()
-    });
-    found
+/// Tests the attribute's value in the first data point of the metric that has the attribute.
+fn has_point_attribute(
+    arguments: &Arguments,
+    eval_context: EvalContext<'_, '_>,
+    is_match: impl FnOnce(&Value<'_>) -> bool,
+) -> bool {
+    let Some(data) = eval_context.entry.metric.data() else { return false };
+    let Some(key) = arguments.text_literal(0) else { return false };
+
+    let found = data.points().find_map(|point| point.attributes().get(key));
+    found.as_ref().is_some_and(is_match)
 }
 
 fn id<const N: usize>(arguments: &Arguments, eval_context: EvalContext<'_, '_>) -> Result<[u8; N], RunError> {

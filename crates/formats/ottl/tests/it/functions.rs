@@ -118,3 +118,28 @@ fn repeated_keys_are_merged_in_large_maps() {
         &format!(r#"ParseSimplifiedXML("{elements}<k100>last</k100>")["k100"][1] == "last""#),
     ]);
 }
+
+#[test]
+fn merged_summaries_keep_their_totals_and_lose_their_quantiles() {
+    let point = |host: &str| {
+        let attribute = format!(r#"{{"key":"host","value":{{"stringValue":"{host}"}}}}"#);
+        let quantile = r#"{"quantile":0.5,"value":3}"#;
+        format!(r#"{{"count":"2","sum":1.5,"quantileValues":[{quantile}],"attributes":[{attribute}]}}"#)
+    };
+    let metric = format!(r#"{{"summary":{{"dataPoints":[{},{}]}}}}"#, point("a"), point("b"));
+    let json = format!(r#"{{"resourceMetrics":[{{"scopeMetrics":[{{"metrics":[{metric}]}}]}}]}}"#);
+    let request = from_json(Kind::Metrics, json.as_bytes()).unwrap();
+
+    let text = r#"aggregate_on_attribute_value("sum", "host", ["a", "b"], "all")"#;
+    let statement = Statement::parse(text, Context::Metric).unwrap();
+    let merged = Telemetry::validate(Kind::Metrics, request.into())
+        .unwrap()
+        .rewrite(Context::Metric.level(), &mut |entry| {
+            statement.run(entry, &mut Scratch::default()).unwrap()
+        });
+
+    let merged = Telemetry::validate(Kind::Metrics, merged.parts()[0].bytes.clone()).unwrap();
+    let json = to_json(Kind::Metrics, &merged.parts()[0].bytes);
+    assert_eq!(merged.items(), 1);
+    assert!(json.contains(r#""count":"4","sum":3"#) && !json.contains("quantile"), "{json}");
+}

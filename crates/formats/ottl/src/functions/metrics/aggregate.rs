@@ -1,17 +1,17 @@
 //! Aggregates data points that have identical attributes after an edit.
 
 use model::key_index::KeyIndex;
-use otlp::{Entry, FieldValue, Message, MetricKind, Value, json_object};
-use proto::wire::signed;
-use proto::write;
+use otlp::encode::Number;
+use otlp::{
+    AttributesMut, Buckets, DataPoint, Entry, ExponentialPoint, HistogramPoint, MetricKind, NumberPoint,
+    SummaryPoint, Temporality, Value, json_object,
+};
 
 use super::super::Arguments;
-use super::{encode, points_in};
-use crate::context::EntryPart;
+use super::data_of_kind;
 use crate::error::RunError;
-use crate::points::{self, data_of, encode_packed, fixed64s, varints};
+use crate::points::Sign;
 use crate::scratch::Scratch;
-use crate::write::write_data;
 
 pub(super) fn check(arguments: &Arguments) -> Result<(), String> {
     match arguments.text_literal(0) {
@@ -29,14 +29,12 @@ pub(super) fn on_attributes(
     entry: &mut Entry<'_>,
     _scratch: &mut Scratch,
 ) -> Result<(), RunError> {
-    if data_of(EntryPart::Item, entry).0 == Some(MetricKind::Summary) {
+    if data_of_kind(entry, MetricKind::Summary).is_some() {
         return Err("summaries cannot be aggregated".into());
     }
-    merge(arguments, entry, |point, attributes| {
+    merge(arguments, entry, |attributes| {
         if arguments.is_given(1) {
-            point.retain_attributes(attributes, |key| {
-                arguments.text_literals(1).iter().any(|other| other.as_ref() == key)
-            });
+            attributes.retain(|key| arguments.text_literals(1).iter().any(|other| other.as_ref() == key));
         }
     })
 }
@@ -49,11 +47,11 @@ pub(super) fn on_attribute_value(
 ) -> Result<(), RunError> {
     let (key, new) =
         (arguments.text_literal(1).unwrap_or_default(), arguments.text_literal(3).unwrap_or_default());
-    merge(arguments, entry, |point, attributes| {
-        let old = point.attribute(attributes, key);
+    merge(arguments, entry, |attributes| {
+        let old = attributes.get(key);
         let old = old.as_ref().and_then(Value::as_text);
         if old.is_some_and(|old| arguments.text_literals(2).iter().any(|value| value.as_ref() == old)) {
-            point.set_attribute(attributes, key, &new.into());
+            attributes.set(key, &new.into());
         }
     })
 }
@@ -61,73 +59,86 @@ pub(super) fn on_attribute_value(
 fn merge(
     arguments: &Arguments,
     entry: &mut Entry<'_>,
-    edit: impl Fn(&mut Message<'_>, u32),
+    edit: impl Fn(&mut AttributesMut<'_, '_>),
 ) -> Result<(), RunError> {
-    let (Some(shape), mut data) = data_of(EntryPart::Item, entry) else { return Ok(()) };
-    let is_delta = points::has_temporality(shape) && data.number(2) == 1;
-    let mut groups: Vec<(String, Vec<Message<'static>>)> = Vec::new();
+    let Some(mut data) = entry.metric.data() else { return Ok(()) };
+    let shape = data.kind();
+    let is_delta = shape.has_temporality() && data.temporality() == Temporality::DELTA;
+
+    let mut groups: Vec<(String, Vec<DataPoint<'static>>)> = Vec::new();
     let mut index = KeyIndex::default();
-    for content in points_in(&data) {
-        let mut point = Message::new(&content);
-        edit(&mut point, shape.attributes());
-        let key = key(&point, shape, is_delta);
-        let point = Message::from_cow(encode(&point).into());
+    for mut point in data.points() {
+        edit(&mut point.attributes_mut());
+        let key = key(&point, is_delta);
         match index.position(groups.as_slice(), &key) {
-            Some(at) => groups[at].1.push(point),
-            None => groups.push((key, vec![point])),
+            Some(at) => groups[at].1.push(point.into_owned()),
+            None => groups.push((key, vec![point.into_owned()])),
         }
     }
+
     let function = arguments.text_literal(0).unwrap_or("sum");
-    let merged = groups.into_iter().map(|(_, points)| {
+    let mut merged = Vec::with_capacity(groups.len());
+    for (_, points) in groups {
         let point = match shape {
             MetricKind::Gauge | MetricKind::Sum => aggregate_number_points(points, function),
-            _ => merge_histograms(points, shape)?,
+            _ => merge_distributions(points)?,
         };
-        Ok(FieldValue::Bytes(encode(&point).into()))
-    });
-    data.replace(1, merged.collect::<Result<Vec<_>, RunError>>()?);
-    write_data(EntryPart::Item, entry, shape, data);
+        merged.push(point.encode());
+    }
+
+    data.set_points(merged);
+    entry.metric.set_data(&data);
     Ok(())
 }
 
 /// Returns the grouping key. Points with equal keys are aggregated.
-fn key(point: &Message<'_>, shape: MetricKind, is_delta: bool) -> String {
+fn key(point: &DataPoint<'_>, is_delta: bool) -> String {
     let mut key = String::new();
-    json_object(&point.attributes(shape.attributes()), &mut key);
-    let start = if is_delta { point.number(2) } else { 0 };
-    let extremes = |min, max| (point.double(min).is_some(), point.double(max).is_some(), point.number(10));
-    let bucket_layout = match shape {
-        MetricKind::Histogram => Some((fixed64s(point, 7), extremes(11, 12))),
-        MetricKind::Exponential => Some((vec![point.number(6)], extremes(12, 13))),
-        _ => None,
+    json_object(&point.attributes().to_vec(), &mut key);
+    let start = if is_delta { point.start_time() } else { 0 };
+
+    let bucket_layout: Option<(Vec<u64>, bool, bool, u32)> = match point {
+        DataPoint::Histogram(point) => {
+            let bounds = point.explicit_bounds().into_iter().map(f64::to_bits).collect();
+            Some((bounds, point.min().is_some(), point.max().is_some(), point.flags()))
+        }
+        DataPoint::Exponential(point) => {
+            Some((vec![point.scale() as u64], point.min().is_some(), point.max().is_some(), point.flags()))
+        }
+        DataPoint::Number(_) | DataPoint::Summary(_) => None,
     };
-    format!("{key} {} {start} {bucket_layout:?}", point.number(3))
+    format!("{key} {} {start} {bucket_layout:?}", point.time())
 }
 
 /// Returns the first point with its value replaced by the aggregate of all points.
-fn aggregate_number_points(mut points: Vec<Message<'static>>, function: &str) -> Message<'static> {
-    let start = points.iter().map(|point| point.number(2)).min().unwrap_or(0);
-    let is_double = points[0].double(4).is_some();
-    let value = |point: &Message<'_>| point.double(4).unwrap_or(point.number(6) as i64 as f64);
-    let count = points.len();
-    let result = if is_double {
-        FieldValue::Fixed64(aggregate_doubles(points.iter().map(value).collect(), function).to_bits())
+fn aggregate_number_points(points: Vec<DataPoint<'static>>, function: &str) -> DataPoint<'static> {
+    let numbers = points.into_iter().filter_map(|point| match point {
+        DataPoint::Number(point) => Some(point),
+        _ => None,
+    });
+    let mut points: Vec<NumberPoint<'static>> = numbers.collect();
+    if points.len() == 1 {
+        return DataPoint::Number(points.swap_remove(0));
+    }
+
+    let start = points.iter().map(NumberPoint::start_time).min().unwrap_or(0);
+    if points[0].as_double().is_some() {
+        let values = points.iter().map(|point| point.value().map_or(0.0, Number::to_f64));
+        let result = aggregate_doubles(values.collect(), function);
+        points[0].set_as_double(Some(result));
     } else {
         // The reference implementation truncates doubles for comparisons, and omits them from sums.
         let is_comparison = matches!(function, "min" | "max" | "median");
-        let int_value = |point: &Message<'_>| match point.double(4) {
+        let values = points.iter().map(|point| match point.as_double() {
             Some(double) if is_comparison => crate::number::truncate(double),
-            _ => point.number(6) as i64,
-        };
-        let values: Vec<i64> = points.iter().map(int_value).collect();
-        FieldValue::Fixed64(aggregate_ints(values, function) as u64)
-    };
-    let mut first = points.swap_remove(0);
-    if count > 1 {
-        first.replace(if is_double { 4 } else { 6 }, [result]);
-        first.set(2, Some(FieldValue::Fixed64(start)));
+            _ => point.as_int().unwrap_or(0),
+        });
+        let result = aggregate_ints(values.collect(), function);
+        points[0].set_as_int(Some(result));
     }
-    first
+
+    points[0].set_start_time(start);
+    DataPoint::Number(points.swap_remove(0))
 }
 
 fn aggregate_doubles(mut values: Vec<f64>, function: &str) -> f64 {
@@ -162,50 +173,76 @@ fn aggregate_ints(mut values: Vec<i64>, function: &str) -> i64 {
     }
 }
 
-/// Merges histograms with the same buckets. They are always summed, regardless of the aggregation function.
-fn merge_histograms(
-    mut points: Vec<Message<'static>>,
-    shape: MetricKind,
-) -> Result<Message<'static>, RunError> {
-    let is_exponential = shape == MetricKind::Exponential;
-    let (min, max, exemplars) = if is_exponential { (12, 13, 11) } else { (11, 12, 8) };
-    let mut first = points.swap_remove(0);
-    for point in points.into_iter().filter(|point| point.number(4) > 0) {
-        first.set(4, Some(FieldValue::Fixed64(first.number(4).wrapping_add(point.number(4)))));
-        let sum = first.double(5).unwrap_or_default() + point.double(5).unwrap_or_default();
-        first.replace(5, [FieldValue::Fixed64(sum.to_bits())]);
-        for (number, pick) in [(min, f64::min as fn(f64, f64) -> f64), (max, f64::max)] {
-            if let (Some(target_value), Some(source_value)) = (first.double(number), point.double(number)) {
-                first.replace(number, [FieldValue::Fixed64(pick(target_value, source_value).to_bits())]);
-            }
+/// Merges summaries, or histograms with the same buckets. They are always summed, regardless of the
+/// aggregation function.
+fn merge_distributions(mut points: Vec<DataPoint<'static>>) -> Result<DataPoint<'static>, RunError> {
+    let mut total = points.swap_remove(0);
+
+    for point in points.iter().filter(|point| point.count().unwrap_or(0) > 0) {
+        match (&mut total, point) {
+            (DataPoint::Histogram(total), DataPoint::Histogram(point)) => add_histogram(total, point),
+            (DataPoint::Exponential(total), DataPoint::Exponential(point)) => add_exponential(total, point)?,
+            (DataPoint::Summary(total), DataPoint::Summary(point)) => add_summary(total, point),
+            // All points of a metric have the same type.
+            _ => {}
         }
-        if is_exponential {
-            first.set(7, Some(FieldValue::Fixed64(first.number(7).wrapping_add(point.number(7)))));
-            add_buckets(&mut first, &point, 8)?;
-            add_buckets(&mut first, &point, 9)?;
-        } else {
-            let counts = fixed64s(&first, 6).into_iter().zip(fixed64s(&point, 6));
-            let counts: Vec<u64> =
-                counts.map(|(target_value, source_value)| target_value.wrapping_add(source_value)).collect();
-            first.set(6, Some(encode_packed(&counts)));
-        }
-        let mut merged_exemplars = fields(&first, exemplars);
-        merged_exemplars.extend(fields(&point, exemplars));
-        first.replace(exemplars, merged_exemplars);
-        first.set(2, Some(FieldValue::Fixed64(first.number(2).min(point.number(2)))));
+        total.set_start_time(total.start_time().min(point.start_time()));
     }
-    Ok(first)
+    Ok(total)
 }
 
-fn fields(message: &Message<'static>, number: u32) -> Vec<FieldValue<'static>> {
-    let mut values = Vec::new();
-    message.for_each_field(&mut |other, field| {
-        if other == number {
-            values.push(field.clone());
-        }
-        true
-    });
-    values
+fn add_sums(total: Option<f64>, other: Option<f64>) -> Option<f64> {
+    Some(total.unwrap_or_default() + other.unwrap_or_default())
+}
+
+fn add_histogram(total: &mut HistogramPoint<'static>, point: &HistogramPoint<'static>) {
+    total.set_count(total.count().wrapping_add(point.count()));
+    total.set_sum(add_sums(total.sum(), point.sum()));
+    if let Some((left, right)) = total.min().zip(point.min()) {
+        total.set_min(Some(left.min(right)));
+    }
+    if let Some((left, right)) = total.max().zip(point.max()) {
+        total.set_max(Some(left.max(right)));
+    }
+
+    let counts = total.bucket_counts().into_iter().zip(point.bucket_counts());
+    total.set_bucket_counts(counts.map(|(left, right)| left.wrapping_add(right)));
+
+    let mut exemplars = total.encoded_exemplars();
+    exemplars.extend(point.encoded_exemplars());
+    total.set_exemplars(exemplars);
+}
+
+fn add_exponential(
+    total: &mut ExponentialPoint<'static>,
+    point: &ExponentialPoint<'static>,
+) -> Result<(), RunError> {
+    total.set_count(total.count().wrapping_add(point.count()));
+    total.set_sum(add_sums(total.sum(), point.sum()));
+    if let Some((left, right)) = total.min().zip(point.min()) {
+        total.set_min(Some(left.min(right)));
+    }
+    if let Some((left, right)) = total.max().zip(point.max()) {
+        total.set_max(Some(left.max(right)));
+    }
+
+    total.set_zero_count(total.zero_count().wrapping_add(point.zero_count()));
+    add_buckets(total, point, Sign::Positive)?;
+    add_buckets(total, point, Sign::Negative)?;
+
+    let mut exemplars = total.encoded_exemplars();
+    exemplars.extend(point.encoded_exemplars());
+    total.set_exemplars(exemplars);
+    Ok(())
+}
+
+fn add_summary(total: &mut SummaryPoint<'static>, point: &SummaryPoint<'static>) {
+    total.set_count(total.count().wrapping_add(point.count()));
+    total.set_sum(add_sums(total.sum(), point.sum()));
+    total.set_flags(total.flags() | point.flags());
+
+    // The quantiles of a union cannot be derived from those of its parts.
+    total.set_quantiles(Vec::new());
 }
 
 /// The maximum distance between the bucket offsets of two histograms. Clients control the offsets, so the
@@ -213,13 +250,15 @@ fn fields(message: &Message<'static>, number: u32) -> Vec<FieldValue<'static>> {
 const MAX_GAP: usize = 10_000;
 
 /// Adds exponential buckets, which may have a different offset.
-fn add_buckets(to: &mut Message<'static>, from: &Message<'static>, number: u32) -> Result<(), RunError> {
-    let read = |message: &Message<'static>| {
-        let content = message.bytes(number);
-        let buckets = Message::new(&content);
-        (signed(buckets.number(1)), varints(&buckets, 2))
-    };
-    let ((offset, target_counts), (source_offset, source_counts)) = (read(to), read(from));
+fn add_buckets(
+    total: &mut ExponentialPoint<'static>,
+    point: &ExponentialPoint<'static>,
+    sign: Sign,
+) -> Result<(), RunError> {
+    let target = sign.buckets(total);
+    let source = sign.buckets(point);
+    let (offset, target_counts) = (target.offset(), target.bucket_counts());
+    let (source_offset, source_counts) = (source.offset(), source.bucket_counts());
     if source_counts.is_empty() {
         return Ok(());
     }
@@ -235,11 +274,9 @@ fn add_buckets(to: &mut Message<'static>, from: &Message<'static>, number: u32) 
             counts[bucket_index] = counts[bucket_index].wrapping_add(count);
         }
     }
-    let mut packed = Vec::new();
-    counts.into_iter().for_each(|count| write::varint(count, &mut packed));
-    let mut buckets = Message::default();
-    buckets.set(1, Some(FieldValue::Number(write::zigzag(start))));
-    buckets.set(2, Some(FieldValue::Bytes(packed.into())));
-    to.set(number, Some(FieldValue::Bytes(encode(&buckets).into())));
+    let mut buckets = Buckets::default();
+    buckets.set_offset(start);
+    buckets.set_bucket_counts(counts);
+    sign.set_buckets(total, buckets.encode().non_empty());
     Ok(())
 }

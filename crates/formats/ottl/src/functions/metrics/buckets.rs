@@ -1,12 +1,11 @@
 //! `merge_histogram_buckets`: reduces the number of buckets of a histogram.
 
-use otlp::{Entry, MetricKind};
+use otlp::{DataPoint, Entry};
 
 use super::super::Arguments;
 use crate::datum::Datum;
 use crate::error::RunError;
 use crate::path::EvalContext;
-use crate::points::{encode_packed, fixed64s};
 use crate::scratch::Scratch;
 
 pub(super) fn check(arguments: &Arguments) -> Result<(), String> {
@@ -33,13 +32,11 @@ pub(super) fn merge(
     entry: &mut Entry<'_>,
     scratch: &mut Scratch,
 ) -> Result<(), RunError> {
-    if entry.shape != MetricKind::Histogram {
-        return Ok(());
-    }
+    let DataPoint::Histogram(point) = &entry.point else { return Ok(()) };
     let target =
         arguments.value(0, EvalContext { entry, scratch })?.to_double()?.ok_or("`target_value` is nil")?;
-    let counts = fixed64s(&entry.item, 6);
-    let bounds: Vec<f64> = fixed64s(&entry.item, 7).into_iter().map(f64::from_bits).collect();
+    let counts = point.bucket_counts();
+    let bounds = point.explicit_bounds();
     if counts.len() != bounds.len() + 1 || bounds.is_empty() {
         return Ok(());
     }
@@ -63,8 +60,10 @@ pub(super) fn merge(
         merged.push(counts[from..end].iter().fold(0_u64, |sum, count| sum.wrapping_add(*count)));
         from = end;
     }
-    let bounds: Vec<u64> = retained.iter().map(|at| bounds[*at].to_bits()).collect();
-    entry.item.set(6, Some(encode_packed(&merged)));
-    entry.item.set(7, Some(encode_packed(&bounds)));
+    // The point is borrowed again, because evaluating the target needed the whole entry.
+    if let DataPoint::Histogram(point) = &mut entry.point {
+        point.set_bucket_counts(merged);
+        point.set_explicit_bounds(retained.iter().map(|at| bounds[*at]));
+    }
     Ok(())
 }

@@ -3,17 +3,13 @@
 //! The bucket assignment follows the reference implementation, which writes one count per bound and ignores
 //! negative buckets.
 
-use otlp::{Entry, FieldValue, Message, MetricKind};
-use proto::wire::signed;
+use otlp::{DataPoint, EncodedPoint, Entry, ExponentialPoint, HistogramPoint, MetricKind};
 
 use super::super::Arguments;
-use super::{encode, points_in};
-use crate::context::EntryPart;
+use super::data_of_kind;
 use crate::error::RunError;
 use crate::path::EvalContext;
-use crate::points::{data_of, encode_packed, varints};
 use crate::scratch::Scratch;
-use crate::write::write_data;
 
 pub(super) fn check(arguments: &Arguments) -> Result<(), String> {
     if !matches!(arguments.text_literal(0), Some("" | "upper" | "midpoint" | "uniform" | "random")) {
@@ -30,59 +26,55 @@ pub(super) fn convert(
     entry: &mut Entry<'_>,
     scratch: &mut Scratch,
 ) -> Result<(), RunError> {
-    let (Some(MetricKind::Exponential), mut data) = data_of(EntryPart::Item, entry) else { return Ok(()) };
+    let Some(mut data) = data_of_kind(entry, MetricKind::Exponential) else { return Ok(()) };
     let mut bounds = Vec::new();
     for bound in arguments.values(1, EvalContext { entry, scratch }) {
         bounds.push(bound?.into_double()?);
     }
     let distribution = arguments.text_literal(0).unwrap_or_default();
-    let points: Vec<Vec<u8>> = points_in(&data)
-        .iter()
-        .map(|point| convert_point(&Message::new(point), &bounds, distribution))
-        .collect();
-    data.replace(1, points.into_iter().map(|point| FieldValue::Bytes(point.into())));
-    write_data(EntryPart::Item, entry, MetricKind::Histogram, data);
-    entry.item.set(12, None); // The reference implementation drops the metadata.
+    let mut points = Vec::new();
+    for point in data.points() {
+        if let DataPoint::Exponential(point) = point {
+            points.push(convert_point(&point, &bounds, distribution));
+        }
+    }
+
+    data.set_kind(MetricKind::Histogram);
+    data.set_points(points);
+    entry.metric.set_data(&data);
+    // The reference implementation drops the metadata.
+    entry.metric.metadata_mut().set_all(&[]);
     Ok(())
 }
 
-fn convert_point(point: &Message<'_>, bounds: &[f64], distribution: &str) -> Vec<u8> {
-    let mut new = Message::default();
-    // The start time, the time and the count.
-    for number in [2, 3, 4] {
-        new.set(number, Some(FieldValue::Fixed64(point.number(number))));
-    }
-    // The sum, the minimum and the maximum.
-    for (from, to) in [(5, 5), (12, 11), (13, 12)] {
-        new.replace(to, [FieldValue::Fixed64(point.double(from).unwrap_or_default().to_bits())]);
-    }
-    new.set(6, Some(encode_packed(&bucket_counts(point, bounds, distribution))));
-    new.set(7, Some(encode_packed(&bounds.iter().map(|bound| bound.to_bits()).collect::<Vec<_>>())));
-    let mut exemplars = Vec::new();
-    point.for_each_field(&mut |number, field| {
-        if number == 11 {
-            exemplars.push(field.clone());
-        }
-        true
-    });
-    new.replace(8, exemplars);
-    new.set_attributes(9, &point.attributes(1));
-    encode(&new)
+fn convert_point(point: &ExponentialPoint<'_>, bounds: &[f64], distribution: &str) -> EncodedPoint<'static> {
+    let mut new = HistogramPoint::default();
+    new.set_start_time(point.start_time());
+    new.set_time(point.time());
+    new.set_count(point.count());
+    new.set_sum(Some(point.sum().unwrap_or_default()));
+    new.set_min(Some(point.min().unwrap_or_default()));
+    new.set_max(Some(point.max().unwrap_or_default()));
+
+    new.set_bucket_counts(bucket_counts(point, bounds, distribution));
+    new.set_explicit_bounds(bounds.iter().copied());
+    new.set_exemplars(point.encoded_exemplars());
+    new.attributes_mut().set_all(&point.attributes().to_vec());
+    DataPoint::Histogram(new).encode()
 }
 
 /// Distributes the positive buckets. `bounds` is not empty.
-fn bucket_counts(point: &Message<'_>, bounds: &[f64], distribution: &str) -> Vec<u64> {
+fn bucket_counts(point: &ExponentialPoint<'_>, bounds: &[f64], distribution: &str) -> Vec<u64> {
     let mut counts = vec![0_u64; bounds.len()];
     let mut add = |at: usize, count: u64| counts[at] = counts[at].wrapping_add(count);
     if bounds[0] == 0.0 {
-        add(0, point.number(7));
+        add(0, point.zero_count());
     }
-    let factor = std::f64::consts::LN_2 * 2_f64.powi((signed(point.number(6)) as i32).saturating_neg());
-    let positive = point.bytes(8);
-    let positive = Message::new(&positive);
+    let factor = std::f64::consts::LN_2 * 2_f64.powi((point.scale() as i32).saturating_neg());
+    let positive = point.positive();
     let last = bounds.len() - 1;
     let bucket_of = |value: f64| bounds.iter().position(|bound| value <= *bound);
-    for (index, count) in (i64::from(signed(positive.number(1)) as i32)..).zip(varints(&positive, 2)) {
+    for (index, count) in (i64::from(positive.offset() as i32)..).zip(positive.bucket_counts()) {
         let (lower, upper) = ((index as f64 * factor).exp(), ((index + 1) as f64 * factor).exp());
         let (start, end) = (bucket_of(lower).unwrap_or(last), bucket_of(upper).unwrap_or(last));
         let enclosing = bounds.windows(2).position(|pair| lower > pair[0] && upper <= pair[1]);

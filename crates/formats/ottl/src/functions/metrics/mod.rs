@@ -6,19 +6,16 @@ mod buckets;
 mod explicit;
 mod percentile;
 
-use std::borrow::Cow;
+use otlp::encode::Number;
 
-use otlp::{Entry, FieldValue, Message, MetricKind, Value};
+use otlp::{DataPoint, EncodedPoint, Entry, Metric, MetricData, MetricKind, NumberPoint, Temporality, Value};
 
 use super::ParameterType::{AnyList, BoolLiteral, DoubleLiteral, Text, TextLiteral, TextLiteralList};
 use super::{Arguments, FunctionDef, editor, optional, required};
-use crate::context::{Context, EntryPart};
+use crate::context::Context;
 use crate::error::RunError;
-use crate::fields::PointField;
 use crate::path::EvalContext;
-use crate::points::{self, data_of};
 use crate::scratch::Scratch;
-use crate::write::{set_text, write_data};
 
 const METRIC: &[Context] = &[Context::Metric];
 const DATA_POINT: &[Context] = &[Context::DataPoint];
@@ -30,7 +27,7 @@ const TO_SUM: &[super::Parameter] = &[
 
 pub(super) const FUNCTIONS: &[FunctionDef] = &[
     editor("convert_sum_to_gauge", &[], |_, entry, _| {
-        convert(entry, MetricKind::Sum, MetricKind::Gauge, &[]);
+        convert(entry, MetricKind::Sum, MetricData::empty(MetricKind::Gauge));
         Ok(())
     })
     .only_in(METRIC),
@@ -38,9 +35,8 @@ pub(super) const FUNCTIONS: &[FunctionDef] = &[
         "convert_gauge_to_sum",
         &[required("string_agg_temp", TextLiteral), required("monotonic", BoolLiteral)],
         |arguments, entry, _| {
-            let data_fields =
-                [(2, temporality(arguments)), (3, arguments.bool_literal(1).unwrap_or(false).into())];
-            convert(entry, MetricKind::Gauge, MetricKind::Sum, &data_fields);
+            let sum = empty_sum(temporality(arguments), arguments.bool_literal(1).unwrap_or(false));
+            convert(entry, MetricKind::Gauge, sum);
             Ok(())
         },
     )
@@ -49,22 +45,22 @@ pub(super) const FUNCTIONS: &[FunctionDef] = &[
     editor(
         "extract_sum_metric",
         &[required("monotonic", BoolLiteral), optional("suffix", TextLiteral)],
-        |arguments, entry, scratch| extract(arguments, entry, scratch, PointField::Sum),
+        |arguments, entry, scratch| extract(arguments, entry, scratch, Total::Sum),
     )
     .only_in(METRIC),
     editor(
         "extract_count_metric",
         &[required("monotonic", BoolLiteral), optional("suffix", TextLiteral)],
-        |arguments, entry, scratch| extract(arguments, entry, scratch, PointField::Count),
+        |arguments, entry, scratch| extract(arguments, entry, scratch, Total::Count),
     )
     .only_in(METRIC),
     editor("convert_summary_sum_val_to_sum", TO_SUM, |arguments, entry, scratch| {
-        convert_summary(arguments, entry, scratch, PointField::Sum)
+        convert_summary(arguments, entry, scratch, Total::Sum)
     })
     .only_in(DATA_POINT)
     .with_check(check_temporality),
     editor("convert_summary_count_val_to_sum", TO_SUM, |arguments, entry, scratch| {
-        convert_summary(arguments, entry, scratch, PointField::Count)
+        convert_summary(arguments, entry, scratch, Total::Count)
     })
     .only_in(DATA_POINT)
     .with_check(check_temporality),
@@ -125,145 +121,127 @@ pub(super) const FUNCTIONS: &[FunctionDef] = &[
 ];
 
 fn check_temporality(arguments: &Arguments) -> Result<(), String> {
-    if temporality(arguments) > 0 {
+    if temporality(arguments) != Temporality::UNSPECIFIED {
         Ok(())
     } else {
         Err("the temporality must be \"delta\" or \"cumulative\"".to_owned())
     }
 }
 
-fn temporality(arguments: &Arguments) -> u64 {
+fn temporality(arguments: &Arguments) -> Temporality {
     match arguments.text_literal(0) {
-        Some("delta") => 1,
-        Some("cumulative") => 2,
-        _ => 0,
+        Some("delta") => Temporality::DELTA,
+        Some("cumulative") => Temporality::CUMULATIVE,
+        _ => Temporality::UNSPECIFIED,
     }
 }
 
-/// Returns the encoded data points of a metric.
-fn points_in<'a>(data: &Message<'a>) -> Vec<Cow<'a, [u8]>> {
-    let mut points = Vec::new();
-    data.for_each_field(&mut |number, field| {
-        if let (1, FieldValue::Bytes(point)) = (number, field) {
-            points.push(point.clone());
-        }
-        true
-    });
-    points
+/// Returns the data of the entry's metric if it has this type.
+fn data_of_kind<'a>(entry: &Entry<'a>, kind: MetricKind) -> Option<MetricData<'a>> {
+    entry.metric.data().filter(|data| data.kind() == kind)
 }
 
-/// Encodes a message.
-fn encode(message: &Message<'_>) -> Vec<u8> {
-    let mut out = Vec::new();
-    message.write(&mut out);
-    out
+fn empty_sum(temporality: Temporality, is_monotonic: bool) -> MetricData<'static> {
+    let mut sum = MetricData::empty(MetricKind::Sum);
+    sum.set_temporality(temporality);
+    sum.set_monotonic(is_monotonic);
+    sum
 }
 
-/// Changes the type of a metric and keeps its data points.
-fn convert(entry: &mut Entry<'_>, from: MetricKind, to: MetricKind, data_fields: &[(u32, u64)]) {
-    let (Some(shape), data) = data_of(EntryPart::Item, entry) else { return };
-    if shape != from {
-        return;
-    }
-    let mut new = Message::default();
-    new.replace(1, points_in(&data).into_iter().map(FieldValue::Bytes));
-    data_fields.iter().for_each(|(number, value)| new.set(*number, Some(FieldValue::Number(*value))));
-    write_data(EntryPart::Item, entry, to, new);
+/// Moves the data points of a metric of the type `from` into the data `to`, which replaces the original.
+fn convert<'a>(entry: &mut Entry<'a>, from: MetricKind, mut to: MetricData<'a>) {
+    let Some(data) = data_of_kind(entry, from) else { return };
+
+    to.set_points(data.encoded_points());
+    entry.metric.set_data(&to);
 }
 
 /// A new metric to add next to the one being edited.
 struct DerivedMetric<'m> {
     suffix: &'m str,
     unit: Option<&'m str>,
-    shape: MetricKind,
-    /// For a sum, the temporality and whether it is monotonic.
-    data_fields: (u64, bool),
-    points: Vec<Vec<u8>>,
+    /// The data without its points.
+    data: MetricData<'static>,
+    points: Vec<EncodedPoint<'static>>,
 }
 
 impl DerivedMetric<'_> {
     /// Adds the metric, deriving its name from the metric `source`.
-    fn add(self, source: &Message<'_>, entry: &Entry<'_>, scratch: &mut Scratch) {
+    fn add(mut self, source: &Metric<'_>, entry: &Entry<'_>, scratch: &mut Scratch) {
         let count = self.points.len();
-        let mut data = Message::default();
-        data.replace(1, self.points.into_iter().map(|point| FieldValue::Bytes(point.into())));
-        if self.shape == MetricKind::Sum {
-            data.set(2, Some(FieldValue::Number(self.data_fields.0)));
-            data.set(3, Some(FieldValue::Number(self.data_fields.1.into())));
+        self.data.set_points(self.points);
+
+        let mut metric = Metric::default();
+        metric.set_name(format!("{}{}", source.name(), self.suffix));
+        metric.set_description(source.description());
+        metric.set_unit(self.unit.map_or_else(|| source.unit(), Into::into));
+        metric.set_data(&self.data);
+        scratch.add_metric(entry, &metric, count);
+    }
+}
+
+/// Creates a number data point with the attributes and timestamps of `source`.
+fn number_point(source: &DataPoint<'_>, value: Number) -> DataPoint<'static> {
+    let mut point = NumberPoint::default();
+    point.set_start_time(source.start_time());
+    point.set_time(source.time());
+    point.set_value(value);
+    point.attributes_mut().set_all(&source.attributes().to_vec());
+    DataPoint::Number(point)
+}
+
+/// A total over the observations of a histogram or a summary.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Total {
+    Sum,
+    Count,
+}
+
+impl Total {
+    /// Returns a number data point with this total of `point`, or `None` if `point` does not have it.
+    fn extract(self, point: &DataPoint<'_>) -> Option<EncodedPoint<'static>> {
+        let value = match self {
+            Self::Sum => Number::Double(point.sum()?),
+            Self::Count => Number::Int(point.count()? as i64),
+        };
+        Some(number_point(point, value).encode())
+    }
+
+    fn default_suffix(self) -> &'static str {
+        match self {
+            Self::Sum => "_sum",
+            Self::Count => "_count",
         }
-        let mut metric = Message::default();
-        set_text(&mut metric, 1, format!("{}{}", source.text(1), self.suffix).into());
-        set_text(&mut metric, 2, source.text(2));
-        set_text(&mut metric, 3, self.unit.map_or_else(|| source.text(3), Into::into));
-        metric.replace(self.shape as u32, [FieldValue::Bytes(encode(&data).into())]);
-        scratch.add_metric(entry, &encode(&metric), count);
     }
-}
-
-/// Encodes a number data point with the attributes and timestamps of `point`.
-fn number_point(
-    point: &Message<'_>,
-    shape: MetricKind,
-    value: Value<'_>,
-    extra_attribute: Option<(&str, f64)>,
-) -> Vec<u8> {
-    let mut new = Message::default();
-    new.set(2, Some(FieldValue::Fixed64(point.number(2))));
-    new.set(3, Some(FieldValue::Fixed64(point.number(3))));
-    match value {
-        Value::Int(number) => new.replace(6, [FieldValue::Fixed64(number as u64)]),
-        Value::Double(number) => new.replace(4, [FieldValue::Fixed64(number.to_bits())]),
-        _ => {}
-    }
-    new.set_attributes(7, &point.attributes(shape.attributes()));
-    if let Some((key, value)) = extra_attribute {
-        new.set_attribute(7, key, &Value::Double(value));
-    }
-    encode(&new)
-}
-
-/// Returns the sum or the count of a data point, or `None` if the point does not have it.
-fn sum_or_count(point: &Message<'_>, shape: MetricKind, point_field: PointField) -> Option<Value<'static>> {
-    let number = points::number(point_field, shape)?;
-    Some(match point_field {
-        PointField::Count => Value::Int(point.number(number) as i64),
-        _ if shape == MetricKind::Summary => Value::Double(point.double(number).unwrap_or_default()),
-        _ => Value::Double(point.double(number)?),
-    })
-}
-
-fn suffix(arguments: &Arguments, at: usize, point_field: PointField) -> &str {
-    arguments.text_literal(at).unwrap_or(if point_field == PointField::Sum { "_sum" } else { "_count" })
 }
 
 fn extract(
     arguments: &Arguments,
     entry: &mut Entry<'_>,
     scratch: &mut Scratch,
-    point_field: PointField,
+    total: Total,
 ) -> Result<(), RunError> {
-    let (shape, data) = data_of(EntryPart::Item, entry);
-    let temporality = if shape == Some(MetricKind::Summary) { 2 } else { data.number(2) };
-    let shape =
-        shape.filter(|shape| !matches!(shape, MetricKind::Gauge | MetricKind::Sum) && temporality > 0);
-    let shape = shape.ok_or("only histograms and summaries have sums and counts")?;
-    let points = points_in(&data);
-    let points: Vec<Vec<u8>> = points
-        .iter()
-        .filter_map(|point| {
-            let point = Message::new(point);
-            Some(number_point(&point, shape, sum_or_count(&point, shape, point_field)?, None))
-        })
-        .collect();
+    const NO_TOTALS: &str = "only histograms and summaries have sums and counts";
+
+    let data = entry.metric.data().ok_or(NO_TOTALS)?;
+    let temporality = match data.kind() {
+        MetricKind::Gauge | MetricKind::Sum => return Err(NO_TOTALS.into()),
+        MetricKind::Histogram | MetricKind::Exponential => data.temporality(),
+        MetricKind::Summary => Temporality::CUMULATIVE,
+    };
+    if temporality == Temporality::UNSPECIFIED {
+        return Err(NO_TOTALS.into());
+    }
+
+    let points: Vec<_> = data.points().filter_map(|point| total.extract(&point)).collect();
     if !points.is_empty() {
         let new = DerivedMetric {
-            suffix: suffix(arguments, 1, point_field),
-            unit: (point_field == PointField::Count).then_some("1"),
-            shape: MetricKind::Sum,
-            data_fields: (temporality, arguments.bool_literal(0).unwrap_or(false)),
+            suffix: arguments.text_literal(1).unwrap_or(total.default_suffix()),
+            unit: (total == Total::Count).then_some("1"),
+            data: empty_sum(temporality, arguments.bool_literal(0).unwrap_or(false)),
             points,
         };
-        new.add(&entry.item, entry, scratch);
+        new.add(&entry.metric, entry, scratch);
     }
     Ok(())
 }
@@ -274,18 +252,17 @@ fn convert_summary(
     arguments: &Arguments,
     entry: &mut Entry<'_>,
     scratch: &mut Scratch,
-    point_field: PointField,
+    total: Total,
 ) -> Result<(), RunError> {
-    if entry.shape != MetricKind::Summary {
+    if entry.data.kind() != MetricKind::Summary {
         return Ok(());
     }
-    let value = sum_or_count(&entry.item, entry.shape, point_field).unwrap_or_default();
+
     let new = DerivedMetric {
-        suffix: suffix(arguments, 2, point_field),
+        suffix: arguments.text_literal(2).unwrap_or(total.default_suffix()),
         unit: None,
-        shape: MetricKind::Sum,
-        data_fields: (temporality(arguments), arguments.bool_literal(1).unwrap_or(false)),
-        points: vec![number_point(&entry.item, entry.shape, value, None)],
+        data: empty_sum(temporality(arguments), arguments.bool_literal(1).unwrap_or(false)),
+        points: total.extract(&entry.point).into_iter().collect(),
     };
     new.add(&entry.metric, entry, scratch);
     Ok(())
@@ -296,41 +273,40 @@ fn convert_quantiles(
     entry: &mut Entry<'_>,
     scratch: &mut Scratch,
 ) -> Result<(), RunError> {
-    let (Some(MetricKind::Summary), data) = data_of(EntryPart::Item, entry) else { return Ok(()) };
+    let Some(data) = data_of_kind(entry, MetricKind::Summary) else { return Ok(()) };
     let key = arguments.text_literal(0).unwrap_or("quantile");
+
     let mut points = Vec::new();
-    for point in points_in(&data) {
-        let point = Message::new(&point);
-        point.for_each_field(&mut |number, field| {
-            if let (6, FieldValue::Bytes(quantile)) = (number, field) {
-                let quantile = Message::new(quantile);
-                let value = Value::Double(quantile.double(2).unwrap_or_default());
-                let extra_attribute = Some((key, quantile.double(1).unwrap_or_default()));
-                points.push(number_point(&point, MetricKind::Summary, value, extra_attribute));
-            }
-            true
-        });
+    for source in data.points() {
+        let DataPoint::Summary(summary) = &source else { continue };
+        for quantile in summary.quantiles() {
+            let mut point = number_point(&source, Number::Double(quantile.value().unwrap_or_default()));
+            point.attributes_mut().set(key, &Value::Double(quantile.quantile()));
+            points.push(point.encode());
+        }
     }
+
     let suffix = arguments.text_literal(1).unwrap_or(".quantiles");
-    DerivedMetric { suffix, unit: None, shape: MetricKind::Gauge, data_fields: (0, false), points }.add(
-        &entry.item,
-        entry,
-        scratch,
-    );
+    let new = DerivedMetric { suffix, unit: None, data: MetricData::empty(MetricKind::Gauge), points };
+    new.add(&entry.metric, entry, scratch);
     Ok(())
 }
 
 fn copy_metric(arguments: &Arguments, entry: &mut Entry<'_>, scratch: &mut Scratch) -> Result<(), RunError> {
-    let content = encode(&entry.item);
-    let mut copy = Message::new(&content);
-    for at in 0..3 {
-        if arguments.is_given(at) {
-            let text = arguments.text(at, EvalContext { entry, scratch })?;
-            set_text(&mut copy, at as u32 + 1, text);
-        }
+    let eval_context = EvalContext { entry, scratch };
+    let mut copy = entry.metric.clone();
+    if arguments.is_given(0) {
+        copy.set_name(arguments.text(0, eval_context)?);
     }
-    let count = points_in(&data_of(EntryPart::Item, entry).1).len();
-    scratch.add_metric(entry, &encode(&copy), count);
+    if arguments.is_given(1) {
+        copy.set_description(arguments.text(1, eval_context)?);
+    }
+    if arguments.is_given(2) {
+        copy.set_unit(arguments.text(2, eval_context)?);
+    }
+
+    let count = copy.data().map_or(0, |data| data.points().count());
+    scratch.add_metric(entry, &copy, count);
     Ok(())
 }
 
@@ -338,65 +314,61 @@ fn scale_metric(arguments: &Arguments, entry: &mut Entry<'_>, scratch: &mut Scra
     let factor = arguments.double_literal(0).unwrap_or(1.0);
     let unit =
         if arguments.is_given(1) { Some(arguments.text(1, EvalContext { entry, scratch })?) } else { None };
-    let (shape, mut data) = data_of(EntryPart::Item, entry);
-    let shape = shape.filter(|shape| *shape != MetricKind::Exponential);
-    let shape = shape.ok_or("exponential histograms cannot be scaled")?;
-    let points = points_in(&data);
-    let scaled = points.iter().map(|point| {
-        let mut point = Message::new(point);
-        scale(&mut point, shape, factor);
-        FieldValue::Bytes(encode(&point).into())
-    });
-    data.replace(1, scaled.collect::<Vec<_>>());
-    write_data(EntryPart::Item, entry, shape, data);
+    let data = entry.metric.data().filter(|data| data.kind() != MetricKind::Exponential);
+    let mut data = data.ok_or("exponential histograms cannot be scaled")?;
+
+    let scaled = data.points().map(|point| scale(point, factor)).collect();
+    data.set_points(scaled);
+    entry.metric.set_data(&data);
+
     if let Some(unit) = unit {
-        set_text(&mut entry.item, 3, unit);
+        entry.metric.set_unit(unit);
     }
     Ok(())
 }
 
-fn scale(point: &mut Message<'_>, shape: MetricKind, factor: f64) {
-    let multiply = |point: &mut Message<'_>, number: u32| {
-        if let Some(value) = point.double(number) {
-            point.replace(number, [FieldValue::Fixed64((value * factor).to_bits())]);
+fn scale(mut point: DataPoint<'_>, factor: f64) -> EncodedPoint<'static> {
+    let multiply = |value: f64| value * factor;
+
+    match &mut point {
+        DataPoint::Number(point) => {
+            if let Some(value) = point.value() {
+                point.set_value(scale_number(value, factor));
+            }
         }
-    };
-    match shape {
-        MetricKind::Gauge | MetricKind::Sum => scale_number(point, (4, 6), factor),
-        MetricKind::Histogram => {
-            [5, 11, 12].into_iter().for_each(|number| multiply(point, number));
-            let bounds = points::fixed64s(point, 7).into_iter();
-            let bounds: Vec<u64> = bounds.map(|bits| (f64::from_bits(bits) * factor).to_bits()).collect();
-            point.set(7, Some(points::encode_packed(&bounds)));
-            edit_each_nested(point, 8, |exemplar| scale_number(exemplar, (3, 6), factor));
+        DataPoint::Histogram(point) => {
+            point.set_sum(point.sum().map(multiply));
+            point.set_min(point.min().map(multiply));
+            point.set_max(point.max().map(multiply));
+            point.set_explicit_bounds(point.explicit_bounds().into_iter().map(multiply));
+
+            let exemplars = point.exemplars().map(|mut exemplar| {
+                if let Some(value) = exemplar.value() {
+                    exemplar.set_value(scale_number(value, factor));
+                }
+                exemplar.encode()
+            });
+            let exemplars = exemplars.collect();
+            point.set_exemplars(exemplars);
         }
-        _ => {
-            multiply(point, 5);
-            edit_each_nested(point, 6, |quantile| multiply(quantile, 2));
+        DataPoint::Summary(point) => {
+            point.set_sum(point.sum().map(multiply));
+
+            let quantiles = point.quantiles().map(|mut quantile| {
+                quantile.set_value(quantile.value().map(multiply));
+                quantile.encode()
+            });
+            let quantiles = quantiles.collect();
+            point.set_quantiles(quantiles);
         }
+        DataPoint::Exponential(_) => {}
     }
+    point.encode()
 }
 
-/// Scales a value that is stored in either the `double` or the `int` field.
-fn scale_number(message: &mut Message<'_>, (double, int): (u32, u32), factor: f64) {
-    if let Some(value) = message.double(double) {
-        message.replace(double, [FieldValue::Fixed64((value * factor).to_bits())]);
-    } else if let Some(FieldValue::Fixed64(value)) = message.get(int) {
-        let scaled = crate::number::truncate(value as i64 as f64 * factor);
-        message.replace(int, [FieldValue::Fixed64(scaled as u64)]);
+fn scale_number(value: Number, factor: f64) -> Number {
+    match value {
+        Number::Double(value) => Number::Double(value * factor),
+        Number::Int(value) => Number::Int(crate::number::truncate(value as f64 * factor)),
     }
-}
-
-/// Edits each message in a repeated field.
-fn edit_each_nested(message: &mut Message<'_>, number: u32, edit: impl Fn(&mut Message<'_>)) {
-    let mut edited = Vec::new();
-    message.for_each_field(&mut |other, field| {
-        if let (true, FieldValue::Bytes(content)) = (other == number, field) {
-            let mut inner = Message::new(content);
-            edit(&mut inner);
-            edited.push(FieldValue::Bytes(encode(&inner).into()));
-        }
-        true
-    });
-    message.replace(number, edited);
 }

@@ -1,15 +1,12 @@
 //! `extract_percentile_metric`: derives a gauge with a percentile of a histogram.
 
-use otlp::{Entry, Message, MetricKind, Value};
-use proto::wire::signed;
+use otlp::encode::Number;
+use otlp::{DataPoint, Entry, ExponentialPoint, HistogramPoint, Metric, MetricData, MetricKind};
 
 use super::super::Arguments;
-use super::{DerivedMetric, number_point, points_in};
-use crate::context::EntryPart;
+use super::{DerivedMetric, number_point};
 use crate::error::RunError;
-use crate::points::{data_of, fixed64s, varints};
 use crate::scratch::Scratch;
-use crate::write::set_text;
 
 pub(super) fn check(arguments: &Arguments) -> Result<(), String> {
     let percentile = arguments.double_literal(0).unwrap_or(0.0);
@@ -25,42 +22,43 @@ pub(super) fn extract(
     entry: &mut Entry<'_>,
     scratch: &mut Scratch,
 ) -> Result<(), RunError> {
-    let (Some(shape @ (MetricKind::Histogram | MetricKind::Exponential)), data) =
-        data_of(EntryPart::Item, entry)
-    else {
+    let Some(data) = entry.metric.data() else { return Ok(()) };
+    if !matches!(data.kind(), MetricKind::Histogram | MetricKind::Exponential) {
         return Ok(());
-    };
+    }
     let percentile = arguments.double_literal(0).unwrap_or(50.0);
+
     let mut points = Vec::new();
-    for point in points_in(&data) {
-        let point = Message::new(&point);
-        let count = point.number(4);
+    for point in data.points() {
+        let count = point.count().unwrap_or(0);
         let rank = (count as f64 * (percentile / 100.0)).ceil() as u64;
-        let value = match shape {
-            _ if count == 0 => None,
-            MetricKind::Histogram => explicit_percentile(&point, rank)?,
-            _ => exponential_percentile(&point, rank)?,
+        let value = match &point {
+            DataPoint::Histogram(point) if count > 0 => explicit_percentile(point, rank)?,
+            DataPoint::Exponential(point) if count > 0 => exponential_percentile(point, rank)?,
+            _ => None,
         };
-        points.extend(value.map(|value| number_point(&point, shape, Value::Double(value), None)));
+        points.extend(value.map(|value| number_point(&point, Number::Double(value)).encode()));
     }
     if points.is_empty() {
         return Ok(());
     }
+
     let name = format!("p{percentile}");
-    let mut source = Message::default();
-    set_text(&mut source, 1, entry.item.text(1));
-    let old = entry.item.text(2);
-    set_text(
-        &mut source,
-        2,
-        if old.is_empty() { name.clone().into() } else { format!("{old} ({name})").into() },
-    );
-    set_text(&mut source, 3, entry.item.text(3));
+    let description = entry.metric.description();
+    let mut source = Metric::default();
+    source.set_name(entry.metric.name());
+    source.set_description(if description.is_empty() {
+        name.clone()
+    } else {
+        format!("{description} ({name})")
+    });
+    source.set_unit(entry.metric.unit());
+
     let suffix = arguments
         .text_literal(1)
         .filter(|suffix| !suffix.is_empty())
         .map_or(format!("_{name}"), str::to_owned);
-    DerivedMetric { suffix: &suffix, unit: None, shape: MetricKind::Gauge, data_fields: (0, false), points }
+    DerivedMetric { suffix: &suffix, unit: None, data: MetricData::empty(MetricKind::Gauge), points }
         .add(&source, entry, scratch);
     Ok(())
 }
@@ -77,10 +75,10 @@ fn bucket(counts: &[u64], rank: u64) -> Result<(usize, f64), RunError> {
     Err("the bucket counts sum to less than the histogram count".into())
 }
 
-fn explicit_percentile(point: &Message<'_>, rank: u64) -> Result<Option<f64>, RunError> {
-    let counts = fixed64s(point, 6);
-    let bounds: Vec<f64> = fixed64s(point, 7).into_iter().map(f64::from_bits).collect();
-    let (min, max) = (point.double(11), point.double(12));
+fn explicit_percentile(point: &HistogramPoint<'_>, rank: u64) -> Result<Option<f64>, RunError> {
+    let counts = point.bucket_counts();
+    let bounds = point.explicit_bounds();
+    let (min, max) = (point.min(), point.max());
     if counts.is_empty() {
         return Ok(None);
     }
@@ -106,29 +104,27 @@ fn explicit_percentile(point: &Message<'_>, rank: u64) -> Result<Option<f64>, Ru
     })
 }
 
-fn exponential_percentile(point: &Message<'_>, rank: u64) -> Result<Option<f64>, RunError> {
-    let read_buckets = |number: u32| {
-        let content = point.bytes(number);
-        let buckets = Message::new(&content);
-        (signed(buckets.number(1)), varints(&buckets, 2))
-    };
-    let ((positive_offset, positive), (negative_offset, negative)) = (read_buckets(8), read_buckets(9));
-    let zero = point.number(7);
+fn exponential_percentile(point: &ExponentialPoint<'_>, rank: u64) -> Result<Option<f64>, RunError> {
+    let positive_buckets = point.positive();
+    let negative_buckets = point.negative();
+    let positive = positive_buckets.bucket_counts();
+    let negative = negative_buckets.bucket_counts();
+    let zero = point.zero_count();
     if positive.is_empty() && negative.is_empty() && zero == 0 {
         return Ok(None);
     }
     let counts: Vec<u64> = negative.iter().rev().chain([&zero]).chain(&positive).copied().collect();
     let (at, fraction) = bucket(&counts, rank)?;
-    let bound = |index: f64| (index * (-(signed(point.number(6)) as f64)).exp2()).exp2();
+    let bound = |index: f64| (index * (-(point.scale() as f64)).exp2()).exp2();
     Ok(Some(if at < negative.len() {
-        let index = negative_offset as f64 + (negative.len() - 1 - at) as f64;
+        let index = negative_buckets.offset() as f64 + (negative.len() - 1 - at) as f64;
         -bound(index + 1.0 - fraction)
     } else if at == negative.len() {
-        let threshold = point.double(14).unwrap_or_default();
+        let threshold = point.zero_threshold();
         let lower = if negative.is_empty() && !positive.is_empty() { 0.0 } else { -threshold };
         let upper = if positive.is_empty() && !negative.is_empty() { 0.0 } else { threshold };
         lower + fraction * (upper - lower)
     } else {
-        bound(positive_offset as f64 + (at - negative.len() - 1) as f64 + fraction)
+        bound(positive_buckets.offset() as f64 + (at - negative.len() - 1) as f64 + fraction)
     }))
 }
