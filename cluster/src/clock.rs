@@ -83,16 +83,20 @@ impl Clock {
         let mut steady = self.shared.steady.lock();
         // Within the lock, so that readings come in order.
         let mono = self.shared.origin.elapsed();
-        let virtual_wall = |start: Duration| {
-            let stepped_ms = self.shared.stepped_ms.load(Ordering::Relaxed);
-            let step = Duration::from_millis(stepped_ms.unsigned_abs());
-            if stepped_ms < 0 { (start + mono).saturating_sub(step) } else { start + mono + step }
-        };
-        let reading = steady.read(mono, self.shared.virtual_start.map_or_else(wall, virtual_wall));
+        let wall = self.shared.virtual_start.map_or_else(wall, |start| self.apply_steps(start + mono));
+
+        let reading = steady.read(mono, wall);
         if reading.jumped_ms < 0 {
             self.shared.has_jumped_back.store(true, Ordering::Release);
         }
         (Now { mono_ms: millis(mono), wall_ms: reading.now_ms }, reading)
+    }
+
+    /// Shifts a time of the virtual wall clock by the steps that the clock has made.
+    fn apply_steps(&self, time: Duration) -> Duration {
+        let stepped_ms = self.shared.stepped_ms.load(Ordering::Relaxed);
+        let step = Duration::from_millis(stepped_ms.unsigned_abs());
+        if stepped_ms < 0 { time.saturating_sub(step) } else { time + step }
     }
 
     /// Returns the monotonic clock in milliseconds. Takes no lock.

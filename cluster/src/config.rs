@@ -163,14 +163,13 @@ impl Config {
     /// # Errors
     /// Returns the error for the first invalid field.
     pub fn validate(&self) -> Result<(), ConfigError> {
-        let printable = |text: &str| text.len() <= MAX_NAME_BYTES && !text.contains(char::is_control);
-        if self.node_name.is_empty() || !printable(&self.node_name) {
+        if self.node_name.is_empty() || !is_valid_name(&self.node_name) {
             return Err(ConfigError::NodeName(self.node_name.len()));
         }
-        if !printable(&self.cluster_name) {
+        if !is_valid_name(&self.cluster_name) {
             return Err(ConfigError::ClusterName(self.cluster_name.len()));
         }
-        if !printable(&self.zone) {
+        if !is_valid_name(&self.zone) {
             return Err(ConfigError::Zone(self.zone.len()));
         }
 
@@ -184,6 +183,10 @@ impl Config {
 
         Ok(())
     }
+}
+
+fn is_valid_name(name: &str) -> bool {
+    name.len() <= MAX_NAME_BYTES && !name.contains(char::is_control)
 }
 
 #[cfg(test)]

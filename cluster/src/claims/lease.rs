@@ -27,6 +27,9 @@ pub(crate) struct NodeLease {
 }
 
 impl NodeLease {
+    /// A deadline that the clock never reaches. It is a number, because the deadline is stored in an atomic.
+    pub(crate) const NO_DEADLINE: u64 = u64::MAX;
+
     /// Creates a node lease that is expired until it is extended.
     pub(crate) fn new(clock: Clock, rejected: IntCounter) -> Self {
         Self { clock, until_ms: Arc::default(), rejected: Some(rejected) }
@@ -34,7 +37,7 @@ impl NodeLease {
 
     /// Creates a node lease that never expires.
     pub(crate) fn unbounded(clock: Clock) -> Self {
-        Self { clock, until_ms: Arc::new(AtomicU64::new(u64::MAX)), rejected: None }
+        Self { clock, until_ms: Arc::new(AtomicU64::new(Self::NO_DEADLINE)), rejected: None }
     }
 
     /// Sets the deadline, as a reading of the monotonic clock.

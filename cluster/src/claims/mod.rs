@@ -27,16 +27,32 @@ use crate::{
     slots::SlotClock,
 };
 
-/// A request from a component to the node. `claim_id` distinguishes components that claimed the same domain.
+/// Distinguishes components that claimed the same domain.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct ClaimId(pub(crate) u64);
+
+/// Distinguishes the handovers of a key, so that a late response cannot complete a later one.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct HandoverId(u64);
+
+impl HandoverId {
+    /// Moves to an ID that has not been used, and returns it.
+    pub(crate) fn advance(&mut self) -> Self {
+        self.0 += 1;
+        *self
+    }
+}
+
+/// A request from a component to the node.
 pub(crate) enum Request {
     /// The component claims a domain.
-    Register { domain: Name, claim_id: u64, channel: Arc<DomainChannel> },
+    Register { domain: Name, claim_id: ClaimId, channel: Arc<DomainChannel> },
     /// The component has set its keys.
-    SetKeys { domain: Name, claim_id: u64 },
+    SetKeys { domain: Name, claim_id: ClaimId },
     /// The component has stopped.
-    Release { domain: Name, claim_id: u64 },
-    /// The component has completed the handover with this number.
-    Stopped { domain: Name, key: u64, handover: u64, state: Option<Bytes> },
+    Release { domain: Name, claim_id: ClaimId },
+    /// The component has completed a handover.
+    Stopped { domain: Name, key: u64, handover: HandoverId, state: Option<Bytes> },
 }
 
 /// Sends a request to the node. Returns whether the node is still running.
@@ -93,7 +109,7 @@ pub struct Claims {
 }
 
 enum KeySink {
-    Cluster { domain: Name, claim_id: u64, channel: Arc<DomainChannel>, node: NodeSender },
+    Cluster { domain: Name, claim_id: ClaimId, channel: Arc<DomainChannel>, node: NodeSender },
     Standalone(Mutex<Standalone>),
 }
 
@@ -111,7 +127,7 @@ impl Drop for Claims {
 impl Claims {
     pub(crate) fn clustered(
         domain: Name,
-        claim_id: u64,
+        claim_id: ClaimId,
         node: NodeSender,
         clock: Clock,
         cluster: Arc<str>,
@@ -216,7 +232,13 @@ struct Standalone {
     node_lease: NodeLease,
     clock: Clock,
     cluster: Arc<str>,
-    held: HashMap<u64, (u64, Lease)>,
+    held: HashMap<u64, HeldKey>,
+}
+
+/// A key that is scraped without clustering.
+struct HeldKey {
+    interval_ms: u64,
+    lease: Lease,
 }
 
 impl Standalone {
@@ -224,11 +246,12 @@ impl Standalone {
         let removed: Vec<_> =
             self.held.keys().filter(|key| keys.interval_ms(**key).is_none()).copied().collect();
         for key in removed {
-            if let Some((_, lease)) = self.held.remove(&key) {
-                lease.close();
+            if let Some(held) = self.held.remove(&key) {
+                held.lease.close();
             }
             self.channel.inbox.stop(StopEvent { key, reason: StopCause::Undiscovered, handover: None });
         }
+
         for spec in keys.specs() {
             self.start_key(spec.key, spec.interval_ms.max(1));
         }
@@ -236,22 +259,23 @@ impl Standalone {
 
     fn start_key(&mut self, key: u64, interval_ms: u64) {
         let reason = match self.held.get(&key) {
-            Some((held_ms, _)) if *held_ms == interval_ms => return,
-            Some((_, lease)) => {
-                lease.close();
+            Some(held) if held.interval_ms == interval_ms => return,
+            Some(held) => {
+                held.lease.close();
                 StartReason::Rescheduled
             }
             None => StartReason::Free { left: None },
         };
+
         let first_slot = SlotClock::new(&self.cluster, key, interval_ms).next_after(self.clock.now().wall_ms);
         let lease = Lease::new(self.node_lease.clone(), first_slot, interval_ms);
-        self.held.insert(key, (interval_ms, lease.clone()));
+        self.held.insert(key, HeldKey { interval_ms, lease: lease.clone() });
         self.channel.inbox.start(StartEvent { key, first_slot, lease, reason, state: None, gap: None });
     }
 
     fn close(&mut self) {
-        for (_, lease) in self.held.values() {
-            lease.close();
+        for held in self.held.values() {
+            held.lease.close();
         }
         self.channel.inbox.close();
     }

@@ -149,7 +149,11 @@ impl Filter {
         self.monitored.overrun.store(true, Ordering::Relaxed);
         if let Some(sender) = sender {
             record_violation(&self.muted, sender);
-            tracing::warn!(address = %sender, mute_seconds = MUTE_DURATION.as_secs(), "gossip state is too large; muting the sender");
+            tracing::warn!(
+                address = %sender,
+                mute_seconds = MUTE_DURATION.as_secs(),
+                "gossip state is too large; muting the sender"
+            );
         }
     }
 }

@@ -20,8 +20,9 @@ impl QueueId {
     /// Returns the ID of the queue of `endpoint` in `component`.
     #[must_use]
     pub fn new(component: &str, endpoint: &str) -> Self {
-        let half = |text: &str| xxh3_64(text.as_bytes()) >> u32::BITS;
-        Self(half(component) << u32::BITS | half(endpoint))
+        let component_hash = xxh3_64(component.as_bytes()) >> u32::BITS;
+        let endpoint_hash = xxh3_64(endpoint.as_bytes()) >> u32::BITS;
+        Self(component_hash << u32::BITS | endpoint_hash)
     }
 
     const fn is_sibling_of(self, other: Self) -> bool {

@@ -39,7 +39,7 @@ use super::{
 };
 use crate::{
     auth::Key,
-    claims::Claims,
+    claims::{ClaimId, Claims},
     clock::Clock,
     config::{Config, ConfigError},
     membership::QueueId,
@@ -328,7 +328,7 @@ impl Cluster {
     /// domain has one claimant, so a second call evicts the first. Dropping the claims releases their keys.
     #[must_use]
     pub fn claims(&self, domain: &str) -> Claims {
-        let claim_id = self.shared.next_claim.fetch_add(1, Ordering::Relaxed);
+        let claim_id = ClaimId(self.shared.next_claim.fetch_add(1, Ordering::Relaxed));
         let commands = self.shared.node.commands.for_components();
         let cluster = Arc::from(self.shared.config.cluster_name.as_str());
         Claims::clustered(Arc::from(domain), claim_id, commands, self.shared.node.clock.clone(), cluster)

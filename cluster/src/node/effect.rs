@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use bytes::Bytes;
 
-use super::{join_event::JoinEvent, peer::Peer, placement_job::PlacementJob};
+use super::{input::CheckId, join_event::JoinEvent, peer::Peer, placement_job::PlacementJob};
 use crate::{
     membership::{Identity, Record, table::Change},
     ownership::{Name, View},
@@ -43,7 +43,7 @@ pub(super) enum Action {
     Resync(SocketAddr),
     /// Identify the processes at a new node's address and at the address of an older process with its name.
     Check {
-        check_id: u64,
+        check_id: CheckId,
         newcomer: SocketAddr,
         same_name_peer: Option<SocketAddr>,
     },

@@ -73,9 +73,21 @@ pub(super) enum JoinInput {
     Resynced(JoinResponse),
 }
 
+/// Matches the result of an admission check with the peer that waits for it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
+pub(super) struct CheckId(u64);
+
+impl CheckId {
+    /// Moves to an ID that has not been used, and returns it.
+    pub(super) fn advance(&mut self) -> Self {
+        self.0 += 1;
+        *self
+    }
+}
+
 /// The identities found at the addresses of a check.
 pub(super) struct CheckResult {
-    pub(super) check_id: u64,
+    pub(super) check_id: CheckId,
     pub(super) newcomer: Result<Identity, DialError>,
     pub(super) same_name_peer: Option<Result<Identity, DialError>>,
 }

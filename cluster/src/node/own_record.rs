@@ -75,9 +75,14 @@ impl OwnRecord {
         self.name_conflict
     }
 
-    /// Sets the name conflict flag and returns its previous value.
-    pub(super) fn set_name_conflict(&mut self, conflict: bool) -> bool {
-        std::mem::replace(&mut self.name_conflict, conflict)
+    /// Records that another process has this node's name. Returns whether the conflict is new.
+    pub(super) fn begin_name_conflict(&mut self) -> bool {
+        !std::mem::replace(&mut self.name_conflict, true)
+    }
+
+    /// Clears the name conflict. Returns whether there was one.
+    pub(super) fn end_name_conflict(&mut self) -> bool {
+        std::mem::take(&mut self.name_conflict)
     }
 }
 

@@ -15,6 +15,7 @@ use super::{
     effect::{Action, Signal, StatusUpdate},
 };
 use crate::{
+    claims::NodeLease,
     membership::{Identity, Phase, Record, State, table::Liveness},
     metrics::Metrics,
     ownership::Name,
@@ -131,7 +132,7 @@ impl QuorumGuard {
         }
 
         self.was_mixed |= mixed;
-        let has_lease = self.quorum.may_work(now_ms, false);
+        let has_lease = self.quorum.may_resume(now_ms);
         let enforced = !mixed && (has_lease || !self.was_mixed);
         if std::mem::replace(&mut self.enforced, enforced) == enforced {
             return;
@@ -144,7 +145,7 @@ impl QuorumGuard {
         } else {
             self.has_quorum = true;
             cx.report_status(StatusUpdate::Quorum(true));
-            cx.signal(Signal::NodeLease(u64::MAX));
+            cx.signal(Signal::NodeLease(NodeLease::NO_DEADLINE));
         }
     }
 
@@ -198,20 +199,17 @@ impl QuorumGuard {
         let leaving: BTreeSet<Name> = leaving.chain(left).collect();
 
         let voters = self.quorum.state().map(|state| state.nodes.clone()).unwrap_or_default();
-        let is_alive = |name: &Name| {
-            *name == me.identity.name || matches!(cx.members.get(name), Some((_, Liveness::Alive)))
-        };
-        self.absent.retain(|name, _| voters.contains_key(name) && !is_alive(name));
-        for name in voters.keys().filter(|name| !is_alive(name)) {
+        self.absent.retain(|name, _| voters.contains_key(name) && !is_alive(cx, name));
+        for name in voters.keys().filter(|name| !is_alive(cx, name)) {
             self.absent.entry(name.clone()).or_insert(now);
         }
 
+        // A timeout of zero never forgets a voter.
         let timeout = cx.config.forget_after;
-        let has_expired = |since: Instant| !timeout.is_zero() && now.duration_since(since) >= timeout;
         let forgotten = self
             .absent
             .iter()
-            .filter(|(_, since)| has_expired(**since))
+            .filter(|(_, since)| !timeout.is_zero() && now.duration_since(**since) >= timeout)
             .map(|(name, _)| name.clone())
             .collect();
         Census { present, leaving, forgotten }
@@ -320,6 +318,11 @@ fn process(record: &Record) -> (Name, u64) {
 
 fn peer(identity: &Identity) -> Peer {
     Peer { name: identity.name.clone(), generation: identity.generation }
+}
+
+/// Returns whether `name` is this node or a live peer.
+fn is_alive(cx: &Context, name: &Name) -> bool {
+    *name == cx.me().identity.name || matches!(cx.members.get(name), Some((_, Liveness::Alive)))
 }
 
 #[cfg(test)]

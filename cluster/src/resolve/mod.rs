@@ -125,22 +125,25 @@ fn prefix(text: &str) -> (LookupType, &str) {
 }
 
 fn host_and_port(text: &str) -> Result<(&str, Option<u16>), &'static str> {
-    const BAD_PORT: &str = "the port must be a number from 1 to 65535";
-    let port = |text: &str| text.parse().ok().filter(|port| *port != 0).ok_or(BAD_PORT);
     if let Some(rest) = text.strip_prefix('[') {
         let (host, rest) = rest.split_once(']').ok_or("the closing bracket is missing")?;
         return match rest.strip_prefix(':') {
-            Some(text) => Ok((host, Some(port(text)?))),
+            Some(text) => Ok((host, Some(parse_port(text)?))),
             None if rest.is_empty() => Ok((host, None)),
             None => Err("only :port may follow the bracket"),
         };
     }
+
     match text.split_once(':') {
         // More than one colon and no brackets: an IPv6 address without port.
         Some((_, rest)) if rest.contains(':') => Ok((text, None)),
-        Some((host, text)) => Ok((host, Some(port(text)?))),
+        Some((host, text)) => Ok((host, Some(parse_port(text)?))),
         None => Ok((text, None)),
     }
+}
+
+fn parse_port(text: &str) -> Result<u16, &'static str> {
+    text.parse().ok().filter(|port| *port != 0).ok_or("the port must be a number from 1 to 65535")
 }
 
 /// A failure to resolve a join address.
@@ -229,10 +232,11 @@ impl Resolver {
     }
 
     fn addrs(&self, found: impl IntoIterator<Item = (IpAddr, Option<u16>)>) -> Vec<SocketAddr> {
-        let with_port = |(ip, port): (IpAddr, Option<u16>)| {
-            SocketAddr::new(ip.to_canonical(), port.unwrap_or(self.default_port))
-        };
-        let mut addrs: Vec<_> = found.into_iter().map(with_port).collect();
+        let mut addrs: Vec<_> = found
+            .into_iter()
+            .map(|(ip, port)| SocketAddr::new(ip.to_canonical(), port.unwrap_or(self.default_port)))
+            .collect();
+
         addrs.sort_unstable();
         addrs.dedup();
         addrs.truncate(MAX_ADDRESSES);

@@ -115,18 +115,24 @@ impl NamedNumber {
 }
 
 fn electorate(state: &State) -> Electorate {
-    let list = |nodes: &Nodes| nodes.iter().map(|(name, generation)| named(name, *generation)).collect();
-    let by = |ballot: &Ballot| named(&ballot.proposer, ballot.round);
     Electorate {
         founded: Some(named(&state.lineage.founder, state.lineage.founded_ms)),
         epoch: state.epoch,
-        nodes: list(&state.nodes),
-        previous: list(&state.previous),
+        nodes: named_nodes(&state.nodes),
+        previous: named_nodes(&state.previous),
         amnesic: state.amnesic,
-        promised: state.promised.as_ref().map(by),
-        accepted_in: state.accepted.as_ref().map(|(ballot, _)| by(ballot)),
-        accepted: state.accepted.as_ref().map(|(_, nodes)| list(nodes)).unwrap_or_default(),
+        promised: state.promised.as_ref().map(named_ballot),
+        accepted_in: state.accepted.as_ref().map(|(ballot, _)| named_ballot(ballot)),
+        accepted: state.accepted.as_ref().map(|(_, nodes)| named_nodes(nodes)).unwrap_or_default(),
     }
+}
+
+fn named_nodes(nodes: &Nodes) -> Vec<NamedNumber> {
+    nodes.iter().map(|(name, generation)| named(name, *generation)).collect()
+}
+
+fn named_ballot(ballot: &Ballot) -> NamedNumber {
+    named(&ballot.proposer, ballot.round)
 }
 
 fn named(name: &Name, number: u64) -> NamedNumber {

@@ -45,7 +45,14 @@ impl RejectionLog {
             tracing::debug!(%address, node = name, reason, "rejected a peer again");
             return;
         }
-        tracing::warn!(%address, node = name, reason, cause = %rejection.detail, remedy = rejection.reason.remedy(), "rejected a peer");
+        tracing::warn!(
+            %address,
+            node = name,
+            reason,
+            cause = %rejection.detail,
+            remedy = rejection.reason.remedy(),
+            "rejected a peer"
+        );
     }
 
     /// Reports a peer's message that was dropped.

@@ -165,12 +165,14 @@ impl PendingClaim {
     /// too long.
     fn retry_requests(&mut self, cx: &mut Context<'_>, domain: &Name, key: u64) {
         let now = cx.now.mono_ms;
-        let timeout = if cx.status.responses_required { u64::MAX } else { cx.settings.response_timeout_ms };
 
         let before = self.pending.len();
-        self.pending.retain(|request| {
-            request.inconclusive_since().is_none_or(|since| now.saturating_sub(since) < timeout)
-        });
+        if !cx.status.responses_required {
+            let timeout = cx.settings.response_timeout_ms;
+            self.pending.retain(|request| {
+                request.inconclusive_since().is_none_or(|since| now.saturating_sub(since) < timeout)
+            });
+        }
         if self.pending.is_empty() && before > 0 {
             cx.counters.claims_forced += 1;
         }

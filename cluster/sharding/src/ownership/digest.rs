@@ -43,7 +43,9 @@ impl DomainDigest {
 
     /// Removes a key that is in the set.
     pub(super) fn remove(&mut self, key: u64) {
-        self.keys = self.keys.combine(KeysDigest { count: u64::MAX, sum: self.hash(key).wrapping_neg() });
+        // Digests combine by wrapping addition, so the negated digest of the key removes it.
+        let negated = KeysDigest { count: 1_u64.wrapping_neg(), sum: self.hash(key).wrapping_neg() };
+        self.keys = self.keys.combine(negated);
     }
 
     fn hash(&self, key: u64) -> u64 {

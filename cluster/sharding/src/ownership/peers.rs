@@ -36,6 +36,13 @@ enum PeerStatus {
     Provisional { until_ms: u64 },
 }
 
+/// An incarnation that has ended. It is remembered so that its late messages do not revive it.
+#[derive(Debug, Clone, Copy)]
+struct Departed {
+    incarnation: u64,
+    until_ms: u64,
+}
+
 /// The status of a peer that another peer pointed to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum PointerTarget {
@@ -52,8 +59,7 @@ pub(super) enum PointerTarget {
 pub(super) struct Peers {
     by_id: BTreeMap<PeerId, Peer>,
     by_name: BTreeMap<Name, PeerId>,
-    /// Ended incarnations by name: the incarnation and its expiry time.
-    departed: BTreeMap<Name, (u64, u64)>,
+    departed: BTreeMap<Name, Departed>,
     retired_names: VecDeque<(PeerId, Name)>,
     next: u32,
     retirements: u64,
@@ -110,7 +116,7 @@ impl Peers {
     /// Resolves a peer that another peer pointed to and considers alive.
     pub(super) fn resolve_pointer(&mut self, name: &str, incarnation: u64, mono_ms: u64) -> PointerTarget {
         let alive = self.by_name.get(name).and_then(|id| self.by_id.get(id)).map(|peer| peer.incarnation);
-        let ended = self.departed.get(name).map(|(ended, _)| *ended);
+        let ended = self.departed.get(name).map(|departed| departed.incarnation);
         if alive.max(ended).is_some_and(|known| known > incarnation) {
             return PointerTarget::Ended;
         }
@@ -134,7 +140,7 @@ impl Peers {
                 return (peer.incarnation == incarnation).then_some(id);
             }
             self.retire(id, mono_ms);
-        } else if self.departed.get(name).is_some_and(|(ended, _)| has_ended(*ended))
+        } else if self.departed.get(name).is_some_and(|departed| has_ended(departed.incarnation))
             || self.by_id.len() >= MAX_PROVISIONAL_PEERS
         {
             return None;
@@ -153,7 +159,7 @@ impl Peers {
 
     /// Removes expired provisional peers. Returns whether there were any.
     pub(super) fn expire(&mut self, mono_ms: u64) -> bool {
-        self.departed.retain(|_, (_, until_ms)| *until_ms > mono_ms);
+        self.departed.retain(|_, departed| departed.until_ms > mono_ms);
         let silent: Vec<PeerId> = self
             .by_id
             .iter()
@@ -232,8 +238,8 @@ impl Peers {
         }
         self.retired_names.push_back((id, peer.name.clone()));
         if self.departed.len() < MAX_PROVISIONAL_PEERS {
-            self.departed
-                .insert(peer.name, (peer.incarnation, mono_ms.saturating_add(DEPARTED_RETENTION_MS)));
+            let until_ms = mono_ms.saturating_add(DEPARTED_RETENTION_MS);
+            self.departed.insert(peer.name, Departed { incarnation: peer.incarnation, until_ms });
         }
     }
 }

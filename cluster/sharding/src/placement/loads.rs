@@ -106,21 +106,20 @@ impl<'a> Loads<'a> {
         }
 
         let missing_counts = planner_state.missing();
-        let lacks_keys = |node: usize, name: &Name| {
-            planner_state.has_no_keys(name)
-                || missing_counts.get(name).is_some_and(|count| *count > sorted[node].len())
-        };
-        let nodes = proposal.ring().nodes().iter().zip(reports).enumerate();
+        let nodes = proposal.ring().nodes().iter().zip(reports).zip(&sorted);
         let excluded = nodes
-            .map(|(node, (name, report))| report.omits_unmeasured(previous) || lacks_keys(node, name))
+            .map(|((name, report), items)| {
+                report.omits_unmeasured(previous)
+                    || planner_state.has_no_keys(name)
+                    || missing_counts.get(name).is_some_and(|count| *count > items.len())
+            })
             .collect();
 
-        let heaviest = |sorted: &BTreeSet<(u64, usize)>| sorted.last().map_or(0, |(weight, _)| *weight);
-        let giant_threshold =
-            level(sorted.iter().map(heaviest).collect(), loads.iter().sum()) / GIANT_DIVISOR;
+        let heaviest = sorted.iter().map(|items| items.last().map_or(0, |(weight, _)| *weight)).collect();
+        let giant_threshold = (level(heaviest, loads.iter().sum()) / GIANT_DIVISOR).max(1);
         let giants = sorted
             .iter()
-            .map(|sorted| sorted.range((giant_threshold.max(1), 0)..).map(|(weight, _)| weight).sum())
+            .map(|sorted| sorted.range((giant_threshold, 0)..).map(|(weight, _)| weight).sum())
             .collect();
 
         let mut model = Self {
@@ -134,7 +133,7 @@ impl<'a> Loads<'a> {
             items_by_weight: sorted,
             loads,
             capacities: reports.iter().map(|report| report.capacity.unwrap_or(u64::MAX)).collect(),
-            giant_threshold: giant_threshold.max(1),
+            giant_threshold,
             giants,
             level: 0,
             #[cfg(test)]
@@ -354,15 +353,18 @@ impl<'a> Loads<'a> {
     /// Returns whether a node may receive an item: it has the capacity, it is not known to lack the key, and
     /// the replicas stay as far apart as before.
     pub(super) fn accepts(&self, to: usize, item: &PlacedKey<'_>, planner_state: &PlannerState) -> bool {
-        let replicas_in_zone = |node: usize| {
-            self.siblings(item).filter(|other| self.proposal.in_same_zone(*other, node)).count()
-        };
         let keeps_replicas_apart = self.replicas.is_empty()
             || (self.siblings(item).all(|other| other != to)
-                && replicas_in_zone(to) <= replicas_in_zone(item.node));
+                && self.siblings_in_zone_of(to, item) <= self.siblings_in_zone_of(item.node, item));
+
         keeps_replicas_apart
             && item.weight <= self.spare_capacity(to)
             && !planner_state.lacks_key(item.domain, item.key, &self.proposal.ring().nodes()[to])
+    }
+
+    /// Counts the other replicas of `item` in the zone of `node`.
+    fn siblings_in_zone_of(&self, node: usize, item: &PlacedKey<'_>) -> usize {
+        self.siblings(item).filter(|other| self.proposal.in_same_zone(*other, node)).count()
     }
 
     /// Returns the nodes that hold the other replicas of a key.
@@ -489,9 +491,12 @@ fn typical_weights(reports: &[Report]) -> BTreeMap<&Name, u64> {
             measured.entry(&key.domain).or_default().push(weight);
         }
     }
-    let median = |mut weights: Vec<u64>| {
-        let middle = weights.len() / 2;
-        *weights.select_nth_unstable(middle).1
-    };
+
     measured.into_iter().map(|(domain, weights)| (domain, median(weights))).collect()
+}
+
+/// `weights` must not be empty.
+fn median(mut weights: Vec<u64>) -> u64 {
+    let middle = weights.len() / 2;
+    *weights.select_nth_unstable(middle).1
 }

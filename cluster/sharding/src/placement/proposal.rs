@@ -52,18 +52,20 @@ pub struct Proposal {
 
 impl Proposal {
     pub(crate) fn new(ring: Ring, zones: &BTreeMap<Name, Name>, table: &Table) -> Self {
-        let index =
-            |name: &Name| ring.nodes().binary_search(name).ok().and_then(|index| u32::try_from(index).ok());
-        let nodes: Vec<Option<u32>> = table.nodes().iter().map(index).collect();
+        // The ring index of each node of the table, unless the node has left.
+        let nodes: Vec<Option<u32>> = table
+            .nodes()
+            .iter()
+            .map(|name| ring.nodes().binary_search(name).ok().and_then(|index| u32::try_from(index).ok()))
+            .collect();
 
         let choices = table.domains().map(|(domain, assignments)| {
             let choices = assignments.iter().filter_map(|(key, assignment)| {
-                let named =
-                    nodes[assignment.node as usize].map(|node| NodeChoice { node, basis: Basis::Table });
-                let backup = || {
-                    nodes[assignment.backup as usize].map(|node| NodeChoice { node, basis: Basis::Backup })
+                let choice = match nodes[assignment.node as usize] {
+                    Some(node) => NodeChoice { node, basis: Basis::Table },
+                    None => NodeChoice { node: nodes[assignment.backup as usize]?, basis: Basis::Backup },
                 };
-                Some((*key, named.or_else(backup)?))
+                Some((*key, choice))
             });
             (domain.clone(), choices.collect())
         });
@@ -138,14 +140,11 @@ impl Proposal {
         key_placement: &KeyPlacement,
         accepts: impl Fn(usize) -> bool,
     ) -> Option<usize> {
-        let is_available = |index: usize| {
-            !key_placement.lower_rank_owners.iter().any(|other| *other as usize == index) && accepts(index)
-        };
-        self.ring.first_accepted_after(
-            key_placement.owner? as usize,
-            replica_key(key, key_placement.rank),
-            is_available,
-        )
+        let owner = key_placement.owner? as usize;
+
+        self.ring.first_accepted_after(owner, replica_key(key, key_placement.rank), |index| {
+            !contains_node(&key_placement.lower_rank_owners, index) && accepts(index)
+        })
     }
 
     /// Returns all nodes that may hold a key, in order of preference.
@@ -169,10 +168,11 @@ impl Proposal {
     /// Selects the owner of a replica, excluding `others`, which hold the earlier replicas. Prefers a zone
     /// that has no replica yet.
     fn choose(&self, domain: &str, key: u64, rank: u32, others: &[u32]) -> Option<NodeChoice> {
-        let is_available = |index: usize| !others.iter().any(|other| *other as usize == index);
+        let is_available = |index: usize| !contains_node(others, index);
         if let Some(choice) = self.choice(domain, key).filter(|choice| is_available(choice.node as usize)) {
             return Some(choice);
         }
+
         let key = replica_key(key, rank);
         let owner = self.ring.owner_index(key)?;
         let in_other_zone = |index: usize| {
@@ -204,4 +204,8 @@ fn replica_key(key: u64, rank: u32) -> u64 {
     bytes[..8].copy_from_slice(&key.to_le_bytes());
     bytes[8..].copy_from_slice(&rank.to_le_bytes());
     xxh3_64(&bytes)
+}
+
+fn contains_node(nodes: &[u32], index: usize) -> bool {
+    nodes.iter().any(|node| *node as usize == index)
 }

@@ -109,18 +109,20 @@ impl Table {
 
     /// Returns whether two tables have the same assignments, ignoring author, version and weights.
     pub fn has_same_assignments(&self, other: &Self) -> bool {
-        let by_node_name = |table: &Self| -> BTreeMap<(Name, u64), (Name, Name)> {
-            let node_name = |index: u32| table.nodes[index as usize].clone();
-            let assignments = table.assignments.iter().flat_map(|(domain, assignments)| {
-                assignments.iter().map(move |(key, assignment)| (domain, *key, assignment))
-            });
-            assignments
-                .map(|(domain, key, assignment)| {
-                    ((domain.clone(), key), (node_name(assignment.node), node_name(assignment.backup)))
-                })
-                .collect()
-        };
-        by_node_name(self) == by_node_name(other)
+        self.assignments_by_name() == other.assignments_by_name()
+    }
+
+    /// Returns the node and the backup of each key by name, because indices differ between tables.
+    fn assignments_by_name(&self) -> BTreeMap<(&Name, u64), (&Name, &Name)> {
+        let mut by_name = BTreeMap::new();
+        for (domain, assignments) in &self.assignments {
+            for (key, assignment) in assignments {
+                let node = &self.nodes[assignment.node as usize];
+                let backup = &self.nodes[assignment.backup as usize];
+                by_name.insert((domain, *key), (node, backup));
+            }
+        }
+        by_name
     }
 
     /// Returns the encoded table, without the version.
@@ -209,18 +211,19 @@ mod wire {
     impl Domain {
         pub(super) fn assignments(&self, nodes: usize) -> Result<HashMap<u64, Assignment>, TableError> {
             let count = self.keys.len();
-            let is_valid = |indices: &[u32]| {
-                indices.len() == count && indices.iter().all(|index| (*index as usize) < nodes)
-            };
-            if !is_valid(&self.nodes) || !is_valid(&self.backups) || self.weights.len() != count {
+            let is_complete = [self.nodes.len(), self.backups.len(), self.weights.len()] == [count; 3];
+            let has_known_nodes =
+                self.nodes.iter().chain(&self.backups).all(|index| (*index as usize) < nodes);
+            if !is_complete || !has_known_nodes {
                 return Err(TableError::Inconsistent);
             }
-            let assignment = |index: usize| Assignment {
+
+            let assignments = (0..count).map(|index| Assignment {
                 node: self.nodes[index],
                 backup: self.backups[index],
                 weight: self.weights[index],
-            };
-            Ok(self.keys.iter().enumerate().map(|(index, key)| (*key, assignment(index))).collect())
+            });
+            Ok(self.keys.iter().copied().zip(assignments).collect())
         }
     }
 }

@@ -78,10 +78,13 @@ impl<'a, 'b> Exchange<'a, 'b> {
             return;
         }
 
-        let accepts = |to: &usize| {
-            loads.may_move_keys(*to) && loads.accepts(*to, &loads.items[item], self.planner_state)
-        };
-        let mut nodes: Vec<usize> = nodes.iter().copied().filter(accepts).collect();
+        let mut nodes: Vec<usize> = nodes
+            .iter()
+            .copied()
+            .filter(|to| {
+                loads.may_move_keys(*to) && loads.accepts(*to, &loads.items[item], self.planner_state)
+            })
+            .collect();
         nodes.sort_unstable_by_key(|to| (loads.loads[*to] - self.out_of_zone_loads[*to], *to));
 
         let found = nodes
@@ -117,10 +120,10 @@ impl<'a, 'b> Exchange<'a, 'b> {
         let mut returned_weight = 0;
         let mut upper_bound = (limit + 1, 0);
         while returned_weight < min_returned {
-            let fits = |(_, foreign_item): &&(u64, usize)| {
-                loads.accepts(item.node, &loads.items[*foreign_item], self.planner_state)
-            };
-            let &(weight, foreign_item) = self.out_of_zone[to].range(..upper_bound).rev().find(fits)?;
+            let mut heaviest_first = self.out_of_zone[to].range(..upper_bound).rev();
+            let &(weight, foreign_item) = heaviest_first
+                .find(|(_, index)| loads.accepts(item.node, &loads.items[*index], self.planner_state))?;
+
             returned.push(foreign_item);
             returned_weight += weight;
             upper_bound = (weight, foreign_item).min((limit - returned_weight + 1, 0));

@@ -143,11 +143,16 @@ impl Quorum {
         if self.electorate.has_earlier_incarnation() && now_ms.saturating_sub(self.started_ms) < SILENCE_MS {
             return BTreeSet::new();
         }
-        let known = |(name, generation): &(Name, u64)| {
-            peers.iter().any(|peer| (&peer.name, peer.generation) == (name, *generation))
-        };
-        let reported = self.contacts.values().flat_map(Contact::lost);
-        reported.filter(|process| !known(process) && !self.electorate.is_me(&process.0)).cloned().collect()
+
+        self.contacts
+            .values()
+            .flat_map(Contact::lost)
+            .filter(|(name, generation)| {
+                let is_known = peers.iter().any(|peer| peer.name == *name && peer.generation == *generation);
+                !is_known && !self.electorate.is_me(name)
+            })
+            .cloned()
+            .collect()
     }
 
     fn report_for(&mut self, name: Name, now_ms: u64) -> Option<(Name, QuorumReport)> {
@@ -230,11 +235,15 @@ impl Quorum {
         bounds.min().unwrap_or(0)
     }
 
-    /// Returns whether this node may work. A node that is not working resumes only with half a lease left, so
-    /// that echoes delayed by a partition do not start work that must stop again immediately.
+    /// Returns whether this node may continue to work or, if it is not working, may resume.
     pub fn may_work(&self, now_ms: u64, is_working: bool) -> bool {
-        let needed_ms = if is_working { 0 } else { LEASE_MS / 2 };
-        self.lease_ms(now_ms) > now_ms.saturating_add(needed_ms)
+        if is_working { self.lease_ms(now_ms) > now_ms } else { self.may_resume(now_ms) }
+    }
+
+    /// Returns whether a node that is not working may resume. It needs half a lease, so that echoes delayed
+    /// by a partition do not start work that must stop again immediately.
+    pub fn may_resume(&self, now_ms: u64) -> bool {
+        self.lease_ms(now_ms) > now_ms.saturating_add(LEASE_MS / 2)
     }
 
     /// Returns the latest time at which a majority of a set had heard from this node.
@@ -280,19 +289,23 @@ impl Quorum {
     }
 
     fn is_agreed(&self, now_ms: u64, process: &(Name, u64), bound_ms: u64) -> bool {
-        let agrees = |name: &Name| {
-            self.electorate.is_me(name)
-                || self
-                    .contacts
-                    .get(name)
-                    .is_some_and(|contact| contact.considers_lost(process, now_ms, bound_ms))
-        };
         let sets = self.electorate.sets_for_losses(now_ms);
+
         !sets.is_empty()
             && sets.iter().all(|set| {
-                set.keys().filter(|name| self.electorate.vote_counts(name) && agrees(name)).count()
-                    > self.size(set) / 2
+                let voters = set.keys().filter(|name| self.electorate.vote_counts(name));
+                let votes = voters.filter(|name| self.agrees(name, now_ms, process, bound_ms)).count();
+                votes > self.size(set) / 2
             })
+    }
+
+    /// Returns whether `voter` is this node, or also considers `process` lost.
+    fn agrees(&self, voter: &Name, now_ms: u64, process: &(Name, u64), bound_ms: u64) -> bool {
+        self.electorate.is_me(voter)
+            || self
+                .contacts
+                .get(voter)
+                .is_some_and(|contact| contact.considers_lost(process, now_ms, bound_ms))
     }
 
     /// Founds an electorate from the given nodes. Only the designated founder may call this.
@@ -302,14 +315,13 @@ impl Quorum {
 
     /// Maintains the electorate: commits accepted changes and proposes new ones.
     pub fn maintain_electorate(&mut self, now_ms: u64, census: &Census) {
-        let present = |name: &Name| {
-            self.contacts
-                .get(name)
-                .and_then(|contact| contact.echoed_ms)
-                .is_some_and(|at| now_ms - at <= LEASE_MS)
-        };
-        let others_present: BTreeSet<Name> =
-            self.contacts.keys().filter(|name| present(name)).cloned().collect();
+        let others_present: BTreeSet<Name> = self
+            .contacts
+            .iter()
+            .filter(|(_, contact)| contact.echoed_ms.is_some_and(|at| now_ms - at <= LEASE_MS))
+            .map(|(name, _)| name.clone())
+            .collect();
+
         if self.mutant == Some(Mutant::UnilateralChange) {
             return self.electorate.force_change(now_ms, census, &others_present);
         }

@@ -125,12 +125,11 @@ impl Electorate {
     /// Returns the states of the current epoch, including this node's.
     fn current_epoch_states(&self) -> impl Iterator<Item = (&Name, &State)> {
         let own_state = self.state.iter().map(|state| (&self.me, state));
-        let is_same_epoch = |state: &State| {
-            self.state.as_ref().is_some_and(|own_state| {
-                (&own_state.lineage, own_state.epoch) == (&state.lineage, state.epoch)
-            })
-        };
-        own_state.chain(self.peer_states.iter().filter(move |(_, state)| is_same_epoch(state)))
+        let peer_states = self.peer_states.iter().filter(|(_, state)| {
+            self.state.as_ref().is_some_and(|own| own.lineage == state.lineage && own.epoch == state.epoch)
+        });
+
+        own_state.chain(peer_states)
     }
 
     /// Returns the states of the voters whose votes count.
@@ -289,15 +288,16 @@ impl Electorate {
                 state.accepted.as_ref().is_some_and(|(accepted_ballot, _)| accepted_ballot == ballot)
             })
         });
-        if let (Some((_, nodes)), Some(own_state)) = (decided, self.state.clone()) {
-            let next = State {
-                epoch: own_state.epoch.saturating_add(1),
-                nodes,
-                previous: own_state.nodes.clone(),
-                ..own_state
-            };
-            self.adopt(now_ms, &next);
-        }
+        let Some((_, nodes)) = decided else { return };
+        let Some(own_state) = self.state.clone() else { return };
+
+        let next = State {
+            epoch: own_state.epoch.saturating_add(1),
+            nodes,
+            previous: own_state.nodes.clone(),
+            ..own_state
+        };
+        self.adopt(now_ms, &next);
     }
 
     fn propose(&mut self, now_ms: u64, census: &Census, reachable: &BTreeSet<Name>) {
@@ -401,7 +401,9 @@ impl Electorate {
         let desired = || self.pending_change(since_ms.saturating_add(STABILIZATION_MS), reachable).cloned();
         let value = earlier.map(|(_, nodes)| nodes).or_else(desired).filter(|nodes| !nodes.is_empty());
 
-        if let (Some(nodes), Some(own_state)) = (value, &mut self.state) {
+        if let Some(nodes) = value
+            && let Some(own_state) = &mut self.state
+        {
             own_state.accepted = Some((ballot, nodes));
             self.version += 1;
         }
@@ -411,7 +413,9 @@ impl Electorate {
     pub(super) fn force_change(&mut self, now_ms: u64, census: &Census, reachable: &BTreeSet<Name>) {
         self.update_desired(now_ms, census, reachable);
         let pending_change = self.pending_change(now_ms, reachable).cloned();
-        if let (Some(nodes), Some(own_state)) = (pending_change, self.state.clone()) {
+        if let Some(nodes) = pending_change
+            && let Some(own_state) = self.state.clone()
+        {
             let next = State { epoch: own_state.epoch + 1, nodes, previous: Nodes::new(), ..own_state };
             self.adopt(now_ms, &next);
         }

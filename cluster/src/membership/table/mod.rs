@@ -281,16 +281,9 @@ impl Members {
         window: Duration,
         now: Instant,
     ) -> impl Iterator<Item = (&Identity, Liveness, Instant)> {
-        let is_eligible = move |entry: &&Entry| match entry.liveness {
-            Liveness::Alive => true,
-            Liveness::Lost => {
-                entry.connection_refused_at.is_none() && now.duration_since(entry.since) < window
-            }
-            Liveness::Left => false,
-        };
         self.entries
             .values()
-            .filter(is_eligible)
+            .filter(move |entry| entry.may_be_running(window, now))
             .map(|entry| (&entry.record.identity, entry.liveness, entry.last_heard))
     }
 
@@ -553,6 +546,16 @@ impl Entry {
             connected: false,
             connection_refused_at: None,
             reported_at: None,
+        }
+    }
+
+    /// Returns whether the peer is alive, or was lost within `window`. A refused connection shows that its
+    /// process has ended.
+    fn may_be_running(&self, window: Duration, now: Instant) -> bool {
+        match self.liveness {
+            Liveness::Alive => true,
+            Liveness::Lost => self.connection_refused_at.is_none() && now.duration_since(self.since) < window,
+            Liveness::Left => false,
         }
     }
 

@@ -15,7 +15,7 @@ pub(super) use requests::Requests;
 
 use super::{
     effect::Action,
-    input::{CheckResult, Commands, Input, JoinInput, JoinResponse, KeysInput},
+    input::{CheckId, CheckResult, Commands, Input, JoinInput, JoinResponse, KeysInput},
     status::Status,
 };
 use crate::{
@@ -95,7 +95,11 @@ impl Io {
         match action {
             Action::Send { to, kind, payload } => {
                 if !pool.send(&to, kind, payload) {
-                    tracing::debug!(peer = %to, ?kind, "dropping a message because there is no stream to the peer");
+                    tracing::debug!(
+                        peer = %to,
+                        ?kind,
+                        "dropping a message because there is no stream to the peer"
+                    );
                 }
             }
             Action::Broadcast(payload) => pool.broadcast(FrameKind::Nodes, &payload),
@@ -151,7 +155,7 @@ impl Io {
 
 async fn check(
     outbound: Outbound,
-    check_id: u64,
+    check_id: CheckId,
     newcomer: SocketAddr,
     same_name_peer: Option<SocketAddr>,
 ) -> Input {

@@ -23,7 +23,7 @@ pub(super) fn on_rejected(cx: &mut Context, error: &DialError) -> Option<Identit
         }
         // The failure itself has already been reported.
         RejectReason::Conflict if !cx.has_joined() => {
-            cx.record.set_name_conflict(true);
+            cx.record.begin_name_conflict();
             None
         }
         // Of two joined processes the newer keeps the name. The older one learns this here or through gossip.
@@ -34,9 +34,10 @@ pub(super) fn on_rejected(cx: &mut Context, error: &DialError) -> Option<Identit
 
 /// Gives up this node's name and all its keys to a process with a higher generation.
 pub(super) fn lose_name(cx: &mut Context, cause: &str) -> Option<IdentityChange> {
-    if cx.record.set_name_conflict(true) {
+    if !cx.record.begin_name_conflict() {
         return None;
     }
+
     tracing::error!(
         cause,
         remedy = RejectReason::Conflict.remedy(),
@@ -49,14 +50,14 @@ pub(super) fn lose_name(cx: &mut Context, cause: &str) -> Option<IdentityChange>
 
 /// Clears the name conflict after a peer admitted this node.
 pub(super) fn on_admitted(cx: &mut Context, peer: &Identity) {
-    if cx.record.set_name_conflict(false) {
+    if cx.record.end_name_conflict() {
         tracing::info!(node = %peer.name, "node name conflict resolved");
     }
 }
 
 /// Clears the name conflict when the node proceeds without the peers that rejected it.
 pub(super) fn clear_conflict(cx: &mut Context) {
-    if cx.record.set_name_conflict(false) {
+    if cx.record.end_name_conflict() {
         tracing::info!("node name conflict cleared because no remaining peer reports it");
     }
 }

@@ -128,11 +128,15 @@ impl JoinProgress {
 
     /// Formats join addresses with their last failures.
     fn format_with_causes(&self, addresses: &[String]) -> String {
-        let with_cause = |address: &String| match self.failures.cause(address) {
-            Some(cause) => format!("{address} ({cause})"),
-            None => address.clone(),
-        };
-        let listed: Vec<String> = addresses.iter().take(MAX_LOGGED_ADDRESSES).map(with_cause).collect();
+        let listed: Vec<String> = addresses
+            .iter()
+            .take(MAX_LOGGED_ADDRESSES)
+            .map(|address| match self.failures.cause(address) {
+                Some(cause) => format!("{address} ({cause})"),
+                None => address.clone(),
+            })
+            .collect();
+
         let omitted = addresses.len().saturating_sub(MAX_LOGGED_ADDRESSES);
         let list = listed.join(", ");
         if omitted > 0 { format!("{list} and {omitted} more") } else { list }

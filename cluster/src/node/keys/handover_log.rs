@@ -68,12 +68,14 @@ impl MoveLog {
     fn add(&self, moves: &BTreeMap<(Name, MoveDirection), MoveTotals>) {
         let at = SystemTime::now();
         let mut log = self.0.lock();
-        // The receiving node records outgoing keys, and keys without a previous owner are new rather than
-        // moved.
-        let is_listed = |direction: &MoveDirection| {
-            matches!(direction, MoveDirection::From(_) | MoveDirection::Free(Some(_)))
-        };
-        for ((domain, direction), totals) in moves.iter().filter(|((_, direction), _)| is_listed(direction)) {
+
+        for ((domain, direction), totals) in moves {
+            // The receiving node records outgoing keys, and keys without a previous owner are new rather than
+            // moved.
+            if !matches!(direction, MoveDirection::From(_) | MoveDirection::Free(Some(_))) {
+                continue;
+            }
+
             log.push_front(MoveEntry {
                 at,
                 domain: domain.clone(),
@@ -139,30 +141,7 @@ impl PendingMoves {
         let moves = std::mem::take(&mut self.unlogged);
         self.log.add(&moves);
         for ((component, direction), totals) in moves.iter().take(MAX_LINES) {
-            let targets = totals.keys;
-            // Omit fields that are zero.
-            let nonzero = |number: u64| (number > 0).then_some(number);
-            let missed_scrapes = nonzero(totals.gap_slots);
-            let most_missed = nonzero(totals.longest_gap);
-
-            match direction {
-                MoveDirection::From(from) => {
-                    tracing::info!(%component, %from, targets, missed_scrapes, most_missed, "took over targets from another node");
-                }
-                MoveDirection::Returned(node) => {
-                    tracing::info!(%component, %node, targets, missed_scrapes, most_missed, "resumed targets after another node declined the handover");
-                }
-                MoveDirection::To(to) => {
-                    tracing::info!(%component, %to, targets, "handed over targets to another node")
-                }
-                MoveDirection::Free(None) => {
-                    tracing::info!(%component, targets, "claimed unowned targets")
-                }
-                MoveDirection::Free(Some(node)) => {
-                    let unknown = nonzero(totals.gap_unknown);
-                    tracing::info!(%component, %node, targets, missed_scrapes, most_missed, unknown, "claimed the targets of a departed node");
-                }
-            }
+            log_target_move(component, direction, totals);
         }
 
         if moves.len() > MAX_LINES {
@@ -187,6 +166,36 @@ fn log_internal_move(component: &str, direction: &MoveDirection, kind: KeyKind, 
         }
         MoveDirection::Free(None) => tracing::info!(%component, partitions, "claimed {work}"),
     }
+}
+
+fn log_target_move(component: &str, direction: &MoveDirection, totals: &MoveTotals) {
+    let targets = totals.keys;
+    let missed_scrapes = nonzero(totals.gap_slots);
+    let most_missed = nonzero(totals.longest_gap);
+
+    match direction {
+        MoveDirection::From(from) => tracing::info!(
+            %component, %from, targets, missed_scrapes, most_missed,
+            "took over targets from another node"
+        ),
+        MoveDirection::Returned(node) => tracing::info!(
+            %component, %node, targets, missed_scrapes, most_missed,
+            "resumed targets after another node declined the handover"
+        ),
+        MoveDirection::To(to) => {
+            tracing::info!(%component, %to, targets, "handed over targets to another node")
+        }
+        MoveDirection::Free(None) => tracing::info!(%component, targets, "claimed unowned targets"),
+        MoveDirection::Free(Some(node)) => tracing::info!(
+            %component, %node, targets, missed_scrapes, most_missed, unknown = nonzero(totals.gap_unknown),
+            "claimed the targets of a departed node"
+        ),
+    }
+}
+
+/// Returns `None` for zero, which omits the field from a log line.
+fn nonzero(number: u64) -> Option<u64> {
+    (number > 0).then_some(number)
 }
 
 #[cfg(test)]

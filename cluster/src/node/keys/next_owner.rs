@@ -17,13 +17,14 @@ pub struct NextOwner {
 /// Returns the next owners of the keys that this node released. For a key in several domains, the latest move
 /// is used.
 pub(in crate::node) fn next_owners(owners: Vec<Owner>) -> HashMap<u64, NextOwner> {
-    let released = |owner: Owner| match owner.last_move {
-        Some(Move { arrived: false, at_ms, peer }) => {
-            Some((at_ms, owner.key, NextOwner { new_owner: peer, proposed: owner.proposed }))
+    let mut released = Vec::new();
+    for owner in owners {
+        if let Some(Move { arrived: false, at_ms, peer }) = owner.last_move {
+            released.push((at_ms, owner.key, NextOwner { new_owner: peer, proposed: owner.proposed }));
         }
-        _ => None,
-    };
-    let mut released: Vec<_> = owners.into_iter().filter_map(released).collect();
+    }
+
+    // A later move replaces an earlier one in the map.
     released.sort_unstable_by_key(|(at_ms, key, _)| (*at_ms, *key));
     released.into_iter().map(|(_, key, next_owner)| (key, next_owner)).collect()
 }

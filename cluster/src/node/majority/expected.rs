@@ -39,12 +39,12 @@ impl ExpectedNodes {
             return false;
         }
 
-        let is_present = |name: &&Name| {
-            cx.members
-                .get(name)
-                .is_some_and(|(record, liveness)| liveness == Liveness::Alive || has_departed(record))
-        };
-        let present = self.recalled.iter().filter(is_present).count();
+        let present = self
+            .recalled
+            .iter()
+            .filter_map(|name| cx.members.get(name))
+            .filter(|(record, liveness)| *liveness == Liveness::Alive || has_departed(record))
+            .count();
         let absent = self.recalled.len() - present;
 
         // The summary includes this node, and the recalled voters do not.

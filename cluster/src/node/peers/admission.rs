@@ -8,7 +8,12 @@ use std::collections::HashMap;
 
 use crate::{
     membership::{Identity, table::Liveness},
-    node::{context::Context, effect::Action, input::CheckResult, quorum::QuorumGuard},
+    node::{
+        context::Context,
+        effect::Action,
+        input::{CheckId, CheckResult},
+        quorum::QuorumGuard,
+    },
     transport::{
         DialError, RejectReason, Step,
         event::AdmissionSender,
@@ -28,8 +33,8 @@ struct PendingPeer {
 /// The new peers that are being checked. Bounded by the limit on concurrent handshakes.
 #[derive(Default)]
 pub(super) struct Admission {
-    waiting: HashMap<u64, PendingPeer>,
-    last_check_id: u64,
+    waiting: HashMap<CheckId, PendingPeer>,
+    last_check_id: CheckId,
 }
 
 impl Admission {
@@ -74,13 +79,13 @@ impl Admission {
         let same_name_peer =
             known.filter(|(known, liveness)| *liveness != Liveness::Left && known.identity.addr != newcomer);
         let same_name_peer = same_name_peer.map(|(known, _)| known.identity.clone());
-        self.last_check_id += 1;
+        let check_id = self.last_check_id.advance();
         cx.push_action(Action::Check {
-            check_id: self.last_check_id,
+            check_id,
             newcomer,
             same_name_peer: same_name_peer.as_ref().map(|old| old.addr),
         });
-        self.waiting.insert(self.last_check_id, PendingPeer { hello, decision_tx, same_name_peer });
+        self.waiting.insert(check_id, PendingPeer { hello, decision_tx, same_name_peer });
     }
 
     pub(super) fn on_check_result(&mut self, cx: &mut Context, result: CheckResult, quorum: &QuorumGuard) {

@@ -34,10 +34,10 @@ pub fn redacted_url(
     path: &str,
     params: &BTreeMap<&str, Vec<&str>>,
 ) -> Option<String> {
-    let may_need_redaction = |(name, values): (&&str, &Vec<&str>)| {
-        is_secret_parameter(name) || values.iter().copied().any(may_have_secret)
-    };
-    if !may_have_secret(address) && !may_have_secret(path) && !params.iter().any(may_need_redaction) {
+    let has_secret_parameter = params
+        .iter()
+        .any(|(name, values)| is_secret_parameter(name) || values.iter().copied().any(may_have_secret));
+    if !has_secret_parameter && !may_have_secret(address) && !may_have_secret(path) {
         return None;
     }
 

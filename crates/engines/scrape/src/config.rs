@@ -155,17 +155,21 @@ impl Config {
     /// like `reusableCache` in Prometheus. The HTTP client is not compared.
     #[must_use]
     pub fn preserves_series_state(&self, other: &Self) -> bool {
-        let cache_relevant = |config: &Self| Self {
+        self.series_settings() == other.series_settings()
+    }
+
+    /// Returns a copy in which the settings that do not affect the series state have fixed values.
+    fn series_settings(&self) -> Self {
+        Self {
             scrape_interval: Duration::ZERO,
             scrape_timeout: Duration::ZERO,
-            rules: Rules { sample_limit: 0, ..config.rules.clone() },
+            rules: Rules { sample_limit: 0, ..self.rules.clone() },
             report_failure_reason: false,
             failure_log: None,
             ownership: Ownership::All,
             key_labels: KeyLabels::default(),
-            ..config.clone()
-        };
-        cache_relevant(self) == cache_relevant(other)
+            ..self.clone()
+        }
     }
 }
 

@@ -189,6 +189,23 @@ struct RateLimit {
 }
 
 impl RateLimit {
+    /// Adds as many lines as the rate limit allows. Returns whether they cover all pending targets.
+    fn log(
+        &mut self,
+        pending: &PendingEvents,
+        events: &mut Vec<TargetEvent>,
+        now: Instant,
+        make_event: impl Fn(usize, Box<str>, Box<str>) -> TargetEvent,
+    ) -> bool {
+        let lines = self.acquire_lines(pending.ids.len(), now);
+        let targets_per_line = if lines == pending.ids.len() { 1 } else { pending.ids.len() };
+
+        for (url, reason) in pending.examples.iter().take(lines) {
+            events.push(make_event(targets_per_line, url.clone(), reason.clone()));
+        }
+        lines > 0
+    }
+
     /// Returns how many lines may be logged for `targets` targets: one each, one summary, or none yet.
     fn acquire_lines(&mut self, targets: usize, now: Instant) -> usize {
         if targets == 0 {
@@ -201,6 +218,8 @@ impl RateLimit {
             self.logged += targets;
             return targets;
         }
+
+        // One summary replaces the lines and uses up the window.
         let first = self.logged == 0;
         self.logged = MAX_LINES_PER_MINUTE;
         usize::from(first)
@@ -270,34 +289,25 @@ impl TargetJournal {
         self.problems.retain(|_, record| record.last_check == self.check_count);
 
         let mut events = Vec::new();
-        if self.try_log(
-            &down,
-            &mut events,
-            now,
-            |journal| &mut journal.down,
-            |targets, url, error| TargetEvent::Down { targets, url, error },
-        ) {
-            self.mark_logged(&down, true);
+        if self.down.log(&down, &mut events, now, |targets, url, error| TargetEvent::Down {
+            targets,
+            url,
+            error,
+        }) {
+            self.mark_logged(&down);
         }
 
-        if self.try_log(
-            &samples_dropped,
-            &mut events,
-            now,
-            |journal| &mut journal.samples_dropped,
-            |targets, url, reason| TargetEvent::SamplesDropped { targets, url, reason },
-        ) {
-            self.mark_logged(&samples_dropped, true);
+        if self.samples_dropped.log(&samples_dropped, &mut events, now, |targets, url, reason| {
+            TargetEvent::SamplesDropped { targets, url, reason }
+        }) {
+            self.mark_logged(&samples_dropped);
         }
 
-        if self.try_log(
-            &recovered,
-            &mut events,
-            now,
-            |journal| &mut journal.recovered,
-            |targets, url, _| TargetEvent::Recovered { targets, url },
-        ) {
-            self.mark_logged(&recovered, false);
+        if self
+            .recovered
+            .log(&recovered, &mut events, now, |targets, url, _| TargetEvent::Recovered { targets, url })
+        {
+            self.mark_recovery_logged(&recovered);
         }
 
         events
@@ -312,6 +322,8 @@ impl TargetJournal {
             record.resolved_at = None;
             return !record.is_logged;
         }
+
+        // A target that keeps flapping must be stable before its recovery is logged again.
         let resolved_for = now - *record.resolved_at.get_or_insert(now);
         if record.is_logged && id.1 == Problem::Down {
             return record.log_count <= 1 || resolved_for >= STABLE_PERIOD;
@@ -322,29 +334,19 @@ impl TargetJournal {
         false
     }
 
-    /// Adds as many lines as the rate limit allows. Returns whether they cover all pending targets.
-    fn try_log(
-        &mut self,
-        pending: &PendingEvents,
-        events: &mut Vec<TargetEvent>,
-        now: Instant,
-        rate_limit: impl Fn(&mut Self) -> &mut RateLimit,
-        make_event: impl Fn(usize, Box<str>, Box<str>) -> TargetEvent,
-    ) -> bool {
-        let lines = rate_limit(self).acquire_lines(pending.ids.len(), now);
-        let targets_per_line = if lines == pending.ids.len() { 1 } else { pending.ids.len() };
-
-        for (url, reason) in pending.examples.iter().take(lines) {
-            events.push(make_event(targets_per_line, url.clone(), reason.clone()));
-        }
-        lines > 0
-    }
-
-    fn mark_logged(&mut self, pending: &PendingEvents, is_active: bool) {
+    fn mark_logged(&mut self, pending: &PendingEvents) {
         for id in &pending.ids {
             if let Some(record) = self.problems.get_mut(id) {
-                record.is_logged = is_active;
-                record.log_count += u32::from(is_active);
+                record.is_logged = true;
+                record.log_count += 1;
+            }
+        }
+    }
+
+    fn mark_recovery_logged(&mut self, pending: &PendingEvents) {
+        for id in &pending.ids {
+            if let Some(record) = self.problems.get_mut(id) {
+                record.is_logged = false;
             }
         }
     }

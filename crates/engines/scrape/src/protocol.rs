@@ -162,17 +162,23 @@ pub(crate) fn check_content_type(
     fallback: Option<ScrapeProtocol>,
 ) -> Result<Format, ContentTypeError> {
     let header = header.unwrap_or_default();
-    let excerpt = || header.chars().take(100).collect();
     let media_type = media_type::parse(header);
-    let find_protocol = |media_type: &str| {
-        PROTOCOLS.iter().find(|row| row.0.media_type().eq_ignore_ascii_case(media_type)).map(|row| row.0)
-    };
+
     match (media_type.and_then(find_protocol).or(fallback), media_type) {
         (Some(protocol), _) => Ok(protocol.format()),
         (None, _) if header.is_empty() => Err(ContentTypeError::Blank),
-        (None, None) => Err(ContentTypeError::Invalid(excerpt())),
-        (None, Some(_)) => Err(ContentTypeError::Unsupported(excerpt())),
+        (None, None) => Err(ContentTypeError::Invalid(excerpt(header))),
+        (None, Some(_)) => Err(ContentTypeError::Unsupported(excerpt(header))),
     }
+}
+
+fn find_protocol(media_type: &str) -> Option<ScrapeProtocol> {
+    PROTOCOLS.iter().find(|row| row.0.media_type().eq_ignore_ascii_case(media_type)).map(|row| row.0)
+}
+
+/// Shortens a header for an error message, because the target controls its length.
+fn excerpt(header: &str) -> Box<str> {
+    header.chars().take(100).collect()
 }
 
 #[cfg(test)]

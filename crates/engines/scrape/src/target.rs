@@ -371,36 +371,48 @@ fn has_port_part(authority: &str) -> bool {
 }
 
 fn interval_and_timeout(discovered: &Labels, config: &Config) -> Result<(Duration, Duration), TargetError> {
-    let parse_label = |label: &'static str, name: &'static str, default: Duration| {
-        let Some(value) = discovered.get(label) else { return Ok(default) };
-        match duration::parse(value) {
-            None => Err(TargetError::Duration { label, value: value.into() }),
-            Some(Duration::ZERO) => Err(TargetError::Zero(name)),
-            Some(duration) => Ok(duration),
-        }
-    };
-    let interval = parse_label(INTERVAL, "scrape interval", config.scrape_interval)?;
-    let timeout = parse_label(TIMEOUT, "scrape timeout", config.scrape_timeout)?;
+    let interval = duration_label(discovered, INTERVAL, "scrape interval")?.unwrap_or(config.scrape_interval);
+    let timeout = duration_label(discovered, TIMEOUT, "scrape timeout")?.unwrap_or(config.scrape_timeout);
+
     if timeout > interval {
         return Err(TargetError::Timeout { timeout, interval });
     }
     Ok((interval, timeout))
 }
 
+/// Parses a label that holds a positive duration. `name` describes it in the error.
+fn duration_label(
+    discovered: &Labels,
+    label: &'static str,
+    name: &'static str,
+) -> Result<Option<Duration>, TargetError> {
+    let Some(value) = discovered.get(label) else { return Ok(None) };
+
+    match duration::parse(value) {
+        None => Err(TargetError::Duration { label, value: value.into() }),
+        Some(Duration::ZERO) => Err(TargetError::Zero(name)),
+        Some(duration) => Ok(Some(duration)),
+    }
+}
+
 fn histograms(discovered: &Labels, config: &Config) -> Result<HistogramForms, TargetError> {
-    let parse_label = |label: &'static str, default: bool| match discovered.get(label) {
-        None => Ok(default),
-        // These are the values that Go's `strconv.ParseBool` accepts.
-        Some("1" | "t" | "T" | "true" | "TRUE" | "True") => Ok(true),
-        Some("0" | "f" | "F" | "false" | "FALSE" | "False") => Ok(false),
-        Some(value) => Err(TargetError::Bool { label, value: value.into() }),
-    };
     let HistogramForms { native, keep_classic, convert_classic } = config.rules.histograms;
+
     Ok(HistogramForms {
-        native: parse_label(SCRAPE_NATIVE, native)?,
-        keep_classic: parse_label(SCRAPE_CLASSIC, keep_classic)?,
-        convert_classic: parse_label(CONVERT_CLASSIC, convert_classic)?,
+        native: bool_label(discovered, SCRAPE_NATIVE)?.unwrap_or(native),
+        keep_classic: bool_label(discovered, SCRAPE_CLASSIC)?.unwrap_or(keep_classic),
+        convert_classic: bool_label(discovered, CONVERT_CLASSIC)?.unwrap_or(convert_classic),
     })
+}
+
+/// Parses a label that holds one of the values that Go's `strconv.ParseBool` accepts.
+fn bool_label(discovered: &Labels, label: &'static str) -> Result<Option<bool>, TargetError> {
+    match discovered.get(label) {
+        None => Ok(None),
+        Some("1" | "t" | "T" | "true" | "TRUE" | "True") => Ok(Some(true)),
+        Some("0" | "f" | "F" | "false" | "FALSE" | "False") => Ok(Some(false)),
+        Some(value) => Err(TargetError::Bool { label, value: value.into() }),
+    }
 }
 
 fn params<'a>(discovered: &'a Labels, config: &'a Config) -> BTreeMap<&'a str, Vec<&'a str>> {

@@ -12,8 +12,8 @@ use super::{
 };
 use crate::{
     claims::{
-        DomainChannel, HANDOVER_TIMEOUT, Handover, HandoverProgress, KeyKind, Lease, NodeLease, NodeSender,
-        Request, StartEvent, StopCause, StopEvent,
+        ClaimId, DomainChannel, HANDOVER_TIMEOUT, Handover, HandoverId, HandoverProgress, KeyKind, Lease,
+        NodeLease, NodeSender, Request, StartEvent, StopCause, StopEvent,
     },
     clock::Clock,
     metrics::Metrics,
@@ -30,7 +30,7 @@ use crate::{
 
 /// A component's domain.
 struct Domain {
-    claim_id: u64,
+    claim_id: ClaimId,
     channel: Arc<DomainChannel>,
     /// Its discovered keys are always those of the machine's domain, so the machine needs only the changes.
     leases: LeaseSet,
@@ -38,7 +38,7 @@ struct Domain {
 
 /// A key that was stopped for a handover and whose component has not responded yet.
 struct PendingHandover {
-    handover_id: u64,
+    handover_id: HandoverId,
     last_slot: Option<u64>,
     started_ms: u64,
     progress: Arc<Mutex<HandoverProgress>>,
@@ -68,7 +68,7 @@ pub(in crate::node) struct KeyLeases {
     domains: HashMap<Name, Domain>,
     releasing: HashMap<(Name, u64), PendingHandover>,
     stopped_keys: HashMap<Name, Vec<Stopped>>,
-    last_handover_id: u64,
+    last_handover_id: HandoverId,
     /// The counters of replaced machines.
     past_counters: Counters,
     moves: PendingMoves,
@@ -80,12 +80,12 @@ impl KeyLeases {
             machine: machine(cx),
             node_lease: NodeLease::new(clock, cx.metrics.slots_rejected.clone()),
             responses_required: false,
-            quorum_deadline_ms: u64::MAX,
+            quorum_deadline_ms: NodeLease::NO_DEADLINE,
             node,
             domains: HashMap::new(),
             releasing: HashMap::new(),
             stopped_keys: HashMap::new(),
-            last_handover_id: 0,
+            last_handover_id: HandoverId::default(),
             past_counters: Counters::default(),
             moves: PendingMoves::default(),
         }
@@ -194,7 +194,7 @@ impl KeyLeases {
     }
 
     /// Applies the keys that a component has set.
-    fn keys_changed(&mut self, cx: &mut Context, name: &Name, claim_id: u64) {
+    fn keys_changed(&mut self, cx: &mut Context, name: &Name, claim_id: ClaimId) {
         let Some(domain) = self.domains.get_mut(name).filter(|domain| domain.claim_id == claim_id) else {
             return;
         };
@@ -212,7 +212,7 @@ impl KeyLeases {
     }
 
     /// Records a component's handover state. [`Self::flush`] passes it to the machine.
-    fn stopped(&mut self, domain: Name, key: u64, handover_id: u64, state: Option<Bytes>) {
+    fn stopped(&mut self, domain: Name, key: u64, handover_id: HandoverId, state: Option<Bytes>) {
         let id = (domain, key);
         if self.releasing.get(&id).is_some_and(|releasing| releasing.handover_id == handover_id) {
             self.complete_handover(&id, state);
@@ -283,7 +283,11 @@ impl KeyLeases {
             .map(|(id, _)| id.clone())
             .collect();
         for id in overdue {
-            tracing::warn!(domain = %id.0, key = id.1, "timed out waiting for the component's handover state");
+            tracing::warn!(
+                domain = %id.0,
+                key = id.1,
+                "timed out waiting for the component's handover state"
+            );
             self.complete_handover(&id, None);
         }
         self.input(cx, |machine, now| machine.tick(now));
@@ -369,13 +373,13 @@ impl KeyLeases {
     }
 
     fn handover(&mut self, cx: &Context, domain: Name, key: u64, last_slot: Option<u64>) -> Handover {
-        self.last_handover_id += 1;
-        let handover_id = self.last_handover_id;
+        let handover_id = self.last_handover_id.advance();
         let node = self.node.clone();
         let id = (domain.clone(), key);
         let handover = Handover::new(move |state| {
             node(Request::Stopped { domain: domain.clone(), key, handover: handover_id, state });
         });
+
         let started_ms = cx.clock.mono_ms;
         let progress = handover.progress();
         self.releasing.insert(id, PendingHandover { handover_id, last_slot, started_ms, progress });

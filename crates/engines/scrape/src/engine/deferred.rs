@@ -41,7 +41,7 @@ impl DeferredFailures {
         let mut keys = self.0.lock();
         let failures = keys.entry(key).or_default();
         failures.push_back(failure);
-        resolve(shared, failures, false);
+        resolve(shared, failures, Resolve::Known);
         if failures.is_empty() {
             keys.remove(&key);
         }
@@ -50,7 +50,7 @@ impl DeferredFailures {
     /// Forwards or drops every failure whose cause is known by now.
     pub(super) fn resolve_pending(&self, shared: &Shared) {
         self.0.lock().retain(|_, failures| {
-            resolve(shared, failures, false);
+            resolve(shared, failures, Resolve::Known);
             !failures.is_empty()
         });
     }
@@ -59,13 +59,13 @@ impl DeferredFailures {
     pub(super) fn flush(&self, shared: &Shared, key: ClaimKey) {
         let mut keys = self.0.lock();
         if let Some(mut failures) = keys.remove(&key) {
-            resolve(shared, &mut failures, true);
+            resolve(shared, &mut failures, Resolve::All);
         }
     }
 
     /// Forwards or drops the failures of all keys.
     pub(super) fn flush_all(&self, shared: &Shared) {
-        self.0.lock().drain().for_each(|(_, mut failures)| resolve(shared, &mut failures, true));
+        self.0.lock().drain().for_each(|(_, mut failures)| resolve(shared, &mut failures, Resolve::All));
     }
 
     /// Drops the failures of a key that another node may already have written newer samples for.
@@ -75,8 +75,19 @@ impl DeferredFailures {
     }
 }
 
-/// Forwards or drops failures from the front. With `is_final`, none is left.
-fn resolve(shared: &Shared, failures: &mut VecDeque<DeferredFailure>, is_final: bool) {
+/// Which of the held failures to resolve.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Resolve {
+    /// Those whose cause is known, and those beyond [`MAX_FAILURES`].
+    Known,
+    /// All of them, because none can be held any longer.
+    All,
+}
+
+/// Forwards or drops failures from the front.
+fn resolve(shared: &Shared, failures: &mut VecDeque<DeferredFailure>, scope: Resolve) {
+    let is_final = scope == Resolve::All;
+
     while let Some(failure) = failures.pop_front() {
         let may_wait = !is_final && failures.len() < MAX_FAILURES;
         match shared.deps.slots.network_state(failure.start, failure.end) {

@@ -18,7 +18,7 @@ use crate::engine::job::Job;
 use crate::failure_reason::FailureSeries;
 use crate::fetch::{RequestParts, Transport};
 use crate::handover::Handover;
-use crate::series::{ReportSeries, Rules, TargetSeries, claim_size};
+use crate::series::{NEVER, ReportOptions, ReportSeries, Rules, TargetSeries, claim_size};
 use crate::slots::{SlotNumber, Slots, Timetable};
 use crate::target::Target;
 
@@ -243,7 +243,7 @@ pub(super) struct ScrapeState {
     pub(super) request: RequestParts,
     /// The transport for the target's Unix socket, from its first scrape on.
     pub(super) socket_transport: Option<Arc<dyn Transport>>,
-    /// The timestamp of the last scrape's samples.
+    /// The timestamp of the last scrape's samples, or [`NEVER`].
     pub(super) last_timestamp: i64,
     pub(super) last_start: Option<Instant>,
     /// Whether the engine stopped during the last scrape.
@@ -263,7 +263,7 @@ pub(super) struct ScrapeState {
 impl ScrapeState {
     pub(super) fn new(target: Arc<Target>, job: Arc<Job>, handover: Option<Handover>) -> Self {
         let mut series = target_series(&target, &job);
-        let last_timestamp = handover.as_ref().map_or(i64::MIN, |handover| handover.last_timestamp);
+        let last_timestamp = handover.as_ref().map_or(NEVER, |handover| handover.last_timestamp);
         if let Some(handover) = handover {
             // A predecessor without live series may never have read the target's exemplars.
             let scraped_until = (!handover.live.is_empty()).then_some(last_timestamp);
@@ -399,7 +399,7 @@ fn empty_handover(target: &Target) -> Handover {
         id: target.id,
         labels: target.labels.clone(),
         live: Arc::default(),
-        last_timestamp: i64::MIN,
+        last_timestamp: NEVER,
         exemplars: Vec::new(),
         samples: None,
         limit: None,
@@ -419,8 +419,10 @@ impl Handover {
 
     /// Adds the series of `orphan` to this state, so that the next scrape marks them as stale.
     fn with_orphan(self, orphan: &Self, extra_metrics: bool) -> Self {
-        let report =
-            ReportSeries::with_limit(0, &orphan.labels, extra_metrics, false, orphan.limit.is_some());
+        // Only the layout is used, so the source does not matter.
+        let options = ReportOptions { extra_metrics, has_limit: orphan.limit.is_some(), metadata: false };
+        let report = ReportSeries::new(0, &orphan.labels, options);
+
         let layouts = [&*self.live, &*orphan.live, &**report.layout()];
         let chunks = layouts.into_iter().flat_map(|layout| layout.chunks().iter().cloned()).collect();
         Self {
@@ -449,14 +451,12 @@ fn target_series(target: &Target, job: &Job) -> TargetSeries {
 }
 
 fn report(target: &Target, job: &Job) -> ReportSeries {
-    let has_limit = rules(target, job).limits_series();
-    ReportSeries::with_limit(
-        target.key,
-        &target.labels,
-        job.config.extra_metrics,
-        job.rules.honor_metadata,
-        has_limit,
-    )
+    let options = ReportOptions {
+        extra_metrics: job.config.extra_metrics,
+        has_limit: rules(target, job).limits_series(),
+        metadata: job.rules.honor_metadata,
+    };
+    ReportSeries::new(target.key, &target.labels, options)
 }
 
 fn request(target: &Target, job: &Job) -> RequestParts {

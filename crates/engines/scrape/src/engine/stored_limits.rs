@@ -37,12 +37,18 @@ impl Engine {
     /// Continues from [`Engine::export_limits`]. Call this before setting the targets.
     pub fn import_limits(&self, bytes: &[u8]) {
         let mut words = bytes.as_chunks().0.iter().copied().map(u64::from_le_bytes);
-        let read_target = || {
-            let [id, hour, added, count] = [words.next()?, words.next()?, words.next()?, words.next()?];
-            let admitted = words.by_ref().take(count as usize).collect();
-            Some((id, LimitState { hour: hour.cast_signed(), added: added as usize, admitted }))
-        };
 
-        self.shared.stored_limits.replace(std::iter::from_fn(read_target).collect());
+        self.shared.stored_limits.replace(std::iter::from_fn(|| read_target(&mut words)).collect());
     }
+}
+
+/// Reads the ID and the limit state of one target. Returns `None` at the end of the input.
+fn read_target(words: &mut impl Iterator<Item = u64>) -> Option<(u64, LimitState)> {
+    let id = words.next()?;
+    let hour = words.next()?.cast_signed();
+    let added = words.next()? as usize;
+    let count = words.next()? as usize;
+    let admitted = words.take(count).collect();
+
+    Some((id, LimitState { hour, added, admitted }))
 }

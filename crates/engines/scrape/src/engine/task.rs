@@ -18,7 +18,7 @@ use crate::engine::markers::{omit_continued, with_equal_labels};
 use crate::failure_reason::{FailureReason, FailureSeries};
 use crate::fetch::{self, FailureKind, FetchOutcome, ScrapeError};
 use crate::metrics::Metrics;
-use crate::series::{ReportValues, SampleCounts, SeriesError};
+use crate::series::{NEVER, ReportValues, SampleCounts, SeriesError};
 use crate::target::{Health, Target};
 use model::duration;
 
@@ -87,7 +87,7 @@ impl ScrapeTask {
         }
         self.scrape_state.stalled_scrapes = 0;
 
-        let previous_scrape = Some(self.scrape_state.last_timestamp).filter(|time| *time > i64::MIN);
+        let previous_scrape = Some(self.scrape_state.last_timestamp).filter(|time| *time != NEVER);
         self.record_interval(start);
         self.scrape_state.last_timestamp = self.timestamp;
         self.publish(outcome, start, previous_scrape).await;
@@ -172,7 +172,11 @@ impl ScrapeTask {
             if let Some(failures) = &self.scrape_state.job.failure_log {
                 failures.write(&self.scrape_state.target.url, error);
             }
-            tracing::debug!(instance = self.scrape_state.target.labels.get("instance"), %error, "scrape failed");
+            tracing::debug!(
+                instance = self.scrape_state.target.labels.get("instance"),
+                %error,
+                "scrape failed"
+            );
         }
         batches.push(self.report(&counts, body_size, error.as_ref(), elapsed));
         if self.scrape_state.job.config.extra_metrics {

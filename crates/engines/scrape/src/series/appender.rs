@@ -48,7 +48,7 @@ pub(super) struct Appender<'a> {
     /// Whether family metadata is needed.
     wants_families: bool,
     /// The sample count at the last metadata line.
-    last_metadata_at: usize,
+    last_metadata_at: Option<usize>,
     /// Rows of the layout that have a value.
     pub(super) seen: usize,
     pub(super) counts: SampleCounts,
@@ -79,7 +79,7 @@ impl<'a> Appender<'a> {
             rows,
             next_run: 0,
             wants_families,
-            last_metadata_at: usize::MAX,
+            last_metadata_at: None,
             seen: 0,
             counts: SampleCounts::default(),
             dropped: DroppedCounts::default(),
@@ -195,8 +195,8 @@ impl Visitor for Appender<'_> {
     }
 
     fn metadata(&mut self, entry: Entry<'_>) {
-        let last_metadata_at = std::mem::replace(&mut self.last_metadata_at, self.counts.scraped);
-        let is_first = last_metadata_at != self.counts.scraped;
+        let is_first = self.last_metadata_at != Some(self.counts.scraped);
+        self.last_metadata_at = Some(self.counts.scraped);
         self.columns.families.record(entry, &self.target.layout, is_first);
     }
 
@@ -206,7 +206,7 @@ impl Visitor for Appender<'_> {
             return self.target.comment_runs.lookup(self.next as u32, rest, &mut self.next_run);
         }
         // The rest of a partly parsed run belongs to the same metadata, so it must be parsed too.
-        let is_run_start = self.last_metadata_at != self.counts.scraped;
+        let is_run_start = self.last_metadata_at != Some(self.counts.scraped);
         if !is_run_start {
             return None;
         }

@@ -6,6 +6,9 @@ use std::sync::Arc;
 /// Stands for the end of the body.
 const NO_ROW: u32 = u32::MAX;
 
+/// The rank of a row that the body lacks. It sorts after all others.
+const UNRANKED: u32 = u32::MAX;
+
 /// The order in which an earlier body listed the rows. A wrong prediction costs only a lookup.
 #[derive(Debug, Default)]
 pub(super) struct BodyOrder {
@@ -49,7 +52,7 @@ pub(super) fn ranks(body_rows: &[u32], rows: usize) -> Option<Arc<[u32]>> {
         return None;
     }
 
-    let mut ranks = vec![u32::MAX; rows];
+    let mut ranks = vec![UNRANKED; rows];
     for (rank, row) in (0..).zip(body_rows) {
         ranks[*row as usize] = rank;
     }

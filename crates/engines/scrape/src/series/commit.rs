@@ -7,15 +7,15 @@ use model::{Batch, Details, LayoutBuilder, RowFinder, SeriesRef, duplicates};
 
 use super::appender::{Appender, RELABEL_DROPPED};
 use super::body_order::{self, BodyOrder};
-use super::columns::{Columns, ExtraSample, UNSEEN};
+use super::columns::{Columns, UNSEEN};
 use super::details;
 use super::exemplars::{self, ExemplarCache, InheritedExemplars};
 use super::index::SeriesIndex;
 use super::layouts;
 use super::plan::LayoutPlan;
 use super::session::ScrapeOutput;
-use super::state::Rows;
-use super::timestamps::{self, MAX_AGE_MS, SampleStamp};
+use super::state::{Rows, TargetSeries};
+use super::timestamps::{self, MAX_AGE_MS, NEVER, SampleStamp};
 use crate::inventory::count_by_metric;
 
 /// Applies a scrape to the target's state, and returns its batches.
@@ -76,6 +76,11 @@ pub(super) fn commit(mut appender: Appender<'_>) -> ScrapeOutput {
     output.dropped = appender.dropped;
     output.counts.added = added;
     output
+}
+
+/// Returns the last explicit timestamp of a row, or [`NEVER`].
+fn last_stamp(target: &TargetSeries, row: u32) -> i64 {
+    target.stamps.as_ref().and_then(|stamps| stamps.get(row as usize)).map_or(NEVER, |stamp| stamp.timestamp)
 }
 
 /// Returns the items of `column` in `order`. `beyond` supplies those after its end, numbered from zero.
@@ -221,12 +226,8 @@ impl Appender<'_> {
         details.renumber(|row| batch_row(row).map(|_| row));
         details.sort();
 
-        let time_of = |row: u32| {
-            stamps
-                .get(row as usize)
-                .filter(|stamp| stamp.is_explicit())
-                .map_or(*timestamp, |stamp| stamp.timestamp)
-        };
+        let time_of =
+            |row: u32| stamps.get(row as usize).map_or(*timestamp, |stamp| stamp.timestamp_or(*timestamp));
         if !details.exemplars.is_empty() {
             let sorted = exemplars::deduplicate(
                 target.exemplars.get_or_insert_default(),
@@ -241,18 +242,14 @@ impl Appender<'_> {
         }
 
         let zeros = if target.rules.ingest_start_zeros {
-            let last = |row: u32| {
-                target
-                    .stamps
-                    .as_ref()
-                    .and_then(|stamps| stamps.get(row as usize))
-                    .map_or(i64::MIN, |stamp| stamp.timestamp)
-            };
-            let is_new = |(row, start): &&(u32, i64)| {
-                let oldest = timestamp.saturating_sub(MAX_AGE_MS);
-                *start < time_of(*row) && *start > last(*row).max(target.last_time).max(oldest)
-            };
-            let starts: Vec<(u32, i64)> = details.created.iter().filter(is_new).copied().collect();
+            // A zero sample must follow everything that the series has had, and precede its current sample.
+            let earliest = timestamp.saturating_sub(MAX_AGE_MS).max(target.last_time);
+            let starts: Vec<(u32, i64)> = details
+                .created
+                .iter()
+                .copied()
+                .filter(|&(row, start)| start < time_of(row) && start > last_stamp(target, row).max(earliest))
+                .collect();
             details::zero_samples(target.source, &target.layout, &starts, details, *timestamp)
         } else {
             None
@@ -282,14 +279,12 @@ impl Appender<'_> {
         let mut batch = Batch::new(self.target.source, layout, self.timestamp, values);
         if !columns.stamps.is_empty() {
             columns.stamps.resize(self.rows, SampleStamp::NONE);
-            let timestamp_of =
-                |stamp: &SampleStamp| if stamp.is_explicit() { stamp.timestamp } else { self.timestamp };
             let stamps = columns
                 .stamps
                 .iter()
                 .enumerate()
                 .filter(|(row, _)| is_forwarded(*row))
-                .map(|(_, stamp)| timestamp_of(stamp));
+                .map(|(_, stamp)| stamp.timestamp_or(self.timestamp));
             batch.timestamps = Some(stamps.collect());
         }
         batch
@@ -312,16 +307,22 @@ impl Appender<'_> {
         if self.columns.extra_samples.is_empty() {
             return None;
         }
-        let mut extra_samples_batch = std::mem::take(&mut self.columns.extra_samples);
+
+        let mut extras = std::mem::take(&mut self.columns.extra_samples);
         let mut builder = LayoutBuilder::default();
         let finder = RowFinder::new(&self.target.layout);
-        extra_samples_batch.iter().for_each(|extra| builder.push_existing(self.series(&finder, extra.row)));
-        let values: Arc<[f64]> = extra_samples_batch.iter().map(|extra| extra.value).collect();
+        for extra in &extras {
+            builder.push_existing(self.series(&finder, extra.row));
+        }
+
+        let values: Arc<[f64]> = extras.iter().map(|extra| extra.value).collect();
         let mut batch = Batch::new(self.target.source, Arc::new(builder.finish()), self.timestamp, values);
-        batch.timestamps = Some(extra_samples_batch.iter().map(|extra| extra.stamp.timestamp).collect());
-        let histogram = |(at, extra): (usize, &mut ExtraSample)| Some((at as u32, *extra.histogram.take()?));
-        let histograms = extra_samples_batch.iter_mut().enumerate().filter_map(histogram).collect();
-        self.columns.extra_samples = extra_samples_batch;
+        batch.timestamps = Some(extras.iter().map(|extra| extra.stamp.timestamp).collect());
+        let histograms =
+            (0..).zip(&mut extras).filter_map(|(row, extra)| Some((row, *extra.histogram.take()?))).collect();
+
+        // The next scrape reuses the buffer.
+        self.columns.extra_samples = extras;
         Some(batch.with_details(Details { histograms, ..Details::default() }))
     }
 }

@@ -55,10 +55,12 @@ pub(super) enum InheritedExemplars {
 
 /// Returns the contents of `cache`, whose rows are those of `layout`.
 pub(super) fn export(cache: &ExemplarCache, layout: &Layout) -> Vec<SentExemplar> {
-    let sent = |(row, series): (u32, model::SeriesRef<'_>)| {
-        cache.get(&row).map(|latest| SentExemplar { series: series.stable_hash(), latest: *latest })
-    };
-    (0..).zip(layout.iter()).filter_map(sent).collect()
+    (0..)
+        .zip(layout.iter())
+        .filter_map(|(row, series)| {
+            cache.get(&row).map(|latest| SentExemplar { series: series.stable_hash(), latest: *latest })
+        })
+        .collect()
 }
 
 /// Builds the exemplar cache for the rows of `layout`.
@@ -76,9 +78,9 @@ pub(super) fn rewind(cache: &mut ExemplarCache, now: i64) {
 
 /// Whether an exemplar is one that Prometheus would store.
 pub(super) fn is_valid(exemplar: &Exemplar) -> bool {
-    let chars = |text: &str| text.chars().count();
-    exemplar.labels.iter().map(|(name, value)| chars(name) + chars(value)).sum::<usize>()
-        <= MAX_EXEMPLAR_CHARS
+    let chars: usize =
+        exemplar.labels.iter().map(|(name, value)| name.chars().count() + value.chars().count()).sum();
+    chars <= MAX_EXEMPLAR_CHARS
 }
 
 /// Exemplars that are new, in row order and by time within a row.
@@ -97,8 +99,10 @@ pub(super) fn deduplicate(
     exemplars: Vec<(u32, Exemplar)>,
     time_of: impl Fn(u32) -> i64,
 ) -> Deduplicated {
-    let candidate = |(row, exemplar)| (row, LatestExemplar::new(&exemplar, time_of(row)), exemplar);
-    let mut candidates: Vec<(u32, LatestExemplar, Exemplar)> = exemplars.into_iter().map(candidate).collect();
+    let mut candidates: Vec<(u32, LatestExemplar, Exemplar)> = exemplars
+        .into_iter()
+        .map(|(row, exemplar)| (row, LatestExemplar::new(&exemplar, time_of(row)), exemplar))
+        .collect();
     candidates.sort_by(|one, other| one.0.cmp(&other.0).then_with(|| one.1.cmp(&other.1)));
 
     let mut result = Deduplicated::default();

@@ -165,16 +165,19 @@ impl MetadataTracker {
 
     fn shared(&mut self) -> Arc<Metadata> {
         let Self { family, kind, help, unit, shared, new_bytes, .. } = self;
-        let text = |text: &str| text.into();
-        let intern = || {
-            let metadata = Metadata { family: text(family), kind: *kind, help: text(help), unit: text(unit) };
-            let metadata = metadata.shared();
-            if Arc::strong_count(&metadata) == 1 {
-                *new_bytes += family.len() + help.len() + unit.len();
-            }
-            metadata
-        };
-        shared.get_or_insert_with(intern).clone()
+        if let Some(metadata) = shared {
+            return metadata.clone();
+        }
+
+        let metadata =
+            Metadata { family: family[..].into(), kind: *kind, help: help[..].into(), unit: unit[..].into() };
+        let metadata = metadata.shared();
+
+        // Metadata that was already interned needs no more memory.
+        if Arc::strong_count(&metadata) == 1 {
+            *new_bytes += family.len() + help.len() + unit.len();
+        }
+        shared.insert(metadata).clone()
     }
 
     /// Returns whether the current metadata equals that of `row` and was declared completely since the last

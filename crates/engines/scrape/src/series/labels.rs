@@ -108,11 +108,12 @@ pub(super) fn relabel(labels: &mut LabelBuffer, rules: &relabel::Rules, edited: 
 /// Validates the labels of a series, which must be in name order.
 pub(super) fn check(labels: &LabelBuffer, rules: &Rules) -> Result<(), SeriesError> {
     let metric = labels.get(METRIC_NAME).ok_or(SeriesError::NoName)?;
-    let valid = labels.iter().all(|(name, _)| is_valid_name(name, false, rules.name_validation))
-        && is_valid_name(metric, true, rules.name_validation);
+    let valid = labels.iter().all(|(name, _)| is_valid_name(name, NameKind::Label, rules.name_validation))
+        && is_valid_name(metric, NameKind::Metric, rules.name_validation);
     if !valid {
         return Err(SeriesError::InvalidName { series: describe(labels.iter()) });
     }
+
     check_limits(labels, metric, rules)?;
     if labels.len() > MAX_LABELS {
         return Err(SeriesError::TooManyLabels { series: describe(labels.iter()), labels: labels.len() });
@@ -121,7 +122,6 @@ pub(super) fn check(labels: &LabelBuffer, rules: &Rules) -> Result<(), SeriesErr
 }
 
 fn check_limits(labels: &LabelBuffer, metric: &str, rules: &Rules) -> Result<(), SeriesError> {
-    let exceeds = |length: usize, limit: usize| limit > 0 && length > limit;
     if exceeds(labels.len(), rules.label_limit) {
         return Err(SeriesError::LabelLimit {
             metric: truncate(metric),
@@ -134,25 +134,23 @@ fn check_limits(labels: &LabelBuffer, metric: &str, rules: &Rules) -> Result<(),
     }
 
     for (name, value) in labels.iter() {
-        let metric = || truncate(metric);
         let limit = rules.label_name_length_limit;
         if exceeds(name.len(), limit) {
             return Err(SeriesError::LabelNameLength {
-                metric: metric(),
+                metric: truncate(metric),
                 name: truncate(name),
                 length: name.len(),
                 limit,
             });
         }
+
         let limit = rules.label_value_length_limit;
         if exceeds(value.len(), limit) {
-            let name = truncate(name);
-            let length = value.len();
             return Err(SeriesError::LabelValueLength {
-                metric: metric(),
-                name,
+                metric: truncate(metric),
+                name: truncate(name),
                 value: truncate(value),
-                length,
+                length: value.len(),
                 limit,
             });
         }
@@ -160,17 +158,32 @@ fn check_limits(labels: &LabelBuffer, metric: &str, rules: &Rules) -> Result<(),
     Ok(())
 }
 
-fn is_valid_name(name: &str, is_metric_name: bool, scheme: NameValidation) -> bool {
-    if scheme == NameValidation::Utf8 {
-        return !name.is_empty();
+/// A limit of 0 means none, as in the configuration.
+fn exceeds(length: usize, limit: usize) -> bool {
+    limit > 0 && length > limit
+}
+
+/// What a name identifies. The legacy scheme allows colons only in metric names.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum NameKind {
+    Metric,
+    Label,
+}
+
+fn is_valid_name(name: &str, kind: NameKind, scheme: NameValidation) -> bool {
+    if name.is_empty() {
+        return false;
     }
-    let allowed = |byte: u8, first: bool| match byte {
+    if scheme == NameValidation::Utf8 {
+        return true;
+    }
+
+    name.bytes().enumerate().all(|(at, byte)| match byte {
         b'a'..=b'z' | b'A'..=b'Z' | b'_' => true,
-        b':' => is_metric_name,
-        b'0'..=b'9' => !first,
+        b':' => kind == NameKind::Metric,
+        b'0'..=b'9' => at > 0,
         _ => false,
-    };
-    !name.is_empty() && name.bytes().enumerate().all(|(at, byte)| allowed(byte, at == 0))
+    })
 }
 
 /// Returns an abbreviated and redacted series, for errors.

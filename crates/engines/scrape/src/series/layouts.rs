@@ -34,10 +34,9 @@ impl RowCursor {
             }
         }
 
-        let in_chunk = |chunk: usize| {
-            self.starts[chunk] <= row && self.starts.get(chunk + 1).is_none_or(|next| row < *next)
-        };
-        if !in_chunk(self.chunk) {
+        let is_in_last_used_chunk =
+            self.starts[self.chunk] <= row && self.starts.get(self.chunk + 1).is_none_or(|next| row < *next);
+        if !is_in_last_used_chunk {
             self.chunk = self.starts.partition_point(|start| *start <= row) - 1;
         }
         Some(layout.chunks()[self.chunk].series(row - self.starts[self.chunk]))

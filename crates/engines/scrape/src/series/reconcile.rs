@@ -116,15 +116,14 @@ impl Appender<'_> {
     /// Moves the details of respelled series to their rows, and drops those of other excluded series.
     fn move_details(&mut self, reconciled: &Reconciled) {
         let rows = self.rows;
-        let is_known =
-            |row: u32| (row as usize).checked_sub(rows).is_some_and(|number| reconciled.is_known[number]);
-        let new_row = |row: u32| {
-            if is_known(row) {
+        self.columns.renumber(|row| {
+            // New series are numbered after the rows of the layout.
+            let is_known = (row as usize).checked_sub(rows).is_some_and(|number| reconciled.is_known[number]);
+            if is_known {
                 reconciled.moved_rows.get(&row).copied()
             } else {
                 (!reconciled.displaced_rows.contains(&row)).then_some(row)
             }
-        };
-        self.columns.renumber(new_row);
+        });
     }
 }

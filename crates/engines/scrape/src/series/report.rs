@@ -43,7 +43,18 @@ const LIMIT_SERIES: [(&str, &str, &str); 3] = [
 #[must_use]
 pub fn is_report_series(name: &str) -> bool {
     name == FAILURE_REASON_METRIC
-        || GeneratedSeries::new(true, true).iter().any(|(generated, ..)| generated == name)
+        || SERIES.iter().chain(&LIMIT_SERIES).any(|(generated, ..)| *generated == name)
+}
+
+/// Selects the report series of a target. The default is the five basic series without metadata.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct ReportOptions {
+    /// Adds the three series for the timeout, the sample limit and the body size.
+    pub extra_metrics: bool,
+    /// Adds the three series that report on series limits.
+    pub has_limit: bool,
+    /// Attaches family metadata to the series.
+    pub metadata: bool,
 }
 
 /// The generated series of a target, which its exposed series must not duplicate. The default is none.
@@ -56,14 +67,14 @@ pub(super) struct GeneratedSeries {
 }
 
 impl GeneratedSeries {
-    pub(super) fn new(extra_metrics: bool, has_limit: bool) -> Self {
+    pub(super) fn new(ReportOptions { extra_metrics, has_limit, .. }: ReportOptions) -> Self {
         Self { count: if extra_metrics { SERIES.len() } else { BASIC_SERIES }, has_limit }
     }
 
     /// Iterates over the name, help and unit of each series.
     fn iter(self) -> impl Iterator<Item = (&'static str, &'static str, &'static str)> {
-        let (all, limit): (&'static [_], &'static [_]) = (&SERIES, &LIMIT_SERIES);
-        all[..self.count].iter().chain(if self.has_limit { limit } else { &limit[..0] }).copied()
+        let limit_series: &[_] = if self.has_limit { &LIMIT_SERIES } else { &[] };
+        SERIES[..self.count].iter().chain(limit_series).copied()
     }
 
     /// Whether the series `name` with `labels`, in name order, is generated for a target with the labels
@@ -117,28 +128,16 @@ pub struct ReportSeries {
 }
 
 impl ReportSeries {
-    /// Creates the report series with the target's labels: five, or eight with `extra_metrics`. With
-    /// `metadata`, they carry family metadata.
+    /// Creates the report series with the target's labels.
     #[must_use]
-    pub fn new(source: u64, labels: &Labels, extra_metrics: bool, metadata: bool) -> Self {
-        Self::with_limit(source, labels, extra_metrics, metadata, false)
-    }
+    pub fn new(source: u64, labels: &Labels, options: ReportOptions) -> Self {
+        let generated = GeneratedSeries::new(options);
 
-    /// Like [`ReportSeries::new`]. With `has_limit`, it adds the three series that report on series limits.
-    #[must_use]
-    pub fn with_limit(
-        source: u64,
-        labels: &Labels,
-        extra_metrics: bool,
-        metadata: bool,
-        has_limit: bool,
-    ) -> Self {
-        let generated = GeneratedSeries::new(extra_metrics, has_limit);
         let mut builder = LayoutBuilder::default();
         for (name, help, unit) in generated.iter() {
             let mut set = labels.to_builder();
             set.set(METRIC_NAME, name);
-            let build_metadata = || {
+            let metadata = options.metadata.then(|| {
                 Metadata {
                     family: name.into(),
                     kind: MetricType::Gauge,
@@ -146,10 +145,10 @@ impl ReportSeries {
                     unit: unit.into(),
                 }
                 .shared()
-            };
+            });
 
             // A target with more labels than a chunk can hold was rejected when it was built.
-            let pushed = builder.push_with_metadata(set.iter(), metadata.then(build_metadata).as_ref());
+            let pushed = builder.push_with_metadata(set.iter(), metadata.as_ref());
             debug_assert!(pushed.is_ok());
         }
 
@@ -228,7 +227,8 @@ mod tests {
     #[test]
     fn report_has_five_series_or_eight_with_extra_metrics() {
         let report_for = |extra_metrics| {
-            let batch = ReportSeries::new(1, &labels(), extra_metrics, false).batch(1000, &REPORT);
+            let options = ReportOptions { extra_metrics, ..ReportOptions::default() };
+            let batch = ReportSeries::new(1, &labels(), options).batch(1000, &REPORT);
             batch
                 .iter()
                 .map(|(series, timestamp, value)| (series.metric_name().to_owned(), timestamp, value))
@@ -244,7 +244,8 @@ mod tests {
     #[test]
     fn limit_series_follow_the_other_series() {
         for (extra_metrics, first) in [(false, 5), (true, 8)] {
-            let batch = ReportSeries::with_limit(1, &labels(), extra_metrics, false, true).batch(1, &REPORT);
+            let options = ReportOptions { extra_metrics, has_limit: true, metadata: false };
+            let batch = ReportSeries::new(1, &labels(), options).batch(1, &REPORT);
             assert_eq!(batch.values[first..], [50.0, 4.0, 2.0]);
             assert_eq!(batch.layout.iter().nth(first).unwrap().metric_name(), "scrape_series_limit");
         }
@@ -252,7 +253,7 @@ mod tests {
 
     #[test]
     fn reports_share_one_layout_with_target_labels() {
-        let mut series = ReportSeries::new(7, &labels(), false, false);
+        let mut series = ReportSeries::new(7, &labels(), ReportOptions::default());
         let (one, two) = (series.batch(1, &REPORT), series.batch(2, &REPORT));
         assert!(Arc::ptr_eq(&one.layout, &two.layout));
         assert_eq!(
@@ -265,7 +266,8 @@ mod tests {
     #[test]
     fn report_series_have_metadata_only_when_enabled() {
         let families = |metadata| {
-            let series = ReportSeries::new(1, &labels(), true, metadata);
+            let options = ReportOptions { extra_metrics: true, has_limit: false, metadata };
+            let series = ReportSeries::new(1, &labels(), options);
             series
                 .layout()
                 .iter()
@@ -278,7 +280,7 @@ mod tests {
 
     #[test]
     fn report_series_go_stale_once() {
-        let mut series = ReportSeries::new(7, &labels(), false, false);
+        let mut series = ReportSeries::new(7, &labels(), ReportOptions::default());
         assert!(series.end(1).is_none(), "there was no report");
         series.batch(1, &REPORT);
         assert!(series.end(2).unwrap().values.iter().all(|value| is_stale(*value)));

@@ -15,10 +15,10 @@ use super::exemplars::{self, ExemplarCache, InheritedExemplars, SentExemplar};
 use super::format::Format;
 use super::index::SeriesIndex;
 use super::limit::Limiter;
-use super::report::GeneratedSeries;
+use super::report::{GeneratedSeries, ReportOptions};
 use super::rules::Rules;
 use super::session::{Scratch, Session};
-use super::timestamps::SampleStamp;
+use super::timestamps::{NEVER, SampleStamp};
 
 /// The columns that identify the rows of a layout, with one entry per series.
 #[derive(Debug, Default)]
@@ -105,7 +105,7 @@ impl TargetSeries {
             alive: false,
             exemplars: None,
             inherited_exemplars: None,
-            last_time: i64::MIN,
+            last_time: NEVER,
             inherited: None,
             claim: Claim::default(),
             copy_cost: CopyCost::default(),
@@ -117,7 +117,9 @@ impl TargetSeries {
     /// `up`. `extra` is as for those.
     #[must_use]
     pub fn with_report(self, extra: bool) -> Self {
-        Self { generated: GeneratedSeries::new(extra, self.limiter.is_some()), ..self }
+        let options =
+            ReportOptions { extra_metrics: extra, has_limit: self.limiter.is_some(), metadata: false };
+        Self { generated: GeneratedSeries::new(options), ..self }
     }
 
     /// Replaces the rules. Only the sample limit may differ.
@@ -206,14 +208,9 @@ impl TargetSeries {
     /// known, so they do not count as new if they return.
     pub fn end(&mut self, timestamp: i64) -> Vec<Batch> {
         let mut batches = Vec::new();
-        let mut mark = |layout: Arc<Layout>| {
-            if !layout.is_empty() {
-                batches.push(Batch::markers(self.source, layout, timestamp));
-            }
-        };
 
         if self.alive {
-            mark(self.tracked_layout());
+            batches.extend(self.markers(self.tracked_layout(), timestamp));
             if self.rules.track_timestamps_staleness {
                 // Later samples must follow the marker.
                 let explicit = self
@@ -226,12 +223,17 @@ impl TargetSeries {
         }
 
         if let Some(inherited) = self.inherited.take() {
-            mark(inherited);
+            batches.extend(self.markers(inherited, timestamp));
         }
 
         self.alive = false;
         self.last_time = self.last_time.max(timestamp);
         batches
+    }
+
+    /// Returns staleness markers for the series of `layout`, unless it is empty.
+    fn markers(&self, layout: Arc<Layout>, timestamp: i64) -> Option<Batch> {
+        (!layout.is_empty()).then(|| Batch::markers(self.source, layout, timestamp))
     }
 
     /// Returns the series that have samples and no staleness marker. A new owner needs them to mark them as
@@ -286,11 +288,11 @@ impl TargetSeries {
             return self.layout.clone();
         }
 
-        let is_cached = |filtered_layout: &&FilteredLayout| {
-            Arc::ptr_eq(&filtered_layout.source, &self.layout) && *filtered_layout.rows == *rows
-        };
-        if let Some(filtered_layout) = self.filtered_layout.as_ref().filter(is_cached) {
-            return filtered_layout.filtered.clone();
+        if let Some(cached) = &self.filtered_layout
+            && Arc::ptr_eq(&cached.source, &self.layout)
+            && *cached.rows == *rows
+        {
+            return cached.filtered.clone();
         }
 
         let filtered = self.layout.without_rows(rows);

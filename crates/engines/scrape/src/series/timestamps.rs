@@ -34,11 +34,16 @@ pub(super) fn separate_late(batch: Batch) -> impl Iterator<Item = Batch> {
     if !timestamps.iter().any(is_late) || timestamps.iter().all(is_late) {
         return [None, Some(batch)].into_iter().flatten();
     }
+
     let (late, current): (Vec<u32>, Vec<u32>) =
         (0..batch.len() as u32).partition(|row| is_late(&timestamps[*row as usize]));
     let without = |rows: &[u32]| Some(batch.clone().without_rows(rows, batch.layout.without_rows(rows)));
     [without(&current), without(&late)].into_iter().flatten()
 }
+
+/// The time of a scrape or sample that never happened. It precedes every timestamp, so comparisons need no
+/// special case. The handover format stores it as it is.
+pub(crate) const NEVER: i64 = i64::MIN;
 
 /// The last sample of a series with an explicit timestamp.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -51,12 +56,17 @@ pub(super) struct SampleStamp {
 
 impl SampleStamp {
     /// The series has no explicit timestamp.
-    pub(super) const NONE: Self = Self { timestamp: i64::MIN, bits: 0 };
+    pub(super) const NONE: Self = Self { timestamp: NEVER, bits: 0 };
     /// The series has had only rejected timestamps.
-    pub(super) const REJECTED: Self = Self { timestamp: i64::MIN + 1, bits: 0 };
+    pub(super) const REJECTED: Self = Self { timestamp: NEVER + 1, bits: 0 };
 
     pub(super) fn is_explicit(&self) -> bool {
-        self.timestamp != i64::MIN
+        self.timestamp != NEVER
+    }
+
+    /// Returns the explicit timestamp, or else the time of the scrape.
+    pub(super) fn timestamp_or(&self, scrape_time: i64) -> i64 {
+        if self.is_explicit() { self.timestamp } else { scrape_time }
     }
 }
 
@@ -109,14 +119,12 @@ impl Appender<'_> {
             .and_then(|stamps| stamps.get(index))
             .copied()
             .filter(SampleStamp::is_explicit);
-        let scraped = || {
-            if index < self.rows {
-                SampleStamp { timestamp: self.target.last_time, bits: 0 }
-            } else {
-                SampleStamp::NONE
-            }
-        };
-        explicit.unwrap_or_else(scraped)
+
+        match explicit {
+            Some(stamp) => stamp,
+            None if index < self.rows => SampleStamp { timestamp: self.target.last_time, bits: 0 },
+            None => SampleStamp::NONE,
+        }
     }
 
     /// Handles an additional sample of a series. As in Prometheus, it is kept only if it has a later

@@ -73,7 +73,7 @@ pub(super) struct Driver {
     generations: Generation,
     stopping: Option<StopReason>,
     /// The latest reading of the clock.
-    latest_ms: Cell<i64>,
+    latest_ms: Cell<Option<i64>>,
     /// Whether the clock has gone back since the targets were last rescheduled.
     has_jumped_back: Cell<bool>,
     next_resolve: Instant,
@@ -97,7 +97,7 @@ impl Driver {
             new_targets: NewTargets::default(),
             generations: Generation::default(),
             stopping: None,
-            latest_ms: Cell::new(i64::MIN),
+            latest_ms: Cell::new(None),
             has_jumped_back: Cell::new(false),
             next_resolve: Instant::now(),
         }
@@ -123,7 +123,7 @@ impl Driver {
 
     fn now(&self) -> i64 {
         let now = self.shared.deps.clock.now_ms();
-        if now < self.latest_ms.replace(now) {
+        if self.latest_ms.replace(Some(now)).is_some_and(|latest| now < latest) {
             self.has_jumped_back.set(true);
         }
         now
@@ -367,7 +367,11 @@ impl Driver {
     fn own(&mut self, key: ClaimKey, first_slot: SlotNumber, state: Option<&[u8]>) {
         self.first_unscraped_slot.insert(key, first_slot);
         let handovers = state.map_or(Ok(Vec::new()), Handover::decode).unwrap_or_else(|error| {
-            tracing::warn!(%error, key = key.0, "failed to decode the handover state; starting the target without it");
+            tracing::warn!(
+                %error,
+                key = key.0,
+                "failed to decode the handover state; starting the target without it"
+            );
             Vec::new()
         });
         let targets = self.targets.clone();

@@ -104,9 +104,13 @@ impl Limiter {
 
     /// Returns the number of new series that fit in addition to `known` series.
     fn capacity(&self, rules: &Rules, known: usize, timestamp: i64) -> usize {
-        let remaining = |limit: usize, used| if limit == 0 { usize::MAX } else { limit.saturating_sub(used) };
-        let hourly_limit = if self.is_initialized { rules.new_series_per_hour_limit } else { 0 };
-        remaining(rules.series_limit, known).min(remaining(hourly_limit, self.added_in_hour(timestamp)))
+        let total = remaining(rules.series_limit, known);
+
+        // The first scrape finds only new series, which are not churn.
+        if !self.is_initialized {
+            return total;
+        }
+        total.min(remaining(rules.new_series_per_hour_limit, self.added_in_hour(timestamp)))
     }
 
     fn added_in_hour(&self, timestamp: i64) -> usize {
@@ -280,4 +284,9 @@ impl TargetSeries {
             limiter.inherited.extend(state.admitted);
         }
     }
+}
+
+/// Returns how many more series fit. A limit of 0 means none, as in the configuration.
+fn remaining(limit: usize, used: usize) -> usize {
+    if limit == 0 { usize::MAX } else { limit.saturating_sub(used) }
 }
