@@ -107,8 +107,10 @@ impl StatusReader {
     /// Returns whether this node holds or is handing over keys of a domain. Dropping the domain's
     /// [`crate::Claims`] while this is true discards their handover state.
     pub async fn holds_any(&self, domain: &str) -> bool {
-        let is_held = |owner: &Owner| !matches!(owner.phase, Phase::Idle | Phase::Wanting);
-        self.owners().await.iter().any(|owner| *owner.domain == *domain && is_held(owner))
+        let owners = self.owners().await;
+        owners
+            .iter()
+            .any(|owner| *owner.domain == *domain && !matches!(owner.phase, Phase::Idle | Phase::Wanting))
     }
 
     /// Returns the candidate owners of a key, in this node's order of preference.

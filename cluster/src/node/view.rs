@@ -80,16 +80,15 @@ impl Parts<'_> {
     fn view(self, cx: &Context) -> View {
         let alive = || cx.members.alive().chain([cx.me()]);
         let zoned = alive().filter(|record| !record.zone.is_empty());
+        let stalled = alive().filter(|record| record.has_stalled);
+
         View {
             nodes: alive().chain(self.quorum.suspects(cx)).map(node).collect(),
             zones: zoned.map(|record| (record.identity.name.clone(), record.zone.as_str().into())).collect(),
             synced: self.join.is_synced(cx) && self.quorum.may_work(),
             ready: cx.me().ready,
             stale: self.join.stale().clone(),
-            stalled: alive()
-                .filter(|record| record.has_stalled)
-                .map(|record| record.identity.name.clone())
-                .collect(),
+            stalled: stalled.map(|record| record.identity.name.clone()).collect(),
         }
     }
 

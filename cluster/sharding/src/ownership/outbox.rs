@@ -119,10 +119,11 @@ impl WantResponse {
     }
 
     fn add_pointer(&mut self, key: u64, name: &Name, incarnation: u64, taken: bool) {
-        let is_same_node = |pointer: &&mut Pointer| {
+        let existing = self.pointers.iter_mut().find(|pointer| {
             pointer.name == *name && pointer.incarnation == incarnation && pointer.taken == taken
-        };
-        match self.pointers.iter_mut().find(is_same_node) {
+        });
+
+        match existing {
             Some(pointer) => pointer.keys.push(key),
             None => self.pointers.push(Pointer { name: name.clone(), incarnation, taken, keys: vec![key] }),
         }

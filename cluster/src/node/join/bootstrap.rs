@@ -377,12 +377,10 @@ impl Bootstrap {
             self.silent_since = now;
             return false;
         }
-
-        let has_majority = !self.require_majority
-            || peers.alive + 1
-                > self
-                    .unresponsive(|outcome| matches!(outcome, DialOutcome::Silent | DialOutcome::Rejected))
-                    .len();
+        let missing = || {
+            self.unresponsive(|outcome| matches!(outcome, DialOutcome::Silent | DialOutcome::Rejected)).len()
+        };
+        let has_majority = !self.require_majority || peers.alive + 1 > missing();
         let grace = if self.has_tried_all() { SILENT_GRACE } else { UNTRIED_GRACE };
         has_majority && self.rounds > 0 && now.duration_since(self.silent_since) >= grace
     }

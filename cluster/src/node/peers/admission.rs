@@ -79,6 +79,7 @@ impl Admission {
         let same_name_peer =
             known.filter(|(known, liveness)| *liveness != Liveness::Left && known.identity.addr != newcomer);
         let same_name_peer = same_name_peer.map(|(known, _)| known.identity.clone());
+
         let check_id = self.last_check_id.advance();
         cx.push_action(Action::Check {
             check_id,

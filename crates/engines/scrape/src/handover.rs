@@ -13,6 +13,7 @@ use std::sync::Arc;
 use bytes::{BufMut, Bytes, BytesMut};
 use model::{Chunk, Labels, Layout, LayoutBuilder};
 
+use crate::engine::ids::TargetId;
 use crate::series::{LimitState, SentExemplar};
 use crate::target::MAX_LABELS;
 
@@ -32,7 +33,7 @@ const LIMIT: &str = "limit";
 #[derive(Debug, Clone)]
 pub struct Handover {
     /// The target's ID within its job.
-    pub(crate) id: u64,
+    pub(crate) id: TargetId,
     /// The labels of its series.
     pub labels: Labels,
     /// The series that have samples and no staleness markers.
@@ -96,7 +97,7 @@ impl Handover {
     }
 
     fn encode_head(&self, out: &mut BytesMut) {
-        out.put_u64(self.id);
+        out.put_u64(self.id.0);
         out.put_i64(self.last_timestamp);
         put_varint(out, self.labels.len() as u64);
         for text in self.labels.iter().flat_map(|(name, value)| [name, value]) {
@@ -173,7 +174,7 @@ impl Handover {
 }
 
 fn decode_head(input: &mut Reader<'_>) -> Result<Handover, HandoverError> {
-    let id = input.fixed64()?;
+    let id = TargetId(input.fixed64()?);
     let last_timestamp = input.fixed64()?.cast_signed();
 
     let mut labels: Vec<(&str, &str)> = Vec::new();
@@ -385,7 +386,7 @@ mod tests {
         }
         let labels = [("instance", "i"), ("job", "j")].into_iter().collect();
         Handover {
-            id,
+            id: TargetId(id),
             labels,
             live: Arc::new(builder.finish()),
             last_timestamp: 1_700_000_000_123,
@@ -399,7 +400,9 @@ mod tests {
         let series = |layout: &Layout| layout.iter().map(|series| series.to_labels().to_string()).collect();
         targets
             .iter()
-            .map(|target| (target.id, target.last_timestamp, target.labels.to_string(), series(&target.live)))
+            .map(|target| {
+                (target.id.0, target.last_timestamp, target.labels.to_string(), series(&target.live))
+            })
             .collect()
     }
 

@@ -43,11 +43,14 @@ impl Inventory {
     pub fn record_churn(&mut self, timestamp: i64, added: Vec<(Box<str>, u64)>) {
         let period = timestamp.div_euclid(PERIOD_MS);
         self.churn.retain(|churn| (0..PERIODS).contains(&(period - churn.period)));
+
         for (mut metric, series) in added {
-            let current = || self.churn.iter().filter(|churn| churn.period == period);
-            if current().count() >= MAX_CHURN_METRICS && current().all(|churn| churn.metric != metric) {
+            // Metrics beyond the limit are counted together, under the empty name.
+            let mut current = self.churn.iter().filter(|churn| churn.period == period);
+            if current.clone().count() >= MAX_CHURN_METRICS && current.all(|churn| churn.metric != metric) {
                 metric = Box::default();
             }
+
             match self.churn.iter_mut().find(|churn| churn.period == period && churn.metric == metric) {
                 Some(churn) => churn.series += series,
                 None => self.churn.push(Churn { period, metric, series }),

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use hashbrown::HashMap;
 use model::Labels;
 
+use crate::engine::ids::TargetId;
 use crate::target::{Health, Target, TargetStatus};
 
 /// The number of single-target lines per kind and [`RATE_LIMIT_WINDOW`]. Beyond it, one line summarizes the
@@ -134,7 +135,7 @@ impl fmt::Display for TargetEvent {
 #[derive(Debug, Default)]
 pub struct TargetJournal {
     /// The current and recent problems, by target ID.
-    problems: HashMap<(u64, Problem), ProblemState>,
+    problems: HashMap<(TargetId, Problem), ProblemState>,
     down: RateLimit,
     recovered: RateLimit,
     samples_dropped: RateLimit,
@@ -168,7 +169,7 @@ struct ProblemState {
 /// The pending events of one kind: the affected targets, and the first few as examples.
 #[derive(Default)]
 struct PendingEvents {
-    ids: Vec<(u64, Problem)>,
+    ids: Vec<(TargetId, Problem)>,
     examples: Vec<(Box<str>, Box<str>)>,
 }
 
@@ -251,7 +252,7 @@ impl ChangeTracker {
 
 impl TargetJournal {
     /// Returns whether the target with this ID has a current or recent problem.
-    pub(crate) fn is_tracking(&self, id: u64) -> bool {
+    pub(crate) fn is_tracking(&self, id: TargetId) -> bool {
         let problems = [Problem::Down, Problem::Samples, Problem::Label];
         !self.problems.is_empty()
             && problems.into_iter().any(|problem| self.problems.contains_key(&(id, problem)))
@@ -315,7 +316,7 @@ impl TargetJournal {
 
     /// Records whether a target has a problem. Returns whether to log that it has the problem or is no longer
     /// down.
-    fn record(&mut self, id: (u64, Problem), is_active: bool, now: Instant) -> bool {
+    fn record(&mut self, id: (TargetId, Problem), is_active: bool, now: Instant) -> bool {
         let record = self.problems.entry(id).or_default();
         record.last_check = self.check_count;
         if is_active {

@@ -50,7 +50,7 @@ pub(crate) fn key_hint(target: &Target, config: &Config) -> KeyHint {
     KeyHint {
         series: match &config.replica {
             Some((replica, _)) => target.labels.stable_hash_of(|name| name != replica),
-            None => target.id,
+            None => target.id.0,
         },
         path: xxh3_64(target.discovered.get(METRICS_PATH).unwrap_or(&config.metrics_path).as_bytes()),
     }

@@ -13,6 +13,7 @@ use syntax::Secret;
 
 use crate::address::{redact_value, redacted_url, url};
 use crate::config::Config;
+use crate::engine::ids::TargetId;
 use crate::fetch::FailureKind;
 use crate::inventory::Inventory;
 use crate::key::KeyParts;
@@ -193,7 +194,7 @@ pub struct Target {
     pub domain: Option<Arc<str>>,
     /// The ID within the job: a stable hash of the series labels. If targets have the same labels, a counter
     /// is mixed in for all but the first.
-    pub(crate) id: u64,
+    pub(crate) id: TargetId,
     /// The labels of its series.
     pub labels: Labels,
     /// A warning about the labels that are omitted from its series because their names are invalid.
@@ -262,7 +263,7 @@ impl Target {
             discovered,
         };
         let key = parts.key(&config.key_labels);
-        let id = labels.stable_hash();
+        let id = TargetId(labels.stable_hash());
 
         // A copy has the exact size, whereas an allocator may not shrink a buffer.
         let url = url.as_str().into();

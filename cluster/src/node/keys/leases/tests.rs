@@ -25,7 +25,7 @@ impl Fixture {
         let clock = Clock::virtual_from(Duration::from_millis(cx.clock.wall_ms));
         let (sender, requests) = mpsc::channel();
         let node: NodeSender = Arc::new(move |request| sender.send(request).is_ok());
-        let claims = Claims::clustered("d".into(), 1, node.clone(), clock.clone(), "".into());
+        let claims = Claims::clustered("d".into(), ClaimId(1), node.clone(), clock.clone(), "".into());
         claims.set_kind(kind);
         claims.set_keys(vec![KeySpec { key: 7, interval_ms: 1_000 }]);
         Self { leases: KeyLeases::new(&cx, clock, node), cx, requests, claims }

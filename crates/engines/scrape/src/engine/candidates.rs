@@ -35,7 +35,7 @@ pub(super) struct Candidate {
 
 impl Candidate {
     pub(super) fn group(&self) -> GroupId {
-        GroupId(self.target.id)
+        GroupId(self.target.id.0)
     }
 }
 

@@ -196,12 +196,12 @@ pub(super) fn attach_slot(batches: &mut [Batch], start: i64, target: &Target, jo
 }
 
 /// Returns a slot with the job's interval and timeout.
-fn job_slot(start: i64, target: u64, job: &Job) -> Slot {
+fn job_slot(start: i64, target: TargetId, job: &Job) -> Slot {
     Slot {
         start,
         interval: millis(job.config.scrape_interval),
         timeout: millis(job.config.scrape_timeout),
-        target,
+        target: target.0,
         replica: job.config.replica_rank,
         replica_label: job.config.replica.as_ref().map(|(name, _)| xxh3_64(name.as_bytes())),
         is_assigned: job.config.ownership == Ownership::Assigned,
@@ -369,7 +369,7 @@ pub(super) fn apply_handovers(
     let mut orphans: Vec<Handover> = Vec::new();
     for handover in handovers {
         let is_known = targets.iter().any(|target| target.id == handover.id);
-        match entries.get_mut(&TargetId(handover.id)).filter(|_| is_known) {
+        match entries.get_mut(&handover.id).filter(|_| is_known) {
             Some(entry) if entry.is_fresh() => {
                 // The target counts towards this node's load before its first scrape here.
                 entry.target.status.lock().samples = handover.samples.unwrap_or(handover.live.len());
@@ -384,9 +384,8 @@ pub(super) fn apply_handovers(
         return;
     }
 
-    let fresh =
-        targets.iter().find(|target| entries.get(&TargetId::of(target)).is_some_and(ScheduleEntry::is_fresh));
-    let Some(successor) = fresh.and_then(|target| entries.get_mut(&TargetId::of(target))) else { return };
+    let fresh = targets.iter().find(|target| entries.get(&target.id).is_some_and(ScheduleEntry::is_fresh));
+    let Some(successor) = fresh.and_then(|target| entries.get_mut(&target.id)) else { return };
 
     let own = successor.take_handover().unwrap_or_else(|| empty_handover(&successor.target));
     let merged = orphans.iter().fold(own, |own, orphan| own.with_orphan(orphan, extra_metrics));

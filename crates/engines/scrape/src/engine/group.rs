@@ -8,7 +8,7 @@ use key_map::KeyMap;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::engine::candidates::{Arrival, Candidate};
-use crate::engine::ids::SortKey;
+use crate::engine::ids::{SortKey, TargetId};
 use crate::key::KeyAlias;
 use crate::target::Target;
 
@@ -72,7 +72,7 @@ impl Group {
 
             let id = match urls.len() as u64 {
                 1 => target.id,
-                number => xxh3_64_with_seed(&number.to_le_bytes(), target.id),
+                number => TargetId(xxh3_64_with_seed(&number.to_le_bytes(), target.id.0)),
             };
             group.members.push(Member {
                 place: SortKey { key: key_of(target), id },

@@ -16,13 +16,9 @@ impl ClaimKey {
 
 /// Identifies a target within its job. It can recur after the target was removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(super) struct TargetId(pub u64);
+pub(crate) struct TargetId(pub u64);
 
 impl TargetId {
-    pub(super) fn of(target: &Target) -> Self {
-        Self(target.id)
-    }
-
     /// Returns an unused ID for a removed target whose own ID another one took in this sync.
     pub(super) fn spare(self, sync: u64) -> Self {
         Self(xxh3_64_with_seed(&self.0.to_le_bytes(), sync))
@@ -33,7 +29,7 @@ impl TargetId {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct SortKey {
     pub key: u64,
-    pub id: u64,
+    pub id: TargetId,
 }
 
 impl SortKey {

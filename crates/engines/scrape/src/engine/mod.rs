@@ -9,7 +9,7 @@ mod deferred;
 mod driver;
 mod entry;
 mod group;
-mod ids;
+pub(crate) mod ids;
 mod inbox;
 mod job;
 mod leaving;

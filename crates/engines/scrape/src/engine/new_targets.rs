@@ -24,7 +24,7 @@ impl NewTargets {
     pub(super) fn update(
         &mut self,
         added: &[&Arc<Target>],
-        removed: &[u64],
+        removed: &[TargetId],
         has_entry: impl Fn(TargetId) -> bool,
         now: i64,
     ) {
@@ -32,9 +32,9 @@ impl NewTargets {
             return;
         }
 
-        let mut removed: HashSet<TargetId> = removed.iter().copied().map(TargetId).collect();
+        let mut removed: HashSet<TargetId> = removed.iter().copied().collect();
         for target in added {
-            let id = TargetId::of(target);
+            let id = target.id;
             if !removed.remove(&id) && !has_entry(id) {
                 self.new_until
                     .insert(id, (now + DISCOVERY_DELAY_MS).saturating_add_unsigned(target.interval_ms()));

@@ -271,7 +271,7 @@ impl SetBuilder {
     fn set_aliases(&mut self, aliases: KeyMap<KeyAlias>, affected: &mut AffectedGroups) {
         let changes = aliases.changes_since(&self.aliases);
         let targets = changes.iter().flat_map(|change| self.candidates.of_key(change.key));
-        let ids = targets.map(|target| GroupId(target.id)).collect();
+        let ids = targets.map(|target| GroupId(target.id.0)).collect();
 
         self.retract(ids, affected);
         self.aliases = aliases;
@@ -383,7 +383,7 @@ mod tests {
         let discovered =
             ["/a", "/b", "/c"].map(|path| labels(&[("__address__", "a"), ("__metrics_path__", path)]));
         let set = build(&discovered, &config(), &TargetList::default());
-        let ids: HashSet<u64> = set.targets.iter().map(|target| target.id).collect();
+        let ids: HashSet<_> = set.targets.iter().map(|target| target.id).collect();
         assert_eq!((ids.len(), set.sync_result.keys.len()), (3, 3));
         assert!(ids.contains(&nth(&set.targets, 0).labels.stable_hash()), "the first ID is the label hash");
         let collision = set.collision.unwrap().to_string();
@@ -555,10 +555,10 @@ mod tests {
                 prop_assert_eq!(describe(&set), describe(&expected));
 
                 let TargetChanges { added, removed } = set.targets.changes_since(&previous);
-                let mut ids: HashSet<u64> = previous.iter().map(|target| target.id).collect();
+                let mut ids: HashSet<_> = previous.iter().map(|target| target.id).collect();
                 ids.retain(|id| removed.iter().all(|target| target.id != *id));
                 ids.extend(added.iter().map(|target| target.id));
-                prop_assert_eq!(ids, set.targets.iter().map(|target| target.id).collect::<HashSet<u64>>());
+                prop_assert_eq!(ids, set.targets.iter().map(|target| target.id).collect::<HashSet<_>>());
                 for target in set.targets.iter() {
                     target.status.lock().samples += 1;
                 }

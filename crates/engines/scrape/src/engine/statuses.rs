@@ -120,7 +120,8 @@ mod tests {
     fn target(id: u64) -> Arc<Target> {
         let labels: Labels = [("__address__", "host:80")].into_iter().collect();
         let mut target = Target::new(&labels, &Config::default()).unwrap();
-        (target.key, target.id) = (id / 2, id);
+        target.key = id / 2;
+        target.id.0 = id;
         Arc::new(target)
     }
 
@@ -142,7 +143,7 @@ mod tests {
                     cache.invalidate(all[index].key);
                 }
                 let targets: Vec<Arc<Target>> =
-                    all.iter().filter(|target| (members >> target.id) & 1 == 1).cloned().collect();
+                    all.iter().filter(|target| (members >> target.id.0) & 1 == 1).cloned().collect();
                 let summarize = |target: &Arc<Target>| Some((target.id, StatusSummary::read(target)?));
                 let expected: Vec<_> = targets.iter().filter_map(summarize).collect();
 

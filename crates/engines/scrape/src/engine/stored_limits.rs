@@ -7,18 +7,19 @@ use hashbrown::HashMap;
 use parking_lot::Mutex;
 
 use super::Engine;
+use crate::engine::ids::TargetId;
 use crate::series::LimitState;
 
 /// The limits of the targets that have no scrape state, by target ID.
 #[derive(Default)]
-pub(super) struct StoredLimits(Mutex<HashMap<u64, LimitState>>);
+pub(super) struct StoredLimits(Mutex<HashMap<TargetId, LimitState>>);
 
 impl StoredLimits {
-    pub(super) fn take(&self, target: u64) -> Option<LimitState> {
+    pub(super) fn take(&self, target: TargetId) -> Option<LimitState> {
         self.0.lock().remove(&target)
     }
 
-    pub(super) fn replace(&self, states: HashMap<u64, LimitState>) {
+    pub(super) fn replace(&self, states: HashMap<TargetId, LimitState>) {
         *self.0.lock() = states;
     }
 }
@@ -28,7 +29,7 @@ impl Engine {
     pub fn export_limits(&self) -> Vec<u8> {
         let mut bytes = Vec::new();
         for (id, state) in self.shared.stored_limits.0.lock().drain() {
-            let header = [id, state.hour.cast_unsigned(), state.added as u64, state.admitted.len() as u64];
+            let header = [id.0, state.hour.cast_unsigned(), state.added as u64, state.admitted.len() as u64];
             bytes.extend(header.into_iter().chain(state.admitted).flat_map(u64::to_le_bytes));
         }
         bytes
@@ -43,8 +44,8 @@ impl Engine {
 }
 
 /// Reads the ID and the limit state of one target. Returns `None` at the end of the input.
-fn read_target(words: &mut impl Iterator<Item = u64>) -> Option<(u64, LimitState)> {
-    let id = words.next()?;
+fn read_target(words: &mut impl Iterator<Item = u64>) -> Option<(TargetId, LimitState)> {
+    let id = TargetId(words.next()?);
     let hour = words.next()?.cast_signed();
     let added = words.next()? as usize;
     let count = words.next()? as usize;

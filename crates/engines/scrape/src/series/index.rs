@@ -76,8 +76,10 @@ impl SeriesIndex {
 /// Searches linearly. Blocks are compared without branches, so that the compiler can vectorize the loop.
 fn linear_search(text: u64, texts: &[u64]) -> Option<u32> {
     const BLOCK: usize = 64;
-    let contains_text = |block: &&[u64]| block.iter().fold(false, |found, other| found | (*other == text));
-    let nth = texts.chunks(BLOCK).position(|block| contains_text(&block))?;
+
+    let nth = texts
+        .chunks(BLOCK)
+        .position(|block| block.iter().fold(false, |found, other| found | (*other == text)))?;
     let at = texts[nth * BLOCK..].iter().position(|other| *other == text)?;
     Some((nth * BLOCK + at) as u32)
 }

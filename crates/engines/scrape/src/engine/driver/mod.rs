@@ -227,7 +227,7 @@ impl Driver {
         let TargetChanges { added: mut changed, removed } = targets.changes_since(&previous);
         self.renumber(&changed, &removed);
 
-        let mut removed: Vec<u64> = removed.iter().map(|target| target.id).collect();
+        let mut removed: Vec<TargetId> = removed.iter().map(|target| target.id).collect();
         self.new_targets.update(&changed, &removed, |id| self.entries.contains_key(&id), self.now());
         if !Arc::ptr_eq(&self.job, &job) {
             // The new job may change the ownership of every target.
@@ -251,9 +251,8 @@ impl Driver {
                 self.shared.statuses.invalidate(key.0);
             }
         }
-        removed
-            .retain(|id| self.entries.get(&TargetId(*id)).is_some_and(|entry| entry.last_sync != self.syncs));
-        removed.into_iter().for_each(|id| self.remove_target(TargetId(id)));
+        removed.retain(|id| self.entries.get(id).is_some_and(|entry| entry.last_sync != self.syncs));
+        removed.into_iter().for_each(|id| self.remove_target(id));
         let entries = &self.entries;
         self.schedule.compact(entries.len(), |id, generation| {
             entries.get(&id).is_some_and(|entry| entry.generation == Some(generation))
@@ -262,7 +261,7 @@ impl Driver {
 
     /// Adds or updates a target. Returns whether this node stopped scraping it as a result.
     fn add_target(&mut self, target: &Arc<Target>) -> bool {
-        let id = TargetId::of(target);
+        let id = target.id;
         let slots = &*self.shared.deps.slots;
         let first_slot = self.first_unscraped_slot.get(&ClaimKey::of(target)).copied();
         let should_own = self.job.config.ownership == Ownership::All || first_slot.is_some();
@@ -382,12 +381,12 @@ impl Driver {
 
         for target in targets {
             let new_entry = || ScheduleEntry::new(target.clone(), &*self.shared.deps.slots);
-            self.entries.entry(TargetId::of(target)).or_insert_with(new_entry);
+            self.entries.entry(target.id).or_insert_with(new_entry);
         }
         apply_handovers(handovers, targets, &mut self.entries, self.job.config.extra_metrics);
 
         let now = self.now();
-        for id in targets.iter().map(|target| TargetId::of(target)) {
+        for id in targets.iter().map(|target| target.id) {
             let markers = self.entries.get_mut(&id).map(|entry| entry.claim_inherited(now, &self.job));
             if let Some(markers) = markers.filter(|markers| !markers.is_empty()) {
                 forward_batches(&self.shared, markers);
@@ -432,7 +431,7 @@ impl Driver {
         let targets = self.targets.clone();
         let mut stopped_count = 0;
         for target in targets.of_key(key.0) {
-            stopped_count += usize::from(self.stop_scraping(TargetId::of(target)));
+            stopped_count += usize::from(self.stop_scraping(target.id));
         }
         self.flush_if_stopped(stopped_count);
     }
@@ -470,7 +469,7 @@ impl Driver {
             }
             release.handovers.extend(self.leaving.take_orphans(key));
             for target in self.targets.of_key(key.0) {
-                if let Some(entry) = self.entries.get_mut(&TargetId::of(target)).filter(|entry| entry.owned) {
+                if let Some(entry) = self.entries.get_mut(&target.id).filter(|entry| entry.owned) {
                     release.add(entry);
                 }
             }

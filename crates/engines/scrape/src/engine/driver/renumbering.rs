@@ -15,12 +15,12 @@ impl Driver {
     pub(super) fn renumber(&mut self, added: &[&Arc<Target>], removed: &[&Arc<Target>]) {
         let moves = removed.iter().filter_map(|old| {
             let new = self.targets.equivalent(old).filter(|new| new.id != old.id)?;
-            Some((TargetId::of(old), TargetId::of(new)))
+            Some((old.id, new.id))
         });
         let moves: Vec<_> = moves.map(|(old, new)| (old, new, self.entries.remove(&old))).collect();
 
         let replaced = added.iter().filter(|target| self.replaces_sibling(target));
-        let mut taken: Vec<TargetId> = replaced.map(|target| TargetId::of(target)).collect();
+        let mut taken: Vec<TargetId> = replaced.map(|target| target.id).collect();
         taken.extend(moves.iter().map(|(_, new, _)| *new));
 
         for id in taken {
@@ -41,7 +41,7 @@ impl Driver {
     /// Returns whether `target` has the ID of another endpoint, and cannot simply inherit its state and end
     /// the series that it lacks: another node may scrape it, or a third target may share those series.
     fn replaces_sibling(&self, target: &Target) -> bool {
-        let Some(entry) = self.entries.get(&TargetId::of(target)) else { return false };
+        let Some(entry) = self.entries.get(&target.id) else { return false };
         let ended = EndedTarget::new(&entry.target);
         if ended.is_continued_by(target) {
             return false;
