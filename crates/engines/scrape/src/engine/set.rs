@@ -383,7 +383,7 @@ mod tests {
         let discovered =
             ["/a", "/b", "/c"].map(|path| labels(&[("__address__", "a"), ("__metrics_path__", path)]));
         let set = build(&discovered, &config(), &TargetList::default());
-        let ids: HashSet<_> = set.targets.iter().map(|target| target.id).collect();
+        let ids: HashSet<_> = set.targets.iter().map(|target| target.id.0).collect();
         assert_eq!((ids.len(), set.sync_result.keys.len()), (3, 3));
         assert!(ids.contains(&nth(&set.targets, 0).labels.stable_hash()), "the first ID is the label hash");
         let collision = set.collision.unwrap().to_string();
