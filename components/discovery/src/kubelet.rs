@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use component::discovery::{DiscoveredTargets, Discovery, RefreshResult, check_interval};
-use component::{Permission, PermissionScope, Target};
+use component::{ClassifiedError, ErrorKind, Permission, PermissionScope, Target};
 use http::{Request, StatusCode};
 use http_body_util::Full;
 use kubernetes::object::Pod;
@@ -83,7 +83,9 @@ impl Discovery for Kubelet {
 
     async fn refresh(&mut self, (): &()) -> RefreshResult {
         let pods = tokio::time::timeout(TIMEOUT, self.pods()).await;
-        match pods.unwrap_or_else(|_| Err(format!("no response within {TIMEOUT:?}"))) {
+        match pods
+            .unwrap_or_else(|_| Err(ErrorKind::Timeout.error(format!("no response within {TIMEOUT:?}"))))
+        {
             Ok(pods) => {
                 let namespaces = &self.arguments.namespaces;
                 let is_selected = |pod: &&Pod| {
@@ -95,33 +97,35 @@ impl Discovery for Kubelet {
                     ..RefreshResult::default()
                 }
             }
-            Err(error) => RefreshResult::failed(format!("{}: {error}", self.arguments.url)),
+            Err(error) => RefreshResult::failed(error.context(&self.arguments.url)),
         }
     }
 }
 
 impl Kubelet {
-    async fn pods(&self) -> Result<Vec<Pod>, String> {
+    async fn pods(&self) -> Result<Vec<Pod>, ClassifiedError> {
         let mut url = self.arguments.url.parsed().clone();
         if let Ok(mut path) = url.path_segments_mut() {
             path.pop_if_empty().push("pods");
         }
         let request =
             Request::get(url.as_str()).body(Full::<Bytes>::default()).map_err(|error| error.to_string())?;
-        let response = self.client.send(request).await.map_err(|error| error.to_string())?;
+        let response = self.client.send(request).await?;
+
+        let kind = ErrorKind::of_status(response.status().as_u16());
         match response.status() {
             StatusCode::OK => {}
             StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => {
-                return Err(format!(
+                return Err(kind.error(format!(
                     "the kubelet returned {}; set bearer_token_file to the token of an account that can \
                      get nodes/pods (nodes/proxy before Kubernetes 1.33)",
                     response.status()
-                ));
+                )));
             }
-            status => return Err(format!("the kubelet returned {status}")),
+            status => return Err(kind.error(format!("the kubelet returned {status}"))),
         }
         let body = net::read_body(response, MAX_RESPONSE_SIZE).await.map_err(|error| error.to_string())?;
         kubernetes::object::list(&body)
-            .map_err(|error| format!("the response is not a list of pods: {error}"))
+            .map_err(|error| format!("the response is not a list of pods: {error}").into())
     }
 }

@@ -81,7 +81,7 @@ impl<P: Polled> Discovery for PollingDiscovery<P> {
                 if let Some(failures) = failures {
                     failures.inc();
                 }
-                RefreshResult::failed(error)
+                RefreshResult::failed(net::classify(&*error).error(error.to_string()))
             }
         }
     }

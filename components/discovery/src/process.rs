@@ -103,7 +103,7 @@ impl Discovery for Processes {
                 ..RefreshResult::default()
             },
             Ok(Err(error)) => RefreshResult::failed(format!("{}: {error}", self.proc.display())),
-            Err(error) => RefreshResult::failed(error),
+            Err(error) => RefreshResult::failed(error.to_string()),
         }
     }
 }

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use component::Setup;
 use component::remote::Remote;
+use component::{ClassifiedError, Setup};
 use net::{UrlPoller, UrlPollerConfig};
 use syntax::Block;
 
@@ -34,7 +34,7 @@ impl Remote for Http {
         Some(self.0.config().poll_frequency)
     }
 
-    async fn read(&mut self) -> Result<Option<Exports>, String> {
+    async fn read(&mut self) -> Result<Option<Exports>, ClassifiedError> {
         let Some(body) = self.0.fetch().await? else { return Ok(None) };
         let name = self.0.config().url.to_string();
         let text = syntax::source_from_bytes(&name, &body).map_err(|error| error.to_string())?.into_owned();

@@ -5,7 +5,7 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use component::{BuildError, Component, Context, Event, RunError, Setup};
+use component::{BuildError, ClassifiedError, Component, Context, Event, RunError, Setup};
 use fs_watch::{Watcher, parent_dir};
 use prometheus::Gauge;
 use syntax::{Block, OptionalSecret};
@@ -72,7 +72,7 @@ pub struct LocalFile {
     watcher: Watcher,
     last_accessed: Gauge,
     /// The error of the last read, kept so that it is logged once.
-    failure: Option<String>,
+    failure: Option<ClassifiedError>,
 }
 
 impl Component for LocalFile {
@@ -115,7 +115,7 @@ impl Component for LocalFile {
             self.reload(&mut context).await;
             // The component keeps polling a new file that it cannot read, but a start would fail with it.
             match &self.failure {
-                Some(error) if is_update => context.health().update_failed(error),
+                Some(error) if is_update => context.health().update_failed(error.clone()),
                 Some(_) => {}
                 None => context.health().clear_update_failure(),
             }
@@ -129,7 +129,7 @@ impl LocalFile {
         // The file may be on a network file system, so the read can block.
         let content = attribution::spawn_blocking(move || read(&path))
             .await
-            .unwrap_or_else(|error| Err(format!("failed to read file: {error}")));
+            .unwrap_or_else(|error| Err(format!("failed to read file: {error}").into()));
         match content {
             Ok(content) => {
                 self.last_accessed.set(now());
@@ -141,7 +141,7 @@ impl LocalFile {
                 if self.failure.as_ref() != Some(&error) {
                     tracing::error!(
                         component_id = context.setup().id(),
-                        error,
+                        error = error.message,
                         "failed to reload the file; keeping the previous content"
                     );
                 }
@@ -162,17 +162,18 @@ fn watch(watcher: &mut Watcher, arguments: &Arguments) {
 
 /// Reads a file as text, in any encoding that editors commonly save. Whitespace is kept because it may be
 /// significant; consumers of credentials trim trailing newlines themselves.
-fn read(path: &Path) -> Result<String, String> {
-    let read_error =
-        |cause: &dyn std::fmt::Display| format!("failed to read file: {}: {cause}", path.display());
-    let file = File::open(path).map_err(|error| read_error(&error))?;
+fn read(path: &Path) -> Result<String, ClassifiedError> {
+    read_text(path).map_err(|error| error.context(format_args!("failed to read file: {}", path.display())))
+}
+
+fn read_text(path: &Path) -> Result<String, ClassifiedError> {
     let mut content = Vec::new();
-    file.take(MAX_FILE_BYTES + 1).read_to_end(&mut content).map_err(|error| read_error(&error))?;
+    File::open(path)?.take(MAX_FILE_BYTES + 1).read_to_end(&mut content)?;
     if content.len() as u64 > MAX_FILE_BYTES {
-        return Err(read_error(&format_args!("the file is larger than {MAX_FILE_BYTES} bytes")));
+        return Err(format!("the file is larger than {MAX_FILE_BYTES} bytes").into());
     }
-    let text =
-        syntax::decode_text(&content).map_err(|error| read_error(&format_args!("the file {error}")))?;
+
+    let text = syntax::decode_text(&content).map_err(|error| format!("the file {error}"))?;
     Ok(text.into_owned())
 }
 

@@ -59,7 +59,9 @@ impl Discovery for FileMatch {
     async fn refresh(&mut self, (): &()) -> RefreshResult {
         let arguments = self.0.clone();
         // Directories may be on a network file system, so the search can block.
-        spawn_blocking(move || find(&arguments)).await.unwrap_or_else(RefreshResult::failed)
+        spawn_blocking(move || find(&arguments))
+            .await
+            .unwrap_or_else(|error| RefreshResult::failed(error.to_string()))
     }
 }
 
@@ -74,7 +76,7 @@ fn find(arguments: &Arguments) -> RefreshResult {
         ) {
             Ok(search) => search,
             Err(error) => {
-                failures.push(error);
+                failures.push(error.into());
                 continue;
             }
         };
@@ -82,7 +84,7 @@ fn find(arguments: &Arguments) -> RefreshResult {
         if result.files.is_empty() && result.errors.is_empty() {
             unmatched_patterns.push(label("__path__"));
         }
-        failures.extend(result.errors);
+        failures.extend(result.errors.into_iter().map(Into::into));
         for path in result.files.iter().filter_map(|path| path.to_str()) {
             let mut labels = labels.to_builder();
             labels.set("__path__", path);

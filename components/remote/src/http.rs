@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use component::Setup;
 use component::remote::Remote;
+use component::{ClassifiedError, Setup};
 use net::{UrlPoller, UrlPollerConfig};
 use syntax::{Block, OptionalSecret};
 
@@ -45,7 +45,7 @@ impl Remote for Http {
         Some(self.poller.config().poll_frequency)
     }
 
-    async fn read(&mut self) -> Result<Option<Exports>, String> {
+    async fn read(&mut self) -> Result<Option<Exports>, ClassifiedError> {
         let Some(body) = self.poller.fetch().await? else { return Ok(None) };
         let text = String::from_utf8_lossy(&body);
         let wrap = if self.is_secret { OptionalSecret::hidden } else { OptionalSecret::plain };

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use component::remote::{Remote, check_intervals};
-use component::{Permission, PermissionScope, Setup};
+use component::{ClassifiedError, Permission, PermissionScope, Setup};
 use kubernetes::object::{ConfigMap, Object, Secret};
 use kubernetes::{Api, ClientArguments, Watches, permission_hint};
 use syntax::{Block, OptionalSecret};
@@ -112,8 +112,8 @@ impl<H: DataObject> Remote for ObjectReader<H> {
         Some(self.arguments.poll_frequency)
     }
 
-    async fn read(&mut self) -> Result<Option<Exports>, String> {
-        read::<H>(&self.api, &self.arguments).await.map(Some)
+    async fn read(&mut self) -> Result<Option<Exports>, ClassifiedError> {
+        Ok(Some(read::<H>(&self.api, &self.arguments).await?))
     }
 }
 

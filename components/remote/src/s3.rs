@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use component::Setup;
 use component::remote::Remote;
+use component::{ClassifiedError, ErrorKind, Setup};
 use http::{Request, StatusCode};
 use http_body_util::Full;
 use net::{
@@ -155,12 +155,14 @@ impl Remote for S3 {
         Some(self.arguments.poll_frequency)
     }
 
-    async fn read(&mut self) -> Result<Option<Exports>, String> {
+    async fn read(&mut self) -> Result<Option<Exports>, ClassifiedError> {
         let read = tokio::time::timeout(REQUEST_TIMEOUT, self.get_object()).await;
-        let read = read.unwrap_or_else(|_| Err(format!("no response within {REQUEST_TIMEOUT:?}")));
+        let read = read.unwrap_or_else(|_| {
+            Err(ErrorKind::Timeout.error(format!("no response within {REQUEST_TIMEOUT:?}")))
+        });
         let text = read.map_err(|error| {
             self.errors.inc();
-            format!("{}: {error}", self.arguments.path)
+            error.context(&self.arguments.path)
         })?;
         let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
         self.last_accessed.set(i64::try_from(now.as_secs()).unwrap_or_default());
@@ -170,16 +172,19 @@ impl Remote for S3 {
 }
 
 impl S3 {
-    async fn get_object(&self) -> Result<String, String> {
+    async fn get_object(&self) -> Result<String, ClassifiedError> {
         let uri = self.url.to_uri().map_err(|error| error.to_string())?;
         let request = Request::get(uri).body(Full::default()).map_err(|error| error.to_string())?;
-        let response = self.client.send(request).await.map_err(|error| error.to_string())?;
+        let response = self.client.send(request).await?;
         let status = response.status();
         let body = net::read_body(response, MAX_OBJECT_BYTES).await.map_err(|error| error.to_string())?;
         let body = String::from_utf8_lossy(&body).into_owned();
         match status {
             StatusCode::OK => Ok(body),
-            status => Err(format!("{status}{}", error_details(&body))),
+            status => {
+                let message = format!("{status}{}", error_details(&body));
+                Err(ErrorKind::of_status(status.as_u16()).error(message))
+            }
         }
     }
 }

@@ -122,7 +122,7 @@ impl Discovery for Dns {
                 Ok(targets) => drop(self.last_targets.insert(name.clone(), targets)),
                 Err(error) => {
                     metrics.failures.inc();
-                    failures.push(error);
+                    failures.push(error.into());
                 }
             }
         }

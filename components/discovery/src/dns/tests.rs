@@ -147,7 +147,11 @@ async fn failed_lookup_keeps_targets_and_nxdomain_removes_them() {
         r#"{__address__="10.0.0.3:80", __meta_dns_name="b."}"#,
     ];
     assert_eq!(formatted(&second), expected);
-    assert!(second.failures.len() == 1 && second.failures[0].contains("\"a.\""), "{:?}", second.failures);
+    assert!(
+        second.failures.len() == 1 && second.failures[0].message.contains("\"a.\""),
+        "{:?}",
+        second.failures
+    );
     zone.lock().remove(&("a.".into(), RecordType::A));
     zone.lock().insert(("b.".into(), RecordType::A), Ok(Vec::new()));
     let third = dns.refresh(&metrics).await;

@@ -23,7 +23,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use component::remote::Remote;
-use component::{ModuleSource, Setup, SourceStatus};
+use component::{ClassifiedError, ModuleSource, Setup, SourceStatus};
 use gix::ObjectId;
 use net::HttpUrl;
 use syntax::{Block, Secret};
@@ -184,10 +184,10 @@ impl Remote for Git {
         Some(self.arguments.pull_frequency).filter(|interval| !interval.is_zero())
     }
 
-    async fn read(&mut self) -> Result<Option<Exports>, String> {
+    async fn read(&mut self) -> Result<Option<Exports>, ClassifiedError> {
         let read = tokio::time::timeout(FETCH_TIMEOUT, self.update()).await;
         let read = read.unwrap_or_else(|_| Err(format!("fetch timed out after {FETCH_TIMEOUT:?}")));
-        read.map_err(|error| format!("{}: {error}", self.repository.redacted_url()))
+        read.map_err(|error| format!("{}: {error}", self.repository.redacted_url()).into())
     }
 }
 

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use component::{ClassifiedError, ErrorKind};
 use delivery::{BuiltRequest, Outcome, Protocol, RejectedRows, Response};
 use http::{HeaderMap, HeaderName, HeaderValue, header};
 use prost::encoding::encode_varint;
@@ -162,7 +163,7 @@ impl Protocol for Loki {
 }
 
 impl Loki {
-    async fn post(&self, tenant: HeaderValue, body: Bytes) -> Result<HttpResponse, String> {
+    async fn post(&self, tenant: HeaderValue, body: Bytes) -> Result<HttpResponse, ClassifiedError> {
         let mut headers = HeaderMap::new();
         headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/x-protobuf"));
         headers.insert(header::CONTENT_ENCODING, HeaderValue::from_static("snappy"));
@@ -170,7 +171,9 @@ impl Loki {
         headers.extend(tenant.map(|tenant| (ORG_ID, tenant)));
         let limit = self.options.remote_timeout;
         let http_response = timeout(limit, self.poster.post(headers, body)).await;
-        http_response.unwrap_or_else(|_| Err(format!("no response within {} s", limit.as_secs_f64())))
+        http_response.unwrap_or_else(|_| {
+            Err(ErrorKind::Timeout.error(format!("no response within {} s", limit.as_secs_f64())))
+        })
     }
 
     /// Sends a request without lines, which does not count in the metrics.

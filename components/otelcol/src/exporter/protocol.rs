@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use component::ErrorKind;
 use delivery::{BuiltRequest, Endpoint, Outcome, Payload as _, Protocol, Response};
 use http::{HeaderMap, HeaderName, HeaderValue, header};
 use jiff::Timestamp;
@@ -292,19 +293,20 @@ impl Sender {
             }
             Ok(Ok(raw_response)) => response::http(&raw_response),
             Ok(Err(error)) => {
-                Response::transport_error(format!("{error}{}", self.protocol_mismatch_hint(&error)))
+                let message = format!("{error}{}", self.protocol_mismatch_hint(error.kind));
+                Response::transport_error(error.kind.error(message))
             }
             Err(_) => {
-                Response::transport_error(format!("no response within {} s", request_timeout.as_secs_f64()))
+                let message = format!("no response within {} s", request_timeout.as_secs_f64());
+                Response::transport_error(ErrorKind::Timeout.error(message))
             }
         }
     }
 
     /// Returns a hint if the error suggests a protocol mismatch. Ports 4317 and 4318 are often confused.
-    fn protocol_mismatch_hint(&self, error: &str) -> &'static str {
-        let symptoms = ["invalid size", "invalid HTTP version", "unexpected message from connection"];
+    fn protocol_mismatch_hint(&self, kind: ErrorKind) -> &'static str {
         match self.options.wire_format {
-            _ if !symptoms.iter().any(|symptom| error.contains(symptom)) => "",
+            _ if kind != ErrorKind::WrongProtocol => "",
             WireFormat::Grpc => {
                 " (this port does not serve gRPC: use otelcol.exporter.otlphttp, or port 4317)"
             }

@@ -119,6 +119,8 @@ pub fn grpc(raw_response: &HttpResponse) -> Response {
         status,
         retry_after: retry_info(&raw_response.headers),
         message: format!("gRPC status {name}{colon}{message}{advice}"),
+        // The status is only the closest one to the gRPC code, and the message has its own remedy.
+        error_kind: delivery::ErrorKind::Other,
     }
 }
 

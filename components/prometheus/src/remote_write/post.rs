@@ -41,7 +41,7 @@ impl Poster {
 impl Post for Poster {
     async fn post(&self, headers: HeaderMap, body: Bytes) -> Result<Response, PostError> {
         let HttpResponse { status, headers, excerpt, .. } =
-            self.0.post(headers, body).await.map_err(|error| PostError(error.into()))?;
+            self.0.post(headers, body).await.map_err(PostError)?;
         let retry_after =
             headers.get(header::RETRY_AFTER).and_then(|value| value.to_str().ok()).map(Into::into);
         Ok(Response { status, retry_after, written: remote_write::written(&headers), body_excerpt: excerpt })

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use component::{ClassifiedError, ErrorKind};
 use delivery::{BuiltRequest, Outcome, Protocol, Response};
 use http::{HeaderMap, HeaderName, HeaderValue, header};
 use prometheus::{IntCounter, IntCounterVec};
@@ -110,10 +111,8 @@ impl Protocol for Pyroscope {
             Ok(Ok(raw_response)) => raw_response,
             Ok(Err(error)) => return Response::transport_error(error),
             Err(_) => {
-                return Response::transport_error(format!(
-                    "no response within {} s",
-                    self.remote_timeout.as_secs_f64()
-                ));
+                let message = format!("no response within {} s", self.remote_timeout.as_secs_f64());
+                return Response::transport_error(ErrorKind::Timeout.error(message));
             }
         };
         let mut response = raw_response.classify(|| raw_response.describe("profiles", URL_HINT));
@@ -159,14 +158,14 @@ impl Pyroscope {
         }
     }
 
-    async fn push(&self, body: Bytes) -> Result<HttpResponse, String> {
+    async fn push(&self, body: Bytes) -> Result<HttpResponse, ClassifiedError> {
         let mut headers = HeaderMap::new();
         headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/proto"));
         headers.insert(HeaderName::from_static(VERSION), HeaderValue::from_static("1"));
         self.poster.post_to_path(PUSH, headers, body).await
     }
 
-    async fn post(&self, content: &Content) -> Result<HttpResponse, String> {
+    async fn post(&self, content: &Content) -> Result<HttpResponse, ClassifiedError> {
         let Some(upload) = &content.upload else { return self.push(content.body.clone()).await };
 
         let mut headers = HeaderMap::new();

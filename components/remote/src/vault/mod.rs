@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use component::Setup;
 use component::remote::Remote;
+use component::{ClassifiedError, Setup};
 use http::{Method, Request, StatusCode};
 use http_body_util::Full;
 use net::{Client, ClientOptions, HttpClientConfig, HttpUrl, TlsConfig};
@@ -174,7 +174,7 @@ impl Remote for Vault {
         reread.into_iter().chain(renewal).min()
     }
 
-    async fn read(&mut self) -> Result<Option<Exports>, String> {
+    async fn read(&mut self) -> Result<Option<Exports>, ClassifiedError> {
         let token = self.token().await?;
         let (mount, secret) = self.arguments.mount_and_path()?;
         let path = format!("{}/data/{}", mount.trim_matches('/'), secret.trim_matches('/'));
@@ -185,7 +185,7 @@ impl Remote for Vault {
                 if error.status == Some(StatusCode::FORBIDDEN) {
                     self.token = None;
                 }
-                return Err(error.into());
+                return Err(String::from(error).into());
             }
         };
         self.reads.inc();

@@ -189,11 +189,11 @@ impl Engine {
         let response = timeout(TIMEOUT, self.client.send(request)).await;
         let response = response.map_err(|_| host_error(&format!("no response within {TIMEOUT:?}")))?;
         let response = response.map_err(|error| {
-            let mut error = error.to_string();
-            if error.contains("Permission denied") {
-                error.push_str("; add the collector's user to the group of the socket, usually docker");
+            let mut message = error.to_string();
+            if error.kind == net::ErrorKind::PermissionDenied {
+                message.push_str("; add the collector's user to the group of the socket, usually docker");
             }
-            host_error(&error)
+            host_error(&message)
         })?;
         match response.status() {
             StatusCode::OK => Ok(Some(response)),

@@ -4,6 +4,7 @@
 use std::error::Error as StdError;
 use std::fmt;
 
+use error_kind::{ClassifiedError, ErrorKind};
 use http::Uri;
 
 /// A client can't be built from its arguments.
@@ -14,11 +15,18 @@ pub struct ConfigError {
     pub argument: &'static str,
     /// The cause of the error.
     pub cause: String,
+    /// The kind of the cause.
+    pub kind: ErrorKind,
 }
 
 impl ConfigError {
     pub(crate) fn new(argument: &'static str, cause: impl fmt::Display) -> Self {
-        Self { argument, cause: cause.to_string() }
+        Self { argument, cause: cause.to_string(), kind: ErrorKind::Other }
+    }
+
+    /// Creates the error for an argument whose file cannot be read.
+    pub(crate) fn unreadable(argument: &'static str, error: ClassifiedError) -> Self {
+        Self { argument, cause: error.message, kind: error.kind }
     }
 }
 
@@ -73,6 +81,14 @@ pub struct Error {
     pub url: Box<str>,
     /// The cause of the error.
     pub cause: Box<str>,
+    /// The kind of the cause.
+    pub kind: ErrorKind,
+}
+
+impl From<Error> for ClassifiedError {
+    fn from(error: Error) -> Self {
+        error.kind.error(error.to_string())
+    }
 }
 
 /// A failed step. The caller that knows the URL adds it.
@@ -81,11 +97,32 @@ pub struct Error {
 pub(crate) struct StepError {
     pub(crate) step: Step,
     pub(crate) cause: String,
+    pub(crate) kind: ErrorKind,
 }
 
 impl StepError {
     pub(crate) fn new(step: Step, cause: impl fmt::Display) -> Self {
-        Self { step, cause: cause.to_string() }
+        Self { step, cause: cause.to_string(), kind: ErrorKind::Other }
+    }
+
+    /// Like [`StepError::new`], for a cause that has a kind.
+    pub(crate) fn classified(step: Step, cause: impl Into<ClassifiedError>) -> Self {
+        let ClassifiedError { kind, message } = cause.into();
+        Self { step, cause: message, kind }
+    }
+
+    /// Describes and classifies an error with all of its sources.
+    pub(crate) fn from_chain(step: Step, error: &(dyn StdError + 'static)) -> Self {
+        Self { step, cause: format_chain(error), kind: crate::classify(error) }
+    }
+
+    /// Creates the error for TLS settings whose files are unusable.
+    pub(crate) fn from_tls_config(error: ConfigError) -> Self {
+        Self::new(Step::Tls, &error).with_kind(error.kind)
+    }
+
+    pub(crate) fn with_kind(self, kind: ErrorKind) -> Self {
+        Self { kind, ..self }
     }
 
     pub(crate) fn with_uri(self, uri: &Uri) -> Error {
@@ -94,7 +131,7 @@ impl StepError {
 
     /// Converts to an error for a server that has an address instead of a URL.
     pub(crate) fn with_address(self, address: impl fmt::Display) -> Error {
-        Error { step: self.step, url: address.to_string().into(), cause: self.cause.into() }
+        Error { step: self.step, url: address.to_string().into(), cause: self.cause.into(), kind: self.kind }
     }
 }
 

@@ -7,6 +7,7 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
+use error_kind::{ClassifiedError, ErrorKind};
 use parking_lot::Mutex;
 use syntax::Secret;
 
@@ -32,7 +33,7 @@ pub(crate) struct FileStamp {
 
 impl FileStamp {
     /// Returns the file's current stamp, following symlinks.
-    pub(crate) fn read(path: &Path) -> Result<Self, String> {
+    pub(crate) fn read(path: &Path) -> Result<Self, ClassifiedError> {
         std::fs::metadata(path)
             .map(|metadata| Self::from(&metadata))
             .map_err(|error| read_error(path, &error))
@@ -50,7 +51,7 @@ impl From<&Metadata> for FileStamp {
 }
 
 /// Reads the text of a whole file, up to 4 MiB.
-pub(crate) fn read(path: &Path) -> Result<(FileStamp, String), String> {
+pub(crate) fn read(path: &Path) -> Result<(FileStamp, String), ClassifiedError> {
     let file = File::open(path).map_err(|error| read_error(path, &error))?;
     let stamp = file
         .metadata()
@@ -59,7 +60,7 @@ pub(crate) fn read(path: &Path) -> Result<(FileStamp, String), String> {
     let mut content = Vec::new();
     file.take(MAX_FILE + 1).read_to_end(&mut content).map_err(|error| read_error(path, &error))?;
     if content.len() as u64 > MAX_FILE {
-        return Err(format!("{} is larger than {MAX_FILE} bytes", path.display()));
+        return Err(format!("{} is larger than {MAX_FILE} bytes", path.display()).into());
     }
     let text = syntax::decode_text(&content).map_err(|error| format!("{} {error}", path.display()))?;
     Ok((stamp, text.into_owned()))
@@ -67,7 +68,7 @@ pub(crate) fn read(path: &Path) -> Result<(FileStamp, String), String> {
 
 /// Reads a secret: the text without surrounding white space. Logs a warning once for each version of the
 /// file that is empty.
-pub(crate) fn read_secret(path: &Path) -> Result<(FileStamp, Secret), String> {
+pub(crate) fn read_secret(path: &Path) -> Result<(FileStamp, Secret), ClassifiedError> {
     let (stamp, text) = read(path)?;
     let secret = Secret::new(text.trim());
     if secret.is_empty() && is_unreported(path, stamp) {
@@ -87,8 +88,8 @@ fn is_unreported(path: &Path, stamp: FileStamp) -> bool {
     reported.insert(path.to_owned(), stamp) != Some(stamp)
 }
 
-fn read_error(path: &Path, error: &std::io::Error) -> String {
-    format!("cannot read {}: {error}", path.display())
+fn read_error(path: &Path, error: &std::io::Error) -> ClassifiedError {
+    ErrorKind::of_io(error).error(format!("cannot read {}: {error}", path.display()))
 }
 
 /// A secret in a file.
@@ -104,7 +105,7 @@ impl SecretFile {
     }
 
     /// Returns the content without surrounding whitespace. Costs one `stat` if the file is unchanged.
-    pub(crate) fn secret(&self) -> Result<Secret, String> {
+    pub(crate) fn secret(&self) -> Result<Secret, ClassifiedError> {
         let stamp = FileStamp::read(&self.path)?;
         let mut cached = self.cached.lock();
         if let Some((_, secret)) = cached.as_ref().filter(|(cached_stamp, _)| *cached_stamp == stamp) {
@@ -125,7 +126,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("token");
         let file = SecretFile::new(path.to_str().unwrap());
-        assert!(file.secret().unwrap_err().contains("cannot read"));
+        assert!(file.secret().unwrap_err().message.contains("cannot read"));
         std::fs::write(&path, " one\n").unwrap();
         assert_eq!(file.secret().unwrap().expose(), "one");
         std::fs::write(dir.path().join("next"), "two").unwrap();
@@ -145,7 +146,7 @@ mod tests {
             assert_eq!(read_secret(&path).unwrap().1.expose(), "s3cret", "{encoded:x?}");
         }
         std::fs::write(&path, b"hunter2\xff").unwrap();
-        let error = read_secret(&path).unwrap_err();
+        let error = read_secret(&path).unwrap_err().message;
         assert!(
             error.contains("token is neither UTF-8 nor UTF-16 text") && !error.contains("hunter2"),
             "{error}"
@@ -157,7 +158,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("big");
         File::create(&path).unwrap().set_len(MAX_FILE + 1).unwrap();
-        assert!(read(&path).unwrap_err().contains("larger than"));
+        assert!(read(&path).unwrap_err().message.contains("larger than"));
     }
 
     /// Counts warnings.

@@ -11,6 +11,7 @@
 extern crate self as net;
 
 mod auth;
+mod classify;
 mod client;
 mod compression;
 mod config;
@@ -38,6 +39,7 @@ pub use auth::azure::access_token as azure_access_token;
 pub use auth::credentials::{secret_from_env, secret_from_file, trim_if_newline_terminated};
 pub use auth::oauth2::JWT_BEARER;
 pub use auth::{jwt, scram};
+pub use classify::classify;
 pub use client::api::{Api, ApiError, with_parameter};
 pub use client::body::{BodyError, read_body, stream_body};
 pub use client::connect::{is_host_allowed, restrict_to_loopback};
@@ -58,6 +60,7 @@ pub use config::{
 };
 pub use environment::Environment;
 pub use error::{ConfigError, Error, Step};
+pub use error_kind::{ClassifiedError, ErrorKind};
 pub use lookup::lookup_host;
 pub use socket_memory::reserve_large_read;
 pub use tls::mutual::{MutualTls, MutualTlsFiles, NamedFile, Validity};

@@ -40,6 +40,7 @@ pub use config::{
 pub use counters::{Counters, GaugeShare, PendingGauge};
 pub use delivery::{Delivery, OpenedDelivery, StartError};
 pub use endpoint::Endpoint;
+pub use error_kind::{ClassifiedError, ErrorKind};
 pub use files::create_private_directory;
 pub use ordering::{Activity, BacklogReport, Coordinator, Decision, MAX_ROUND_SOURCES, PeerState, Round};
 pub use payload::{Codec, MalformedRecord, OrderRequirement, Payload, RecordHeader};

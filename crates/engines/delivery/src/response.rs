@@ -5,6 +5,8 @@
 
 use std::time::Duration;
 
+use error_kind::{ClassifiedError, ErrorKind};
+
 /// The result of one attempt.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Response {
@@ -16,6 +18,8 @@ pub struct Response {
     pub retry_after: Option<Duration>,
     /// The cause for logs and health, without secrets. With [`Outcome::Accepted`], a warning or empty.
     pub message: String,
+    /// The kind of that cause.
+    pub error_kind: ErrorKind,
 }
 
 /// What happened to the data of a request.
@@ -62,13 +66,14 @@ impl Response {
     /// A response without a requested delay.
     #[must_use]
     pub const fn new(outcome: Outcome, status: u16, message: String) -> Self {
-        Self { outcome, status, retry_after: None, message }
+        Self { outcome, status, retry_after: None, message, error_kind: ErrorKind::Other }
     }
 
     /// The connection failed, or the request timed out.
     #[must_use]
-    pub const fn transport_error(message: String) -> Self {
-        Self::new(Outcome::Failed, 0, message)
+    pub fn transport_error(error: impl Into<ClassifiedError>) -> Self {
+        let ClassifiedError { kind, message } = error.into();
+        Self { error_kind: kind, ..Self::new(Outcome::Failed, 0, message) }
     }
 
     /// The request could not be built.

@@ -3,6 +3,7 @@
 
 use std::time::{Duration, SystemTime};
 
+use error_kind::{ClassifiedError, ErrorKind};
 use tokio::time::Instant;
 
 /// A failure and its time.
@@ -12,12 +13,19 @@ pub struct Failure {
     pub at: SystemTime,
     /// The description, without secrets.
     pub message: Box<str>,
+    /// The kind of the cause.
+    pub kind: ErrorKind,
 }
 
 impl Failure {
     /// Returns a failure that began with `previous`, or else begins now.
     pub(crate) fn new(previous: Option<&Self>, message: &str) -> Self {
-        Self { at: previous.map_or_else(SystemTime::now, |previous| previous.at), message: message.into() }
+        let at = previous.map_or_else(SystemTime::now, |previous| previous.at);
+        Self { at, message: message.into(), kind: ErrorKind::Other }
+    }
+
+    pub(crate) fn with_kind(self, kind: ErrorKind) -> Self {
+        Self { kind, ..self }
     }
 }
 
@@ -52,6 +60,20 @@ pub struct Status {
     pub disk_samples: u64,
     /// Bytes on disk.
     pub disk_bytes: u64,
+}
+
+impl Status {
+    /// Returns the endpoint's errors, most severe first. The message is empty if there are none.
+    #[must_use]
+    pub fn error(&self) -> ClassifiedError {
+        // The message about dropped data already includes the disk error.
+        let dropping = self.dropping.as_ref().or(self.disk.as_ref());
+        let sending = self.retrying.as_ref().or(self.rejected.as_ref());
+
+        let failures = dropping.into_iter().chain(sending);
+        let errors: Vec<_> = failures.map(|failure| failure.kind.error(&*failure.message)).collect();
+        ClassifiedError::join(&errors)
+    }
 }
 
 /// Losses within this interval belong to one incident. It is twice the longest common scrape interval, plus

@@ -1,7 +1,7 @@
 //! Classifies the responses of remote write receivers, beyond the rules that all protocols share. This module
 //! does no I/O.
 
-use delivery::{Outcome, RejectedRows, is_web_page, is_wrong_url};
+use delivery::{ErrorKind, Outcome, RejectedRows, is_web_page, is_wrong_url};
 
 use crate::encode::{Message, Tally};
 use crate::negotiation::{Compression, Encoding, UnsupportedPart};
@@ -115,6 +115,15 @@ fn rejected_samples(text: &str) -> usize {
     });
     let distinct: std::collections::BTreeSet<_> = errors.collect();
     distinct.into_iter().fold(0, |sum, (count, _)| count.saturating_add(sum))
+}
+
+/// Returns the kind of the error that a response reports.
+pub fn error_kind(response: &Response) -> ErrorKind {
+    if response.status == 404 && response.body_excerpt.contains(RECEIVER_DISABLED_MESSAGE) {
+        return ErrorKind::RemoteWriteDisabled;
+    }
+
+    ErrorKind::of_status(response.status)
 }
 
 /// Describes a response or error, with advice if the cause is known.

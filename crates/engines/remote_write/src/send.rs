@@ -5,6 +5,7 @@ use std::future::Future;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use delivery::ClassifiedError;
 use futures_util::future::BoxFuture;
 use http::{HeaderMap, HeaderName, HeaderValue, header};
 
@@ -56,7 +57,7 @@ pub struct Response {
 #[error("{0}")]
 pub struct PostError(
     /// The error message. It is logged and displayed, so it must not contain secrets.
-    pub Box<str>,
+    pub ClassifiedError,
 );
 
 /// The counts that a remote write 2.0 receiver reports as written. An unreported kind is `None`.

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
-use delivery::{BuiltRequest, Outcome, Protocol};
+use delivery::{BuiltRequest, ErrorKind, Outcome, Protocol};
 use futures_util::future::BoxFuture;
 use http::{HeaderMap, HeaderName, HeaderValue};
 use parking_lot::Mutex;
@@ -15,7 +15,7 @@ use tokio::time::{Instant, timeout};
 use tracing::Instrument as _;
 
 use crate::batch::QueuedBatch;
-use crate::classify::{Classification, RequestInfo, classify, describe, unwritten};
+use crate::classify::{Classification, RequestInfo, classify, describe, error_kind, unwritten};
 use crate::config::Config;
 use crate::encode::{Encoder, Message, RowCounts, Scratch, Tally, TemplateUsage};
 use crate::metadata::FamilyTracker;
@@ -314,7 +314,10 @@ impl Sender {
         sent: Tally,
         encoding: Encoding,
     ) -> delivery::Response {
-        let Ok(response) = result else { return delivery::Response::transport_error(describe(result)) };
+        let response = match result {
+            Ok(response) => response,
+            Err(PostError(error)) => return delivery::Response::transport_error(error.clone()),
+        };
 
         let now = Instant::now();
         let (current, confirmed) = self.negotiation.current(now);
@@ -339,7 +342,13 @@ impl Sender {
 
         let retry_after = response.retry_after.as_deref();
         let retry_after = retry_after.and_then(|value| delivery::retry_after(value, SystemTime::now()));
-        delivery::Response { outcome, status: response.status, retry_after, message }
+        delivery::Response {
+            outcome,
+            status: response.status,
+            retry_after,
+            message,
+            error_kind: error_kind(response),
+        }
     }
 
     async fn attempt(&self, encoded: &EncodedRequest, retries: u32) -> Result<Response, PostError> {
@@ -377,7 +386,7 @@ pub(crate) async fn probe_response(
         Ok(Response { status, body_excerpt, .. }) => {
             delivery::Response::new(delivery::classify(status, &body_excerpt), status, message)
         }
-        Err(_) => delivery::Response::transport_error(message),
+        Err(PostError(error)) => delivery::Response::transport_error(error),
     }
 }
 
@@ -386,5 +395,8 @@ async fn with_timeout(
     limit: Duration,
 ) -> Result<Response, PostError> {
     let result = timeout(limit, request).await;
-    result.unwrap_or_else(|_| Err(PostError(format!("no response within {} s", limit.as_secs_f64()).into())))
+    result.unwrap_or_else(|_| {
+        let message = format!("no response within {} s", limit.as_secs_f64());
+        Err(PostError(ErrorKind::Timeout.error(message)))
+    })
 }

@@ -148,7 +148,7 @@ mod tests {
         log.write("http://a/metrics", &ScrapeError::TargetLimit { targets: 2, limit: 1 });
         log.write("http://a/metrics", &crate::series::SeriesError::NoName.into());
         log.write("http://a/metrics", &failure("connection \"refused\"\n"));
-        log.write("http://b/metrics", &ScrapeError::Status("503 Service Unavailable".into()));
+        log.write("http://b/metrics", &ScrapeError::Status(http::StatusCode::SERVICE_UNAVAILABLE));
         let lines = lines(&path, 2).await;
         assert_eq!(lines[0]["msg"], "connection \"refused\"\n");
         assert_eq!((&lines[0]["level"], &lines[0]["target"]), (&json!("ERROR"), &json!("http://a/metrics")));

@@ -117,7 +117,7 @@ pub struct TargetStatus {
     pub health_changed_at: i64,
     /// Why the last scrape failed, empty if it didn't.
     pub last_error: Box<str>,
-    /// The kind of that failure, if a setting of the job can remedy it.
+    /// The kind of that failure, if it has a known remedy.
     pub failure_kind: Option<FailureKind>,
     /// Describes the samples that the last successful scrape dropped. Empty if there were none.
     pub warning: Box<str>,

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::SystemTime;
 
+use error_kind::{ClassifiedError, ErrorKind};
 use parking_lot::Mutex;
 
 /// A health state, ordered from best to worst.
@@ -73,6 +74,8 @@ pub struct Health {
     pub message: String,
     /// The machine-readable reason.
     pub cause: HealthCause,
+    /// The kind of the error in the message, which selects the advice.
+    pub error_kind: ErrorKind,
     /// Whether the component is healthy but degraded, as described by the message.
     pub is_degraded: bool,
     /// The time of the last change to the state or the message.
@@ -86,7 +89,15 @@ impl Health {
     pub fn now(state: HealthState, message: impl Into<String>) -> Self {
         let now = SystemTime::now();
         let message = syntax::redact_urls(&message.into()).into_owned();
-        Self { state, message, cause: HealthCause::Other, is_degraded: false, updated: now, since: now }
+        Self {
+            state,
+            message,
+            cause: HealthCause::Other,
+            error_kind: ErrorKind::Other,
+            is_degraded: false,
+            updated: now,
+            since: now,
+        }
     }
 
     /// Updates the state and message. Repeating the same report changes nothing.
@@ -138,16 +149,19 @@ impl HealthCell {
         self.reported.lock().apply(HealthState::Healthy, message.into(), true);
     }
 
-    /// Reports that the component is unhealthy, with `message` as the cause.
-    pub fn unhealthy(&self, message: impl Into<String>) {
-        self.unhealthy_because(HealthCause::Other, message);
+    /// Reports that the component is unhealthy, with `error` as the cause.
+    pub fn unhealthy(&self, error: impl Into<ClassifiedError>) {
+        self.unhealthy_because(HealthCause::Other, error);
     }
 
     /// Like [`HealthCell::unhealthy`], with a cause that the API and the UI distinguish.
-    pub fn unhealthy_because(&self, cause: HealthCause, message: impl Into<String>) {
+    pub fn unhealthy_because(&self, cause: HealthCause, error: impl Into<ClassifiedError>) {
+        let ClassifiedError { kind, message } = error.into();
+
         let mut reported = self.reported.lock();
-        reported.set(HealthState::Unhealthy, message.into());
+        reported.set(HealthState::Unhealthy, message);
         reported.cause = cause;
+        reported.error_kind = kind;
     }
 
     /// Rejects new arguments in favor of the previous ones: [`HealthCell::update_failed`] with a log line.
@@ -161,10 +175,13 @@ impl HealthCell {
 
     /// Reports that the arguments of the current [`Event::Update`](crate::Event::Update) are not in effect.
     /// The reload that brought them fails, and the component is unhealthy until its next update.
-    pub fn update_failed(&self, message: impl Into<String>) {
-        let message = message.into();
-        *self.update_failure.lock() = Some(Health::now(HealthState::Unhealthy, &*message));
-        self.unhealthy(message);
+    pub fn update_failed(&self, error: impl Into<ClassifiedError>) {
+        let error = error.into();
+        let failure =
+            Health { error_kind: error.kind, ..Health::now(HealthState::Unhealthy, &error.message) };
+
+        *self.update_failure.lock() = Some(failure);
+        self.unhealthy(error);
     }
 
     /// Withdraws [`HealthCell::update_failed`], for a component that retries by itself and has succeeded.
@@ -225,6 +242,17 @@ mod tests {
         assert!(unhealthy.state == HealthState::Unhealthy && unhealthy.since >= first.since);
         cell.unhealthy("2 are down");
         assert_eq!((cell.get().message.as_str(), cell.get().since), ("2 are down", unhealthy.since));
+    }
+
+    #[test]
+    fn error_kind_lasts_as_long_as_its_message() {
+        let cell = HealthCell::default();
+
+        cell.unhealthy(ErrorKind::Dns.error("no such host"));
+        assert_eq!(cell.get().error_kind, ErrorKind::Dns);
+
+        cell.healthy("ok");
+        assert_eq!(cell.get().error_kind, ErrorKind::Other);
     }
 
     #[test]

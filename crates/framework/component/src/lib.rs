@@ -44,6 +44,7 @@ pub use bridge::{Bridge, BridgeComponent};
 pub use component::{BuildError, Component, NoExports, RunError, UnstableFeature};
 pub use context::{Context, DebugReply, Event, Setup, Stop, WorkOutcome};
 pub use enrichment::Enrichment;
+pub use error_kind::{ClassifiedError, ErrorKind};
 pub use failure_log::FailureLog;
 pub use fanout::Fanout;
 pub use health::{EndpointFailure, Health, HealthCause, HealthCell, HealthState};

@@ -7,6 +7,7 @@
 use std::future::{Future, pending};
 use std::time::Duration;
 
+use error_kind::ClassifiedError;
 use syntax::{Block, Stability};
 use tokio::time::{Instant, sleep_until};
 
@@ -49,7 +50,7 @@ pub trait Remote: Sized + Send + 'static {
     ///
     /// # Errors
     /// The message names what could not be read, and the cause.
-    fn read(&mut self) -> impl Future<Output = Result<Option<Self::Exports>, String>> + Send;
+    fn read(&mut self) -> impl Future<Output = Result<Option<Self::Exports>, ClassifiedError>> + Send;
 }
 
 /// Adapts a `Remote` to the `Component` trait.
@@ -57,7 +58,7 @@ pub struct RemoteComponent<R: Remote> {
     remote: R,
     has_value: bool,
     /// The error of the last read, kept so that it is logged only once.
-    failure: Option<String>,
+    failure: Option<ClassifiedError>,
     /// The reason why the newest arguments were rejected.
     update_error: Option<String>,
 }
@@ -130,7 +131,11 @@ impl<R: Remote> RemoteComponent<R> {
         }
     }
 
-    fn handle_read(&mut self, read: Result<Option<R::Exports>, String>, context: &mut Context<Self>) {
+    fn handle_read(
+        &mut self,
+        read: Result<Option<R::Exports>, ClassifiedError>,
+        context: &mut Context<Self>,
+    ) {
         match read {
             Ok(exports) => {
                 if let Some(exports) = exports {
@@ -160,12 +165,12 @@ impl<R: Remote> RemoteComponent<R> {
                     };
                     tracing::error!(
                         component_id = context.setup().id(),
-                        error,
+                        error = error.message,
                         effect = effect,
                         "polling failed"
                     );
                 }
-                context.health().unhealthy(format!("polling failed: {error}"));
+                context.health().unhealthy(error.clone().context("polling failed"));
                 self.failure = Some(error);
             }
         }

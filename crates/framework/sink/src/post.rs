@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
-use component::{BuildError, Setup};
+use component::{BuildError, ClassifiedError, ErrorKind, Setup};
 use delivery::{Outcome, Response};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, StatusCode, Uri, header};
 use http_body_util::BodyExt as _;
@@ -66,7 +66,13 @@ impl HttpResponse {
         let message = if outcome == Outcome::Accepted { String::new() } else { describe() };
         let retry_after = self.headers.get(header::RETRY_AFTER).and_then(|value| value.to_str().ok());
         let retry_after = retry_after.and_then(|value| delivery::retry_after(value, SystemTime::now()));
-        Response { outcome, status: self.status, retry_after, message }
+        Response {
+            outcome,
+            status: self.status,
+            retry_after,
+            message,
+            error_kind: ErrorKind::of_status(self.status),
+        }
     }
 
     /// Describes the response, with a remedy if one is known. `rows` names the data, such as `lines`, and
@@ -159,7 +165,7 @@ impl Poster {
     ///
     /// # Errors
     /// Fails if no response arrives. The message gives the cause and contains no secrets.
-    pub async fn post(&self, headers: HeaderMap, body: Bytes) -> Result<HttpResponse, String> {
+    pub async fn post(&self, headers: HeaderMap, body: Bytes) -> Result<HttpResponse, ClassifiedError> {
         self.send(Method::POST, self.url.clone(), headers, body).await
     }
 
@@ -172,7 +178,7 @@ impl Poster {
         path: &str,
         headers: HeaderMap,
         body: Bytes,
-    ) -> Result<HttpResponse, String> {
+    ) -> Result<HttpResponse, ClassifiedError> {
         let mut parts = self.url.clone().into_parts();
         let path = format!("{}{path}", self.url.path().trim_end_matches('/'));
         parts.path_and_query = Some(path.parse().map_err(|error| format!("{path:?}: {error}"))?);
@@ -184,7 +190,12 @@ impl Poster {
     ///
     /// # Errors
     /// Fails if no response arrives.
-    pub async fn put(&self, url: Uri, headers: HeaderMap, body: Bytes) -> Result<HttpResponse, String> {
+    pub async fn put(
+        &self,
+        url: Uri,
+        headers: HeaderMap,
+        body: Bytes,
+    ) -> Result<HttpResponse, ClassifiedError> {
         self.send(Method::PUT, url, headers, body).await
     }
 
@@ -194,7 +205,7 @@ impl Poster {
         url: Uri,
         headers: HeaderMap,
         body: Bytes,
-    ) -> Result<HttpResponse, String> {
+    ) -> Result<HttpResponse, ClassifiedError> {
         let mut request = Request::builder()
             .method(method)
             .uri(url)
@@ -203,7 +214,7 @@ impl Poster {
         request.headers_mut().extend(self.default_headers.clone());
         request.headers_mut().extend(headers);
         request.headers_mut().extend(self.headers.clone());
-        let response = self.client.send(request).await.map_err(|error| error.to_string())?;
+        let response = self.client.send(request).await?;
         let (mut parts, mut body) = response.into_parts();
         let mut text = Vec::new();
         let read_body = async {

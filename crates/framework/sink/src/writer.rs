@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use cluster::Cluster;
 use component::{
-    BuildError, Component, Context, EndpointFailure, Event, HealthCause, Receiver, RunError, Setup, Stop,
-    UnstableFeature,
+    BuildError, Component, Context, EndpointFailure, ErrorKind, Event, HealthCause, Receiver, RunError,
+    Setup, Stop, UnstableFeature,
 };
 use delivery::{DrainResult, FINAL_RESPONSE_TIMEOUT, Payload, Status};
 use futures_util::future::{join, join_all};
@@ -351,21 +351,11 @@ impl<W: Writer> RunningEndpoint<W> {
         }
     }
 
-    /// Returns the endpoint's errors, most severe first, or an empty string.
-    fn error_message(status: &Status) -> String {
-        // The message about dropped data already includes the disk error.
-        let dropping = status.dropping.as_ref().or(status.disk.as_ref());
-        let sending = status.retrying.as_ref().or(status.rejected.as_ref());
-        let messages: Vec<&str> =
-            dropping.into_iter().chain(sending).map(|failure| &*failure.message).collect();
-        messages.join("; ")
-    }
-
     fn state(&self) -> EndpointState {
         let status = self.delivery.status();
         let name = self.name.clone();
         let url = self.endpoint.url().to_string();
-        let mut error = Self::error_message(&status);
+        let mut error = status.error().message;
         if error.is_empty() {
             // An impaired endpoint has no failing requests once its node has no targets.
             error = self.delivery.impairment().and_then(|impairment| impairment.cause()).unwrap_or_default();
@@ -669,17 +659,24 @@ impl<W: Writer> WriterComponent<W> {
         if self.endpoints.len() < self.configured_count {
             return; // keep the error of the endpoint that failed to start
         }
-        let states =
-            self.endpoints.iter().map(RunningEndpoint::state).filter(|state| !state.error.is_empty());
-        let failures: Vec<_> = states.map(|state| EndpointFailure::new(&state.name, &state.error)).collect();
+
+        let states: Vec<_> = self
+            .endpoints
+            .iter()
+            .map(RunningEndpoint::state)
+            .filter(|state| !state.error.is_empty())
+            .collect();
+        let kind = ErrorKind::combine(states.iter().map(|state| state.status.error().kind));
+        let failures: Vec<_> =
+            states.iter().map(|state| EndpointFailure::new(&state.name, &state.error)).collect();
         let errors = failures.iter().map(|failure| format!("endpoint {}: {}", failure.name, failure.error));
         let rejected = setup.health().update_failure().map(|failure| failure.message);
         let is_rejected = rejected.is_some();
         let errors: Vec<String> = rejected.into_iter().chain(errors).collect();
         match orphan_warning {
-            _ if is_rejected => setup.health().unhealthy(errors.join("; ")),
+            _ if is_rejected => setup.health().unhealthy(kind.error(errors.join("; "))),
             _ if !errors.is_empty() => {
-                setup.health().unhealthy_because(HealthCause::Endpoints(failures), errors.join("; "))
+                setup.health().unhealthy_because(HealthCause::Endpoints(failures), kind.error(errors.join("; ")))
             }
             _ if self.configured_count == 0 => setup.health().degraded(format!(
                 "no endpoint is configured, so all {} are discarded ({} so far); add an `endpoint` block with \

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use component::Target;
+use component::{ClassifiedError, ErrorKind, Target};
 use http::{HeaderMap, Request, StatusCode, header};
 use http_body_util::Full;
 use net::{BodyError, Client, ClientOptions, HttpClientConfig, HttpUrl};
@@ -36,13 +36,16 @@ impl HttpList {
     ///
     /// # Errors
     /// Returns an error that names the URL and the cause.
-    pub async fn fetch(&self) -> Result<Vec<Target>, String> {
+    pub async fn fetch(&self) -> Result<Vec<Target>, ClassifiedError> {
         let limit = self.interval;
         let fetched = tokio::time::timeout(limit, self.request_targets()).await;
-        fetched.unwrap_or_else(|_| Err(format!("{}: the request timed out after {limit:?}", self.url)))
+        fetched.unwrap_or_else(|_| {
+            let message = format!("{}: the request timed out after {limit:?}", self.url);
+            Err(ErrorKind::Timeout.error(message))
+        })
     }
 
-    async fn request_targets(&self) -> Result<Vec<Target>, String> {
+    async fn request_targets(&self) -> Result<Vec<Target>, ClassifiedError> {
         let url = self.url.to_string();
         let with_url = |error: &dyn std::fmt::Display| format!("{url}: {error}");
         let request = Request::get(self.url.to_uri().map_err(|error| with_url(&error))?)
@@ -51,9 +54,10 @@ impl HttpList {
             .header("x-prometheus-refresh-interval-seconds", self.interval.as_secs_f64().to_string())
             .body(Full::<Bytes>::default())
             .map_err(|error| with_url(&error))?;
-        let response = self.client.send(request).await.map_err(|error| error.to_string())?;
+        let response = self.client.send(request).await?;
         if response.status() != StatusCode::OK {
-            return Err(with_url(&format_args!("server returned HTTP status {}", response.status())));
+            let message = with_url(&format_args!("server returned HTTP status {}", response.status()));
+            return Err(ErrorKind::of_status(response.status().as_u16()).error(message));
         }
         check_content_type(response.headers()).map_err(|error| with_url(&error))?;
         // Relabeling rules read this label, so only its password is hidden. Pages redact the rest.

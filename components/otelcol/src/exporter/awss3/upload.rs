@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use component::ErrorKind;
 use delivery::{Outcome, Response};
 use http::{HeaderMap, HeaderValue, Uri};
 use jiff::Timestamp;
@@ -229,7 +230,9 @@ impl Uploader {
         match tokio::time::timeout(limit, poster.put(url, self.headers(), body)).await {
             Ok(Ok(response)) => classify(&response),
             Ok(Err(error)) => Response::transport_error(error),
-            Err(_) => Response::transport_error(format!("no response within {limit:?}; raise timeout")),
+            Err(_) => Response::transport_error(
+                ErrorKind::Timeout.error(format!("no response within {limit:?}; raise timeout")),
+            ),
         }
     }
 }
@@ -252,7 +255,9 @@ fn classify(response: &HttpResponse) -> Response {
         }
         _ => (Outcome::Failed, "the upload will be retried"),
     };
-    Response::new(outcome, status, format!("status {status}: {code}: {} ({remedy})", element("Message")))
+
+    let message = format!("status {status}: {code}: {} ({remedy})", element("Message"));
+    Response { error_kind: ErrorKind::of_status(status), ..Response::new(outcome, status, message) }
 }
 
 #[cfg(test)]

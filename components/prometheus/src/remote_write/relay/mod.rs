@@ -188,7 +188,11 @@ impl Shared {
         warn!(remote_name, node, cause, "this node cannot reach the receiver; sending through another node");
 
         let message = format!("sending through {node}, because this node cannot reach the receiver: {cause}");
-        *self.failure.lock() = Some(Failure { at: SystemTime::now(), message: message.into() });
+        *self.failure.lock() = Some(Failure {
+            at: SystemTime::now(),
+            message: message.into(),
+            kind: component::ErrorKind::Other,
+        });
         self.route.set_relay(Some(peer.clone()));
 
         loop {

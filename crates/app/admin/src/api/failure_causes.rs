@@ -24,8 +24,7 @@ pub(crate) struct FailureCause {
 impl FailureCause {
     /// Returns the reason for which a target is down.
     pub fn of_target(target: &Target, status: &TargetStatus) -> Self {
-        let advice =
-            status.failure_kind.map(advice::for_scrape).or_else(|| advice::for_target(&status.last_error));
+        let advice = status.failure_kind.and_then(advice::for_scrape);
         Self {
             targets: 1,
             error: listing::cause(&target.url, &status.last_error),
@@ -54,13 +53,16 @@ pub(crate) fn extend(causes: &mut Vec<FailureCause>, added: impl IntoIterator<It
 
 #[cfg(test)]
 mod tests {
+    use scrape::FailureKind;
+
     use super::*;
 
-    fn cause(address: &str, error: &str) -> FailureCause {
+    fn cause(address: &str, failure_kind: Option<FailureKind>, error: &str) -> FailureCause {
         let target =
             Target::new(&[("__address__", address)].into_iter().collect(), &scrape::Config::default());
         let status = TargetStatus {
             last_error: format!("http://{address}/metrics: {error}").into(),
+            failure_kind,
             ..TargetStatus::default()
         };
         FailureCause::of_target(&target.unwrap(), &status)
@@ -73,13 +75,25 @@ mod tests {
         extend(
             &mut causes,
             [
-                cause("a:1", "server returned HTTP status 404 Not Found"),
-                cause("b:1", "failed to parse the response: line 1: expected a metric name in \"<html>\""),
-                cause("c:1", "failed to parse the response: line 7: expected a value in \"certificate\""),
-                cause("d:1", "server returned HTTP status 503 Service Unavailable"),
-                cause("e:1", "something new"),
-                cause("f:1", "something new"),
-                cause("g:1", "something new"),
+                cause("a:1", Some(FailureKind::Status(404)), "server returned HTTP status 404 Not Found"),
+                cause(
+                    "b:1",
+                    Some(FailureKind::Unparsable),
+                    "failed to parse the response: line 1: expected a metric name in \"<html>\"",
+                ),
+                cause(
+                    "c:1",
+                    Some(FailureKind::Unparsable),
+                    "failed to parse the response: line 7: expected a value in \"certificate\"",
+                ),
+                cause(
+                    "d:1",
+                    Some(FailureKind::Status(503)),
+                    "server returned HTTP status 503 Service Unavailable",
+                ),
+                cause("e:1", None, "something new"),
+                cause("f:1", None, "something new"),
+                cause("g:1", None, "something new"),
             ],
         );
 

@@ -11,8 +11,8 @@ use model::Labels;
 use scrape::{Health, Target, TargetRegistry, TargetStatus, redact_labels};
 use serde::{Deserialize, Serialize};
 
-use crate::Api;
 use crate::api::{peer_query, targets};
+use crate::{Api, advice};
 
 /// The kind of the peer request.
 const REQUEST_KIND: &str = "target listing";
@@ -88,6 +88,8 @@ pub(crate) struct TargetListing {
     pub pools: BTreeSet<String>,
     /// Failures by job and cause.
     pub causes: BTreeMap<String, BTreeMap<String, usize>>,
+    /// The advice for those causes that have any. Older releases do not send it.
+    pub advice: BTreeMap<String, String>,
     /// The first rows.
     pub rows: Vec<TargetRow>,
 }
@@ -105,6 +107,9 @@ pub(crate) struct TargetRow {
     pub labels: String,
     pub health: String,
     pub error: String,
+    /// The advice for the error. Older releases do not send it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub advice: Option<String>,
     pub took_ms: u64,
     pub samples: usize,
     /// Milliseconds since the epoch; 0 if it was not scraped yet.
@@ -163,6 +168,7 @@ impl TargetListing {
             let cause_counts = self.causes.entry(job).or_default();
             causes.into_iter().for_each(|(cause, count)| *cause_counts.entry(cause).or_default() += count);
         }
+        self.advice.extend(other.advice);
         self.rows.extend(other.rows);
     }
 
@@ -195,6 +201,9 @@ impl TargetListing {
             let causes = self.causes.entry(job.to_owned()).or_default();
             let cause = cause(&target.url, &status.last_error);
             if causes.len() < MAX_CAUSES || causes.contains_key(&cause) {
+                if let Some(advice) = status.failure_kind.and_then(advice::for_scrape) {
+                    self.advice.entry(cause.clone()).or_insert_with(|| advice.to_owned());
+                }
                 *causes.entry(cause).or_default() += 1;
             }
         }
@@ -254,6 +263,7 @@ impl MatchedTarget<'_> {
             labels: labels_without_job(&labels),
             health: status.health.as_str().to_owned(),
             error: status.last_error.into(),
+            advice: status.failure_kind.and_then(advice::for_scrape).map(str::to_owned),
             took_ms: u64::try_from(status.last_duration.as_millis()).unwrap_or(u64::MAX),
             samples: status.samples,
             last_ms: status.last_scrape,

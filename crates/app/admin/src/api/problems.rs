@@ -8,7 +8,7 @@ use axum::body::Bytes;
 use axum::extract::{Query, State};
 use axum::response::{IntoResponse, Response};
 use cluster::Cluster;
-use component::{HealthCause, HealthState};
+use component::{ErrorKind, HealthCause, HealthState};
 use runtime::ComponentInfo;
 use scrape::{Health, PoolTargets};
 use serde::{Deserialize, Serialize};
@@ -251,7 +251,10 @@ pub(crate) fn local_problems(api: &Api) -> Vec<Problem> {
             }
             _ => continue,
         };
-        problems.push(problem(api, state, Some(id.clone()), what, message.clone(), Some(health.since)));
+
+        let base = problem(api, state, Some(id.clone()), what, message.clone(), Some(health.since));
+        let advice = advice::for_error(health.error_kind, message).map(str::to_owned);
+        problems.push(Problem { advice, ..base });
     }
     problems.extend(config_problem(api));
     problems.extend(cluster_problem(api));
@@ -332,7 +335,7 @@ fn problem(
         waiting: None,
         lost: None,
         disk_full_in: None,
-        advice: advice::for_message(&error).map(str::to_owned),
+        advice: None,
         error,
         since_ms: since.and_then(unix_millis),
         nodes,
@@ -344,7 +347,10 @@ fn cluster_problem(api: &Api) -> Option<Problem> {
     let cluster = api.cluster.as_ref().filter(|cluster| !crate::membership::is_admitting(cluster))?;
     let reason = cluster.problem()?;
     let what = "This node is not participating in its cluster and scrapes no clustered targets";
-    Some(problem(api, Severity::Unhealthy, None, what, reason.to_string(), None))
+    let base = problem(api, Severity::Unhealthy, None, what, reason.to_string(), None);
+
+    let advice = advice::for_error(ErrorKind::Other, &base.error).map(str::to_owned);
+    Some(Problem { advice, ..base })
 }
 
 /// Reports that the node sheds load, and what holds its memory.
@@ -371,9 +377,11 @@ fn config_problem(api: &Api) -> Option<Problem> {
         ),
         None => (Severity::Unhealthy, "Nothing is running: the configuration was rejected"),
     };
-    let advice = Some("Fix the error. The file is reloaded when it changes.".to_owned());
+
+    let advice = advice::for_error(ErrorKind::Other, &error)
+        .unwrap_or("Fix the error. The file is reloaded when it changes.");
     let base = problem(api, state, None, what, error, status.finished_at);
-    Some(Problem { advice: base.advice.or(advice), ..base })
+    Some(Problem { advice: Some(advice.to_owned()), ..base })
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use super::page::{self, Inline, Line, Page, Part, Table, link, text};
 use super::{PageRequest, partial_data_notes, playground, query};
 use crate::api::explain;
 use crate::api::listing::{self, TargetFilter, TargetRow};
-use crate::{Api, advice, describe_zones};
+use crate::{Api, describe_zones};
 
 pub(super) async fn page(api: &Api, location: &str, request: &PageRequest) -> Option<Page> {
     let (pool, key) = location.rsplit_once('/')?;
@@ -51,7 +51,7 @@ pub(super) async fn page(api: &Api, location: &str, request: &PageRequest) -> Op
         health.extend(page::since(since));
     }
     let mut details = vec![health];
-    details.extend(advice::for_target(&row.error).map(text));
+    details.extend(row.advice.as_deref().map(text));
 
     let title = if url.is_empty() { key } else { url };
     let mut parts = vec![

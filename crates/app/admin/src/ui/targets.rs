@@ -7,10 +7,10 @@ use super::page::{
     text,
 };
 use super::{PageRequest, partial_data_notes, playground, query};
+use crate::Api;
 use crate::api::dropped::{self, DroppedQuery, DroppedTarget};
 use crate::api::listing::{self, SortOrder, TargetFilter, TargetListing, TargetRow};
 use crate::api::playground::example_id;
-use crate::{Api, advice};
 
 /// Rows of a page.
 const PAGE_SIZE: usize = 100;
@@ -202,7 +202,7 @@ pub(super) fn causes(listing: &TargetListing) -> Table {
             vec![link(cause_link(job, cause), job)],
             text(number(count as u64)),
             vec![Inline::Alert(cause.clone())],
-            text(advice::for_target(cause).unwrap_or_default()),
+            text(listing.advice.get(cause).map_or("", String::as_str)),
         ]
     };
     causes.truncate(MAX_CAUSES);

@@ -47,6 +47,7 @@ const WORKSPACE_CRATES: &[&str] = &[
     "discovery_components",
     "docker",
     "drop_report",
+    "error_kind",
     "exporter_components",
     "exposition",
     "fs_watch",

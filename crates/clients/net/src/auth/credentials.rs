@@ -42,7 +42,7 @@ impl SecretSource {
             Self::Inline(secret) => Ok(secret.clone()),
             Self::File(argument, file) => file
                 .secret()
-                .map_err(|error| StepError::new(Step::Credentials, format!("{argument}: {error}"))),
+                .map_err(|error| StepError::classified(Step::Credentials, error.context(argument))),
         }
     }
 }
@@ -68,7 +68,7 @@ pub fn secret_from_env(variable: &str) -> Option<Secret> {
 /// # Errors
 /// The message names the file and the cause.
 pub fn secret_from_file(path: &str) -> Result<Secret, String> {
-    read_secret(Path::new(path)).map(|(_, secret)| secret)
+    read_secret(Path::new(path)).map(|(_, secret)| secret).map_err(|error| error.message)
 }
 
 /// The source of the `Authorization` header.

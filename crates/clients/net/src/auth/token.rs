@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use error_kind::ErrorKind;
 use http::{HeaderValue, Request, Response, StatusCode, header};
 use http_body_util::Full;
 use serde_json::Value;
@@ -53,13 +54,15 @@ pub(crate) async fn send_request(
     let exchange = async {
         // Boxed because `send` can itself request a token, which would make the future's type infinite. This
         // client never does.
-        let response =
-            Box::pin(client.send(request)).await.map_err(|error| credentials_error(prefix, error))?;
+        let sent = Box::pin(client.send(request)).await;
+        let response = sent.map_err(|error| credentials_error(prefix, &error).with_kind(error.kind))?;
         TokenResponse::read(prefix, response).await
     };
-    tokio::time::timeout(TIMEOUT, exchange)
-        .await
-        .unwrap_or_else(|_| Err(credentials_error(prefix, format!("no response within {TIMEOUT:?}"))))
+
+    tokio::time::timeout(TIMEOUT, exchange).await.unwrap_or_else(|_| {
+        let error = credentials_error(prefix, format!("no response within {TIMEOUT:?}"));
+        Err(error.with_kind(ErrorKind::Timeout))
+    })
 }
 
 /// Builds a POST request with a form-encoded body.
@@ -117,10 +120,9 @@ impl TokenResponse {
         if !self.status.is_success() || error.is_some_and(|error| !error.is_empty()) {
             // Error codes are not secret (RFC 6749 §5.2), but the rest of the response may be.
             let code: String = error.unwrap_or("no reason given").chars().take(100).collect();
-            return Err(credentials_error(
-                self.prefix,
-                format!("cannot fetch token: {}: {code}", self.status),
-            ));
+            let cause = format!("cannot fetch token: {}: {code}", self.status);
+            let kind = ErrorKind::of_status(self.status.as_u16());
+            return Err(credentials_error(self.prefix, cause).with_kind(kind));
         }
         let Some(text) = response["access_token"].as_str().filter(|text| !text.is_empty()) else {
             return Err(credentials_error(self.prefix, "the response has no access_token"));

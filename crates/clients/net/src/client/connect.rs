@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use error_kind::{ClassifiedError, ErrorKind};
 use http::Uri;
 use rand::seq::IndexedRandom;
 use rustls::ClientConfig;
@@ -114,18 +115,17 @@ impl ConnectorState {
         let route = self.route(uri)?;
 
         let abort_switch = AbortSwitch::default();
-        let io: Box<dyn Io> =
-            match (&self.socket, &route) {
-                (Some(path), _) => Box::new(UnixStream::connect(path).await.map_err(|error| {
-                    StepError::new(Step::Connect, format!("{}: {error}", path.display()))
-                })?),
-                (None, None) => Box::new(
-                    abort_switch.attach(self.dial_preferring(preferred, host, port, deadline).await?),
-                ),
-                (None, Some(route)) => {
-                    self.connect_via_proxy(route, is_tls, host, port, deadline, &abort_switch).await?
-                }
-            };
+        let io: Box<dyn Io> = match (&self.socket, &route) {
+            (Some(path), _) => Box::new(UnixStream::connect(path).await.map_err(|error| {
+                StepError::classified(Step::Connect, ClassifiedError::from(error).context(path.display()))
+            })?),
+            (None, None) => {
+                Box::new(abort_switch.attach(self.dial_preferring(preferred, host, port, deadline).await?))
+            }
+            (None, Some(route)) => {
+                self.connect_via_proxy(route, is_tls, host, port, deadline, &abort_switch).await?
+            }
+        };
 
         if !is_tls {
             let is_proxied = route.is_some_and(|route| route.kind != Kind::Socks5);
@@ -149,9 +149,9 @@ impl ConnectorState {
         deadline: Instant,
         abort_switch: &AbortSwitch,
     ) -> Result<Box<dyn Io>, StepError> {
-        let tunnel_error = |cause| StepError::new(Step::Proxy, cause);
         let proxy_error = |error: StepError| {
-            StepError::new(error.step, format!("proxy {}:{}: {}", route.host, route.port, error.cause))
+            let cause = format!("proxy {}:{}: {}", route.host, route.port, error.cause);
+            StepError { cause, ..error }
         };
         let io = self.dial(&route.host, route.port, deadline).await.map_err(proxy_error)?;
         let io = abort_switch.attach(io);
@@ -165,19 +165,19 @@ impl ConnectorState {
             }
         };
         match &self.proxy {
-            _ if route.kind == Kind::Socks5 => {
-                socks5::connect(&mut io, route.login.as_ref(), host, port).await.map_err(tunnel_error)?
-            }
+            _ if route.kind == Kind::Socks5 => socks5::connect(&mut io, route.login.as_ref(), host, port)
+                .await
+                .map_err(|cause| StepError::new(Step::Proxy, cause))?,
             Some(proxy) if is_tls => tunnel::connect(&mut io, route, proxy.connect_headers(), host, port)
                 .await
-                .map_err(tunnel_error)?,
+                .map_err(|cause| StepError::classified(Step::Proxy, cause))?,
             _ => {}
         }
         Ok(io)
     }
 
     pub(crate) fn tls_config(&self) -> Result<Arc<ClientConfig>, StepError> {
-        self.tls.current().map(|material| material.config).map_err(|error| StepError::new(Step::Tls, error))
+        self.tls.current().map(|material| material.config).map_err(StepError::from_tls_config)
     }
 
     /// Performs the TLS handshake with `host` or the configured server name. As in Go, a configured name also
@@ -193,10 +193,9 @@ impl ConnectorState {
             None => ServerName::try_from(without_zone(host).to_owned())
                 .map_err(|error| StepError::new(Step::Tls, format!("{host:?}: {error}")))?,
         };
-        TlsConnector::from(config)
-            .connect(name, io)
-            .await
-            .map_err(|error| StepError::new(Step::Tls, describe_handshake_error(&error)))
+        TlsConnector::from(config).connect(name, io).await.map_err(|error| {
+            StepError::new(Step::Tls, describe_handshake_error(&error)).with_kind(crate::classify(&error))
+        })
     }
 
     pub(crate) async fn dial(
@@ -229,7 +228,9 @@ impl ConnectorState {
         if LOOPBACK_ONLY.load(Ordering::Relaxed) && !is_loopback_host(host) {
             return Err(StepError::new(Step::Connect, format!("{host} is not a loopback address")));
         }
-        let dns_error = |error: &dyn Display| StepError::new(Step::Dns, format!("{host}: {error}"));
+        let dns_error = |error: &dyn Display| {
+            StepError::new(Step::Dns, format!("{host}: {error}")).with_kind(ErrorKind::Dns)
+        };
         if host.contains('%') {
             // This is an IPv6 address with a zone, which only the system resolver can map to an interface
             // index.
@@ -252,7 +253,12 @@ pub(crate) async fn dial_from(source: IpAddr, address: SocketAddr) -> Result<Tcp
     if LOOPBACK_ONLY.load(Ordering::Relaxed) && !address.ip().is_loopback() {
         return Err(StepError::new(Step::Connect, format!("{} is not a loopback address", address.ip())));
     }
-    let failed = |error: std::io::Error| StepError::new(Step::Connect, format!("from {source}: {error}"));
+    let failed = |error: std::io::Error| {
+        StepError::classified(
+            Step::Connect,
+            ClassifiedError::from(error).context(format_args!("from {source}")),
+        )
+    };
     let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }.map_err(failed)?;
     socket.bind(SocketAddr::new(source, 0)).map_err(failed)?;
     let stream = socket.connect(address).await.map_err(failed)?;

@@ -7,6 +7,7 @@ use std::net::SocketAddr;
 use std::pin::pin;
 use std::time::Duration;
 
+use error_kind::{ClassifiedError, ErrorKind};
 use futures_util::future::{Either, select};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout_at};
@@ -25,15 +26,17 @@ const MAX_LISTED: usize = 3;
 /// # Errors
 /// Fails if no address accepts the connection. The error lists the addresses.
 pub(crate) async fn dial(addresses: &[SocketAddr], deadline: Instant) -> Result<TcpStream, StepError> {
-    let io = race(addresses, deadline, TcpStream::connect)
-        .await
-        .map_err(|failures| StepError::new(Step::Connect, format_failures(&failures)))?;
+    let io = race(addresses, deadline, TcpStream::connect).await.map_err(|failures| {
+        let kind = ErrorKind::combine(failures.iter().map(|(_, cause)| cause.kind));
+        StepError::new(Step::Connect, format_failures(&failures)).with_kind(kind)
+    })?;
+
     // Requests are written in full, so Nagle's algorithm would only delay them.
     io.set_nodelay(true).map_err(|error| StepError::new(Step::Connect, error))?;
     Ok(io)
 }
 
-type Failures = Vec<(SocketAddr, String)>;
+type Failures = Vec<(SocketAddr, ClassifiedError)>;
 
 fn format_failures(failures: &Failures) -> String {
     let mut text: Vec<String> =
@@ -99,8 +102,8 @@ where
             (remaining / (addresses.len() - index) as u32).max(MIN_ATTEMPT_TIMEOUT.min(remaining));
         let cause = match timeout_at(Instant::now() + attempt_timeout, connect(*address)).await {
             Ok(Ok(io)) => return Ok(io),
-            Ok(Err(error)) => error.to_string(),
-            Err(_) => format!("no response within {attempt_timeout:?}"),
+            Ok(Err(error)) => ClassifiedError::from(error),
+            Err(_) => ErrorKind::Timeout.error(format!("no response within {attempt_timeout:?}")),
         };
         failures.push((*address, cause));
     }
@@ -203,7 +206,7 @@ mod tests {
         let text = format_failures(&result.unwrap_err());
         assert_eq!(text, "[fd00::1]:80: no response within 30s; 10.0.0.1:80: connection refused");
         let many: Failures =
-            (1..=5_u16).map(|port| (SocketAddr::from(([1, 1, 1, 1], port)), "x".to_owned())).collect();
+            (1..=5_u16).map(|port| (SocketAddr::from(([1, 1, 1, 1], port)), "x".into())).collect();
         assert_eq!(format_failures(&many), "1.1.1.1:1: x; 1.1.1.1:2: x; 1.1.1.1:3: x; and 2 other addresses");
     }
 

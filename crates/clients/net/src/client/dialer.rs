@@ -139,7 +139,7 @@ impl Dialer {
     pub async fn connect_unix(path: &Path) -> Result<BoxedStream, Error> {
         match UnixStream::connect(path).await {
             Ok(stream) => Ok(Box::new(stream)),
-            Err(error) => Err(StepError::new(Step::Connect, error).with_address(path.display())),
+            Err(error) => Err(StepError::classified(Step::Connect, error).with_address(path.display())),
         }
     }
 

@@ -1,9 +1,9 @@
 //! Sends one API request and buffers its response. Shared by the discoveries and exporters that use HTTP.
 
-use std::fmt::Display;
 use std::time::Duration;
 
 use bytes::Bytes;
+use error_kind::{ClassifiedError, ErrorKind};
 use futures_util::future::BoxFuture;
 use http::{HeaderMap, Request, StatusCode};
 use http_body_util::Full;
@@ -39,7 +39,18 @@ pub enum FetchError {
     },
     /// No complete response was received.
     #[error("{0}")]
-    Failed(String),
+    Failed(ClassifiedError),
+}
+
+impl FetchError {
+    /// Returns the kind of the cause.
+    #[must_use]
+    pub const fn kind(&self) -> ErrorKind {
+        match self {
+            Self::Rejected { status, .. } => ErrorKind::of_status(status.as_u16()),
+            Self::Failed(error) => error.kind,
+        }
+    }
 }
 
 impl Client {
@@ -54,23 +65,24 @@ impl Client {
     ) -> BoxFuture<'_, Result<BufferedResponse, FetchError>> {
         Box::pin(async move {
             let url = crate::error::redacted_url(request.uri());
-            let fetch_error = |error: &dyn Display| FetchError::Failed(format!("{url}: {error}"));
             let exchange = async {
-                let response =
-                    self.send(request).await.map_err(|error| FetchError::Failed(error.to_string()))?;
+                let response = self.send(request).await.map_err(|error| FetchError::Failed(error.into()))?;
                 let (status, headers) = (response.status(), response.headers().clone());
                 let body = read_body(response, MAX_RESPONSE_SIZE).await;
                 if status.is_success() {
                     return Ok(BufferedResponse {
                         headers,
-                        body: body.map_err(|error| fetch_error(&error))?,
+                        body: body.map_err(|error| FetchError::Failed(format!("{url}: {error}").into()))?,
                     });
                 }
                 let body_excerpt = excerpt(&body.unwrap_or_default());
                 Err(FetchError::Rejected { url: url.clone(), status, body_excerpt })
             };
-            let timed_out = || Err(fetch_error(&format_args!("no response within {timeout:?}")));
-            tokio::time::timeout(timeout, exchange).await.unwrap_or_else(|_| timed_out())
+
+            tokio::time::timeout(timeout, exchange).await.unwrap_or_else(|_| {
+                let message = format!("{url}: no response within {timeout:?}");
+                Err(FetchError::Failed(ErrorKind::Timeout.error(message)))
+            })
         })
     }
 }

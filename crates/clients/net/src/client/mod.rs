@@ -29,6 +29,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use error_kind::ErrorKind;
 use futures_util::future::BoxFuture;
 use http::header::{AUTHORIZATION, CONNECTION, HOST, PROXY_AUTHORIZATION, USER_AGENT as USER_AGENT_HEADER};
 use http::request::Parts;
@@ -239,7 +240,7 @@ impl Client {
                     .await
                     .unwrap_or_else(|_| {
                         let error = format!("no response within {timeout:?}");
-                        Err(StepError::new(Step::Timeout, error).with_uri(&uri))
+                        Err(StepError::new(Step::Timeout, error).with_kind(ErrorKind::Timeout).with_uri(&uri))
                     }),
             }
         })

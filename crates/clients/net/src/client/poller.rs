@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
+use error_kind::{ClassifiedError, ErrorKind};
 use futures_util::future::BoxFuture;
 use http::{HeaderName, HeaderValue, Method, Request, StatusCode, header};
 use http_body_util::Full;
@@ -91,15 +92,18 @@ impl UrlPoller {
     ///
     /// # Errors
     /// The message contains the redacted URL and the cause.
-    pub fn fetch(&mut self) -> BoxFuture<'_, Result<Option<Bytes>, String>> {
+    pub fn fetch(&mut self) -> BoxFuture<'_, Result<Option<Bytes>, ClassifiedError>> {
         Box::pin(async move {
             let timeout = self.config.poll_timeout;
             let fetched = tokio::time::timeout(timeout, self.send_request()).await;
-            fetched.unwrap_or_else(|_| Err(format!("{}: no response within {timeout:?}", self.config.url)))
+            fetched.unwrap_or_else(|_| {
+                let message = format!("{}: no response within {timeout:?}", self.config.url);
+                Err(ErrorKind::Timeout.error(message))
+            })
         })
     }
 
-    async fn send_request(&mut self) -> Result<Option<Bytes>, String> {
+    async fn send_request(&mut self) -> Result<Option<Bytes>, ClassifiedError> {
         let UrlPollerConfig { url, method, body, .. } = &self.config;
         let with_url = |error: &dyn std::fmt::Display| format!("{url}: {error}");
         let mut request =
@@ -111,11 +115,14 @@ impl UrlPoller {
             request = request.header(header::IF_NONE_MATCH, etag);
         }
         let request = request.body(Full::from(body.clone())).map_err(|error| with_url(&error))?;
-        let response = self.client.send(request).await.map_err(|error| error.to_string())?;
+        let response = self.client.send(request).await?;
         match response.status() {
             StatusCode::OK => {}
             StatusCode::NOT_MODIFIED if self.etag.is_some() => return Ok(None),
-            status => return Err(with_url(&format_args!("unexpected status code {status}"))),
+            status => {
+                let message = with_url(&format_args!("unexpected status code {status}"));
+                return Err(ErrorKind::of_status(status.as_u16()).error(message));
+            }
         }
         let etag = response.headers().get(header::ETAG).cloned();
         let content = read_body(response, MAX_RESPONSE_SIZE).await.map_err(|error| with_url(&error))?;

@@ -25,7 +25,7 @@ use crate::client::http2::{Http2, StreamSlot};
 use crate::client::round_robin::RoundRobin;
 use crate::client::stream::Stream;
 use crate::config::ExtraClientOptions;
-use crate::error::{Step, StepError, format_chain};
+use crate::error::{Step, StepError};
 
 /// How often the pool removes connections that have timed out or were closed by the server.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(30);
@@ -150,7 +150,7 @@ impl Pool {
             matches!(*request.method(), Method::GET | Method::HEAD | Method::OPTIONS | Method::TRACE);
         let to_failure = |SendError { error, is_unsent, is_unprocessed }| {
             let is_stale = is_reused && (is_unsent || is_read_only && is_closed(&error));
-            Failure { is_stale, is_unprocessed, error: StepError::new(Step::Exchange, format_chain(&error)) }
+            Failure { is_stale, is_unprocessed, error: StepError::from_chain(Step::Exchange, &error) }
         };
         match checkout {
             Checkout::Http1(stream) => {
@@ -179,8 +179,7 @@ impl Pool {
     /// Connections of older generations close when their requests finish.
     fn generation(&self, uses_tls: bool) -> Result<u64, StepError> {
         if uses_tls {
-            let material =
-                self.connector.0.tls.current().map_err(|error| StepError::new(Step::Tls, error))?;
+            let material = self.connector.0.tls.current().map_err(StepError::from_tls_config)?;
             return Ok(self.idle_connections.advance_generation(material.generation));
         }
         Ok(self.idle_connections.state.lock().generation)
@@ -212,7 +211,7 @@ impl Pool {
 }
 
 fn connect_error(error: hyper::Error) -> StepError {
-    StepError::new(Step::Connect, format_chain(&error))
+    StepError::from_chain(Step::Connect, &error)
 }
 
 impl State {

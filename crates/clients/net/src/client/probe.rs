@@ -32,7 +32,7 @@ pub use crate::client::redirect::{Redirect, may_forward_credentials, remove_body
 use crate::client::stream::Stream;
 use crate::client::{ClientOptions, Http2Use, headers, take_userinfo};
 use crate::config::{Authorization, BasicAuth, CloudAuthConfig, HttpClientConfig, TlsConfig};
-use crate::error::{ConfigError, Error, Step, StepError, format_chain};
+use crate::error::{ConfigError, Error, Step, StepError};
 
 /// The size limit of a response head.
 const MAX_HEAD_SIZE: usize = 1 << 20;
@@ -163,7 +163,7 @@ impl ProbeClient {
         let start = Instant::now();
         let response =
             if is_http2 { send_http2(stream, request).await } else { send_http1(stream, request).await };
-        let response = response.map_err(|error| StepError::new(Step::Exchange, format_chain(&error)))?;
+        let response = response.map_err(|error| StepError::from_chain(Step::Exchange, &error))?;
         timings.processing += start.elapsed();
         Ok((response.map(ResponseBody::from), tls_info))
     }
@@ -239,7 +239,8 @@ impl ProbeClient {
         };
         let start = Instant::now();
         let handshake = self.dialer.start_tls(io, name, alpn_protocols, options.deadline).await;
-        let (io, tls_info) = handshake.map_err(|error| StepError::new(error.step, error.cause))?;
+        let (io, tls_info) =
+            handshake.map_err(|error| StepError::new(error.step, error.cause).with_kind(error.kind))?;
         timings.connect += connect;
         timings.tls += start.elapsed();
         Ok((io, Some(tls_info)))

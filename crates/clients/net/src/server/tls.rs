@@ -61,7 +61,7 @@ fn stamps(config: &ServerTlsConfig) -> Result<Vec<FileStamp>, ConfigError> {
     let configured = files.into_iter().filter(|(_, path)| !path.is_empty());
     configured
         .map(|(argument, path)| {
-            FileStamp::read(Path::new(path)).map_err(|error| ConfigError::new(argument, error))
+            FileStamp::read(Path::new(path)).map_err(|error| ConfigError::unreadable(argument, error))
         })
         .collect()
 }

@@ -114,7 +114,7 @@ impl TlsSource {
         let stamps: Vec<FileStamp> = self
             .files()
             .map(|(argument, path)| {
-                FileStamp::read(Path::new(path)).map_err(|error| ConfigError::new(argument, error))
+                FileStamp::read(Path::new(path)).map_err(|error| ConfigError::unreadable(argument, error))
             })
             .collect::<Result<_, _>>()?;
         let mut cached = self.cached.lock();

@@ -124,7 +124,8 @@ impl MutualTls {
 impl MutualTlsFiles {
     fn stamps(&self) -> Result<[FileStamp; 3], ConfigError> {
         let stamp = |file: &NamedFile| {
-            FileStamp::read(Path::new(&file.path)).map_err(|error| ConfigError::new(file.argument, error))
+            FileStamp::read(Path::new(&file.path))
+                .map_err(|error| ConfigError::unreadable(file.argument, error))
         };
         Ok([stamp(&self.ca)?, stamp(&self.cert)?, stamp(&self.key)?])
     }

@@ -4,6 +4,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use error_kind::ErrorKind;
 use rustls::RootCertStore;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls_pki_types::pem::{PemObject, SectionKind};
@@ -25,7 +26,8 @@ pub(crate) struct Pem<'a> {
 impl<'a> Pem<'a> {
     /// Reads a PEM file.
     pub(crate) fn read(argument: &'static str, path: &'a str) -> Result<Self, ConfigError> {
-        let (_, text) = file::read(Path::new(path)).map_err(|error| ConfigError::new(argument, error))?;
+        let (_, text) =
+            file::read(Path::new(path)).map_err(|error| ConfigError::unreadable(argument, error))?;
         Ok(Self::new(argument, path, &text))
     }
 
@@ -55,7 +57,7 @@ impl<'a> Pem<'a> {
         let certificates: Vec<_> =
             CertificateDer::pem_slice_iter(self.text.as_bytes()).filter_map(Result::ok).collect();
         if certificates.is_empty() {
-            Err(self.error("contains no PEM certificate"))
+            Err(self.certificate_error("contains no PEM certificate"))
         } else {
             Ok(certificates)
         }
@@ -69,7 +71,7 @@ impl<'a> Pem<'a> {
             parse_error = roots.add(certificate).err().or(parse_error);
         }
         match parse_error {
-            Some(error) if roots.is_empty() => Err(self.error(error)),
+            Some(error) if roots.is_empty() => Err(self.certificate_error(error)),
             Some(error) => {
                 tracing::warn!(argument = self.argument, path = self.path, %error, "skipping invalid CA certificates");
                 Ok(roots)
@@ -115,9 +117,13 @@ impl<'a> Pem<'a> {
         })?;
         let certificate_spki = chain.first().and_then(|leaf| public_key(leaf));
         if signing_key.public_key().is_some_and(|key_spki| certificate_spki != Some(&*key_spki)) {
-            return Err(self.error("the first certificate does not match the private key"));
+            return Err(self.certificate_error("the first certificate does not match the private key"));
         }
         Ok(Arc::new(SingleCertAndKey::from(CertifiedKey::new(chain, signing_key))))
+    }
+
+    fn certificate_error(&self, cause: impl std::fmt::Display) -> ConfigError {
+        ConfigError { kind: ErrorKind::Certificate, ..self.error(cause) }
     }
 
     pub(crate) fn error(&self, cause: impl std::fmt::Display) -> ConfigError {

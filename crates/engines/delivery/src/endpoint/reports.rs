@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::time::{Duration, SystemTime};
 
+use error_kind::ErrorKind;
 use tokio::time::Instant;
 
 use super::Endpoint;
@@ -143,14 +144,14 @@ impl<P: Payload> Endpoint<P> {
     }
 
     /// Records in the status that the queue's requests fail.
-    pub(crate) fn record_failure(&self, message: &str) {
+    pub(crate) fn record_failure(&self, kind: ErrorKind, message: &str) {
         self.activity.lock().failed = true;
 
         let mut health = self.health.lock();
         health.failing_since.get_or_insert_with(Instant::now);
         health.status.failed_attempts += 1;
         health.status.failed_at = Some(Instant::now());
-        health.status.retrying = Some(Failure::new(health.status.retrying.as_ref(), message));
+        health.status.retrying = Some(Failure::new(health.status.retrying.as_ref(), message).with_kind(kind));
     }
 
     /// Records in the status that a response is overdue.
@@ -160,8 +161,8 @@ impl<P: Payload> Endpoint<P> {
     }
 
     /// Reports a request that failed and will be retried.
-    pub(crate) fn report_retry(&self, attempt: u32, message: &str) {
-        self.record_failure(message);
+    pub(crate) fn report_retry(&self, attempt: u32, kind: ErrorKind, message: &str) {
+        self.record_failure(kind, message);
         if let Some(suppressed) = self.health.lock().retry_log.check(Instant::now(), LOG_INTERVAL) {
             log!(warn, self, error = message, attempt, suppressed, "sending failed; will retry");
         }
@@ -169,11 +170,18 @@ impl<P: Payload> Endpoint<P> {
 
     /// Reports a request of which `lost` rows are dropped, and the receiver may have rejected `unconfirmed`
     /// more.
-    pub(crate) fn report_loss(&self, event: &str, lost: usize, unconfirmed: usize, message: &str) {
+    pub(crate) fn report_loss(
+        &self,
+        event: &str,
+        lost: usize,
+        unconfirmed: usize,
+        kind: ErrorKind,
+        message: &str,
+    ) {
         self.counters.unconfirmed.inc_by(unconfirmed as u64);
 
         let mut health = self.health.lock();
-        health.rejections.record_rejection(Failure::new(None, message), Instant::now());
+        health.rejections.record_rejection(Failure::new(None, message).with_kind(kind), Instant::now());
         health.unlogged_lost += lost;
         health.unlogged_unconfirmed += unconfirmed;
 
@@ -231,7 +239,8 @@ impl<P: Payload> Endpoint<P> {
         };
 
         let mut health = self.health.lock();
-        health.status.disk = Some(Failure::new(health.status.disk.as_ref(), &message));
+        let failure = Failure::new(health.status.disk.as_ref(), &message);
+        health.status.disk = Some(failure.with_kind(ErrorKind::of_io(error)));
         if health.dropping.is_some() {
             return; // the drop message includes the cause
         }
@@ -292,7 +301,10 @@ impl<P: Payload> Endpoint<P> {
             log!(error, self, "{message}");
         }
 
-        let failure = Failure::new(previous.as_ref().map(|previous| &previous.failure), &message);
+        let disk_error = health.status.disk.as_ref().filter(|_| limit.is_none());
+        let kind = disk_error.map_or(ErrorKind::Other, |failure| failure.kind);
+        let failure =
+            Failure::new(previous.as_ref().map(|previous| &previous.failure), &message).with_kind(kind);
         let expires_at = limit.is_none().then(|| Instant::now() + INCIDENT_WINDOW);
         health.dropping = Some(OngoingLoss { failure, rows, expires_at });
     }

@@ -273,7 +273,13 @@ impl<R: Protocol> Shard<R> {
             Outcome::Partial(rejected) => {
                 let (lost, unconfirmed) = rejected.split_counts(request.built.kept_rows);
                 let message = request.describe(response);
-                main.report_loss("the receiver rejected part of a request", lost, unconfirmed, &message);
+                main.report_loss(
+                    "the receiver rejected part of a request",
+                    lost,
+                    unconfirmed,
+                    response.error_kind,
+                    &message,
+                );
                 // The response does not identify the rejected rows, so no sender can be sure of a success.
                 if response.status >= 400 {
                     request.reject(response.status, &message);
@@ -295,7 +301,7 @@ impl<R: Protocol> Shard<R> {
 
         self.context.queue.clear_retrying();
         self.context.protocol.count_drop(&request.built.request, response);
-        self.context.main.report_loss(event, request.built.kept_rows, 0, &message);
+        self.context.main.report_loss(event, request.built.kept_rows, 0, response.error_kind, &message);
         request.reject(response.status, &message);
         self.finish(request, Instant::now());
         AttemptResult::Finished

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use http::{Response, StatusCode, header};
 use http_body::Body;
 use http_body_util::BodyExt;
-use net::{DecodeError, Decoder, Encoding};
+use net::{DecodeError, Decoder, Encoding, ErrorKind};
 use tokio::time::{Instant, timeout_at};
 
 pub(crate) use one_shot::OneShotInflater;
@@ -63,7 +63,7 @@ pub enum ScrapeError {
     Transport(#[from] TransportError),
     /// The response status was not 200.
     #[error("server returned HTTP status {0}")]
-    Status(Box<str>),
+    Status(StatusCode),
     /// The response has an unsupported content type.
     #[error(transparent)]
     ContentType(#[from] ContentTypeError),
@@ -97,7 +97,7 @@ pub enum ScrapeError {
     },
 }
 
-/// The scrape failures that a setting can remedy.
+/// The scrape failures that have a known remedy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FailureKind {
     /// The timeout expired before the response started.
@@ -108,10 +108,16 @@ pub enum FailureKind {
     LimitExceeded,
     /// The target's series do not fit the memory budget.
     Yielded,
+    /// The request got no response.
+    Transport(ErrorKind),
+    /// The target responded with this status instead of 200.
+    Status(u16),
+    /// The response is not in a metrics format.
+    Unparsable,
 }
 
 impl ScrapeError {
-    /// Classifies the error, if a setting of the job can remedy it.
+    /// Classifies the error, if it has a known remedy.
     pub(crate) const fn kind(&self) -> Option<FailureKind> {
         match self {
             Self::Timeout { response_started: false, .. } => Some(FailureKind::NoResponse),
@@ -125,6 +131,9 @@ impl ScrapeError {
                 | SeriesError::LabelValueLength { .. },
             ) => Some(FailureKind::LimitExceeded),
             Self::Series(SeriesError::Yielded) => Some(FailureKind::Yielded),
+            Self::Series(SeriesError::Syntax(_) | SeriesError::Protobuf(_)) => Some(FailureKind::Unparsable),
+            Self::Transport(error) => Some(FailureKind::Transport(error.kind())),
+            Self::Status(status) => Some(FailureKind::Status(status.as_u16())),
             _ => None,
         }
     }
@@ -270,7 +279,7 @@ impl ResponseReader<'_> {
         let (head, mut body) = response.into_parts();
         if head.status != StatusCode::OK {
             drain(&mut body).await;
-            return Err(ScrapeError::Status(head.status.to_string().into()));
+            return Err(ScrapeError::Status(head.status));
         }
 
         let encoding = head

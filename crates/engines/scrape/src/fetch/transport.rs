@@ -8,13 +8,14 @@ use std::sync::Arc;
 use bytes::Bytes;
 use http::{Request, Response};
 use http_body_util::Full;
-use net::{Client, ClientOptions, ConfigError, HttpClientConfig, ResponseBody, Step};
+use net::{Client, ClientOptions, ConfigError, ErrorKind, HttpClientConfig, ResponseBody, Step};
 
 /// The request got no response.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct TransportError {
     step: Step,
+    kind: ErrorKind,
     message: Box<str>,
 }
 
@@ -22,18 +23,23 @@ impl TransportError {
     /// Creates an error of an open connection from a message, which must not contain secrets.
     #[must_use]
     pub fn new(message: &str) -> Self {
-        Self { step: Step::Exchange, message: message.into() }
+        Self { step: Step::Exchange, kind: ErrorKind::Other, message: message.into() }
     }
 
     /// Returns the step at which the request failed.
     pub(crate) const fn step(&self) -> Step {
         self.step
     }
+
+    /// Returns the kind of the cause.
+    pub(crate) const fn kind(&self) -> ErrorKind {
+        self.kind
+    }
 }
 
 impl From<net::Error> for TransportError {
     fn from(error: net::Error) -> Self {
-        Self { step: error.step, message: error.to_string().into() }
+        Self { step: error.step, kind: error.kind, message: error.to_string().into() }
     }
 }
 
@@ -52,7 +58,11 @@ pub trait Transport: Send + Sync {
     /// # Errors
     /// Fails if the transport does not support Unix sockets.
     fn for_unix_socket(&self, _path: &Path) -> Result<Arc<dyn Transport>, TransportError> {
-        Err(TransportError { step: Step::Request, message: "this job cannot scrape Unix sockets".into() })
+        Err(TransportError {
+            step: Step::Request,
+            kind: ErrorKind::Other,
+            message: "this job cannot scrape Unix sockets".into(),
+        })
     }
 }
 
@@ -92,7 +102,11 @@ impl Transport for HttpTransport {
 
         match Client::new(&self.config, options) {
             Ok(client) => Ok(Arc::new(client)),
-            Err(error) => Err(TransportError { step: Step::Request, message: error.to_string().into() }),
+            Err(error) => Err(TransportError {
+                step: Step::Request,
+                kind: error.kind,
+                message: error.to_string().into(),
+            }),
         }
     }
 }

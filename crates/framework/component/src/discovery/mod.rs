@@ -8,6 +8,7 @@ mod refreshes;
 use std::future::{Future, pending};
 use std::time::Duration;
 
+use error_kind::{ClassifiedError, ErrorKind};
 use model::{Labels, LabelsList};
 use prometheus::Registry;
 use syntax::{Block, Stability};
@@ -123,15 +124,15 @@ pub struct RefreshResult {
     /// All targets, or `None` to keep the previous ones.
     pub targets: Option<DiscoveredTargets>,
     /// Errors, each with its location and cause. The component is unhealthy while there are any.
-    pub failures: Vec<String>,
+    pub failures: Vec<ClassifiedError>,
     /// A warning that is appended to the health message.
     pub warning: String,
 }
 
 impl RefreshResult {
     /// Creates the result of a failed refresh, which keeps the previous targets.
-    pub fn failed(cause: impl ToString) -> Self {
-        Self { failures: vec![cause.to_string()], ..Self::default() }
+    pub fn failed(cause: impl Into<ClassifiedError>) -> Self {
+        Self { failures: vec![cause.into()], ..Self::default() }
     }
 }
 
@@ -227,7 +228,7 @@ impl<D: Discovery> DiscoveryComponent<D> {
         let RefreshResult { mut targets, mut failures, warning } = result;
         let count = targets.as_ref().map_or(0, DiscoveredTargets::count);
         if let Err(error) = admit_targets(self.exported.len(), count) {
-            failures.push(error);
+            failures.push(error.into());
             targets = None;
         }
 
@@ -235,7 +236,7 @@ impl<D: Discovery> DiscoveryComponent<D> {
         let targets = targets.map(|targets| targets.into_list(&self.exported)).filter(|discovered| {
             info.former_source.is_empty() || failures.is_empty() || !discovered.is_empty()
         });
-        let error = failures.join("; ");
+        let ClassifiedError { kind: error_kind, message: error } = ClassifiedError::join(&failures);
         self.refreshes.observe(info.last_refresh_duration, !failures.is_empty());
         self.is_current = targets.is_some();
         if let Some(targets) = targets {
@@ -254,7 +255,7 @@ impl<D: Discovery> DiscoveryComponent<D> {
             }
         }
         info.last_error = error;
-        report_health(info, &warning, self.is_current, context);
+        report_health(info, error_kind, &warning, self.is_current, context);
         if !warning.is_empty() && warning != self.warning {
             tracing::warn!(component_id = context.setup().id(), warning = %warning, "target discovery is degraded");
         }
@@ -289,6 +290,7 @@ impl<D: Discovery> DiscoveryComponent<D> {
 
 fn report_health<D: Discovery>(
     info: &DebugInfo,
+    error_kind: ErrorKind,
     warning: &str,
     is_current: bool,
     context: &Context<DiscoveryComponent<D>>,
@@ -296,11 +298,8 @@ fn report_health<D: Discovery>(
     if !info.arguments_error.is_empty() {
         context.health().unhealthy(format!("keeping the last valid arguments: {}", info.arguments_error));
     } else if !info.last_error.is_empty() {
-        context.health().unhealthy(format!(
-            "{}: {}",
-            describe_stale_targets(info, is_current),
-            info.last_error
-        ));
+        let error = error_kind.error(&info.last_error);
+        context.health().unhealthy(error.context(describe_stale_targets(info, is_current)));
     } else {
         let summary = format!("{} targets", info.targets);
         if warning.is_empty() {

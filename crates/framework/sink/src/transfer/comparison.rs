@@ -189,7 +189,11 @@ mod tests {
         let mut failures = DataFailures::default();
 
         attempts.iter().any(|&failed_attempts| {
-            let retrying = Some(Failure { at: SystemTime::now(), message: "status 403".into() });
+            let retrying = Some(Failure {
+                at: SystemTime::now(),
+                message: "status 403".into(),
+                kind: delivery::ErrorKind::Forbidden,
+            });
             failures.check(Status { retrying, failed_attempts, ..Status::default() }, &peers).is_some()
         })
     }

@@ -118,7 +118,7 @@ fn read_settings(path: &Path) -> Result<String, String> {
     if !path.exists() {
         return Ok(String::new());
     }
-    let (_, text) = file::read(path)?;
+    let (_, text) = file::read(path).map_err(|error| error.message)?;
     let mut settings = String::new();
     let mut in_section = false;
     for line in text.lines() {

@@ -1,5 +1,6 @@
 //! Opens a tunnel through an HTTP proxy with CONNECT (RFC 9110 §9.3.6).
 
+use error_kind::{ClassifiedError, ErrorKind};
 use http::HeaderMap;
 use http::header::{PROXY_AUTHORIZATION, USER_AGENT};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
@@ -21,7 +22,7 @@ pub(crate) async fn connect<I>(
     extra_headers: &HeaderMap,
     host: &str,
     port: u16,
-) -> Result<(), String>
+) -> Result<(), ClassifiedError>
 where
     I: AsyncRead + AsyncWrite + Unpin,
 {
@@ -39,17 +40,17 @@ where
         request.extend_from_slice(b"\r\n");
     }
     request.extend_from_slice(b"\r\n");
-    io.write_all(&request).await.map_err(|error| error.to_string())?;
-    io.flush().await.map_err(|error| error.to_string())?;
+    io.write_all(&request).await?;
+    io.flush().await?;
     let head = read_head(io).await?;
     let status = head.split_ascii_whitespace().nth(1).unwrap_or_default();
     if status.starts_with('2') && status.len() == 3 {
         return Ok(());
     }
-    Err(format!(
-        "CONNECT request failed: {}",
-        head.lines().next().unwrap_or_default().chars().take(100).collect::<String>()
-    ))
+
+    let kind = status.parse().map_or(ErrorKind::Other, ErrorKind::of_status);
+    let status_line: String = head.lines().next().unwrap_or_default().chars().take(100).collect();
+    Err(kind.error(format!("CONNECT request failed: {status_line}")))
 }
 
 /// Reads the response head one byte at a time, so that no tunnel data is consumed. This happens only once per
@@ -80,7 +81,8 @@ mod tests {
         let (mut io, mut proxy) = tokio::io::duplex(64 << 10);
         let route = Route::parse(&url.parse().unwrap()).unwrap();
         proxy.write_all(response).await.unwrap();
-        let result = connect(&mut io, &route, extra_headers, "fd00::1", 443).await;
+        let result =
+            connect(&mut io, &route, extra_headers, "fd00::1", 443).await.map_err(|error| error.message);
         drop(io);
         let mut received = String::new();
         proxy.read_to_string(&mut received).await.unwrap();

@@ -78,7 +78,11 @@ impl<R: Protocol> Shard<R> {
                 return;
             }
 
-            context.queue.report_retry(retry_state.failures(), &request.describe(&response));
+            context.queue.report_retry(
+                retry_state.failures(),
+                response.error_kind,
+                &request.describe(&response),
+            );
 
             // The timeout has already delayed the next attempt, so a smaller request needs no backoff.
             if response.is_timeout(elapsed) {
@@ -193,7 +197,7 @@ impl<R: Protocol> Shard<R> {
         };
 
         main.clear_retrying();
-        partition.report_retry(retry_state.failures(), &request.describe(response));
+        partition.report_retry(retry_state.failures(), response.error_kind, &request.describe(response));
         self.move_to_partitions().await
     }
 
@@ -296,7 +300,7 @@ impl<R: Protocol> Shard<R> {
             main.counters.isolated.inc_by(rows);
             main.warn("isolated data that keeps failing; it is retried separately", &message);
 
-            isolation.record_failure(&isolation_message(request, response));
+            isolation.record_failure(response.error_kind, &isolation_message(request, response));
             queue.clear_retrying();
         }
         moved > 0
@@ -311,7 +315,11 @@ impl<R: Protocol> Shard<R> {
         mut retry_state: RetryState,
     ) {
         let ShardContext { protocol, queue, .. } = &*self.context;
-        queue.report_retry(retry_state.failures(), &isolation_message(request, response));
+        queue.report_retry(
+            retry_state.failures(),
+            response.error_kind,
+            &isolation_message(request, response),
+        );
 
         let slice = &request.slices[0];
         let middle = slice.rows.start + slice.rows.len() / 2;

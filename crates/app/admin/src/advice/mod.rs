@@ -1,0 +1,120 @@
+//! Remedies for common errors, which the UI and `/api/v1/problems` display next to the error.
+
+mod unclassified;
+
+use component::ErrorKind;
+use scrape::FailureKind;
+
+/// The advice for a lack of memory.
+pub(crate) const MEMORY: &str =
+    "Raise the container's memory limit or --memory.limit, add nodes to the cluster, or reduce the load.";
+
+/// The advice for a pipeline that sends nothing.
+pub(crate) const DEAD_END: &str = "The data of a source ends at this component, and no other branch sends \
+     it. Compare the component's rules with its input; a relabeling regex must match the whole value. If \
+     this is intended, add the comment // collector:allow-no-output inside the component's block.";
+
+/// Returns the advice for a scrape failure.
+pub(crate) const fn for_scrape(kind: FailureKind) -> Option<&'static str> {
+    let advice = match kind {
+        FailureKind::NoResponse => {
+            "The target did not respond in time. Check that the host is up and that no firewall drops packets, \
+             or raise scrape_timeout."
+        }
+        FailureKind::SlowResponse => {
+            "The target responds too slowly. Raise scrape_timeout, or reduce the metrics that it exposes."
+        }
+        FailureKind::Yielded => MEMORY,
+        FailureKind::LimitExceeded => {
+            "Raise this limit in the component, or drop unneeded metrics at the target."
+        }
+        FailureKind::Unparsable => {
+            "The response is not in a metrics format. Check metrics_path and the port, or fix the quoted line at \
+             the target."
+        }
+        FailureKind::Transport(ErrorKind::NotTls) => "The target does not use TLS. Set scheme to http.",
+        FailureKind::Transport(kind) => return for_kind(kind),
+        FailureKind::Status(400) => {
+            "The target rejected the request. If this port uses TLS, set scheme to https, or else check params."
+        }
+        FailureKind::Status(404) => "The path does not exist on the target. Check metrics_path.",
+        FailureKind::Status(429) => "The target is rate limiting its clients. Raise scrape_interval.",
+        FailureKind::Status(500..=599) => "The target reports an error of its own. Check its log.",
+        FailureKind::Status(status) => return for_kind(ErrorKind::of_status(status)),
+    };
+
+    Some(advice)
+}
+
+/// Returns the advice for any other error. The message is used only if the error has no kind.
+pub(crate) fn for_error(kind: ErrorKind, message: &str) -> Option<&'static str> {
+    match kind {
+        ErrorKind::Other => for_kind(unclassified::infer_kind(message)),
+        kind => for_kind(kind),
+    }
+}
+
+const fn for_kind(kind: ErrorKind) -> Option<&'static str> {
+    let advice = match kind {
+        ErrorKind::ConnectionRefused => {
+            "Connection refused. Check that the service is running on this address and port."
+        }
+        ErrorKind::HostUnreachable => {
+            "The host is unreachable. Check its address and any firewalls in between."
+        }
+        ErrorKind::Dns => {
+            "The host name does not resolve. Check its spelling and this machine's DNS configuration."
+        }
+        ErrorKind::ClientCertificate => {
+            "The server requires a client certificate that it trusts. Check cert_file and key_file in tls_config."
+        }
+        ErrorKind::ConnectionClosed | ErrorKind::WrongProtocol => {
+            "The server sent no HTTP response. If this port uses TLS, set the scheme to https. Otherwise, check \
+             the server's log."
+        }
+        ErrorKind::Certificate => {
+            "Certificate verification failed. Check ca_file and server_name in tls_config, and the expiry date."
+        }
+        ErrorKind::Timeout => "The request timed out. Check the server's load, or raise the timeout.",
+        ErrorKind::Unauthorized => {
+            "The server rejected the credentials. Check basic_auth, authorization or bearer_token."
+        }
+        ErrorKind::Forbidden => "The credentials lack permission. Check their access rights and the tenant.",
+        ErrorKind::RemoteWriteDisabled => {
+            "Prometheus does not accept remote write. Start it with --web.enable-remote-write-receiver."
+        }
+        ErrorKind::PathNotFound => "The path does not exist on the server. Check the URL.",
+        ErrorKind::RateLimited => {
+            "The receiver is rate limiting this tenant. Raise its limit, or send less data."
+        }
+        ErrorKind::DiskFull => "The disk is full. Free up space, or move --storage.path.",
+        ErrorKind::PermissionDenied => "Permission denied. Check the access rights of the collector's user.",
+        // The message of the handshake error already names the setting.
+        ErrorKind::NotTls => return None,
+        ErrorKind::Other => return None,
+    };
+
+    Some(advice)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn kind_takes_precedence_over_the_message() {
+        let advice = for_error(ErrorKind::Unauthorized, "status 401: no certificate was presented");
+
+        assert!(advice.unwrap().starts_with("The server rejected the credentials"));
+    }
+
+    #[test]
+    fn target_advice_falls_back_to_the_general_advice() {
+        let refused = ErrorKind::ConnectionRefused;
+
+        assert_eq!(for_scrape(FailureKind::Transport(refused)), for_kind(refused));
+        assert_eq!(for_scrape(FailureKind::Status(403)), for_kind(ErrorKind::Forbidden));
+        assert!(for_scrape(FailureKind::Status(404)).unwrap().contains("metrics_path"));
+        assert_eq!(for_scrape(FailureKind::Status(418)), None);
+    }
+}
