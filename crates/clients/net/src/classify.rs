@@ -119,10 +119,14 @@ mod tests {
     use tokio::net::{TcpListener, TcpSocket};
 
     use super::*;
-    use crate::{Client, ClientOptions, HttpClientConfig};
+    use crate::{Client, ClientOptions, Http2Use, HttpClientConfig};
 
     async fn kind_of_request(url: String) -> ErrorKind {
-        let client = Client::new(&HttpClientConfig::default(), ClientOptions::default()).unwrap();
+        kind_with_options(url, ClientOptions::default()).await
+    }
+
+    async fn kind_with_options(url: String, options: ClientOptions) -> ErrorKind {
+        let client = Client::new(&HttpClientConfig::default(), options).unwrap();
         let request = Request::get(url).body(Default::default()).unwrap();
 
         client.send(request).await.err().unwrap().kind
@@ -169,6 +173,14 @@ mod tests {
             let url = format!("{scheme}://{}/", server(response).await);
             assert_eq!(kind_of_request(url).await, expected);
         }
+    }
+
+    #[tokio::test]
+    async fn http1_response_to_an_http2_request_is_a_wrong_protocol() {
+        let url = format!("http://{}/", server(b"HTTP/1.1 400 Bad Request\r\n\r\n").await);
+        let options = ClientOptions { http2: Http2Use::Always, ..ClientOptions::default() };
+
+        assert_eq!(kind_with_options(url, options).await, ErrorKind::WrongProtocol);
     }
 
     #[test]

@@ -673,10 +673,12 @@ impl<W: Writer> WriterComponent<W> {
         let rejected = setup.health().update_failure().map(|failure| failure.message);
         let is_rejected = rejected.is_some();
         let errors: Vec<String> = rejected.into_iter().chain(errors).collect();
+        let error = kind.error(errors.join("; "));
+
         match orphan_warning {
-            _ if is_rejected => setup.health().unhealthy(kind.error(errors.join("; "))),
+            _ if is_rejected => setup.health().unhealthy(error),
             _ if !errors.is_empty() => {
-                setup.health().unhealthy_because(HealthCause::Endpoints(failures), kind.error(errors.join("; ")))
+                setup.health().unhealthy_because(HealthCause::Endpoints(failures), error)
             }
             _ if self.configured_count == 0 => setup.health().degraded(format!(
                 "no endpoint is configured, so all {} are discarded ({} so far); add an `endpoint` block with \

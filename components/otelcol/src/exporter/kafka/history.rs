@@ -3,7 +3,7 @@
 use std::future::poll_fn;
 use std::time::{Duration, Instant, SystemTime};
 
-use delivery::{Failure, Status};
+use delivery::{ErrorKind, Failure, Status};
 use futures_util::StreamExt as _;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
@@ -57,7 +57,7 @@ impl KafkaHistory {
         let at = outage.as_ref().map_or_else(SystemTime::now, |outage| outage.failure.at);
 
         *outage = Some(Outage {
-            failure: Failure { at, message: message.into() },
+            failure: Failure { at, message: message.into(), kind: ErrorKind::Other },
             expires_at: Instant::now() + 3 * timeout,
         });
     }

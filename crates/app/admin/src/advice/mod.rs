@@ -18,8 +18,8 @@ pub(crate) const DEAD_END: &str = "The data of a source ends at this component, 
 pub(crate) const fn for_scrape(kind: FailureKind) -> Option<&'static str> {
     let advice = match kind {
         FailureKind::NoResponse => {
-            "The target did not respond in time. Check that the host is up and that no firewall drops packets, \
-             or raise scrape_timeout."
+            "The target did not respond in time. Check that the host is up and that no firewall drops \
+             packets, or raise scrape_timeout."
         }
         FailureKind::SlowResponse => {
             "The target responds too slowly. Raise scrape_timeout, or reduce the metrics that it exposes."
@@ -29,13 +29,14 @@ pub(crate) const fn for_scrape(kind: FailureKind) -> Option<&'static str> {
             "Raise this limit in the component, or drop unneeded metrics at the target."
         }
         FailureKind::Unparsable => {
-            "The response is not in a metrics format. Check metrics_path and the port, or fix the quoted line at \
-             the target."
+            "The response is not in a metrics format. Check metrics_path and the port, or fix the quoted \
+             line at the target."
         }
         FailureKind::Transport(ErrorKind::NotTls) => "The target does not use TLS. Set scheme to http.",
         FailureKind::Transport(kind) => return for_kind(kind),
         FailureKind::Status(400) => {
-            "The target rejected the request. If this port uses TLS, set scheme to https, or else check params."
+            "The target rejected the request. If this port uses TLS, set scheme to https, or else check \
+             params."
         }
         FailureKind::Status(404) => "The path does not exist on the target. Check metrics_path.",
         FailureKind::Status(429) => "The target is rate limiting its clients. Raise scrape_interval.",
@@ -66,14 +67,16 @@ const fn for_kind(kind: ErrorKind) -> Option<&'static str> {
             "The host name does not resolve. Check its spelling and this machine's DNS configuration."
         }
         ErrorKind::ClientCertificate => {
-            "The server requires a client certificate that it trusts. Check cert_file and key_file in tls_config."
+            "The server requires a client certificate that it trusts. Check cert_file and key_file in \
+             tls_config."
         }
         ErrorKind::ConnectionClosed | ErrorKind::WrongProtocol => {
-            "The server sent no HTTP response. If this port uses TLS, set the scheme to https. Otherwise, check \
-             the server's log."
+            "The server sent no HTTP response. If this port uses TLS, set the scheme to https. Otherwise, \
+             check the server's log."
         }
         ErrorKind::Certificate => {
-            "Certificate verification failed. Check ca_file and server_name in tls_config, and the expiry date."
+            "Certificate verification failed. Check ca_file and server_name in tls_config, and the expiry \
+             date."
         }
         ErrorKind::Timeout => "The request timed out. Check the server's load, or raise the timeout.",
         ErrorKind::Unauthorized => {

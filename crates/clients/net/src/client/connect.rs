@@ -254,10 +254,8 @@ pub(crate) async fn dial_from(source: IpAddr, address: SocketAddr) -> Result<Tcp
         return Err(StepError::new(Step::Connect, format!("{} is not a loopback address", address.ip())));
     }
     let failed = |error: std::io::Error| {
-        StepError::classified(
-            Step::Connect,
-            ClassifiedError::from(error).context(format_args!("from {source}")),
-        )
+        let cause = ClassifiedError::from(error).context(format_args!("from {source}"));
+        StepError::classified(Step::Connect, cause)
     };
     let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }.map_err(failed)?;
     socket.bind(SocketAddr::new(source, 0)).map_err(failed)?;
