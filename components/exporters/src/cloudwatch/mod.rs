@@ -5,6 +5,7 @@
 mod arguments;
 mod aws;
 mod decoupled;
+mod instance;
 mod jobs;
 mod lookups;
 mod names;
@@ -19,7 +20,6 @@ use cluster::Cluster;
 use component::exporter::{Exporter, Families, Scrape};
 use component::{BuildError, Setup};
 use futures_util::{FutureExt as _, StreamExt as _};
-use sha2::{Digest as _, Sha256};
 
 pub use arguments::Arguments;
 use arguments::Role;
@@ -54,14 +54,14 @@ impl Exporter for CloudWatch {
         let aws = Aws::new(arguments);
         let decoupled = arguments.decoupled_scraping.enabled.then(|| {
             let cluster = setup.services().get::<Cluster>().as_deref().cloned();
-            Decoupled::new(arguments.decoupled_scraping.scrape_interval, cluster, &hash(arguments))
+            Decoupled::new(arguments.decoupled_scraping.scrape_interval, cluster, &instance::label(arguments))
         });
         Ok(Self { jobs, aws, arguments: arguments.clone(), decoupled })
     }
 
     /// A hash of the arguments.
     fn instance(&self, _: &Setup) -> String {
-        hash(&self.arguments)
+        instance::label(&self.arguments)
     }
 
     async fn run(&self) -> Result<(), String> {
@@ -95,17 +95,6 @@ impl Exporter for CloudWatch {
         self.aws.write_metrics(out);
         Ok(())
     }
-}
-
-/// Hashes the `Debug` text of the arguments. The result is the `instance` label, so it must not change
-/// between versions: types that were renamed are hashed under their original names.
-fn hash(arguments: &Arguments) -> String {
-    let text = format!("{arguments:?}")
-        .replace("JobOptions { regions: ", "Where { regions: ")
-        .replace("StaticJob { name: ", "Fixed { name: ")
-        .replace("CustomNamespaceJob { name: ", "Custom { name: ");
-    let digest = Sha256::digest(text);
-    digest[..16].iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 impl CloudWatch {
@@ -146,17 +135,6 @@ async fn run_concurrently<T, F: Future<Output = Vec<T>>>(jobs: Vec<F>) -> Vec<T>
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn instance_label_is_stable() {
-        let job = "namespace = \"n\"\nregions = [\"r\"]\nmetric {\nname = \"m\"\nstatistics = [\"Sum\"]\n}";
-        let source = format!(
-            "sts_region = \"r\"\nstatic \"s\" {{\ndimensions = {{}}\n{job}\n}}\n\
-             custom_namespace \"c\" {{\n{job}\n}}"
-        );
-        let arguments: Arguments = syntax::decode_str(&source, &syntax::Scope::new()).unwrap();
-        assert_eq!(hash(&arguments), "1cff47a89179f845fc7b2ff95c42af4b", "{arguments:?}");
-    }
 
     #[tokio::test(start_paused = true)]
     async fn jobs_of_many_regions_finish_within_the_scrape_timeout() {

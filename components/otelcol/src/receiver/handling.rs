@@ -1,6 +1,7 @@
 //! Request handling that receivers share: authentication, backpressure, decompression, durable
 //! acknowledgements and metrics.
 
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,7 +15,7 @@ use net::{BodyEncoding, Encoding};
 use otlp::{Kind, NameValuePairs, Origin, Otlp, Telemetry};
 use prometheus::{HistogramVec, IntCounterVec};
 use push_source::{Listener, Push, PushState, Rejection, WorkingMemory};
-use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::grpc::Code;
 use super::invalid_input::{InvalidCounter, InvalidReason};
@@ -318,11 +319,7 @@ impl TransportOptions {
             net::grpc::timeout(&parts.headers).map_or(DEFAULT_ACK_TIMEOUT, |timeout| timeout / 10 * 9);
         // A client that times out retries with the same bytes. The hash includes the signal, headers and
         // identity, so that equal bodies of different signals or tenants are distinct requests.
-        let hash = push_state.downstream().is_durable(kind).then(|| {
-            let headers = origin.headers.iter().filter(|(name, _)| !PER_ATTEMPT_HEADERS.contains(&&**name));
-            let identity = format!("{kind:?}{:?}{:?}", headers.collect::<Vec<_>>(), origin.attributes);
-            xxh3_64_with_seed(&body, xxh3_64(identity.as_bytes()))
-        });
+        let hash = push_state.downstream().is_durable(kind).then(|| request_hash(kind, &origin, &body));
         let size =
             if parts.headers.contains_key(header::CONTENT_ENCODING) { body.len() * 8 } else { body.len() };
         let (Decoded { telemetry, skipped }, _working) = push_state
@@ -429,4 +426,15 @@ fn decompress(
         std::borrow::Cow::Borrowed(_) => body,
         std::borrow::Cow::Owned(decompressed) => decompressed.into(),
     })
+}
+
+/// Identifies a request across the attempts of its client. The value is used only within this process.
+fn request_hash(kind: Kind, origin: &Origin, body: &[u8]) -> u64 {
+    let headers: Vec<_> =
+        origin.headers.iter().filter(|(name, _)| !PER_ATTEMPT_HEADERS.contains(&&**name)).collect();
+
+    let mut identity = DefaultHasher::new();
+    (kind, headers, &origin.attributes).hash(&mut identity);
+
+    xxh3_64_with_seed(body, identity.finish())
 }

@@ -203,7 +203,8 @@ impl<'v> Datum<'v> {
 }
 
 fn format_byte_list(bytes: &[u8]) -> Cow<'static, str> {
-    format!("{bytes:?}").replace(' ', "").into()
+    let numbers: Vec<String> = bytes.iter().map(u8::to_string).collect();
+    format!("[{}]", numbers.join(",")).into()
 }
 
 /// The entries of a map.

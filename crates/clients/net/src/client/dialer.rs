@@ -16,6 +16,7 @@ use crate::client::stream::{Io, OpenConnections};
 use crate::config::{HttpClientConfig, TlsConfig};
 use crate::error::{ConfigError, Error, Step, StepError};
 use crate::tls::TlsSource;
+use crate::tls::policy::suite_name;
 use crate::unix::UnixStream;
 
 /// A bidirectional byte stream.
@@ -171,7 +172,7 @@ impl Dialer {
                 },
                 cipher: session
                     .negotiated_cipher_suite()
-                    .map(|suite| format!("{:?}", suite.suite()).replace("TLS13_", "TLS_"))
+                    .map(|suite| suite_name(&suite).replace("TLS13_", "TLS_"))
                     .unwrap_or_default(),
                 chain: session.peer_certificates().unwrap_or_default().to_vec(),
                 protocol: session.alpn_protocol().map(<[u8]>::to_vec),
