@@ -1,23 +1,24 @@
 //! Case conversion.
 
+use super::Parameter::Typed;
 use super::{Function, text};
 use crate::go_strings::{lower, upper};
 
 pub(super) const FUNCTIONS: &[Function] = &[
-    ("lower ToLower", "t", |a| text(a.text(0).chars().map(lower).collect::<String>())),
-    ("upper ToUpper", "t", |a| text(a.text(0).chars().map(upper).collect::<String>())),
-    ("title", "t", |a| text(map_initials(&a.text(0), is_separator, upper))),
-    ("untitle", "t", |a| text(map_initials(&a.text(0), char::is_whitespace, lower))),
-    ("swapcase", "t", |a| {
+    (&["lower", "ToLower"], &[Typed], |a| text(a.text(0).chars().map(lower).collect::<String>())),
+    (&["upper", "ToUpper"], &[Typed], |a| text(a.text(0).chars().map(upper).collect::<String>())),
+    (&["title"], &[Typed], |a| text(map_initials(&a.text(0), is_separator, upper))),
+    (&["untitle"], &[Typed], |a| text(map_initials(&a.text(0), char::is_whitespace, lower))),
+    (&["swapcase"], &[Typed], |a| {
         let swap = |char: char| if char.is_uppercase() { lower(char) } else { upper(char) };
         text(a.text(0).chars().map(swap).collect::<String>())
     }),
-    ("initials", "t", |a| {
+    (&["initials"], &[Typed], |a| {
         text(a.text(0).split_whitespace().filter_map(|word| word.chars().next()).collect::<String>())
     }),
-    ("snakecase", "t", |a| text(delimit(&a.text(0), '_'))),
-    ("kebabcase", "t", |a| text(delimit(&a.text(0), '-'))),
-    ("camelcase", "t", |a| text(pascal_case(&a.text(0)))),
+    (&["snakecase"], &[Typed], |a| text(delimit(&a.text(0), '_'))),
+    (&["kebabcase"], &[Typed], |a| text(delimit(&a.text(0), '-'))),
+    (&["camelcase"], &[Typed], |a| text(pascal_case(&a.text(0)))),
 ];
 
 fn is_separator(char: char) -> bool {

@@ -9,33 +9,40 @@ use gotmpl::Value;
 use jiff::tz::TimeZone;
 use jiff::{SignedDuration, Timestamp};
 
+use super::Parameter::{Any, Typed};
 use super::{Arguments, Function, Outcome, exec_error, text};
 
 const ZERO_TIME: &str = "0001-01-01 00:00:00 +0000 UTC";
 
 pub(super) const FUNCTIONS: &[Function] = &[
-    ("now", "a", |_| to_value(&Time::new(Timestamp::now(), &TimeZone::system()))),
-    ("date", "ta", |a| text(Time::new(instant(&a.value(1)), &TimeZone::system()).format(&a.text(0)))),
-    ("dateInZone date_in_zone", "tat", |a| {
+    (&["now"], &[Any], |_| to_value(&Time::new(Timestamp::now(), &TimeZone::system()))),
+    (&["date"], &[Typed, Any], |a| {
+        text(Time::new(instant(&a.value(1)), &TimeZone::system()).format(&a.text(0)))
+    }),
+    (&["dateInZone", "date_in_zone"], &[Typed, Any, Typed], |a| {
         text(Time::new(instant(&a.value(1)), &zone(&a.text(2))).format(&a.text(0)))
     }),
-    ("htmlDate", "a", |a| text(Time::new(instant(&a.value(0)), &TimeZone::system()).format("2006-01-02"))),
-    ("htmlDateInZone", "at", |a| {
+    (&["htmlDate"], &[Any], |a| {
+        text(Time::new(instant(&a.value(0)), &TimeZone::system()).format("2006-01-02"))
+    }),
+    (&["htmlDateInZone"], &[Any, Typed], |a| {
         text(Time::new(instant(&a.value(0)), &zone(&a.text(1))).format("2006-01-02"))
     }),
-    ("toDate", "t", |a| to_date(a).or_else(|_| text(ZERO_TIME))),
-    ("mustToDate", "t", to_date),
-    ("<rfc3339>", "t", |a| text(time(a, 0)?.format("2006-01-02T15:04:05.999999999Z07:00"))),
-    ("unixEpoch", "t", |a| text(seconds(time(a, 0)?.instant).to_string())),
-    ("dateModify date_modify", "t", |a| add(time(a, 1)?, parse_duration(&a.text(0)).unwrap_or_default())),
-    ("mustDateModify must_date_modify", "t", |a| add(time(a, 1)?, parse_duration(&a.text(0))?)),
-    ("ago", "a", |a| {
+    (&["toDate"], &[Typed], |a| to_date(a).or_else(|_| text(ZERO_TIME))),
+    (&["mustToDate"], &[Typed], to_date),
+    (&["<rfc3339>"], &[Typed], |a| text(time(a, 0)?.format("2006-01-02T15:04:05.999999999Z07:00"))),
+    (&["unixEpoch"], &[Typed], |a| text(seconds(time(a, 0)?.instant).to_string())),
+    (&["dateModify", "date_modify"], &[Typed], |a| {
+        add(time(a, 1)?, parse_duration(&a.text(0)).unwrap_or_default())
+    }),
+    (&["mustDateModify", "must_date_modify"], &[Typed], |a| add(time(a, 1)?, parse_duration(&a.text(0))?)),
+    (&["ago"], &[Any], |a| {
         text(format_seconds(
             Timestamp::now().duration_since(instant(&a.value(0))).as_secs_f64().round() as i64
         ))
     }),
-    ("duration", "a", |a| text(format_seconds(a.text(0).parse().unwrap_or_default()))),
-    ("durationRound", "a", |a| {
+    (&["duration"], &[Any], |a| text(format_seconds(a.text(0).parse().unwrap_or_default()))),
+    (&["durationRound"], &[Any], |a| {
         let duration = match (a.value(0), time(a, 0)) {
             (Value::Int(nanos), _) => SignedDuration::from_nanos(nanos),
             (_, Ok(time)) => Timestamp::now().duration_since(time.instant),
@@ -52,8 +59,8 @@ pub(super) const FUNCTIONS: &[Function] = &[
 ];
 
 /// The functions that return a time.
-pub(super) const TIME_FUNCTIONS: &str =
-    "now toDate mustToDate dateModify date_modify mustDateModify must_date_modify";
+pub(super) const TIME_FUNCTIONS: &[&str] =
+    &["now", "toDate", "mustToDate", "dateModify", "date_modify", "mustDateModify", "must_date_modify"];
 
 /// The supported methods of Go's `time.Time`.
 pub(super) const METHODS: &str = "Format String UTC Local Unix UnixMilli UnixMicro UnixNano Year Month Day \

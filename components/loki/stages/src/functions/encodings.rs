@@ -8,32 +8,33 @@ use sha1::Sha1;
 use sha2::{Digest as _, Sha256, Sha512};
 use sha3::Sha3_256;
 
+use super::Parameter::{Any, Typed};
 use super::{Arguments, Function, Outcome, exec_error, string, text};
 use crate::go_format::{encode, json_number};
 
 pub(super) const FUNCTIONS: &[Function] = &[
-    ("Hash", "t", |a| hex(&Sha3_256::digest(a.text(0) + &a.text(1)))),
-    ("Sha2Hash", "t", |a| hex(&Sha256::digest(a.text(0) + &a.text(1)))),
-    ("sha1sum", "t", |a| hex(&Sha1::digest(a.text(0)))),
-    ("sha256sum", "t", |a| hex(&Sha256::digest(a.text(0)))),
-    ("sha512sum", "t", |a| hex(&Sha512::digest(a.text(0)))),
-    ("adler32sum", "t", |a| text(adler32(&a.text(0)).to_string())),
-    ("bcrypt", "t", |a| text(password_hash(&a.text(0))?)),
-    ("htpasswd", "t", |a| match a.text(0) {
+    (&["Hash"], &[Typed], |a| hex(&Sha3_256::digest(a.text(0) + &a.text(1)))),
+    (&["Sha2Hash"], &[Typed], |a| hex(&Sha256::digest(a.text(0) + &a.text(1)))),
+    (&["sha1sum"], &[Typed], |a| hex(&Sha1::digest(a.text(0)))),
+    (&["sha256sum"], &[Typed], |a| hex(&Sha256::digest(a.text(0)))),
+    (&["sha512sum"], &[Typed], |a| hex(&Sha512::digest(a.text(0)))),
+    (&["adler32sum"], &[Typed], |a| text(adler32(&a.text(0)).to_string())),
+    (&["bcrypt"], &[Typed], |a| text(password_hash(&a.text(0))?)),
+    (&["htpasswd"], &[Typed], |a| match a.text(0) {
         user if user.contains(':') => text(format!("invalid username: {user}")),
         user => text(format!("{user}:{}", password_hash(&a.text(1))?)),
     }),
-    ("b64enc", "t", |a| text(BASE64.encode(a.text(0).as_bytes()))),
-    ("b32enc", "t", |a| text(BASE32.encode(a.text(0).as_bytes()))),
-    ("b64dec", "t", |a| decode(a, &BASE64, "base64")),
-    ("b32dec", "t", |a| decode(a, &BASE32, "base32")),
-    ("fromJson", "t", |a| Ok(parse_json(a).unwrap_or(Value::Nil))),
-    ("mustFromJson", "t", parse_json),
-    ("toJson mustToJson", "a", |a| text(encode(&to_json(&a.value(0)), Encoder::Standard))),
-    ("toPrettyJson mustToPrettyJson", "a", |a| {
+    (&["b64enc"], &[Typed], |a| text(BASE64.encode(a.text(0).as_bytes()))),
+    (&["b32enc"], &[Typed], |a| text(BASE32.encode(a.text(0).as_bytes()))),
+    (&["b64dec"], &[Typed], |a| decode(a, &BASE64, "base64")),
+    (&["b32dec"], &[Typed], |a| decode(a, &BASE32, "base32")),
+    (&["fromJson"], &[Typed], |a| Ok(parse_json(a).unwrap_or(Value::Nil))),
+    (&["mustFromJson"], &[Typed], parse_json),
+    (&["toJson", "mustToJson"], &[Any], |a| text(encode(&to_json(&a.value(0)), Encoder::Standard))),
+    (&["toPrettyJson", "mustToPrettyJson"], &[Any], |a| {
         text(escape_html(&escape_separators(&format!("{:#}", to_json(&a.value(0))))))
     }),
-    ("toRawJson mustToRawJson", "a", |a| text(escape_separators(&to_json(&a.value(0)).to_string()))),
+    (&["toRawJson", "mustToRawJson"], &[Any], |a| text(escape_separators(&to_json(&a.value(0)).to_string()))),
 ];
 
 fn hex(digest: &[u8]) -> Outcome {

@@ -6,16 +6,17 @@ use std::sync::{Arc, LazyLock};
 use go_compat::string::quote;
 use gotmpl::{Template, Value};
 
+use super::Parameter::Any;
 use super::values::type_and_kind;
 use super::{Arguments, Function, Outcome, display, exec_error, string, text};
 
 pub(super) const FUNCTIONS: &[Function] = &[
-    ("print", "a", |a| text(concatenate(a.values, "<nil>"))),
-    ("println", "a", |a| text(a.values.iter().map(display).collect::<Vec<_>>().join(" ") + "\n")),
-    ("printf", "a", printf),
-    ("html", "a", |a| text(gotmpl::html_escape(&concatenate(a.values, "<no value>")))),
-    ("js", "a", |a| text(gotmpl::js_escape(&concatenate(a.values, "<no value>")))),
-    ("urlquery", "a", |a| text(gotmpl::url_encode(&concatenate(a.values, "<no value>")))),
+    (&["print"], &[Any], |a| text(concatenate(a.values, "<nil>"))),
+    (&["println"], &[Any], |a| text(a.values.iter().map(display).collect::<Vec<_>>().join(" ") + "\n")),
+    (&["printf"], &[Any], printf),
+    (&["html"], &[Any], |a| text(gotmpl::html_escape(&concatenate(a.values, "<no value>")))),
+    (&["js"], &[Any], |a| text(gotmpl::js_escape(&concatenate(a.values, "<no value>")))),
+    (&["urlquery"], &[Any], |a| text(gotmpl::url_encode(&concatenate(a.values, "<no value>")))),
 ];
 
 /// Joins values like `fmt.Sprint`, which adds a space between two values that are not strings.

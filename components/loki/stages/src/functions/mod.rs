@@ -28,9 +28,17 @@ use values::display;
 type Outcome = gotmpl::Result<Value>;
 type Dictionary = BTreeMap<Arc<str>, Value>;
 
-/// A function's names, separated by spaces, its signature and its implementation. The signature has a letter
-/// for each parameter, the last of which repeats: `t` if Go fails on a missing value, and `a` otherwise.
-type Function = (&'static str, &'static str, fn(&Arguments<'_>) -> Outcome);
+/// A function's names, its parameters and its implementation. The last parameter repeats.
+type Function = (&'static [&'static str], &'static [Parameter], fn(&Arguments<'_>) -> Outcome);
+
+/// How Go declares a parameter.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Parameter {
+    /// A concrete type, for which Go fails on a missing value.
+    Typed,
+    /// A type that accepts a missing value.
+    Any,
+}
 
 const TABLES: &[&[Function]] = &[
     case::FUNCTIONS,
@@ -61,8 +69,8 @@ pub(super) enum MissingArgument {
     Empty,
 }
 
-static STRICT: LazyLock<FuncMap> = LazyLock::new(|| build_functions(true));
-static LENIENT: LazyLock<FuncMap> = LazyLock::new(|| build_functions(false));
+static STRICT: LazyLock<FuncMap> = LazyLock::new(|| build_functions(MissingArgument::Fail));
+static LENIENT: LazyLock<FuncMap> = LazyLock::new(|| build_functions(MissingArgument::Empty));
 
 /// Returns all functions by name.
 pub(super) fn functions(missing: MissingArgument) -> FuncMap {
@@ -73,11 +81,11 @@ pub(super) fn functions(missing: MissingArgument) -> FuncMap {
 }
 
 /// Go's built-in functions that `gotmpl` provides (<https://pkg.go.dev/text/template#hdr-Functions>).
-const BUILTINS: &str = "and call eq ge gt index le len lt ne not or";
+const BUILTINS: &[&str] = &["and", "call", "eq", "ge", "gt", "index", "le", "len", "lt", "ne", "not", "or"];
 
 /// Checks that a function exists. Go's parser rejects undefined functions, but `gotmpl` does not.
 fn check_function(name: &str) -> Result<(), String> {
-    if STRICT.contains_key(name) || BUILTINS.split(' ').any(|builtin| builtin == name) {
+    if STRICT.contains_key(name) || BUILTINS.contains(&name) {
         return Ok(());
     }
     let alternative = match name {
@@ -97,13 +105,15 @@ fn check_function(name: &str) -> Result<(), String> {
     Err(format!("function {name:?} is not supported; {alternative}"))
 }
 
-fn build_functions(is_strict: bool) -> FuncMap {
+fn build_functions(missing: MissingArgument) -> FuncMap {
+    let is_strict = matches!(missing, MissingArgument::Fail);
+
     let mut by_name = FuncMap::new();
-    for &(names, signature, function) in TABLES.iter().copied().flatten() {
-        for name in names.split(' ') {
+    for &(names, parameters, function) in TABLES.iter().copied().flatten() {
+        for &name in names {
             let call = move |values: &[Value]| -> Outcome {
                 if is_strict {
-                    reject_missing(name, signature, values)?;
+                    reject_missing(name, parameters, values)?;
                 }
                 function(&Arguments { values, is_strict })
             };
@@ -114,10 +124,10 @@ fn build_functions(is_strict: bool) -> FuncMap {
 }
 
 /// Fails if a typed parameter has a missing value, which Go does not convert to a zero value.
-fn reject_missing(name: &str, signature: &str, values: &[Value]) -> gotmpl::Result<()> {
-    let kinds = signature.as_bytes();
+fn reject_missing(name: &str, parameters: &[Parameter], values: &[Value]) -> gotmpl::Result<()> {
     for (index, value) in values.iter().enumerate() {
-        if matches!(value, Value::Nil) && kinds.get(index).or(kinds.last()) == Some(&b't') {
+        let parameter = parameters.get(index).or(parameters.last());
+        if matches!(value, Value::Nil) && parameter == Some(&Parameter::Typed) {
             return Err(exec_error(format!("argument {} of {name} has no value", index + 1)));
         }
     }

@@ -2,46 +2,47 @@
 
 use gotmpl::Value;
 
+use super::Parameter::{Any, Typed};
 use super::{Arguments, Function, Outcome, exec_error, list, text};
 
 /// The maximum length of a generated sequence.
 const MAX_SEQUENCE: usize = 100_000;
 
 pub(super) const FUNCTIONS: &[Function] = &[
-    ("int int64", "a", |a| Ok(Value::Int(a.number(0)))),
-    ("atoi", "t", |a| Ok(Value::Int(a.text(0).parse().unwrap_or_default()))),
-    ("toDecimal", "a", |a| Ok(Value::Int(i64::from_str_radix(&a.text(0), 8).unwrap_or_default()))),
-    ("float64", "a", |a| Ok(Value::Float(a.float(0)))),
-    ("add", "a", |a| fold(a, i64::wrapping_add)),
-    ("add1", "a", |a| Ok(Value::Int(a.number(0).wrapping_add(1)))),
-    ("sub", "a", |a| Ok(Value::Int(a.number(0).wrapping_sub(a.number(1))))),
-    ("mul", "a", |a| fold(a, i64::wrapping_mul)),
-    ("div", "a", |a| {
+    (&["int", "int64"], &[Any], |a| Ok(Value::Int(a.number(0)))),
+    (&["atoi"], &[Typed], |a| Ok(Value::Int(a.text(0).parse().unwrap_or_default()))),
+    (&["toDecimal"], &[Any], |a| Ok(Value::Int(i64::from_str_radix(&a.text(0), 8).unwrap_or_default()))),
+    (&["float64"], &[Any], |a| Ok(Value::Float(a.float(0)))),
+    (&["add"], &[Any], |a| fold(a, i64::wrapping_add)),
+    (&["add1"], &[Any], |a| Ok(Value::Int(a.number(0).wrapping_add(1)))),
+    (&["sub"], &[Any], |a| Ok(Value::Int(a.number(0).wrapping_sub(a.number(1))))),
+    (&["mul"], &[Any], |a| fold(a, i64::wrapping_mul)),
+    (&["div"], &[Any], |a| {
         a.number(0).checked_div(a.number(1)).map(Value::Int).ok_or_else(|| exec_error("division by zero"))
     }),
-    ("mod", "a", |a| {
+    (&["mod"], &[Any], |a| {
         a.number(0).checked_rem(a.number(1)).map(Value::Int).ok_or_else(|| exec_error("division by zero"))
     }),
-    ("max biggest", "a", |a| fold(a, i64::max)),
-    ("min", "a", |a| fold(a, i64::min)),
-    ("maxf", "a", |a| Ok(Value::Float(a.values.iter().map(float).fold(a.float(0), f64::max)))),
-    ("minf", "a", |a| Ok(Value::Float(a.values.iter().map(float).fold(a.float(0), f64::min)))),
-    ("add1f", "a", |a| decimal_fold(&[a.value(0), Value::Int(1)], '+')),
-    ("addf", "a", |a| decimal_fold(a.values, '+')),
-    ("subf", "a", |a| decimal_fold(a.values, '-')),
-    ("mulf", "a", |a| decimal_fold(a.values, '*')),
-    ("divf", "a", |a| decimal_fold(a.values, '/')),
-    ("ceil", "a", |a| Ok(Value::Float(a.float(0).ceil()))),
-    ("floor", "a", |a| Ok(Value::Float(a.float(0).floor()))),
-    ("round", "at", |a| {
+    (&["max", "biggest"], &[Any], |a| fold(a, i64::max)),
+    (&["min"], &[Any], |a| fold(a, i64::min)),
+    (&["maxf"], &[Any], |a| Ok(Value::Float(a.values.iter().map(float).fold(a.float(0), f64::max)))),
+    (&["minf"], &[Any], |a| Ok(Value::Float(a.values.iter().map(float).fold(a.float(0), f64::min)))),
+    (&["add1f"], &[Any], |a| decimal_fold(&[a.value(0), Value::Int(1)], '+')),
+    (&["addf"], &[Any], |a| decimal_fold(a.values, '+')),
+    (&["subf"], &[Any], |a| decimal_fold(a.values, '-')),
+    (&["mulf"], &[Any], |a| decimal_fold(a.values, '*')),
+    (&["divf"], &[Any], |a| decimal_fold(a.values, '/')),
+    (&["ceil"], &[Any], |a| Ok(Value::Float(a.float(0).ceil()))),
+    (&["floor"], &[Any], |a| Ok(Value::Float(a.float(0).floor()))),
+    (&["round"], &[Any, Typed], |a| {
         let unit = 10_f64.powf(a.float(1));
         let (scaled, threshold) = (a.float(0) * unit, a.values.get(2).map_or(0.5, float));
         let rounded = if scaled.fract() >= threshold { scaled.ceil() } else { scaled.floor() };
         Ok(Value::Float(rounded / unit))
     }),
-    ("until", "t", |a| list(sequence(0, a.number(0), a.number(0).signum())?)),
-    ("untilStep", "t", |a| list(sequence(a.number(0), a.number(1), a.number(2))?)),
-    ("seq", "t", |a| {
+    (&["until"], &[Typed], |a| list(sequence(0, a.number(0), a.number(0).signum())?)),
+    (&["untilStep"], &[Typed], |a| list(sequence(a.number(0), a.number(1), a.number(2))?)),
+    (&["seq"], &[Typed], |a| {
         let (start, end) = match a.values {
             [end] => (1, integer(end)),
             [start, end] | [start, _, end] => (integer(start), integer(end)),

@@ -2,14 +2,15 @@
 
 use gotmpl::Value;
 
+use super::Parameter::Typed;
 use super::{Function, text};
 
 pub(super) const FUNCTIONS: &[Function] = &[
-    ("base osBase", "t", |a| text(base(&a.text(0)))),
-    ("dir osDir", "t", |a| text(clean(a.text(0).trim_end_matches(|char: char| char != '/')))),
-    ("clean osClean", "t", |a| text(clean(&a.text(0)))),
-    ("ext osExt", "t", |a| text(extension(&a.text(0)))),
-    ("isAbs osIsAbs", "t", |a| Ok(Value::Bool(a.text(0).starts_with('/')))),
+    (&["base", "osBase"], &[Typed], |a| text(base(&a.text(0)))),
+    (&["dir", "osDir"], &[Typed], |a| text(clean(a.text(0).trim_end_matches(|char: char| char != '/')))),
+    (&["clean", "osClean"], &[Typed], |a| text(clean(&a.text(0)))),
+    (&["ext", "osExt"], &[Typed], |a| text(extension(&a.text(0)))),
+    (&["isAbs", "osIsAbs"], &[Typed], |a| Ok(Value::Bool(a.text(0).starts_with('/')))),
 ];
 
 fn base(path: &str) -> &str {

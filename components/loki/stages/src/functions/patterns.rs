@@ -3,24 +3,27 @@
 use ::regex::{Captures, NoExpand, Regex};
 use gotmpl::Value;
 
+use super::Parameter::Typed;
 use super::{Arguments, Function, Outcome, exec_error, list, string, text};
 use crate::regex::{compile, compile_with_groups};
 
 pub(super) const FUNCTIONS: &[Function] = &[
-    ("regexMatch", "t", |a| Ok(Value::Bool(pattern(a).is_ok_and(|regex| regex.is_match(&a.text(1)))))),
-    ("mustRegexMatch", "t", |a| Ok(Value::Bool(pattern(a)?.is_match(&a.text(1))))),
-    ("regexFind mustRegexFind", "t", |a| {
+    (&["regexMatch"], &[Typed], |a| {
+        Ok(Value::Bool(pattern(a).is_ok_and(|regex| regex.is_match(&a.text(1)))))
+    }),
+    (&["mustRegexMatch"], &[Typed], |a| Ok(Value::Bool(pattern(a)?.is_match(&a.text(1))))),
+    (&["regexFind", "mustRegexFind"], &[Typed], |a| {
         text(pattern(a)?.find(&a.text(1)).map_or("", |found| found.as_str()))
     }),
-    ("regexFindAll mustRegexFindAll", "t", |a| {
+    (&["regexFindAll", "mustRegexFindAll"], &[Typed], |a| {
         list(pattern(a)?.find_iter(&a.text(1)).take(a.limit(2)).map(|found| string(found.as_str())))
     }),
-    ("regexReplaceAll mustRegexReplaceAll", "t", replace_all),
-    ("regexReplaceAllLiteral mustRegexReplaceAllLiteral", "t", |a| {
+    (&["regexReplaceAll", "mustRegexReplaceAll"], &[Typed], replace_all),
+    (&["regexReplaceAllLiteral", "mustRegexReplaceAllLiteral"], &[Typed], |a| {
         text(pattern(a)?.replace_all(&a.text(1), NoExpand(&a.text(2))))
     }),
-    ("regexSplit mustRegexSplit", "t", split),
-    ("regexQuoteMeta", "t", |a| {
+    (&["regexSplit", "mustRegexSplit"], &[Typed], split),
+    (&["regexQuoteMeta"], &[Typed], |a| {
         let mut quoted = String::new();
         for char in a.text(0).chars() {
             if r"\.+*?()|[]{}^$".contains(char) {

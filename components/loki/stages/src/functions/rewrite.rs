@@ -6,12 +6,15 @@ use std::sync::Arc;
 use gotmpl::Value;
 use gotmpl::parse::{CommandNode, Expr, ListNode, Node, PipeNode, Pos, SmolStr};
 
+use super::Parameter::Any;
 use super::{Arguments, Function, Outcome, check_function, dates, display, exec_error, text, versions};
 
 /// The functions that rewritten templates call. Their names are not valid identifiers.
 pub(super) const FUNCTIONS: &[Function] = &[
-    ("<print>", "a", |a| if a.value(0) == Value::Nil { Ok(Value::Nil) } else { text(display(&a.value(0))) }),
-    ("<member>", "a", member),
+    (&["<print>"], &[Any], |a| {
+        if a.value(0) == Value::Nil { Ok(Value::Nil) } else { text(display(&a.value(0))) }
+    }),
+    (&["<member>"], &[Any], member),
 ];
 
 /// The functions that modify their first argument.
@@ -85,7 +88,8 @@ fn rewrite_pipe(pipe: &mut PipeNode) -> Result<(), String> {
 /// Converts a time to RFC 3339 before a function encodes it as JSON. Times are strings at run time, so only
 /// the direct result of a time function can be recognized.
 fn encode_time_argument(previous: &mut Vec<CommandNode>, args: &mut [Expr], pos: Pos) {
-    const ENCODERS: &str = "toJson mustToJson toRawJson mustToRawJson toPrettyJson mustToPrettyJson";
+    const ENCODERS: &[&str] =
+        &["toJson", "mustToJson", "toRawJson", "mustToRawJson", "toPrettyJson", "mustToPrettyJson"];
     if !args.first().is_some_and(|function| is_one_of(function, ENCODERS)) {
         return;
     }
@@ -107,9 +111,9 @@ fn encode_time_argument(previous: &mut Vec<CommandNode>, args: &mut [Expr], pos:
     }
 }
 
-/// Whether an expression is one of the space-separated function names.
-fn is_one_of(expression: &Expr, names: &str) -> bool {
-    matches!(expression, Expr::Identifier(_, name) if names.split(' ').any(|known| known == name.as_str()))
+/// Whether an expression is one of the function names.
+fn is_one_of(expression: &Expr, names: &[&str]) -> bool {
+    matches!(expression, Expr::Identifier(_, name) if names.contains(&name.as_str()))
 }
 
 fn modified_variable(args: &[Expr], is_discarded: bool) -> Result<Option<SmolStr>, String> {

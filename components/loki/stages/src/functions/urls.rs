@@ -3,14 +3,15 @@
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 
+use super::Parameter::{Any, Typed};
 use super::{Arguments, Function, Outcome, dictionary, display, exec_error, string, text};
 
 pub(super) const FUNCTIONS: &[Function] = &[
-    ("urlParse", "t", |a| {
+    (&["urlParse"], &[Typed], |a| {
         let fields = parse(&a.text(0)).ok_or_else(|| exec_error("unable to parse url"))?;
         dictionary(fields.map(|(name, value)| (name, string(value))))
     }),
-    ("urlJoin", "a", join),
+    (&["urlJoin"], &[Any], join),
 ];
 
 // The characters that are escaped in each part of a URL.

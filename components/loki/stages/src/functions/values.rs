@@ -2,24 +2,29 @@
 
 use gotmpl::Value;
 
+use super::Parameter::{Any, Typed};
 use super::{Function, exec_error, patterns, text, versions};
 
 pub(super) const FUNCTIONS: &[Function] = &[
-    ("default", "a", |a| Ok(a.value(usize::from(a.value(1).is_truthy())))),
-    ("empty", "a", |a| Ok(Value::Bool(!a.value(0).is_truthy()))),
-    ("coalesce", "a", |a| Ok(a.values.iter().find(|value| value.is_truthy()).cloned().unwrap_or(Value::Nil))),
-    ("all", "a", |a| Ok(Value::Bool(a.values.iter().all(Value::is_truthy)))),
-    ("any", "a", |a| Ok(Value::Bool(a.values.iter().any(Value::is_truthy)))),
-    ("ternary", "aat", |a| Ok(a.value(usize::from(!a.value(2).is_truthy())))),
-    ("fail", "t", |a| Err(exec_error(a.text(0)))),
-    ("deepCopy mustDeepCopy", "t", |a| Ok(a.value(0))),
-    ("deepEqual", "a", |a| Ok(Value::Bool(a.value(0) == a.value(1)))),
-    ("typeOf", "a", |a| text(type_and_kind(&a.value(0)).0)),
-    ("kindOf", "a", |a| text(type_and_kind(&a.value(0)).1)),
-    ("typeIs typeIsLike", "ta", |a| Ok(Value::Bool(a.text(0) == type_and_kind(&a.value(1)).0))),
-    ("kindIs", "ta", |a| Ok(Value::Bool(a.text(0) == type_and_kind(&a.value(1)).1))),
-    ("env", "t", |a| text(variable(&a.text(0)))),
-    ("expandenv", "t", |a| text(patterns::expand(&a.text(0), "$", variable))),
+    (&["default"], &[Any], |a| Ok(a.value(usize::from(a.value(1).is_truthy())))),
+    (&["empty"], &[Any], |a| Ok(Value::Bool(!a.value(0).is_truthy()))),
+    (&["coalesce"], &[Any], |a| {
+        Ok(a.values.iter().find(|value| value.is_truthy()).cloned().unwrap_or(Value::Nil))
+    }),
+    (&["all"], &[Any], |a| Ok(Value::Bool(a.values.iter().all(Value::is_truthy)))),
+    (&["any"], &[Any], |a| Ok(Value::Bool(a.values.iter().any(Value::is_truthy)))),
+    (&["ternary"], &[Any, Any, Typed], |a| Ok(a.value(usize::from(!a.value(2).is_truthy())))),
+    (&["fail"], &[Typed], |a| Err(exec_error(a.text(0)))),
+    (&["deepCopy", "mustDeepCopy"], &[Typed], |a| Ok(a.value(0))),
+    (&["deepEqual"], &[Any], |a| Ok(Value::Bool(a.value(0) == a.value(1)))),
+    (&["typeOf"], &[Any], |a| text(type_and_kind(&a.value(0)).0)),
+    (&["kindOf"], &[Any], |a| text(type_and_kind(&a.value(0)).1)),
+    (&["typeIs", "typeIsLike"], &[Typed, Any], |a| {
+        Ok(Value::Bool(a.text(0) == type_and_kind(&a.value(1)).0))
+    }),
+    (&["kindIs"], &[Typed, Any], |a| Ok(Value::Bool(a.text(0) == type_and_kind(&a.value(1)).1))),
+    (&["env"], &[Typed], |a| text(variable(&a.text(0)))),
+    (&["expandenv"], &[Typed], |a| text(patterns::expand(&a.text(0), "$", variable))),
 ];
 
 fn variable(name: &str) -> String {

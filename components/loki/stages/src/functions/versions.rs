@@ -4,11 +4,12 @@ use std::cmp::Ordering;
 
 use gotmpl::Value;
 
+use super::Parameter::Typed;
 use super::{Arguments, Dictionary, Function, Outcome, dictionary, display, exec_error, string};
 
 pub(super) const FUNCTIONS: &[Function] = &[
-    ("semver", "t", |a| to_value(&a.text(0))),
-    ("semverCompare", "t", |a| {
+    (&["semver"], &[Typed], |a| to_value(&a.text(0))),
+    (&["semverCompare"], &[Typed], |a| {
         let is_match = satisfies(&a.text(0), &version(&a.text(1))?);
         is_match.map(Value::Bool).ok_or_else(|| exec_error("improper constraint"))
     }),
@@ -20,6 +21,13 @@ pub(super) const METHODS: &str = "Compare LessThan LessThanEqual GreaterThan Gre
 /// The key that marks a dictionary as a version.
 const MARKER: &str = "\0version";
 
+/// Whether `x`, `X` and `*` may replace a number, as in a constraint.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Wildcards {
+    Allowed,
+    Rejected,
+}
+
 struct Version {
     numbers: [u64; 3],
     /// How many of the numbers are specified, as opposed to missing or wildcards.
@@ -29,7 +37,7 @@ struct Version {
 }
 
 impl Version {
-    fn parse(input: &str, allows_wildcards: bool) -> Option<Self> {
+    fn parse(input: &str, wildcards: Wildcards) -> Option<Self> {
         let input = input.strip_prefix('v').unwrap_or(input);
         let is_identifier = |part: &str| {
             !part.is_empty() && part.chars().all(|char| char.is_ascii_alphanumeric() || char == '-')
@@ -40,7 +48,9 @@ impl Version {
         let (input, metadata) = input.split_once('+').unwrap_or((input, ""));
         let (core, prerelease) = input.split_once('-').unwrap_or((input, ""));
         let (mut numbers, mut precision) = ([0_u64; 3], 0_usize);
-        for part in core.split('.').take_while(|part| !allows_wildcards || !matches!(*part, "x" | "X" | "*"))
+        for part in core
+            .split('.')
+            .take_while(|part| wildcards == Wildcards::Rejected || !matches!(*part, "x" | "X" | "*"))
         {
             *numbers.get_mut(precision)? = part.parse().ok()?;
             precision += 1;
@@ -63,7 +73,7 @@ impl Version {
 }
 
 fn version(input: &str) -> gotmpl::Result<Version> {
-    Version::parse(input, false).ok_or_else(|| exec_error("invalid semantic version"))
+    Version::parse(input, Wildcards::Rejected).ok_or_else(|| exec_error("invalid semantic version"))
 }
 
 fn to_value(original: &str) -> Outcome {
@@ -116,7 +126,7 @@ fn satisfies(constraint: &str, version: &Version) -> Option<bool> {
             }
             bounds.push((
                 operator,
-                Version::parse(if operand.is_empty() { words.next()? } else { operand }, true)?,
+                Version::parse(if operand.is_empty() { words.next()? } else { operand }, Wildcards::Allowed)?,
             ));
         }
         if bounds.is_empty() {

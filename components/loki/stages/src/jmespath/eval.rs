@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use serde_json::{Map, Value as Json};
 
 use super::functions::call;
+use super::operator::{BinaryOp, NumericOp, UnaryOp};
 use super::parser::{Node, Selector};
 use crate::go_format::json_number;
 
@@ -35,21 +36,25 @@ impl<'a> Scope<'a> {
             Node::Unary(operator, operand) => {
                 let operand = self.eval(operand, value)?;
                 Cow::Owned(match *operator {
-                    "&" => return None,
-                    "!" => Json::Bool(!is_true(&operand)),
-                    "+" => operand.as_f64().map_or(Json::Null, json_number),
-                    _ => operand.as_f64().map_or(Json::Null, |number| json_number(-number)),
+                    UnaryOp::Reference => return None,
+                    UnaryOp::Not => Json::Bool(!is_true(&operand)),
+                    UnaryOp::Plus => operand.as_f64().map_or(Json::Null, json_number),
+                    UnaryOp::Negate => operand.as_f64().map_or(Json::Null, |number| json_number(-number)),
                 })
             }
             Node::Binary(operator, left, right) => {
                 let left = self.eval(left, value)?;
-                match (*operator, is_true(&left)) {
-                    ("|", _) => self.pipe(left, right)?,
-                    ("||", true) | ("&&", false) => left,
-                    ("||" | "&&", _) => self.eval(right, value)?,
-                    _ => {
-                        let right = self.eval(right, value)?;
-                        Cow::Owned(binary(operator, &left, &right))
+                match *operator {
+                    BinaryOp::Pipe => self.pipe(left, right)?,
+                    BinaryOp::Or if is_true(&left) => left,
+                    BinaryOp::And if !is_true(&left) => left,
+                    BinaryOp::Or | BinaryOp::And => self.eval(right, value)?,
+                    BinaryOp::Equal => Cow::Owned(Json::Bool(is_equal(&left, &*self.eval(right, value)?))),
+                    BinaryOp::NotEqual => {
+                        Cow::Owned(Json::Bool(!is_equal(&left, &*self.eval(right, value)?)))
+                    }
+                    BinaryOp::Numeric(operator) => {
+                        Cow::Owned(numeric(operator, &left, &*self.eval(right, value)?))
                     }
                 }
             }
@@ -174,21 +179,18 @@ pub(super) fn is_equal(left: &Json, right: &Json) -> bool {
     }
 }
 
-fn binary(operator: &str, left: &Json, right: &Json) -> Json {
-    if matches!(operator, "==" | "!=") {
-        return Json::Bool(is_equal(left, right) == (operator == "=="));
-    }
+fn numeric(operator: NumericOp, left: &Json, right: &Json) -> Json {
     let (Some(left), Some(right)) = (left.as_f64(), right.as_f64()) else { return Json::Null };
     match operator {
-        "<" => Json::Bool(left < right),
-        "<=" => Json::Bool(left <= right),
-        ">" => Json::Bool(left > right),
-        ">=" => Json::Bool(left >= right),
-        "+" => json_number(left + right),
-        "*" | "\u{d7}" => json_number(left * right),
-        "/" | "\u{f7}" => json_number(left / right),
-        "//" => json_number((left / right).floor()),
-        "%" => json_number(left % right),
-        _ => json_number(left - right),
+        NumericOp::Less => Json::Bool(left < right),
+        NumericOp::LessOrEqual => Json::Bool(left <= right),
+        NumericOp::Greater => Json::Bool(left > right),
+        NumericOp::GreaterOrEqual => Json::Bool(left >= right),
+        NumericOp::Add => json_number(left + right),
+        NumericOp::Multiply => json_number(left * right),
+        NumericOp::Divide => json_number(left / right),
+        NumericOp::FloorDivide => json_number((left / right).floor()),
+        NumericOp::Remainder => json_number(left % right),
+        NumericOp::Subtract => json_number(left - right),
     }
 }

@@ -7,6 +7,7 @@ use go_compat::json::Encoder;
 use serde_json::{Map, Value as Json};
 
 use super::eval::{Scope, is_equal, owned};
+use super::operator::UnaryOp;
 use super::parser::Node;
 use crate::go_format::{encode, json_number};
 use crate::go_strings::{lower, upper};
@@ -40,8 +41,8 @@ pub(super) fn check_call(name: &str, count: usize) -> Result<(), String> {
 pub(super) fn call(scope: Scope<'_>, name: &str, nodes: &[Node], value: &Json) -> Option<Json> {
     check_call(name, nodes.len()).ok()?;
     match (name, nodes) {
-        ("map", [Node::Unary("&", key), array])
-        | ("group_by" | "max_by" | "min_by" | "sort_by", [array, Node::Unary("&", key)]) => {
+        ("map", [Node::Unary(UnaryOp::Reference, key), array])
+        | ("group_by" | "max_by" | "min_by" | "sort_by", [array, Node::Unary(UnaryOp::Reference, key)]) => {
             let array = scope.eval(array, value)?;
             let items = array.as_array()?;
             let keys: Vec<Json> = items.iter().map(|item| owned(scope, key, item)).collect::<Option<_>>()?;

@@ -3,6 +3,7 @@
 mod eval;
 mod functions;
 mod lexer;
+mod operator;
 mod parser;
 #[cfg(test)]
 mod tests;

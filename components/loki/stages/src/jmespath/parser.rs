@@ -4,6 +4,7 @@ use serde_json::Value as Json;
 
 use super::functions::check_call;
 use super::lexer::Token;
+use super::operator::{BinaryOp, UnaryOp};
 
 /// The maximum nesting depth, which bounds the recursion of the parser and the evaluator.
 const MAX_DEPTH: usize = 100;
@@ -17,8 +18,8 @@ pub(super) enum Node {
     Index(i64),
     /// `left.right`, which is null if `left` is null.
     Child(Box<Node>, Box<Node>),
-    Unary(&'static str, Box<Node>),
-    Binary(&'static str, Box<Node>, Box<Node>),
+    Unary(UnaryOp, Box<Node>),
+    Binary(BinaryOp, Box<Node>, Box<Node>),
     /// Selects elements from the first node and evaluates the second node on each of them.
     Projection(Box<Node>, Selector, Box<Node>),
     List(Vec<Node>),
@@ -143,8 +144,8 @@ impl Parser {
             Token::Literal(value) => Ok(Node::Literal(value)),
             Token::Symbol("@") => Ok(Node::Current),
             Token::Symbol("$") => Ok(Node::Root),
-            Token::Symbol(symbol @ ("+" | "-" | "\u{2212}" | "!" | "&")) => {
-                Ok(Node::Unary(symbol, Box::new(self.expression(binding_power(symbol))?)))
+            Token::Symbol(symbol) if let Some(operator) = UnaryOp::from_symbol(symbol) => {
+                Ok(Node::Unary(operator, Box::new(self.expression(binding_power(symbol))?)))
             }
             Token::Symbol("*") => self.projection(Node::Current, Selector::Values, "*"),
             Token::Symbol(symbol @ ("[?" | "[]")) => self.infix(symbol, Node::Current),
@@ -175,8 +176,11 @@ impl Parser {
                 self.require("]")?;
                 self.projection(left, Selector::Filter(Box::new(condition)), "[?")
             }
-            "!" | "{" | "(" => Err(unexpected(&Token::Symbol(symbol))),
-            _ => Ok(Node::Binary(symbol, Box::new(left), Box::new(self.expression(power)?))),
+            _ => {
+                let operator =
+                    BinaryOp::from_symbol(symbol).ok_or_else(|| unexpected(&Token::Symbol(symbol)))?;
+                Ok(Node::Binary(operator, Box::new(left), Box::new(self.expression(power)?)))
+            }
         }
     }
 

@@ -3,6 +3,7 @@
 mod collections;
 mod functions;
 mod json;
+mod operator;
 mod parser;
 mod predicates;
 mod scope;
@@ -14,6 +15,7 @@ use std::ops::RangeInclusive;
 
 use regex::Regex;
 
+use self::operator::BinaryOp;
 use self::predicates::PredicateCall;
 use self::scope::{Budget, Element, Scope};
 use crate::entry::{Entry, Value, child, expect_text, type_name};
@@ -37,8 +39,7 @@ pub(crate) enum Expression {
     Range(Box<Self>, Box<Self>),
     Not(Box<Self>),
     Matches(Box<Self>, Regex),
-    /// An operator in its canonical spelling, and its operands.
-    Binary(&'static str, Box<Self>, Box<Self>),
+    Binary(BinaryOp, Box<Self>, Box<Self>),
     Conditional(Box<Self>, Box<Self>, Box<Self>),
     Call(&'static str, Vec<Self>),
     Predicate(Box<PredicateCall>),
@@ -112,7 +113,7 @@ impl Expression {
             )?,
             Self::Range(from, to) => collections::list_of(evaluate_range(from, to, scope)?)?,
             // A test for membership does not need the list, so its range can have any size.
-            Self::Binary("in", item, range) if let Self::Range(from, to) = &**range => {
+            Self::Binary(BinaryOp::In, item, range) if let Self::Range(from, to) = &**range => {
                 let range = evaluate_range(from, to, scope)?;
                 Value::Bool(collections::is_in_range(&*item.evaluate_in(scope)?, &range))
             }
@@ -121,19 +122,19 @@ impl Expression {
                 let value = operand.evaluate_in(scope)?;
                 Value::Bool(!is_nil(&value) && regex.is_match(expect_text(&value)?))
             }
-            Self::Binary("&&", left, right) => {
+            Self::Binary(BinaryOp::And, left, right) => {
                 Value::Bool(left.matches_in(scope)? && right.matches_in(scope)?)
             }
-            Self::Binary("||", left, right) => {
+            Self::Binary(BinaryOp::Or, left, right) => {
                 Value::Bool(left.matches_in(scope)? || right.matches_in(scope)?)
             }
-            Self::Binary("??", left, right) => {
+            Self::Binary(BinaryOp::Coalesce, left, right) => {
                 let value = left.evaluate_in(scope)?;
                 return if is_nil(&value) { right.evaluate_in(scope) } else { Ok(value) };
             }
             Self::Binary(operator, left, right) => {
                 let (left, right) = (left.evaluate_in(scope)?, right.evaluate_in(scope)?);
-                binary(operator, &left, &right).ok_or_else(|| {
+                binary(*operator, &left, &right).ok_or_else(|| {
                     format!("cannot apply `{operator}` to {} and {}", type_name(&left), type_name(&right))
                 })?
             }
@@ -211,37 +212,41 @@ fn equals(left: &Value, right: &Value) -> bool {
 }
 
 /// Returns `None` if the operator does not apply to the operands.
-fn binary(operator: &str, left: &Value, right: &Value) -> Option<Value> {
+fn binary(operator: BinaryOp, left: &Value, right: &Value) -> Option<Value> {
     let flag = match (operator, left, right) {
-        ("==", ..) => equals(left, right),
-        ("!=", ..) => !equals(left, right),
-        ("<", ..) => compare(left, right)?.is_lt(),
-        ("<=", ..) => compare(left, right)?.is_le(),
-        (">", ..) => compare(left, right)?.is_gt(),
-        (">=", ..) => compare(left, right)?.is_ge(),
-        ("in", _, Value::List(values)) => values.iter().any(|value| equals(left, value)),
-        ("in", Value::Text(key), Value::Map(_)) => child(right, key).is_some(),
-        ("in", _, Value::Empty) => false,
-        ("contains" | "startsWith" | "endsWith", ..) if is_nil(left) || is_nil(right) => false,
-        ("contains", ..) => left.as_text()?.contains(right.as_text()?),
-        ("startsWith", ..) => left.as_text()?.starts_with(right.as_text()?),
-        ("endsWith", ..) => left.as_text()?.ends_with(right.as_text()?),
+        (BinaryOp::Equal, ..) => equals(left, right),
+        (BinaryOp::NotEqual, ..) => !equals(left, right),
+        (BinaryOp::Less, ..) => compare(left, right)?.is_lt(),
+        (BinaryOp::LessOrEqual, ..) => compare(left, right)?.is_le(),
+        (BinaryOp::Greater, ..) => compare(left, right)?.is_gt(),
+        (BinaryOp::GreaterOrEqual, ..) => compare(left, right)?.is_ge(),
+        (BinaryOp::In, _, Value::List(values)) => values.iter().any(|value| equals(left, value)),
+        (BinaryOp::In, Value::Text(key), Value::Map(_)) => child(right, key).is_some(),
+        (BinaryOp::In, _, Value::Empty) => false,
+        (BinaryOp::Contains | BinaryOp::StartsWith | BinaryOp::EndsWith, ..)
+            if is_nil(left) || is_nil(right) =>
+        {
+            false
+        }
+        (BinaryOp::Contains, ..) => left.as_text()?.contains(right.as_text()?),
+        (BinaryOp::StartsWith, ..) => left.as_text()?.starts_with(right.as_text()?),
+        (BinaryOp::EndsWith, ..) => left.as_text()?.ends_with(right.as_text()?),
         _ => return arithmetic(operator, left, right),
     };
     Some(Value::Bool(flag))
 }
 
-fn arithmetic(operator: &str, left: &Value, right: &Value) -> Option<Value> {
+fn arithmetic(operator: BinaryOp, left: &Value, right: &Value) -> Option<Value> {
     Some(match (operator, left, right) {
-        ("+", Value::Text(left), Value::Text(right)) => Value::from(format!("{left}{right}")),
-        ("+", Value::Int(left), Value::Int(right)) => Value::Int(left.wrapping_add(*right)),
-        ("-", Value::Int(left), Value::Int(right)) => Value::Int(left.wrapping_sub(*right)),
-        ("*", Value::Int(left), Value::Int(right)) => Value::Int(left.wrapping_mul(*right)),
-        ("%", Value::Int(left), Value::Int(right)) => Value::Int(left.checked_rem(*right)?),
-        ("+", ..) => Value::Double(number(left)? + number(right)?),
-        ("-", ..) => Value::Double(number(left)? - number(right)?),
-        ("*", ..) => Value::Double(number(left)? * number(right)?),
-        ("/", ..) => Value::Double(number(left)? / number(right)?),
+        (BinaryOp::Add, Value::Text(left), Value::Text(right)) => Value::from(format!("{left}{right}")),
+        (BinaryOp::Add, Value::Int(left), Value::Int(right)) => Value::Int(left.wrapping_add(*right)),
+        (BinaryOp::Subtract, Value::Int(left), Value::Int(right)) => Value::Int(left.wrapping_sub(*right)),
+        (BinaryOp::Multiply, Value::Int(left), Value::Int(right)) => Value::Int(left.wrapping_mul(*right)),
+        (BinaryOp::Remainder, Value::Int(left), Value::Int(right)) => Value::Int(left.checked_rem(*right)?),
+        (BinaryOp::Add, ..) => Value::Double(number(left)? + number(right)?),
+        (BinaryOp::Subtract, ..) => Value::Double(number(left)? - number(right)?),
+        (BinaryOp::Multiply, ..) => Value::Double(number(left)? * number(right)?),
+        (BinaryOp::Divide, ..) => Value::Double(number(left)? / number(right)?),
         _ => return None,
     })
 }

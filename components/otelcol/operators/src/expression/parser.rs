@@ -4,6 +4,7 @@ use go_compat::string::{split_literal, unquote};
 use ottl::parsing::Pattern;
 
 use super::functions::FUNCTIONS;
+use super::operator::BinaryOp;
 use super::predicates::{Function, PREDICATE_FUNCTIONS, PredicateCall};
 use super::{Expression, Pointer};
 use crate::entry::{Value, text_value};
@@ -15,31 +16,31 @@ const COMPARISON: u8 = 3;
 const NOT: u8 = 6;
 const NEGATION: u8 = 8;
 
-/// The spelling, canonical spelling and precedence of each binary operator. If one spelling is a prefix of
+/// The spelling, meaning and precedence of each binary operator. If one spelling is a prefix of
 /// another, the longer one comes first.
-const OPERATORS: &[(&str, &str, u8)] = &[
-    ("||", "||", 1),
-    ("or", "||", 1),
-    ("&&", "&&", 2),
-    ("and", "&&", 2),
-    ("==", "==", COMPARISON),
-    ("!=", "!=", COMPARISON),
-    ("<=", "<=", COMPARISON),
-    (">=", ">=", COMPARISON),
-    ("<", "<", COMPARISON),
-    (">", ">", COMPARISON),
-    ("in", "in", COMPARISON),
-    ("matches", "matches", COMPARISON),
-    ("contains", "contains", COMPARISON),
-    ("startsWith", "startsWith", COMPARISON),
-    ("endsWith", "endsWith", COMPARISON),
-    ("..", "..", 4),
-    ("+", "+", 5),
-    ("-", "-", 5),
-    ("*", "*", 7),
-    ("/", "/", 7),
-    ("%", "%", 7),
-    ("??", "??", 9),
+const OPERATORS: &[(&str, BinaryOp, u8)] = &[
+    ("||", BinaryOp::Or, 1),
+    ("or", BinaryOp::Or, 1),
+    ("&&", BinaryOp::And, 2),
+    ("and", BinaryOp::And, 2),
+    ("==", BinaryOp::Equal, COMPARISON),
+    ("!=", BinaryOp::NotEqual, COMPARISON),
+    ("<=", BinaryOp::LessOrEqual, COMPARISON),
+    (">=", BinaryOp::GreaterOrEqual, COMPARISON),
+    ("<", BinaryOp::Less, COMPARISON),
+    (">", BinaryOp::Greater, COMPARISON),
+    ("in", BinaryOp::In, COMPARISON),
+    ("matches", BinaryOp::Matches, COMPARISON),
+    ("contains", BinaryOp::Contains, COMPARISON),
+    ("startsWith", BinaryOp::StartsWith, COMPARISON),
+    ("endsWith", BinaryOp::EndsWith, COMPARISON),
+    ("..", BinaryOp::Range, 4),
+    ("+", BinaryOp::Add, 5),
+    ("-", BinaryOp::Subtract, 5),
+    ("*", BinaryOp::Multiply, 7),
+    ("/", BinaryOp::Divide, 7),
+    ("%", BinaryOp::Remainder, 7),
+    ("??", BinaryOp::Coalesce, 9),
 ];
 
 pub(super) fn parse(text: &str) -> Result<Expression, String> {
@@ -141,23 +142,23 @@ impl<'a> Parser<'a> {
                 self.rest = start;
                 return Ok(left);
             };
-            let is_ordering = operator.starts_with(['<', '>']);
+            let is_ordering = operator.is_ordering();
             if is_ordering && was_ordering {
                 return Err("chained comparisons are not supported; join them with `and`".to_owned());
             }
-            if is_negated && !operator.starts_with(is_name_character) {
+            if is_negated && !operator.can_be_negated() {
                 return Err(format!("`not` cannot precede `{operator}`"));
             }
             was_ordering = is_ordering;
             depth = deeper(depth)?;
             left = match (operator, self.binary(precedence + 1, depth)?) {
-                ("matches", Expression::Literal(Value::Text(pattern))) => {
+                (BinaryOp::Matches, Expression::Literal(Value::Text(pattern))) => {
                     Expression::Matches(left.into(), Pattern::new(&pattern, false)?.regex)
                 }
-                ("matches", _) => {
+                (BinaryOp::Matches, _) => {
                     return Err("the pattern after `matches` must be a string literal".to_owned());
                 }
-                ("..", right) => Expression::Range(left.into(), right.into()),
+                (BinaryOp::Range, right) => Expression::Range(left.into(), right.into()),
                 (_, right) => Expression::Binary(operator, left.into(), right.into()),
             };
             if is_negated {
@@ -172,7 +173,11 @@ impl<'a> Parser<'a> {
         }
         if self.accept("-") {
             let zero = Expression::Literal(Value::Int(0));
-            return Ok(Expression::Binary("-", zero.into(), self.binary(NEGATION, depth)?.into()));
+            return Ok(Expression::Binary(
+                BinaryOp::Subtract,
+                zero.into(),
+                self.binary(NEGATION, depth)?.into(),
+            ));
         }
         let mut value = self.primary(depth)?;
         // After `?.`, nil passes through the rest of the chain.

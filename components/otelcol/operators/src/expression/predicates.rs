@@ -5,6 +5,7 @@ use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
+use super::operator::BinaryOp;
 use super::scope::{Element, Scope};
 use super::{Expression, arithmetic, compare, expect_bool, number};
 use crate::entry::{Value, type_name};
@@ -159,7 +160,7 @@ impl<'a> Elements<'a, '_> {
         let mut sum = Value::Int(0);
         for index in 0..self.values.len() {
             let term = self.apply(index, None)?;
-            sum = arithmetic("+", &sum, &term)
+            sum = arithmetic(BinaryOp::Add, &sum, &term)
                 .ok_or_else(|| format!("sum() expects numbers, but found {}", type_name(&term)))?;
         }
         Ok(sum)

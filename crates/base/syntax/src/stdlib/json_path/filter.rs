@@ -6,32 +6,11 @@ use std::cmp::Ordering;
 use regex::Regex;
 use serde_json::Value as Json;
 
+use super::operator::{Arithmetic, BINARY_FUNCTIONS, BinaryOp, OPERATORS, Test, UNARY_FUNCTIONS, UnaryOp};
 use super::{Path, bracket_end};
 
 /// The maximum nesting depth, because parsing and evaluation are recursive.
 const MAX_DEPTH: usize = 64;
-
-/// The binary operators and their precedence. Each precedes the operators that are a prefix of it.
-const OPERATORS: [(&str, u8); 18] = [
-    ("||", 1),
-    ("&&", 2),
-    ("==", 3),
-    ("!=", 3),
-    ("<=", 3),
-    (">=", 3),
-    ("<", 3),
-    (">", 3),
-    ("=~", 3),
-    ("~=", 3),
-    ("in", 3),
-    ("has", 3),
-    ("exists", 3),
-    ("empty", 3),
-    ("+", 4),
-    ("-", 4),
-    ("*", 5),
-    ("/", 5),
-];
 
 /// A condition, or one of its operands.
 pub(super) enum Expression {
@@ -42,10 +21,8 @@ pub(super) enum Expression {
         is_absolute: bool,
         path: Path,
     },
-    /// `!`, or a function with one argument.
-    Unary(&'static str, Box<Expression>),
-    /// An operator, or a function with two arguments.
-    Binary(&'static str, Box<Expression>, Box<Expression>),
+    Unary(UnaryOp, Box<Expression>),
+    Binary(BinaryOp, Box<Expression>, Box<Expression>),
 }
 
 impl Expression {
@@ -76,48 +53,68 @@ impl Expression {
             Self::Query { is_absolute, path } => {
                 path.query(if *is_absolute { root } else { current }, root).into_iter().cloned().collect()
             }
-            Self::Unary(name, operand) => match *name {
-                "!" => vec![Json::Bool(!operand.is_true(current, root))],
-                "count" => vec![Json::from(operand.values(current, root).len())],
-                "length" => operand.values(current, root).iter().filter_map(length).map(Json::from).collect(),
-                _ => operand.values(current, root),
+            Self::Unary(operator, operand) => match operator {
+                UnaryOp::Not => vec![Json::Bool(!operand.is_true(current, root))],
+                UnaryOp::Count => vec![Json::from(operand.values(current, root).len())],
+                UnaryOp::Length => {
+                    operand.values(current, root).iter().filter_map(length).map(Json::from).collect()
+                }
+                UnaryOp::Value => operand.values(current, root),
             },
-            Self::Binary(operator, left, right) => match *operator {
-                "||" => vec![Json::Bool(left.is_true(current, root) || right.is_true(current, root))],
-                "&&" => vec![Json::Bool(left.is_true(current, root) && right.is_true(current, root))],
-                _ => binary(operator, &left.values(current, root), &right.values(current, root)),
-            },
+            Self::Binary(operator, left, right) => binary(*operator, left, right, current, root),
         }
     }
 }
 
-fn binary(operator: &str, left: &[Json], right: &[Json]) -> Vec<Json> {
-    let mut pairs = left.iter().flat_map(|one| right.iter().map(move |other| (one, other)));
+fn binary(
+    operator: BinaryOp,
+    left: &Expression,
+    right: &Expression,
+    current: &Json,
+    root: &Json,
+) -> Vec<Json> {
+    let values = |operand: &Expression| operand.values(current, root);
+
     let result = match operator {
-        "+" | "-" | "*" | "/" => {
-            return pairs.filter_map(|(one, other)| calculate(operator, one, other)).collect();
+        BinaryOp::Or => left.is_true(current, root) || right.is_true(current, root),
+        BinaryOp::And => left.is_true(current, root) && right.is_true(current, root),
+        BinaryOp::Equal => has_equal_pair(&values(left), &values(right)),
+        BinaryOp::NotEqual => !has_equal_pair(&values(left), &values(right)),
+        BinaryOp::Exists => values(right).contains(&Json::Bool(!values(left).is_empty())),
+        BinaryOp::Test(test) => {
+            pairs(&values(left), &values(right)).any(|(one, other)| compare(test, one, other) == Some(true))
         }
-        "has" | "exists" => right.contains(&Json::Bool(!left.is_empty())),
-        "==" | "!=" => {
-            let are_missing = left.is_empty() && right.is_empty();
-            (are_missing || pairs.any(|(one, other)| is_equal(one, other))) == (operator == "==")
+        BinaryOp::Arithmetic(operator) => {
+            return pairs(&values(left), &values(right))
+                .filter_map(|(one, other)| calculate(operator, one, other))
+                .collect();
         }
-        _ => pairs.any(|(one, other)| compare(operator, one, other) == Some(true)),
     };
+
     vec![Json::Bool(result)]
 }
 
+fn pairs<'a>(left: &'a [Json], right: &'a [Json]) -> impl Iterator<Item = (&'a Json, &'a Json)> {
+    left.iter().flat_map(move |one| right.iter().map(move |other| (one, other)))
+}
+
+/// Two operands without any value are also equal.
+fn has_equal_pair(left: &[Json], right: &[Json]) -> bool {
+    let are_missing = left.is_empty() && right.is_empty();
+    are_missing || pairs(left, right).any(|(one, other)| is_equal(one, other))
+}
+
 /// Returns `None` if the operator does not apply to the operands.
-fn compare(operator: &str, left: &Json, right: &Json) -> Option<bool> {
+fn compare(operator: Test, left: &Json, right: &Json) -> Option<bool> {
     Some(match operator {
-        "<" => order(left, right)?.is_lt(),
-        ">" => order(left, right)?.is_gt(),
-        "<=" => is_equal(left, right) || order(left, right)?.is_lt(),
-        ">=" => is_equal(left, right) || order(left, right)?.is_gt(),
-        "in" => right.as_array()?.iter().any(|item| is_equal(left, item)),
-        "empty" => (length(left)? == 0) == right.as_bool()?,
-        "match" => Regex::new(&format!("^(?:{})$", right.as_str()?)).ok()?.is_match(left.as_str()?),
-        _ => Regex::new(right.as_str()?).ok()?.is_match(left.as_str()?),
+        Test::Less => order(left, right)?.is_lt(),
+        Test::Greater => order(left, right)?.is_gt(),
+        Test::LessOrEqual => is_equal(left, right) || order(left, right)?.is_lt(),
+        Test::GreaterOrEqual => is_equal(left, right) || order(left, right)?.is_gt(),
+        Test::In => right.as_array()?.iter().any(|item| is_equal(left, item)),
+        Test::Empty => (length(left)? == 0) == right.as_bool()?,
+        Test::Match => Regex::new(&format!("^(?:{})$", right.as_str()?)).ok()?.is_match(left.as_str()?),
+        Test::Search => Regex::new(right.as_str()?).ok()?.is_match(left.as_str()?),
     })
 }
 
@@ -135,25 +132,25 @@ fn order(left: &Json, right: &Json) -> Option<Ordering> {
     left.as_f64()?.partial_cmp(&right.as_f64()?)
 }
 
-fn calculate(operator: &str, left: &Json, right: &Json) -> Option<Json> {
+fn calculate(operator: Arithmetic, left: &Json, right: &Json) -> Option<Json> {
     if let (Some(left), Some(right)) = (left.as_str(), right.as_str()) {
-        return (operator == "+").then(|| Json::from(format!("{left}{right}")));
+        return (operator == Arithmetic::Add).then(|| Json::from(format!("{left}{right}")));
     }
     if let (Some(left), Some(right)) = (left.as_i64(), right.as_i64()) {
         let result = match operator {
-            "+" => left.checked_add(right),
-            "-" => left.checked_sub(right),
-            "*" => left.checked_mul(right),
-            _ => left.checked_div(right),
+            Arithmetic::Add => left.checked_add(right),
+            Arithmetic::Subtract => left.checked_sub(right),
+            Arithmetic::Multiply => left.checked_mul(right),
+            Arithmetic::Divide => left.checked_div(right),
         };
         return result.map(Json::from);
     }
     let (left, right) = (left.as_f64()?, right.as_f64()?);
     let result = match operator {
-        "+" => left + right,
-        "-" => left - right,
-        "*" => left * right,
-        _ => left / right,
+        Arithmetic::Add => left + right,
+        Arithmetic::Subtract => left - right,
+        Arithmetic::Multiply => left * right,
+        Arithmetic::Divide => left / right,
     };
     result.is_finite().then(|| Json::from(result))
 }
@@ -189,11 +186,12 @@ impl<'a> Parser<'a> {
         let mut left = self.operand(depth + 1)?;
         loop {
             let rest = self.rest.trim_start();
-            let next = OPERATORS.into_iter().find(|(operator, _)| rest.starts_with(*operator));
-            let Some((operator, precedence)) = next.filter(|(_, precedence)| *precedence > floor) else {
+            let next = OPERATORS.into_iter().find(|(spelling, ..)| rest.starts_with(*spelling));
+            let Some((spelling, operator, precedence)) = next.filter(|(.., precedence)| *precedence > floor)
+            else {
                 return Ok(left);
             };
-            self.rest = &rest[operator.len()..];
+            self.rest = &rest[spelling.len()..];
             // Each operator adds a level to the tree.
             depth += 1;
             left =
@@ -206,7 +204,7 @@ impl<'a> Parser<'a> {
             return Err(self.rest);
         }
         if self.accept("!") {
-            return Ok(Expression::Unary("!", Box::new(self.operand(depth + 1)?)));
+            return Ok(Expression::Unary(UnaryOp::Not, Box::new(self.operand(depth + 1)?)));
         }
         if self.accept("(") {
             let inner = self.expression(0, depth)?;
@@ -221,10 +219,15 @@ impl<'a> Parser<'a> {
             }
             return Ok(Expression::List(items));
         }
-        for name in ["length", "count", "value", "match", "search"] {
-            if self.accept(name) {
-                return self.call(name, depth);
-            }
+        if let Some((_, function)) = UNARY_FUNCTIONS.into_iter().find(|(name, _)| self.accept(name)) {
+            self.require("(")?;
+            return Ok(Expression::Unary(function, self.argument(")", depth)?));
+        }
+        if let Some((_, test)) = BINARY_FUNCTIONS.into_iter().find(|(name, _)| self.accept(name)) {
+            self.require("(")?;
+            let subject = self.argument(",", depth)?;
+            let pattern = self.argument(")", depth)?;
+            return Ok(Expression::Binary(BinaryOp::Test(test), subject, pattern));
         }
         if self.rest.starts_with(['@', '$']) {
             let (text, rest) = self.rest.split_at(path_end(self.rest));
@@ -242,17 +245,11 @@ impl<'a> Parser<'a> {
         Ok(Expression::Literal(Some(value)))
     }
 
-    fn call(&mut self, name: &'static str, depth: usize) -> Result<Expression, &'a str> {
-        self.require("(")?;
-        let first = Box::new(self.expression(0, depth)?);
-        let call = if matches!(name, "match" | "search") {
-            self.require(",")?;
-            Expression::Binary(name, first, Box::new(self.expression(0, depth)?))
-        } else {
-            Expression::Unary(name, first)
-        };
-        self.require(")")?;
-        Ok(call)
+    /// Parses an argument of a function, and the `terminator` after it.
+    fn argument(&mut self, terminator: &str, depth: usize) -> Result<Box<Expression>, &'a str> {
+        let argument = self.expression(0, depth)?;
+        self.require(terminator)?;
+        Ok(Box::new(argument))
     }
 }
 

@@ -1,6 +1,7 @@
 //! `json_path`: queries a JSON string with a JSONPath expression.
 
 mod filter;
+mod operator;
 
 use serde_json::Value as Json;
 use serde_json_path::JsonPath;

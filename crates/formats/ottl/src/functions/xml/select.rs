@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, HashSet};
 
 use super::tree::{NodeType, ROOT, Tree};
-use super::xpath::{Axis, Expr, Step, Test, XPath};
+use super::xpath::{Axis, BinaryOp, Comparison, Expr, Step, Test, XPath};
 use crate::error::RunError;
 
 /// The maximum number of node visits in one evaluation. Nested paths would otherwise take polynomial time.
@@ -68,7 +68,7 @@ impl Evaluator<'_> {
             Expr::Number(number) => Item::Number(*number),
             Expr::Binary(left, operator, right) => {
                 let (left, right) = (self.eval(left, focus)?, self.eval(right, focus)?);
-                self.binary(left, operator, right)?
+                self.binary(left, *operator, right)?
             }
             Expr::Matches(value, pattern) => {
                 let value = self.eval(value, focus)?;
@@ -197,32 +197,31 @@ impl Evaluator<'_> {
         }
     }
 
-    fn binary(&mut self, left: Item, operator: &str, right: Item) -> Result<Item, RunError> {
+    fn binary(&mut self, left: Item, operator: BinaryOp, right: Item) -> Result<Item, RunError> {
         Ok(match operator {
-            "or" => Item::Bool(left.is_true() || right.is_true()),
-            "and" => Item::Bool(left.is_true() && right.is_true()),
-            "|" => {
+            BinaryOp::Or => Item::Bool(left.is_true() || right.is_true()),
+            BinaryOp::And => Item::Bool(left.is_true() && right.is_true()),
+            BinaryOp::Union => {
                 // The reference implementation keeps the order of the operands.
                 let mut seen = HashSet::new();
                 let nodes = left.into_nodes().into_iter().chain(right.into_nodes());
                 Item::Nodes(nodes.filter(|id| seen.insert(*id)).collect())
             }
-            "+" => Item::Number(self.number(&left) + self.number(&right)),
-            "-" => Item::Number(self.number(&left) - self.number(&right)),
-            "*" => Item::Number(self.number(&left) * self.number(&right)),
-            "div" => Item::Number(self.number(&left) / self.number(&right)),
-            "mod" => Item::Number(self.number(&left) % self.number(&right)),
-            _ => Item::Bool(self.compare(&left, operator, &right)?),
+            BinaryOp::Add => Item::Number(self.number(&left) + self.number(&right)),
+            BinaryOp::Subtract => Item::Number(self.number(&left) - self.number(&right)),
+            BinaryOp::Multiply => Item::Number(self.number(&left) * self.number(&right)),
+            BinaryOp::Divide => Item::Number(self.number(&left) / self.number(&right)),
+            BinaryOp::Remainder => Item::Number(self.number(&left) % self.number(&right)),
+            BinaryOp::Compare(comparison) => Item::Bool(self.compare(&left, comparison, &right)?),
         })
     }
 
     /// Compares two values. A node set matches if any of its nodes does.
-    fn compare(&mut self, left: &Item, operator: &str, right: &Item) -> Result<bool, RunError> {
+    fn compare(&mut self, left: &Item, operator: Comparison, right: &Item) -> Result<bool, RunError> {
         self.visit(1)?;
         let is_equal = match (left, operator, right) {
-            (Item::Bool(flag), "=" | "!=", other) | (other, "=" | "!=", Item::Bool(flag)) => {
-                *flag == other.is_true()
-            }
+            (Item::Bool(flag), Comparison::Equal | Comparison::NotEqual, other)
+            | (other, Comparison::Equal | Comparison::NotEqual, Item::Bool(flag)) => *flag == other.is_true(),
             (Item::Nodes(nodes), ..) | (.., Item::Nodes(nodes)) => {
                 for id in nodes {
                     let text = Item::Text(self.node_text(*id));
@@ -234,14 +233,14 @@ impl Evaluator<'_> {
                 }
                 return Ok(false);
             }
-            (_, "<", _) => return Ok(self.number(left) < self.number(right)),
-            (_, "<=", _) => return Ok(self.number(left) <= self.number(right)),
-            (_, ">", _) => return Ok(self.number(left) > self.number(right)),
-            (_, ">=", _) => return Ok(self.number(left) >= self.number(right)),
+            (_, Comparison::Less, _) => return Ok(self.number(left) < self.number(right)),
+            (_, Comparison::LessOrEqual, _) => return Ok(self.number(left) <= self.number(right)),
+            (_, Comparison::Greater, _) => return Ok(self.number(left) > self.number(right)),
+            (_, Comparison::GreaterOrEqual, _) => return Ok(self.number(left) >= self.number(right)),
             (Item::Text(left), _, Item::Text(right)) => left == right,
             _ => self.number(left) == self.number(right),
         };
-        Ok(is_equal == (operator == "="))
+        Ok(is_equal == (operator == Comparison::Equal))
     }
 
     /// Calls a function. The parser has checked the number of arguments.

@@ -4,8 +4,20 @@
 const MAX_OPERANDS: usize = 64;
 
 /// The binary operators, by increasing precedence.
-const OPERATORS: [&[&str]; 7] =
-    [&["or"], &["and"], &["!=", "="], &["<=", ">=", "<", ">"], &["+", "-"], &["*", "div", "mod"], &["|"]];
+const OPERATORS: [&[(&str, BinaryOp)]; 7] = [
+    &[("or", BinaryOp::Or)],
+    &[("and", BinaryOp::And)],
+    &[("!=", BinaryOp::Compare(Comparison::NotEqual)), ("=", BinaryOp::Compare(Comparison::Equal))],
+    &[
+        ("<=", BinaryOp::Compare(Comparison::LessOrEqual)),
+        (">=", BinaryOp::Compare(Comparison::GreaterOrEqual)),
+        ("<", BinaryOp::Compare(Comparison::Less)),
+        (">", BinaryOp::Compare(Comparison::Greater)),
+    ],
+    &[("+", BinaryOp::Add), ("-", BinaryOp::Subtract)],
+    &[("*", BinaryOp::Multiply), ("div", BinaryOp::Divide), ("mod", BinaryOp::Remainder)],
+    &[("|", BinaryOp::Union)],
+];
 
 const AXES: [(&str, Axis); 12] = [
     ("child", Axis::Child),
@@ -56,13 +68,36 @@ const FUNCTIONS: &[(&str, usize, usize)] = &[
 #[derive(Debug)]
 pub(in crate::functions) struct XPath(pub(super) Expr);
 
+#[derive(Clone, Copy, Debug)]
+pub(super) enum BinaryOp {
+    Or,
+    And,
+    Union,
+    Add,
+    Subtract,
+    Multiply,
+    Divide,
+    Remainder,
+    Compare(Comparison),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Comparison {
+    Equal,
+    NotEqual,
+    Less,
+    LessOrEqual,
+    Greater,
+    GreaterOrEqual,
+}
+
 #[derive(Debug)]
 pub(super) enum Expr {
     Root,
     Context,
     Text(String),
     Number(f64),
-    Binary(Box<Expr>, &'static str, Box<Expr>),
+    Binary(Box<Expr>, BinaryOp, Box<Expr>),
     Call(&'static str, Vec<Expr>),
     Matches(Box<Expr>, regex::Regex),
     /// A node set, the predicates that filter it, and the steps from its nodes.
@@ -149,7 +184,7 @@ impl Parser<'_> {
     fn binary(&mut self, level: usize) -> Result<Expr, String> {
         let Some(operators) = OPERATORS.get(level) else { return self.operand() };
         let mut left = self.binary(level + 1)?;
-        while let Some(operator) = operators.iter().copied().find(|operator| self.eat(operator)) {
+        while let Some(&(_, operator)) = operators.iter().find(|(spelling, _)| self.eat(spelling)) {
             left = Expr::Binary(Box::new(left), operator, Box::new(self.binary(level + 1)?));
         }
         Ok(left)
@@ -161,7 +196,11 @@ impl Parser<'_> {
             return Err(format!("more than {MAX_OPERANDS} operands; split the expression"));
         }
         if self.eat("-") {
-            return Ok(Expr::Binary(Box::new(Expr::Number(0.0)), "-", Box::new(self.operand()?)));
+            return Ok(Expr::Binary(
+                Box::new(Expr::Number(0.0)),
+                BinaryOp::Subtract,
+                Box::new(self.operand()?),
+            ));
         }
         let (mut predicates, mut steps) = (Vec::new(), Vec::new());
         let start = if let Some(after) = self.rest.strip_prefix('/') {
