@@ -11,6 +11,7 @@ use cluster::Cluster;
 use component::{Health, HealthCause, HealthState};
 use prometheus::proto::MetricFamily;
 use runtime::Controller;
+use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::api::peer_query;
@@ -18,45 +19,92 @@ use crate::{Api, Flows, respond_on_data_runtime, success};
 
 /// The kind of the peer request.
 const REQUEST_KIND: &str = "delivery";
-/// Endpoint metrics and the fields that they map to. Metrics with the same field are summed.
-const METRIC_FIELDS: [(&str, &str); 36] = [
-    ("prometheus_remote_storage_samples_total", "attempts"),
-    ("prometheus_remote_storage_histograms_total", "attempts"),
-    ("prometheus_remote_storage_samples_retried_total", "retried"),
-    ("prometheus_remote_storage_histograms_retried_total", "retried"),
-    ("prometheus_remote_storage_samples_pending", "pending"),
-    ("prometheus_remote_storage_histograms_pending", "pending"),
-    ("collector_remote_write_held_samples", "held"),
-    ("collector_remote_write_disk_samples", "onDisk"),
-    ("collector_remote_write_disk_bytes", "diskBytes"),
-    ("collector_remote_write_disk_max_bytes", "diskMaxBytes"),
-    ("prometheus_remote_storage_samples_failed_total", "failed"),
-    ("prometheus_remote_storage_histograms_failed_total", "failed"),
-    ("prometheus_remote_storage_samples_dropped_total", "lost"),
-    ("prometheus_remote_storage_histograms_dropped_total", "lost"),
-    ("prometheus_remote_storage_queue_highest_timestamp_seconds", "newest"),
-    ("prometheus_remote_storage_queue_highest_sent_timestamp_seconds", "newestSent"),
-    ("collector_remote_write_first_timestamp_seconds", "first"),
-    ("loki_write_sent_entries_total", "sent"),
-    ("loki_write_dropped_entries_total", "lost"),
-    ("collector_queue_disk_full_dropped_total", "lost"),
-    ("collector_queue_corrupt_total", "lost"),
-    ("collector_queue_pending", "pending"),
-    ("collector_queue_disk_pending", "onDisk"),
-    ("collector_queue_disk_bytes", "diskBytes"),
-    ("collector_queue_disk_max_bytes", "diskMaxBytes"),
-    ("pyroscope_write_sent_profiles_total", "sent"),
-    ("pyroscope_write_dropped_profiles_total", "lost"),
-    ("otelcol_exporter_sent_spans_total", "sent"),
-    ("otelcol_exporter_sent_metric_points_total", "sent"),
-    ("otelcol_exporter_sent_log_records_total", "sent"),
-    ("otelcol_exporter_send_failed_spans_total", "lost"),
-    ("otelcol_exporter_send_failed_metric_points_total", "lost"),
-    ("otelcol_exporter_send_failed_log_records_total", "lost"),
-    ("otelcol_exporter_enqueue_failed_spans_total", "lost"),
-    ("otelcol_exporter_enqueue_failed_metric_points_total", "lost"),
-    ("otelcol_exporter_enqueue_failed_log_records_total", "lost"),
+/// Endpoint metrics and the statistics that they map to. Metrics with the same statistic are summed.
+const METRIC_STATISTICS: [(&str, Statistic); 36] = [
+    ("prometheus_remote_storage_samples_total", Statistic::Attempts),
+    ("prometheus_remote_storage_histograms_total", Statistic::Attempts),
+    ("prometheus_remote_storage_samples_retried_total", Statistic::Retried),
+    ("prometheus_remote_storage_histograms_retried_total", Statistic::Retried),
+    ("prometheus_remote_storage_samples_pending", Statistic::Pending),
+    ("prometheus_remote_storage_histograms_pending", Statistic::Pending),
+    ("collector_remote_write_held_samples", Statistic::Held),
+    ("collector_remote_write_disk_samples", Statistic::OnDisk),
+    ("collector_remote_write_disk_bytes", Statistic::DiskBytes),
+    ("collector_remote_write_disk_max_bytes", Statistic::DiskMaxBytes),
+    ("prometheus_remote_storage_samples_failed_total", Statistic::Failed),
+    ("prometheus_remote_storage_histograms_failed_total", Statistic::Failed),
+    ("prometheus_remote_storage_samples_dropped_total", Statistic::Lost),
+    ("prometheus_remote_storage_histograms_dropped_total", Statistic::Lost),
+    ("prometheus_remote_storage_queue_highest_timestamp_seconds", Statistic::Newest),
+    ("prometheus_remote_storage_queue_highest_sent_timestamp_seconds", Statistic::NewestSent),
+    ("collector_remote_write_first_timestamp_seconds", Statistic::First),
+    ("loki_write_sent_entries_total", Statistic::Sent),
+    ("loki_write_dropped_entries_total", Statistic::Lost),
+    ("collector_queue_disk_full_dropped_total", Statistic::Lost),
+    ("collector_queue_corrupt_total", Statistic::Lost),
+    ("collector_queue_pending", Statistic::Pending),
+    ("collector_queue_disk_pending", Statistic::OnDisk),
+    ("collector_queue_disk_bytes", Statistic::DiskBytes),
+    ("collector_queue_disk_max_bytes", Statistic::DiskMaxBytes),
+    ("pyroscope_write_sent_profiles_total", Statistic::Sent),
+    ("pyroscope_write_dropped_profiles_total", Statistic::Lost),
+    ("otelcol_exporter_sent_spans_total", Statistic::Sent),
+    ("otelcol_exporter_sent_metric_points_total", Statistic::Sent),
+    ("otelcol_exporter_sent_log_records_total", Statistic::Sent),
+    ("otelcol_exporter_send_failed_spans_total", Statistic::Lost),
+    ("otelcol_exporter_send_failed_metric_points_total", Statistic::Lost),
+    ("otelcol_exporter_send_failed_log_records_total", Statistic::Lost),
+    ("otelcol_exporter_enqueue_failed_spans_total", Statistic::Lost),
+    ("otelcol_exporter_enqueue_failed_metric_points_total", Statistic::Lost),
+    ("otelcol_exporter_enqueue_failed_log_records_total", Statistic::Lost),
 ];
+
+/// A value that the metrics of an endpoint provide. The counts are of items, such as samples.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Statistic {
+    /// Items in requests, including retries. Only remote write reports this instead of `Sent`.
+    Attempts,
+    Retried,
+    Failed,
+    Sent,
+    Lost,
+    Pending,
+    Held,
+    OnDisk,
+    DiskBytes,
+    DiskMaxBytes,
+    /// The timestamp of the first enqueued sample, in seconds.
+    First,
+    /// The newest enqueued timestamp.
+    Newest,
+    /// The newest delivered timestamp.
+    NewestSent,
+}
+
+/// The status of an endpoint, in the format of the API and of the peer response. The counts are of `items`.
+#[derive(Debug, Default, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct EndpointStatus {
+    pub component: String,
+    pub name: String,
+    pub url: String,
+    /// The name of the items that it sends.
+    pub items: &'static str,
+    pub sent_samples: u64,
+    pub waiting_samples: u64,
+    pub held_samples: u64,
+    pub lost_samples: u64,
+    pub disk_bytes: u64,
+    pub disk_max_bytes: u64,
+    /// The delivery lag, if the writer reports timestamps.
+    pub behind_seconds: Option<u64>,
+    /// The estimated time until the disk queue is full, if it is growing.
+    pub disk_full_in_seconds: Option<u64>,
+    /// Whether the writer is healthy.
+    pub healthy: bool,
+    /// See [`endpoint_message`].
+    pub message: String,
+}
 
 /// Registers the handler for peer requests.
 pub(crate) fn register_peer_handlers(api: &Api, cluster: &Cluster) {
@@ -82,7 +130,9 @@ pub(crate) async fn list(State(api): State<Api>) -> Response {
 
 async fn build_response(api: &Api) -> Value {
     if api.cluster.is_none() {
-        return json!({ "status": "success", "data": { "endpoints": tag_with_node(&api.name, local_endpoints(&api.controller, &api.flows)) } });
+        let local = local_endpoints(&api.controller, &api.flows);
+        let endpoints = tag_with_node(&api.name, local.iter().map(|endpoint| json!(endpoint)).collect());
+        return json!({ "status": "success", "data": { "endpoints": endpoints } });
     }
     let (responses, warnings) =
         peer_query::query_all(api, REQUEST_KIND, Bytes::new(), "its delivery status").await;
@@ -100,22 +150,20 @@ fn tag_with_node(node: &str, endpoints: Vec<Value>) -> Vec<Value> {
 }
 
 /// The endpoints of this node.
-pub(crate) fn local_endpoints(controller: &Controller, flows: &Flows) -> Vec<Value> {
+pub(crate) fn local_endpoints(controller: &Controller, flows: &Flows) -> Vec<EndpointStatus> {
     let mut endpoints = endpoints(&controller.gather_receivers());
     let components = controller.components();
     let components: HashMap<&str, _> =
         components.iter().map(|component| (&*component.id, component)).collect();
+
     for endpoint in &mut endpoints {
-        let info = endpoint["component"].as_str().and_then(|id| components.get(id));
-        endpoint["healthy"] =
-            info.is_none_or(|component| component.health.state == HealthState::Healthy).into();
-        let text = |name: &str| endpoint[name].as_str().unwrap_or_default();
-        let max_bytes = endpoint["diskMaxBytes"].as_u64().unwrap_or_default();
-        let seconds_until_full = flows.seconds_until_full(text("component"), text("name"), max_bytes);
-        endpoint["message"] =
-            info.map_or("", |component| endpoint_message(text("name"), &component.health)).into();
-        endpoint["diskFullInSeconds"] = seconds_until_full.into();
+        let health = components.get(&*endpoint.component).map(|component| &component.health);
+        endpoint.healthy = health.is_none_or(|health| health.state == HealthState::Healthy);
+        endpoint.message = health.map_or("", |health| endpoint_message(&endpoint.name, health)).to_owned();
+        endpoint.disk_full_in_seconds =
+            flows.seconds_until_full(&endpoint.component, &endpoint.name, endpoint.disk_max_bytes);
     }
+
     endpoints
 }
 
@@ -128,15 +176,15 @@ fn endpoint_message<'a>(name: &str, health: &'a Health) -> &'a str {
 /// Returns the largest delivery lag of any endpoint, in seconds.
 pub(crate) fn max_lag_seconds(controller: &Controller) -> u64 {
     let endpoints = endpoints(&controller.gather_receivers());
-    endpoints.iter().filter_map(|endpoint| endpoint["behindSeconds"].as_u64()).max().unwrap_or(0)
+    endpoints.iter().filter_map(|endpoint| endpoint.behind_seconds).max().unwrap_or(0)
 }
 
 /// Like [`max_lag_seconds`], but without endpoints that have never delivered. Their lag grows whatever the
 /// number of nodes is.
 pub(crate) fn max_lag_of_working_endpoints(controller: &Controller) -> u64 {
     let endpoints = endpoints(&controller.gather_receivers());
-    let working = endpoints.iter().filter(|endpoint| endpoint["sentSamples"].as_u64() > Some(0));
-    working.filter_map(|endpoint| endpoint["behindSeconds"].as_u64()).max().unwrap_or(0)
+    let working = endpoints.iter().filter(|endpoint| endpoint.sent_samples > 0);
+    working.filter_map(|endpoint| endpoint.behind_seconds).max().unwrap_or(0)
 }
 
 /// The statistics of an endpoint.
@@ -145,13 +193,13 @@ struct Endpoint {
     url: String,
     /// The name of the items that it sends.
     items: &'static str,
-    values: BTreeMap<&'static str, f64>,
+    values: BTreeMap<Statistic, f64>,
 }
 
-fn endpoints(families: &[MetricFamily]) -> Vec<Value> {
+fn endpoints(families: &[MetricFamily]) -> Vec<EndpointStatus> {
     let mut endpoints: BTreeMap<[String; 2], Endpoint> = BTreeMap::new();
     for family in families {
-        let Some((_, field)) = METRIC_FIELDS.iter().find(|(name, _)| *name == family.name()) else {
+        let Some((_, statistic)) = METRIC_STATISTICS.iter().find(|(name, _)| *name == family.name()) else {
             continue;
         };
         for metric in family.get_metric() {
@@ -193,37 +241,41 @@ fn endpoints(families: &[MetricFamily]) -> Vec<Value> {
             };
             // A metric is either a counter or a gauge, so the other value is 0.
             let value = metric.get_counter().get_value() + metric.get_gauge().get_value();
-            *endpoint.values.entry(field).or_default() += value;
+            *endpoint.values.entry(*statistic).or_default() += value;
         }
     }
     endpoints
         .into_iter()
-        .map(|([component, name], endpoint)| endpoint_json(&component, &name, &endpoint))
+        .map(|([component, name], endpoint)| endpoint_status(&component, &name, &endpoint))
         .collect()
 }
 
-fn endpoint_json(component: &str, name: &str, endpoint: &Endpoint) -> Value {
-    let count = |field: &str| endpoint.values.get(field).copied().unwrap_or_default().max(0.0) as u64;
-    let waiting = count("pending") + count("onDisk");
+/// Derives the status from the metrics. [`local_endpoints`] adds the health and the estimate for the disk.
+fn endpoint_status(component: &str, name: &str, endpoint: &Endpoint) -> EndpointStatus {
+    let count = |statistic| endpoint.values.get(&statistic).copied().unwrap_or_default().max(0.0) as u64;
+    let waiting = count(Statistic::Pending) + count(Statistic::OnDisk);
     // Until the receiver accepts a sample, the lag is measured from the first enqueued one.
-    let lag_start = match count("newestSent") {
-        0 if waiting > 0 => count("first"),
+    let lag_start = match count(Statistic::NewestSent) {
+        0 if waiting > 0 => count(Statistic::First),
         newest_sent => newest_sent,
     };
-    let delivered = count("attempts").saturating_sub(count("retried") + count("failed"));
-    json!({
-        "component": component,
-        "name": name,
-        "url": if endpoint.url.is_empty() { name } else { &endpoint.url },
-        "items": endpoint.items,
-        "sentSamples": delivered + count("sent"),
-        "waitingSamples": waiting,
-        "heldSamples": count("held"),
-        "diskBytes": count("diskBytes"),
-        "diskMaxBytes": count("diskMaxBytes"),
-        "lostSamples": count("lost") + count("failed"),
-        "behindSeconds": (lag_start > 0).then(|| count("newest").saturating_sub(lag_start)),
-    })
+    let delivered =
+        count(Statistic::Attempts).saturating_sub(count(Statistic::Retried) + count(Statistic::Failed));
+
+    EndpointStatus {
+        component: component.to_owned(),
+        name: name.to_owned(),
+        url: if endpoint.url.is_empty() { name.to_owned() } else { endpoint.url.clone() },
+        items: endpoint.items,
+        sent_samples: delivered + count(Statistic::Sent),
+        waiting_samples: waiting,
+        held_samples: count(Statistic::Held),
+        lost_samples: count(Statistic::Lost) + count(Statistic::Failed),
+        disk_bytes: count(Statistic::DiskBytes),
+        disk_max_bytes: count(Statistic::DiskMaxBytes),
+        behind_seconds: (lag_start > 0).then(|| count(Statistic::Newest).saturating_sub(lag_start)),
+        ..EndpointStatus::default()
+    }
 }
 
 #[cfg(test)]
@@ -258,7 +310,7 @@ mod tests {
             gauge.set(value);
             registry.register(Box::new(gauge)).unwrap();
         }
-        let endpoints = endpoints(&registry.gather());
+        let endpoints = json!(endpoints(&registry.gather()));
         let info = |index: usize| {
             ["name", "items", "sentSamples", "waitingSamples", "lostSamples"]
                 .map(|f| endpoints[index][f].clone())
@@ -296,18 +348,22 @@ mod tests {
         }
         let expected = json!([{
             "component": "w", "name": "n", "url": "http://r", "items": "samples", "sentSamples": 11, "waitingSamples": 12, "heldSamples": 2, "diskBytes": 0, "diskMaxBytes": 0,
-            "lostSamples": 3, "behindSeconds": 30,
+            "lostSamples": 3, "behindSeconds": 30, "diskFullInSeconds": null, "healthy": false, "message": "",
         }]);
-        assert_eq!(Value::from(endpoints(&registry.gather())), expected);
+        assert_eq!(json!(endpoints(&registry.gather())), expected);
     }
 
     #[test]
     fn lag_starts_at_the_first_sample_until_the_receiver_accepts_one() {
         let lag = |pending: f64, newest_sent: f64| {
-            let values =
-                [("first", 100.0), ("newest", 190.0), ("newestSent", newest_sent), ("pending", pending)];
+            let values = [
+                (Statistic::First, 100.0),
+                (Statistic::Newest, 190.0),
+                (Statistic::NewestSent, newest_sent),
+                (Statistic::Pending, pending),
+            ];
             let endpoint = Endpoint { values: values.into(), ..Endpoint::default() };
-            endpoint_json("w", "n", &endpoint)["behindSeconds"].as_u64()
+            endpoint_status("w", "n", &endpoint).behind_seconds
         };
         assert_eq!([lag(5.0, 0.0), lag(5.0, 180.0), lag(0.0, 0.0)], [Some(90), Some(10), None]);
     }

@@ -64,7 +64,7 @@ impl Default for DroppedQuery {
 pub(crate) async fn list(State(api): State<Api>, Query(query): Query<DroppedQuery>) -> Response {
     let data = api.data_runtime.clone();
     let response = async move {
-        let (count, dropped) = page(&api, &query, true);
+        let (count, dropped) = page(&api, &query, ScrapedElsewhere::Include);
         let items: Vec<_> = dropped.iter().map(to_json).collect();
         Json(json!({ "status": "success", "data": { "count": count, "dropped": items } })).into_response()
     };
@@ -85,17 +85,25 @@ fn to_json(dropped: &DroppedTarget) -> serde_json::Value {
 /// Returns the count and a page of unscraped targets. A search also includes targets that only some jobs
 /// drop.
 pub(crate) fn all(api: &Api, query: &DroppedQuery) -> (usize, Vec<DroppedTarget>) {
-    page(api, query, !query.q.is_empty())
+    let scraped = if query.q.is_empty() { ScrapedElsewhere::Exclude } else { ScrapedElsewhere::Include };
+    page(api, query, scraped)
 }
 
-fn page(api: &Api, query: &DroppedQuery, include_scraped: bool) -> (usize, Vec<DroppedTarget>) {
+/// Whether to list the dropped targets that are scraped through another component.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ScrapedElsewhere {
+    Include,
+    Exclude,
+}
+
+fn page(api: &Api, query: &DroppedQuery, scraped_elsewhere: ScrapedElsewhere) -> (usize, Vec<DroppedTarget>) {
     let search = &query.q;
     let matches = |target: &DroppedTarget| {
         contains_all_words(&format!("{} {} {}", target.component, target.why, target.labels), search)
     };
     let window = query.after..query.after.saturating_add(query.limit.min(MAX_PAGE_SIZE));
     let (mut count, mut page) = (0, Vec::new());
-    let unlisted = visit_dropped(api, include_scraped, &mut |describe| {
+    let unlisted = visit_dropped(api, scraped_elsewhere, &mut |describe| {
         if search.is_empty() || matches(&describe()) {
             if window.contains(&count) {
                 page.push(describe());
@@ -109,7 +117,7 @@ fn page(api: &Api, query: &DroppedQuery, include_scraped: bool) -> (usize, Vec<D
 
 /// Visits the dropped targets, unscraped ones first, and returns the number of unlisted ones. All nodes
 /// discover the same targets, so no peer is queried.
-fn visit_dropped(api: &Api, include_scraped: bool, visit: &mut Visitor<'_>) -> usize {
+fn visit_dropped(api: &Api, scraped_elsewhere: ScrapedElsewhere, visit: &mut Visitor<'_>) -> usize {
     let pools = api.targets.pools();
     let scraped = pools.iter().flat_map(|pool| pool.targets.iter()).map(|target| target.discovered.clone());
     let results = RelabelResults::collect(&api.controller).mark_scraped(scraped.collect());
@@ -128,7 +136,7 @@ fn visit_dropped(api: &Api, include_scraped: bool, visit: &mut Visitor<'_>) -> u
             });
         }
     }
-    if include_scraped {
+    if scraped_elsewhere == ScrapedElsewhere::Include {
         results.visit(true, visit);
     }
     unlisted
@@ -150,7 +158,7 @@ pub(crate) fn find(api: &Api, search: &str) -> Vec<DroppedTarget> {
             || job_components.contains(&target.component)
     };
     let mut found = Vec::new();
-    visit_dropped(api, true, &mut |describe| {
+    visit_dropped(api, ScrapedElsewhere::Include, &mut |describe| {
         let target = describe();
         if matches(&target) {
             found.push(target);

@@ -15,7 +15,8 @@ use scrape::TargetRegistry;
 use serde_json::{Value, json};
 
 use crate::api::dropped::DroppedTarget;
-use crate::api::origin;
+use crate::api::origin::{self, Hop};
+use crate::api::ownership::{Candidate, View};
 use crate::api::{dropped, ownership, peer_query, targets};
 use crate::{Api, bad_request, error_response, respond_on_data_runtime, success};
 
@@ -36,6 +37,36 @@ pub(crate) struct ExplainQuery {
 struct Match {
     pool: String,
     target: std::sync::Arc<Target>,
+}
+
+/// A target's origin, schedule and ownership.
+pub(crate) struct Explanation {
+    pool: String,
+    pub target: std::sync::Arc<Target>,
+    /// The components that the target passed through.
+    pub path: Vec<Hop>,
+    pub schedule: Schedule,
+    /// The views of the nodes that know its key. Empty if its component is not clustered.
+    pub views: Vec<View>,
+    /// `None` without a cluster.
+    pub placement: Option<Placement>,
+}
+
+/// A target's scrape schedule, which is the same on every node.
+pub(crate) struct Schedule {
+    interval_ms: u64,
+    /// The offset of each scrape within the interval.
+    pub phase_ms: u64,
+    /// The time of the next scrape, in milliseconds since the epoch.
+    pub next_ms: u64,
+}
+
+/// Where the cluster places a target.
+pub(crate) struct Placement {
+    /// The zone of its owner, if it has one.
+    pub owner_zone: Option<String>,
+    /// The nodes that may own it, in order of preference.
+    pub candidates: Vec<Candidate>,
 }
 
 /// The body of the peer request: pairs of claim domain and key.
@@ -66,7 +97,7 @@ async fn views(
     target_registry: &TargetRegistry,
     node_name: &str,
     keys: &ViewRequest,
-) -> Vec<Value> {
+) -> Vec<Option<View>> {
     let owners: BTreeMap<(String, u64), Owner> = status
         .owners()
         .await
@@ -74,12 +105,11 @@ async fn views(
         .map(|owner| ((owner.domain.to_string(), owner.key), owner))
         .collect();
     let view = |key: &(String, u64)| {
-        let Some(owner) = owners.get(key) else { return Value::Null };
-        let mut view = ownership::view(node_name, owner);
-        if view["stands"] == "held" {
-            view["targets"] = targets::scraped(target_registry, &key.0, key.1).into();
+        let mut view = ownership::view(node_name, owners.get(key)?);
+        if view.is_held() {
+            view.targets = Some(targets::scraped(target_registry, &key.0, key.1));
         }
-        view
+        Some(view)
     };
     keys.iter().map(view).collect()
 }
@@ -122,25 +152,20 @@ async fn build_response(api: &Api, search: &str) -> Response {
     let (views, warnings) = query_views(api, &keys).await;
     let mut explained = Vec::with_capacity(matches.len());
     for (index, found) in matches.iter().enumerate() {
-        let views = views
-            .iter()
-            .filter_map(|views| views.get(index))
-            .filter(|view| !view.is_null())
-            .cloned()
-            .collect();
-        explained.push(explain_target(api, found, views).await);
+        let views = views.iter().filter_map(|views| views.get(index)?.clone()).collect();
+        explained.push(explain_target(api, found, views).await.to_json());
     }
     Json(success(json!({ "targets": explained, "found": found, "dropped": drop_descriptions }), warnings))
         .into_response()
 }
 
 /// Explains the target with this key in a pool.
-pub(crate) async fn by_key(api: &Api, pool: &str, key: u64) -> Option<Value> {
+pub(crate) async fn by_key(api: &Api, pool: &str, key: u64) -> Option<Explanation> {
     let pools = api.targets.pools();
     let targets = &pools.iter().find(|candidate| candidate.pool == pool)?.targets;
     let target = targets.iter().find(|target| target.key == key)?.clone();
     let (views, _) = query_views(api, &vec![(targets::claim_domain(pool, &target), key)]).await;
-    let views = views.into_iter().flatten().filter(|view| !view.is_null()).collect();
+    let views = views.into_iter().flatten().flatten().collect();
     Some(explain_target(api, &Match { pool: pool.to_owned(), target }, views).await)
 }
 
@@ -180,50 +205,76 @@ fn find(api: &Api, search: &str) -> Vec<Match> {
 }
 
 /// How all nodes, this node included, see the keys.
-async fn query_views(api: &Api, keys: &ViewRequest) -> (Vec<Vec<Value>>, Vec<String>) {
+async fn query_views(api: &Api, keys: &ViewRequest) -> (Vec<Vec<Option<View>>>, Vec<String>) {
     let body = serde_json::to_vec(keys).unwrap_or_default();
     let (responses, warnings) =
         peer_query::query_all(api, REQUEST_KIND, body.into(), "its view of the target").await;
     (responses.into_iter().map(|(_, views)| views).collect(), warnings)
 }
 
-async fn explain_target(api: &Api, target_match: &Match, views: Vec<Value>) -> Value {
+async fn explain_target(api: &Api, target_match: &Match, views: Vec<View>) -> Explanation {
     let Match { pool, target } = target_match;
-    let mut explained = targets::local_target_json(pool, target);
-    let owners: Vec<&Value> = views.iter().filter(|view| view["stands"] == "held").collect();
-    explained["owner"] = owners.first().map(|view| view["node"].clone()).unwrap_or_default();
-    copy_owner_status(&mut explained, &owners);
-    if owners.len() > 1 {
-        // Possible after a partition, or while a change propagates.
-        explained["owners"] = owners.iter().map(|view| view["node"].clone()).collect();
-    }
     let path = origin::trace_path(&api.controller, cluster::domain_without_rank(pool), &target.discovered);
-    explained["way"] = path.iter().map(origin::Hop::to_json).collect();
-    explained["slots"] = scrape_schedule(api, target);
-    if let Some(cluster) = &api.cluster {
-        let peers = cluster.peers();
-        let owner = peers.iter().find(|peer| explained["owner"] == *peer.name && !peer.zone.is_empty());
-        explained["ownerZone"] = owner.map(|peer| peer.zone.clone()).into();
-        let candidates = cluster.candidates(&targets::claim_domain(pool, target), target.key).await;
-        explained["candidates"] = candidates.iter().map(|info| candidate(info, &views)).collect();
+    let schedule = scrape_schedule(api, target);
+
+    let placement = match &api.cluster {
+        Some(cluster) => Some(placement(cluster, target_match, &views).await),
+        None => None,
+    };
+
+    Explanation { pool: pool.clone(), target: target.clone(), path, schedule, views, placement }
+}
+
+async fn placement(cluster: &Cluster, Match { pool, target }: &Match, views: &[View]) -> Placement {
+    let owner = views.iter().find(|view| view.is_held()).map(|view| view.node.as_str());
+    let peers = cluster.peers();
+    let owner_peer = peers.iter().find(|peer| owner == Some(&*peer.name));
+    let owner_zone = owner_peer.map(|peer| peer.zone.clone()).filter(|zone| !zone.is_empty());
+
+    let candidates = cluster.candidates(&targets::claim_domain(pool, target), target.key).await;
+    Placement { owner_zone, candidates: candidates.iter().map(|info| candidate(info, views)).collect() }
+}
+
+impl Explanation {
+    /// Formats the target for the API, with the explanation in additional fields.
+    fn to_json(&self) -> Value {
+        let mut explained = targets::local_target_json(&self.pool, &self.target);
+
+        let owners: Vec<&View> = self.views.iter().filter(|view| view.is_held()).collect();
+        explained["owner"] = owners.first().map(|view| view.node.as_str()).into();
+        copy_owner_status(&mut explained, &owners);
+        if owners.len() > 1 {
+            // Possible after a partition, or while a change propagates.
+            explained["owners"] = owners.iter().map(|view| view.node.as_str()).collect();
+        }
+
+        let Schedule { interval_ms, phase_ms, next_ms } = self.schedule;
+        let next = ownership::format_timestamp(next_ms);
+        explained["slots"] = json!({ "intervalMs": interval_ms, "phaseMs": phase_ms, "next": next });
+        explained["way"] = self.path.iter().map(Hop::to_json).collect();
+        explained["views"] = json!(self.views);
+
+        if let Some(Placement { owner_zone, candidates }) = &self.placement {
+            explained["ownerZone"] = json!(owner_zone);
+            explained["candidates"] = json!(candidates);
+        }
+        explained
     }
-    explained["views"] = views.into();
-    explained
 }
 
 /// Describes a candidate. The candidate's own view overrides this node's record, which may predate its
 /// discovery.
-fn candidate(info: &CandidateInfo, views: &[Value]) -> Value {
+fn candidate(info: &CandidateInfo, views: &[View]) -> Candidate {
     let mut candidate = ownership::candidate(info);
-    if let Some(view) = views.iter().find(|view| view["node"] == candidate["node"]) {
-        candidate["knowsTarget"] = (view["stands"] != ownership::NOT_DISCOVERED).into();
+    if let Some(view) = views.iter().find(|view| view.node == candidate.node) {
+        candidate.knows_target = view.stands != ownership::NOT_DISCOVERED;
     }
     candidate
 }
 
 /// Copies the last scrape's status from the owner, which alone has it. Older versions do not report it.
-fn copy_owner_status(explained: &mut Value, owners: &[&Value]) {
-    let owner_targets = || owners.iter().flat_map(|view| view["targets"].as_array().into_iter().flatten());
+fn copy_owner_status(explained: &mut Value, owners: &[&View]) {
+    let owner_targets = || owners.iter().flat_map(|view| view.targets.iter().flatten());
     // Several targets may share a key, and nodes may have different labels for a target.
     let matches_fields = |fields: &'static [&'static str]| {
         let explained = explained.clone();
@@ -241,13 +292,13 @@ fn copy_owner_status(explained: &mut Value, owners: &[&Value]) {
 }
 
 /// Returns the target's scrape schedule, which is the same on every node.
-fn scrape_schedule(api: &Api, target: &Target) -> Value {
+fn scrape_schedule(api: &Api, target: &Target) -> Schedule {
     let interval_ms = u64::try_from(target.interval.as_millis()).unwrap_or(u64::MAX).max(1);
     let name = api.cluster.as_ref().map_or("", |cluster| cluster.name());
     let phase_ms = cluster::slots::phase(name, target.key, interval_ms);
     let now_ms = jiff::Timestamp::now().as_millisecond().unsigned_abs();
     let next_ms = now_ms.saturating_sub(phase_ms).next_multiple_of(interval_ms) + phase_ms;
-    json!({ "intervalMs": interval_ms, "phaseMs": phase_ms, "next": ownership::format_timestamp(next_ms) })
+    Schedule { interval_ms, phase_ms, next_ms }
 }
 
 #[cfg(test)]
@@ -257,18 +308,24 @@ mod tests {
     #[test]
     fn candidates_own_view_overrides_the_local_record() {
         let info = |discovered| CandidateInfo { name: "n1".into(), basis: cluster::Basis::Ring, discovered };
-        let view = |node: &str, stands: &str| json!({ "node": node, "stands": stands });
-        let discovered = |before, view: Value| candidate(&info(before), &[view])["knowsTarget"].clone();
-        assert_eq!(discovered(false, view("n1", "left to others")), true);
-        assert_eq!(discovered(true, view("n1", ownership::NOT_DISCOVERED)), false);
-        assert_eq!(discovered(false, view("n2", "held")), false);
+        let view = |node: &str, stands: &str| View {
+            node: node.to_owned(),
+            stands: stands.to_owned(),
+            ..View::default()
+        };
+        let discovered = |before, view: View| candidate(&info(before), &[view]).knows_target;
+        assert!(discovered(false, view("n1", "left to others")));
+        assert!(!discovered(true, view("n1", ownership::NOT_DISCOVERED)));
+        assert!(!discovered(false, view("n2", "held")));
     }
 
     #[test]
     fn status_is_copied_from_the_owner() {
         let target = |url: &str, shard: &str, health: &str| json!({ "scrapeUrl": url, "labels": { "shard": shard }, "health": health, "lastError": health, "samples": 7 });
         let owner = json!({ "node": "n1", "targets": [target("http://a", "1", "up"), target("http://a", "2", "down")] });
-        let explained = |url: &str, shard: &str, owners: &[&Value]| {
+        let owner: View = serde_json::from_value(owner).unwrap();
+        let older_owner: View = serde_json::from_value(json!({ "node": "old" })).unwrap();
+        let explained = |url: &str, shard: &str, owners: &[&View]| {
             let mut explained = target(url, shard, "unknown");
             copy_owner_status(&mut explained, owners);
             explained["health"].as_str().unwrap().to_owned()
@@ -276,6 +333,6 @@ mod tests {
         assert_eq!(explained("http://a", "2", &[&owner]), "down");
         assert_eq!(explained("http://a", "3", &[&owner]), "up", "the owner has different labels for it");
         assert_eq!(explained("http://b", "1", &[&owner]), "unknown");
-        assert_eq!(explained("http://a", "1", &[&json!({ "node": "old" })]), "unknown");
+        assert_eq!(explained("http://a", "1", &[&older_owner]), "unknown");
     }
 }

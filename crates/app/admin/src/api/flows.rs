@@ -15,7 +15,8 @@ use runtime::Controller;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::api::{delivery, peer_query};
+use crate::api::delivery::{self, EndpointStatus};
+use crate::api::peer_query;
 use crate::{Api, respond_on_data_runtime, success};
 
 /// The kind of the peer request.
@@ -141,7 +142,7 @@ impl FlowHistory {
         step_number: u64,
         links: &HashMap<String, PipelineLink>,
         sent: &[(String, Vec<(&'static str, u64)>)],
-        endpoints: &[Value],
+        endpoints: &[EndpointStatus],
     ) {
         let before = std::mem::take(&mut self.last_totals);
         // A total below `reset_threshold(before)` means that the counter was reset.
@@ -178,15 +179,13 @@ impl FlowHistory {
         }
         let mut disk_usage = HashMap::new();
         for endpoint in endpoints {
-            let text = |name: &str| endpoint[name].as_str().unwrap_or_default();
-            let count = |name: &str| endpoint[name].as_u64().unwrap_or_default();
-            let owner = format!("{} {}", text("component"), text("name"));
-            let flow = flows.entry(text("items").to_owned()).or_default();
+            let owner = format!("{} {}", endpoint.component, endpoint.name);
+            let flow = flows.entry(endpoint.items.to_owned()).or_default();
             // In-flight items count as sent until they fail, so this total can decrease.
-            flow.sent += delta(&owner, "sent", count("sentSamples"), |before| before / 2);
-            flow.lost += delta(&owner, "lost", count("lostSamples"), |before| before);
-            flow.waiting += count("waitingSamples");
-            disk_usage.insert((text("component").to_owned(), text("name").to_owned()), count("diskBytes"));
+            flow.sent += delta(&owner, "sent", endpoint.sent_samples, |before| before / 2);
+            flow.lost += delta(&owner, "lost", endpoint.lost_samples, |before| before);
+            flow.waiting += endpoint.waiting_samples;
+            disk_usage.insert((endpoint.component.clone(), endpoint.name.clone()), endpoint.disk_bytes);
         }
         self.disk_usage.push_back(disk_usage);
         self.disk_usage.drain(..self.disk_usage.len().saturating_sub(TREND_STEPS));
@@ -301,11 +300,17 @@ mod tests {
         ]
     }
 
-    fn endpoint(sent: u64, waiting: u64, disk: u64) -> Value {
-        json!({
-            "component": "write", "name": "a", "items": "samples", "sentSamples": sent, "waitingSamples": waiting,
-            "lostSamples": 3, "diskBytes": disk,
-        })
+    fn endpoint(sent: u64, waiting: u64, disk: u64) -> EndpointStatus {
+        EndpointStatus {
+            component: "write".to_owned(),
+            name: "a".to_owned(),
+            items: "samples",
+            sent_samples: sent,
+            waiting_samples: waiting,
+            lost_samples: 3,
+            disk_bytes: disk,
+            ..EndpointStatus::default()
+        }
     }
 
     #[test]

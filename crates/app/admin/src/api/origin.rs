@@ -21,13 +21,13 @@ const MAX_HOPS: usize = 32;
 /// A component that the target has passed.
 pub struct Hop {
     /// Its ID.
-    component: String,
+    pub component: String,
     /// The rules that changed the target.
-    steps: Vec<Step>,
+    pub steps: Vec<Step>,
     /// How many rules it has.
     rules: usize,
     /// Selects the target in the playground, if the component relabels.
-    example: Option<String>,
+    pub example: Option<String>,
 }
 
 /// The effect of one rule.
@@ -158,14 +158,17 @@ fn exports(controller: &Controller, id: &str, labels: &Labels) -> bool {
 }
 
 impl Hop {
+    /// Returns the 1-based indices of the rules that did not change the target.
+    pub fn ineffective_rules(&self) -> Vec<usize> {
+        (1..=self.rules).filter(|rule| self.steps.iter().all(|step| step.rule != *rule)).collect()
+    }
+
     pub fn to_json(&self) -> Value {
         let steps: Vec<Value> = self.steps.iter().map(Step::to_json).collect();
-        let ineffective_rules =
-            (1..=self.rules).filter(|rule| self.steps.iter().all(|step| step.rule != *rule));
         json!({
             "component": self.component,
             "steps": steps,
-            "rulesWithoutEffect": ineffective_rules.collect::<Vec<_>>(),
+            "rulesWithoutEffect": self.ineffective_rules(),
             "example": self.example,
         })
     }

@@ -2,10 +2,49 @@
 
 use cluster::Basis;
 use cluster::ownership::{CandidateInfo, Owner, Phase, StartReason};
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 /// The state of a key on a node that only marks its series stale.
 pub const NOT_DISCOVERED: &str = "no longer discovered here";
+
+/// A node's view of a key, in the format of the API and of the peer response.
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+#[serde(default)]
+pub struct View {
+    pub node: String,
+    /// The key's phase on that node. It is text, because other releases may have other phases.
+    pub stands: String,
+    /// The node that should own the key.
+    pub proposes: String,
+    /// The rule that proposes it.
+    pub because: String,
+    /// When the node acquired the key, in RFC 3339.
+    pub since: Option<String>,
+    /// How it acquired the key.
+    pub reason: String,
+    /// The targets of the key in the API's format, if the node holds it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub targets: Option<Vec<Value>>,
+}
+
+impl View {
+    /// Whether the node owns the key.
+    pub fn is_held(&self) -> bool {
+        self.stands == phase(Phase::Held)
+    }
+}
+
+/// A node that may own a key.
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Candidate {
+    pub node: String,
+    /// The rule that proposes it.
+    pub because: &'static str,
+    /// Whether it has discovered the target.
+    pub knows_target: bool,
+}
 
 /// Adds a key's ownership details to a target. Does nothing without clustering.
 pub fn add_ownership(target: &mut Value, owner: Option<&Owner>) {
@@ -20,31 +59,37 @@ pub fn add_ownership(target: &mut Value, owner: Option<&Owner>) {
 }
 
 /// Formats a node's view of a key.
-pub fn view(node: &str, owner: &Owner) -> Value {
-    json!({
-        "node": node,
-        "stands": phase(owner.phase),
-        "proposes": owner.proposed.as_deref().unwrap_or_default(),
-        "because": basis(owner.basis),
-        "since": owner.since_ms.map(format_timestamp),
-        "reason": reason(owner),
-    })
+pub fn view(node: &str, owner: &Owner) -> View {
+    View {
+        node: node.to_owned(),
+        stands: phase(owner.phase).to_owned(),
+        proposes: owner.proposed.as_deref().unwrap_or_default().to_owned(),
+        because: basis(owner.basis).to_owned(),
+        since: owner.since_ms.map(format_timestamp),
+        reason: reason(owner),
+        targets: None,
+    }
 }
 
 /// Formats a candidate for a key.
-pub fn candidate(info: &CandidateInfo) -> Value {
-    json!({ "node": &*info.name, "because": basis(info.basis), "knowsTarget": info.discovered })
+pub fn candidate(info: &CandidateInfo) -> Candidate {
+    Candidate { node: info.name.to_string(), because: basis(info.basis), knows_target: info.discovered }
 }
 
-/// Describes whether a target is scraped from its own zone. `None` unless both it and its owner have a zone.
+/// Describes whether a target in an API response is scraped from its own zone. `None` unless both it and its
+/// owner have a zone.
 pub fn describe_zones(target: &Value) -> Option<String> {
-    let (target_zone, owner_zone) = (target["zone"].as_str()?, target["ownerZone"].as_str()?);
-    Some(match target_zone == owner_zone {
+    Some(compare_zones(target["zone"].as_str()?, target["ownerZone"].as_str()?))
+}
+
+/// Describes whether a target is scraped from its own zone.
+pub fn compare_zones(target_zone: &str, owner_zone: &str) -> String {
+    match target_zone == owner_zone {
         true => format!("{target_zone}, same as its node: targets prefer a node in their zone"),
         false => format!(
             "{target_zone}, but its node is in {owner_zone}: load balancing and replica spreading take precedence"
         ),
-    })
+    }
 }
 
 /// Milliseconds since the epoch as RFC 3339.
@@ -123,9 +168,10 @@ mod tests {
     #[test]
     fn view_of_unowned_key_names_the_proposed_node() {
         let view = view("c", &Owner { phase: Phase::Idle, ..owner(None) });
-        assert_eq!(
-            (&view["stands"], &view["proposes"], &view["reason"]),
-            (&json!("left to others"), &json!("a"), &json!(""))
-        );
+        let expected = json!({
+            "node": "c", "stands": "left to others", "proposes": "a", "because": "table",
+            "since": null, "reason": "",
+        });
+        assert_eq!(json!(view), expected);
     }
 }

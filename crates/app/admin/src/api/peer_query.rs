@@ -30,7 +30,7 @@ pub(crate) async fn query_others<T: DeserializeOwned>(
     body: Bytes,
     subject: &str,
 ) -> PeerResponses<T> {
-    decode_responses(send_requests(api, kind, body, false).await, subject)
+    decode_responses(send_requests(api, kind, body, Recipients::OtherNodes).await, subject)
 }
 
 /// Queries all nodes, including this one.
@@ -40,7 +40,7 @@ pub(crate) async fn query_all<T: DeserializeOwned>(
     body: Bytes,
     subject: &str,
 ) -> PeerResponses<T> {
-    decode_responses(send_requests(api, kind, body, true).await, subject)
+    decode_responses(send_requests(api, kind, body, Recipients::AllNodes).await, subject)
 }
 
 /// Queries one node, with an empty body.
@@ -71,16 +71,26 @@ fn decode_responses<T: DeserializeOwned>(
     (responses, warnings)
 }
 
+/// The nodes that receive a request.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Recipients {
+    AllNodes,
+    OtherNodes,
+}
+
 async fn send_requests(
     api: &Api,
     kind: &'static str,
     body: Bytes,
-    include_self: bool,
+    recipients: Recipients,
 ) -> Vec<(String, Result<Bytes, String>)> {
     let Some(cluster) = &api.cluster else { return Vec::new() };
     let peers = cluster.peers();
-    let names: Vec<String> =
-        peers.iter().filter(|peer| include_self || !peer.is_self).map(|peer| peer.name.clone()).collect();
+    let names: Vec<String> = peers
+        .iter()
+        .filter(|peer| recipients == Recipients::AllNodes || !peer.is_self)
+        .map(|peer| peer.name.clone())
+        .collect();
     let deadline = Instant::now() + api.peer_timeout;
     let requests =
         names.into_iter().map(|peer| send_request(cluster.clone(), peer, kind, body.clone(), deadline));

@@ -302,11 +302,11 @@ fn local_problems_with_queues(api: &Api) -> Vec<Problem> {
         .filter_map(|(index, problem)| Some((problem.component.clone()?, index)))
         .collect();
     for endpoint in delivery::local_endpoints(&api.controller, &api.flows) {
-        if let Some(index) = endpoint["component"].as_str().and_then(|id| index_by_component.get(id)) {
+        if let Some(index) = index_by_component.get(&endpoint.component) {
             let problem = &mut problems[*index];
-            problem.waiting = sum(problem.waiting, endpoint["waitingSamples"].as_u64());
-            problem.lost = sum(problem.lost, endpoint["lostSamples"].as_u64());
-            let full_in = endpoint["diskFullInSeconds"].as_u64();
+            problem.waiting = sum(problem.waiting, Some(endpoint.waiting_samples));
+            problem.lost = sum(problem.lost, Some(endpoint.lost_samples));
+            let full_in = endpoint.disk_full_in_seconds;
             problem.disk_full_in = problem.disk_full_in.into_iter().chain(full_in).min();
         }
     }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::page::{Control, Field, Form, Inline, Line, Page, Part, Table, count, link, number, text};
+use super::page::{Column, Control, Field, Form, Inline, Line, Page, Part, Table, count, link, number, text};
 use super::{PageRequest, partial_data_notes, query};
 use crate::Api;
 use crate::api::cardinality::{self, DEFAULT_LIMIT, Error, LabelRow, Report, Row, Saving, Selection};
@@ -49,13 +49,29 @@ fn parts(report: &Report, warnings: Vec<String>, request: &PageRequest) -> Vec<P
         parts.push(Part::Columns(drop.into_iter().chain(aggregate).collect()));
     }
     let tables = Tables { report, request };
-    let metrics = tables.rows("metrics", &["Metric", "Series#", "~", "New in 1 h#"], &report.metrics);
-    let jobs = tables.rows("jobs", &["Job", "Series#", "~", "New in 1 h#"], &report.jobs);
-    let targets = tables.rows("instances", &["Target", "Series#", "~", "New in 1 h#"], &report.targets);
+    let metrics = tables.rows(
+        "metrics",
+        vec![Column::text("Metric"), Column::numeric("Series"), Column::CHART, Column::numeric("New in 1 h")],
+        &report.metrics,
+    );
+    let jobs = tables.rows(
+        "jobs",
+        vec![Column::text("Job"), Column::numeric("Series"), Column::CHART, Column::numeric("New in 1 h")],
+        &report.jobs,
+    );
+    let targets = tables.rows(
+        "instances",
+        vec![Column::text("Target"), Column::numeric("Series"), Column::CHART, Column::numeric("New in 1 h")],
+        &report.targets,
+    );
     let mut left =
         vec![Part::Section("Metrics", vec![metrics]), Part::Section("Labels", vec![tables.labels()])];
     if !request.get("label").is_empty() {
-        let values = tables.rows("values", &["Value", "Series#", "~"], &report.values);
+        let values = tables.rows(
+            "values",
+            vec![Column::text("Value"), Column::numeric("Series"), Column::CHART],
+            &report.values,
+        );
         left.insert(0, Part::Section("Label values", vec![values]));
     }
     let right = vec![Part::Section("Jobs", vec![jobs]), Part::Section("Targets", vec![targets])];
@@ -126,7 +142,7 @@ struct Tables<'a> {
 }
 
 impl Tables<'_> {
-    fn rows(&self, id: &'static str, columns: &'static [&'static str], rows: &[Row]) -> Part {
+    fn rows(&self, id: &'static str, columns: Vec<Column>, rows: &[Row]) -> Part {
         let by_churn = self.request.get("sort") == "churn" && self.report.new_series.is_some();
         let size = |row: &Row| if by_churn { row.new_series } else { row.series };
         let max = rows.iter().map(size).max().unwrap_or_default();
@@ -161,7 +177,13 @@ impl Tables<'_> {
         };
         Part::Table(Table {
             id: "label-names",
-            columns: &["Label", "Values#", "~", "Series#", "Saved without#"],
+            columns: vec![
+                Column::text("Label"),
+                Column::numeric("Values"),
+                Column::CHART,
+                Column::numeric("Series"),
+                Column::numeric("Saved without"),
+            ],
             rows: self.report.labels.iter().map(cells).collect(),
             empty: text("None."),
         })

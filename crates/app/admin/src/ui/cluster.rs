@@ -6,7 +6,7 @@ use cluster::ownership::Name;
 use cluster::{Cluster, Peer};
 
 use super::page::{
-    Control, Field, Form, Inline, Line, OVERLOAD_RATIO, Page, Part, State, Table, component, count,
+    Column, Control, Field, Form, Inline, Line, OVERLOAD_RATIO, Page, Part, State, Table, component, count,
     format_duration, link, number, since, text, time_from_millis,
 };
 use super::query;
@@ -145,21 +145,21 @@ fn nodes(peers: &[Peer], stats: &BTreeMap<String, NodeStats>, mean: f64) -> Tabl
     };
     Table {
         id: "nodes",
-        columns: &[
-            "Node",
-            "State",
-            "Targets#",
-            "Down#",
-            "Load/s#",
-            "Load vs. average#",
-            "~",
-            "Lag#",
-            "Memory#",
-            "~Clock skew#",
-            "Zone",
-            "~Configuration",
-            "~Version",
-            "~Started#",
+        columns: vec![
+            Column::text("Node"),
+            Column::text("State"),
+            Column::numeric("Targets"),
+            Column::numeric("Down"),
+            Column::numeric("Load/s"),
+            Column::numeric("Load vs. average"),
+            Column::CHART,
+            Column::numeric("Lag"),
+            Column::numeric("Memory"),
+            Column::numeric("Clock skew").optional(),
+            Column::text("Zone"),
+            Column::text("Configuration").optional(),
+            Column::text("Version").optional(),
+            Column::numeric("Started").optional(),
         ],
         rows: peers.iter().map(row).collect(),
         ..Table::default()
@@ -187,7 +187,15 @@ fn moves_table(moves: &[TargetMove]) -> Table {
     };
     Table {
         id: "moves",
-        columns: &["Time", "Targets#", "From", "To", "Reason", "Missed scrapes", "Component"],
+        columns: vec![
+            Column::text("Time"),
+            Column::numeric("Targets"),
+            Column::text("From"),
+            Column::text("To"),
+            Column::text("Reason"),
+            Column::text("Missed scrapes"),
+            Column::text("Component"),
+        ],
         rows: moves.iter().take(MAX_LISTED_MOVES).map(row).collect(),
         empty: text("No targets have moved since the nodes started."),
     }
@@ -254,7 +262,13 @@ async fn simulation(cluster: &Cluster, peers: &[Peer], request: &PageRequest) ->
     };
     parts.push(Part::Table(Table {
         id: "plan",
-        columns: &["Node", "Targets now#", "Targets after#", "Load/s now#", "Load/s after#"],
+        columns: vec![
+            Column::text("Node"),
+            Column::numeric("Targets now"),
+            Column::numeric("Targets after"),
+            Column::numeric("Load/s now"),
+            Column::numeric("Load/s after"),
+        ],
         rows: names.into_iter().map(row).collect(),
         ..Table::default()
     }));

@@ -7,7 +7,7 @@ use ::component::is_same_or_subcomponent;
 use runtime::{ComponentDetail, ComponentInfo};
 use syntax::Statement;
 
-use super::page::{self, Inline, Line, Page, Part, State, Table, link};
+use super::page::{self, Column, Inline, Line, Page, Part, State, Table, link};
 use super::{
     PageRequest, graph, notices, overview, partial_data_notes, playground, query, source, targets, value,
 };
@@ -170,7 +170,7 @@ fn nested_components(components: &[ComponentInfo], modules: &[String]) -> Option
     };
     let table = Table {
         id: "inside",
-        columns: &["Component", "State", "Message"],
+        columns: vec![Column::text("Component"), Column::text("State"), Column::text("Message")],
         rows: nested_components.into_iter().map(row).collect(),
         empty: page::text("No nested components."),
     };
@@ -213,7 +213,7 @@ fn log_table(entries: &[LogEntry], max: usize) -> Table {
     };
     Table {
         id: "log",
-        columns: &["Time", "Level", "Message"],
+        columns: vec![Column::text("Time"), Column::text("Level"), Column::text("Message")],
         rows: entries.iter().take(max).map(row).collect(),
         empty: page::text("This component has logged nothing since startup."),
     }

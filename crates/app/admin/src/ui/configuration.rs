@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use super::page::{self, Inline, Line, Page, Part, Table, count, link, text};
+use super::page::{self, Column, Inline, Line, Page, Part, Table, count, link, text};
 use super::targets::pages;
 use super::{PageRequest, partial_data_notes, query};
 use crate::api::configuration::{self, Flag, FlagSource, NodeConfiguration, SourceFile, Unavailable};
@@ -98,7 +98,12 @@ fn nodes_table(api: &Api, local: &NodeConfiguration, flags: &HashMap<String, Vec
 
     Table {
         id: "peers",
-        columns: &["Node", "Configuration", "Version", "Different flags"],
+        columns: vec![
+            Column::text("Node"),
+            Column::text("Configuration"),
+            Column::text("Version"),
+            Column::text("Different flags"),
+        ],
         rows,
         ..Table::default()
     }
@@ -134,7 +139,12 @@ fn flags_table(flags: &[Flag]) -> Table {
             vec![source],
         ]
     });
-    Table { id: "flags", columns: &["Flag", "Value", "Source"], rows: rows.collect(), empty: text("None.") }
+    Table {
+        id: "flags",
+        columns: vec![Column::text("Flag"), Column::text("Value"), Column::text("Source")],
+        rows: rows.collect(),
+        empty: text("None."),
+    }
 }
 
 /// Returns a heading with the file's name, and its lines.
@@ -200,7 +210,7 @@ fn comparison_parts(
     });
     let table = Table {
         id: "flags",
-        columns: &["Flag", "This node", "Other node"],
+        columns: vec![Column::text("Flag"), Column::text("This node"), Column::text("Other node")],
         rows: rows.collect(),
         empty: text("The flags are the same."),
     };

@@ -8,7 +8,7 @@ use futures_util::StreamExt as _;
 use std::convert::Infallible;
 
 use super::html::{Escaped, timestamp};
-use super::page::{self, Control, Field, Form, Inline, Page, Part, Table, link, text};
+use super::page::{self, Column, Control, Field, Form, Inline, Page, Part, Table, link, text};
 use super::{PageRequest, live, truncation};
 use crate::Api;
 use crate::api::origin;
@@ -72,7 +72,7 @@ fn component_list(api: &Api) -> Page {
     };
     let table = Table {
         id: "choice",
-        columns: &["Component", "Output#"],
+        columns: vec![Column::text("Component"), Column::numeric("Output")],
         rows: debuggable.iter().map(row).collect(),
         empty: text("No component supports live debugging."),
     };

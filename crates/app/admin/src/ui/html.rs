@@ -192,11 +192,11 @@ fn cell_class(cell: &[Inline]) -> &'static str {
 }
 
 /// Whether a cell needs its column's name when rows are laid out as paragraphs. A lone number or word does.
-fn needs_label(cell: &[Inline], column: &Column) -> bool {
+fn needs_label(cell: &[Inline], index: usize, column: &Column) -> bool {
     let is_word =
         matches!(cell, [Inline::Text(text) | Inline::Code(text)] if text.len() <= MAX_UNWRAPPED_LEN);
     column.is_numeric
-        || (is_word && column.index > 0 && (1..=2).contains(&column.heading.split_whitespace().count()))
+        || (is_word && index > 0 && (1..=2).contains(&column.heading.split_whitespace().count()))
 }
 
 fn write_snippet(Snippet { id, caption, text }: &Snippet, out: &mut String) {
@@ -387,17 +387,19 @@ impl HtmlWriter<'_> {
         );
         let columns = table.visible_columns();
         let extra = |column: &Column| if column.is_optional { " extra" } else { "" };
-        for column in &columns {
+        for (_, column) in &columns {
             let class = if column.is_numeric { "n" } else { "" };
             let _ = write!(out, "<th class=\"{class}{}\">{}", extra(column), column.heading);
         }
         out.push_str("</thead><tbody>");
         for row in &table.rows {
             out.push_str("<tr>");
-            for (column, cell) in columns.iter().filter_map(|column| Some((column, row.get(column.index)?))) {
+            for (index, column) in &columns {
+                let Some(cell) = row.get(*index) else { continue };
+
                 let class = if column.is_numeric { "n" } else { cell_class(cell) };
                 let _ = write!(out, "<td class=\"{class}{}\"", extra(column));
-                if needs_label(cell, column) {
+                if needs_label(cell, *index, column) {
                     let _ = write!(out, " data-l=\"{}\"", column.heading.to_lowercase());
                 }
                 let _ = write!(out, ">{}", self.line(cell));

@@ -338,6 +338,7 @@ fn frame<'a>(api: &'a Api, base: &'a str, path: &'a str, curl_command: String) -
 
 #[cfg(test)]
 mod tests {
+    use super::page::Column;
     use super::*;
 
     #[test]
@@ -379,7 +380,7 @@ mod tests {
         let untrusted = "<script>alert('x')</script>\u{1b}[2J\nline";
         let table = page::Table {
             id: "t",
-            columns: &["Name", "Count#"],
+            columns: vec![Column::text("Name"), Column::numeric("Count")],
             rows: vec![vec![vec![Inline::Code(untrusted.to_owned())], page::text("7")]],
             ..page::Table::default()
         };

@@ -5,10 +5,12 @@ use std::time::{Duration, SystemTime};
 
 use runtime::ComponentInfo;
 
-use super::page::{self, Control, Field, Form, Inline, Line, Page, Part, State, Table, count, link, text};
+use super::page::{
+    self, Column, Control, Field, Form, Inline, Line, Page, Part, State, Table, count, link, text,
+};
 use super::targets::pages;
 use super::{PageRequest, notices, partial_data_notes, playground, query};
-use crate::api::delivery;
+use crate::api::delivery::{self, EndpointStatus};
 use crate::api::flows::{self, Flow, FlowSummary};
 use crate::api::playground::InputKind;
 use crate::api::problems::{self, Problem, Severity};
@@ -211,7 +213,15 @@ fn throughput_table(flows: &BTreeMap<String, BTreeMap<u64, Flow>>) -> Table {
     };
     Table {
         id: "flows",
-        columns: &["Signal", "Received#", "Sent#", "~Sent over time", "Pending#", "Dropped#", "Lost#"],
+        columns: vec![
+            Column::text("Signal"),
+            Column::numeric("Received"),
+            Column::numeric("Sent"),
+            Column::text("Sent over time").optional(),
+            Column::numeric("Pending"),
+            Column::numeric("Dropped"),
+            Column::numeric("Lost"),
+        ],
         rows: flows.iter().filter_map(row).collect(),
         empty: text("No data yet. Throughput is sampled every 30 s."),
     }
@@ -240,36 +250,43 @@ fn endpoint_cell(url: &str, items: &str) -> Line {
     vec![Inline::Code(url.to_owned()), Inline::Muted(items)]
 }
 
+fn endpoint_row(endpoint: &EndpointStatus) -> Vec<Line> {
+    let on_disk = match endpoint.disk_bytes {
+        0 => Line::new(),
+        bytes => text(format_size(bytes)),
+    };
+    let lag = match endpoint.behind_seconds {
+        Some(seconds) => format!("{seconds} s"),
+        None if endpoint.sent_samples == 0 => "nothing sent yet".to_owned(),
+        None => String::new(),
+    };
+
+    vec![
+        endpoint_cell(&endpoint.url, endpoint.items),
+        vec![page::component(&endpoint.component)],
+        text(page::number(endpoint.waiting_samples)),
+        on_disk,
+        text(lag),
+        text(page::number(endpoint.lost_samples)),
+    ]
+}
+
 /// Lists the endpoints of all components, or of one.
 pub(super) fn endpoints(api: &Api, component: Option<&str>) -> Table {
-    let count_cell = |endpoint: &serde_json::Value, name: &str| {
-        text(endpoint[name].as_u64().map(page::number).unwrap_or_else(|| "?".to_owned()))
-    };
-    let row = |endpoint: serde_json::Value| {
-        let text_field = |name: &str| endpoint[name].as_str().unwrap_or_default().to_owned();
-        let lag = endpoint["behindSeconds"]
-            .as_u64()
-            .map(|seconds| format!("{seconds} s"))
-            .unwrap_or_else(|| if endpoint["sentSamples"] == 0 { "nothing sent yet" } else { "" }.to_owned());
-        vec![
-            endpoint_cell(&text_field("url"), &text_field("items")),
-            vec![page::component(&text_field("component"))],
-            count_cell(&endpoint, "waitingSamples"),
-            match endpoint["diskBytes"].as_u64() {
-                Some(bytes @ 1..) => text(format_size(bytes)),
-                _ => Line::new(),
-            },
-            text(lag),
-            count_cell(&endpoint, "lostSamples"),
-        ]
-    };
     Table {
         id: "endpoints",
-        columns: &["Endpoint", "Component", "Pending#", "On disk#", "Lag#", "Lost#"],
+        columns: vec![
+            Column::text("Endpoint"),
+            Column::text("Component"),
+            Column::numeric("Pending"),
+            Column::numeric("On disk"),
+            Column::numeric("Lag"),
+            Column::numeric("Lost"),
+        ],
         rows: delivery::local_endpoints(&api.controller, &api.flows)
-            .into_iter()
-            .filter(|endpoint| component.is_none_or(|id| endpoint["component"] == id))
-            .map(row)
+            .iter()
+            .filter(|endpoint| component.is_none_or(|id| endpoint.component == id))
+            .map(endpoint_row)
             .collect(),
         empty: text("No destinations."),
     }
@@ -339,7 +356,13 @@ fn table(
     };
     let table = Table {
         id: "components",
-        columns: &["Component", "State", "Message", "Output#", "Since#"],
+        columns: vec![
+            Column::text("Component"),
+            Column::text("State"),
+            Column::text("Message"),
+            Column::numeric("Output"),
+            Column::numeric("Since"),
+        ],
         rows: visible.into_iter().skip((page_number - 1) * PAGE_SIZE).take(PAGE_SIZE).map(row).collect(),
         empty: match components {
             [] => text("None."),

@@ -159,9 +159,8 @@ pub struct ProblemView {
 pub struct Table {
     /// Unique on its page.
     pub id: &'static str,
-    /// The column headers. A `#` suffix marks a numeric column, and a `~` prefix one that narrow windows
-    /// hide.
-    pub columns: &'static [&'static str],
+    /// The columns. Those without content are not displayed.
+    pub columns: Vec<Column>,
     /// One cell per column.
     pub rows: Vec<Vec<Line>>,
     /// The message for an empty table.
@@ -169,28 +168,50 @@ pub struct Table {
 }
 
 /// A column of a table.
+#[derive(Clone, Copy, Debug)]
 pub struct Column {
-    /// Its index in a row.
-    pub index: usize,
+    /// The text in the table's header.
     pub heading: &'static str,
+    /// Whether the cells are right-aligned.
     pub is_numeric: bool,
+    /// Whether narrow windows hide the column.
     pub is_optional: bool,
 }
 
+impl Column {
+    /// A bar that illustrates the preceding column. Plain text omits it.
+    pub const CHART: Self = Self::text("").optional();
+
+    /// Creates a left-aligned column.
+    pub const fn text(heading: &'static str) -> Self {
+        Self { heading, is_numeric: false, is_optional: false }
+    }
+
+    /// Creates a right-aligned column.
+    pub const fn numeric(heading: &'static str) -> Self {
+        Self { heading, is_numeric: true, is_optional: false }
+    }
+
+    /// Lets narrow windows hide the column.
+    pub const fn optional(self) -> Self {
+        Self { is_optional: true, ..self }
+    }
+
+    /// Whether this is [`Column::CHART`].
+    pub const fn is_chart(&self) -> bool {
+        self.heading.is_empty() && self.is_optional
+    }
+}
+
 impl Table {
-    /// Returns the columns that have any content.
-    pub fn visible_columns(&self) -> Vec<Column> {
-        let has_content =
-            |inline: &Inline| !matches!(inline, Inline::Text(text) | Inline::Code(text) if text.is_empty());
-        let is_used =
-            |index: usize| self.rows.iter().filter_map(|row| row.get(index)).flatten().any(has_content);
-        let column = |(index, heading): (usize, &&'static str)| Column {
-            index,
-            heading: heading.trim_matches(['~', '#']),
-            is_numeric: heading.ends_with('#'),
-            is_optional: heading.starts_with('~'),
-        };
-        self.columns.iter().enumerate().filter(|(index, _)| is_used(*index)).map(column).collect()
+    /// Returns the columns that have any content, each with its index in a row.
+    pub fn visible_columns(&self) -> Vec<(usize, Column)> {
+        self.columns.iter().copied().enumerate().filter(|(index, _)| self.has_content(*index)).collect()
+    }
+
+    fn has_content(&self, column: usize) -> bool {
+        let mut inlines = self.rows.iter().filter_map(|row| row.get(column)).flatten();
+        inlines.any(|inline| !matches!(inline, Inline::Text(text) | Inline::Code(text) if text.is_empty()))
     }
 }
 

@@ -2,7 +2,9 @@
 
 use model::Labels;
 
-use super::page::{self, Control, Field, Form, Inline, Line, Page, Part, Snippet, Table, link, number, text};
+use super::page::{
+    self, Column, Control, Field, Form, Inline, Line, Page, Part, Snippet, Table, link, number, text,
+};
 use super::{PageRequest, query};
 use crate::Api;
 use crate::api::origin::{self, LabelChange};
@@ -50,7 +52,7 @@ fn component_list(api: &Api) -> Page {
     });
     let table = Table {
         id: "choice",
-        columns: &["Component", "Message"],
+        columns: vec![Column::text("Component"), Column::text("Message")],
         rows: rows.collect(),
         empty: text(
             "The configuration has no discovery.relabel, prometheus.relabel or loki.relabel component.",
@@ -74,10 +76,14 @@ fn report_parts(id: &str, experiment: Experiment, report: &Report) -> Vec<Part> 
         Part::List("findings", report.findings.iter().map(finding_row).collect()),
         Part::List("result", vec![("Example".to_owned(), describe_example(report, &experiment))]),
         Part::Table(steps_table(report)),
-        Part::Table(labels_table("output", &["Label after the rules", "Value"], output)),
+        Part::Table(labels_table(
+            "output",
+            vec![Column::text("Label after the rules"), Column::text("Value")],
+            output,
+        )),
         Part::Table(labels_table(
             "input",
-            &["Label before the rules", "Value"],
+            vec![Column::text("Label before the rules"), Column::text("Value")],
             example.map(|trace| &trace.input),
         )),
     ];
@@ -212,7 +218,8 @@ fn steps_table(report: &Report) -> Table {
             if has_counts { text(number(rule.dropped as u64)) } else { Line::new() },
         ]
     });
-    let columns = &["Rule", "Effect on the example", "Drops in total#"];
+    let columns =
+        vec![Column::text("Rule"), Column::text("Effect on the example"), Column::numeric("Drops in total")];
     Table { id: "steps", columns, rows: rows.collect(), empty: text("No rules.") }
 }
 
@@ -241,7 +248,7 @@ fn describe_changes(changes: &[LabelChange]) -> Line {
     line
 }
 
-fn labels_table(id: &'static str, columns: &'static [&'static str], labels: Option<&Labels>) -> Table {
+fn labels_table(id: &'static str, columns: Vec<Column>, labels: Option<&Labels>) -> Table {
     let pairs = labels.into_iter().flat_map(Labels::iter);
     let rows =
         pairs.map(|pair| <[&str; 2]>::from(pair).map(|text| vec![Inline::Code(text.to_owned())]).into());
@@ -255,7 +262,12 @@ fn differences_table(counts: &Comparison) -> Table {
     if omitted > 0 {
         rows.push(vec![vec![Inline::Muted(format!("… and {} more", number(omitted as u64)))]]);
     }
-    Table { id: "differences", columns: &["Input", "Difference"], rows, empty: text("None.") }
+    Table {
+        id: "differences",
+        columns: vec![Column::text("Input"), Column::text("Difference")],
+        rows,
+        empty: text("None."),
+    }
 }
 
 fn difference_row(Difference { input, running, edited, .. }: &Difference) -> Vec<Line> {

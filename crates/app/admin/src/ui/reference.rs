@@ -4,7 +4,7 @@ use std::collections::{HashSet, VecDeque};
 
 use syntax::{FieldKind, Schema};
 
-use super::page::{self, Control, Field, Form, Inline, Line, Page, Part, Table, count, link, text};
+use super::page::{self, Column, Control, Field, Form, Inline, Line, Page, Part, Table, count, link, text};
 use super::{PageRequest, prose, query};
 use crate::Api;
 use crate::api::listing::contains_all_words;
@@ -90,7 +90,11 @@ fn index(api: &Api, request: &PageRequest) -> Page {
         Field { name: "q", label: "Component, argument or description", value: search.to_owned(), control };
     let table = Table {
         id: "all",
-        columns: &["Component", "Description", "Matching arguments"],
+        columns: vec![
+            Column::text("Component"),
+            Column::text("Description"),
+            Column::text("Matching arguments"),
+        ],
         rows: by_name,
         empty: text("Nothing matches."),
     };
@@ -169,7 +173,12 @@ fn schema_sections(schema: &Schema, request: &PageRequest) -> Vec<Part> {
     };
     let rows: Vec<Vec<Line>> = schema.fields.iter().filter(|field| field.nested.is_some()).map(row).collect();
     if !rows.is_empty() {
-        let table = Table { id: "blocks", columns: &["Block", "Description"], rows, ..Table::default() };
+        let table = Table {
+            id: "blocks",
+            columns: vec![Column::text("Block"), Column::text("Description")],
+            rows,
+            ..Table::default()
+        };
         parts.push(Part::Section("Blocks", vec![Part::Table(table)]));
     }
     parts
@@ -193,7 +202,13 @@ fn attributes(schema: &Schema, id: &'static str) -> Option<Part> {
     let rows: Vec<Vec<Line>> = fields.map(row).collect();
     let table = Table {
         id,
-        columns: &["Name", "Type", "Default", "Required", "Description"],
+        columns: vec![
+            Column::text("Name"),
+            Column::text("Type"),
+            Column::text("Default"),
+            Column::text("Required"),
+            Column::text("Description"),
+        ],
         rows,
         ..Table::default()
     };

@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use attribution::{Account, Usage};
 use runtime::ComponentInfo;
 
-use super::page::{self, Line, Part, Table, text};
+use super::page::{self, Column, Line, Part, Table, text};
 
 /// The number of components that are listed for each resource.
 const TOP_COMPONENTS: usize = 5;
@@ -29,8 +29,12 @@ pub(super) fn overview_section(components: &[ComponentInfo]) -> Part {
         .map(|(id, usage)| row(vec![page::component(id)], usage))
         .collect();
     rows.push(row(text("Unattributed"), Account::UNATTRIBUTED.usage()));
-    let table =
-        Table { id: "resources", columns: &["Component", "Memory#", "CPU time#"], rows, empty: Line::new() };
+    let table = Table {
+        id: "resources",
+        columns: vec![Column::text("Component"), Column::numeric("Memory"), Column::numeric("CPU time")],
+        rows,
+        empty: Line::new(),
+    };
     Part::Section("Top resource usage on this node", vec![Part::Table(table)])
 }
 

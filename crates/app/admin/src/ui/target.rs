@@ -1,14 +1,16 @@
 //! `/target/{component}/{key}`: a target's owner, last scrape and origin.
 
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
-use serde_json::Value;
+use model::Labels;
 
-use super::page::{self, Inline, Line, Page, Part, Table, link, text};
+use super::page::{self, Column, Inline, Line, Page, Part, Table, link, text};
 use super::{PageRequest, partial_data_notes, playground, query};
-use crate::api::explain;
+use crate::Api;
+use crate::api::explain::{self, Explanation};
 use crate::api::listing::{self, TargetFilter, TargetRow};
-use crate::{Api, describe_zones};
+use crate::api::origin::{Hop, LabelChange};
+use crate::api::ownership::compare_zones;
 
 pub(super) async fn page(api: &Api, location: &str, request: &PageRequest) -> Option<Page> {
     let (pool, key) = location.rsplit_once('/')?;
@@ -37,8 +39,13 @@ pub(super) async fn page(api: &Api, location: &str, request: &PageRequest) -> Op
         // The target may currently have no owner.
         (row, _) => row.unwrap_or_default(),
     };
-    let target = explained.unwrap_or_default();
-    let local_url = target["scrapeUrl"].as_str().unwrap_or_default();
+
+    // There is no explanation for a target that only other nodes know.
+    let explained = explained.as_ref();
+    let target = explained.map(|explained| &*explained.target);
+    let path = explained.map_or(&[][..], |explained| &explained.path[..]);
+
+    let local_url = target.map_or("", |target| &*target.url);
     let url = if row.url.is_empty() { local_url } else { &row.url };
     let mut health = match (&*row.health, &row.error) {
         ("down", error) => vec![Inline::Alert(format!("Down: {error}"))],
@@ -59,14 +66,17 @@ pub(super) async fn page(api: &Api, location: &str, request: &PageRequest) -> Op
         Part::Notes(partial_data_notes(peer_warnings)),
     ];
     parts.push(Part::Columns(vec![
-        Part::Section("Ownership", vec![Part::List("owner", owner(&target, &row, pool))]),
+        Part::Section("Ownership", vec![Part::List("owner", owner(explained, &row, pool))]),
         Part::Section("Last scrape", vec![Part::List("last", last_scrape(&row, url))]),
-        Part::Section("Target labels", vec![Part::List("labels", labels(&target["labels"]))]),
+        Part::Section(
+            "Target labels",
+            vec![Part::List("labels", labels(target.map(|target| &target.labels)))],
+        ),
     ]));
-    parts.push(Part::Section("Origin", vec![Part::Table(origin_table(&target, pool))]));
+    parts.push(Part::Section("Origin", vec![Part::Table(origin_table(path, pool))]));
     parts.push(Part::Section(
         "Discovered labels",
-        vec![Part::List("discovered", labels(&target["discoveredLabels"]))],
+        vec![Part::List("discovered", labels(target.map(|target| &target.discovered)))],
     ));
     Some(Page { title: url.to_owned(), parts })
 }
@@ -80,53 +90,62 @@ fn non_empty(items: Vec<(&str, String)>) -> Vec<(String, Line)> {
         .collect()
 }
 
-fn time(value: &Value) -> Option<SystemTime> {
-    Some(value.as_str()?.parse::<jiff::Timestamp>().ok()?.into())
+fn parse_time(text: &str) -> Option<SystemTime> {
+    Some(text.parse::<jiff::Timestamp>().ok()?.into())
 }
 
-fn owner(target: &Value, row: &TargetRow, pool: &str) -> Vec<(String, Line)> {
-    let text_field = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-    let node = row.node.clone();
-    let views = target["views"].as_array().into_iter().flatten();
-    let owner_view = views.filter(|view| view["stands"] == "held").find(|view| view["node"] == node);
+fn owner(explained: Option<&Explanation>, row: &TargetRow, pool: &str) -> Vec<(String, Line)> {
+    let node = row.node.as_str();
+    let views = explained.map_or(&[][..], |explained| &explained.views[..]);
+
     let mut list = Vec::new();
     if !node.is_empty() {
-        list.push(("Node".to_owned(), vec![link(query("/targets", [("node", &*node)]), &*node)]));
+        list.push(("Node".to_owned(), vec![link(query("/targets", [("node", node)]), node)]));
     }
-    if !node.is_empty() && target["views"].as_array().is_none_or(Vec::is_empty) {
+    if !node.is_empty() && views.is_empty() {
         let reason = "clustering is disabled for its component, so every node scrapes all of its targets";
         list.push(("Reason".to_owned(), text(reason)));
     }
-    if let Some(owner_view) = owner_view {
-        list.extend(time(&owner_view["since"]).map(|at| ("Since".to_owned(), page::since(at))));
-        list.extend(non_empty(vec![("Reason", text_field(&owner_view["reason"]))]));
+    if let Some(view) = views.iter().find(|view| view.is_held() && view.node == node) {
+        let since = view.since.as_deref().and_then(parse_time);
+        list.extend(since.map(|at| ("Since".to_owned(), page::since(at))));
+        list.extend(non_empty(vec![("Reason", view.reason.clone())]));
     }
     if node.is_empty() {
         list.push(("Node".to_owned(), text("currently unassigned")));
     }
-    let is_shared = target["views"].as_array().is_some_and(|views| !views.is_empty());
-    let next = target["candidates"].as_array().into_iter().flatten().map(|next| text_field(&next["node"]));
-    let next: Vec<String> = next.filter(|next| is_shared && *next != node).take(3).collect();
-    // This node has no schedule for a target that only other nodes know.
-    let schedule = target["slots"]["phaseMs"].as_u64().map(|phase| {
-        let interval = text_field(&target["scrapeInterval"]);
-        format!("every {interval} at offset {phase} ms, on any node")
-    });
-    let until_next_scrape =
-        time(&target["slots"]["next"]).and_then(|at| at.duration_since(SystemTime::now()).ok());
-    list.extend(non_empty(vec![
-        ("Zone", describe_zones(target).unwrap_or_default()),
-        ("Next candidates", next.join(", then ")),
-        ("Schedule", schedule.unwrap_or_default()),
-        (
-            "Next scrape",
-            until_next_scrape
-                .map(|until_next_scrape| format!("in {}", page::format_duration(until_next_scrape)))
-                .unwrap_or_default(),
-        ),
-    ]));
+
+    if let Some(explained) = explained {
+        list.extend(placement(explained, node));
+        list.extend(schedule(explained));
+    }
     list.push(("Component".to_owned(), vec![page::component(pool)]));
     list
+}
+
+/// Describes the target's zone and the nodes that would take it over from `owner`.
+fn placement(explained: &Explanation, owner: &str) -> Vec<(String, Line)> {
+    let Some(placement) = &explained.placement else { return Vec::new() };
+
+    let zones = explained.target.zone().zip(placement.owner_zone.as_deref());
+    let zones = zones.map(|(target_zone, owner_zone)| compare_zones(target_zone, owner_zone));
+
+    let is_shared = !explained.views.is_empty();
+    let candidates = placement.candidates.iter().map(|candidate| candidate.node.as_str());
+    let next: Vec<&str> = candidates.filter(|node| is_shared && *node != owner).take(3).collect();
+
+    non_empty(vec![("Zone", zones.unwrap_or_default()), ("Next candidates", next.join(", then "))])
+}
+
+fn schedule(Explanation { target, schedule, .. }: &Explanation) -> Vec<(String, Line)> {
+    let interval = syntax::format_duration(target.interval);
+    let description = format!("every {interval} at offset {} ms, on any node", schedule.phase_ms);
+
+    let next_scrape = SystemTime::UNIX_EPOCH + Duration::from_millis(schedule.next_ms);
+    let remaining = next_scrape.duration_since(SystemTime::now());
+    let remaining = remaining.map(|remaining| format!("in {}", page::format_duration(remaining)));
+
+    non_empty(vec![("Schedule", description), ("Next scrape", remaining.unwrap_or_default())])
 }
 
 fn last_scrape(row: &TargetRow, url: &str) -> Vec<(String, Line)> {
@@ -139,32 +158,28 @@ fn last_scrape(row: &TargetRow, url: &str) -> Vec<(String, Line)> {
     ])
 }
 
-fn labels(labels: &Value) -> Vec<(String, Line)> {
-    let labels = labels.as_object().into_iter().flatten();
-    labels
-        .map(|(name, value)| {
-            (name.clone(), vec![Inline::Code(value.as_str().unwrap_or_default().to_owned())])
-        })
-        .collect()
+fn labels(labels: Option<&Labels>) -> Vec<(String, Line)> {
+    let Some(labels) = labels else { return Vec::new() };
+
+    let redacted = scrape::redact_labels(labels);
+    redacted.iter().map(|(name, value)| (name.to_owned(), vec![Inline::Code(value.to_owned())])).collect()
 }
 
 /// Lists the components that the target passed through, with the changes that their rules made.
-fn origin_table(target: &Value, pool: &str) -> Table {
+fn origin_table(path: &[Hop], pool: &str) -> Table {
     let mut rows: Vec<Vec<Line>> = Vec::new();
-    for hop in target["way"].as_array().into_iter().flatten() {
-        let component = vec![page::component(hop["component"].as_str().unwrap_or_default())];
-        let steps = hop["steps"].as_array().map_or(&[][..], Vec::as_slice);
-        let unused_rules: Vec<String> =
-            hop["rulesWithoutEffect"].as_array().into_iter().flatten().map(Value::to_string).collect();
-        if steps.is_empty() && unused_rules.is_empty() {
+    for hop in path {
+        let component = vec![page::component(&hop.component)];
+        let unused_rules: Vec<String> = hop.ineffective_rules().iter().map(usize::to_string).collect();
+        if hop.steps.is_empty() && unused_rules.is_empty() {
             rows.push(vec![component, Line::new(), text("provides the target")]);
             continue;
         }
-        for step in steps {
-            let changes = step["changes"].as_array().into_iter().flatten().map(change);
+        for step in &hop.steps {
+            let changes = step.changes.iter().map(change);
             rows.push(vec![
                 component.clone(),
-                text(step["rule"].to_string()),
+                text(step.rule.to_string()),
                 text(changes.collect::<Vec<_>>().join(", ")),
             ]);
         }
@@ -175,23 +190,25 @@ fn origin_table(target: &Value, pool: &str) -> Table {
                 vec![Inline::Muted(format!("no effect: rule {}", unused_rules.join(", ")))],
             ]);
         }
-        if let (Some(id), Some(example)) = (hop["component"].as_str(), hop["example"].as_str()) {
-            let edit = link(playground::location(id, example), "Try other rules on this target");
-            rows.push(vec![vec![page::component(id)], Line::new(), vec![edit]]);
+        if let Some(example) = &hop.example {
+            let edit = link(playground::location(&hop.component, example), "Try other rules on this target");
+            rows.push(vec![vec![page::component(&hop.component)], Line::new(), vec![edit]]);
         }
     }
     rows.push(vec![vec![page::component(pool)], Line::new(), text("scrapes the target")]);
-    Table { id: "way", columns: &["Component", "Rule#", "Effect"], rows, ..Table::default() }
+    Table {
+        id: "way",
+        columns: vec![Column::text("Component"), Column::numeric("Rule"), Column::text("Effect")],
+        rows,
+        ..Table::default()
+    }
 }
 
 /// `job: "" → "a"`
-fn change(change: &Value) -> String {
-    let text_field =
-        |field: &str| change[field].as_str().map_or("none".to_owned(), |value| format!("{value:?}"));
-    format!(
-        "{}: {} → {}",
-        change["label"].as_str().unwrap_or_default(),
-        text_field("before"),
-        text_field("after")
-    )
+fn change(LabelChange { label, before, after }: &LabelChange) -> String {
+    format!("{label}: {} → {}", quote(before.as_deref()), quote(after.as_deref()))
+}
+
+fn quote(value: Option<&str>) -> String {
+    value.map_or_else(|| "none".to_owned(), |value| format!("{value:?}"))
 }

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use super::page::{
-    self, Control, Field, Form, Inline, Line, Page, Part, State, Table, count, format_duration, link, number,
-    text,
+    self, Column, Control, Field, Form, Inline, Line, Page, Part, State, Table, count, format_duration, link,
+    number, text,
 };
 use super::{PageRequest, partial_data_notes, playground, query};
 use crate::Api;
@@ -66,14 +66,14 @@ pub(super) async fn page(api: &Api, request: &PageRequest) -> Page {
     let page_number = page_number.min(listing.shown.div_ceil(PAGE_SIZE).max(1));
     let table = Table {
         id: "targets",
-        columns: &[
-            "Target",
-            "Error or labels",
-            "Job",
-            "Scraped by",
-            "Last scrape#",
-            "~Duration#",
-            "Samples#",
+        columns: vec![
+            Column::text("Target"),
+            Column::text("Error or labels"),
+            Column::text("Job"),
+            Column::text("Scraped by"),
+            Column::numeric("Last scrape"),
+            Column::numeric("Duration").optional(),
+            Column::numeric("Samples"),
         ],
         rows: listing.rows.iter().skip((page_number - 1) * PAGE_SIZE).take(PAGE_SIZE).map(row).collect(),
         empty: text("None."),
@@ -136,7 +136,12 @@ fn dropped_page(api: &Api, request: &PageRequest, page_number: usize) -> Page {
     };
     let table = Table {
         id: "dropped",
-        columns: &["Address", "Dropped by", "Reason", "Labels"],
+        columns: vec![
+            Column::text("Address"),
+            Column::text("Dropped by"),
+            Column::text("Reason"),
+            Column::text("Labels"),
+        ],
         rows: all.into_iter().map(row).collect(),
         empty: text("None."),
     };
@@ -211,7 +216,17 @@ pub(super) fn causes(listing: &TargetListing) -> Table {
         vec![text("Other causes"), text(number(others)), text("Filter the targets to see these causes.")]
     });
     let rows = causes.into_iter().map(row).chain(others).collect();
-    Table { id: "causes", columns: &["Job", "Down#", "Cause", "Advice"], rows, ..Table::default() }
+    Table {
+        id: "causes",
+        columns: vec![
+            Column::text("Job"),
+            Column::numeric("Down"),
+            Column::text("Cause"),
+            Column::text("Advice"),
+        ],
+        rows,
+        ..Table::default()
+    }
 }
 
 /// Links to a job's targets with this failure cause, by searching for its longest address-free part.

@@ -126,10 +126,9 @@ fn write_table(table: &Table, out: &mut String) {
         return;
     }
     let mut columns = table.visible_columns();
-    columns.retain(|column| !column.heading.is_empty() || !column.is_optional); // charts
-    let headings: Vec<String> = columns.iter().map(|column| column.heading.to_owned()).collect();
-    let cells =
-        |row: &Vec<Line>| columns.iter().filter_map(|column| row.get(column.index)).map(line).collect();
+    columns.retain(|(_, column)| !column.is_chart());
+    let headings: Vec<String> = columns.iter().map(|(_, column)| column.heading.to_owned()).collect();
+    let cells = |row: &Vec<Line>| columns.iter().filter_map(|(index, _)| row.get(*index)).map(line).collect();
     let rows: Vec<Vec<String>> = std::iter::once(headings).chain(table.rows.iter().map(cells)).collect();
     let width = |index: usize| {
         let widths = rows.iter().filter_map(|row| row.get(index)).map(|cell| cell.chars().count());
@@ -138,7 +137,9 @@ fn write_table(table: &Table, out: &mut String) {
     let widths: Vec<usize> = (0..columns.len()).map(width).collect();
     for row in &rows {
         let mut text = String::new();
-        for ((cell, width), Column { is_numeric: is_number, .. }) in row.iter().zip(&widths).zip(&columns) {
+        for ((cell, width), (_, Column { is_numeric: is_number, .. })) in
+            row.iter().zip(&widths).zip(&columns)
+        {
             let _ = match is_number {
                 true => write!(text, "{cell:>width$}  "),
                 false => write!(text, "{cell:<width$}  "),

@@ -113,6 +113,7 @@ pub(super) fn text(text: &mut String, max_bytes: usize) {
 mod tests {
     use super::super::page::{self, Page};
     use super::*;
+    use crate::ui::page::Column;
 
     fn render(part: Part) -> String {
         let mut page = Page { title: String::new(), parts: vec![Part::Split([vec![part], Vec::new()])] };
@@ -122,7 +123,7 @@ mod tests {
 
     fn rows(rows: usize, cell: &str) -> Part {
         Part::Table(Table {
-            columns: &["Label"],
+            columns: vec![Column::text("Label")],
             rows: vec![vec![page::text(cell)]; rows],
             ..Table::default()
         })

@@ -8,7 +8,7 @@ use serde_json::json;
 use syntax::{Statement, Value};
 
 use super::PageRequest;
-use super::page::{self, Control, Field, Form, Inline, Page, Part, Table, count, text};
+use super::page::{self, Column, Control, Field, Form, Inline, Page, Part, Table, count, text};
 use super::targets::pages;
 use crate::api::dropped::DroppedQuery;
 use crate::{Api, error_response, respond_on_data_runtime, success};
@@ -95,7 +95,7 @@ pub(super) async fn page(
     };
     let table = Table {
         id: "value",
-        columns: &["No.#", "Element"],
+        columns: vec![Column::numeric("No."), Column::text("Element")],
         rows: matches.iter().skip((page_number - 1) * PAGE_SIZE).take(PAGE_SIZE).map(row).collect(),
         empty: text("No elements match."),
     };

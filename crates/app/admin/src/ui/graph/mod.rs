@@ -7,7 +7,9 @@ use std::collections::{BTreeSet, HashMap};
 
 use runtime::ComponentInfo;
 
-use super::page::{self, Control, Field, Form, Inline, Line, Page, Part, State, Table, count, link, text};
+use super::page::{
+    self, Column, Control, Field, Form, Inline, Line, Page, Part, State, Table, count, link, text,
+};
 use super::{PageRequest, component};
 use crate::Api;
 use draw::{Drawing, MAX_DRAWN, short_rate};
@@ -53,7 +55,7 @@ pub(super) async fn page(api: &Api, request: &PageRequest) -> Page {
     };
     let table = Table {
         id: "edges",
-        columns: &["From", "To", "Throughput#"],
+        columns: vec![Column::text("From"), Column::text("To"), Column::numeric("Throughput")],
         rows: drawing.edges.iter().map(row).collect(),
         empty: text("No component sends data to another."),
     };
