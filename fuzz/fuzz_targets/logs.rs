@@ -9,7 +9,7 @@ use std::sync::LazyLock;
 use collector_fuzz::{
     Parser, field, has_counted_repetition, join, queue_record_seeds, temporary_file, texts, varint, words,
 };
-use component::{Fanout, Receiver, Services, Setup, Transform};
+use component::{Fanout, Flush, Receiver, Services, Setup, Transform};
 use loki_components::source::{api, awsfirehose, azure_event_hubs, gcplog, gelf, journal};
 use model::flow::{Consume, QueueControl};
 use model::logs::{Entry, Lines, Logs};
@@ -141,7 +141,7 @@ impl Stages {
         let streams = [[("app", "a")].into_iter().collect::<Labels>()];
         let receipt = Receipt::default();
         process.apply(Lines { entries: &entries, streams: &streams, metadata: &[], receipt: &receipt }, next);
-        process.release(true, next);
+        process.release(Flush::All, next);
     }
 }
 

@@ -89,7 +89,7 @@ impl Polled for DockerSwarm {
         Ok(match self.arguments.role {
             Role::Nodes => resources
                 .iter()
-                .map(|node| node_labels(node, true).build(&string_at(node, "/Status/Addr"), port))
+                .map(|node| node_labels(node, LabelsFor::Node).build(&string_at(node, "/Status/Addr"), port))
                 .collect(),
             Role::Services => {
                 let networks = networks(&self.engine.networks().await?);
@@ -135,8 +135,15 @@ fn networks(all: &[Network]) -> Networks {
     all.iter().map(labels).collect()
 }
 
-/// Returns a node's labels. `include_details` adds the labels that node targets have but task targets do not.
-fn node_labels(node: &Value, include_details: bool) -> TargetBuilder {
+/// The kind of target that gets the labels of a node.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum LabelsFor {
+    Node,
+    Task,
+}
+
+/// Returns a node's labels. A node target has more of them than a task target.
+fn node_labels(node: &Value, target: LabelsFor) -> TargetBuilder {
     let mut builder = TargetBuilder::new("__meta_dockerswarm_node_");
     builder.set_from_json(
         node,
@@ -152,7 +159,7 @@ fn node_labels(node: &Value, include_details: bool) -> TargetBuilder {
         ],
     );
     builder.set_map("label_", node.pointer("/Spec/Labels"));
-    if include_details {
+    if target == LabelsFor::Node {
         builder.set("engine_version", &string_at(node, "/Description/Engine/EngineVersion"));
         // The engine omits fields whose value is false.
         if let Some(manager) = node.get("ManagerStatus").filter(|manager| manager.is_object()) {
@@ -242,7 +249,7 @@ impl Swarm {
             (self.services.get(&string_at(task, "/ServiceID")), self.nodes.get(&string_at(task, "/NodeID")));
         common
             .add(service.map(service_labels).as_ref())
-            .add(node.map(|node| node_labels(node, false)).as_ref());
+            .add(node.map(|node| node_labels(node, LabelsFor::Task)).as_ref());
         let mut targets = Vec::new();
         let mut add = |labels: &TargetBuilder, host: &str, port: &Value| {
             let mut labels = labels.clone();

@@ -112,7 +112,7 @@ impl Families {
 
     /// Returns the family of a name and the sample's role in it. Creates the family if needed.
     fn resolve_family(&mut self, name: &str) -> Result<(usize, SampleRole), String> {
-        if !is_valid_legacy_name(name, true) {
+        if !is_valid_legacy_name(name, NameOf::Metric) {
             return Err(format!("invalid metric name {name:?}"));
         }
         if let Some(index) = self.by_name.get(name) {
@@ -216,7 +216,7 @@ fn read_labels<'a>(
                 if label == "__name__" {
                     return Err("label name \"__name__\" is reserved".to_owned());
                 }
-                if !is_valid_legacy_name(&label, false) {
+                if !is_valid_legacy_name(&label, NameOf::Label) {
                     return Err(format!("invalid label name {label:?}"));
                 }
                 if !names.insert(label.clone()) {
@@ -271,9 +271,16 @@ fn name(text: &str) -> Option<(String, &str)> {
         .then(|| (text[..end].to_owned(), &text[end..]))
 }
 
+/// What a name belongs to.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum NameOf {
+    Metric,
+    Label,
+}
+
 /// Returns whether a name is valid in the legacy scheme. Only metric names may contain colons.
-fn is_valid_legacy_name(name: &str, is_metric_name: bool) -> bool {
-    let is_valid = |c: char| c.is_ascii_alphanumeric() || c == '_' || (is_metric_name && c == ':');
+fn is_valid_legacy_name(name: &str, owner: NameOf) -> bool {
+    let is_valid = |c: char| c.is_ascii_alphanumeric() || c == '_' || (owner == NameOf::Metric && c == ':');
     !name.is_empty() && name.chars().all(is_valid) && !name.starts_with(|c: char| c.is_ascii_digit())
 }
 

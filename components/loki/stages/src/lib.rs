@@ -39,7 +39,7 @@ mod windows;
 
 use std::time::{Duration, Instant, SystemTime};
 
-use component::{BuildError, Fanout, Receiver, Setup, Transform};
+use component::{BuildError, Fanout, Flush, Receiver, Setup, Transform};
 use drop_report::DropReporter;
 use model::flow::{Capacity, Downstream as _};
 use model::logs::{Lines, Logs};
@@ -209,8 +209,11 @@ impl Transform for Process {
         if self.pipeline.needs_timer() { Self::TICK } else { None }
     }
 
-    fn release(&self, all: bool, next: &Fanout<Logs>) {
-        if all { self.forward(ReleaseScope::All, next) } else { self.release_due(Instant::now(), next) }
+    fn release(&self, flush: Flush, next: &Fanout<Logs>) {
+        match flush {
+            Flush::All => self.forward(ReleaseScope::All, next),
+            Flush::Due => self.release_due(Instant::now(), next),
+        }
     }
 
     fn has_buffered_data(&self) -> bool {

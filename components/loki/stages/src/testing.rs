@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use component::{Fanout, Receiver, Services, Setup, Transform};
+use component::{Fanout, Flush, Receiver, Services, Setup, Transform};
 use model::flow::{Capacity, Consume, QueueControl};
 use model::logs::{Entry, Lines, Logs};
 use model::{Labels, Receipt};
@@ -85,7 +85,7 @@ pub(super) fn send_lines(process: &Process, setup: &Setup, lines: &[&str]) -> (V
     process.apply(Lines { entries: &entries, streams: &streams, metadata: &[], receipt: &receipt }, &next);
     receipt.acknowledge();
     let is_full = process.capacity() != Capacity::Available;
-    process.release(true, &next);
+    process.release(Flush::All, &next);
     let rows = sink.0.lock().clone();
     (rows, is_acknowledged.load(Ordering::Relaxed), is_full)
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use component::{Component as _, Fanout, Receiver, Setup, Transform as _, TransformComponent};
+use component::{Component as _, Fanout, Flush, Receiver, Setup, Transform as _, TransformComponent};
 use model::flow::Capacity;
 use model::logs::{Entry, Lines, Logs};
 use model::{Labels, Receipt, Throttle};
@@ -123,7 +123,7 @@ fn buffered_line_does_not_delay_acks_of_other_files() {
         let (fixture, job, web) = (Fixture::new(stages), Source::new("job"), Source::new("web"));
         fixture.send(&[(&job, &[line, line]), (&web, &["a whole line"])]);
         assert_eq!((job.outcome(), web.outcome()), (None, Some(true)), "{stages}");
-        fixture.process.release(true, &fixture.next);
+        fixture.process.release(Flush::All, &fixture.next);
         assert_eq!(job.outcome(), Some(true), "{stages}");
     }
 }
@@ -177,7 +177,7 @@ fn backpressure_does_not_split_records() {
         drop(pauses);
         fixture.advance(1);
         fixture.send(&[(&job, &[second])]);
-        fixture.process.release(true, &fixture.next);
+        fixture.process.release(Flush::All, &fixture.next);
         assert_eq!(fixture.take(), [expected]);
     }
 }

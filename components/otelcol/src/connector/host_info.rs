@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use component::{BuildError, Fanout, Setup, StateCharge, StateLimit, Transform};
+use component::{BuildError, Fanout, Flush, Setup, StateCharge, StateLimit, Transform};
 use model::flow::Signal as _;
 use otlp::encode::{self, EncodedAttributes, TimeRange};
 use otlp::{Kind, MetricKind, Otlp, Telemetry};
@@ -103,10 +103,10 @@ impl Transform for HostInfo {
         Otlp::acknowledge(telemetry);
     }
 
-    fn release(&self, flush_all: bool, next: &Fanout<Otlp>) {
+    fn release(&self, flush: Flush, next: &Fanout<Otlp>) {
         let mut state = self.state.lock();
         let (seen_hosts, last_flush) = &mut *state;
-        if seen_hosts.is_empty() || (!flush_all && last_flush.elapsed() < self.flush_interval) {
+        if seen_hosts.is_empty() || (flush == Flush::Due && last_flush.elapsed() < self.flush_interval) {
             return;
         }
         let hosts = std::mem::take(seen_hosts);

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use component::{BuildError, Fanout, Setup, StateCharge, StateLimit, Transform};
+use component::{BuildError, Fanout, Flush, Setup, StateCharge, StateLimit, Transform};
 use hashbrown::HashMap;
 use model::flow::Signal as _;
 use otlp::encode::{self, EncodedAttributes, Histogram, TimeRange};
@@ -204,10 +204,10 @@ impl Transform for ServiceGraph {
         Otlp::acknowledge(telemetry);
     }
 
-    fn release(&self, flush_all: bool, next: &Fanout<Otlp>) {
+    fn release(&self, flush: Flush, next: &Fanout<Otlp>) {
         let mut state = self.state.lock();
         self.expire(&mut state);
-        if !flush_all && state.last_flush.elapsed() < self.arguments.metrics_flush_interval {
+        if flush == Flush::Due && state.last_flush.elapsed() < self.arguments.metrics_flush_interval {
             return;
         }
         state.last_flush = Instant::now();

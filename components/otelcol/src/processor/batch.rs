@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use component::{BuildError, Fanout, Setup, Transform};
+use component::{BuildError, Fanout, Flush, Setup, Transform};
 use model::Receipt;
 use model::flow::Downstream as _;
 use otlp::{Kind, Origin, Otlp, Part, Telemetry};
@@ -176,13 +176,13 @@ impl Transform for Batch {
         full.into_iter().for_each(|batch| self.send(batch, next));
     }
 
-    fn release(&self, flush_all: bool, next: &Fanout<Otlp>) {
+    fn release(&self, flush: Flush, next: &Fanout<Otlp>) {
         let mut pending = self.pending.lock();
         let bytes: usize = pending.iter().map(|pending_batch| pending_batch.telemetry.len()).sum();
         let is_over_limit = bytes > memory::budget().share(PENDING_DIVISOR);
         let trigger = if is_over_limit { &self.metrics.by_size } else { &self.metrics.by_time };
         let is_due = |pending_batch: &mut PendingBatch| {
-            flush_all || is_over_limit || pending_batch.created_at.elapsed() >= self.timeout
+            flush == Flush::All || is_over_limit || pending_batch.created_at.elapsed() >= self.timeout
         };
         let due: Vec<PendingBatch> = pending.extract_if(.., is_due).collect();
         for pending_batch in due.into_iter().filter(|pending_batch| pending_batch.items > 0) {

@@ -4,7 +4,7 @@
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-use component::{BuildError, Fanout, Permission, Setup, Stability, Transform};
+use component::{BuildError, Fanout, Flush, Permission, Setup, Stability, Transform};
 use model::flow::Capacity;
 use otlp::{Kind, Otlp, Telemetry};
 use prometheus::{HistogramVec, IntCounterVec};
@@ -87,8 +87,8 @@ impl<T: Transform<Signal = Otlp>> Transform for Counted<T> {
         self.processor.tick()
     }
 
-    fn release(&self, all: bool, next: &Fanout<Otlp>) {
-        self.processor.release(all, &next.observed(self.count_outgoing.clone()));
+    fn release(&self, flush: Flush, next: &Fanout<Otlp>) {
+        self.processor.release(flush, &next.observed(self.count_outgoing.clone()));
     }
 
     fn has_buffered_data(&self) -> bool {

@@ -3,7 +3,7 @@
 use std::mem::discriminant;
 use std::time::Duration;
 
-use component::{BuildError, Fanout, Setup, Transform};
+use component::{BuildError, Fanout, Flush, Setup, Transform};
 use model::flow::Consume as _;
 use otlp::{DataPoint, Entry, Kind, Level, MetricKind, Otlp, Telemetry, Temporality};
 use parking_lot::Mutex;
@@ -182,7 +182,7 @@ impl Transform for CumulativeToDelta {
         }
     }
 
-    fn release(&self, _: bool, _: &Fanout<Otlp>) {
+    fn release(&self, _: Flush, _: &Fanout<Otlp>) {
         self.streams.lock().remove_stale(self.max_staleness);
     }
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use component::{BuildError, Fanout, Setup, Transform};
+use component::{BuildError, Fanout, Flush, Setup, Transform};
 use model::flow::Consume as _;
 use otlp::{Kind, Level, Otlp, Telemetry, Temporality};
 use parking_lot::Mutex;
@@ -152,7 +152,7 @@ impl Transform for DeltaToCumulative {
         }
     }
 
-    fn release(&self, _: bool, _: &Fanout<Otlp>) {
+    fn release(&self, _: Flush, _: &Fanout<Otlp>) {
         let mut streams = self.streams.lock();
         streams.remove_stale(self.arguments.max_stale);
         self.tracked.set(streams.len() as i64);

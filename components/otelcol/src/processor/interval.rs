@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use component::{BuildError, Fanout, Setup, Transform};
+use component::{BuildError, Fanout, Flush, Setup, Transform};
 use model::flow::{Consume as _, Signal as _};
 use otlp::{
     DataPoint, Entry, ExportBuilder, Kind, Level, Metric, MetricData, MetricKind, Otlp, Part, Resource,
@@ -144,10 +144,10 @@ impl Transform for Interval {
         if passthrough.is_empty() { Otlp::acknowledge(passthrough) } else { next.consume(passthrough) }
     }
 
-    fn release(&self, flush_all: bool, next: &Fanout<Otlp>) {
+    fn release(&self, flush: Flush, next: &Fanout<Otlp>) {
         let mut state = self.state.lock();
         let (streams, last_flush) = &mut *state;
-        if streams.len() == 0 || (!flush_all && last_flush.elapsed() < self.arguments.interval) {
+        if streams.len() == 0 || (flush == Flush::Due && last_flush.elapsed() < self.arguments.interval) {
             return;
         }
         *last_flush = Instant::now();

@@ -5,7 +5,7 @@
 use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::Duration;
 
-use component::{BuildError, Fanout, Setup, Transform};
+use component::{BuildError, Fanout, Flush, Setup, Transform};
 use model::flow::{Capacity, Consume as _, Signal as _};
 use otlp::{Otlp, Telemetry};
 use prometheus::IntCounter;
@@ -129,7 +129,7 @@ impl Transform for MemoryLimiter {
         Otlp::discard_as_lost(telemetry);
     }
 
-    fn release(&self, _: bool, _: &Fanout<Otlp>) {
+    fn release(&self, _: Flush, _: &Fanout<Otlp>) {
         let used = used();
         let state = u8::from(used >= self.limits.0) + u8::from(used >= self.limits.1);
         if self.state.swap(state, Ordering::Relaxed) < state {

@@ -3,7 +3,7 @@
 use std::sync::OnceLock;
 use std::time::Duration;
 
-use component::{BuildError, Fanout, Setup, Transform};
+use component::{BuildError, Fanout, Flush, Setup, Transform};
 use model::flow::Consume as _;
 use otlp::encode::Number;
 use otlp::{DataPoint, Entry, Kind, Level, MetricKind, Otlp, Telemetry, Temporality};
@@ -197,7 +197,7 @@ impl Transform for MetricStartTime {
         }
     }
 
-    fn release(&self, _: bool, _: &Fanout<Otlp>) {
+    fn release(&self, _: Flush, _: &Fanout<Otlp>) {
         // Alloy marks series and removes the unmarked ones, so a series survives for up to two intervals.
         self.streams.lock().remove_stale(self.gc_interval.saturating_mul(2));
     }

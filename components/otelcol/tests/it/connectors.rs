@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use component::{Fanout, Receiver, Services, Setup, Transform};
+use component::{Fanout, Flush, Receiver, Services, Setup, Transform};
 use otelcol_components::Consumer;
 use otelcol_components::connector::{
     count::Count, host_info::HostInfo, servicegraph::ServiceGraph, spanlogs::SpanLogs,
@@ -34,7 +34,7 @@ fn run_connector<T: Transform<Signal = Otlp>>(settings: &str, kind: Kind, spans:
     let request = json!({"resourceSpans": spans.iter().map(resource).collect::<Vec<_>>()}).to_string();
     let bytes = from_json(Kind::Traces, request.as_bytes()).unwrap();
     connector.apply(Telemetry::validate(Kind::Traces, bytes.into()).unwrap(), &next);
-    connector.release(true, &next);
+    connector.release(Flush::All, &next);
     let telemetry = collected.take();
     let output: Vec<u8> =
         telemetry.iter().flat_map(Telemetry::parts).flat_map(|part| part.bytes.to_vec()).collect();

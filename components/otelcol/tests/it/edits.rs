@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use component::{Fanout, Receiver, Services, Setup, Transform};
+use component::{Fanout, Flush, Receiver, Services, Setup, Transform};
 use model::Receipt;
 use otelcol_components::Consumer;
 use otelcol_components::processor::{
@@ -42,7 +42,7 @@ pub fn process_all<T: Transform<Signal = Otlp>>(settings: &str, kind: Kind, requ
         processor.apply(telemetry.with_origin_and_receipt(None, &receipt), &next);
         receipt.acknowledge();
     }
-    processor.release(true, &next);
+    processor.release(Flush::All, &next);
     assert_eq!(acknowledged.load(Ordering::Relaxed), requests.len(), "every request must be acknowledged");
     let items = collected.items();
     let encoded: Vec<u8> = collected

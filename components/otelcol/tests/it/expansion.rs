@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use component::{Fanout, Services, Setup, Transform};
+use component::{Fanout, Flush, Services, Setup, Transform};
 use otelcol_components::Consumer;
 use otelcol_components::connector::{spanlogs::SpanLogs, spanmetrics::SpanMetrics};
 use otelcol_components::receiver::{jaeger::Jaeger, zipkin::Zipkin};
@@ -98,7 +98,7 @@ fn output_for_many_events<T: Transform<Signal = Otlp>>(settings: &str) -> (usize
         });
     });
     connector.apply(Telemetry::validate(Kind::Traces, request).unwrap(), &next);
-    connector.release(true, &next);
+    connector.release(Flush::All, &next);
     (collected.take().iter().map(Telemetry::len).sum(), setup)
 }
 

@@ -47,11 +47,18 @@ pub(crate) enum Predicate {
     Any(Vec<Predicate>),
 }
 
+/// The operator that joins the terms of a condition.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Connective {
+    Or,
+    And,
+}
+
 impl Predicate {
     pub(crate) fn compile(expr: &BoolExpr, compiler: Compiler) -> Result<Self, CompileError> {
         Ok(match expr {
-            BoolExpr::Or(terms) => Self::compile_terms(terms, true, compiler)?,
-            BoolExpr::And(terms) => Self::compile_terms(terms, false, compiler)?,
+            BoolExpr::Or(terms) => Self::compile_terms(terms, Connective::Or, compiler)?,
+            BoolExpr::And(terms) => Self::compile_terms(terms, Connective::And, compiler)?,
             BoolExpr::Not(inner) => match Self::compile(inner, compiler)? {
                 Self::Constant(flag) => Self::Constant(!flag),
                 predicate => Self::Not(Box::new(predicate)),
@@ -73,7 +80,13 @@ impl Predicate {
 
     /// Compiles an `and` or `or`. As in the reference implementation, a constant term can decide the result
     /// even if other terms would fail.
-    fn compile_terms(terms: &[BoolExpr], is_any: bool, compiler: Compiler) -> Result<Self, CompileError> {
+    fn compile_terms(
+        terms: &[BoolExpr],
+        connective: Connective,
+        compiler: Compiler,
+    ) -> Result<Self, CompileError> {
+        let is_any = connective == Connective::Or;
+
         let mut predicates =
             terms.iter().map(|term| Self::compile(term, compiler)).collect::<Result<Vec<_>, _>>()?;
         if predicates.iter().any(|predicate| matches!(predicate, Self::Constant(flag) if *flag == is_any)) {

@@ -60,7 +60,7 @@ impl<S: Owned> Backlog<S> {
         let forward: Forward<S> = Box::new(move |next: &dyn Consume<S>| next.consume(data));
         lane.bytes += bytes;
         lane.chunks.push_back(Chunk { kind, items, bytes, queued_at: Instant::now(), forward });
-        lane.forward(next, false);
+        lane.forward(next, ComponentState::Running);
     }
 }
 
@@ -76,16 +76,23 @@ impl<S: Signal> Backlog<S> {
 
     /// Forwards as many chunks as there is capacity for.
     pub fn retry(&self, next: &dyn Consume<S>) {
-        self.lanes.iter().for_each(|lane| lane.lock().forward(next, false));
+        self.lanes.iter().for_each(|lane| lane.lock().forward(next, ComponentState::Running));
     }
 
     /// Forwards all chunks before the component stops.
     pub async fn drain(&self, next: &dyn Consume<S>) {
         while !self.is_empty() {
             tokio::time::sleep(RETRY_INTERVAL).await;
-            self.lanes.iter().for_each(|lane| lane.lock().forward(next, true));
+            self.lanes.iter().for_each(|lane| lane.lock().forward(next, ComponentState::Stopping));
         }
     }
+}
+
+/// The state of the component that owns a backlog.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ComponentState {
+    Running,
+    Stopping,
 }
 
 impl<S: Signal> Lane<S> {
@@ -100,7 +107,9 @@ impl<S: Signal> Lane<S> {
         all_available
     }
 
-    fn forward(&mut self, next: &dyn Consume<S>, is_stopping: bool) {
+    fn forward(&mut self, next: &dyn Consume<S>, state: ComponentState) {
+        let is_stopping = state == ComponentState::Stopping;
+
         let mut forced_bytes = 0;
         while let Some(&Chunk { kind, bytes, queued_at, .. }) = self.chunks.front() {
             if !self.all_have_capacity(kind, next) {

@@ -102,14 +102,15 @@ impl Health {
 
     /// Updates the state and message. Repeating the same report changes nothing.
     pub fn set(&mut self, state: HealthState, message: String) {
-        self.apply(state, message, false);
+        self.apply(Self::now(state, message));
     }
 
-    fn apply(&mut self, state: HealthState, message: String, is_degraded: bool) {
-        let is_same = (self.state, self.is_degraded) == (state, is_degraded);
-        if !is_same || self.message != syntax::redact_urls(&message) {
-            let since = if is_same { self.since } else { SystemTime::now() };
-            *self = Self { since, is_degraded, ..Self::now(state, message) };
+    fn apply(&mut self, report: Self) {
+        let is_same_state = (self.state, self.is_degraded) == (report.state, report.is_degraded);
+        if !is_same_state {
+            *self = report;
+        } else if self.message != report.message {
+            *self = Self { since: self.since, ..report };
         }
     }
 
@@ -146,7 +147,8 @@ impl HealthCell {
     /// Reports that the component is degraded as `message` describes. This is displayed as a problem but does
     /// not affect probes.
     pub fn degraded(&self, message: impl Into<String>) {
-        self.reported.lock().apply(HealthState::Healthy, message.into(), true);
+        let report = Health { is_degraded: true, ..Health::now(HealthState::Healthy, message) };
+        self.reported.lock().apply(report);
     }
 
     /// Reports that the component is unhealthy, with `error` as the cause.

@@ -64,5 +64,5 @@ pub use syntax::Stability;
 pub use tap::{OutcomeFilter, Tap, TapEvent, TapFilter};
 pub use target::Target;
 pub use targets::Targets;
-pub use transform::{Transform, TransformComponent};
+pub use transform::{Flush, Transform, TransformComponent};
 pub use unsupported::{Unsupported, UnsupportedComponent, UnsupportedReason};

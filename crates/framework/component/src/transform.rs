@@ -24,6 +24,15 @@ use crate::receiver::Receiver;
 use crate::tap::Tap;
 use crate::tapped;
 
+/// Which of its buffered data a transform forwards.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Flush {
+    /// The data whose time has come.
+    Due,
+    /// All of it, for example because the component stops or its arguments change.
+    All,
+}
+
 /// A processor that modifies, drops or counts data. Each set of arguments gets a new instance.
 pub trait Transform: Sized + Send + Sync + 'static {
     /// The component name used in configurations.
@@ -96,7 +105,7 @@ pub trait Transform: Sized + Send + Sync + 'static {
     }
 
     /// Forwards the buffered data that is due, or all of it.
-    fn release(&self, _all: bool, _next: &Fanout<Self::Signal>) {}
+    fn release(&self, _flush: Flush, _next: &Fanout<Self::Signal>) {}
 
     /// Whether there is buffered data for [`Transform::release`] to forward.
     fn has_buffered_data(&self) -> bool {
@@ -158,9 +167,9 @@ impl<T: Transform> Stage<T> {
         may_buffer || T::EMITS.is_some() || T::IS_DESTINATION
     }
 
-    fn release(&self, all: bool) {
+    fn release(&self, flush: Flush) {
         self.next.backlog.retry(&self.next);
-        self.transform.release(all, &self.next);
+        self.transform.release(flush, &self.next);
     }
 }
 
@@ -198,7 +207,7 @@ impl<T: Transform> Component for TransformComponent<T> {
                 biased;
                 event = context.next() => event,
                 () = tick => {
-                    context.setup().supervisor().catch(|| self.stage.load().release(false));
+                    context.setup().supervisor().catch(|| self.stage.load().release(Flush::Due));
                     continue;
                 }
             };
@@ -216,11 +225,11 @@ impl<T: Transform> Component for TransformComponent<T> {
             }
         }
         self.receiver.close();
-        self.stage.load().release(true);
+        self.stage.load().release(Flush::All);
         if T::TICK.is_some() {
             // Calls that were already in progress may have buffered more data.
             tokio::time::sleep(IN_FLIGHT_GRACE_PERIOD).await;
-            self.stage.load().release(true);
+            self.stage.load().release(Flush::All);
         }
         let stage = self.stage.load_full();
         stage.next.backlog.drain(&stage.next).await;
@@ -244,7 +253,7 @@ impl<T: Transform> TransformComponent<T> {
             while Arc::get_mut(&mut previous_stage).is_none() {
                 std::thread::yield_now();
             }
-            previous_stage.transform.release(true, &self.stage.load().next);
+            previous_stage.transform.release(Flush::All, &self.stage.load().next);
         }
         Ok(exports)
     }
@@ -275,7 +284,7 @@ impl<T: Transform> Consume<T::Signal> for TransformInput<T> {
             return stage.next.queues(kind, visit);
         }
         let is_blocked = stage.transform.capacity() == Capacity::Blocked;
-        TransientBuffer { is_blocked, flush: &|| stage.release(true) }.queues(&stage.next, kind, visit);
+        TransientBuffer { is_blocked, flush: &|| stage.release(Flush::All) }.queues(&stage.next, kind, visit);
         if is_blocked {
             visit(&BlockingQueue(&|items| stage.transform.count_rejected(kind, items)));
         }

@@ -38,9 +38,9 @@ impl Scanner {
         now: u64,
     ) -> Result<Scan, String> {
         let (mut scan, mut paths) = (Scan::default(), Vec::new());
-        directories
-            .iter()
-            .for_each(|directory| list_journal_files(directory, true, &mut paths, &mut scan.problems));
+        directories.iter().for_each(|directory| {
+            list_journal_files(directory, DirectoryLevel::Top, &mut paths, &mut scan.problems)
+        });
         paths.sort();
         let mut archives = std::mem::take(&mut self.archives);
         // The number of entries by file. Of several copies of a file, the longest one is read.
@@ -95,10 +95,18 @@ impl Scanner {
     }
 }
 
+/// The position of a journal directory.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum DirectoryLevel {
+    Top,
+    /// A subdirectory that is named after a machine's ID.
+    Machine,
+}
+
 /// Adds the journal files in a directory, and at the top level those in the directories of machines.
 fn list_journal_files(
     directory: &Path,
-    is_top_level: bool,
+    level: DirectoryLevel,
     paths: &mut Vec<PathBuf>,
     problems: &mut Vec<String>,
 ) {
@@ -109,8 +117,8 @@ fn list_journal_files(
     for entry in entries.flatten() {
         let (Ok(kind), path, name) = (entry.file_type(), entry.path(), entry.file_name()) else { continue };
         let is_machine = name.len() == 32 && name.as_encoded_bytes().iter().all(u8::is_ascii_hexdigit);
-        if kind.is_dir() && is_top_level && is_machine {
-            list_journal_files(&path, false, paths, problems);
+        if kind.is_dir() && level == DirectoryLevel::Top && is_machine {
+            list_journal_files(&path, DirectoryLevel::Machine, paths, problems);
         } else if kind.is_file()
             && (is_unclean(&path) || path.extension().is_some_and(|extension| extension == "journal"))
         {

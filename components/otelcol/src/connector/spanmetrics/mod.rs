@@ -5,7 +5,7 @@ mod arguments;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use component::{BuildError, Fanout, Setup, StateCharge, StateLimit, Transform};
+use component::{BuildError, Fanout, Flush, Setup, StateCharge, StateLimit, Transform};
 use hashbrown::HashMap;
 use model::flow::Signal as _;
 use otlp::encode::{self, EncodedAttributes, Exemplar, Histogram, TimeRange};
@@ -157,14 +157,14 @@ impl Transform for SpanMetrics {
         Otlp::acknowledge(telemetry);
     }
 
-    fn release(&self, flush_all: bool, next: &Fanout<Otlp>) {
+    fn release(&self, flush: Flush, next: &Fanout<Otlp>) {
         let mut state = self.state.lock();
-        if !flush_all && state.last_flush.elapsed() < self.arguments.metrics_flush_interval {
+        if flush == Flush::Due && state.last_flush.elapsed() < self.arguments.metrics_flush_interval {
             return;
         }
         let (mut out, mut points) = (Vec::new(), 0);
         for resource_series in state.resources.values() {
-            points += self.write(resource_series, !flush_all && !self.is_delta(), &mut out);
+            points += self.write(resource_series, flush == Flush::Due && !self.is_delta(), &mut out);
         }
         self.series.set(points as i64);
         if self.is_delta() {

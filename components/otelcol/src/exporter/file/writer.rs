@@ -53,7 +53,7 @@ impl FileWriter {
         let mut writer = Self { arguments, open: None, stale_before };
         if writer.arguments.group_attribute().is_none() {
             let path = PathBuf::from(&writer.arguments.path);
-            let file = writer.open_file(&path, existing == ExistingContent::Stale);
+            let file = writer.open_file(&path, existing);
             let file = file.map_err(|error| describe(&path, &error))?;
             writer.open = Some((path, file));
         }
@@ -141,7 +141,10 @@ impl FileWriter {
             _ => {
                 let modified = fs::metadata(path).and_then(|metadata| metadata.modified());
                 let is_stale = modified.is_ok_and(|modified| modified < self.stale_before);
-                self.open_file(path, is_stale && self.arguments.group_attribute().is_some())?
+                let is_grouped = self.arguments.group_attribute().is_some();
+                let existing =
+                    if is_stale && is_grouped { ExistingContent::Stale } else { ExistingContent::Keep };
+                self.open_file(path, existing)?
             }
         };
         let mut length = file.metadata()?.len();
@@ -150,7 +153,7 @@ impl FileWriter {
             && length + record.len() as u64 > rotation.max_bytes()
         {
             rotation.rotate(path)?;
-            (file, length) = (self.open_file(path, false)?, 0);
+            (file, length) = (self.open_file(path, ExistingContent::Keep)?, 0);
         }
         if let Err(error) = file.write_all(record) {
             // A partial record would make the following ones unreadable. Pipes cannot be truncated.
@@ -161,8 +164,9 @@ impl FileWriter {
         Ok(())
     }
 
-    /// Opens a file for appending. `is_stale` means that its content is from a previous run.
-    fn open_file(&self, path: &Path, is_stale: bool) -> io::Result<File> {
+    /// Opens a file for appending.
+    fn open_file(&self, path: &Path, existing: ExistingContent) -> io::Result<File> {
+        let is_stale = existing == ExistingContent::Stale;
         let is_rotated = self.arguments.rotation.is_some();
         if let Some(directory) = path.parent()
             && (is_rotated || self.arguments.group_attribute().is_some())

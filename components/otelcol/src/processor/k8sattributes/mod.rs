@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwap;
-use component::{BuildError, Fanout, Permission, PermissionScope, Setup, Transform};
+use component::{BuildError, Fanout, Flush, Permission, PermissionScope, Setup, Transform};
 use kubernetes::object::{Object as _, Pod};
 use kubernetes::{Access, AnyView as _, View, WatchStatus, Watches};
 use model::flow::{Capacity, Consume as _};
@@ -108,7 +108,7 @@ impl Transform for K8sAttributes {
     }
 
     /// Rebuilds the pod index if the watched objects have changed.
-    fn release(&self, _: bool, _: &Fanout<Otlp>) {
+    fn release(&self, _: Flush, _: &Fanout<Otlp>) {
         if self.arguments.passthrough {
             return;
         }

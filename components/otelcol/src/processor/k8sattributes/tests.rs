@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 use std::path::Path;
 
-use component::{Receiver, Services};
+use component::{Flush, Receiver, Services};
 use net::HttpClientConfig;
 use otlp::{Kind, Origin, Part};
 use serde_json::{Value, json};
@@ -40,7 +40,7 @@ impl Harness {
             "backpressure must apply until the pods are listed"
         );
         until("the initial pod listing", || {
-            harness.component.release(false, &harness.next);
+            harness.component.release(Flush::Due, &harness.next);
             harness.component.capacity() == Capacity::Available
         })
         .await;
@@ -105,7 +105,7 @@ async fn adds_attributes_of_matching_pod() {
     server.delete("pods", "shop", "web-1");
     server.apply(pod("web-2", "10.0.0.2"));
     until("the new pod to be indexed", || {
-        harness.component.release(false, &harness.next);
+        harness.component.release(Flush::Due, &harness.next);
         harness.process(&[], "10.0.0.2")["k8s.pod.name"] == "web-2"
     })
     .await;

@@ -9,7 +9,7 @@ mod unsupported;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-use component::{BuildError, Fanout, HealthCell, Setup, Transform};
+use component::{BuildError, Fanout, Flush, HealthCell, Setup, Transform};
 use kubernetes::{Access, Api, HostEnvironment};
 use model::flow::{Capacity, Consume as _};
 use otlp::{Level, Otlp, Telemetry, Value};
@@ -88,7 +88,7 @@ impl Transform for ResourceDetection {
     }
 
     /// Starts detection on the first call.
-    fn release(&self, _: bool, _: &Fanout<Otlp>) {
+    fn release(&self, _: Flush, _: &Fanout<Otlp>) {
         self.detection.get_or_init(|| {
             let (arguments, detected, health) =
                 (self.arguments.clone(), self.detected.clone(), self.health.clone());

@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 use std::sync::Once;
 use std::time::{Duration, Instant};
 
-use component::{BuildError, Fanout, Setup, StateCharge, StateLimit, Transform};
+use component::{BuildError, Fanout, Flush, Setup, StateCharge, StateLimit, Transform};
 use hashbrown::{HashMap, HashSet};
 use model::flow::{Capacity, Consume as _, Downstream as _, Signal as _};
 use otlp::{Kind, Otlp, Part, RequestWriter, Resource, ScopeGroupWriter, Telemetry};
@@ -180,11 +180,11 @@ impl Transform for TailSampling {
         }
     }
 
-    /// Decides the traces that are due. `flush_all` is set when the component stops or its arguments change.
-    fn release(&self, flush_all: bool, next: &Fanout<Otlp>) {
-        let due_traces = self.take_due(flush_all);
+    /// Decides the traces that are due, or all of them when the component stops or its arguments change.
+    fn release(&self, flush: Flush, next: &Fanout<Otlp>) {
+        let due_traces = self.take_due(flush);
         let mut kept = Telemetry::empty(Kind::Traces);
-        let is_dropped = flush_all && self.arguments.drop_pending_traces_on_shutdown;
+        let is_dropped = flush == Flush::All && self.arguments.drop_pending_traces_on_shutdown;
         for (id, buffered_trace) in due_traces {
             let part =
                 Part { bytes: buffered_trace.request.into(), items: buffered_trace.spans, ..Part::default() };
@@ -248,7 +248,7 @@ impl TailSampling {
                     }
                     // The input can exceed the limit many times over between two ticks.
                     if state.used_bytes() > self.limit.max_bytes() {
-                        MutexGuard::unlocked(&mut state, || self.release(false, next));
+                        MutexGuard::unlocked(&mut state, || self.release(Flush::Due, next));
                     }
                 }
             }
@@ -299,7 +299,7 @@ impl TailSampling {
     }
 
     /// Removes and returns the traces that are due, and the oldest traces while a limit is exceeded.
-    fn take_due(&self, flush_all: bool) -> Vec<(TraceId, BufferedTrace)> {
+    fn take_due(&self, flush: Flush) -> Vec<(TraceId, BufferedTrace)> {
         let Arguments { decision_wait, decision_wait_after_root_received: after_root, num_traces, .. } =
             &self.arguments;
         let mut state = self.state.lock();
@@ -311,7 +311,7 @@ impl TailSampling {
             state.used_bytes().min(self.limit.max_bytes()) / 4 * 3
         };
         while let Some((_, arrived_at)) = state.order.front() {
-            let is_due = flush_all || arrived_at.elapsed() >= *decision_wait;
+            let is_due = flush == Flush::All || arrived_at.elapsed() >= *decision_wait;
             let is_early = !is_due && (state.buffered.len() > *num_traces || state.used_bytes() > max_bytes);
             if !is_due && !is_early {
                 break;

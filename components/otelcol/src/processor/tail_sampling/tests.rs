@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use component::{Receiver, Services};
+use component::{Flush, Receiver, Services};
 use serde_json::{Value as Json, json};
 use syntax::Scope;
 use testkit::CollectedTelemetry;
@@ -74,7 +74,7 @@ fn traces_beyond_the_memory_limit_are_decided_without_waiting_for_a_tick() {
     let spans: Vec<Json> = (1..=100).map(|trace| span(trace, 10, json!({}))).collect();
     harness.send(&spans);
     assert!(harness.sampling.state.lock().used_bytes() <= 4000);
-    harness.sampling.release(true, &harness.next);
+    harness.sampling.release(Flush::All, &harness.next);
     assert_eq!(harness.kept(), (1..=100).collect::<Vec<u8>>());
 }
 
@@ -153,7 +153,7 @@ fn policies_decide_for_whole_traces() {
         let harness = Harness::new(&settings);
         harness.send(&spans);
         assert_eq!(harness.kept(), Vec::<u8>::new(), "no span must be forwarded before the decision");
-        harness.sampling.release(true, &harness.next);
+        harness.sampling.release(Flush::All, &harness.next);
         let kept = harness.kept();
         // Traces are decided in arbitrary order, so a rate limit may select different ones.
         let is_expected =
@@ -170,7 +170,7 @@ fn trace_flags_policy_keeps_traces_with_a_sampled_span() {
         span(1, 1, json!({})),
         span(2, 1, json!({"flags": 256})),
     ]);
-    harness.sampling.release(true, &harness.next);
+    harness.sampling.release(Flush::All, &harness.next);
     assert_eq!(harness.kept(), [1, 1]);
 }
 
@@ -179,7 +179,7 @@ fn late_span_follows_decision_for_its_trace() {
     let harness =
         Harness::new("policy {\nname = \"p\"\ntype = \"span_count\"\nspan_count { min_spans = 2 }\n}");
     harness.send(&[span(1, 1, json!({})), span(1, 2, json!({})), span(2, 1, json!({}))]);
-    harness.sampling.release(true, &harness.next);
+    harness.sampling.release(Flush::All, &harness.next);
     assert_eq!(harness.kept(), [1, 1]);
     harness.send(&[span(1, 3, json!({})), span(2, 3, json!({}))]);
     assert_eq!(harness.kept(), [1]);
@@ -194,15 +194,15 @@ fn limits_cause_early_decisions_and_drop_large_traces() {
         span(2, 1, json!({})),
         span(3, 1, json!({"name": "x".repeat(500)})),
     ]);
-    harness.sampling.release(false, &harness.next);
+    harness.sampling.release(Flush::Due, &harness.next);
     assert_eq!(harness.kept(), Vec::<u8>::new());
     harness.send(&[span(4, 1, json!({}))]);
-    harness.sampling.release(false, &harness.next);
+    harness.sampling.release(Flush::Due, &harness.next);
     assert_eq!(harness.kept().len(), 1);
     let harness = Harness::new(&format!("{always_sample}\ndecision_wait_after_root_received = \"1ms\""));
     harness.send(&[span(1, 1, json!({"parentSpanId": ""})), span(2, 1, json!({}))]);
     std::thread::sleep(Duration::from_millis(2));
-    harness.sampling.release(false, &harness.next);
+    harness.sampling.release(Flush::Due, &harness.next);
     assert_eq!(harness.kept(), [1]);
 }
 
@@ -238,7 +238,7 @@ fn composite_evaluates_sub_policies_regardless_of_policy_order() {
             span(2, 900, json!({})),
             span(3, 1, json!({})),
         ]);
-        harness.sampling.release(true, &harness.next);
+        harness.sampling.release(Flush::All, &harness.next);
         assert_eq!(harness.kept(), [1, 2], "{order}");
     }
 }

@@ -20,12 +20,12 @@ pub(super) const FUNCTIONS: &[FunctionDef] = &[
     editor(
         "delete_matching_keys",
         &[required("target", Path), required("pattern", Pattern)],
-        |arguments, entry, scratch| keep_matching(arguments, entry, scratch, false),
+        |arguments, entry, scratch| filter_keys(arguments, entry, scratch, MatchingKeys::Delete),
     ),
     editor(
         "keep_matching_keys",
         &[required("target", Path), required("pattern", Pattern)],
-        |arguments, entry, scratch| keep_matching(arguments, entry, scratch, true),
+        |arguments, entry, scratch| filter_keys(arguments, entry, scratch, MatchingKeys::Keep),
     ),
     editor(
         "limit",
@@ -99,13 +99,21 @@ fn keep_keys(arguments: &Arguments, entry: &mut Entry<'_>, scratch: &mut Scratch
     retain(arguments.path(0)?, entry, scratch, |other| keys.iter().any(|key| key == other))
 }
 
-fn keep_matching(
+/// What happens to the keys that match a pattern.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum MatchingKeys {
+    Keep,
+    Delete,
+}
+
+fn filter_keys(
     arguments: &Arguments,
     entry: &mut Entry<'_>,
     scratch: &mut Scratch,
-    keep: bool,
+    matching: MatchingKeys,
 ) -> Result<(), RunError> {
     let pattern = arguments.pattern(1, EvalContext { entry, scratch })?;
+    let keep = matching == MatchingKeys::Keep;
     retain(arguments.path(0)?, entry, scratch, |key| pattern.regex.is_match(key) == keep)
 }
 

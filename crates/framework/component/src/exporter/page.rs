@@ -5,6 +5,7 @@ use std::fmt::{Display, Write as _};
 use std::ops::Range;
 
 use super::family::Kind;
+use super::write::{Quotes, escaped};
 
 /// A page of counters and gauges. Help texts are not escaped, so they must be one line without backslashes.
 #[derive(Debug, Default)]
@@ -89,7 +90,7 @@ impl Page {
             self.text.push(if index == 0 { '{' } else { ',' });
             self.text.push_str(name);
             self.text.push_str("=\"");
-            self.text.push_str(&super::write::escaped(text, true));
+            self.text.push_str(&escaped(text, Quotes::Escaped));
             self.text.push('"');
         }
         self.text.push_str(if labels.is_empty() { " " } else { "} " });

@@ -55,7 +55,8 @@ struct Encoder {
 impl Encoder {
     fn family(&mut self, family: &Family, family_name: &str, name: &str) {
         if let Some(help) = &family.help {
-            let help = escaped(help, self.open_metrics);
+            let quotes = if self.open_metrics { Quotes::Escaped } else { Quotes::Literal };
+            let help = escaped(help, quotes);
             let _ = writeln!(self.out, "# HELP {family_name} {help}"); // writing to a string never fails
         }
         let kind = family.kind.unwrap_or(Kind::Untyped);
@@ -117,7 +118,7 @@ impl Encoder {
             self.out.push(separator);
             self.out.push_str(name);
             self.out.push_str("=\"");
-            self.out.push_str(&escaped(value, true));
+            self.out.push_str(&escaped(value, Quotes::Escaped));
             self.out.push('"');
             separator = ',';
         }
@@ -162,10 +163,17 @@ impl Encoder {
     }
 }
 
-pub(super) fn escaped(text: &str, escape_quotes: bool) -> Cow<'_, str> {
+/// How double quotes are written.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Quotes {
+    Escaped,
+    Literal,
+}
+
+pub(super) fn escaped(text: &str, quotes: Quotes) -> Cow<'_, str> {
     if !text.bytes().any(|byte| matches!(byte, b'\\' | b'\n' | b'"')) {
         return text.into();
     }
     let text = text.replace('\\', "\\\\").replace('\n', "\\n");
-    if escape_quotes { text.replace('"', "\\\"") } else { text }.into()
+    if quotes == Quotes::Escaped { text.replace('"', "\\\"") } else { text }.into()
 }
