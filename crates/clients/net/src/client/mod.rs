@@ -67,6 +67,8 @@ pub const USER_AGENT: &str = concat!("collector/", env!("CARGO_PKG_VERSION"));
 /// the same as in Go.
 const MAX_DRAIN_BYTES: u64 = 2 << 10;
 const DRAIN_TIMEOUT: Duration = Duration::from_millis(100);
+/// How long to wait for the server to close a connection without requests. It covers a distant round trip.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The maximum number of retries of a request that the server did not process. As in Go's HTTP/2 client, the
 /// first is immediate and the others follow after 1, 2, 4 … seconds.
@@ -243,6 +245,21 @@ impl Client {
                         Err(StepError::new(Step::Timeout, error).with_kind(ErrorKind::Timeout).with_uri(&uri))
                     }),
             }
+        })
+    }
+
+    /// Opens a connection as for a request to `uri`, including the proxy and the TLS handshake, and closes it
+    /// without a request. Without TLS, a connection through an HTTP proxy ends at the proxy.
+    ///
+    /// # Errors
+    /// The error names the failed step.
+    pub fn check_connection<'a>(&'a self, uri: &'a Uri) -> BoxFuture<'a, Result<(), Error>> {
+        Box::pin(async move {
+            let stream = self.0.connector.connect(uri, None).await.map_err(|error| error.with_uri(uri))?;
+
+            // The server is reachable, however the connection ends.
+            let _ = tokio::time::timeout(CLOSE_TIMEOUT, stream.close()).await;
+            Ok(())
         })
     }
 }

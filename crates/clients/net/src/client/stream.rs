@@ -8,7 +8,7 @@ use std::task::{Context, Poll, Waker};
 
 use hyper::rt::{Read, ReadBufCursor, Write};
 use hyper_util::rt::TokioIo;
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _, ReadBuf};
 
 use crate::client::abort::AbortSwitch;
 use crate::socket_memory::OutgoingSocket;
@@ -81,6 +81,15 @@ impl Stream {
         let mut context = Context::from_waker(Waker::noop());
         // A no-op waker suffices, because the runtime already tracks socket readiness.
         Pin::new(self.io.inner_mut()).poll_read(&mut context, &mut ReadBuf::new(&mut byte)).is_pending()
+    }
+
+    /// Closes the connection, and reads until the peer does so too. Unread data, such as TLS session tickets
+    /// or HTTP/2 settings, would cause a reset, which servers log as an error.
+    pub(crate) async fn close(mut self) -> io::Result<()> {
+        let io = self.io.inner_mut();
+        io.shutdown().await?;
+
+        tokio::io::copy(io, &mut tokio::io::sink()).await.map(drop)
     }
 
     pub(crate) fn is_proxied(&self) -> bool {

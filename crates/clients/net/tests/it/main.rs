@@ -6,6 +6,7 @@ mod abandoned;
 mod body;
 mod client;
 mod config;
+mod connection_check;
 mod http2;
 mod internal;
 mod mutual;
