@@ -139,6 +139,7 @@ impl Writer for Write {
             round_robin_dns: false,
         };
         let poster = Poster::new(poster_config, setup)?;
+        let connection_check = poster.connection_check();
         let opened =
             OpenedDelivery::new(&config(name, endpoint, dir), |_| counters).map_err(BuildError::new)?;
         let queue = opened.endpoint().clone();
@@ -155,7 +156,11 @@ impl Writer for Write {
         let transfer = transfer
             .map(|transfer| transfer.with_probe(coverage, move |tenant| prober.clone().probe(tenant)));
         let delivery = QueuedEndpoint::new(opened.start(loki, &Handle::current()), transfer, metrics);
-        Ok(StartedEndpoint { delivery, consumer: Arc::new(QueueInput(queue, request_metrics)) })
+        Ok(StartedEndpoint {
+            delivery,
+            consumer: Arc::new(QueueInput(queue, request_metrics)),
+            connection_check,
+        })
     }
 
     fn update(&self, arguments: &Arguments) {

@@ -247,6 +247,7 @@ impl<E: OtlpExporter> Writer for ExportWriter<E> {
             options,
         };
         let sender = Arc::new(sender);
+        let connection_check = sender.connection_check();
 
         // The name includes the signal.
         let scope = TransferScope { name, tenant: tenant.as_ref(), tolerance: Tolerance::None };
@@ -276,7 +277,7 @@ impl<E: OtlpExporter> Writer for ExportWriter<E> {
             target: target.clone(),
             next_source: AtomicU64::new(ORDERED + 1),
         };
-        Ok(StartedEndpoint { delivery, consumer: Arc::new(input) })
+        Ok(StartedEndpoint { delivery, consumer: Arc::new(input), connection_check })
     }
 
     fn debug(endpoints: Vec<EndpointState>) -> DebugInfo {

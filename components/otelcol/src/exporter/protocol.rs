@@ -12,7 +12,7 @@ use http::{HeaderMap, HeaderName, HeaderValue, header};
 use jiff::Timestamp;
 use net::{BodyEncoding, Encoding, grpc};
 use otlp::Kind;
-use sink::Poster;
+use sink::{ConnectionCheck, Poster};
 use tokio::time::{Instant, timeout};
 
 use super::awss3::{Object, Uploader};
@@ -207,6 +207,24 @@ impl Sender {
     /// Sends a request without items. `headers` is the metadata of a queued payload.
     pub async fn probe(self: Arc<Self>, headers: String) -> Response {
         self.export_nothing(&headers).await
+    }
+
+    /// Returns the check that shows whether the receiver is reachable while there is no data.
+    pub fn connection_check(self: &Arc<Self>) -> ConnectionCheck {
+        match &self.transport {
+            Transport::Http(poster) => poster.connection_check(),
+            // The bucket can be part of the host name.
+            Transport::S3(poster, uploader) => match uploader.object(self.options.kind, "", Timestamp::now())
+            {
+                Ok(url) => poster.connection_check_for(url),
+                Err(_) => poster.connection_check(),
+            },
+            // The probe only requests metadata, which every Kafka client does periodically.
+            Transport::Kafka(_) => {
+                let sender = self.clone();
+                ConnectionCheck::new(move || sender.clone().probe(String::new()))
+            }
+        }
     }
 
     async fn export_nothing(&self, headers: &str) -> Response {

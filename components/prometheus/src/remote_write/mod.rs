@@ -154,6 +154,7 @@ impl Writer for RemoteWrite {
     ) -> Result<StartedEndpoint<Self>, BuildError> {
         let EndpointConfig { endpoint, external_labels, retention, .. } = endpoint_config;
         let poster = Poster::new(endpoint, setup)?;
+        let connection_check = poster.connection_check();
         let mut config = config(name, endpoint, external_labels, dir).map_err(BuildError::new)?;
         config.is_clustered = self.ordering.is_some();
         config.retention = *retention;
@@ -179,7 +180,8 @@ impl Writer for RemoteWrite {
         let cluster = setup.services().get::<Cluster>();
         let relay = cluster.map(|cluster| Relay::start(&cluster, setup.id(), identity, &delivery));
 
-        Ok(StartedEndpoint { delivery: RunningEndpoint { delivery, transfer, ordering, relay }, consumer })
+        let delivery = RunningEndpoint { delivery, transfer, ordering, relay };
+        Ok(StartedEndpoint { delivery, consumer, connection_check })
     }
 
     fn update(&self, arguments: &Arguments) {

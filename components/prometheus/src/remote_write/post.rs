@@ -5,7 +5,7 @@ use component::{BuildError, Setup};
 use http::{HeaderMap, header};
 use net::Http2Use;
 use remote_write::{Post, PostError, Response, TenantConfig};
-use sink::{HttpResponse, PosterConfig};
+use sink::{ConnectionCheck, HttpResponse, PosterConfig};
 
 use super::arguments::Endpoint;
 
@@ -35,6 +35,11 @@ impl Poster {
         // Queued samples keep their tenant if a static header replaces the `tenant` block.
         let poster = sink::Poster::new(poster_config, setup)?;
         Ok(Self(poster.with_overridable([TenantConfig::DEFAULT_HEADER])))
+    }
+
+    /// Returns a check that connects to the endpoint's URL.
+    pub(super) fn connection_check(&self) -> ConnectionCheck {
+        self.0.connection_check()
     }
 }
 

@@ -125,6 +125,7 @@ impl Writer for Write {
         };
         let tenant = poster_config.headers.get("x-scope-orgid").cloned();
         let poster = Poster::new(poster_config, setup)?;
+        let connection_check = poster.connection_check();
         let opened =
             OpenedDelivery::new(&config(name, endpoint, dir), |_| counters).map_err(BuildError::new)?;
         let queue = opened.endpoint().clone();
@@ -141,7 +142,7 @@ impl Writer for Write {
 
         let delivery =
             QueuedEndpoint::new(opened.start(pyroscope, &Handle::current()), transfer, queue_metrics);
-        Ok(StartedEndpoint { delivery, consumer: Arc::new(QueueInput(queue, metrics)) })
+        Ok(StartedEndpoint { delivery, consumer: Arc::new(QueueInput(queue, metrics)), connection_check })
     }
 
     fn update(&self, arguments: &Arguments) {

@@ -6,6 +6,7 @@
 mod counters;
 mod disk_queue;
 mod endpoint_key;
+mod idle_probe;
 mod names;
 mod outputs;
 mod post;
@@ -13,6 +14,7 @@ mod queue_dirs;
 mod queued;
 mod remainder;
 mod replacement_buffer;
+mod running_endpoint;
 mod transfer;
 mod writer;
 
@@ -22,6 +24,7 @@ pub use ::transfer::fuzz_frame;
 pub use counters::queue_counters;
 pub use disk_queue::DiskQueue;
 pub use endpoint_key::{EndpointKey, Tolerance, TransferScope};
+pub use idle_probe::ConnectionCheck;
 pub use names::{EndpointIdentity, validate_endpoints};
 pub use outputs::Outputs;
 pub use post::{EXCERPT_BYTES, HttpResponse, Poster, PosterConfig, headers};

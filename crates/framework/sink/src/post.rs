@@ -12,6 +12,8 @@ use net::{Client, ClientOptions, CloudAuthConfig, Http2Use, HttpClientConfig, Ht
 use syntax::Secret;
 use tokio::time::timeout;
 
+use crate::idle_probe::ConnectionCheck;
+
 /// The maximum length of the response excerpt that explains a status.
 pub const EXCERPT_BYTES: usize = 1024;
 /// How long to wait for a response body after its status. Some servers neither send a length nor close the
@@ -199,6 +201,19 @@ impl Poster {
         self.send(Method::PUT, url, headers, body).await
     }
 
+    /// Returns a check that connects to the endpoint's URL.
+    #[must_use]
+    pub fn connection_check(&self) -> ConnectionCheck {
+        self.connection_check_for(self.url.clone())
+    }
+
+    /// Returns a check that connects to the server of `url`.
+    #[must_use]
+    pub fn connection_check_for(&self, url: Uri) -> ConnectionCheck {
+        let client = self.client.clone();
+        ConnectionCheck::new(move || check_connection(client.clone(), url.clone()))
+    }
+
     async fn send(
         &self,
         method: Method,
@@ -238,6 +253,13 @@ impl Poster {
             .unwrap_or_else(|| String::from_utf8_lossy(&body).into_owned());
         let excerpt = text[..text.floor_char_boundary(EXCERPT_BYTES)].into();
         Ok(HttpResponse { status: parts.status.as_u16(), headers: parts.headers, body, excerpt })
+    }
+}
+
+async fn check_connection(client: Client, url: Uri) -> Response {
+    match client.check_connection(&url).await {
+        Ok(()) => Response::new(Outcome::Accepted, 200, String::new()),
+        Err(error) => Response::transport_error(error),
     }
 }
 

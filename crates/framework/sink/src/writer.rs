@@ -21,19 +21,18 @@ use syntax::{Block, Stability};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
+use crate::idle_probe::{ConnectionCheck, IdleProbe};
 use crate::names::{EndpointIdentity, assign_names, match_successors};
 use crate::outputs::Outputs;
 use crate::queue_dirs;
-use crate::remainder::{Amount, Remainder};
 use crate::replacement_buffer::ReplacementBuffer;
+use crate::running_endpoint::RunningEndpoint;
 use crate::transfer::{Impairment, NoEndpointWatch};
 
 /// The delay before retrying an endpoint that failed to start.
 const START_RETRY_DELAY: Duration = Duration::from_secs(1);
 /// How long a removed endpoint may take to send its remaining data.
 const REMOVED_ENDPOINT_DEADLINE: Duration = Duration::from_secs(10);
-/// How long the endpoints of a failed component may send before its restart. The disk queue keeps the rest.
-const RESTART_DEADLINE: Duration = Duration::from_secs(5);
 /// How long endpoints may take at process exit, which is below the application's deadline for components. A
 /// transfer to other nodes may use the whole grace period.
 pub const EXIT_DEADLINE: Duration = Duration::from_secs(12);
@@ -130,6 +129,8 @@ pub struct StartedEndpoint<W: Writer> {
     pub delivery: W::Delivery,
     /// The consumer of the endpoint's data.
     pub consumer: Arc<dyn Consume<W::Output>>,
+    /// Shows whether the receiver is reachable while there is no data to send.
+    pub connection_check: ConnectionCheck,
 }
 
 /// A running endpoint.
@@ -193,15 +194,6 @@ pub struct WriterComponent<W: Writer> {
     /// The removed endpoints that are still sending their remaining data.
     draining: JoinSet<()>,
     no_endpoint_watch: Option<NoEndpointWatch>,
-}
-
-struct RunningEndpoint<W: Writer> {
-    name: String,
-    endpoint: W::Endpoint,
-    /// The directory of the endpoint's disk queue.
-    dir: PathBuf,
-    delivery: W::Delivery,
-    consumer: Arc<dyn Consume<W::Output>>,
 }
 
 impl<W: Writer> Component for WriterComponent<W> {
@@ -280,110 +272,6 @@ impl<W: Writer> Component for WriterComponent<W> {
     }
 }
 
-impl<W: Writer> RunningEndpoint<W> {
-    /// Sends the remaining data, or transfers it to other nodes. Whatever is left is an error, because the
-    /// node may never start again with its storage.
-    async fn leave_cluster(self) {
-        let status = self.delivery.status();
-        let mut remainder = Remainder {
-            name: self.name,
-            url: self.endpoint.url().to_string(),
-            dir: self.dir,
-            unit: W::Payload::ROW_NAME,
-            amount: Amount::AtMost(status.disk_samples + status.pending_samples as u64),
-        };
-
-        remainder.complete(self.delivery.exit().await);
-    }
-
-    /// Sends the remaining data. Whatever is left stays on disk.
-    async fn stop(self, stop: Stop) {
-        if stop == Stop::Removed {
-            return self
-                .drain(
-                    EXIT_DEADLINE - FINAL_RESPONSE_TIMEOUT,
-                    &queue_dirs::orphaned_component_message(W::Payload::ROW_NAME),
-                )
-                .await;
-        }
-        if stop == Stop::Restart {
-            return self
-                .drain(RESTART_DEADLINE, "the component failed; data on disk is sent after its restart")
-                .await;
-        }
-        let advice = format!(
-            "stopped before all {} were sent; what is on disk is sent after the next start with the same storage path",
-            W::Payload::ROW_NAME
-        );
-        let undelivered = self.delivery.exit();
-        let log_fields = EndpointLogFields::new(&self.name, &self.endpoint, &self.dir);
-        log_fields.report(undelivered.await, &advice);
-    }
-
-    /// Sends until the deadline, and logs `advice` if data is lost or remains on disk.
-    async fn drain(self, deadline: Duration, advice: &str) {
-        let log_fields = EndpointLogFields::new(&self.name, &self.endpoint, &self.dir);
-        log_fields.report(self.delivery.shutdown(deadline).await, advice);
-    }
-
-    /// Stops immediately and moves the disk queue to the successor's directory.
-    async fn stop_for_successor(self, successor: &Path) {
-        let DrainResult { lost, on_disk } = self.delivery.shutdown(Duration::ZERO).await;
-        let moved = if self.dir == successor {
-            Ok(())
-        } else {
-            queue_dirs::move_queue::<W::Payload>(&self.dir, successor)
-        };
-        let remote_name = &*self.name;
-        let dir = self.dir.display();
-        let rows = W::Payload::ROW_NAME;
-        match moved {
-            Err(error) if on_disk > 0 => {
-                tracing::warn!(remote_name, lost, on_disk, %dir, %error, "{}", queue_dirs::orphaned_endpoint_message(rows));
-            }
-            _ if lost > 0 => tracing::warn!(
-                remote_name,
-                lost,
-                unit = rows,
-                "data was lost while replacing the endpoint because the disk queue is unusable"
-            ),
-            _ => {}
-        }
-    }
-
-    fn state(&self) -> EndpointState {
-        let status = self.delivery.status();
-        let name = self.name.clone();
-        let url = self.endpoint.url().to_string();
-        let mut error = status.error().message;
-        if error.is_empty() {
-            // An impaired endpoint has no failing requests once its node has no targets.
-            error = self.delivery.impairment().and_then(|impairment| impairment.cause()).unwrap_or_default();
-        }
-        EndpointState { name, url, error, status }
-    }
-}
-
-/// The fields that identify an endpoint in log messages.
-struct EndpointLogFields<'a> {
-    remote_name: &'a str,
-    url: String,
-    dir: &'a Path,
-}
-
-impl<'a> EndpointLogFields<'a> {
-    fn new(remote_name: &'a str, endpoint: &impl EndpointIdentity, dir: &'a Path) -> Self {
-        Self { remote_name, url: endpoint.url().to_string(), dir }
-    }
-
-    fn report(&self, DrainResult { lost, on_disk }: DrainResult, advice: &str) {
-        if lost > 0 || on_disk > 0 {
-            let Self { remote_name, url, dir } = self;
-            tracing::warn!(remote_name, url, lost, on_disk, dir = %dir.display(), "{advice}");
-        }
-    }
-}
-
 impl<W: Writer> WriterComponent<W> {
     fn watch_missing_endpoint(&mut self, setup: &Setup) {
         // A load balancer has no endpoints until it has resolved its backends.
@@ -413,6 +301,7 @@ impl<W: Writer> WriterComponent<W> {
                     }
                     self.evacuate_impaired_endpoint(context.setup()).await;
                     self.writer.tick();
+                    self.endpoints.iter_mut().for_each(RunningEndpoint::tick);
                     self.fail_if_crashed(context.setup());
                     self.report_health(context.setup(), orphan_warning.get());
                 }
@@ -429,10 +318,14 @@ impl<W: Writer> WriterComponent<W> {
     ) -> Result<RunningEndpoint<W>, BuildError> {
         let dir = queue_dirs::endpoint_dir(setup.data_path(), &name);
         let started = self.writer.start(&name, &endpoint, &dir, setup);
-        let StartedEndpoint { delivery, consumer } =
+        let StartedEndpoint { delivery, consumer, connection_check } =
             started.map_err(|error| BuildError::new(format!("endpoint {}: {error}", endpoint.url())))?;
         queue_dirs::record_receiver(&dir, endpoint.url());
-        Ok(RunningEndpoint { name, endpoint, dir, delivery, consumer })
+
+        let sibling = self.endpoints.iter().find(|running| running.shares_receiver_with(&endpoint));
+        let idle_probe = IdleProbe::new(connection_check, sibling.map(|running| &running.idle_probe));
+
+        Ok(RunningEndpoint { name, endpoint, dir, delivery, consumer, idle_probe })
     }
 
     /// Applies new arguments, unless an HTTP client cannot be built for one of their endpoints. This is
@@ -660,15 +553,16 @@ impl<W: Writer> WriterComponent<W> {
             return; // keep the error of the endpoint that failed to start
         }
 
-        let states: Vec<_> = self
+        let failing: Vec<_> = self
             .endpoints
             .iter()
-            .map(RunningEndpoint::state)
-            .filter(|state| !state.error.is_empty())
+            .map(|endpoint| (&endpoint.name, endpoint.error()))
+            .filter(|(_, error)| !error.message.is_empty())
             .collect();
-        let kind = ErrorKind::combine(states.iter().map(|state| state.status.error().kind));
+        let kind = ErrorKind::combine(failing.iter().map(|(_, error)| error.kind));
         let failures: Vec<_> =
-            states.iter().map(|state| EndpointFailure::new(&state.name, &state.error)).collect();
+            failing.iter().map(|(name, error)| EndpointFailure::new(name, &error.message)).collect();
+
         let errors = failures.iter().map(|failure| format!("endpoint {}: {}", failure.name, failure.error));
         let rejected = setup.health().update_failure().map(|failure| failure.message);
         let is_rejected = rejected.is_some();

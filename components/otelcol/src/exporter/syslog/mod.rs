@@ -16,8 +16,8 @@ use model::flow::Consume;
 use net::{CloudAuthConfig, Dialer, HttpClientConfig, HttpUrl};
 use otlp::{Kind, Otlp};
 use sink::{
-    EndpointIdentity, EndpointState, Outputs, ProbeCoverage, StartedEndpoint, TransferScope, Transfers,
-    Writer,
+    ConnectionCheck, EndpointIdentity, EndpointState, Outputs, ProbeCoverage, StartedEndpoint, TransferScope,
+    Transfers, Writer,
 };
 use syntax::{Block, Stability};
 use tokio::runtime::Handle;
@@ -79,7 +79,7 @@ pub struct Arguments {
     /// Prefix each message with its length (RFC 6587), so that it may contain newlines. Requires `rfc5424`.
     /// Has no effect with `udp`.
     pub enable_octet_counting: bool,
-    /// Timeout for connecting and sending a batch of messages. 0 means no timeout.
+    /// Timeout for connecting, and for a server that has stopped reading. 0 means no timeout.
     #[syntax(default = Duration::from_secs(5))]
     pub timeout: Duration,
     /// TLS settings for connections to the server.
@@ -254,6 +254,9 @@ impl Writer for Syslog {
         let sender = Arc::new(sender);
 
         let prober = sender.clone();
+        let connection_check = ConnectionCheck::new(move || prober.clone().probe());
+
+        let prober = sender.clone();
         let transfer = self.transfers.as_ref().map(|transfers| {
             let transfer = transfers.register(TransferScope::new(name, None), &queue);
             transfer.with_probe(ProbeCoverage::Complete, move |_| prober.clone().probe())
@@ -273,7 +276,7 @@ impl Writer for Syslog {
             target: target.clone(),
             next_source: AtomicU64::new(ORDERED + 1),
         };
-        Ok(StartedEndpoint { delivery, consumer: Arc::new(input) })
+        Ok(StartedEndpoint { delivery, consumer: Arc::new(input), connection_check })
     }
 
     fn debug(endpoints: Vec<EndpointState>) -> DebugInfo {

@@ -1,0 +1,162 @@
+//! One running endpoint of a writer: its state, and the ways in which it stops.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use component::{ClassifiedError, Stop};
+use delivery::{DrainResult, FINAL_RESPONSE_TIMEOUT, Payload as _, Status};
+use model::flow::Consume;
+
+use crate::idle_probe::IdleProbe;
+use crate::names::EndpointIdentity;
+use crate::queue_dirs;
+use crate::remainder::{Amount, Remainder};
+use crate::writer::{EXIT_DEADLINE, EndpointState, RunningDelivery as _, Writer};
+
+/// How long the endpoints of a failed component may send before its restart. The disk queue keeps the rest.
+const RESTART_DEADLINE: Duration = Duration::from_secs(5);
+
+/// An endpoint of a writer, from its start until it has stopped.
+pub(crate) struct RunningEndpoint<W: Writer> {
+    pub name: String,
+    pub endpoint: W::Endpoint,
+    /// The directory of the endpoint's disk queue.
+    pub dir: PathBuf,
+    pub delivery: W::Delivery,
+    pub consumer: Arc<dyn Consume<W::Output>>,
+    pub idle_probe: IdleProbe,
+}
+
+impl<W: Writer> RunningEndpoint<W> {
+    /// Sends the remaining data, or transfers it to other nodes. Whatever is left is an error, because the
+    /// node may never start again with its storage.
+    pub async fn leave_cluster(self) {
+        let status = self.delivery.status();
+        let mut remainder = Remainder {
+            name: self.name,
+            url: self.endpoint.url().to_string(),
+            dir: self.dir,
+            unit: W::Payload::ROW_NAME,
+            amount: Amount::AtMost(status.disk_samples + status.pending_samples as u64),
+        };
+
+        remainder.complete(self.delivery.exit().await);
+    }
+
+    /// Sends the remaining data. Whatever is left stays on disk.
+    pub async fn stop(self, stop: Stop) {
+        if stop == Stop::Removed {
+            return self
+                .drain(
+                    EXIT_DEADLINE - FINAL_RESPONSE_TIMEOUT,
+                    &queue_dirs::orphaned_component_message(W::Payload::ROW_NAME),
+                )
+                .await;
+        }
+        if stop == Stop::Restart {
+            return self
+                .drain(RESTART_DEADLINE, "the component failed; data on disk is sent after its restart")
+                .await;
+        }
+        let advice = format!(
+            "stopped before all {} were sent; what is on disk is sent after the next start with the same storage path",
+            W::Payload::ROW_NAME
+        );
+        let undelivered = self.delivery.exit();
+        let log_fields = EndpointLogFields::new(&self.name, &self.endpoint, &self.dir);
+        log_fields.report(undelivered.await, &advice);
+    }
+
+    /// Sends until the deadline, and logs `advice` if data is lost or remains on disk.
+    pub async fn drain(self, deadline: Duration, advice: &str) {
+        let log_fields = EndpointLogFields::new(&self.name, &self.endpoint, &self.dir);
+        log_fields.report(self.delivery.shutdown(deadline).await, advice);
+    }
+
+    /// Stops immediately and moves the disk queue to the successor's directory.
+    pub async fn stop_for_successor(self, successor: &Path) {
+        let DrainResult { lost, on_disk } = self.delivery.shutdown(Duration::ZERO).await;
+        let moved = if self.dir == successor {
+            Ok(())
+        } else {
+            queue_dirs::move_queue::<W::Payload>(&self.dir, successor)
+        };
+        let remote_name = &*self.name;
+        let dir = self.dir.display();
+        let rows = W::Payload::ROW_NAME;
+        match moved {
+            Err(error) if on_disk > 0 => {
+                tracing::warn!(remote_name, lost, on_disk, %dir, %error, "{}", queue_dirs::orphaned_endpoint_message(rows));
+            }
+            _ if lost > 0 => tracing::warn!(
+                remote_name,
+                lost,
+                unit = rows,
+                "data was lost while replacing the endpoint because the disk queue is unusable"
+            ),
+            _ => {}
+        }
+    }
+
+    /// Returns the endpoint's errors, most severe first. The message is empty if there are none.
+    pub fn error(&self) -> ClassifiedError {
+        self.error_in(&self.delivery.status())
+    }
+
+    fn error_in(&self, status: &Status) -> ClassifiedError {
+        let error = status.error();
+        if !error.message.is_empty() {
+            return error;
+        }
+
+        // An impaired endpoint has no failing requests once its node has no targets.
+        let impairment = self.delivery.impairment().and_then(|impairment| impairment.cause());
+        impairment.map(ClassifiedError::from).or_else(|| self.idle_probe.failure()).unwrap_or(error)
+    }
+
+    /// Returns what the UI and the API expose about the endpoint.
+    pub fn state(&self) -> EndpointState {
+        let status = self.delivery.status();
+        let name = self.name.clone();
+        let url = self.endpoint.url().to_string();
+        let error = self.error_in(&status).message;
+
+        EndpointState { name, url, error, status }
+    }
+
+    /// Advances the probes of an idle endpoint.
+    pub fn tick(&mut self) {
+        self.idle_probe.tick(&self.name, &self.delivery.status());
+    }
+
+    /// Returns whether `other` connects to the same receiver with the same settings.
+    pub fn shares_receiver_with(&self, other: &W::Endpoint) -> bool {
+        let url = self.endpoint.url().parsed();
+        let other_url = other.url().parsed();
+
+        url.scheme() == other_url.scheme()
+            && url.authority() == other_url.authority()
+            && W::client(&self.endpoint).0 == W::client(other).0
+    }
+}
+
+/// The fields that identify an endpoint in log messages.
+struct EndpointLogFields<'a> {
+    remote_name: &'a str,
+    url: String,
+    dir: &'a Path,
+}
+
+impl<'a> EndpointLogFields<'a> {
+    fn new(remote_name: &'a str, endpoint: &impl EndpointIdentity, dir: &'a Path) -> Self {
+        Self { remote_name, url: endpoint.url().to_string(), dir }
+    }
+
+    fn report(&self, DrainResult { lost, on_disk }: DrainResult, advice: &str) {
+        if lost > 0 || on_disk > 0 {
+            let Self { remote_name, url, dir } = self;
+            tracing::warn!(remote_name, url, lost, on_disk, dir = %dir.display(), "{advice}");
+        }
+    }
+}
