@@ -134,12 +134,10 @@ impl Sender {
             let sent = timeout_at(deadline, self.send_datagrams(messages)).await;
             return sent.unwrap_or_else(|_| Err(timed_out())).map_err(failed);
         }
+
         let mut stream = self.connect(deadline).await?;
-        let write = async {
-            stream.write_all(messages.concat().as_bytes()).await?;
-            stream.shutdown().await
-        };
-        timeout_at(deadline, write).await.unwrap_or_else(|_| Err(timed_out())).map_err(failed)?;
+        write_and_shut_down(&mut stream, messages.concat().as_bytes(), limit).await.map_err(failed)?;
+
         // Closing with unread data, such as TLS session tickets, resets the connection and can discard
         // messages. Reading also reveals a rejected client certificate.
         match timeout(CLOSE_TIMEOUT, tokio::io::copy(&mut stream, &mut tokio::io::sink())).await {
@@ -180,5 +178,60 @@ impl Sender {
             socket.send(&message.as_bytes()[..message.floor_char_boundary(MAX_DATAGRAM_BYTES)]).await?;
         }
         socket.take_error()?.map_or(Ok(()), Err)
+    }
+}
+
+/// Writes `bytes`, and fails if the server accepts none of them for `stall_timeout`.
+///
+/// A deadline for the whole batch would expire on a slow link. The server has stored the first messages by
+/// then, and would get them again with the retry.
+async fn write_and_shut_down(
+    stream: &mut BoxedStream,
+    mut bytes: &[u8],
+    stall_timeout: Duration,
+) -> io::Result<()> {
+    while !bytes.is_empty() {
+        let written =
+            timeout(stall_timeout, stream.write(bytes)).await.map_err(|_| io::ErrorKind::TimedOut)??;
+        if written == 0 {
+            return Err(io::ErrorKind::WriteZero.into());
+        }
+        bytes = &bytes[written..];
+    }
+
+    timeout(stall_timeout, stream.shutdown()).await.map_err(|_| io::ErrorKind::TimedOut)?
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::AsyncReadExt as _;
+
+    use super::*;
+
+    const STALL_TIMEOUT: Duration = Duration::from_secs(2);
+
+    #[tokio::test(start_paused = true)]
+    async fn batch_may_take_longer_than_the_timeout() {
+        let (client, mut server) = tokio::io::duplex(1000);
+        let mut stream: BoxedStream = Box::new(client);
+
+        let read_slowly = async {
+            for _ in 0..10 {
+                tokio::time::sleep(STALL_TIMEOUT / 2).await;
+                server.read_exact(&mut [0; 1000]).await.unwrap();
+            }
+        };
+        let write = async { write_and_shut_down(&mut stream, &[0; 10_000], STALL_TIMEOUT).await.unwrap() };
+
+        tokio::join!(write, read_slowly);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn server_that_stops_reading_causes_a_timeout() {
+        let (client, _server) = tokio::io::duplex(1000);
+        let mut stream: BoxedStream = Box::new(client);
+
+        let error = write_and_shut_down(&mut stream, &[0; 10_000], STALL_TIMEOUT).await.unwrap_err();
+        assert_eq!(error.kind(), io::ErrorKind::TimedOut);
     }
 }
