@@ -157,9 +157,18 @@ impl<'a> Parser<'a> {
             match characters.next()? {
                 (_, '\\') => _ = characters.next(),
                 (end, '"') => {
-                    let text = self.rest[..end].to_owned();
-                    self.rest = &self.rest[end + 1..];
-                    return Some(text);
+                    let text = &self.rest[..end];
+                    let rest = &self.rest[end + 1..];
+
+                    // Otherwise the quote opens a string of a later line, and this one has no end, as in
+                    // `"C:\"`. The lines in between must not be skipped with it.
+                    let ends_field = rest.is_empty() || rest.starts_with([',', ' ', '\r', '\n']);
+                    if !ends_field && text.contains('\n') {
+                        return None;
+                    }
+
+                    self.rest = rest;
+                    return Some(text.to_owned());
                 }
                 _ => {}
             }
@@ -184,6 +193,18 @@ mod tests {
         assert_eq!(line.fields["b"], Field::Bool);
         assert_eq!(parser.next_line().unwrap().unwrap().timestamp, None);
         assert_eq!(parser.next_line(), Ok(None));
+    }
+
+    #[test]
+    fn string_without_an_end_costs_only_its_line() {
+        let mut parser = Parser::new("disk path=\"C:\\\"\na v=1\nb s=\"x\"\n");
+
+        assert_eq!(parser.next_line(), Err("a string has no closing quote"));
+        parser.skip_line();
+
+        for measurement in ["a", "b"] {
+            assert_eq!(parser.next_line().unwrap().unwrap().measurement, measurement);
+        }
     }
 
     #[test]
