@@ -46,7 +46,7 @@ struct ProtobufSeries {
 impl PartialPush {
     /// Returns the valid profiles of a JSON request, if it has any.
     pub fn from_json(body: &[u8]) -> Option<Self> {
-        let request: JsonRequest = serde_json::from_str(&String::from_utf8_lossy(body)).ok()?;
+        let request: JsonRequest = serde_json::from_slice(body).ok()?;
 
         let mut push = Self::default();
         for JsonItem(series) in request.series {

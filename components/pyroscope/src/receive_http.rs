@@ -244,7 +244,10 @@ fn decode_push(headers: &HeaderMap, body: Bytes) -> Result<Decoded, Rejection> {
     let PartialPush { request, skipped } = match media_type {
         JSON => match serde_json::from_slice::<PushRequest>(&body) {
             Ok(request) => request.into(),
-            Err(error) => PartialPush::from_json(&body).ok_or_else(|| malformed(&error))?,
+            Err(error) => {
+                let mut working = WorkingMemory::new(size);
+                PartialPush::from_json(&working.repair_json(&body)?).ok_or_else(|| malformed(&error))?
+            }
         },
         "application/proto" | "application/protobuf" | "application/x-protobuf" | "" => {
             match PushRequest::decode(body.clone()) {

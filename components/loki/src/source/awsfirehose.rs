@@ -35,8 +35,6 @@ const REQUEST_ID: &str = "x-amz-firehose-request-id";
 const MAX_BYTES: usize = 100 << 20;
 /// The estimated memory of a decoded line or record, excluding its text.
 const ITEM_BYTES: usize = 64;
-/// The size of U+FFFD, which can replace each byte of invalid UTF-8.
-const REPLACEMENT_BYTES: usize = 3;
 const GZIP: BodyEncoding = BodyEncoding::Http(Encoding::Gzip);
 const GZIP_MAGIC: [u8; 3] = [0x1f, 0x8b, 8];
 
@@ -269,12 +267,16 @@ impl Firehose {
         let encoding = if is_gzip { GZIP } else { BodyEncoding::Http(Encoding::Identity) };
         let body = working.decompress(encoding, body, MAX_BYTES).inspect_err(|_| count_error("pre_read"))?;
         reserve_decoded(working, &body)?;
-        // Invalid UTF-8 must affect only its own record.
-        let body = String::from_utf8_lossy(&body);
-        let request: FirehoseRequest = serde_json::from_str(&body).map_err(|error| {
+
+        let mut request = serde_json::from_slice::<FirehoseRequest>(&body);
+        if request.is_err() {
+            request = serde_json::from_slice(&working.repair_json(&body)?);
+        }
+        let request = request.map_err(|error| {
             count_error("read_or_format");
             Rejection::Malformed(format!("the body is not a Firehose request: {error}"))
         })?;
+
         let records = request.records.unwrap_or_default();
         self.batch_size.observe(records.len() as f64);
         let common = self.common_labels(headers);
@@ -355,9 +357,10 @@ impl Firehose {
         if let Ok(record) = serde_json::from_slice::<CloudWatchRecord>(&json) {
             return Ok(Some(record));
         }
-        // One message that is truncated within a character must not invalidate the other events.
-        scratch.reserve(json.len() * REPLACEMENT_BYTES)?;
-        let record: Option<CloudWatchRecord> = serde_json::from_slice(&model::repair_json(&json)).ok();
+
+        // One malformed message must not invalidate the other events.
+        scratch.reserve(json.len())?;
+        let record: Option<CloudWatchRecord> = serde_json::from_slice(&scratch.repair_json(&json)?).ok();
         if record.is_none() {
             self.invalid_json.add(1);
         }

@@ -130,15 +130,25 @@ struct Envelope {
 
 /// Splits a message into its records. A message without records is one custom event.
 pub(super) fn parse(message: &str) -> Vec<LogEvent> {
-    // Azure Functions writes JSON with single quotes.
-    let envelope = serde_json::from_str::<Envelope>(message)
-        .or_else(|_| serde_json::from_str::<Envelope>(&message.replace('\'', "\"")));
-    match envelope {
-        Ok(Envelope { records }) if !records.is_empty() => {
+    match parse_envelope(message) {
+        Some(Envelope { records }) if !records.is_empty() => {
             records.iter().map(|record| parse_record(record.get())).collect()
         }
         _ => vec![LogEvent { text: message.to_owned(), category: None, time: None }],
     }
+}
+
+fn parse_envelope(message: &str) -> Option<Envelope> {
+    // Azure Functions writes JSON with single quotes.
+    let envelope = serde_json::from_str::<Envelope>(message)
+        .or_else(|_| serde_json::from_str::<Envelope>(&message.replace('\'', "\"")));
+    if let Ok(envelope) = envelope {
+        return Some(envelope);
+    }
+
+    // One record with an unescaped string must not hide the others.
+    let mut working = push_source::WorkingMemory::new(message.len());
+    serde_json::from_slice(&working.repair_json(message.as_bytes()).ok()?).ok()
 }
 
 /// Reads the required fields, whose case differs between services

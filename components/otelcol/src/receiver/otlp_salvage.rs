@@ -10,7 +10,7 @@ use otlp::schema::{self, Field, FieldType, Message};
 use otlp::{Kind, Telemetry};
 use proto::wire::{Reader, Value};
 use proto::write;
-use push_source::Rejection;
+use push_source::{Rejection, WorkingMemory};
 use serde::de::{Deserializer as _, MapAccess, SeqAccess, Visitor};
 use serde_json::value::RawValue;
 
@@ -27,18 +27,24 @@ pub(super) enum Encoding {
 ///
 /// # Errors
 /// Fails if the request cannot be divided into its resources, or has too many invalid items.
-pub(super) fn decode(kind: Kind, encoding: Encoding, body: Bytes) -> Result<Decoded, Rejection> {
-    let error = match encoding.decode(kind, body.clone()) {
+pub(super) fn decode(kind: Kind, encoding: Encoding, mut body: Bytes) -> Result<Decoded, Rejection> {
+    let mut error = match encoding.decode(kind, body.clone()) {
         Ok(telemetry) => return Ok(telemetry.into()),
         Err(error) => error,
     };
 
-    let body = match encoding {
-        Encoding::Protobuf => body,
-        Encoding::Json => {
-            model::repair_json(body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&body)).into()
-        }
-    };
+    // JSON can be divided only if its syntax is valid.
+    let mut working = WorkingMemory::new(body.len());
+    if encoding == Encoding::Json {
+        let json = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&body);
+        body = working.repair_json(json)?.into();
+
+        error = match encoding.decode(kind, body.clone()) {
+            Ok(telemetry) => return Ok(telemetry.into()),
+            Err(error) => error,
+        };
+    }
+
     let mut salvage = Salvage { kind, encoding, path: Vec::new(), skipped: SkippedItems::default(), error };
 
     match salvage.divide(&body, schema::request(kind))? {

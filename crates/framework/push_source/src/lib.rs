@@ -3,6 +3,7 @@
 mod datagrams;
 mod expansion;
 mod json_item;
+mod json_repair;
 mod listeners;
 mod push;
 mod rejection;

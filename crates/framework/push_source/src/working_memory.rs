@@ -9,6 +9,7 @@ use memory::{Budget, Reservation};
 use net::server::ReadError;
 use net::{BodyEncoding, DecompressError, Encoding};
 
+use super::json_repair;
 use super::rejection::Rejection;
 
 /// A request's share of the memory budget, in addition to its body. Keep it until the data is forwarded.
@@ -55,6 +56,24 @@ impl WorkingMemory {
             DecompressError::Memory(error) => Rejection::BodyRead(ReadError::Memory(error)),
             other => Rejection::Malformed(other.to_string()),
         })
+    }
+
+    /// Converts hand-formatted JSON to valid JSON, and reserves the memory by which it grows.
+    ///
+    /// - Control characters in strings are escaped, and so is a backslash that starts no valid escape.
+    /// - Invalid UTF-8 and unpaired surrogates become U+FFFD.
+    /// - `NaN` and `Infinity` become strings, as in the JSON mapping of protobuf.
+    ///
+    /// # Errors
+    /// See [`WorkingMemory::reserve`].
+    pub fn repair_json(&mut self, json: &[u8]) -> Result<Vec<u8>, Rejection> {
+        let growth = json_repair::max_growth(json);
+        if growth > 0 {
+            // The repair has two steps, each with its own copy.
+            self.reserve(2 * growth)?;
+        }
+
+        Ok(json_repair::repair_json(json))
     }
 
     /// Reserves `bytes` more, before the request is decoded into that much memory.

@@ -104,7 +104,9 @@ async fn ingest(
     let result = state.process(body, size, move |state, body| {
         let mut working = push_source::WorkingMemory::new(body.len());
         let body = request::decompress(body, format, options.max_bytes, &mut working)?;
-        let Decoded { streams, skipped } = request::streams(&body, format)?;
+        let mut repaired = Vec::new();
+        let Decoded { streams, skipped } = request::decode(&body, format, &mut repaired, &mut working)?;
+
         state.check_capacity(())?;
         let forwarded = forward(state, &options, &streams, tenant);
 

@@ -121,10 +121,7 @@ pub(super) fn decompress<'a>(
         Format::Json(encoding) => {
             let text = working.decompress(encoding, body, max)?;
             working.reserve(decoding_bytes(&text, format))?;
-            let may_have_surrogate = memchr::memmem::find_iter(&text, b"\\u")
-                .any(|at| matches!(text.get(at + 2), Some(b'd' | b'D')));
-            let is_text = std::str::from_utf8(&text).is_ok() && !may_have_surrogate;
-            if is_text { text } else { model::repair_json(&text).into() }
+            text
         }
         Format::Protobuf(encoding) => {
             let compressed = working.decompress(encoding, body, max)?;
@@ -167,11 +164,33 @@ pub(super) struct Decoded<'a> {
     pub skipped: SkippedEntries,
 }
 
-/// Decodes the streams of a body.
+/// Decodes the streams of a body. JSON with an error is decoded again from a copy, which `repaired` stores.
 ///
 /// # Errors
 /// The body is malformed or expands beyond the limits.
-pub(super) fn streams(body: &[u8], format: Format) -> Result<Decoded<'_>, Rejection> {
+pub(super) fn decode<'a>(
+    body: &'a [u8],
+    format: Format,
+    repaired: &'a mut Vec<u8>,
+    working: &mut WorkingMemory,
+) -> Result<Decoded<'a>, Rejection> {
+    let result = streams(body, format);
+
+    let is_malformed = match &result {
+        Ok(decoded) => decoded.skipped.first_error.is_some(),
+        Err(rejection) => matches!(rejection, Rejection::Malformed(_)),
+    };
+    if !is_malformed || !matches!(format, Format::Json(_)) {
+        return result;
+    }
+
+    // The reserved memory covers only one result.
+    drop(result);
+    *repaired = working.repair_json(body)?;
+    streams(repaired, format)
+}
+
+fn streams(body: &[u8], format: Format) -> Result<Decoded<'_>, Rejection> {
     let decoded = match format {
         Format::Raw if memchr::memchr_iter(b'\n', body).count() > MAX_LINES => Err(Error::TooManyItems),
         Format::Raw => Ok(Decoded { streams: vec![decode_raw(body)], ..Decoded::default() }),
@@ -313,7 +332,7 @@ fn text(value: Value<'_>) -> Result<Cow<'_, str>, Malformed> {
 pub fn fuzz(data: &[u8]) {
     let encoding = BodyEncoding::Http(Encoding::Identity);
     for format in [Format::Raw, Format::Json(encoding), Format::Protobuf(encoding)] {
-        drop(streams(data, format));
+        drop(decode(data, format, &mut Vec::new(), &mut WorkingMemory::new(0)));
     }
 }
 
@@ -450,10 +469,21 @@ mod tests {
     }
 
     #[test]
-    fn lone_surrogates_are_replaced_in_either_case() {
-        for body in [r#""\ud83d""#, r#""\uD83D""#] {
-            let repaired = decompress(body.as_bytes(), JSON, 1000, &mut WorkingMemory::new(0)).unwrap();
-            assert_eq!(String::from_utf8_lossy(&repaired), r#""\ufffd""#);
+    fn malformed_strings_are_converted() {
+        let cases: [(&[u8], &str); 5] = [
+            (br"\ud83d", "\u{fffd}"),
+            (br"\uD83D", "\u{fffd}"),
+            (b"caf\xc3", "caf\u{fffd}"),
+            (b"a\tb\n", "a\tb\n"),
+            (br"C:\users", r"C:\users"),
+        ];
+
+        for (string, expected) in cases {
+            let body = [br#"{"streams":[{"values":[["1",""#.as_slice(), string, br#""]]}]}"#].concat();
+            let mut repaired = Vec::new();
+            let decoded = decode(&body, JSON, &mut repaired, &mut WorkingMemory::new(0)).unwrap();
+
+            assert_eq!(decoded.streams[0].entries[0].line, expected);
         }
     }
 

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use component::RelabelRules;
 use model::LabelsBuilder;
 use model::logs::TENANT;
+use push_source::WorkingMemory;
 use serde::Deserialize;
 
 use super::Format;
@@ -44,8 +45,8 @@ pub(super) fn add(
     format: &Format,
     rules: Option<&RelabelRules>,
 ) -> Result<(), &'static str> {
-    let entry: LogEntry = serde_json::from_str(&String::from_utf8_lossy(&model::repair_json(data)))
-        .map_err(|_| "the message is not a Cloud Logging entry in JSON format")?;
+    let entry = parse(data).ok_or("the message is not a Cloud Logging entry in JSON format")?;
+
     let time = if format.use_incoming_timestamp {
         let text = entry.timestamp.filter(|text| !text.is_empty()).or(entry.receive_timestamp);
         let time = text.and_then(|text| text.parse::<jiff::Timestamp>().ok());
@@ -73,6 +74,15 @@ pub(super) fn add(
     let stream = batch.stream_index(labels.build());
     batch.lines.push(Line { time, text, stream });
     Ok(())
+}
+
+fn parse(data: &[u8]) -> Option<LogEntry> {
+    if let Ok(entry) = serde_json::from_slice(data) {
+        return Some(entry);
+    }
+
+    let mut working = WorkingMemory::new(data.len());
+    serde_json::from_slice(&working.repair_json(data).ok()?).ok()
 }
 
 /// Sets a label for each pair. The name is `prefix` followed by the key in snake case.

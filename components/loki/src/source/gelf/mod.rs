@@ -198,7 +198,8 @@ impl Gelf {
     /// Adds the line of a message, unless the rules drop it, and returns its size.
     fn add(&self, message: &[u8], batch: &mut Batch) -> Result<usize, String> {
         let text = decompress(message).map_err(|error| error.to_string())?;
-        let text = model::repair_json(&text);
+        let mut working = push_source::WorkingMemory::new(text.len());
+        let text = working.repair_json(&text).map_err(|error| error.to_string())?;
         let text = String::from_utf8_lossy(&text);
         let text = text.trim_matches(['\0', ' ', '\r', '\n']);
         let message = Message::parse(text).map_err(|error| error.to_string())?;

@@ -12,6 +12,7 @@ use otlp::{Kind, Telemetry, json_text};
 use serde::de::{DeserializeOwned, Error as _, IgnoredAny, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
+use serde_json::value::RawValue;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::receiver::otlp_salvage::{self, Encoding};
@@ -254,6 +255,26 @@ fn remove_nulls(value: &mut Value) {
     }
 }
 
+/// Parses a payload in which an entry is nested too deeply or has a number out of range.
+fn parse_by_entry(json: &[u8]) -> serde_json::Result<Value> {
+    let fields: BTreeMap<String, &RawValue> = serde_json::from_slice(json)?;
+
+    let mut payload = serde_json::Map::new();
+    for (name, field) in fields {
+        let value = match serde_json::from_str::<Vec<&RawValue>>(field.get()) {
+            Ok(entries) => entries.into_iter().map(parse_or_invalid).collect(),
+            Err(_) => parse_or_invalid(field),
+        };
+        payload.insert(name, value);
+    }
+    Ok(payload.into())
+}
+
+/// Replaces what cannot be parsed with a boolean. No entry is one, so it is skipped and counted later.
+fn parse_or_invalid(json: &RawValue) -> Value {
+    serde_json::from_str(json.get()).unwrap_or(Value::Bool(false))
+}
+
 /// Removes the elements of a list that are not a valid `T`, and returns their number. A list that exceeds
 /// [`MAX_ENTRIES`] is left as it is, because the request is rejected in any case.
 fn remove_invalid<T: DeserializeOwned>(list: Option<&mut Value>) -> u64 {
@@ -275,7 +296,11 @@ impl Payload {
             return Err(serde_json::Error::custom("expected an object, found an array"));
         }
         serde_json::from_slice(json).or_else(|_| {
-            let mut value: Value = serde_json::from_slice(&model::repair_json(json))?;
+            let mut working = push_source::WorkingMemory::new(json.len());
+            let repaired = working.repair_json(json).map_err(serde_json::Error::custom)?;
+
+            let mut value: Value =
+                serde_json::from_slice(&repaired).or_else(|_| parse_by_entry(&repaired))?;
             remove_nulls(&mut value);
             Option::<Self>::deserialize(&value)
                 .map(Option::unwrap_or_default)

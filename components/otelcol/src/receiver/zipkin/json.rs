@@ -7,7 +7,7 @@ use std::fmt;
 use std::marker::PhantomData;
 
 use otlp::Value;
-use push_source::Rejection;
+use push_source::{Rejection, WorkingMemory};
 use serde::de::{Deserialize, Deserializer as _, MapAccess, SeqAccess, Visitor};
 use serde_json::value::RawValue;
 
@@ -55,25 +55,37 @@ pub(in crate::receiver) fn valid_spans(body: &[u8], parse_tags: bool) -> Result<
     decode_list(body, |spans, text| add(spans, parse_span(text)?, parse_tags))
 }
 
-/// Calls `add` with the text of each element that is not null. If the span is invalid, it is tried again with
-/// repaired strings, and then skipped.
+/// Calls `add` with the text of each element that is not null, and skips the invalid spans.
 pub(super) fn decode_list(
     body: &[u8],
     add: impl Fn(&mut SpanCollector, &[u8]) -> Result<(), SpanError>,
 ) -> Result<Decoded, Rejection> {
+    let mut working = WorkingMemory::new(body.len());
+
+    let result = match read_list(body, &add) {
+        Err(error) if error.is_syntax() => read_list(&working.repair_json(body)?, &add),
+        other => other,
+    };
+    result.map_err(|error| Rejection::Malformed(format!("the body is not a list of Zipkin spans: {error}")))
+}
+
+fn read_list(
+    body: &[u8],
+    add: &impl Fn(&mut SpanCollector, &[u8]) -> Result<(), SpanError>,
+) -> serde_json::Result<Decoded> {
     let mut spans = SpanCollector::new(body.len());
     let mut add_or_skip = |text: &[u8]| {
         let added = match add(&mut spans, text) {
+            // An unpaired surrogate is no syntax error for the list, which only delimits its elements.
             Err(SpanError::Invalid(_)) => add(&mut spans, &model::repair_json(text)),
             other => other,
         };
         added.or_else(|error| spans.skip(error))
     };
 
-    let body = String::from_utf8_lossy(body);
-    let mut reader = serde_json::Deserializer::from_str(&body);
-    let read = reader.deserialize_any(SpanListVisitor(&mut add_or_skip)).and_then(|()| reader.end());
-    read.map_err(|error| Rejection::Malformed(format!("the body is not a list of Zipkin spans: {error}")))?;
+    let mut reader = serde_json::Deserializer::from_slice(body);
+    reader.deserialize_any(SpanListVisitor(&mut add_or_skip))?;
+    reader.end()?;
 
     Ok(spans.finish())
 }
