@@ -120,7 +120,17 @@ mod tests {
         let failures = matrix_suite().check_delivery(writer);
         assert!(failures.is_empty(), "{} cases failed:\n{}", failures.len(), failures.join("\n"));
 
-        matrix_suite().check_slow_link(writer).unwrap();
+        std::thread::scope(|scope| {
+            scope.spawn(|| matrix_suite().check_idle_health(writer).unwrap());
+            scope.spawn(|| matrix_suite().check_held_data(writer).unwrap());
+            matrix_suite().check_slow_link(writer).unwrap();
+        });
+    }
+
+    #[test]
+    fn receiver_matrix_has_every_writer() {
+        let missing = matrix_suite().missing_writers();
+        assert!(missing.is_empty(), "add {missing:?} to conformance/src/matrix/writer.rs");
     }
 
     #[test]
@@ -131,6 +141,8 @@ mod tests {
     #[test]
     fn receiver_matrix_syslog() {
         matrix_suite().check_outage(UnacknowledgedWriter::Syslog).unwrap();
+        matrix_suite().check_idle_syslog_health().unwrap();
+        matrix_suite().check_syslog_slow_link().unwrap();
     }
 
     #[test]

@@ -2,9 +2,12 @@
 //! data. Each case verifies which items arrive, and that the writer's metrics report the true loss.
 
 mod behavior;
+mod coverage;
+mod held;
 mod outage;
 mod receiver;
 mod slow_link;
+mod syslog;
 mod unreachable;
 mod writer;
 

@@ -3,7 +3,6 @@
 #![allow(clippy::unwrap_used)] // a test that cannot continue has failed
 
 use std::fs;
-use std::io::Write as _;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -11,10 +10,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use model::Receipt;
 use model::flow::Consume as _;
 use otlp::{Kind, Otlp};
-use tokio::io::AsyncReadExt as _;
-use tokio::net::TcpSocket;
 
-use super::writer::{Payload, items_in, send_and_flush};
+use super::syslog::{Link, refusing_socket, serve_syslog};
+use super::writer::{Flush, Payload, items_in, send_to_receiver};
 use super::{ITEMS_PER_PAYLOAD, PAYLOADS};
 use crate::Suite;
 use crate::harness::{Harness, poll_until};
@@ -29,14 +27,16 @@ pub enum UnacknowledgedWriter {
 }
 
 impl UnacknowledgedWriter {
-    const fn component(self) -> &'static str {
+    pub(super) const ALL: [Self; 2] = [Self::File, Self::Syslog];
+
+    pub(super) const fn component(self) -> &'static str {
         match self {
             Self::File => "otelcol.exporter.file",
             Self::Syslog => "otelcol.exporter.syslog",
         }
     }
 
-    fn block(self, directory: &Path, port: u16) -> String {
+    pub(super) fn block(self, directory: &Path, port: u16) -> String {
         let body = match self {
             Self::File => format!(
                 "path = {:?}\ngroup_by {{\nenabled = true\nresource_attribute = \"tenant\"\n}}",
@@ -51,8 +51,15 @@ impl UnacknowledgedWriter {
     }
 }
 
+/// What happens to a writer while its destination is unavailable.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum DuringOutage {
+    KeepsRunning,
+    Restarts,
+}
+
 impl Suite {
-    /// Runs `writer` while its destination is unavailable, and after it has recovered.
+    /// Runs `writer` while its destination is unavailable and after it has recovered, also with a restart.
     ///
     /// # Errors
     /// Fails unless the writer reports the outage, makes no source resend, and then delivers each item once.
@@ -60,20 +67,27 @@ impl Suite {
     /// # Panics
     /// Panics if the mock destination cannot be set up.
     pub fn check_outage(&self, writer: UnacknowledgedWriter) -> Result<(), String> {
+        self.run_outage(writer, DuringOutage::KeepsRunning)?;
+        self.run_outage(writer, DuringOutage::Restarts).map_err(|error| format!("with a restart: {error}"))
+    }
+
+    fn run_outage(&self, writer: UnacknowledgedWriter, during_outage: DuringOutage) -> Result<(), String> {
         // A regular file takes the place of the directory, and the socket does not listen yet.
         let root = tempfile::tempdir().unwrap();
         let directory = root.path().join("output");
         fs::write(&directory, "").unwrap();
-        let socket = TcpSocket::new_v4().unwrap();
-        socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        let socket = refusing_socket();
 
-        let harness = Harness::start(self);
-        harness.load(&writer.block(&directory, socket.local_addr().unwrap().port()))?;
+        let storage = Arc::new(tempfile::tempdir().unwrap());
+        let config = writer.block(&directory, socket.local_addr().unwrap().port());
+        let mut harness = Harness::start_with(self, storage.clone(), (self.services)());
+        harness.load(&config)?;
+
         let id = format!("{}.outage", writer.component());
         let exports = harness.exports(&id).ok_or("the component has no exports")?;
 
         let must_resend = Arc::new(AtomicBool::new(false));
-        send_and_flush::<Otlp>(&exports, Kind::Logs, |input| {
+        send_to_receiver::<Otlp>(&exports, Kind::Logs, Flush::Now, |input| {
             for number in 0..PAYLOADS {
                 let must_resend = must_resend.clone();
                 let receipt =
@@ -86,9 +100,17 @@ impl Suite {
         })?;
         harness.wait_for_unhealthy(&id).ok_or("the outage is not reported")?;
 
+        if during_outage == DuringOutage::Restarts {
+            drop(exports);
+            harness.shut_down().map_or(Ok(()), Err)?;
+            harness = Harness::start_with(self, storage, (self.services)());
+            harness.load(&config)?;
+        }
+
         fs::remove_file(&directory).unwrap();
         fs::create_dir_all(&directory).unwrap();
-        harness.handle().spawn(serve_syslog(socket, fs::File::create(directory.join("syslog")).unwrap()));
+        let messages = fs::File::create(directory.join("syslog")).unwrap();
+        harness.handle().spawn(serve_syslog(socket, messages, Link::Fast));
 
         let expected: Vec<usize> = (0..PAYLOADS * ITEMS_PER_PAYLOAD).collect();
         let is_counted =
@@ -102,16 +124,6 @@ impl Suite {
             return Err("the source had to send its data again, also to its other outputs".to_owned());
         }
         Ok(())
-    }
-}
-
-/// Appends everything that clients send to a file.
-async fn serve_syslog(socket: TcpSocket, mut file: fs::File) {
-    let listener = socket.listen(16).unwrap();
-    while let Ok((mut stream, _)) = listener.accept().await {
-        let mut messages = Vec::new();
-        stream.read_to_end(&mut messages).await.unwrap();
-        file.write_all(&messages).unwrap();
     }
 }
 

@@ -13,7 +13,7 @@ use http_body_util::{BodyExt as _, Full};
 use hyper::body::Incoming;
 use parking_lot::Mutex;
 use testkit::kafka_mock::{MockBroker, ProduceReply};
-use tokio::net::TcpListener;
+use tokio::net::TcpSocket;
 use tokio::runtime::Handle;
 
 use super::behavior::{Behavior, Fault, KAFKA_ERRORS, grpc_code};
@@ -21,8 +21,8 @@ use super::writer::{self, Writer};
 use super::{ITEMS_PER_PAYLOAD, Scope, tenant_of};
 
 /// The properties of the slow link.
-const LATENCY: Duration = Duration::from_millis(300);
-const BYTES_PER_SECOND: f64 = 1e6;
+pub(super) const LATENCY: Duration = Duration::from_millis(300);
+pub(super) const BYTES_PER_SECOND: f64 = 1e6;
 
 /// A receiver with one fault. It runs until its runtime stops.
 pub(super) struct Receiver {
@@ -34,11 +34,13 @@ pub(super) struct Receiver {
     /// Held while a request crosses the slow link, which all connections share.
     link: tokio::sync::Mutex<()>,
     /// Replaces the HTTP server for the Kafka exporter.
-    _broker: Option<MockBroker>,
+    broker: Option<MockBroker>,
 }
 
 #[derive(Default)]
 struct State {
+    /// Reserves the port, and refuses connections, until the receiver listens.
+    socket: Option<TcpSocket>,
     has_recovered: bool,
     has_slow_link: bool,
     /// The items of each request that has entered the slow link.
@@ -53,20 +55,55 @@ impl Receiver {
             return Self::start_broker(behavior, scope);
         }
 
-        let listener = runtime.block_on(TcpListener::bind("127.0.0.1:0")).unwrap();
-        let address = listener.local_addr().unwrap();
-        let receiver = Arc::new(Self {
-            address,
+        let receiver = Self::bind(writer, behavior, scope);
+        receiver.listen(runtime);
+        receiver
+    }
+
+    /// Returns a receiver that no client can connect to until [`Receiver::become_reachable`].
+    pub fn start_unreachable(writer: Writer) -> Arc<Self> {
+        let outage = Behavior { fault: Fault::Reset, text: "", stores_valid_items: false };
+        if writer != Writer::KafkaLogs {
+            return Self::bind(writer, outage, Scope::Everything);
+        }
+
+        let receiver = Self::start_broker(outage, Scope::Everything);
+        receiver.broker.iter().for_each(MockBroker::become_unreachable);
+        receiver
+    }
+
+    /// Accepts connections and all requests from now on.
+    pub fn become_reachable(self: &Arc<Self>, runtime: &Handle) {
+        self.recover();
+
+        match &self.broker {
+            Some(broker) => broker.recover(),
+            None => self.listen(runtime),
+        }
+    }
+
+    fn bind(writer: Writer, behavior: Behavior, scope: Scope) -> Arc<Self> {
+        let socket = TcpSocket::new_v4().unwrap();
+        socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+
+        Arc::new(Self {
+            address: socket.local_addr().unwrap(),
             writer,
             behavior,
             scope,
-            state: Mutex::default(),
+            state: Mutex::new(State { socket: Some(socket), ..State::default() }),
             link: <_>::default(),
-            _broker: None,
-        });
-        let serving = receiver.clone();
+            broker: None,
+        })
+    }
+
+    fn listen(self: &Arc<Self>, runtime: &Handle) {
+        let _context = runtime.enter();
+        let socket = self.state.lock().socket.take().unwrap();
+        let listener = socket.listen(1024).unwrap();
+
+        let serving = self.clone();
         runtime.spawn(testkit::server::serve(listener, move |request| serving.clone().handle(request)));
-        receiver
     }
 
     fn start_broker(behavior: Behavior, scope: Scope) -> Arc<Self> {
@@ -83,7 +120,7 @@ impl Receiver {
                 scope,
                 state: Mutex::default(),
                 link: <_>::default(),
-                _broker: Some(broker),
+                broker: Some(broker),
             }
         })
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::behavior::{Behavior, Fault};
 use super::receiver::Receiver;
-use super::writer::{Payload, SHARED_BLOCKS};
+use super::writer::{Flush, Payload, SHARED_BLOCKS};
 use super::{ITEMS_PER_PAYLOAD, Scope, Writer, tenant_of};
 use crate::Suite;
 use crate::harness::{Harness, poll_until};
@@ -35,7 +35,9 @@ impl Suite {
 
         // Only the payloads of one tenant share requests.
         let payloads = (0..).filter(|number| tenant_of(*number) == 0).take(item_count / ITEMS_PER_PAYLOAD);
-        writer.send_payloads(&exports, payloads.map(|number| Payload::new(number).padded(item_bytes)))?;
+        let payloads = payloads.map(|number| Payload::new(number).padded(item_bytes));
+        writer.send_payloads(&exports, payloads, Flush::Now)?;
+
         poll_until(self.timeout, || (receiver.requests() > 0).then_some(())).ok_or("nothing was sent")?;
         receiver.recover_behind_slow_link();
 

@@ -1,4 +1,4 @@
-//! The case of an unreachable receiver, which the health of the writer must report.
+//! The cases of an unreachable receiver, which the health of the writer must report.
 
 use component::HealthState;
 
@@ -10,15 +10,39 @@ use crate::Suite;
 use crate::harness::{Harness, poll_until};
 
 impl Suite {
+    /// Runs a writer without data while its receiver refuses connections, and after it has recovered.
+    ///
+    /// # Errors
+    /// Fails unless the health follows the receiver, which must not get any request.
+    pub fn check_idle_health(&self, writer: Writer) -> Result<(), String> {
+        let harness = Harness::start(self);
+        let receiver = Receiver::start_unreachable(writer);
+
+        let block = writer.block("idle", receiver.address(), writer.outage_timeout());
+        harness.load(&format!("{SHARED_BLOCKS}{block}"))?;
+
+        let id = format!("{}.idle", writer.component());
+        harness.wait_for_unhealthy(&id).ok_or("the outage is not reported")?;
+
+        receiver.become_reachable(harness.handle());
+        poll_until(self.timeout, || {
+            harness.health(&id).filter(|health| health.state == HealthState::Healthy)
+        })
+        .ok_or_else(|| format!("no recovery: {:?}", harness.health(&id)))?;
+
+        match receiver.requests() {
+            0 => Ok(()),
+            requests => Err(format!("the receiver got {requests} requests from a writer without data")),
+        }
+    }
+
     /// Fails unless a writer is unhealthy while every request is reset, and healthy after it has delivered.
     pub(super) fn check_unreachable(&self, writer: Writer) -> Result<(), String> {
         let harness = Harness::start(self);
         let outage = Behavior { fault: Fault::Reset, text: "", stores_valid_items: false };
         let receiver = Receiver::start(harness.handle(), writer, outage, Scope::Everything);
 
-        // librdkafka reconnects by itself, and reports the failure only at the timeout.
-        let timeout = if writer == Writer::KafkaLogs { "5s" } else { "10m" };
-        let block = writer.block("unreachable", receiver.address(), timeout);
+        let block = writer.block("unreachable", receiver.address(), writer.outage_timeout());
         harness.load(&format!("{SHARED_BLOCKS}{block}"))?;
 
         let id = format!("{}.unreachable", writer.component());

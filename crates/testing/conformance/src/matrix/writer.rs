@@ -56,6 +56,14 @@ pub enum Writer {
     KafkaLogs,
 }
 
+/// Whether a writer is flushed after it has received payloads.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Flush {
+    Now,
+    /// The writer holds the data until its own timer expires or it stops.
+    Never,
+}
+
 pub(super) fn tenant_name(tenant: usize) -> String {
     format!("tenant{tenant}")
 }
@@ -67,6 +75,27 @@ pub(super) fn items_in(body: &[u8]) -> Vec<usize> {
 }
 
 impl Writer {
+    pub(super) const ALL: [Self; 9] = [
+        Self::RemoteWrite,
+        Self::Loki,
+        Self::OtlpHttpLogs,
+        Self::OtlpHttpMetrics,
+        Self::OtlpGrpcTraces,
+        Self::LoadBalancing,
+        Self::Pyroscope,
+        Self::S3Logs,
+        Self::KafkaLogs,
+    ];
+
+    /// Returns the request timeout for a case whose receiver is unreachable.
+    pub(super) const fn outage_timeout(self) -> &'static str {
+        match self {
+            // librdkafka reconnects by itself, and reports the failure only at the timeout.
+            Self::KafkaLogs => "5s",
+            _ => "10m",
+        }
+    }
+
     /// Returns the writer whose requests and responses this one uses.
     pub(super) const fn protocol(self) -> Self {
         match self {
@@ -166,34 +195,35 @@ impl Writer {
         if self != Self::RemoteWrite {
             return Ok(());
         }
-        send_and_flush::<Samples>(exports, (), |receiver| {
+        send_to_receiver::<Samples>(exports, (), Flush::Now, |receiver| {
             receiver.consume(testkit::samples(3, TIME, &[1.0; 4]))
         })
     }
 
     /// Sends payloads to the receiver among `exports`, and flushes it.
     pub(super) fn send(self, exports: &Value, payloads: Range<usize>) -> Result<(), String> {
-        self.send_payloads(exports, payloads.map(Payload::new))
+        self.send_payloads(exports, payloads.map(Payload::new), Flush::Now)
     }
 
-    /// Like [`Writer::send`], for payloads of any size.
+    /// Like [`Writer::send`], for payloads of any size, and with an optional flush.
     pub(super) fn send_payloads(
         self,
         exports: &Value,
         payloads: impl Iterator<Item = Payload>,
+        flush: Flush,
     ) -> Result<(), String> {
         match self {
             Self::LoadBalancing => {
                 wait_for_backends(exports)?;
-                self.protocol().send_payloads(exports, payloads)
+                self.protocol().send_payloads(exports, payloads, flush)
             }
-            Self::RemoteWrite => send_and_flush::<Samples>(exports, (), |receiver| {
+            Self::RemoteWrite => send_to_receiver::<Samples>(exports, (), flush, |receiver| {
                 payloads.for_each(|item| receiver.consume(item.samples()))
             }),
-            Self::Loki => send_and_flush::<Logs>(exports, (), |receiver| {
+            Self::Loki => send_to_receiver::<Logs>(exports, (), flush, |receiver| {
                 payloads.for_each(|item| item.send_lines(receiver))
             }),
-            Self::Pyroscope => send_and_flush::<Profiles>(exports, (), |receiver| {
+            Self::Pyroscope => send_to_receiver::<Profiles>(exports, (), flush, |receiver| {
                 payloads.flat_map(Payload::profiles).for_each(|item| receiver.consume(item))
             }),
             Self::OtlpHttpLogs
@@ -206,7 +236,7 @@ impl Writer {
                     Self::OtlpHttpMetrics => Kind::Metrics,
                     _ => Kind::Traces,
                 };
-                send_and_flush::<Otlp>(exports, kind, |receiver| {
+                send_to_receiver::<Otlp>(exports, kind, flush, |receiver| {
                     payloads.for_each(|item| receiver.consume(item.telemetry(kind)))
                 })
             }
@@ -217,7 +247,7 @@ impl Writer {
 /// Waits like a source, because the load balancer has no capacity until it has resolved its backends.
 fn wait_for_backends(exports: &Value) -> Result<(), String> {
     let mut is_ready = false;
-    send_and_flush::<Otlp>(exports, Kind::Traces, |receiver| {
+    send_to_receiver::<Otlp>(exports, Kind::Traces, Flush::Now, |receiver| {
         let has_capacity = || (receiver.capacity(Kind::Traces) == Capacity::Available).then_some(());
         is_ready = poll_until(testkit::TEST_TIMEOUT, has_capacity).is_some();
     })?;
@@ -225,9 +255,11 @@ fn wait_for_backends(exports: &Value) -> Result<(), String> {
     if is_ready { Ok(()) } else { Err("the exporter has no capacity".to_owned()) }
 }
 
-pub(super) fn send_and_flush<S: Signal>(
+/// Calls `send` with the receiver among `exports`.
+pub(super) fn send_to_receiver<S: Signal>(
     exports: &Value,
     kind: S::Kind,
+    flush: Flush,
     send: impl FnOnce(&Receiver<S>),
 ) -> Result<(), String> {
     let mut exported_receiver = None;
@@ -235,8 +267,11 @@ pub(super) fn send_and_flush<S: Signal>(
         exported_receiver = exported_receiver.take().or_else(|| value.downcast::<Receiver<S>>())
     });
     let receiver = exported_receiver.ok_or("the component exports no receiver")?;
+
     send(&receiver);
-    receiver.for_each_queue(kind, |queue| queue.flush());
+    if flush == Flush::Now {
+        receiver.for_each_queue(kind, |queue| queue.flush());
+    }
     Ok(())
 }
 

@@ -134,6 +134,14 @@ impl Input {
         }
     }
 
+    /// Succeeds if several items share a JSON document, so that a syntax error in one could cost the others.
+    pub const fn has_json_lists(self) -> Result<(), Exemption> {
+        match self {
+            Self::Http(Endpoint { body: Body::Json(_), .. }) => Ok(()),
+            _ => Err(Exemption("the items are delimited without parsing JSON")),
+        }
+    }
+
     /// Succeeds if the source depends on a peer that can be unreachable.
     pub const fn has_peer(self) -> Result<(), Exemption> {
         match self {

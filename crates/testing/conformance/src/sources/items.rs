@@ -13,6 +13,19 @@ use super::driver::HELD;
 pub(super) const DOCKER_PIECE_BYTES: usize = 16 << 10;
 /// More than the 1 MiB to which most sources limit a line.
 const OVERSIZED_BYTES: usize = 3 << 19;
+/// Control characters, an invalid escape, an unpaired surrogate and invalid UTF-8.
+const MALFORMED_STRING: &[u8] = b"\t\n\x1b C:\\users \\ud83d caf\xc3";
+
+/// Encodes a JSON record whose string with the marker is malformed. If the record encodes its marker, as with
+/// Base64, an additional field has that string.
+pub(super) fn with_malformed_string(record: fn(&str) -> Vec<u8>, marker: &str) -> Vec<u8> {
+    let json = record(marker);
+
+    match json.windows(marker.len()).position(|window| window == marker.as_bytes()) {
+        Some(at) => [&json[..at], MALFORMED_STRING, &json[at..]].concat(),
+        None => [b"{\"note\":\"".as_slice(), MALFORMED_STRING, b"\",", &json[1..]].concat(),
+    }
+}
 
 pub(super) fn text(marker: &str) -> Vec<u8> {
     marker.as_bytes().to_vec()
@@ -97,7 +110,7 @@ pub(super) fn faro_log(marker: &str) -> Vec<u8> {
 }
 
 pub(super) fn influx_line(marker: &str) -> Vec<u8> {
-    format!("{marker} value=1\n").into_bytes()
+    format!("{marker} value=1,unit=\"s\"\n").into_bytes()
 }
 
 pub(super) fn otlp_log_record(marker: &str) -> Vec<u8> {

@@ -4,6 +4,7 @@ use component::HealthState;
 use model::flow::Capacity;
 
 use super::driver::{AtStop, Exemption, HELD, Input, Timeouts};
+use super::items;
 use super::peers::{Availability, Reply};
 use super::run::{Case, Run};
 
@@ -31,11 +32,12 @@ impl From<String> for Unverified {
     }
 }
 
-pub(super) static RULES: [Rule; 6] = [
+pub(super) static RULES: [Rule; 7] = [
     Rule { name: "a held record at shutdown", check: held_record_survives_a_stop },
     Rule { name: "a held record of an idle sender", check: held_record_is_forwarded_when_idle },
     Rule { name: "input during a restart", check: input_during_a_restart_arrives_once },
     Rule { name: "an invalid item", check: invalid_item_costs_only_itself },
+    Rule { name: "a malformed JSON string", check: malformed_string_is_converted },
     Rule { name: "a failing neighbor", check: failing_neighbor_causes_no_duplicates },
     Rule { name: "an unreachable peer", check: unreachable_peer_is_reported },
 ];
@@ -106,6 +108,21 @@ fn invalid_item_costs_only_itself(case: Case<'_>) -> Result<(), Unverified> {
     run.stop()?;
 
     Ok(run.expect_once(&["first", "second"])?)
+}
+
+fn malformed_string_is_converted(case: Case<'_>) -> Result<(), Unverified> {
+    case.driver.input.has_json_lists()?;
+    let record = case.driver.record;
+    let mut run = Run::start(case, Timeouts::Short)?;
+
+    let markers = ["first", "converted", "second"];
+    run.send(&[&record("first"), &items::with_malformed_string(record, "converted"), &record("second")])?;
+    for marker in markers {
+        run.wait_for(marker)?;
+    }
+    run.stop()?;
+
+    Ok(run.expect_once(&markers)?)
 }
 
 fn failing_neighbor_causes_no_duplicates(case: Case<'_>) -> Result<(), Unverified> {

@@ -42,7 +42,8 @@ impl Peer for HttpSender {
             Body::Concatenated => vec![items.concat()],
             Body::Snappy => vec![snap::raw::Encoder::new().compress_vec(&items.concat())?],
             Body::Json(document) => {
-                vec![document.replace("$ITEMS", &String::from_utf8_lossy(&items.join(&b','))).into_bytes()]
+                let envelope: Vec<&[u8]> = document.split("$ITEMS").map(str::as_bytes).collect();
+                vec![envelope.join(items.join(&b',').as_slice())]
             }
             Body::OneItem => items.iter().map(|item| item.to_vec()).collect(),
         };

@@ -26,7 +26,10 @@ pub(super) const DRIVERS: &[Driver] = &[
             }"#,
         record: items::faro_log,
         held: Err(WHOLE_RECORDS),
-        invalid: Ok(Invalid { item: || br#"{"timestamp":"yesterday"}"#.to_vec(), counter: INVALID_MESSAGES }),
+        invalid: Ok(Invalid {
+            item: || br#"{"timestamp":"yesterday"},{"level":1e999}"#.to_vec(),
+            counter: INVALID_MESSAGES,
+        }),
     },
     Driver {
         component: "loki.source.api",
@@ -128,7 +131,8 @@ pub(super) const DRIVERS: &[Driver] = &[
             }"#,
         record: items::influx_line,
         held: Err(WHOLE_RECORDS),
-        invalid: Ok(Invalid { item: || b"cpu idle=NaN\n".to_vec(), counter: INVALID_MESSAGES }),
+        // The backslash escapes the closing quote.
+        invalid: Ok(Invalid { item: || b"disk path=\"C:\\\"\n".to_vec(), counter: INVALID_MESSAGES }),
     },
     Driver {
         component: "otelcol.receiver.otlp",
