@@ -7,6 +7,7 @@
 //! The caller provides the transport through [`Peers`]. The tests of `remote_write` and `sink` also cover
 //! this crate, with their payloads.
 
+mod deadline;
 mod frame;
 mod link;
 mod receiver;

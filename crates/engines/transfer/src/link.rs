@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use delivery::{Codec as _, Payload};
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, sleep};
 
+use crate::deadline::Deadline;
 use crate::frame::{self, Format, FrameId, Reply};
 use crate::{NodeName, Peers, SendError};
 
@@ -16,6 +17,9 @@ const MAX_FRAME_BYTES: usize = 2 << 20;
 const FIRST_FRAME_BYTES: usize = 256 << 10;
 /// Frames grow while they take less than this, and shrink otherwise.
 const TARGET_ROUND_TRIP: Duration = Duration::from_secs(2);
+/// They also shrink while they take more than the remaining time divided by this, so that a slow link can be
+/// used until shortly before the deadline.
+const TIME_LEFT_DIVISOR: u32 = 8;
 /// A frame is also full when its payloads take this much memory, so that it fits into the receiver's queue.
 const MAX_PAYLOAD_BYTES: usize = 4 << 20;
 /// A frame above this size cannot be sent. Only a single payload, of over 500,000 series, produces one.
@@ -34,6 +38,8 @@ pub(crate) enum Progress {
     Accepted(usize),
     /// This many are too large for a frame.
     TooLarge(usize),
+    /// Nothing was sent, because the response might arrive after the deadline.
+    OutOfTime,
 }
 
 /// The stream to one node. It must be dropped after an error, because the node may have used the frame's ID.
@@ -44,11 +50,15 @@ pub(crate) struct Link<P: Payload, T: Peers> {
     next: FrameId,
     codec: P::Codec,
     frame_bytes: usize,
+    /// The duration of the latest request that got a response.
+    round_trip: Duration,
 }
 
 impl<P: Payload, T: Peers> Link<P, T> {
-    pub async fn connect(peers: &T, node: NodeName, until: Instant) -> Result<Self, SendError> {
-        let (route, format) = before(until, peers.connect(&node)).await?;
+    pub async fn connect(peers: &T, node: NodeName, deadline: Deadline) -> Result<Self, SendError> {
+        let started = Instant::now();
+        let (route, format) = deadline.wait_for(peers.connect(&node)).await?;
+
         Ok(Self {
             node,
             route,
@@ -56,6 +66,7 @@ impl<P: Payload, T: Peers> Link<P, T> {
             next: FrameId::first(),
             codec: P::Codec::for_peer(),
             frame_bytes: FIRST_FRAME_BYTES,
+            round_trip: started.elapsed(),
         })
     }
 
@@ -64,16 +75,16 @@ impl<P: Payload, T: Peers> Link<P, T> {
         &mut self,
         peers: &T,
         payloads: &[P],
-        until: Instant,
+        deadline: Deadline,
     ) -> Result<Progress, SendError> {
-        loop {
+        while self.has_time_for_frame(deadline) {
             let (frame, count) = self.encode(payloads);
             if frame.len() > FRAME_LIMIT {
                 self.restart();
                 return Ok(Progress::TooLarge(count));
             }
 
-            if self.deliver(peers, frame, until).await? == Reply::Accepted {
+            if self.deliver(peers, frame, deadline).await? == Reply::Accepted {
                 self.next.number += 1;
                 return Ok(Progress::Accepted(count));
             }
@@ -83,6 +94,13 @@ impl<P: Payload, T: Peers> Link<P, T> {
             }
             self.restart();
         }
+
+        Ok(Progress::OutOfTime)
+    }
+
+    fn has_time_for_frame(&self, deadline: Deadline) -> bool {
+        // The next frame may be twice as large as the previous one.
+        2 * self.round_trip < deadline.time_left()
     }
 
     fn restart(&mut self) {
@@ -113,39 +131,42 @@ impl<P: Payload, T: Peers> Link<P, T> {
     }
 
     /// Sends a frame until the node accepts it or requests a new stream.
-    async fn deliver(&mut self, peers: &T, frame: Bytes, until: Instant) -> Result<Reply, SendError> {
+    async fn deliver(&mut self, peers: &T, frame: Bytes, deadline: Deadline) -> Result<Reply, SendError> {
         let started = Instant::now();
         loop {
             let sent_at = Instant::now();
-            let result = before(until, peers.send(&self.node, &self.route, frame.clone())).await;
+            let result = deadline.wait_for(peers.send(&self.node, &self.route, frame.clone())).await;
 
-            let (cause, timeout) = match result {
-                Ok(Reply::NoCapacity) => ("its queue is full".to_owned(), CAPACITY_TIMEOUT),
-                Err(SendError::Temporary(cause)) => (cause, RESPONSE_TIMEOUT),
+            let (cause, may_retry) = match result {
+                Ok(Reply::NoCapacity) => {
+                    self.round_trip = sent_at.elapsed();
+                    let may_retry = started.elapsed() < CAPACITY_TIMEOUT && self.has_time_for_frame(deadline);
+                    ("its queue is full".to_owned(), may_retry)
+                }
+                // The node may have the frame already, so a retry can only prevent a duplicate.
+                Err(SendError::Temporary(cause)) => {
+                    let has_time = deadline.awaits_response_after(RETRY_DELAY);
+                    (cause, has_time && started.elapsed() < RESPONSE_TIMEOUT)
+                }
                 Err(error @ SendError::Permanent(_)) => return Err(error),
                 Ok(reply) => {
-                    self.adapt_frame_size(sent_at.elapsed());
+                    self.round_trip = sent_at.elapsed();
+                    self.adapt_frame_size(deadline);
                     return Ok(reply);
                 }
             };
 
-            if Instant::now() + RETRY_DELAY >= until.min(started + timeout) {
+            if !may_retry {
                 return Err(SendError::Temporary(cause));
             }
             sleep(RETRY_DELAY).await;
         }
     }
 
-    fn adapt_frame_size(&mut self, round_trip: Duration) {
-        let bytes = if round_trip < TARGET_ROUND_TRIP { self.frame_bytes * 2 } else { self.frame_bytes / 2 };
+    fn adapt_frame_size(&mut self, deadline: Deadline) {
+        let target = TARGET_ROUND_TRIP.min(deadline.time_left() / TIME_LEFT_DIVISOR);
+        let bytes = if self.round_trip < target { self.frame_bytes * 2 } else { self.frame_bytes / 2 };
+
         self.frame_bytes = bytes.clamp(MIN_FRAME_BYTES, MAX_FRAME_BYTES);
     }
-}
-
-async fn before<T>(
-    until: Instant,
-    request: impl Future<Output = Result<T, SendError>>,
-) -> Result<T, SendError> {
-    let too_late = |_| SendError::Temporary("no response before the end of the grace period".to_owned());
-    timeout_at(until, request).await.map_err(too_late)?
 }

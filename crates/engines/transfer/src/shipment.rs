@@ -12,6 +12,7 @@ use futures_util::future::{join, join_all};
 use tokio::time::{Instant, sleep};
 use tracing::warn;
 
+use crate::deadline::Deadline;
 use crate::link::{Link, Progress};
 use crate::{Adapter, NodeName, Peers, SendError};
 
@@ -29,8 +30,8 @@ pub struct Shipped {
     pub remaining: DrainResult,
 }
 
-/// Sends `undelivered` to other nodes until nothing remains, no node accepts it, or the time is `until`.
-/// Accepted records are acknowledged in their log, so that a restart does not send them again.
+/// Sends `undelivered` to other nodes until nothing remains, no node accepts it, or too little time is left
+/// before `until`. Accepted records are acknowledged in their log, so that a restart does not resend them.
 pub async fn ship<P: Payload>(
     undelivered: Undelivered<P>,
     peers: &impl Peers,
@@ -46,7 +47,7 @@ pub async fn ship<P: Payload>(
     let mut shipment = Shipment {
         peers,
         adapter,
-        until,
+        deadline: Deadline::new(until),
         links: BTreeMap::new(),
         busy: BTreeSet::new(),
         rejecting: BTreeSet::new(),
@@ -78,7 +79,7 @@ pub async fn ship<P: Payload>(
 struct Shipment<'a, P: Payload, T: Peers> {
     peers: &'a T,
     adapter: &'a dyn Adapter<P>,
-    until: Instant,
+    deadline: Deadline,
     links: BTreeMap<NodeName, Link<P, T>>,
     /// Nodes that are tried again only when no other is left.
     busy: BTreeSet<NodeName>,
@@ -101,6 +102,12 @@ struct Share<P: Payload, T: Peers> {
     /// The indices in the window that remain to be sent.
     pending: Vec<usize>,
     accepted: Vec<usize>,
+}
+
+/// Why a [`Share`] has stopped without an error.
+enum ShareOutcome {
+    Sent,
+    OutOfTime,
 }
 
 impl<P: Payload, T: Peers> Shipment<'_, P, T> {
@@ -175,14 +182,19 @@ impl<P: Payload, T: Peers> Shipment<'_, P, T> {
             pending.sort_unstable_by_key(|&index| (payloads[index].source(), index));
             let mut shares = self.divide(std::mem::take(&mut pending), &payloads, &nodes);
             let results =
-                join_all(shares.iter_mut().map(|share| share.send(self.peers, &payloads, self.until))).await;
+                join_all(shares.iter_mut().map(|share| share.send(self.peers, &payloads, self.deadline)))
+                    .await;
 
             for (share, result) in shares.into_iter().zip(results) {
                 accepted.extend(share.accepted);
                 pending.extend(share.pending);
                 self.links.extend(share.link.map(|link| (share.node.clone(), link)));
-                if let Err(error) = result {
-                    self.record_failure(share.node, &error);
+
+                match result {
+                    Ok(ShareOutcome::Sent) => {}
+                    // A second recipient for the last seconds would send the same sources concurrently.
+                    Ok(ShareOutcome::OutOfTime) => self.deadline.expire(),
+                    Err(error) => self.record_failure(share.node, &error),
                 }
             }
         }
@@ -196,7 +208,7 @@ impl<P: Payload, T: Peers> Shipment<'_, P, T> {
     /// Returns the nodes to send to. There are none once the transfer must end.
     async fn recipients(&mut self) -> Vec<NodeName> {
         let mut nodes = self.willing_nodes();
-        while nodes.is_empty() && self.peers.expects_return() && Instant::now() < self.until {
+        while nodes.is_empty() && self.peers.expects_return() && !self.deadline.has_passed() {
             sleep(BUSY_DELAY).await;
             nodes = self.willing_nodes();
         }
@@ -206,7 +218,7 @@ impl<P: Payload, T: Peers> Shipment<'_, P, T> {
             sleep(BUSY_DELAY).await;
         }
 
-        nodes.retain(|node| !self.busy.contains(node) && Instant::now() < self.until);
+        nodes.retain(|node| !self.busy.contains(node) && !self.deadline.has_passed());
         nodes
     }
 
@@ -260,27 +272,28 @@ impl<P: Payload, T: Peers> Shipment<'_, P, T> {
 
 impl<P: Payload, T: Peers> Share<P, T> {
     /// Sends the pending payloads. After an error, those that the node did not accept are still pending.
-    async fn send(&mut self, peers: &T, window: &[P], until: Instant) -> Result<(), SendError> {
+    async fn send(&mut self, peers: &T, window: &[P], deadline: Deadline) -> Result<ShareOutcome, SendError> {
         let mut link = match self.link.take() {
             Some(link) => link,
-            None => Link::connect(peers, self.node.clone(), until).await?,
+            None => Link::connect(peers, self.node.clone(), deadline).await?,
         };
 
         let payloads: Vec<P> = self.pending.iter().map(|&index| window[index].clone()).collect();
         while !self.pending.is_empty() {
             let rest = &payloads[payloads.len() - self.pending.len()..];
-            match link.send_frame(peers, rest, until).await? {
+            match link.send_frame(peers, rest, deadline).await? {
                 Progress::Accepted(count) => self.accepted.extend(self.pending.drain(..count)),
                 Progress::TooLarge(count) => {
                     let rows: usize = rest[..count].iter().map(P::rows).sum();
                     warn!(rows, unit = P::ROW_NAME, "batch is too large to transfer to another node");
                     self.pending.drain(..count);
                 }
+                Progress::OutOfTime => return Ok(ShareOutcome::OutOfTime),
             }
         }
 
         self.link = Some(link);
-        Ok(())
+        Ok(ShareOutcome::Sent)
     }
 }
 

@@ -1,12 +1,13 @@
-//! The order in which other nodes get the payloads of a source, with mock peers in virtual time.
+//! Which payloads other nodes get, and in which order, with mock peers in virtual time.
 
+use std::path::Path;
 use std::time::Duration;
 
 use delivery::{
     Codec, DrainResult, Log, Losses, OrderRequirement, Payload, RecordHeader, Records, Undelivered,
 };
 use parking_lot::Mutex;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 use super::*;
 
@@ -68,6 +69,8 @@ struct MockPeers {
     /// Returns the members, given the number of points that were accepted so far.
     nodes: fn(usize) -> Vec<NodeName>,
     accepted: Mutex<Vec<(String, i64)>>,
+    /// Returns how long the response to a frame takes, given the same number.
+    response_time: Box<dyn Fn(usize) -> Duration + Sync>,
 }
 
 impl Peers for MockPeers {
@@ -90,8 +93,23 @@ impl Peers for MockPeers {
         let points = frame::decode(records, &mut PointCodec).unwrap();
 
         self.accepted.lock().extend(points.iter().map(|point| (node.to_owned(), point.0)));
+
+        let response_time = (self.response_time)(self.accepted.lock().len());
+        sleep(response_time).await;
         Ok(Reply::Accepted)
     }
+}
+
+/// Returns a stopped queue with these points.
+fn undelivered(directory: &Path, on_disk: &[i64], in_memory: &[i64]) -> Undelivered<Point> {
+    let mut log = Log::<Point>::open(directory, 1 << 20, false).unwrap();
+    for &time in on_disk {
+        log.append(&[(&Point(time), false)], &mut Losses::default()).unwrap();
+    }
+
+    let drained = DrainResult { lost: in_memory.len() as u64, on_disk: on_disk.len() as u64 };
+    let unwritten = in_memory.iter().copied().map(Point).collect();
+    Undelivered { drained, logs: vec![log], unwritten }
 }
 
 /// Transfers a queue completely, and returns each point with its recipient, in the order of arrival.
@@ -101,16 +119,10 @@ async fn transfer(
     nodes: fn(usize) -> Vec<NodeName>,
 ) -> Vec<(String, i64)> {
     let directory = tempfile::tempdir().unwrap();
-    let mut log = Log::<Point>::open(directory.path(), 1 << 20, false).unwrap();
-    for &time in on_disk {
-        log.append(&[(&Point(time), false)], &mut Losses::default()).unwrap();
-    }
+    let undelivered = undelivered(directory.path(), on_disk, in_memory);
+    let drained = undelivered.drained;
 
-    let drained = DrainResult { lost: in_memory.len() as u64, on_disk: on_disk.len() as u64 };
-    let unwritten = in_memory.iter().copied().map(Point).collect();
-    let undelivered = Undelivered { drained, logs: vec![log], unwritten };
-
-    let peers = MockPeers { nodes, accepted: Mutex::default() };
+    let peers = MockPeers { nodes, accepted: Mutex::default(), response_time: Box::new(|_| Duration::ZERO) };
     let shipped = ship(undelivered, &peers, &Unchanged, Instant::now() + Duration::from_secs(60)).await;
     assert_eq!(shipped, Shipped { rows: drained.lost + drained.on_disk, remaining: DrainResult::default() });
     peers.accepted.into_inner()
@@ -145,4 +157,35 @@ async fn points_continue_on_one_other_node_when_their_recipient_leaves() {
 
     let expected = (0..32).map(|time| (if time < 8 { "a" } else { "b" }.to_owned(), time));
     assert_eq!(accepted, Vec::from_iter(expected));
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_point_is_on_both_nodes_when_a_slow_link_runs_out_of_time() {
+    let points = Vec::from_iter(0..250);
+    let grace_period = Duration::from_secs(20);
+
+    for round_trip in [300, 700, 1500, 3000].map(Duration::from_millis) {
+        let directory = tempfile::tempdir().unwrap();
+        let undelivered = undelivered(directory.path(), &points, &[]);
+
+        // Every third response takes twice as long.
+        let response_time = move |accepted| if accepted % 3 == 0 { 2 * round_trip } else { round_trip };
+        let peers = MockPeers {
+            nodes: |_| vec!["a".into()],
+            accepted: Mutex::default(),
+            response_time: Box::new(response_time),
+        };
+
+        let started = Instant::now();
+        let shipped = ship(undelivered, &peers, &Unchanged, started + grace_period).await;
+        assert!(started.elapsed() + 4 * round_trip + Duration::from_secs(2) > grace_period, "stopped early");
+
+        let mut log = Log::<Point>::open(directory.path(), 1 << 20, false).unwrap();
+        log.recover(&mut Losses::default()).unwrap();
+        let kept: Vec<i64> = log.read_remaining(usize::MAX).iter().map(|(_, point)| point.0).collect();
+        let accepted: Vec<i64> = peers.accepted.lock().iter().map(|(_, time)| *time).collect();
+
+        assert!(!kept.is_empty() && shipped.rows == accepted.len() as u64, "at {round_trip:?}");
+        assert_eq!([accepted, kept].concat(), points, "at {round_trip:?}");
+    }
 }
