@@ -287,7 +287,10 @@ fn check_losses<'a>(
             at_ms: scrape.at_ms,
             detail: format!("scrape {} by {} {arrived}", scrape.seq, scrape.client),
             allowance: allowance::lost_scrape(history, scrape, overtaken_ms)
-                .or_else(|| allowance::superseded_scrape(history, target, scrape)),
+                .or_else(|| allowance::superseded_scrape(history, target, scrape))
+                .or_else(|| {
+                    allowance::discarded_scrape(history, target, scrape).filter(|_| delivery.is_none())
+                }),
         });
     }
     lost

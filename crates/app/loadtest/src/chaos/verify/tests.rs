@@ -234,6 +234,18 @@ fn staleness_markers_and_failed_scrapes_fail() {
 }
 
 #[test]
+fn starved_node_may_discard_only_a_scrape_that_overran_its_timeout() {
+    let lost_before = |delay_ms| {
+        let run = HistoryBuilder::new().scrape("a", 0..9).lose("a", 9..10);
+        run.scrape_at("a", slot_start_ms(10) + delay_ms, slot_start_ms(11)).scrape("a", 11..SLOTS)
+    };
+
+    lost_before(300).stall("a", 9, 600).expect(&[], &[(Allowance::Overload, 1)]);
+    lost_before(300).stall("b", 9, 600).expect(&[ViolationKind::LostScrape], &[]);
+    lost_before(100).stall("a", 9, 600).expect(&[ViolationKind::LostScrape], &[]);
+}
+
+#[test]
 fn a_partial_or_rolled_back_scrape_is_lost() {
     for index in [10, 11] {
         let mut run = HistoryBuilder::new().scrape("a", 0..SLOTS);
