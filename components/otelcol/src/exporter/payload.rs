@@ -22,6 +22,7 @@ use otlp::{Kind, Level, Telemetry};
 use parking_lot::Mutex;
 
 use super::queue::ITEM_BYTES;
+use super::route::stream_hash;
 
 /// The record kind. Kinds 1 to 4 are used for metrics and 5 for log entries.
 const RECORD_KIND: u8 = 6;
@@ -143,6 +144,18 @@ impl Payload for QueuedTelemetry {
 
     fn order(&self) -> OrderRequirement {
         if self.content.source == ORDERED { OrderRequirement::ByRow } else { OrderRequirement::Preferred }
+    }
+
+    fn series(&self) -> impl Iterator<Item = u64> {
+        let mut series = Vec::new();
+        if self.content.source == ORDERED {
+            drop(self.telemetry(Kind::Metrics).rewrite(Level::Item, &mut |point| {
+                series.push(stream_hash(point));
+                true
+            }));
+        }
+
+        series.into_iter()
     }
 
     fn rows(&self) -> usize {

@@ -52,9 +52,10 @@ pub trait Payload: Clone + Send + Sync + 'static {
         OrderRequirement::Preferred
     }
 
-    /// Identifies the series of a row, if it is known. A probe then overtakes no older row of that series.
-    fn series(&self, _row: usize) -> Option<u64> {
-        None
+    /// Identifies the series of each row, if the receiver depends on the order within a series. A probe
+    /// overtakes no older row of its series. Called only after failures.
+    fn series(&self) -> impl Iterator<Item = u64> {
+        std::iter::empty()
     }
 
     /// Returns the number of samples or lines.
@@ -102,16 +103,15 @@ pub trait Payload: Clone + Send + Sync + 'static {
     }
 }
 
-/// What a receiver requires of the order of a source's rows. Rows are sent in order in any case; this only
-/// limits the probes that follow repeated failures.
+/// What a receiver requires of the order of a source's rows. A queue sends them in order in any case.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OrderRequirement {
     /// The receiver accepts rows in any order.
     Preferred,
     /// The receiver may reject a row that arrives after a later one.
     ByRow,
-    /// Like `ByRow` between payloads, but the rows of one payload are independent, like the series of a
-    /// scrape.
+    /// Like `ByRow` between payloads, but the rows of one payload are different series with one timestamp, as
+    /// in a scrape.
     ByPayload,
 }
 

@@ -87,8 +87,8 @@ impl Payload for QueuedBatch {
         if self.0.timestamps.is_none() { OrderRequirement::ByPayload } else { OrderRequirement::ByRow }
     }
 
-    fn series(&self, row: usize) -> Option<u64> {
-        (row < self.0.len()).then(|| model::RowFinder::new(&self.0.layout).series(row).stable_hash())
+    fn series(&self) -> impl Iterator<Item = u64> {
+        self.0.layout.iter().map(|series| series.stable_hash())
     }
 
     fn rows(&self) -> usize {

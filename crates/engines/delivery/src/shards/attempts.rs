@@ -6,6 +6,7 @@ use std::time::Duration;
 use pacing::{Backoff, Jitter};
 use tokio::time::Instant;
 
+use super::probe::ProbePlan;
 use crate::config::QueueConfig;
 use crate::response::Response;
 
@@ -18,6 +19,10 @@ const FAILURES_PER_PROBE_IN_OUTAGE: u32 = 4;
 /// A request is the cause once this many probes in a row have succeeded, each followed by its failure. With a
 /// receiver that fails at random, such a sequence has a probability of at most 1 in 64.
 const PROBES_TO_CONFIRM: u32 = 3;
+/// After this time, probes may overtake rows of their series.
+const OVERTAKING_AFTER: Duration = Duration::from_secs(15 * 60);
+/// A probe overtakes fewer rows than this.
+const MAX_OVERTAKEN: u32 = 8;
 
 /// The retry state of one request.
 pub(super) struct RetryState {
@@ -87,9 +92,15 @@ impl RetryState {
         }
     }
 
-    /// Selects the next probe. It stays the same while probes succeed.
-    pub const fn probe_index(&self) -> u32 {
-        self.failed_probes
+    /// Returns the plan for the probe that follows this failure. It stays the same while probes succeed.
+    pub fn plan_probe(&self, response: &Response, now: Instant) -> ProbePlan {
+        // If the oldest row of every series is invalid, probes in order would block the lane forever.
+        let may_be_invalid = self.is_suspect || now - self.started >= OVERTAKING_AFTER;
+        let may_overtake = may_be_invalid && !response.suggests_outage();
+
+        let earlier_failures = self.failures.saturating_sub(self.successful_probes + 1);
+        let rows_to_overtake = if may_overtake { earlier_failures % MAX_OVERTAKEN } else { 0 };
+        ProbePlan { index: self.failed_probes, rows_to_overtake: rows_to_overtake as usize }
     }
 
     pub const fn record_accepted_probe(&mut self) {

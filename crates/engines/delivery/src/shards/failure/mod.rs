@@ -6,10 +6,10 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::attempts::RetryState;
-use super::probe::{self, Overtaking};
+use super::probe::{self, ProbePlan};
 use super::request::Request;
 use super::splits::SplitCause;
-use super::{AttemptResult, SLOW_RESPONSE, Shard, ShardContext};
+use super::{AttemptResult, Shard, ShardContext};
 use crate::endpoint::SERVED_WINDOW;
 use crate::partition_key::{PartitionKey, QueueRole};
 use crate::payload::Payload;
@@ -33,17 +33,11 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const MAX_EMPTY_PROBES: usize = 256;
 /// At most this many bytes move to partitions at a time.
 const MAX_MOVE_BYTES: usize = 4 << 20;
-/// The probes that test whether a receiver has one response for invalid data and for requests without data.
-/// If all of them fail, a setting is the likely cause, and further probes would only endanger the order.
-const REJECTION_PROBES: u32 = 8;
-/// After this time, a rejection is probed like any failure, so that invalid data cannot block a lane forever.
-const MAX_REJECTION_HOLD: Duration = Duration::from_secs(15 * 60);
 
 impl<R: Protocol> Shard<R> {
     /// Sends a request until it is resolved, split or moved.
     pub(super) async fn deliver(&mut self, mut request: Request<R>, mut retry_state: RetryState) {
         let context = self.context.clone();
-        let first_attempt = Instant::now();
 
         loop {
             let started = Instant::now();
@@ -93,18 +87,9 @@ impl<R: Protocol> Shard<R> {
                 }
             }
 
-            // The receiver may accept everything again at any moment, and must then get the rows in order.
-            let keeps_order = response.outcome == Outcome::Rejected
-                && first_attempt.elapsed() < MAX_REJECTION_HOLD
-                && !retry_state.is_suspect;
-            let is_immediate = elapsed < SLOW_RESPONSE && response.retry_after.is_none();
-            let overtaking =
-                if is_immediate && !keeps_order { Overtaking::Allowed } else { Overtaking::Forbidden };
-
-            let may_probe = !keeps_order || retry_state.probe_index() < REJECTION_PROBES;
-            let is_probe_due = may_probe && retry_state.is_probe_due(&response, Instant::now());
+            let is_probe_due = retry_state.is_probe_due(&response, Instant::now());
             if is_probe_due {
-                self.probe_and_back_off(&request, &response, &mut retry_state, overtaking).await;
+                self.probe_and_back_off(&request, &response, &mut retry_state).await;
             } else {
                 self.back_off(&request, retry_state.delay(&response), |_| false).await;
             }
@@ -351,21 +336,18 @@ impl<R: Protocol> Shard<R> {
         request: &Request<R>,
         response: &Response,
         retry_state: &mut RetryState,
-        overtaking: Overtaking,
     ) {
-        let probe_index = retry_state.probe_index();
-        if self.select_probe(request, probe_index, overtaking).is_none() {
-            let has_probe = |shard: &Self| shard.select_probe(request, probe_index, overtaking).is_some();
-            let may_wake = response.retry_after.is_none();
-            return self
-                .back_off(request, retry_state.delay(response), |shard| may_wake && has_probe(shard))
-                .await;
+        let plan = retry_state.plan_probe(response, Instant::now());
+        let has_probe = |shard: &Self| shard.select_probe(request, plan).is_some();
+        if !has_probe(self) {
+            let should_wake = |shard: &Self| response.retry_after.is_none() && has_probe(shard);
+            return self.back_off(request, retry_state.delay(response), should_wake).await;
         }
 
         if let Some(delay) = response.retry_after {
             sleep(delay).await;
         }
-        let delay = match self.probe(request, probe_index, overtaking).await {
+        let delay = match self.probe(request, plan).await {
             Some(AttemptResult::Stored) => return retry_state.record_accepted_probe(),
             Some(AttemptResult::Failed(response)) => retry_state.delay(&response),
             Some(AttemptResult::Finished) | None => retry_state.delay(response),
@@ -376,26 +358,16 @@ impl<R: Protocol> Shard<R> {
     }
 
     /// Selects the row to probe with, from the data of the failing tenant.
-    fn select_probe(
-        &self,
-        failing: &Request<R>,
-        probe_index: u32,
-        overtaking: Overtaking,
-    ) -> Option<Slice<R::Payload>> {
+    fn select_probe(&self, failing: &Request<R>, plan: ProbePlan) -> Option<Slice<R::Payload>> {
         let tenant = failing.first().partition();
         let lane: Vec<_> = self.slices().filter(|slice| slice.payload.partition() == tenant).collect();
-        probe::select(&lane, &failing.slices, probe_index, overtaking)
+        probe::select(&lane, &failing.slices, plan)
     }
 
     /// Sends a single row. Returns `None` if no row is suitable.
-    async fn probe(
-        &mut self,
-        failing: &Request<R>,
-        index: u32,
-        overtaking: Overtaking,
-    ) -> Option<AttemptResult> {
+    async fn probe(&mut self, failing: &Request<R>, plan: ProbePlan) -> Option<AttemptResult> {
         for _ in 0..MAX_EMPTY_PROBES {
-            let row = self.select_probe(failing, index, overtaking)?;
+            let row = self.select_probe(failing, plan)?;
             let end = row.end();
             let request = self.build(row, end);
 

@@ -19,7 +19,7 @@ const ROW_BYTES: usize = 1000;
 const MAX_REQUEST_ROWS: usize = 4000;
 /// From this ID on, the receiver depends on the order of the rows.
 const POINTS: u32 = 500_000;
-/// From this ID on, rows are samples, and each multiple begins a series.
+/// Each multiple of this ID begins another series.
 const SERIES: u32 = 1_000_000;
 const LATENCY: Duration = Duration::from_millis(300);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
@@ -52,8 +52,8 @@ impl Payload for Rows {
         if self.ids[0] >= POINTS { OrderRequirement::ByRow } else { OrderRequirement::Preferred }
     }
 
-    fn series(&self, row: usize) -> Option<u64> {
-        Some(u64::from(self.ids[row] / SERIES)).filter(|series| *series > 0)
+    fn series(&self) -> impl Iterator<Item = u64> {
+        self.ids.iter().filter(|id| **id >= POINTS).map(|id| u64::from(id / SERIES))
     }
 
     fn rows(&self) -> usize {

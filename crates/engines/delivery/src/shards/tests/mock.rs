@@ -19,13 +19,21 @@ use crate::{
 #[derive(Clone, Debug)]
 pub struct Items {
     pub tenant: String,
+    pub source: u8,
     pub ids: Vec<u32>,
-    pub order: OrderRequirement,
+    /// The number of series, over which the IDs rotate. With zero, the order does not matter.
+    pub series: u8,
 }
 
 impl Items {
     pub fn new(tenant: &str, ids: Range<u32>) -> Self {
-        Self { tenant: tenant.to_owned(), ids: ids.collect(), order: OrderRequirement::Preferred }
+        Self { tenant: tenant.to_owned(), source: 0, ids: ids.collect(), series: 0 }
+    }
+
+    /// Returns scrape `number` of a target with this many series.
+    pub fn scrape(number: u32, series: u8) -> Self {
+        let rows = u32::from(series);
+        Self { series, ..Self::new("", number * rows..(number + 1) * rows) }
     }
 }
 
@@ -35,7 +43,7 @@ impl Payload for Items {
     type Codec = ItemCodec;
 
     fn source(&self) -> u64 {
-        0
+        self.source.into()
     }
 
     fn partition(&self) -> &str {
@@ -47,7 +55,15 @@ impl Payload for Items {
     }
 
     fn order(&self) -> OrderRequirement {
-        self.order
+        match self.series {
+            0 => OrderRequirement::Preferred,
+            series if self.rows() <= series.into() => OrderRequirement::ByPayload,
+            _ => OrderRequirement::ByRow,
+        }
+    }
+
+    fn series(&self) -> impl Iterator<Item = u64> {
+        self.ids.iter().filter_map(|id| id.checked_rem(self.series.into()).map(u64::from))
     }
 
     fn rows(&self) -> usize {
@@ -67,7 +83,7 @@ impl Payload for Items {
     }
 }
 
-/// Writes the record number, the order, the tenant with its length, and the IDs.
+/// Writes the record number, the number of series, the source, the tenant with its length, and the IDs.
 #[derive(Default)]
 pub struct ItemCodec;
 
@@ -77,22 +93,28 @@ impl Codec for ItemCodec {
     fn write(&mut self, record: u64, items: &Items, out: &mut Records) {
         out.put(|out| {
             out.extend(record.to_le_bytes());
-            out.extend([u8::from(items.order == OrderRequirement::ByPayload), items.tenant.len() as u8]);
+            out.extend([items.series, items.source, items.tenant.len() as u8]);
             out.extend(items.tenant.bytes().chain(items.ids.iter().flat_map(|id| id.to_le_bytes())));
         });
     }
 
     fn read(&mut self, content: &[u8]) -> Result<Option<RecordHeader>, MalformedRecord> {
         let (record, items) = (u64::from_le_bytes(content[..8].try_into().unwrap()), self.decode(content)?);
-        Ok(Some(RecordHeader { record, source: 0, time: items.time(), rows: items.rows() as u32 }))
+        Ok(Some(RecordHeader {
+            record,
+            source: items.source(),
+            time: items.time(),
+            rows: items.rows() as u32,
+        }))
     }
 
     fn decode(&self, content: &[u8]) -> Result<Items, MalformedRecord> {
-        let (tenant, ids) = content[10..].split_at(content[9].into());
+        let (tenant, ids) = content[11..].split_at(content[10].into());
         Ok(Items {
             tenant: String::from_utf8_lossy(tenant).into_owned(),
             ids: ids.as_chunks().0.iter().copied().map(u32::from_le_bytes).collect(),
-            order: if content[8] == 1 { OrderRequirement::ByPayload } else { OrderRequirement::Preferred },
+            series: content[8],
+            source: content[9],
         })
     }
 }
@@ -146,7 +168,7 @@ impl Protocol for MockProtocol {
     }
 
     fn slice(&self, items: &Items, rows: Range<usize>) -> Items {
-        Items { tenant: items.tenant.clone(), ids: items.ids[rows].to_vec(), order: items.order }
+        Items { tenant: items.tenant.clone(), ids: items.ids[rows].to_vec(), ..*items }
     }
 
     async fn send(&self, request: &Items, _: u32) -> Response {

@@ -12,7 +12,7 @@ use tokio::time::sleep;
 
 use crate::partition_key::directories;
 use crate::partitions::MAX_TENANTS;
-use crate::{DrainResult, OrderRequirement, Outcome, Response, RetryLimit, WhenFull};
+use crate::{DrainResult, Outcome, Response, RetryLimit, WhenFull};
 use mock::{Harness, Items, respond};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -129,10 +129,7 @@ async fn series_failing_in_every_scrape_causes_no_lag_or_reordering() {
             move |request| respond(if request.ids.iter().any(is_invalid) { 500 } else { 200 }),
         );
         for scrape in 0..60 {
-            harness.send(Items {
-                order: OrderRequirement::ByPayload,
-                ..Items::new("", scrape * 100..(scrape + 1) * 100)
-            });
+            harness.send(Items::scrape(scrape, 100));
             sleep(SECOND).await;
         }
         assert_eq!(
@@ -150,10 +147,7 @@ async fn mostly_invalid_target_still_delivers_valid_series() {
     let script = move |request: &Items| respond(if request.ids.iter().any(is_invalid) { 500 } else { 200 });
     let harness = Harness::start(|_| {}, script);
     for scrape in 0..20 {
-        harness.send(Items {
-            order: OrderRequirement::ByPayload,
-            ..Items::new("", scrape * 10..(scrape + 1) * 10)
-        });
+        harness.send(Items::scrape(scrape, 10));
         sleep(MINUTE).await;
     }
     sleep(HOUR / 2).await;
@@ -184,10 +178,7 @@ async fn flaky_receiver_gets_every_scrape_in_order() {
             move |_| respond(if random.random_bool(failure_rate) { 500 } else { 200 }),
         );
         for scrape in 0..100 {
-            harness.send(Items {
-                order: OrderRequirement::ByPayload,
-                ..Items::new("", scrape * 50..(scrape + 1) * 50)
-            });
+            harness.send(Items::scrape(scrape, 50));
         }
         sleep(2 * HOUR).await;
         assert_eq!(harness.stored_sorted(), (0..5000).collect::<Vec<_>>(), "{failure_rate}");
@@ -205,6 +196,39 @@ async fn outage_causes_no_drops_isolation_or_reordering() {
         sleep(MINUTE).await;
         assert_eq!(harness.stored(), (0..100).collect::<Vec<_>>(), "{status}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn recovery_between_a_failure_and_a_probe_keeps_each_series_in_order() {
+    for (series, failures) in [1, 4].into_iter().flat_map(|series| (1..30).map(move |count| (series, count)))
+    {
+        let mut requests = 0;
+        let script = move |_: &Items| {
+            requests += 1;
+            respond(if requests <= failures { 500 } else { 200 })
+        };
+        let harness = Harness::start(|_| {}, script);
+
+        // Each payload has several points of each series.
+        for first in (0..60).step_by(12) {
+            harness.send(Items { series, ..Items::new("", first..first + 12) });
+        }
+        sleep(5 * MINUTE).await;
+
+        assert_eq!(harness.stored_sorted(), Vec::from_iter(0..60));
+        assert!(is_ordered_by_series(&harness.stored(), series.into()), "after {failures} failures");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn push_that_fails_with_a_point_of_every_series_does_not_block_later_ones() {
+    let script = |request: &Items| respond(if request.ids.iter().any(|id| *id < 4) { 500 } else { 200 });
+    let harness = Harness::start(|_| {}, script);
+    harness.send(Items { series: 4, ..Items::new("", 0..100) });
+    sleep(20 * MINUTE).await;
+
+    assert_eq!(harness.stored_sorted(), Vec::from_iter(4..100));
+    assert!(is_ordered_by_series(&harness.stored(), 4));
 }
 
 #[tokio::test(start_paused = true)]
@@ -368,7 +392,7 @@ async fn valid_rows_do_not_wait_behind_a_flood_of_invalid_ones() {
     let harness = Harness::start(|config| config.queue.min_backoff = 5 * SECOND, script);
     for push in 0..160 {
         let ids = if push % 20 == 10 { push..push + 1 } else { 1000 + push * 50..1050 + push * 50 };
-        harness.send(Items { order: OrderRequirement::ByRow, ..Items::new("a", ids) });
+        harness.send(Items { series: 1, ..Items::new("a", ids) });
         sleep(SECOND / 2).await;
     }
 

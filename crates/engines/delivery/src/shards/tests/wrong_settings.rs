@@ -4,7 +4,7 @@ use tokio::time::sleep;
 
 use super::mock::{Harness, Items, respond};
 use super::{HOUR, MINUTE, SECOND, failing_on};
-use crate::{OrderRequirement, Outcome, RejectedRows, Response};
+use crate::{Outcome, RejectedRows, Response};
 
 fn reject_rows(request: &Items) -> Response {
     respond(if request.ids.is_empty() { 200 } else { 400 })
@@ -121,7 +121,7 @@ async fn brief_outage_after_an_invalid_row_keeps_the_order() {
             requests += 1;
             respond(if requests <= failures { 503 } else { 200 })
         });
-        harness.send(Items { order: OrderRequirement::ByRow, ..Items::new("", 20..24) });
+        harness.send(Items { series: 1, ..Items::new("", 20..24) });
         sleep(MINUTE).await;
 
         assert_eq!(harness.stored(), Vec::from_iter(1..24), "after {failures} failures");
