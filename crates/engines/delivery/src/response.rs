@@ -102,6 +102,11 @@ impl Response {
         TIME_ERRORS.iter().any(|marker| without_remarks(&self.message).contains(marker))
     }
 
+    /// Whether a rejection is about a time that is invalid for every series.
+    pub(crate) fn is_out_of_bounds(&self) -> bool {
+        without_remarks(&self.message).contains(OUT_OF_BOUNDS)
+    }
+
     /// Whether two responses differ only in what varies between any two requests.
     pub(crate) fn has_same_cause(&self, other: &Self) -> bool {
         self.status == other.status && stable_words(&self.message).eq(stable_words(&other.message))
@@ -193,7 +198,9 @@ const CARDINALITY_LIMIT_MESSAGES: [&str; 2] =
 
 /// Texts with which Prometheus rejects the time of a sample (`storage/interface.go`). They are frequent, and
 /// no setting of the sender causes them.
-const TIME_ERRORS: [&str; 4] = ["out of bounds", "out of order", "too old", "duplicate sample"];
+const TIME_ERRORS: [&str; 4] = [OUT_OF_BOUNDS, "out of order", "too old", "duplicate sample"];
+/// Prometheus returns this before it looks up the series (`tsdb/head_append.go`).
+const OUT_OF_BOUNDS: &str = "out of bounds";
 
 /// Endings of the names of fields that hold an ID, which may consist of letters only.
 const ID_SUFFIXES: [&str; 4] = ["_id", "-id", "Id", "ID"];

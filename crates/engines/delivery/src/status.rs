@@ -125,7 +125,9 @@ impl RejectionTracker {
 pub(crate) struct Evidence {
     /// When the receiver last accepted a whole request. A partial write may have stored nothing.
     pub accepted_at: Option<Instant>,
-    /// The rejected rows that were dropped since then.
+    /// When it last rejected a request of this queue, not of a partition.
+    pub rejected_at: Option<Instant>,
+    /// The rejected rows that were dropped since the last success.
     pub dropped_rows: u64,
     /// All rejected rows that have moved to the isolation queue.
     pub kept_rows: u64,

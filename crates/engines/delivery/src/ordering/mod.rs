@@ -48,7 +48,8 @@ pub enum Activity {
     /// Requests fail, and none has succeeded lately.
     Failing,
     /// The node cannot deliver the reported backlog, regardless of the receiver's availability: it sends
-    /// nothing and its disk fails, or all of that backlog belongs to tenants whose requests fail.
+    /// nothing and its disk fails, the receiver rejects all that it sends, or all of that backlog belongs to
+    /// tenants whose requests fail.
     Stuck,
 }
 
@@ -142,11 +143,14 @@ impl<P: Payload> Endpoint<P> {
     /// Returns the recent outcome of the requests to the receiver.
     pub fn activity(&self) -> Activity {
         let is_failing = |endpoint: &Self| endpoint.with_queue(|queue| queue.is_failing());
-        if self.accepted_at().is_some_and(|at| at.elapsed() < DELIVERING_WINDOW) {
+        let is_recent = |at: Instant| at.elapsed() < DELIVERING_WINDOW;
+        let is_rejected = self.evidence.lock().rejected_at.is_some_and(is_recent);
+
+        if self.accepted_at().is_some_and(is_recent) {
             Activity::Delivering
         } else if is_failing(self) || self.tenant_partitions().iter().any(|partition| is_failing(partition)) {
             Activity::Failing
-        } else if self.own_status().disk.is_some() {
+        } else if is_rejected || self.own_status().disk.is_some() {
             Activity::Stuck
         } else {
             Activity::Idle

@@ -8,6 +8,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep};
 use super::ShardContext;
 use crate::endpoint::{Endpoint, SERVED_WINDOW, log};
 use crate::partition_key::QueueRole;
+use crate::payload::Payload;
 use crate::protocol::Protocol;
 use crate::sizing::{self, ShardSizer};
 
@@ -17,39 +18,65 @@ const RESHARD_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Adjusts the number of shards, and runs the periodic work of the protocol and the partitions.
 pub(super) async fn maintain<R: Protocol>(context: Arc<ShardContext<R>>) {
-    let ShardContext { queue: endpoint, protocol, config, role, partitions, .. } = &*context;
+    let ShardContext { queue: endpoint, config, needs_shards, .. } = &*context;
     let mut sizer = ShardSizer::default();
     let mut ticks = interval_at(Instant::now() + sizing::INTERVAL, sizing::INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+
+    // A change waits for every request, so it must not be repeated at once, or while one keeps failing.
+    let mut may_grow = true;
     loop {
-        ticks.tick().await;
-
-        let expired = endpoint.update_queue(|queue| queue.age_pauses(sizing::INTERVAL));
-        if expired > 0 {
-            endpoint.counters.pauses_expired.inc_by(expired as u64);
-            let event = "stopped waiting for older data; the receiver may reject it as out of order";
-            log!(warn, *endpoint, sources = expired, "{event}");
+        tokio::select! {
+            _ = ticks.tick() => run_periodic_work(&context).await,
+            () = needs_shards.notified(), if may_grow => {
+                may_grow = false;
+                reshard(endpoint, config.max_shards).await;
+                continue;
+            }
         }
 
-        if *role == QueueRole::Main
-            && let Some(partitions) = partitions.upgrade()
-        {
-            protocol.tick();
-            endpoint.log_suppressed_losses();
-            endpoint.expire_served(SERVED_WINDOW);
-            partitions.remove_drained().await;
-        }
+        let observation = endpoint.observe();
+        may_grow = !observation.failed;
 
         let lanes = endpoint.with_queue(|queue| queue.lanes.len());
-        let recommendation = sizer.evaluate(config, lanes, endpoint.observe());
+        let recommendation = sizer.evaluate(config, lanes, observation);
         endpoint.counters.shards_desired.set(recommendation.desired as i64);
-        if let Some(wanted) = recommendation.change {
-            endpoint.update_queue(|queue| queue.set_lanes(wanted));
-            sleep(RESHARD_TIMEOUT).await;
-            endpoint.update_queue(|queue| queue.set_lanes(queue.lanes.len()));
-            let current = endpoint.with_queue(|queue| queue.lanes.len());
-            endpoint.counters.shards.set(current as i64);
-            log!(info, *endpoint, from = lanes, to = current, wanted, "changed the number of shards");
-        }
+        reshard(endpoint, recommendation.change.unwrap_or(lanes)).await;
     }
+}
+
+async fn run_periodic_work<R: Protocol>(context: &ShardContext<R>) {
+    let ShardContext { queue: endpoint, protocol, role, partitions, .. } = context;
+
+    let expired = endpoint.update_queue(|queue| queue.age_pauses(sizing::INTERVAL));
+    if expired > 0 {
+        endpoint.counters.pauses_expired.inc_by(expired as u64);
+        let event = "stopped waiting for older data; the receiver may reject it as out of order";
+        log!(warn, *endpoint, sources = expired, "{event}");
+    }
+
+    if *role == QueueRole::Main
+        && let Some(partitions) = partitions.upgrade()
+    {
+        protocol.tick();
+        endpoint.log_suppressed_losses();
+        endpoint.expire_served(SERVED_WINDOW);
+        partitions.remove_drained().await;
+    }
+}
+
+/// Changes the number of shards, unless a request stays in flight for [`RESHARD_TIMEOUT`].
+async fn reshard<P: Payload>(endpoint: &Endpoint<P>, wanted: usize) {
+    let from = endpoint.with_queue(|queue| queue.lanes.len());
+    if from == wanted {
+        return;
+    }
+
+    endpoint.update_queue(|queue| queue.set_lanes(wanted));
+    sleep(RESHARD_TIMEOUT).await;
+    endpoint.update_queue(|queue| queue.set_lanes(queue.lanes.len()));
+
+    let to = endpoint.with_queue(|queue| queue.lanes.len());
+    endpoint.counters.shards.set(to as i64);
+    log!(info, endpoint, from, to, wanted, "changed the number of shards");
 }

@@ -8,7 +8,7 @@
 //! |---|---|---|
 //! | accepted, or stored in part | The rows leave the queue. | this one |
 //! | rejected as a whole | Split between payloads, then rows. Only rejected rows are dropped. | `splits` |
-//! | rejected, and not to be split | Drop, unless a setting may be the cause. | `rejection` |
+//! | rejected, and not to be split | Drop if the rows are proven invalid, else isolate. | `rejection` |
 //! | too large | Split, and build smaller requests for a while. | `splits`, `size_limit` |
 //! | failed, with a tenant | Move the tenant to a partition with its own backoff. | `partitions` |
 //! | failed | Retry with backoff, and probe with single rows. | `failure`, `attempts`, `probe` |
@@ -30,6 +30,7 @@ use std::time::Duration;
 
 use hashbrown::HashMap;
 use tokio::runtime::Handle;
+use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
 use crate::config::QueueConfig;
@@ -64,6 +65,8 @@ pub(crate) struct ShardContext<R: Protocol> {
     pub size_limit: LearnedSizeLimit,
     /// In a partition that a failure has created, the end of the backoff from that failure.
     pub resume_at: Option<Instant>,
+    /// Notified when a search for rejected payloads would be faster with more shards.
+    pub needs_shards: Notify,
 }
 
 impl<R: Protocol> ShardContext<R> {
@@ -81,6 +84,7 @@ impl<R: Protocol> ShardContext<R> {
                 config: worker.endpoint.config.queue.clone(),
                 size_limit: LearnedSizeLimit::default(),
                 resume_at,
+                needs_shards: Notify::new(),
             });
 
             // Only tenants share their allowance, so the other queues can always read.
@@ -226,27 +230,22 @@ impl<R: Protocol> Shard<R> {
             }
         };
         context.queue.set_denied(response.is_denied());
-        match response.outcome {
-            Outcome::Accepted => context.main.evidence.lock().record_accepted(kept_before_request),
-            Outcome::Rejected => self.splits.record_rejected(started.elapsed()),
-            _ => {}
-        }
-
-        // A search in the isolation queue delays no other data, so it needs no budget. While its rows must be
-        // kept, however, it would only cut them into small requests.
-        let needs_budget = context.role != QueueRole::Isolation || !self.may_drop_rejected();
-        let rejection_cause = if needs_budget { SplitCause::Rejection } else { SplitCause::Limit };
 
         let now = Instant::now();
+        let elapsed = now - started;
         match response.outcome {
             Outcome::Accepted | Outcome::Partial(_) => {
-                context.size_limit.record_success(built.bytes, now - started);
+                if response.outcome == Outcome::Accepted {
+                    context.main.evidence.lock().record_accepted(kept_before_request);
+                }
+                context.size_limit.record_success(built.bytes, elapsed);
+                self.splits.record_accepted(elapsed, now);
                 self.record_stored(request, &response);
                 self.finish(request, started);
                 return AttemptResult::Stored;
             }
             Outcome::Renegotiated => {}
-            Outcome::Rejected if self.splits.split(slices, rejection_cause, now) => {}
+            Outcome::Rejected if self.split_rejected(request, &response, elapsed) => {}
             Outcome::Failed | Outcome::Rejected => return AttemptResult::Failed(response),
             Outcome::TooLarge if self.splits.split(slices, SplitCause::Limit, now) => {
                 context.size_limit.lower(built.bytes, None, now);
@@ -267,7 +266,6 @@ impl<R: Protocol> Shard<R> {
         let ShardContext { queue, main, .. } = &*self.context;
         queue.report_recovery();
         main.record_accepted(request.first());
-        self.splits.record_accepted(Instant::now());
 
         match response.outcome {
             Outcome::Partial(rejected) => {

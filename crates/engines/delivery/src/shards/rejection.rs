@@ -5,16 +5,20 @@
 //!    data is not the cause, and the rejection is a failure like that of a wrong URL.
 //! 2. **The receiver must also accept a later request.** It may check a setting only in the rows, and reject
 //!    all of them. Until then, rejected rows are kept in the isolation queue, where they delay nothing.
+//!
+//! No setting causes an error about a sample's time, so those rules do not apply to it. In any case, a search
+//! that exceeds its budget drops nothing, and continues in the isolation queue.
 
 use std::time::Duration;
 
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::request::Request;
-use super::{AttemptResult, Shard};
+use super::splits::SplitCause;
+use super::{AttemptResult, Shard, ShardContext};
 use crate::endpoint::SERVED_WINDOW;
 use crate::partition_key::QueueRole;
-use crate::payload::Payload as _;
+use crate::payload::{OrderRequirement, Payload as _};
 use crate::protocol::Protocol;
 use crate::response::{Outcome, Response};
 
@@ -23,8 +27,38 @@ const EMPTY_REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// After a success, this many rows may be dropped if nothing else is queued. The last invalid rows of a burst
 /// would otherwise wait for data that may never come. It bounds the loss when a setting becomes wrong.
 const MAX_TRAILING_ROWS: u64 = 10;
+/// A search with slower requests than this is spread over all shards, if the queue is behind.
+const SLOW_REJECTION: Duration = Duration::from_millis(100);
 
 impl<R: Protocol> Shard<R> {
+    /// Splits a request that was rejected after `elapsed`. Returns false if the search cannot continue here.
+    pub(super) fn split_rejected(
+        &mut self,
+        request: &Request<R>,
+        rejection: &Response,
+        elapsed: Duration,
+    ) -> bool {
+        let ShardContext { queue, role, needs_shards, .. } = &*self.context;
+        let now = Instant::now();
+        self.splits.record_rejected(elapsed, now);
+        queue.evidence.lock().rejected_at = Some(now);
+        queue.record_processed(0, elapsed);
+
+        // After a crash, a node resends many scrapes, and each takes a request of its own. Only the scrapes
+        // of one target must be tried one after the other.
+        let is_slow_search = rejection.is_about_time() && elapsed >= SLOW_REJECTION;
+        if is_slow_search && queue.with_queue(|queue| queue.is_behind(now)) {
+            needs_shards.notify_waiters();
+        }
+
+        // A search in the isolation queue delays no other data, so it needs no budget. While its rows must be
+        // kept, however, it would only cut them into small requests.
+        let is_free =
+            *role == QueueRole::Isolation && (rejection.is_about_time() || self.may_drop_rejected());
+        let cause = if is_free { SplitCause::Limit } else { SplitCause::Rejection };
+        !is_out_of_bounds(request, rejection) && self.splits.split(&request.slices, cause, now)
+    }
+
     /// Drops a rejected request that cannot be split, unless its data may not be the cause.
     pub(super) async fn verify_rejection(
         &mut self,
@@ -33,8 +67,15 @@ impl<R: Protocol> Shard<R> {
         attempt: u32,
     ) -> AttemptResult {
         // A sender that waits for the response still has the data.
-        if rejection.is_about_time() || request.first().awaits_response() {
+        if request.first().awaits_response() {
             return self.discard(request, &rejection);
+        }
+
+        if rejection.is_about_time() {
+            if request.built.rows == 1 || is_out_of_bounds(request, &rejection) {
+                return self.discard(request, &rejection);
+            }
+            return self.keep_rejected(request, &rejection).await;
         }
 
         let sending = self.context.protocol.send_empty(request.first());
@@ -67,17 +108,25 @@ impl<R: Protocol> Shard<R> {
             return AttemptResult::Failed(rejection);
         }
 
+        self.keep_rejected(request, &rejection).await
+    }
+
+    /// Moves rejected rows that may be valid to the isolation queue.
+    async fn keep_rejected(&mut self, request: &Request<R>, rejection: &Response) -> AttemptResult {
         self.context.main.evidence.lock().kept_rows += request.built.rows as u64;
-        if self.isolate(request, &rejection).await {
+        if self.isolate(request, rejection).await {
             return AttemptResult::Finished;
         }
 
-        // The isolation queue has no capacity, and an invalid row must not block the lane.
-        self.discard(request, &rejection)
+        // Without capacity there, the search continues here. Only a single row must not block the lane.
+        if self.splits.split(&request.slices, SplitCause::Limit, Instant::now()) {
+            return AttemptResult::Finished;
+        }
+        self.discard(request, rejection)
     }
 
     /// Returns whether a rejection of the next row of this queue shows that the row is invalid.
-    pub(super) fn may_drop_rejected(&self) -> bool {
+    fn may_drop_rejected(&self) -> bool {
         // Rows are counted before they enter the isolation queue, so the backlogs must be read first.
         let own_backlog = self.context.queue.backlog_rows();
         let status = self.context.main.status();
@@ -91,4 +140,11 @@ impl<R: Protocol> Shard<R> {
         let rows_at_stake = evidence.dropped_rows + status.pending_samples as u64 + status.disk_samples;
         rows_at_stake <= 1 || is_working && (precedes_success || rows_at_stake <= MAX_TRAILING_ROWS)
     }
+}
+
+/// Returns whether a request is from one scrape whose timestamp the receiver accepts for no series.
+fn is_out_of_bounds<R: Protocol>(request: &Request<R>, rejection: &Response) -> bool {
+    let has_one_timestamp =
+        request.slices.len() == 1 && request.first().order() == OrderRequirement::ByPayload;
+    has_one_timestamp && rejection.is_out_of_bounds()
 }

@@ -7,11 +7,15 @@ use tokio::time::Instant;
 use crate::payload::Payload;
 use crate::queue::{Position, Slice};
 
-/// How many splits inside payloads a shard may make in a burst. If most rows are invalid, finding each one
-/// would delay all other data.
-const MAX_BUDGET: u32 = 64;
-/// The budget regains one split in this time.
-const REFILL_INTERVAL: Duration = Duration::from_millis(250);
+/// The budget of a shard for rejected requests. If most rows are invalid, finding each one would delay all
+/// other data. It refills in this time, while no request is rejected.
+const BUDGET: Duration = Duration::from_secs(16);
+/// A rejected request costs its duration times this, so the budget lasts for about 5 s.
+const COST_FACTOR: u32 = 3;
+/// The budget covers at most 128 requests.
+const MIN_COST: Duration = Duration::from_millis(125);
+/// It covers at least 20, which is enough to find one invalid row on any link.
+const MAX_COST: Duration = Duration::from_millis(800);
 
 /// A part of a split request: all unresolved rows before `end`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,7 +39,7 @@ pub(super) enum SplitCause {
 pub(super) struct SplitStack {
     /// The next part is last. The depth is logarithmic in the rows of a request.
     parts: Vec<Part>,
-    /// When the budget is full again. Each split postpones that by [`REFILL_INTERVAL`].
+    /// When the budget is full again.
     refilled_at: Instant,
 }
 
@@ -54,17 +58,17 @@ impl SplitStack {
         self.parts.pop();
     }
 
-    /// Refunds a split because a part was accepted. A search therefore costs about one split per invalid row.
-    pub fn record_accepted(&mut self, now: Instant) {
+    /// Refunds a request because a part was accepted, so that a search for a few rows costs little.
+    pub fn record_accepted(&mut self, elapsed: Duration, now: Instant) {
         if !self.parts.is_empty() {
-            self.refilled_at = now + (self.refilled_at - now).saturating_sub(REFILL_INTERVAL);
+            self.refilled_at = now + (self.refilled_at - now).saturating_sub(cost(elapsed));
         }
     }
 
-    /// Withholds the refill for the duration of a rejected request. With a slow receiver, the budget would
-    /// otherwise refill as fast as it is spent, and one search could delay fresh data for hours.
-    pub fn record_rejected(&mut self, elapsed: Duration) {
-        self.refilled_at += elapsed;
+    /// Charges a request that has failed because of its content, and withholds the refill for its duration.
+    pub fn record_rejected(&mut self, elapsed: Duration, now: Instant) {
+        let spent = (self.refilled_at + elapsed) - now;
+        self.refilled_at = now + spent.min(BUDGET) + cost(elapsed);
     }
 
     /// Halves a request: between its payloads if it has several, otherwise between its rows. Returns false if
@@ -73,7 +77,8 @@ impl SplitStack {
         let (middle, last) = match request {
             [] => return false,
             [only] => {
-                if only.rows.len() < 2 || cause != SplitCause::Limit && !self.try_spend_budget(now) {
+                let has_budget = cause == SplitCause::Limit || self.refilled_at - now < BUDGET;
+                if only.rows.len() < 2 || !has_budget {
                     return false;
                 }
                 (only.position(only.rows.start + only.rows.len() / 2), only)
@@ -84,12 +89,9 @@ impl SplitStack {
         self.parts.extend([last.end(), middle].map(|end| Part { end, cause }));
         true
     }
+}
 
-    fn try_spend_budget(&mut self, now: Instant) -> bool {
-        let has_budget = self.refilled_at - now < REFILL_INTERVAL * MAX_BUDGET;
-        if has_budget {
-            self.refilled_at = self.refilled_at.max(now) + REFILL_INTERVAL;
-        }
-        has_budget
-    }
+/// Returns what a request of this duration takes from the budget.
+fn cost(elapsed: Duration) -> Duration {
+    (elapsed * COST_FACTOR).clamp(MIN_COST, MAX_COST)
 }

@@ -255,6 +255,9 @@ impl<R: Protocol> Shard<R> {
         let cause = if response.is_throttled() { SplitCause::Limit } else { SplitCause::Failure };
         let is_confirmed = retry_state.is_confirmed_cause();
         let may_split = is_confirmed || retry_state.is_suspect && cause == SplitCause::Failure;
+        if may_split && cause == SplitCause::Failure {
+            self.splits.record_rejected(Duration::ZERO, Instant::now());
+        }
         let is_split = may_split && self.splits.split(&request.slices, cause, Instant::now());
 
         // Isolated rows lose their order, so they are isolated only after probes have confirmed the cause.

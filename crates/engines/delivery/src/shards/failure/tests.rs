@@ -404,6 +404,8 @@ async fn rejections_about_time_drop_the_data_without_a_success() {
     pipeline.send("", 0..21);
     sleep(5 * MINUTE).await;
 
+    // The isolation queue finishes the search.
+    pipeline.state().dropped.sort_unstable();
     assert_eq!(pipeline.state().dropped, all(0..21));
 }
 

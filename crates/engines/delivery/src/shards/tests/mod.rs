@@ -1,6 +1,7 @@
 //! The delivery policy against a scripted receiver, in simulated time.
 
 mod mock;
+mod time_errors;
 mod wrong_settings;
 
 use std::time::Duration;
@@ -52,7 +53,7 @@ async fn invalid_row_search_is_bounded_and_spares_other_payloads() {
     sleep(SECOND).await;
     assert_eq!(harness.stored(), (1000..1010).collect::<Vec<_>>());
 
-    // Each of the 64 splits takes two requests, and verifying a rejected part takes two more.
+    // The budget covers 128 rejections. Verifying a rejected part also takes a request without data.
     assert!(harness.requests() < 280, "{}", harness.requests());
 
     // The isolation queue continues the search after its first backoff.
@@ -71,27 +72,6 @@ async fn valid_rows_arrive_although_invalid_ones_exceed_the_search_budget() {
     assert_eq!(harness.stored_sorted(), (0..600).filter(|id| !is_invalid(id)).collect::<Vec<_>>());
     assert_eq!(harness.dropped().len(), 200);
     assert!(harness.status().retrying.is_none());
-}
-
-/// After a crash, a node resends samples that the receiver has already stored.
-#[tokio::test(start_paused = true)]
-async fn slow_receiver_does_not_prolong_the_search_of_rejected_rows() {
-    let script = |request: &Items| {
-        if request.ids.iter().any(|id| *id < 10_000) {
-            Response::new(Outcome::Rejected, 400, "out of order sample".to_owned())
-        } else {
-            respond(200)
-        }
-    };
-    let harness = Harness::start(|config| config.queue.max_shards = 1, script);
-    harness.set_latency(Duration::from_millis(300));
-
-    for scrape in 0..=10 {
-        harness.send(Items::new("", scrape * 1000..(scrape + 1) * 1000));
-    }
-    sleep(MINUTE).await;
-
-    assert_eq!(harness.stored().len(), 1000, "after {} requests", harness.requests());
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,0 +1,106 @@
+//! Receivers that reject a whole request because of the time of some samples, as Prometheus does.
+
+use std::collections::HashMap;
+use std::time::Duration;
+
+use tokio::time::sleep;
+
+use super::mock::{Harness, Items, respond};
+use super::{HOUR, MINUTE, SECOND};
+use crate::{Activity, Outcome, Response};
+
+const LATENCY: Duration = Duration::from_millis(300);
+
+/// Rejects each request that has an invalid row with `message`.
+fn rejecting(message: &'static str, is_invalid: fn(&u32) -> bool) -> impl FnMut(&Items) -> Response + Send {
+    move |request| {
+        if request.ids.iter().any(is_invalid) {
+            Response::new(Outcome::Rejected, 400, message.to_owned())
+        } else {
+            respond(200)
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn valid_rows_arrive_although_time_errors_exceed_the_search_budget() {
+    let is_invalid = |id: &u32| id.is_multiple_of(3);
+    for message in ["out of order sample", "too old sample", "out of bounds"] {
+        let harness = Harness::start(|_| {}, rejecting(message, is_invalid));
+        harness.set_latency(LATENCY);
+        harness.send(Items::new("", 0..600));
+        sleep(10 * MINUTE).await;
+
+        assert_eq!(harness.stored_sorted(), Vec::from_iter((0..600).filter(|id| !is_invalid(id))));
+        assert_eq!(harness.dropped().len(), 200);
+        assert!(harness.status().retrying.is_none());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn one_invalid_row_is_found_in_order_on_a_slow_link() {
+    let harness = Harness::start(|_| {}, rejecting("out of order sample", |id| *id == 0));
+    harness.set_latency(SECOND);
+    (0..20).for_each(|scrape| harness.send(Items::scrape(scrape, 100)));
+    sleep(MINUTE).await;
+
+    assert_eq!(harness.stored(), Vec::from_iter(1..2000));
+}
+
+#[tokio::test(start_paused = true)]
+async fn scrape_that_is_out_of_bounds_is_not_searched() {
+    let harness = Harness::start(|_| {}, rejecting("out of bounds", |id| *id < 200));
+    (0..2).for_each(|scrape| harness.send(Items::scrape(scrape, 200)));
+    sleep(MINUTE).await;
+
+    assert_eq!(harness.dropped(), Vec::from_iter(0..200));
+    assert_eq!(harness.stored(), Vec::from_iter(200..400));
+    assert_eq!(harness.requests(), 3);
+}
+
+/// After a crash, a node resends samples that the receiver has already stored.
+#[tokio::test(start_paused = true)]
+async fn resent_scrapes_delay_the_valid_ones_only_briefly() {
+    const TARGETS: u32 = 12;
+    const SERIES: u8 = 25;
+    const STORED_ROUNDS: u32 = 6;
+    const FIRST_VALID: u32 = STORED_ROUNDS * TARGETS * SERIES as u32;
+
+    let harness = Harness::start(|_| {}, rejecting("out of order sample", |id| *id < FIRST_VALID));
+    harness.set_latency(LATENCY);
+
+    let scrapes = (0..(STORED_ROUNDS + 4) * TARGETS)
+        .map(|scrape| Items { source: (scrape % TARGETS) as u8, ..Items::scrape(scrape, SERIES) });
+    harness.endpoint().adopt(scrapes.collect()).unwrap();
+    sleep(12 * SECOND).await;
+
+    let valid = FIRST_VALID..FIRST_VALID + 4 * TARGETS * u32::from(SERIES);
+    assert_eq!(harness.stored_sorted(), Vec::from_iter(valid));
+
+    let mut newest = HashMap::new();
+    for id in harness.stored() {
+        let series = id % (TARGETS * u32::from(SERIES));
+        assert!(newest.insert(series, id) < Some(id), "{id} is out of order");
+    }
+
+    // The search ends behind the fresh data.
+    sleep(HOUR).await;
+    assert_eq!(harness.dropped().len(), FIRST_VALID as usize);
+}
+
+#[tokio::test(start_paused = true)]
+async fn peers_get_a_timeout_for_a_node_whose_requests_are_all_rejected() {
+    let script = rejecting("out of order sample", |id| *id < 10_000);
+    let harness = Harness::start(|config| config.queue.max_shards = 1, script);
+    harness.set_latency(LATENCY);
+    (0..=100).for_each(|scrape| harness.send(Items::scrape(scrape, 100)));
+
+    sleep(10 * SECOND).await;
+    assert_eq!(harness.endpoint().report(&[0]).activity, Activity::Stuck);
+
+    // The search in the isolation queue continues, and does not count.
+    sleep(2 * MINUTE).await;
+    assert_eq!(harness.stored(), Vec::from_iter(10_000..10_100));
+    assert!(harness.dropped().len() < 10_000);
+    assert_eq!(harness.endpoint().report(&[0]).activity, Activity::Idle);
+}
