@@ -178,7 +178,7 @@ async fn no_point_is_on_both_nodes_when_a_slow_link_runs_out_of_time() {
 
         let started = Instant::now();
         let shipped = ship(undelivered, &peers, &Unchanged, started + grace_period).await;
-        assert!(started.elapsed() + 4 * round_trip + Duration::from_secs(2) > grace_period, "stopped early");
+        assert!(started.elapsed() + 4 * round_trip + Duration::from_secs(2) >= grace_period, "stopped early");
 
         let mut log = Log::<Point>::open(directory.path(), 1 << 20, false).unwrap();
         log.recover(&mut Losses::default()).unwrap();

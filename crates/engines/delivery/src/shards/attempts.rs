@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use super::probe::ProbePlan;
 use crate::config::QueueConfig;
-use crate::response::Response;
+use crate::response::{Outcome, Response};
 
 /// Probing starts after this many failures, or after two failures that are this far apart.
 const FIRST_PROBE: (u32, Duration) = (6, Duration::from_secs(2));
@@ -19,9 +19,12 @@ const FAILURES_PER_PROBE_IN_OUTAGE: u32 = 4;
 /// A request is the cause once this many probes in a row have succeeded, each followed by its failure. With a
 /// receiver that fails at random, such a sequence has a probability of at most 1 in 64.
 const PROBES_TO_CONFIRM: u32 = 3;
-/// After this time, probes may overtake rows of their series.
-const OVERTAKING_AFTER: Duration = Duration::from_secs(15 * 60);
-/// A probe overtakes fewer rows than this.
+/// The probes that test whether a receiver has one response for invalid data and for requests without data.
+/// If all of them fail, a setting is the likely cause, and probing pauses until [`ORDER_TIMEOUT`].
+const REJECTION_PROBES: u32 = 8;
+/// After each such period of failures, a probe may overtake one more row of its series.
+const ORDER_TIMEOUT: Duration = Duration::from_secs(15 * 60);
+/// The most rows of its series that a probe overtakes.
 const MAX_OVERTAKEN: u32 = 8;
 
 /// The retry state of one request.
@@ -81,6 +84,12 @@ impl RetryState {
             return true;
         }
 
+        let suggests_setting =
+            response.outcome == Outcome::Rejected && self.failed_probes >= REJECTION_PROBES;
+        if suggests_setting && now - self.started < ORDER_TIMEOUT {
+            return false;
+        }
+
         let (failures, elapsed) =
             if response.suggests_outage() { FIRST_PROBE_IN_OUTAGE } else { FIRST_PROBE };
         match self.failures_at_last_probe {
@@ -94,12 +103,17 @@ impl RetryState {
 
     /// Returns the plan for the probe that follows this failure. It stays the same while probes succeed.
     pub fn plan_probe(&self, response: &Response, now: Instant) -> ProbePlan {
-        // If the oldest row of every series is invalid, probes in order would block the lane forever.
-        let may_be_invalid = self.is_suspect || now - self.started >= OVERTAKING_AFTER;
-        let may_overtake = may_be_invalid && !response.suggests_outage();
-
         let earlier_failures = self.failures.saturating_sub(self.successful_probes + 1);
-        let rows_to_overtake = if may_overtake { earlier_failures % MAX_OVERTAKEN } else { 0 };
+        let may_overtake = earlier_failures % 2 == 1 && !response.suggests_outage();
+
+        // If the oldest row of every series is invalid, probes in order would block the lane forever. Every
+        // second one therefore overtakes more and more rows.
+        let rows = if self.is_suspect {
+            earlier_failures.div_ceil(2)
+        } else {
+            (now - self.started).div_duration_f32(ORDER_TIMEOUT) as u32
+        };
+        let rows_to_overtake = if may_overtake { rows.min(MAX_OVERTAKEN) } else { 0 };
         ProbePlan { index: self.failed_probes, rows_to_overtake: rows_to_overtake as usize }
     }
 

@@ -15,7 +15,7 @@ const MAX_DRAWS: u32 = 16;
 pub(super) struct ProbePlan {
     /// Each index selects another row, because the previous one may have been invalid too.
     pub index: u32,
-    /// How many pushed rows of its own series the probe overtakes.
+    /// Unless it is zero, the probe follows this many pushed rows in the series of the failing one.
     pub rows_to_overtake: usize,
 }
 
@@ -26,13 +26,20 @@ pub(super) fn select<P: Payload>(
     failing: &[Slice<P>],
     plan: ProbePlan,
 ) -> Option<Slice<P>> {
-    let failing_source = failing.first()?.payload.source();
+    let head = failing.first()?;
+    if plan.rows_to_overtake > 0
+        && head.payload.order() == OrderRequirement::ByRow
+        && let Some(row) = rows_of_series(lane, head).nth(plan.rows_to_overtake)
+    {
+        return Some(row);
+    }
+
     let is_whole_request =
         |row: &Slice<P>| matches!(failing, [only] if only.rows == row.rows && only.end() == row.end());
 
     (plan.index..plan.index.saturating_add(MAX_DRAWS))
-        .filter_map(|index| draw(lane, failing_source, index))
-        .map(|row| oldest_of_series(lane, &row, plan.rows_to_overtake).unwrap_or(row))
+        .filter_map(|index| draw(lane, head.payload.source(), index))
+        .map(|row| rows_of_series(lane, &row).next().unwrap_or(row))
         .find(|row| !is_whole_request(row))
 }
 
@@ -59,16 +66,17 @@ fn draw<P: Payload>(lane: &[Slice<P>], failing_source: u64, index: u32) -> Optio
     Some(slice.row(slice.rows.start + offset.min(slice.rows.len() - 1)))
 }
 
-/// Returns the oldest row of the series of `row`, after up to `overtaken` pushed ones. Returns `None` if the
+/// Returns the unresolved rows in the series of the first row of `of`, oldest first. There are none if the
 /// rows of its payload have no series.
-fn oldest_of_series<P: Payload>(lane: &[Slice<P>], row: &Slice<P>, overtaken: usize) -> Option<Slice<P>> {
-    let series = row.payload.series().nth(row.rows.start)?;
-    let overtaken = if row.payload.order() == OrderRequirement::ByRow { overtaken } else { 0 };
+fn rows_of_series<'a, P: Payload>(
+    lane: &'a [Slice<P>],
+    of: &Slice<P>,
+) -> impl Iterator<Item = Slice<P>> + use<'a, P> {
+    let series = of.payload.series().nth(of.rows.start);
+    let source = of.payload.source();
 
-    let of_source = lane.iter().filter(|slice| slice.payload.source() == row.payload.source());
-    let of_series = of_source.flat_map(|slice| {
+    lane.iter().filter(move |slice| slice.payload.source() == source).flat_map(move |slice| {
         let unresolved = slice.payload.series().enumerate().take(slice.rows.end).skip(slice.rows.start);
-        unresolved.filter(move |(_, other)| *other == series).map(move |(index, _)| slice.row(index))
-    });
-    of_series.take(overtaken + 1).last()
+        unresolved.filter(move |(_, other)| Some(*other) == series).map(move |(index, _)| slice.row(index))
+    })
 }

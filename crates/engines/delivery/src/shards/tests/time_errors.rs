@@ -7,7 +7,7 @@ use tokio::time::sleep;
 
 use super::mock::{Harness, Items, respond};
 use super::{HOUR, MINUTE, SECOND};
-use crate::{Activity, Outcome, Response};
+use crate::{Activity, Outcome, QueueConfig, Response};
 
 const LATENCY: Duration = Duration::from_millis(300);
 
@@ -66,7 +66,9 @@ async fn resent_scrapes_delay_the_valid_ones_only_briefly() {
     const STORED_ROUNDS: u32 = 6;
     const FIRST_VALID: u32 = STORED_ROUNDS * TARGETS * SERIES as u32;
 
-    let harness = Harness::start(|_| {}, rejecting("out of order sample", |id| *id < FIRST_VALID));
+    let script = rejecting("out of order sample", |id| *id < FIRST_VALID);
+    let harness =
+        Harness::start(|config| config.queue.max_shards = QueueConfig::default().max_shards, script);
     harness.set_latency(LATENCY);
 
     let scrapes = (0..(STORED_ROUNDS + 4) * TARGETS)
