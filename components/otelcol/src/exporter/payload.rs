@@ -243,6 +243,24 @@ mod tests {
     use super::*;
 
     #[test]
+    fn data_points_have_the_same_series_if_name_and_attributes_match() {
+        let point =
+            |host| format!(r#"{{"attributes":[{{"key":"host","value":{{"stringValue":"{host}"}}}}]}}"#);
+        let points = [point("a"), point("b"), point("a")].join(",");
+        let metric = |name| format!(r#"{{"name":"{name}","gauge":{{"dataPoints":[{points}]}}}}"#);
+        let metrics = [metric("x"), metric("y")].join(",");
+
+        let json = format!(r#"{{"resourceMetrics":[{{"scopeMetrics":[{{"metrics":[{metrics}]}}]}}]}}"#);
+        let bytes = otlp::from_json(Kind::Metrics, json.as_bytes()).unwrap();
+        let telemetry = Telemetry::validate(Kind::Metrics, bytes.into()).unwrap();
+        let payload = QueuedTelemetry::new(telemetry, ORDERED, Box::default(), AckMode::Queued);
+
+        let series: Vec<u64> = payload.series().collect();
+        let first_rows = series.iter().filter_map(|id| series.iter().position(|other| other == id));
+        assert_eq!(Vec::from_iter(first_rows), [0, 1, 0, 3, 4, 3]);
+    }
+
+    #[test]
     fn replayable_source_is_not_acknowledged_from_memory() {
         let outcome = Arc::new(OnceLock::new());
         let reported = Arc::clone(&outcome);

@@ -25,9 +25,11 @@ fn rejecting(message: &'static str, is_invalid: fn(&u32) -> bool) -> impl FnMut(
 #[tokio::test(start_paused = true)]
 async fn valid_rows_arrive_although_time_errors_exceed_the_search_budget() {
     let is_invalid = |id: &u32| id.is_multiple_of(3);
-    for message in ["out of order sample", "too old sample", "out of bounds"] {
+    let cases =
+        [("out of order sample", Duration::ZERO), ("out of bounds", Duration::ZERO), ("too old", LATENCY)];
+    for (message, latency) in cases {
         let harness = Harness::start(|_| {}, rejecting(message, is_invalid));
-        harness.set_latency(LATENCY);
+        harness.set_latency(latency);
         harness.send(Items::new("", 0..600));
         sleep(10 * MINUTE).await;
 
