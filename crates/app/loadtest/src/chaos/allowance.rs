@@ -211,8 +211,8 @@ pub(super) fn failed_scrape(history: &History, timestamp_ms: i64, node: &str) ->
     starved.then_some(Allowance::Overload).or_else(|| freeze(history, timestamp_ms))
 }
 
-/// A scrape of which nothing arrived. A node discards a scrape whose timeout it notices late, because `up = 0`
-/// would blame the target. It then starts the next scrape late too.
+/// A scrape of which nothing arrived. A node discards a scrape whose timeout it notices late, because
+/// `up = 0` would blame the target. It then starts the next scrape late too.
 pub(super) fn discarded_scrape(history: &History, target: usize, scrape: &Scrape) -> Option<Allowance> {
     let is_same_replica = |other: &&Scrape| history.replicas == 1 || other.client == scrape.client;
     let mut others = history.scrapes[target].iter().filter(is_same_replica);
