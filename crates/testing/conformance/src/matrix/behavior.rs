@@ -33,7 +33,7 @@ pub(super) const KAFKA_ERRORS: [(u16, i16); 6] = [
 ];
 
 /// The response of Prometheus to samples that are too old.
-const OUT_OF_BOUNDS: &str = "out of bounds\n";
+const OUT_OF_ORDER: &str = "out of order sample\n";
 
 /// What the receiver does with a request that contains affected data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -114,13 +114,13 @@ impl Behavior {
 
     /// Returns whether this is a rejection that a wrong setting could explain if it applies to all items.
     pub fn may_be_caused_by_settings(self) -> bool {
-        self.is_rejection() && !self.stores_valid_items && self.text != OUT_OF_BOUNDS
+        self.is_rejection() && !self.stores_valid_items && self.text != OUT_OF_ORDER
     }
 }
 
 fn text(writer: Writer, status: u16) -> &'static str {
     match (status, writer) {
-        (400, Writer::RemoteWrite | Writer::OtlpHttpMetrics) => OUT_OF_BOUNDS,
+        (400, Writer::RemoteWrite | Writer::OtlpHttpMetrics) => OUT_OF_ORDER,
         (400, _) => "proto: illegal wireType 7",
         (401, _) => "no org id",
         (404, _) => "404 page not found",

@@ -258,7 +258,7 @@ impl Post for MockReceiver {
                 let is_rejected = samples_of(received.message())
                     .iter()
                     .any(|(series, ..)| series.contains(rejected_series));
-                (if is_rejected { 400 } else { 200 }, None, "out of bounds\n")
+                (if is_rejected { 400 } else { 200 }, None, "out of order sample\n")
             }
             MockResponse::ThrottleTenant(tenant) => {
                 (if received.header("x-scope-orgid") == tenant { 429 } else { 200 }, None, "")
