@@ -68,7 +68,11 @@ impl Row<'_> {
 
 /// Formats a bucket bound or quantile as Prometheus does.
 fn bound(value: f64) -> String {
-    if value.is_infinite() { "+Inf".to_owned() } else { value.to_string() }
+    match value {
+        f64::INFINITY => "+Inf".to_owned(),
+        f64::NEG_INFINITY => "-Inf".to_owned(),
+        _ => value.to_string(),
+    }
 }
 
 /// The data that all series of a resource share.
@@ -288,9 +292,9 @@ impl<'a, 'r> Rows<'a, 'r> {
         buckets.push((f64::INFINITY, 0));
         for (bound, bucket_count) in buckets {
             total += bucket_count as f64;
-            let value = if bound.is_infinite() { count } else { total };
-            let exemplars =
-                remaining.extract_if(.., |exemplar| exemplar.value <= bound || bound.is_infinite()).collect();
+            let is_last = bound == f64::INFINITY;
+            let value = if is_last { count } else { total };
+            let exemplars = remaining.extract_if(.., |exemplar| exemplar.value <= bound || is_last).collect();
             self.rows.push(Row { exemplars, ..point.row("_bucket", Some(("le", bound)), value) });
         }
     }

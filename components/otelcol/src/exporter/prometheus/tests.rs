@@ -90,6 +90,19 @@ fn explicit_histogram_has_cumulative_buckets() {
 }
 
 #[test]
+fn bound_of_negative_infinity_has_its_own_bucket() {
+    let metric = r#"{"name":"d","histogram":{"aggregationTemporality":2,"dataPoints":[
+        {"count":"3","bucketCounts":["0","1","2"],"explicitBounds":["-Infinity",1],"timeUnixNano":"5000000"}]}}"#;
+    let expected = [
+        r#"{__name__="d_count", job="shop"} 3 5"#,
+        r#"{__name__="d_bucket", job="shop", le="-Inf"} 0 5"#,
+        r#"{__name__="d_bucket", job="shop", le="1"} 1 5"#,
+        r#"{__name__="d_bucket", job="shop", le="+Inf"} 3 5"#,
+    ];
+    assert_eq!(samples(NO_INFO_LABELS, &request(metric)), expected);
+}
+
+#[test]
 fn exponential_histogram_becomes_native_histogram() {
     let metric = r#"{"name":"e","exponentialHistogram":{"aggregationTemporality":2,"dataPoints":[
         {"count":"5","sum":3,"scale":9,"zeroCount":"1","positive":{"offset":-1,"bucketCounts":["1","2","1"]},"timeUnixNano":"1000000"}]}}"#;
