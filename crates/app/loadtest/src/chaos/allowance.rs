@@ -220,8 +220,10 @@ pub(super) fn discarded_scrape(history: &History, target: usize, scrape: &Scrape
     let next = others.find(|other| other.seq > scrape.seq)?;
 
     // The request of a starved node reaches the target long after the timeout has started.
-    let due_ms = previous.map_or(scrape.at_ms, |previous| previous.at_ms + history.interval_ms);
-    let started_ms = due_ms.min(scrape.at_ms);
+    // After a gap, the previous scrape shows nothing about this one.
+    let due_ms = previous.map(|previous| previous.at_ms + history.interval_ms);
+    let due_ms = due_ms.filter(|due_ms| scrape.at_ms - due_ms < history.interval_ms);
+    let started_ms = due_ms.map_or(scrape.at_ms, |due_ms| due_ms.min(scrape.at_ms));
 
     let has_overrun = next.at_ms - started_ms > history.interval_ms + LATE_TIMEOUT_MS;
     failed_scrape(history, started_ms, &scrape.client).filter(|_| has_overrun)
