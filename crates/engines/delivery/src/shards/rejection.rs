@@ -6,8 +6,8 @@
 //! 2. **The receiver must also accept a later request.** It may check a setting only in the rows, and reject
 //!    all of them. Until then, rejected rows are kept in the isolation queue, where they delay nothing.
 //!
-//! No setting causes an error about a sample's time, so those rules do not apply to it. In any case, a search
-//! that exceeds its budget drops nothing, and continues in the isolation queue.
+//! No setting causes an error about a sample's time, so those rules do not apply to it. A search that
+//! exceeds its budget continues in the isolation queue, after a time error only while that queue is short.
 
 use std::time::Duration;
 
@@ -27,6 +27,10 @@ const EMPTY_REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// After a success, this many rows may be dropped if nothing else is queued. The last invalid rows of a burst
 /// would otherwise wait for data that may never come. It bounds the loss when a setting becomes wrong.
 const MAX_TRAILING_ROWS: u64 = 10;
+/// After a time error, a search moves to the isolation queue only while that has fewer rows than this. Each
+/// rejected row takes two serial requests there, so the backlog of a crashed node would take days. Valid rows
+/// gain little from a longer queue, because newer samples of their series overtake them.
+const MAX_TIME_SEARCH_ROWS: u64 = 20_000;
 /// A search with slower requests than this is spread over all shards, if the queue is behind.
 const SLOW_REJECTION: Duration = Duration::from_millis(100);
 
@@ -72,7 +76,8 @@ impl<R: Protocol> Shard<R> {
         }
 
         if rejection.is_about_time() {
-            if request.built.rows == 1 || is_out_of_bounds(request, &rejection) {
+            let is_proven_invalid = request.built.rows == 1 || is_out_of_bounds(request, &rejection);
+            if is_proven_invalid || self.context.main.isolated_rows() >= MAX_TIME_SEARCH_ROWS {
                 return self.discard(request, &rejection);
             }
             return self.keep_rejected(request, &rejection).await;

@@ -108,3 +108,23 @@ async fn peers_get_a_timeout_for_a_node_whose_requests_are_all_rejected() {
     assert!(harness.dropped().len() < 10_000);
     assert_eq!(harness.endpoint().report(&[0]).activity, Activity::Idle);
 }
+
+/// A crashed node returns after another node has delivered newer samples of its targets.
+#[tokio::test(start_paused = true)]
+async fn search_of_a_large_rejected_backlog_is_bounded() {
+    const BACKLOG_ROWS: u32 = 200_000;
+    const SERIES: u8 = 250;
+
+    let script = rejecting("out of order sample", |id| *id < BACKLOG_ROWS);
+    let harness = Harness::start(|_| {}, script);
+    harness.set_latency(Duration::from_millis(10));
+
+    // The last scrape is valid.
+    let scrapes = (0..=BACKLOG_ROWS / u32::from(SERIES)).map(|scrape| Items::scrape(scrape, SERIES));
+    harness.endpoint().adopt(scrapes.collect()).unwrap();
+    sleep(10 * MINUTE).await;
+
+    assert_eq!(harness.stored().len(), usize::from(SERIES));
+    assert_eq!(harness.dropped().len(), BACKLOG_ROWS as usize);
+    assert!(harness.requests() < 50_000, "{} requests", harness.requests());
+}
