@@ -99,8 +99,11 @@ impl<P: Payload, T: Peers> Link<P, T> {
     }
 
     fn has_time_for_frame(&self, deadline: Deadline) -> bool {
+        // Frames shrink after a slower response, and a single stall must not forfeit the remaining time.
+        let expected_round_trip = self.round_trip.min(TARGET_ROUND_TRIP);
+
         // The next frame may be twice as large as the previous one.
-        2 * self.round_trip < deadline.time_left()
+        2 * expected_round_trip < deadline.time_left()
     }
 
     fn restart(&mut self) {

@@ -1,6 +1,7 @@
 //! Which payloads other nodes get, and in which order, with mock peers in virtual time.
 
 use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use delivery::{
@@ -188,4 +189,26 @@ async fn no_point_is_on_both_nodes_when_a_slow_link_runs_out_of_time() {
         assert!(!kept.is_empty() && shipped.rows == accepted.len() as u64, "at {round_trip:?}");
         assert_eq!([accepted, kept].concat(), points, "at {round_trip:?}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn one_late_response_does_not_end_the_transfer() {
+    let points = Vec::from_iter(0..250);
+    let directory = tempfile::tempdir().unwrap();
+    let undelivered = undelivered(directory.path(), &points, &[]);
+
+    let is_stalled = AtomicBool::new(true);
+    let response_time =
+        move |_| if is_stalled.swap(false, Relaxed) { Duration::from_secs(6) } else { Duration::ZERO };
+    let peers = MockPeers {
+        nodes: |_| vec!["a".into()],
+        accepted: Mutex::default(),
+        response_time: Box::new(response_time),
+    };
+
+    // This is what the default grace period leaves for a transfer.
+    let until = Instant::now() + Duration::from_secs(17);
+    let shipped = ship(undelivered, &peers, &Unchanged, until).await;
+
+    assert_eq!(shipped, Shipped { rows: 250, remaining: DrainResult::default() });
 }
