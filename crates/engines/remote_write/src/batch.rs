@@ -87,6 +87,12 @@ impl Payload for QueuedBatch {
         if self.0.timestamps.is_none() { OrderRequirement::ByPayload } else { OrderRequirement::ByRow }
     }
 
+    /// Prometheus 2 applies its out-of-order window only to floats, so it rejects native histograms earlier
+    /// (`tsdb/head_append.go`).
+    fn expires_as_a_whole(&self) -> bool {
+        self.0.timestamps.is_none() && self.counts().histograms == 0
+    }
+
     fn series(&self) -> impl Iterator<Item = u64> {
         self.0.layout.iter().map(|series| series.stable_hash())
     }
@@ -163,8 +169,8 @@ fn is_valid_row_list<T>(list: &[(u32, T)], rows: usize, precedes: fn(&u32, &u32)
 
 #[cfg(test)]
 mod tests {
-    use model::Layout;
-    use testkit::samples;
+    use model::{Details, Layout};
+    use testkit::{histogram, samples};
 
     use super::*;
 
@@ -178,6 +184,21 @@ mod tests {
             let share = (batches * labels) as f64 / (limit_mib << 20) as f64;
             assert!((0.12..0.13).contains(&share), "{share} of {limit_mib} MiB");
         }
+    }
+
+    #[test]
+    fn only_floats_with_one_timestamp_expire_as_a_whole() {
+        let floats = samples(1, 1, &[0.0; 2]);
+        assert!(QueuedBatch::from(floats.clone()).expires_as_a_whole());
+
+        let mut with_timestamps = floats.clone();
+        with_timestamps.timestamps = Some(vec![0, 1].into());
+        assert!(!QueuedBatch::from(with_timestamps).expires_as_a_whole());
+
+        let details = Details { histograms: [(0, histogram(1.0))].into(), ..Details::default() };
+        let mut with_histogram = floats;
+        with_histogram.details = Some(Arc::new(details));
+        assert!(!QueuedBatch::from(with_histogram).expires_as_a_whole());
     }
 
     #[test]

@@ -18,7 +18,7 @@ use super::splits::SplitCause;
 use super::{AttemptResult, Shard, ShardContext};
 use crate::endpoint::SERVED_WINDOW;
 use crate::partition_key::QueueRole;
-use crate::payload::{OrderRequirement, Payload as _};
+use crate::payload::Payload as _;
 use crate::protocol::Protocol;
 use crate::response::{Outcome, Response};
 
@@ -149,7 +149,5 @@ impl<R: Protocol> Shard<R> {
 
 /// Returns whether a request is from one scrape whose timestamp the receiver accepts for no series.
 fn is_out_of_bounds<R: Protocol>(request: &Request<R>, rejection: &Response) -> bool {
-    let has_one_timestamp =
-        request.slices.len() == 1 && request.first().order() == OrderRequirement::ByPayload;
-    has_one_timestamp && rejection.is_out_of_bounds()
+    request.slices.len() == 1 && request.first().expires_as_a_whole() && rejection.is_out_of_bounds()
 }
