@@ -19,13 +19,10 @@ pub struct Failure {
 
 impl Failure {
     /// Returns a failure that began with `previous`, or else begins now.
-    pub(crate) fn new(previous: Option<&Self>, message: &str) -> Self {
+    pub(crate) fn new(previous: Option<&Self>, error: impl Into<ClassifiedError>) -> Self {
+        let ClassifiedError { kind, message } = error.into();
         let at = previous.map_or_else(SystemTime::now, |previous| previous.at);
-        Self { at, message: message.into(), kind: ErrorKind::Other }
-    }
-
-    pub(crate) fn with_kind(self, kind: ErrorKind) -> Self {
-        Self { kind, ..self }
+        Self { at, message: message.into(), kind }
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::time::{Duration, SystemTime};
 
-use error_kind::ErrorKind;
+use error_kind::{ClassifiedError, ErrorKind};
 use tokio::time::Instant;
 
 use super::Endpoint;
@@ -144,14 +144,14 @@ impl<P: Payload> Endpoint<P> {
     }
 
     /// Records in the status that the queue's requests fail.
-    pub(crate) fn record_failure(&self, kind: ErrorKind, message: &str) {
+    pub(crate) fn record_failure(&self, error: &ClassifiedError) {
         self.activity.lock().failed = true;
 
         let mut health = self.health.lock();
         health.failing_since.get_or_insert_with(Instant::now);
         health.status.failed_attempts += 1;
         health.status.failed_at = Some(Instant::now());
-        health.status.retrying = Some(Failure::new(health.status.retrying.as_ref(), message).with_kind(kind));
+        health.status.retrying = Some(Failure::new(health.status.retrying.as_ref(), error.clone()));
     }
 
     /// Records in the status that a response is overdue.
@@ -161,32 +161,25 @@ impl<P: Payload> Endpoint<P> {
     }
 
     /// Reports a request that failed and will be retried.
-    pub(crate) fn report_retry(&self, attempt: u32, kind: ErrorKind, message: &str) {
-        self.record_failure(kind, message);
+    pub(crate) fn report_retry(&self, attempt: u32, error: &ClassifiedError) {
+        self.record_failure(error);
         if let Some(suppressed) = self.health.lock().retry_log.check(Instant::now(), LOG_INTERVAL) {
-            log!(warn, self, error = message, attempt, suppressed, "sending failed; will retry");
+            log!(warn, self, error = error.message, attempt, suppressed, "sending failed; will retry");
         }
     }
 
     /// Reports a request of which `lost` rows are dropped, and the receiver may have rejected `unconfirmed`
     /// more.
-    pub(crate) fn report_loss(
-        &self,
-        event: &str,
-        lost: usize,
-        unconfirmed: usize,
-        kind: ErrorKind,
-        message: &str,
-    ) {
+    pub(crate) fn report_loss(&self, event: &str, lost: usize, unconfirmed: usize, error: &ClassifiedError) {
         self.counters.unconfirmed.inc_by(unconfirmed as u64);
 
         let mut health = self.health.lock();
-        health.rejections.record_rejection(Failure::new(None, message).with_kind(kind), Instant::now());
+        health.rejections.record_rejection(Failure::new(None, error.clone()), Instant::now());
         health.unlogged_lost += lost;
         health.unlogged_unconfirmed += unconfirmed;
 
         if health.reject_log.check(Instant::now(), REJECTION_LOG_INTERVAL).is_some() {
-            self.log_losses(&mut health, event, Some(message));
+            self.log_losses(&mut health, event, Some(&error.message));
         }
     }
 
@@ -232,15 +225,11 @@ impl<P: Payload> Endpoint<P> {
         self.counters.disk_errors.inc();
 
         let is_full = matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded);
-        let message = if is_full {
-            format!("the disk is full ({error})")
-        } else {
-            format!("the disk queue is unusable ({error})")
-        };
+        let state = if is_full { "the disk is full" } else { "the disk queue is unusable" };
+        let error = ErrorKind::of_io(error).error(format!("{state} ({error})"));
 
         let mut health = self.health.lock();
-        let failure = Failure::new(health.status.disk.as_ref(), &message);
-        health.status.disk = Some(failure.with_kind(ErrorKind::of_io(error)));
+        health.status.disk = Some(Failure::new(health.status.disk.as_ref(), error.clone()));
         if health.dropping.is_some() {
             return; // the drop message includes the cause
         }
@@ -250,7 +239,7 @@ impl<P: Payload> Endpoint<P> {
                 error,
                 self,
                 suppressed,
-                error = message.as_str(),
+                error = error.message,
                 unit = P::ROW_NAME,
                 "disk queue operation failed; buffering in memory up to the memory limit"
             );
@@ -268,7 +257,7 @@ impl<P: Payload> Endpoint<P> {
             let lost = recent.map_or(damage.lost, |(_, lost, _)| lost.plus(damage.lost));
             let message =
                 format!("{} ({}); lost {}: {lost}", damage.summary(), damage.file.display(), P::ROW_NAME);
-            health.damage = Some((now, lost, Failure::new(None, &message)));
+            health.damage = Some((now, lost, Failure::new(None, message)));
         }
     }
 
@@ -303,8 +292,7 @@ impl<P: Payload> Endpoint<P> {
 
         let disk_error = health.status.disk.as_ref().filter(|_| limit.is_none());
         let kind = disk_error.map_or(ErrorKind::Other, |failure| failure.kind);
-        let failure =
-            Failure::new(previous.as_ref().map(|previous| &previous.failure), &message).with_kind(kind);
+        let failure = Failure::new(previous.as_ref().map(|previous| &previous.failure), kind.error(message));
         let expires_at = limit.is_none().then(|| Instant::now() + INCIDENT_WINDOW);
         health.dropping = Some(OngoingLoss { failure, rows, expires_at });
     }

@@ -270,27 +270,22 @@ impl<R: Protocol> Shard<R> {
         match response.outcome {
             Outcome::Partial(rejected) => {
                 let (lost, unconfirmed) = rejected.split_counts(request.built.kept_rows);
-                let message = request.describe(response);
-                main.report_loss(
-                    "the receiver rejected part of a request",
-                    lost,
-                    unconfirmed,
-                    response.error_kind,
-                    &message,
-                );
+                let error = request.describe(response);
+                main.report_loss("the receiver rejected part of a request", lost, unconfirmed, &error);
                 // The response does not identify the rejected rows, so no sender can be sure of a success.
                 if response.status >= 400 {
-                    request.reject(response.status, &message);
+                    request.reject(response.status, &error.message);
                 }
             }
             _ if response.message.is_empty() => {}
-            _ => main.warn("the receiver accepted a request with a warning", &request.describe(response)),
+            _ => main
+                .warn("the receiver accepted a request with a warning", &request.describe(response).message),
         }
     }
 
     /// Drops the rows of a request, reports the loss, and passes the status to senders that wait for it.
     fn discard(&mut self, request: &Request<R>, response: &Response) -> AttemptResult {
-        let message = request.describe(response);
+        let error = request.describe(response);
         let event = match response.outcome {
             Outcome::Unsendable => "failed to build a request; dropping its data",
             Outcome::Failed => "retry limit reached; dropping the request",
@@ -299,8 +294,8 @@ impl<R: Protocol> Shard<R> {
 
         self.context.queue.clear_retrying();
         self.context.protocol.count_drop(&request.built.request, response);
-        self.context.main.report_loss(event, request.built.kept_rows, 0, response.error_kind, &message);
-        request.reject(response.status, &message);
+        self.context.main.report_loss(event, request.built.kept_rows, 0, &error);
+        request.reject(response.status, &error.message);
         self.finish(request, Instant::now());
         AttemptResult::Finished
     }

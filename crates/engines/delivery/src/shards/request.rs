@@ -1,5 +1,6 @@
 //! A request together with the rows of the lane that it covers.
 
+use error_kind::ClassifiedError;
 use hashbrown::HashSet;
 use model::Rejection;
 
@@ -63,11 +64,12 @@ impl<R: Protocol> Request<R> {
         &self.slices[0].payload
     }
 
-    /// Returns the message of a response to it, with the tenant that it concerns.
-    pub fn describe(&self, response: &Response) -> String {
+    /// Returns the cause that a response to it reports, with the tenant that it concerns.
+    pub fn describe(&self, response: &Response) -> ClassifiedError {
+        let error = response.error_kind.error(&response.message);
         match self.first().tenant() {
-            Some(tenant) => format!("tenant {tenant:?}: {}", response.message),
-            None => response.message.clone(),
+            Some(tenant) => error.context(format_args!("tenant {tenant:?}")),
+            None => error,
         }
     }
 

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use error_kind::ClassifiedError;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::attempts::RetryState;
@@ -72,11 +73,7 @@ impl<R: Protocol> Shard<R> {
                 return;
             }
 
-            context.queue.report_retry(
-                retry_state.failures(),
-                response.error_kind,
-                &request.describe(&response),
-            );
+            context.queue.report_retry(retry_state.failures(), &request.describe(&response));
 
             // The timeout has already delayed the next attempt, so a smaller request needs no backoff.
             if response.is_timeout(elapsed) {
@@ -182,7 +179,7 @@ impl<R: Protocol> Shard<R> {
         };
 
         main.clear_retrying();
-        partition.report_retry(retry_state.failures(), response.error_kind, &request.describe(response));
+        partition.report_retry(retry_state.failures(), &request.describe(response));
         self.move_to_partitions().await
     }
 
@@ -283,12 +280,12 @@ impl<R: Protocol> Shard<R> {
         let moved = self.move_out(&request.slices, |_| PartitionKey::Isolation).await;
         if moved > 0 {
             let ShardContext { main, queue, .. } = &*self.context;
-            let message = request.describe(response);
+            let message = request.describe(response).message;
             let rows = request.slices[..moved].iter().map(|slice| slice.rows.len() as u64).sum();
             main.counters.isolated.inc_by(rows);
             main.warn("isolated data that keeps failing; it is retried separately", &message);
 
-            isolation.record_failure(response.error_kind, &isolation_message(request, response));
+            isolation.record_failure(&isolation_error(request, response));
             queue.clear_retrying();
         }
         moved > 0
@@ -303,11 +300,7 @@ impl<R: Protocol> Shard<R> {
         mut retry_state: RetryState,
     ) {
         let ShardContext { protocol, queue, .. } = &*self.context;
-        queue.report_retry(
-            retry_state.failures(),
-            response.error_kind,
-            &isolation_message(request, response),
-        );
+        queue.report_retry(retry_state.failures(), &isolation_error(request, response));
 
         let slice = &request.slices[0];
         let middle = slice.rows.start + slice.rows.len() / 2;
@@ -401,12 +394,12 @@ impl<R: Protocol> Shard<R> {
 }
 
 /// Describes a failure as one of the isolation queue.
-fn isolation_message<R: Protocol>(request: &Request<R>, response: &Response) -> String {
+fn isolation_error<R: Protocol>(request: &Request<R>, response: &Response) -> ClassifiedError {
     let state = match response.outcome {
         Outcome::Rejected => "rejected data is kept until other data is accepted; check the settings",
         _ => "isolated data keeps failing while other data is delivered",
     };
-    format!("{state}: {}", request.describe(response))
+    request.describe(response).context(state)
 }
 
 #[cfg(test)]
