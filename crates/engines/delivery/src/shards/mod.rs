@@ -106,12 +106,21 @@ pub(crate) struct Shard<R: Protocol> {
     context: Arc<ShardContext<R>>,
     state: R::Shard,
     splits: SplitStack,
-    /// Retry state that the next request inherits.
-    inherited_retry_state: Option<RetryState>,
+    /// The retry state of the current request, or of the previous one between requests.
+    retry_state: RetryState,
+    next_request: NextRequest,
     /// When this shard last isolated rows that failed while probes succeeded.
     isolated_at: Option<Instant>,
     /// In the isolation queue, when each payload first failed there, by source and time.
     first_failures: HashMap<(u64, i64), Instant>,
+}
+
+/// Whether the next request of a shard starts with a retry state of its own.
+#[derive(PartialEq, Eq)]
+enum NextRequest {
+    New,
+    /// It continues the count of failures and the backoff.
+    Retry,
 }
 
 /// The result of an attempt, once the policy has handled every final outcome.
@@ -126,13 +135,13 @@ enum AttemptResult {
 
 impl<R: Protocol> Shard<R> {
     pub fn new(lane: usize, context: Arc<ShardContext<R>>) -> Self {
-        let splits = SplitStack::new(Instant::now());
         Self {
             lane,
+            retry_state: RetryState::new(&context.config, Instant::now()),
+            next_request: NextRequest::New,
             context,
             state: R::Shard::default(),
-            splits,
-            inherited_retry_state: None,
+            splits: SplitStack::new(Instant::now()),
             isolated_at: None,
             first_failures: HashMap::new(),
         }
@@ -142,9 +151,8 @@ impl<R: Protocol> Shard<R> {
         let queue = self.context.queue.clone();
         if let Some(at) = self.context.resume_at {
             // A new partition has one lane, and its first request has already failed once.
-            let mut retry_state = RetryState::new(&self.context.config, Instant::now());
-            retry_state.record_failure();
-            self.inherited_retry_state = (self.lane == 0).then_some(retry_state);
+            self.retry_state.record_failure();
+            self.next_request = if self.lane == 0 { NextRequest::Retry } else { NextRequest::New };
 
             sleep_until(at).await;
         }
@@ -179,15 +187,14 @@ impl<R: Protocol> Shard<R> {
         let BuiltRequest { kept_rows, rows, .. } = request.built;
         self.context.queue.with_queue(|queue| queue.lanes.record_kept_rows(kept_rows, rows));
 
-        let retry_state = self.inherited_retry_state.take().unwrap_or_else(|| {
+        if std::mem::replace(&mut self.next_request, NextRequest::New) == NextRequest::New {
             let is_part_of_failure = part.is_some_and(|part| part.cause == SplitCause::Failure);
             let has_isolated_recently = self.isolated_at.is_some_and(|at| at.elapsed() < SUSPECT_PERIOD);
 
-            let mut retry_state = RetryState::new(&self.context.config, Instant::now());
-            retry_state.is_suspect = is_part_of_failure || has_isolated_recently;
-            retry_state
-        });
-        self.deliver(request, retry_state).await;
+            self.retry_state = RetryState::new(&self.context.config, Instant::now());
+            self.retry_state.is_suspect = is_part_of_failure || has_isolated_recently;
+        }
+        self.deliver(request).await;
     }
 
     fn next_slice(&self, from: Position, end: Position) -> Option<Slice<R::Payload>> {

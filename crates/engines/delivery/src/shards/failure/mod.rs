@@ -6,11 +6,10 @@ use std::time::Duration;
 use error_kind::ClassifiedError;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::attempts::RetryState;
 use super::probe::{self, ProbePlan};
 use super::request::Request;
 use super::splits::SplitCause;
-use super::{AttemptResult, Shard, ShardContext};
+use super::{AttemptResult, NextRequest, Shard, ShardContext};
 use crate::endpoint::SERVED_WINDOW;
 use crate::partition_key::{PartitionKey, QueueRole};
 use crate::payload::Payload;
@@ -37,14 +36,14 @@ const MAX_MOVE_BYTES: usize = 4 << 20;
 
 impl<R: Protocol> Shard<R> {
     /// Sends a request until it is resolved, split or moved.
-    pub(super) async fn deliver(&mut self, mut request: Request<R>, mut retry_state: RetryState) {
+    pub(super) async fn deliver(&mut self, mut request: Request<R>) {
         let context = self.context.clone();
 
         loop {
             let started = Instant::now();
-            let result = match self.attempt(&request, retry_state.failures()).await {
+            let result = match self.attempt(&request, self.retry_state.failures()).await {
                 AttemptResult::Failed(response) if response.outcome == Outcome::Rejected => {
-                    self.verify_rejection(&request, response, retry_state.failures()).await
+                    self.verify_rejection(&request, response, self.retry_state.failures()).await
                 }
                 result => result,
             };
@@ -56,8 +55,8 @@ impl<R: Protocol> Shard<R> {
                 context.size_limit.lower(request.built.bytes, Some(elapsed), Instant::now());
             }
 
-            retry_state.record_failure();
-            if self.must_drop(&request, &retry_state, &response) {
+            self.retry_state.record_failure();
+            if self.must_drop(&request, &response) {
                 self.discard(&request, &response);
                 return;
             }
@@ -65,15 +64,15 @@ impl<R: Protocol> Shard<R> {
             context.protocol.count_retry(&request.built.request);
             context.queue.with_queue(|queue| queue.mark_failing());
             if context.role == QueueRole::Isolation {
-                return self.requeue_isolated(&request, &response, retry_state).await;
+                return self.requeue_isolated(&request, &response).await;
             }
-            if self.partition_tenant(&request, &response, &mut retry_state).await
-                || self.split_or_isolate(&request, &response, &retry_state).await
+            if self.partition_tenant(&request, &response).await
+                || self.split_or_isolate(&request, &response).await
             {
                 return;
             }
 
-            context.queue.report_retry(retry_state.failures(), &request.describe(&response));
+            context.queue.report_retry(self.retry_state.failures(), &request.describe(&response));
 
             // The timeout has already delayed the next attempt, so a smaller request needs no backoff.
             if response.is_timeout(elapsed) {
@@ -84,11 +83,12 @@ impl<R: Protocol> Shard<R> {
                 }
             }
 
-            let is_probe_due = retry_state.is_probe_due(&response, Instant::now());
+            let is_probe_due = self.retry_state.is_probe_due(&response, Instant::now());
             if is_probe_due {
-                self.probe_and_back_off(&request, &response, &mut retry_state).await;
+                self.probe_and_back_off(&request, &response).await;
             } else {
-                self.back_off(&request, retry_state.delay(&response), |_| false).await;
+                let delay = self.retry_state.delay(&response);
+                self.back_off(&request, delay, |_| false).await;
             }
 
             // A probe may have resolved some of the rows, and samples may have exceeded their age limit.
@@ -102,14 +102,14 @@ impl<R: Protocol> Shard<R> {
     }
 
     /// Returns whether a failed request has no further attempts.
-    fn must_drop(&mut self, request: &Request<R>, retry_state: &RetryState, response: &Response) -> bool {
+    fn must_drop(&mut self, request: &Request<R>, response: &Response) -> bool {
         let ShardContext { config, queue, main, role, .. } = &*self.context.clone();
         let accepts_others = || match response.outcome {
             // Other tenants show nothing about the settings of this one.
             Outcome::Rejected => main.has_served(request.first()),
             _ => main.accepted_at().is_some_and(|at| at.elapsed() < SERVED_WINDOW),
         };
-        let is_exhausted = || retry_state.is_exhausted(config, response, Instant::now());
+        let is_exhausted = self.retry_state.is_exhausted(config, response, Instant::now());
 
         match role {
             QueueRole::Isolation => {
@@ -117,11 +117,11 @@ impl<R: Protocol> Shard<R> {
                 self.isolation_age(request.first()) >= retention && accepts_others()
             }
             QueueRole::Tenant if response.is_denied() => {
-                is_exhausted() || queue.denied_for() >= Some(DENIED_RETENTION) && accepts_others()
+                is_exhausted || queue.denied_for() >= Some(DENIED_RETENTION) && accepts_others()
             }
             // The receiver accepts other requests of about this size, and will never accept this row.
-            _ if response.outcome == Outcome::TooLarge && retry_state.is_confirmed_cause() => true,
-            QueueRole::Main | QueueRole::Tenant => is_exhausted(),
+            _ if response.outcome == Outcome::TooLarge && self.retry_state.is_confirmed_cause() => true,
+            QueueRole::Main | QueueRole::Tenant => is_exhausted,
         }
     }
 
@@ -148,12 +148,7 @@ impl<R: Protocol> Shard<R> {
     }
 
     /// Moves the tenant of a failed request out of the main queue. Returns whether it did.
-    async fn partition_tenant(
-        &mut self,
-        request: &Request<R>,
-        response: &Response,
-        retry_state: &mut RetryState,
-    ) -> bool {
+    async fn partition_tenant(&mut self, request: &Request<R>, response: &Response) -> bool {
         let ShardContext { main, partitions, role, .. } = &*self.context;
         if *role == QueueRole::Main {
             main.expire_served(Duration::ZERO); // the failure may be the start of an outage
@@ -169,7 +164,7 @@ impl<R: Protocol> Shard<R> {
             return false;
         }
 
-        let resume_at = Instant::now() + retry_state.delay(response);
+        let resume_at = Instant::now() + self.retry_state.delay(response);
         let Some(partition) =
             partitions.open(PartitionKey::for_payload(request.first()), Some(resume_at)).await
         else {
@@ -179,7 +174,7 @@ impl<R: Protocol> Shard<R> {
         };
 
         main.clear_retrying();
-        partition.report_retry(retry_state.failures(), &request.describe(response));
+        partition.report_retry(self.retry_state.failures(), &request.describe(response));
         self.move_to_partitions().await
     }
 
@@ -241,17 +236,12 @@ impl<R: Protocol> Shard<R> {
     }
 
     /// Splits or isolates a request that seems to fail because of its content. Returns whether it did.
-    async fn split_or_isolate(
-        &mut self,
-        request: &Request<R>,
-        response: &Response,
-        retry_state: &RetryState,
-    ) -> bool {
+    async fn split_or_isolate(&mut self, request: &Request<R>, response: &Response) -> bool {
         // Under a rate limit, small requests succeed where large ones fail. The halves are then ordinary
         // requests with their own backoff.
         let cause = if response.is_throttled() { SplitCause::Limit } else { SplitCause::Failure };
-        let is_confirmed = retry_state.is_confirmed_cause();
-        let may_split = is_confirmed || retry_state.is_suspect && cause == SplitCause::Failure;
+        let is_confirmed = self.retry_state.is_confirmed_cause();
+        let may_split = is_confirmed || self.retry_state.is_suspect && cause == SplitCause::Failure;
         if may_split && cause == SplitCause::Failure {
             self.splits.record_rejected(Duration::ZERO, Instant::now());
         }
@@ -293,14 +283,9 @@ impl<R: Protocol> Shard<R> {
 
     /// Moves a failed request of the isolation queue to the back of that queue, in halves if it has several
     /// rows, and backs off. Every isolated row thus gets its turn.
-    async fn requeue_isolated(
-        &mut self,
-        request: &Request<R>,
-        response: &Response,
-        mut retry_state: RetryState,
-    ) {
+    async fn requeue_isolated(&mut self, request: &Request<R>, response: &Response) {
         let ShardContext { protocol, queue, .. } = &*self.context;
-        queue.report_retry(retry_state.failures(), &isolation_error(request, response));
+        queue.report_retry(self.retry_state.failures(), &isolation_error(request, response));
 
         let slice = &request.slices[0];
         let middle = slice.rows.start + slice.rows.len() / 2;
@@ -320,36 +305,32 @@ impl<R: Protocol> Shard<R> {
             self.resolve(&request.slices, resolution);
         }
 
-        let backoff = retry_state.delay(response);
+        let backoff = self.retry_state.delay(response);
         let delay = if response.retry_after.is_some() { backoff } else { backoff.min(MAX_ISOLATION_BACKOFF) };
         sleep(delay).await;
-        self.inherited_retry_state = Some(retry_state);
+        self.next_request = NextRequest::Retry;
     }
 
     /// Probes, and backs off unless the receiver accepts the probe.
-    async fn probe_and_back_off(
-        &mut self,
-        request: &Request<R>,
-        response: &Response,
-        retry_state: &mut RetryState,
-    ) {
-        let plan = retry_state.plan_probe(response, Instant::now());
+    async fn probe_and_back_off(&mut self, request: &Request<R>, response: &Response) {
+        let plan = self.retry_state.plan_probe(response, Instant::now());
         let has_probe = |shard: &Self| shard.select_probe(request, plan).is_some();
         if !has_probe(self) {
             let should_wake = |shard: &Self| response.retry_after.is_none() && has_probe(shard);
-            return self.back_off(request, retry_state.delay(response), should_wake).await;
+            let delay = self.retry_state.delay(response);
+            return self.back_off(request, delay, should_wake).await;
         }
 
         if let Some(delay) = response.retry_after {
             sleep(delay).await;
         }
         let delay = match self.probe(request, plan).await {
-            Some(AttemptResult::Stored) => return retry_state.record_accepted_probe(),
-            Some(AttemptResult::Failed(response)) => retry_state.delay(&response),
-            Some(AttemptResult::Finished) | None => retry_state.delay(response),
+            Some(AttemptResult::Stored) => return self.retry_state.record_accepted_probe(),
+            Some(AttemptResult::Failed(response)) => self.retry_state.delay(&response),
+            Some(AttemptResult::Finished) | None => self.retry_state.delay(response),
         };
 
-        retry_state.record_failed_probe();
+        self.retry_state.record_failed_probe();
         self.back_off(request, delay, |_| false).await;
     }
 
