@@ -31,6 +31,11 @@ impl Payload for Rows {
         self.source
     }
 
+    /// Payloads of different sizes are in different groups.
+    fn group(&self) -> u64 {
+        self.rows as u64
+    }
+
     fn rows(&self) -> usize {
         self.rows
     }

@@ -178,7 +178,7 @@ impl<R: Protocol> Shard<R> {
     async fn send(&mut self) {
         let part = self.splits.current();
         let end = part.map_or(Position::END, |part| part.end);
-        let Some(first) = self.next_slice(Position::START, end) else { return self.splits.finish_part() };
+        let Some(first) = self.slices(Position::START, end).next() else { return self.splits.finish_part() };
         if self.forward_to_partition(&first).await {
             return;
         }
@@ -197,24 +197,26 @@ impl<R: Protocol> Shard<R> {
         self.deliver(request).await;
     }
 
-    fn next_slice(&self, from: Position, end: Position) -> Option<Slice<R::Payload>> {
-        self.context.queue.with_queue(|queue| queue.lanes.next_slice(self.lane, from, end))
-    }
+    /// Returns the unresolved slices of the lane from `from` and before `end`. Each step locks the queue.
+    fn slices(&self, mut from: Position, end: Position) -> impl Iterator<Item = Slice<R::Payload>> + use<R> {
+        let queue = self.context.queue.clone();
+        let lane = self.lane;
 
-    /// Returns every unresolved slice of the lane.
-    fn slices(&self) -> impl Iterator<Item = Slice<R::Payload>> {
-        let next = |from| self.next_slice(from, Position::END);
-        std::iter::successors(next(Position::START), move |slice| next(slice.end()))
+        std::iter::from_fn(move || {
+            queue
+                .with_queue(|queue| queue.lanes.next_slice(lane, from, end))
+                .inspect(|slice| from = slice.end())
+        })
     }
 
     /// Builds a request from `first` and the rows after it, up to `end`.
     fn build(&mut self, first: Slice<R::Payload>, end: Position) -> Request<R> {
-        let ShardContext { protocol, queue, size_limit, role, .. } = &*self.context;
+        let ShardContext { protocol, size_limit, role, .. } = &*self.context;
         // Isolated payloads fail for reasons of their own, so they do not share requests.
         let end = if *role == QueueRole::Isolation { first.end() } else { end };
 
-        let next_slice_from = |from| queue.with_queue(|queue| queue.lanes.next_slice(self.lane, from, end));
-        Request::build(&**protocol, first, next_slice_from, size_limit.limit(Instant::now()), &mut self.state)
+        let following = self.slices(first.end(), end);
+        Request::build(&**protocol, first, following, size_limit.limit(Instant::now()), &mut self.state)
     }
 
     /// Sends a request once, and handles every outcome except a failure and an unverified rejection.

@@ -20,33 +20,31 @@ pub(super) struct Request<R: Protocol> {
 }
 
 impl<R: Protocol> Request<R> {
-    /// Builds a request that starts with `first` and may continue with `next_slice`. Only payloads of one
-    /// partition and one group share a request. Payloads of other groups are skipped and stay in the lane.
+    /// Builds a request that starts with `first` and may continue with some of the `following` slices.
     pub fn build(
         protocol: &R,
         first: Slice<R::Payload>,
-        mut next_slice: impl FnMut(Position) -> Option<Slice<R::Payload>>,
+        following: impl Iterator<Item = Slice<R::Payload>>,
         max_bytes: usize,
         state: &mut R::Shard,
     ) -> Self {
-        let mut search = GroupSearch::default();
-        let mut slices = vec![first];
-        let mut offered = 0;
+        let mut slices = Vec::new();
+        let candidates = std::iter::once(first.clone()).chain(sharing_with(&first.payload, following));
 
-        // The protocol takes payloads until the request is full.
-        let mut payloads = std::iter::from_fn(|| {
-            if offered == slices.len() {
-                slices.push(search.next_after(&slices[offered - 1], &mut next_slice)?);
-            }
-            let Slice { payload, rows, .. } = &slices[offered];
-            offered += 1;
+        // The protocol takes payloads until the request is full, and always the first one.
+        let mut payloads = candidates.map(|slice| {
+            let Slice { payload, rows, .. } = &slice;
+            let is_suffix = rows.end >= payload.rows();
+            let offered = if is_suffix {
+                (payload.clone(), rows.start)
+            } else {
+                (protocol.slice(payload, rows.clone()), 0)
+            };
 
-            if rows.end >= payload.rows() {
-                return Some((payload.clone(), rows.start));
-            }
-            Some((protocol.slice(payload, rows.clone()), 0))
+            slices.push(slice);
+            offered
         });
-        let built = protocol.build(&mut payloads, max_bytes, state);
+        let built = protocol.build(&mut payloads.next().into_iter().chain(payloads), max_bytes, state);
 
         // At least one row is covered, so that a lane always makes progress.
         let mut rows = built.rows.max(1);
@@ -85,36 +83,73 @@ impl<R: Protocol> Request<R> {
     }
 }
 
-/// The search of a lane for the payloads that may share a request.
-#[derive(Default)]
-struct GroupSearch {
-    skipped: usize,
-    /// A payload must not overtake a skipped payload of its own source and partition.
-    skipped_sources: HashSet<u64>,
+/// Returns the `following` slices that may share a request with `first`: those of its group, up to the first
+/// one of another partition. Slices of other groups are skipped and stay in the lane.
+fn sharing_with<P: Payload>(
+    first: &P,
+    following: impl Iterator<Item = Slice<P>>,
+) -> impl Iterator<Item = Slice<P>> {
+    let group = first.group();
+    let mut skipped = 0;
+    // A payload must not overtake a skipped payload of its own source and partition.
+    let mut skipped_sources = HashSet::new();
+
+    let searched = following.map_while(move |next| {
+        let is_same_partition = next.payload.partition() == first.partition();
+        if next.payload.group() == group && !skipped_sources.contains(&next.payload.source()) {
+            return is_same_partition.then_some(Some(next));
+        }
+
+        skipped += 1;
+        skipped_sources.extend(is_same_partition.then(|| next.payload.source()));
+        (skipped <= MAX_SKIPPED).then_some(None)
+    });
+    searched.flatten()
 }
 
-impl GroupSearch {
-    /// Returns the next slice of the group of `last`, unless it belongs to another partition.
-    fn next_after<P: Payload>(
-        &mut self,
-        last: &Slice<P>,
-        mut next_slice: impl FnMut(Position) -> Option<Slice<P>>,
-    ) -> Option<Slice<P>> {
-        let group = last.payload.group();
-        let partition = last.payload.partition();
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
 
-        let mut next = next_slice(last.end())?;
-        while next.payload.group() != group || self.skipped_sources.contains(&next.payload.source()) {
-            if self.skipped == MAX_SKIPPED {
-                return None;
-            }
+    use tokio::time::Instant;
 
-            self.skipped += 1;
-            if next.payload.partition() == partition {
-                self.skipped_sources.insert(next.payload.source());
-            }
-            next = next_slice(next.end())?;
+    use super::*;
+    use crate::config::SendOrder;
+    use crate::queue::{Limits, Queue};
+    use crate::testing::Rows;
+
+    /// Queues payloads by source and group, and returns the indexes of those that may join the first one.
+    fn indexes_sharing_with_first(payloads: &[(u64, usize)]) -> Vec<i64> {
+        let limits = Limits {
+            front: 1 << 30,
+            front_while_failing: 1 << 30,
+            total: 1 << 30,
+            deadline: Duration::ZERO,
+            spill_after: Duration::ZERO,
+            disk: false,
+            order: SendOrder::Strict,
+        };
+        let mut queue = Queue::new(limits, 1, 100);
+        for (time, &(source, rows)) in (0..).zip(payloads) {
+            queue.enqueue(Rows { source, time, rows }, Instant::now()).unwrap();
         }
-        (next.payload.partition() == partition).then_some(next)
+
+        let first = queue.lanes.next_slice(0, Position::START, Position::END).unwrap();
+        let next = |last: &Slice<Rows>| queue.lanes.next_slice(0, last.end(), Position::END);
+        let following = std::iter::successors(Some(first.clone()), next).skip(1);
+        sharing_with(&first.payload, following).map(|slice| slice.payload.time).collect()
+    }
+
+    #[test]
+    fn other_groups_are_skipped_with_the_later_payloads_of_their_source() {
+        assert_eq!(indexes_sharing_with_first(&[(1, 1), (2, 1), (2, 2), (3, 1), (2, 1), (1, 1)]), [1, 3, 5]);
+    }
+
+    #[test]
+    fn search_ends_after_the_maximum_of_skipped_payloads() {
+        for (skipped, expected) in [(MAX_SKIPPED, 1), (MAX_SKIPPED + 1, 0)] {
+            let payloads = [vec![(1, 1)], vec![(2, 2); skipped], vec![(1, 1)]].concat();
+            assert_eq!(indexes_sharing_with_first(&payloads).len(), expected);
+        }
     }
 }

@@ -95,7 +95,7 @@ impl<R: Protocol> Shard<R> {
             let may_expire =
                 !context.config.sample_age_limit.is_zero() || context.protocol.has_retention_limit();
             if is_probe_due || may_expire {
-                let Some(first) = self.next_slice(Position::START, request.end()) else { return };
+                let Some(first) = self.slices(Position::START, request.end()).next() else { return };
                 request = self.build(first, request.end());
             }
         }
@@ -201,7 +201,7 @@ impl<R: Protocol> Shard<R> {
     async fn move_to_partitions(&mut self) -> bool {
         let mut bytes = 0;
         let mut slices = Vec::new();
-        for slice in self.slices() {
+        for slice in self.slices(Position::START, Position::END) {
             if bytes < MAX_MOVE_BYTES
                 && self.context.main.has_partition(PartitionKey::for_payload(&slice.payload))
             {
@@ -337,7 +337,8 @@ impl<R: Protocol> Shard<R> {
     /// Selects the row to probe with, from the data of the failing tenant.
     fn select_probe(&self, failing: &Request<R>, plan: ProbePlan) -> Option<Slice<R::Payload>> {
         let tenant = failing.first().partition();
-        let lane: Vec<_> = self.slices().filter(|slice| slice.payload.partition() == tenant).collect();
+        let slices = self.slices(Position::START, Position::END);
+        let lane: Vec<_> = slices.filter(|slice| slice.payload.partition() == tenant).collect();
         probe::select(&lane, &failing.slices, plan)
     }
 
