@@ -10,7 +10,7 @@ use tracing::warn;
 use super::segment::Segment;
 use super::state_files::{ACKNOWLEDGED, CHECKPOINT};
 use crate::files::{self, File};
-use crate::payload::Payload;
+use crate::payload::Codec;
 
 /// The name of the lock file.
 const LOCK: &str = "lock";
@@ -52,7 +52,7 @@ impl LockedDirectory {
 
     /// Restricts the directory and the queue's files to their owner. A failure is only logged, because the
     /// queue still works on a volume that has no permissions or belongs to another user.
-    pub fn make_private<P: Payload>(&self, segments: &[Segment<P>]) {
+    pub fn make_private<C: Codec>(&self, segments: &[Segment<C>]) {
         let others = [LOCK, ACKNOWLEDGED, CHECKPOINT].map(|name| self.path.join(name));
         let paths = segments.iter().map(|segment| &segment.path).chain(&others).chain([&self.path]);
         let errors: Vec<io::Error> = paths.filter_map(|path| files::make_private(path).err()).collect();

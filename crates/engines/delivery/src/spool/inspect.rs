@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use super::directory::is_in_use;
 use super::record::RecordReader;
-use super::segment::{LogPosition, Segment};
+use super::segment::Segment;
 use super::state_files::{ACKNOWLEDGED, CHECKPOINT, load_acknowledged, load_checkpoint};
 use crate::partition_key::{self, DIRECTORY as PARTITIONS};
-use crate::payload::{Codec as _, Payload};
+use crate::payload::{Codec, Payload};
 use crate::range_set::RangeSet;
 
 /// Further problems are only counted.
@@ -138,7 +138,7 @@ impl Inspection {
     fn read_directory<P: Payload>(&mut self, directory: &Path) {
         // Loaded first, so that it cannot refer to records in a file that the listing lacks.
         let checkpoint = self.or_report(&directory.join(CHECKPOINT), load_checkpoint(directory));
-        let segments = self.or_report(directory, Segment::<P>::list(directory));
+        let segments = self.or_report(directory, Segment::<P::Codec>::list(directory));
 
         let loaded = load_acknowledged(directory).map_err(Cause::Io);
         let acknowledged = loaded.and_then(|records| records.ok_or(Cause::Acknowledgments));
@@ -148,42 +148,39 @@ impl Inspection {
 
         for (index, segment) in segments.iter().enumerate() {
             let next = segments.get(index + 1);
+            let problems_before = self.problem_count;
+            let Some(rows) = self.scan(segment, next.is_none(), &acknowledged) else { continue };
+
+            // Checksums cannot reveal a truncation at a record boundary or a deleted file.
             let end = next.map_or(checkpoint, |next| next.start);
-            let mut offset = 0;
-            if let Err(error) = self.read_segment(segment, end, next.is_none(), &acknowledged, &mut offset) {
-                self.report_io(&segment.path, offset, error);
+            let missing = end.rows.saturating_sub(segment.start.rows.saturating_add(rows));
+            if missing > 0 && acknowledged.watermark() < end.record && self.problem_count == problems_before {
+                self.report(&segment.path, segment.bytes, 0, Cause::Missing(missing));
             }
         }
     }
 
-    /// Reads one file, whose records reach at least to `end`. After an error, `offset` is the start of the
-    /// record that could not be read.
-    fn read_segment<P: Payload>(
-        &mut self,
-        segment: &Segment<P>,
-        end: LogPosition,
-        is_newest: bool,
-        acknowledged: &RangeSet,
-        offset: &mut u64,
-    ) -> io::Result<()> {
+    /// Reads one file and returns its rows, or `None` after an I/O error. `done` has the acknowledged records.
+    fn scan<C: Codec>(&mut self, segment: &Segment<C>, is_newest: bool, done: &RangeSet) -> Option<u64> {
         let path = &segment.path;
         let length = segment.bytes;
-        let mut records = RecordReader::open(path)?;
-        let mut codec = P::Codec::default();
+        let mut records = RecordReader::open(path).map_err(|error| self.report_io(path, 0, error)).ok()?;
+        let mut codec = C::default();
         self.files += 1;
 
-        let problems_before = self.problem_count;
         let mut rows = 0;
         // Records without a payload, such as labels, count towards the size of the next payload.
         let mut shared_bytes = 0;
 
-        while *offset < length {
-            let next_record = records.next(length)?;
-            let start = std::mem::replace(offset, records.position);
-            let bytes = *offset - start;
+        while records.position < length {
+            let start = records.position;
+            let next_record =
+                records.next(length).map_err(|error| self.report_io(path, start, error)).ok()?;
+            let bytes = records.position - start;
 
             let Some(content) = next_record else {
-                if !(self.in_use && is_newest && *offset >= length && is_being_written(path, length)) {
+                if !(self.in_use && is_newest && records.position >= length && is_being_written(path, length))
+                {
                     self.report(path, start, bytes, Cause::Corrupt);
                 }
                 continue;
@@ -196,7 +193,7 @@ impl Inspection {
                     rows += u64::from(header.rows);
                     let size = bytes + std::mem::take(&mut shared_bytes);
                     match codec.decode(&content) {
-                        Ok(_) if acknowledged.contains(header.record) => {}
+                        Ok(_) if done.contains(header.record) => {}
                         Ok(payload) => self.add(&payload, size),
                         Err(_) => self.report(path, start, bytes, Cause::Undecodable),
                     }
@@ -204,13 +201,7 @@ impl Inspection {
                 Err(_) => self.report(path, start, bytes, Cause::Undecodable),
             }
         }
-
-        // Checksums cannot reveal a truncation at a record boundary or a deleted file.
-        let missing = end.rows.saturating_sub(segment.start.rows.saturating_add(rows));
-        if missing > 0 && acknowledged.watermark() < end.record && self.problem_count == problems_before {
-            self.report(path, length, 0, Cause::Missing(missing));
-        }
-        Ok(())
+        Some(rows)
     }
 
     fn add(&mut self, payload: &impl Payload, bytes: u64) {
@@ -237,8 +228,9 @@ mod tests {
     use std::fs;
 
     use super::*;
+    use crate::spool::segment::LogPosition;
     use crate::spool::{Log, Losses};
-    use crate::testing::Rows;
+    use crate::testing::{PlainCodec, Rows};
 
     /// Opens a queue and appends one record of ten rows for each of `times` to a new file.
     fn append(directory: &Path, times: &[i64]) -> Log<Rows> {
@@ -252,7 +244,7 @@ mod tests {
 
     /// The first file of a queue, and the size of each of its `records`.
     fn first_file(directory: &Path, records: u64) -> (PathBuf, u64) {
-        let path = Segment::<Rows>::new(directory, LogPosition::default()).path;
+        let path = Segment::<PlainCodec>::new(directory, LogPosition::default()).path;
         let size = path.metadata().unwrap().len() / records;
         (path, size)
     }

@@ -18,7 +18,7 @@ use crate::payload::Payload;
 pub fn rows_on_disk<P: Payload>(queue: &Path) -> io::Result<u64> {
     let mut rows = 0;
     for directory in partition_key::directories(queue)?.into_iter().chain([queue.to_owned()]) {
-        let segments = files::if_found(Segment::<P>::list(&directory))?.unwrap_or_default();
+        let segments = files::if_found(Segment::<P::Codec>::list(&directory))?.unwrap_or_default();
         let Some((first, last)) = segments.first().zip(segments.last()) else { continue };
         rows += last.start.rows - first.start.rows;
 

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use super::record::RecordReader;
 use crate::files::{self, File};
-use crate::payload::{Codec as _, Payload, RecordHeader};
+use crate::payload::{Codec, RecordHeader};
 use crate::records::Records;
 
 const SUFFIX: &str = "v1";
@@ -30,8 +30,9 @@ impl LogPosition {
     }
 }
 
-/// A segment on disk.
-pub(super) struct Segment<P: Payload> {
+/// A segment on disk, whose records `C` encodes.
+#[derive(Default)]
+pub(super) struct Segment<C: Codec> {
     pub path: PathBuf,
     pub start: LogPosition,
     /// The number of completely written bytes.
@@ -40,14 +41,14 @@ pub(super) struct Segment<P: Payload> {
     pub is_deleted: bool,
     /// The rows after the cursor that are in memory, because they have overtaken the backlog.
     pub overtaker_rows: u64,
-    /// False if records that no checkpoint covers are missing, so that their rows were never counted.
-    pub rows_are_known: bool,
+    /// Whether records that no checkpoint covers are missing, so that their rows were never counted.
+    pub has_uncounted_rows: bool,
     /// The size of the file when it was last scanned for corruption.
     pub audited_bytes: Option<u64>,
     /// The corruption that the scan reported.
     pub reported: Corruption,
     /// The initial codec state for readers.
-    codec: P::Codec,
+    codec: C,
 }
 
 /// The unreadable parts of a segment.
@@ -68,20 +69,11 @@ impl Corruption {
     }
 }
 
-impl<P: Payload> Segment<P> {
+impl<C: Codec> Segment<C> {
     /// A segment that does not exist yet.
     pub fn new(directory: &Path, start: LogPosition) -> Self {
-        Self {
-            path: directory.join(format!("{:020}-{:020}.{SUFFIX}", start.record, start.rows)),
-            start,
-            bytes: 0,
-            is_deleted: false,
-            overtaker_rows: 0,
-            rows_are_known: true,
-            audited_bytes: None,
-            reported: Corruption::default(),
-            codec: P::Codec::default(),
-        }
+        let name = format!("{:020}-{:020}.{SUFFIX}", start.record, start.rows);
+        Self { path: directory.join(name), start, ..Self::default() }
     }
 
     /// Returns the segments in a directory, oldest first.
@@ -91,7 +83,7 @@ impl<P: Payload> Segment<P> {
             if let Some(start) = parse_name(&path)
                 && let Some(bytes) = files::size(&path)?
             {
-                segments.push(Self { path, bytes, ..Self::new(directory, start) });
+                segments.push(Self { path, start, bytes, ..Self::default() });
             }
         }
 
@@ -108,24 +100,24 @@ fn parse_name(path: &Path) -> Option<LogPosition> {
 }
 
 /// Appends to the newest segment.
-pub(super) struct Writer<P: Payload> {
+pub(super) struct Writer<C: Codec> {
     file: File,
-    codec: P::Codec,
+    codec: C,
     /// The encoded records for the next write.
     prepared: Records,
 }
 
-impl<P: Payload> Writer<P> {
+impl<C: Codec> Writer<C> {
     /// Creates the segment's file.
-    pub fn create(segment: &mut Segment<P>) -> io::Result<Self> {
+    pub fn create(segment: &mut Segment<C>) -> io::Result<Self> {
         let file = files::open(&segment.path, OpenOptions::new().write(true).create_new(true))?;
-        let codec = P::Codec::default();
+        let codec = C::default();
         segment.codec = codec.reader();
         Ok(Self { file, codec, prepared: Records::default() })
     }
 
     /// Encodes payloads as the records from `first` on, and returns their size.
-    pub fn prepare<'a>(&mut self, first: u64, payloads: impl Iterator<Item = &'a P>) -> u64 {
+    pub fn prepare<'a>(&mut self, first: u64, payloads: impl Iterator<Item = &'a C::Payload>) -> u64 {
         for (record, payload) in (first..).zip(payloads) {
             self.codec.write(record, payload, &mut self.prepared);
         }
@@ -134,7 +126,7 @@ impl<P: Payload> Writer<P> {
 
     /// Writes the prepared records. After an error, the file is truncated to `segment.bytes` and the writer
     /// must be discarded.
-    pub fn write(&mut self, segment: &mut Segment<P>) -> io::Result<()> {
+    pub fn write(&mut self, segment: &mut Segment<C>) -> io::Result<()> {
         let buffer = &mut self.prepared.0;
         let written = self.file.write_all(buffer);
         match written {
@@ -155,7 +147,7 @@ impl<P: Payload> Writer<P> {
 }
 
 /// Reads the payloads of a segment. It moves only forward, because a record depends on earlier ones.
-pub(super) struct Reader<P: Payload> {
+pub(super) struct Reader<C: Codec> {
     /// The start of its segment.
     pub start: LogPosition,
     /// The lowest record that [`Reader::seek`] can still find.
@@ -163,16 +155,16 @@ pub(super) struct Reader<P: Payload> {
     /// The corruption that was skipped so far.
     pub corruption: Corruption,
     records: RecordReader,
-    codec: P::Codec,
+    codec: C,
     /// The header of the record that was read last, if it has a payload.
     header: Option<RecordHeader>,
     /// The content of that record, until it is decoded.
     pub content: Vec<u8>,
 }
 
-impl<P: Payload> Reader<P> {
+impl<C: Codec> Reader<C> {
     /// Opens a segment at its beginning.
-    pub fn open(segment: &Segment<P>) -> io::Result<Self> {
+    pub fn open(segment: &Segment<C>) -> io::Result<Self> {
         Ok(Self {
             start: segment.start,
             next_record: 0,
@@ -187,7 +179,7 @@ impl<P: Payload> Reader<P> {
     /// Returns the reader in `slot`, after replacing it if it cannot reach `record` in `segment`.
     pub fn reuse<'a>(
         slot: &'a mut Option<Self>,
-        segment: &Segment<P>,
+        segment: &Segment<C>,
         record: u64,
     ) -> io::Result<&'a mut Self> {
         let usable =
@@ -201,13 +193,13 @@ impl<P: Payload> Reader<P> {
     }
 
     /// Advances to the next intact payload within the written part of `segment`.
-    pub fn next(&mut self, segment: &Segment<P>) -> io::Result<Option<RecordHeader>> {
+    pub fn next(&mut self, segment: &Segment<C>) -> io::Result<Option<RecordHeader>> {
         self.header = None;
         self.seek(segment, 0)
     }
 
     /// Advances to the first intact payload whose number is at least `record`.
-    pub fn seek(&mut self, segment: &Segment<P>, record: u64) -> io::Result<Option<RecordHeader>> {
+    pub fn seek(&mut self, segment: &Segment<C>, record: u64) -> io::Result<Option<RecordHeader>> {
         self.next_record = record + 1;
 
         while self.header.is_none_or(|header| header.record < record) {
@@ -231,7 +223,7 @@ impl<P: Payload> Reader<P> {
 
     /// Decodes the payload that was just found. Returns `None` if it, or a record that it depends on, is
     /// corrupt.
-    pub fn decode(&mut self) -> io::Result<Option<P>> {
+    pub fn decode(&mut self) -> io::Result<Option<C::Payload>> {
         let content = std::mem::take(&mut self.content);
         let end = self.offset();
 
@@ -246,12 +238,12 @@ impl<P: Payload> Reader<P> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::Rows;
+    use crate::testing::PlainCodec;
 
     #[test]
     fn segment_is_parsed_from_its_file_name() {
         let start = LogPosition { record: 42, rows: 1_000_000 };
-        assert_eq!(parse_name(&Segment::<Rows>::new(Path::new("/x"), start).path), Some(start));
+        assert_eq!(parse_name(&Segment::<PlainCodec>::new(Path::new("/x"), start).path), Some(start));
 
         for other in ["acknowledged", "lock", "1-2.v2", "a-b.v1", "1.v1", "x1-2.v1"] {
             assert_eq!(parse_name(&Path::new("/x").join(other)), None, "{other}");

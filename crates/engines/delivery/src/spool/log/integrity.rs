@@ -29,7 +29,7 @@ impl<P: Payload> Log<P> {
             intact_end = header.record + 1;
             earlier_corruption = reader.corruption;
             if header.record >= end.record {
-                last.rows_are_known &= header.record == end.record;
+                last.has_uncounted_rows |= header.record != end.record;
                 end = end.after(header);
             }
         }
@@ -38,10 +38,8 @@ impl<P: Payload> Log<P> {
         let tail = reader.corruption.since(earlier_corruption);
         if tail.records > 0 && intact_end == end.record {
             losses.corrupt_records += tail.records;
-            losses.add(
-                Damage { file, cause: DamageCause::Corrupt, bytes: tail.bytes, lost: LostRows::Unknown },
-                0,
-            );
+            let lost = LostRows::Unknown;
+            losses.add(Damage { file, cause: DamageCause::Corrupt, bytes: tail.bytes, lost }, 0);
         }
         Ok(end)
     }
@@ -90,7 +88,7 @@ impl<P: Payload> Log<P> {
 
         let lost = match pending {
             0 => LostRows::Exactly(0),
-            _ if rows == 0 || !self.segments[index].rows_are_known => LostRows::Unknown,
+            _ if rows == 0 || self.segments[index].has_uncounted_rows => LostRows::Unknown,
             _ if pending < records => LostRows::AtMost(rows),
             _ => LostRows::Exactly(rows),
         };

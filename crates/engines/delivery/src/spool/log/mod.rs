@@ -44,13 +44,13 @@ pub struct Log<P: Payload> {
     fsync: bool,
     needs_sync: bool,
     /// Oldest first.
-    segments: VecDeque<Segment<P>>,
+    segments: VecDeque<Segment<P::Codec>>,
     /// Appends to the last segment.
-    writer: Option<Writer<P>>,
+    writer: Option<Writer<P::Codec>>,
     /// Reads at the cursor.
-    reader: Option<Reader<P>>,
+    reader: Option<Reader<P::Codec>>,
     /// Reads before the cursor, for payloads that the queue has parked.
-    rereader: Option<Reader<P>>,
+    rereader: Option<Reader<P::Codec>>,
     /// The size limit has dropped the segments before this record.
     evicted_below: u64,
     /// The write position.
@@ -79,7 +79,7 @@ impl<P: Payload> Log<P> {
     /// Like [`Log::open`], for a directory on the volume of `quota`.
     pub(crate) fn open_shared(directory: &Path, quota: &Quota, fsync: bool) -> io::Result<Self> {
         let directory = LockedDirectory::lock(directory)?;
-        let segments = Segment::<P>::list(&directory.path)?;
+        let segments = Segment::list(&directory.path)?;
         directory.make_private(&segments);
 
         Ok(Self {
