@@ -71,12 +71,8 @@ impl Volume {
     }
 }
 
-/// The disk space of one endpoint. Clones refer to the same quota, and any number of logs can share it.
-#[derive(Clone)]
-pub(crate) struct Quota(Arc<Registration>);
-
-/// Removes the quota from its volume when the last clone is dropped.
-struct Registration {
+/// The disk space of one endpoint, which any number of logs can share.
+pub(crate) struct Quota {
     volume: Arc<Volume>,
     id: u64,
 }
@@ -88,59 +84,54 @@ impl Quota {
     ///
     /// # Errors
     /// The directory cannot be created, or its volume cannot be measured.
-    pub fn new(directory: &Path, max_bytes: Option<u64>) -> io::Result<Self> {
+    pub fn new(directory: &Path, max_bytes: Option<u64>) -> io::Result<Arc<Self>> {
         crate::files::create_private_directory(directory)?;
         Ok(Self::on_volume(Volume::containing(directory)?, max_bytes))
     }
 
-    fn on_volume(volume: Arc<Volume>, max_bytes: Option<u64>) -> Self {
+    fn on_volume(volume: Arc<Volume>, max_bytes: Option<u64>) -> Arc<Self> {
         let id = volume.ledger.lock().add_quota(max_bytes);
-        Self(Arc::new(Registration { volume, id }))
+        Arc::new(Self { volume, id })
     }
 
     /// Returns the bytes that the open logs of this quota have on disk.
     pub fn used(&self) -> u64 {
-        self.ledger().quota_total(self.0.id).stored
+        self.ledger().quota_total(self.id).stored
     }
 
     /// Returns the bytes that this quota can use now: [`Quota::max_bytes`], or less if other quotas or other
     /// files take up the volume.
     pub fn limit(&self) -> u64 {
-        self.ledger().quota_share(self.0.id, CLAIMED)
+        self.ledger().quota_share(self.id, CLAIMED)
     }
 
     /// Returns the configured or default size.
     pub fn max_bytes(&self) -> u64 {
-        self.ledger().quota_max(self.0.id)
+        self.ledger().quota_max(self.id)
     }
 
     /// Adds a log in `directory` that already has `stored` bytes on disk.
-    pub fn open_account(&self, directory: &Path, stored: u64) -> Arc<Account> {
-        let wake = Arc::new(Notify::new());
-        let key = self.ledger().add_log(self.0.id, stored, wake.clone());
-        self.0.volume.refresh(directory);
-        Arc::new(Account {
-            quota: self.clone(),
-            key,
-            directory: directory.to_owned(),
-            eviction_requested: wake,
-        })
+    pub fn open_account(self: &Arc<Self>, directory: &Path, stored: u64) -> Arc<Account> {
+        let eviction_requested = Arc::new(Notify::new());
+        let key = self.ledger().add_log(self.id, stored, eviction_requested.clone());
+        self.volume.refresh(directory);
+        Arc::new(Account { quota: self.clone(), key, directory: directory.to_owned(), eviction_requested })
     }
 
     fn ledger(&self) -> MutexGuard<'_, Ledger> {
-        self.0.volume.ledger.lock()
+        self.volume.ledger.lock()
     }
 }
 
-impl Drop for Registration {
+impl Drop for Quota {
     fn drop(&mut self) {
-        self.volume.ledger.lock().remove_quota(self.id);
+        self.ledger().remove_quota(self.id);
     }
 }
 
 /// One log's part of a [`Quota`].
 pub(crate) struct Account {
-    pub quota: Quota,
+    pub quota: Arc<Quota>,
     /// Notified when [`Account::must_evict`] may have become true.
     pub eviction_requested: Arc<Notify>,
     key: LogKey,
@@ -150,7 +141,7 @@ pub(crate) struct Account {
 impl Account {
     /// Reserves space for a write. The reservation lasts until [`Account::set_stored`]. May block.
     pub fn reserve(&self, bytes: u64) -> Admission {
-        let volume = &self.quota.0.volume;
+        let volume = &self.quota.volume;
         let is_stale = volume.measured_at.lock().elapsed() >= MEASURE_INTERVAL;
         // Data is never dropped because of an outdated measurement.
         if is_stale || !self.quota.ledger().fits(self.key, bytes) {

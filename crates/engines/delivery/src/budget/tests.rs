@@ -47,11 +47,11 @@ impl SimulatedDisk {
         }
     }
 
-    fn quota(&self, max_bytes: Option<u64>) -> Quota {
+    fn quota(&self, max_bytes: Option<u64>) -> Arc<Quota> {
         Quota::on_volume(self.volume.clone(), max_bytes)
     }
 
-    fn log(&self, name: &str, quota: &Quota) -> Writer {
+    fn log(&self, name: &str, quota: &Arc<Quota>) -> Writer {
         let mut log = Log::open_shared(&self.root.path().join(name), quota, false).unwrap();
         log.recover(&mut Losses::default()).unwrap();
         Writer { log, losses: Losses::default(), written: 0 }
@@ -224,7 +224,7 @@ fn volume_filled_by_other_program_loses_no_stored_data() {
 fn quotas_on_one_file_system_share_a_volume() {
     let root = tempfile::tempdir().unwrap();
     let [first, second] = ["a", "b/c"].map(|name| Quota::new(&root.path().join(name), None).unwrap());
-    assert!(Arc::ptr_eq(&first.0.volume, &second.0.volume));
+    assert!(Arc::ptr_eq(&first.volume, &second.volume));
     assert!((MIN_DISK_BYTES..=DEFAULT_DISK_BYTES).contains(&first.max_bytes()));
     assert!(first.limit() <= first.max_bytes());
 }

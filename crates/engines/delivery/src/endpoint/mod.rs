@@ -232,7 +232,7 @@ impl<P: Payload> Endpoint<P> {
     }
 
     /// Returns the disk quota of the endpoint, while the log is open.
-    pub(crate) fn quota(&self) -> Option<Quota> {
+    pub(crate) fn quota(&self) -> Option<Arc<Quota>> {
         Some(self.account.upgrade()?.quota.clone())
     }
 

@@ -77,7 +77,7 @@ impl<P: Payload> Log<P> {
     }
 
     /// Like [`Log::open`], for a directory on the volume of `quota`.
-    pub(crate) fn open_shared(directory: &Path, quota: &Quota, fsync: bool) -> io::Result<Self> {
+    pub(crate) fn open_shared(directory: &Path, quota: &Arc<Quota>, fsync: bool) -> io::Result<Self> {
         let directory = LockedDirectory::lock(directory)?;
         let segments = Segment::list(&directory.path)?;
         directory.make_private(&segments);
