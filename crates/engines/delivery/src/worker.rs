@@ -1,8 +1,10 @@
 //! One running queue, either the main queue of an endpoint or a partition: its tasks, and how they stop.
 
+use std::panic::{AssertUnwindSafe, resume_unwind};
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
@@ -138,16 +140,9 @@ impl<P: Payload> Drop for Worker<P> {
 
 /// Runs a task of `endpoint`, and records a panic in its status. The queue cannot work without the task.
 async fn supervised<P: Payload, T>(endpoint: Arc<Endpoint<P>>, task: impl Future<Output = T>) -> T {
-    struct Guard<P: Payload>(Arc<Endpoint<P>>);
-
-    impl<P: Payload> Drop for Guard<P> {
-        fn drop(&mut self) {
-            if std::thread::panicking() {
-                self.0.record_panic();
-            }
-        }
-    }
-
-    let _guard = Guard(endpoint);
-    task.await
+    // The panic continues, so nothing observes the state of the task.
+    AssertUnwindSafe(task).catch_unwind().await.unwrap_or_else(|panic| {
+        endpoint.record_panic();
+        resume_unwind(panic)
+    })
 }
