@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 use std::fs;
+use std::sync::Arc;
 use std::time::Duration;
 
 use model::flow::{Capacity, QueueControl as _};
@@ -19,14 +20,14 @@ use crate::spooler::VERIFY_INTERVAL;
 const SECOND: Duration = Duration::from_secs(1);
 const LARGE_QUOTA: u64 = 1 << 20;
 
-fn disk(seed: u64, max_bytes: u64) -> (FaultyDisk, Quota) {
+fn disk(seed: u64, max_bytes: u64) -> (FaultyDisk, Arc<Quota>) {
     let disk = FaultyDisk::new(seed);
     let quota = Quota::new(&disk.queue(), Some(max_bytes)).unwrap();
     (disk, quota)
 }
 
 /// Returns a disk on which an earlier process has left 20 payloads.
-async fn with_backlog() -> (FaultyDisk, Quota) {
+async fn with_backlog() -> (FaultyDisk, Arc<Quota>) {
     let (disk, quota) = disk(0, LARGE_QUOTA);
     let process = Process::start(&disk, &quota);
     process.enqueue(0..20);
