@@ -122,40 +122,29 @@ pub(crate) struct Partitions<P: Payload> {
 impl<P: Payload> Partitions<P> {
     /// Starts the `existing` partitions and the main queue.
     pub fn start(start: StartFn<P>, existing: Workers<P>, main: &mut Worker<P>) -> Arc<Self> {
-        let partitions = Arc::new(Self { main: main.endpoint.clone(), start, workers: <_>::default() });
+        let partitions = Arc::new(Self { main: main.endpoint.clone(), start, workers: existing.into() });
 
         // The main queue does not run yet, so the lock is free.
         if let Ok(mut workers) = partitions.workers.try_lock() {
-            for (key, queue) in existing {
-                workers.insert(key, partitions.start_partition(key, queue, None));
-            }
+            workers.iter_mut().for_each(|(key, worker)| partitions.launch(*key, worker, None));
         }
         (partitions.start)(main, QueueRole::Main, None, Arc::downgrade(&partitions));
         partitions
     }
 
-    fn start_partition(
-        self: &Arc<Self>,
-        key: PartitionKey,
-        mut worker: Worker<P>,
-        resume_at: Option<Instant>,
-    ) -> Worker<P> {
+    /// Makes a partition visible to the main queue, and starts its tasks.
+    fn launch(self: &Arc<Self>, key: PartitionKey, worker: &mut Worker<P>, resume_at: Option<Instant>) {
         if self.main.with_queue(|main| main.is_coordinated()) {
             worker.endpoint.with_queue(|queue| queue.set_coordination(Coordination::Reports));
         }
 
         self.main.partitions.write().insert(key, worker.endpoint.clone());
-        (self.start)(&mut worker, key.role(), resume_at, Arc::downgrade(self));
-        worker
+        (self.start)(worker, key.role(), resume_at, Arc::downgrade(self));
     }
 
     /// Returns a partition. If it does not exist, creates one that starts sending at `resume_at`. Returns
     /// none if there are too many partitions, or if the directory cannot be created.
-    pub async fn open(
-        self: &Arc<Self>,
-        key: PartitionKey,
-        resume_at: Option<Instant>,
-    ) -> Option<Arc<Endpoint<P>>> {
+    pub async fn open(self: &Arc<Self>, key: PartitionKey, resume_at: Instant) -> Option<Arc<Endpoint<P>>> {
         let mut workers = self.workers.lock().await;
         if !workers.contains_key(&key) {
             let tenants = workers.range(..PartitionKey::Isolation).count();
@@ -169,7 +158,7 @@ impl<P: Payload> Partitions<P> {
                 let event = "failed to create a queue partition; the failing request delays other data";
                 self.main.warn(event, &error.to_string());
             });
-            workers.insert(key, self.start_partition(key, queue.ok()?, resume_at));
+            self.launch(key, workers.entry(key).or_insert(queue.ok()?), Some(resume_at));
         }
         workers.get(&key).map(|worker| worker.endpoint.clone())
     }

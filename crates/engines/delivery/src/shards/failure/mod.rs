@@ -165,9 +165,8 @@ impl<R: Protocol> Shard<R> {
         }
 
         let resume_at = Instant::now() + self.retry_state.delay(response);
-        let Some(partition) =
-            partitions.open(PartitionKey::for_payload(request.first()), Some(resume_at)).await
-        else {
+        let key = PartitionKey::for_payload(request.first());
+        let Some(partition) = partitions.open(key, resume_at).await else {
             // All partitions are in use. A failure that is specific to the tenant still must not block
             // others.
             return response.may_be_specific_to_tenant() && self.isolate(request, response).await;
@@ -263,7 +262,7 @@ impl<R: Protocol> Shard<R> {
     pub(super) async fn isolate(&mut self, request: &Request<R>, response: &Response) -> bool {
         let Some(partitions) = self.context.partitions.upgrade() else { return false };
         let resume_at = Instant::now() + response.retry_after.unwrap_or(self.context.config.min_backoff);
-        let Some(isolation) = partitions.open(PartitionKey::Isolation, Some(resume_at)).await else {
+        let Some(isolation) = partitions.open(PartitionKey::Isolation, resume_at).await else {
             return false;
         };
 
