@@ -25,8 +25,7 @@ pub trait Payload: Clone + Send + Sync + 'static {
 
     /// Whether the source can move between the nodes of a cluster. Only the payloads of such sources are
     /// sorted by [`Payload::time`] when they come from several nodes.
-    fn can_move(source: u64) -> bool {
-        let _ = source;
+    fn can_move(_source: u64) -> bool {
         true
     }
 
@@ -103,9 +102,7 @@ pub trait Payload: Clone + Send + Sync + 'static {
     }
 
     /// Reports that some rows were dropped. Senders that are still waiting receive the cause.
-    fn reject(&self, rejection: &Rejection) {
-        let _ = rejection;
-    }
+    fn reject(&self, _rejection: &Rejection) {}
 }
 
 /// What a receiver requires of the order of a source's rows. A queue sends them in order in any case.

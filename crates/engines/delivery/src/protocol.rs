@@ -43,9 +43,7 @@ pub trait Protocol: Send + Sync + 'static {
     fn count_drop(&self, request: &Self::Request, response: &Response);
 
     /// Called once when the rows of a request leave the queue: delivered, dropped or filtered out.
-    fn on_complete(&self, request: &Self::Request) {
-        let _ = request;
-    }
+    fn on_complete(&self, _request: &Self::Request) {}
 
     /// Returns whether rows can expire while they wait, so that a request must be built again for each retry.
     fn has_retention_limit(&self) -> bool {

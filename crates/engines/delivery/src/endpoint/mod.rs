@@ -42,7 +42,7 @@ pub struct Endpoint<P: Payload> {
     parked_rows: GaugeShare,
     queue: Mutex<Queue<P>>,
     /// One per possible shard.
-    lanes: Box<[Notify]>,
+    pub(crate) lanes: Box<[Notify]>,
     pub(crate) spool: Notify,
     pub(crate) hold_begun: Notify,
     /// The activity since the shard count was last evaluated.
@@ -122,11 +122,6 @@ impl<P: Payload> Endpoint<P> {
             self.spool.notify_one();
         }
         result
-    }
-
-    /// Waits until the shard of `lane` is woken.
-    pub(crate) async fn wait_for_wakeup(&self, lane: usize) {
-        self.lanes[lane].notified().await;
     }
 
     /// Records that `rows` were sent or dropped, which took `busy`.

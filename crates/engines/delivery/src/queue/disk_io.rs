@@ -50,7 +50,7 @@ impl<P: Payload> Queue<P> {
                 }
             } else if let Some(item) = self.back.pop_front() {
                 self.subtract_pending(&item);
-                self.backlog.mark_unread();
+                self.backlog = self.backlog.max(DiskBacklog::Unread);
                 // A local queue needs the index only for its holds.
                 if self.is_coordinated() || self.holds.sources.contains_key(&source) {
                     self.index.push(source, record, item.payload.time());
@@ -99,7 +99,7 @@ impl<P: Payload> Queue<P> {
         }
 
         if backlog.has_records() {
-            self.backlog.mark_unread();
+            self.backlog = self.backlog.max(DiskBacklog::Unread);
         } else {
             // Stop waiting for records that were unreadable or evicted.
             self.index = DiskIndex::default();

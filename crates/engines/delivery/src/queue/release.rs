@@ -55,9 +55,7 @@ impl<P: Payload> Queue<P> {
             }
         }
         self.index = index;
-        if self.backlog == DiskBacklog::Unindexed {
-            self.backlog = DiskBacklog::Unread;
-        }
+        self.backlog = self.backlog.min(DiskBacklog::Unread);
     }
 
     /// Begins or restarts a hold for data up to the time `newest`.

@@ -40,8 +40,8 @@ pub(crate) enum Disk {
     Failing,
 }
 
-/// The records on disk that are not in memory.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// The records on disk that are not in memory. A greater value implies that there may be more.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum DiskBacklog {
     Drained,
     /// There are such records. Under [`super::SendOrder::Strict`] they enter the front before any other
@@ -54,13 +54,6 @@ pub(crate) enum DiskBacklog {
 impl DiskBacklog {
     pub fn has_records(self) -> bool {
         self != Self::Drained
-    }
-
-    /// Notes that there are unread records.
-    pub fn mark_unread(&mut self) {
-        if *self == Self::Drained {
-            *self = Self::Unread;
-        }
     }
 }
 

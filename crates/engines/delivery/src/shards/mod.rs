@@ -168,8 +168,8 @@ impl<R: Protocol> Shard<R> {
                     self.send().await;
                     queue.update_queue(|queue| queue.release(self.lane));
                 }
-                Step::Wait(None) => queue.wait_for_wakeup(self.lane).await,
-                Step::Wait(Some(until)) => drop(timeout_at(until, queue.wait_for_wakeup(self.lane)).await),
+                Step::Wait(None) => queue.lanes[self.lane].notified().await,
+                Step::Wait(Some(until)) => drop(timeout_at(until, queue.lanes[self.lane].notified()).await),
             }
         }
     }
