@@ -14,8 +14,10 @@ fn imports(path: &Path) -> BTreeSet<String> {
     }
 
     let text = std::fs::read_to_string(path).unwrap();
-    let paths = text.lines().filter_map(|line| line.strip_prefix("use crate::"));
-    let paths = paths.filter(|path| !path.contains("::tests::"));
+    let production = text.split("#[cfg(test)]\nmod tests {").next().unwrap();
+    let lines = production.lines().filter(|line| !line.trim_start().starts_with("//"));
+    let paths =
+        lines.flat_map(|line| line.split("crate::").skip(1)).filter(|path| !path.contains("::tests::"));
     paths.filter_map(|path| path.split([':', ';']).next()).map(str::to_owned).collect()
 }
 
@@ -30,6 +32,11 @@ fn modules_have_no_import_cycle() {
         remaining.insert(name, imported);
     }
     assert!(remaining["shards"].contains("queue"));
+
+    // A re-export of the crate root, or a group of modules, would hide an import from the search below.
+    for imported in remaining.values().flatten() {
+        assert!(remaining.contains_key(imported), "import `crate::{imported}` from its module");
+    }
 
     while !remaining.is_empty() {
         let is_leaf = |imported: &BTreeSet<String>| imported.iter().all(|name| !remaining.contains_key(name));
