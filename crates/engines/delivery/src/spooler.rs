@@ -253,19 +253,8 @@ impl<P: Payload> Spool<P> {
         if is_damaged || writes.is_empty() {
             return Ok(0..0);
         }
-
-        let mut batches: Vec<_> =
-            writes.iter().map(|write| (&write.payload, write.front.is_some())).collect();
-        loop {
-            match self.log.append(&batches, losses) {
-                Ok(first) => return Ok(first..first + batches.len() as u64),
-                // Records can be much larger than batches in memory.
-                Err(error) if error.kind() == io::ErrorKind::FileTooLarge && batches.len() > 1 => {
-                    batches.truncate(batches.len() / 2);
-                }
-                Err(error) => return Err(error),
-            }
-        }
+        let batches: Vec<_> = writes.iter().map(|write| (&write.payload, write.front.is_some())).collect();
+        self.log.append_prefix(&batches, losses)
     }
 
     /// Passes the batches of a round to the queue, with their records.

@@ -1,6 +1,7 @@
 //! Appends records to a log, and evicts its oldest segments to stay within the quota.
 
 use std::io;
+use std::ops::Range;
 
 use super::Log;
 use crate::budget::Admission;
@@ -11,8 +12,7 @@ use crate::spool::segment::{Segment, Writer};
 
 impl<P: Payload> Log<P> {
     /// Writes all of these batches or none. Each has a flag for whether it stays in memory. Returns the first
-    /// of their consecutive record numbers. Fails with [`io::ErrorKind::FileTooLarge`] if several batches
-    /// together exceed the log's limit.
+    /// of their consecutive record numbers.
     pub fn append(&mut self, payloads: &[(&P, bool)], losses: &mut Losses) -> io::Result<u64> {
         let first = self.end.record;
         let stored = self.store(payloads, losses);
@@ -43,6 +43,21 @@ impl<P: Payload> Log<P> {
             }
         }
         Ok(first)
+    }
+
+    /// Like [`Log::append`], but writes only the first batches if all of them together exceed the log's
+    /// limit. Returns their records. Records can be much larger than batches in memory.
+    pub(crate) fn append_prefix(
+        &mut self,
+        batches: &[(&P, bool)],
+        losses: &mut Losses,
+    ) -> io::Result<Range<u64>> {
+        match self.append(batches, losses) {
+            Err(error) if error.kind() == io::ErrorKind::FileTooLarge && batches.len() > 1 => {
+                self.append_prefix(&batches[..batches.len() / 2], losses)
+            }
+            appended => Ok(appended?..self.end.record),
+        }
     }
 
     /// Writes records for `payloads`. Returns false if a single payload is larger than the whole quota.
