@@ -160,7 +160,7 @@ impl Inspection {
         }
     }
 
-    /// Reads one file and returns its rows, or `None` after an I/O error. `done` has the acknowledged records.
+    /// Returns the rows of one file, or `None` after an I/O error. `done` has the acknowledged records.
     fn scan<C: Codec>(&mut self, segment: &Segment<C>, is_newest: bool, done: &RangeSet) -> Option<u64> {
         let path = &segment.path;
         let length = segment.bytes;
