@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use component::ErrorKind;
+use component::{ClassifiedError, ErrorKind};
 use delivery::{BuiltRequest, Endpoint, Outcome, Payload as _, Protocol, Response};
 use http::{HeaderMap, HeaderName, HeaderValue, header};
 use jiff::Timestamp;
@@ -310,25 +310,11 @@ impl Sender {
                 response::grpc(&raw_response)
             }
             Ok(Ok(raw_response)) => response::http(&raw_response),
-            Ok(Err(error)) => {
-                let message = format!("{error}{}", self.protocol_mismatch_hint(error.kind));
-                Response::transport_error(error.kind.error(message))
-            }
+            Ok(Err(error)) => Response::transport_error(explain_mismatch(error, self.options.wire_format)),
             Err(_) => {
                 let message = format!("no response within {} s", request_timeout.as_secs_f64());
                 Response::transport_error(ErrorKind::Timeout.error(message))
             }
-        }
-    }
-
-    /// Returns a hint if the error suggests a protocol mismatch. Ports 4317 and 4318 are often confused.
-    fn protocol_mismatch_hint(&self, kind: ErrorKind) -> &'static str {
-        match self.options.wire_format {
-            _ if kind != ErrorKind::WrongProtocol => "",
-            WireFormat::Grpc => {
-                " (this port does not serve gRPC: use otelcol.exporter.otlphttp, or port 4317)"
-            }
-            _ => " (this port does not serve HTTP/1.1: use otelcol.exporter.otlp, or port 4318)",
         }
     }
 
@@ -367,5 +353,36 @@ impl Sender {
             headers.insert(parsed, value);
         }
         Ok(headers)
+    }
+}
+
+/// Adds a remedy to an error that suggests a protocol mismatch. Ports 4317 and 4318 are often confused.
+fn explain_mismatch(error: ClassifiedError, wire_format: WireFormat) -> ClassifiedError {
+    if error.kind != ErrorKind::WrongProtocol {
+        return error;
+    }
+
+    match wire_format {
+        // The advice for this kind, to change the URL's scheme, would contradict the remedy.
+        WireFormat::Grpc => ErrorKind::Other.error(format!(
+            "{error} (this port does not serve gRPC: use otelcol.exporter.otlphttp, or port 4317)"
+        )),
+        WireFormat::Protobuf | WireFormat::Json => error.kind.error(format!(
+            "{error} (this port does not serve HTTP/1.1: use otelcol.exporter.otlp, or port 4318)"
+        )),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn grpc_mismatch_has_its_own_remedy_and_no_kind_with_other_advice() {
+        let mismatch = ErrorKind::WrongProtocol.error("frame with invalid size");
+        let explained = explain_mismatch(mismatch, WireFormat::Grpc);
+
+        assert_eq!(explained.kind, ErrorKind::Other);
+        assert!(explained.message.contains("use otelcol.exporter.otlphttp"), "{explained}");
     }
 }
