@@ -3,6 +3,7 @@
 mod format;
 mod framing;
 mod sender;
+mod stream;
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -36,6 +37,7 @@ use crate::own_metrics::qualified_id;
 use crate::{Consumer, Exports};
 use framing::Framing;
 use sender::Sender;
+use stream::StreamWriter;
 
 syntax::text_enum! {
     /// The transport protocol.
@@ -239,6 +241,13 @@ impl Writer for Syslog {
         let counters =
             sink::queue_counters(&sets.endpoint, QueuedTelemetry::ROW_NAME).map_err(BuildError::new)?;
         let metrics = Metrics::new(&sets, Kind::Logs, &counters).map_err(BuildError::new)?;
+
+        let truncated = sets.endpoint.counter(
+            "collector_exporter_syslog_truncated_messages_total",
+            "Number of messages that were truncated to fit in a UDP datagram.",
+        );
+        let truncated = truncated.map_err(BuildError::new)?;
+
         let config = target.queue.config(Kind::Logs, target.url.as_written(), dir, &target.retry);
         let capacity = target.options(config.buffer.memory_bytes as u64, None, None).capacity;
         let opened = OpenedDelivery::new(&config, |_| counters).map_err(BuildError::new)?;
@@ -247,8 +256,10 @@ impl Writer for Syslog {
         let sender = Sender {
             arguments: arguments.clone(),
             dialer,
+            streams: StreamWriter::new(config.queue.max_shards),
             endpoint: queue.clone(),
             metrics: metrics.clone(),
+            truncated,
             capacity,
         };
         let sender = Arc::new(sender);

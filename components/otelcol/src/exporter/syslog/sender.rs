@@ -13,10 +13,11 @@ use std::time::Duration;
 use delivery::{BuiltRequest, Endpoint, Outcome, Payload as _, Protocol, Response};
 use net::{BoxedStream, Dialer};
 use otlp::{Kind, LogRecord};
-use tokio::io::AsyncWriteExt as _;
+use prometheus::IntCounter;
 use tokio::net::UdpSocket;
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, timeout_at};
 
+use super::stream::StreamWriter;
 use super::{Arguments, Format, Network, format};
 use crate::exporter::QueuedTelemetry;
 use crate::exporter::metrics::Metrics;
@@ -24,8 +25,6 @@ use crate::exporter::queue::MAX_REQUEST_BYTES;
 
 /// The maximum payload of a UDP datagram over IPv4.
 const MAX_DATAGRAM_BYTES: usize = 65_507;
-/// How long to wait for the server to close a connection.
-const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The timeout that stands in for a disabled one.
 const NO_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
 
@@ -33,8 +32,11 @@ const NO_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
 pub(super) struct Sender {
     pub arguments: Arguments,
     pub dialer: Dialer,
+    pub streams: StreamWriter,
     pub endpoint: Arc<Endpoint<QueuedTelemetry>>,
     pub metrics: Metrics,
+    /// Counts the messages that did not fit in a datagram.
+    pub truncated: IntCounter,
     /// The queue capacity in bytes.
     pub capacity: u64,
 }
@@ -135,15 +137,10 @@ impl Sender {
             return sent.unwrap_or_else(|_| Err(timed_out())).map_err(failed);
         }
 
-        let mut stream = self.connect(deadline).await?;
-        write_and_shut_down(&mut stream, messages.concat().as_bytes(), limit).await.map_err(failed)?;
+        self.streams.check_capacity().map_err(failed)?;
 
-        // Closing with unread data, such as TLS session tickets, resets the connection and can discard
-        // messages. Reading also reveals a rejected client certificate.
-        match timeout(CLOSE_TIMEOUT, tokio::io::copy(&mut stream, &mut tokio::io::sink())).await {
-            Ok(Err(error)) if error.kind() != io::ErrorKind::UnexpectedEof => Err(failed(error)),
-            _ => Ok(()),
-        }
+        let stream = self.connect(deadline).await?;
+        self.streams.write(stream, messages, limit).await.map_err(failed)
     }
 
     async fn connect(&self, deadline: Instant) -> Result<BoxedStream, String> {
@@ -177,61 +174,13 @@ impl Sender {
         for message in messages {
             socket.send(&message.as_bytes()[..message.floor_char_boundary(MAX_DATAGRAM_BYTES)]).await?;
         }
-        socket.take_error()?.map_or(Ok(()), Err)
-    }
-}
-
-/// Writes `bytes`, and fails if the server accepts none of them for `stall_timeout`.
-///
-/// A deadline for the whole batch would expire on a slow link. The server has stored the first messages by
-/// then, and would get them again with the retry.
-async fn write_and_shut_down(
-    stream: &mut BoxedStream,
-    mut bytes: &[u8],
-    stall_timeout: Duration,
-) -> io::Result<()> {
-    while !bytes.is_empty() {
-        let written =
-            timeout(stall_timeout, stream.write(bytes)).await.map_err(|_| io::ErrorKind::TimedOut)??;
-        if written == 0 {
-            return Err(io::ErrorKind::WriteZero.into());
+        if let Some(error) = socket.take_error()? {
+            return Err(error);
         }
-        bytes = &bytes[written..];
-    }
 
-    timeout(stall_timeout, stream.shutdown()).await.map_err(|_| io::ErrorKind::TimedOut)?
-}
-
-#[cfg(test)]
-mod tests {
-    use tokio::io::AsyncReadExt as _;
-
-    use super::*;
-
-    const STALL_TIMEOUT: Duration = Duration::from_secs(2);
-
-    #[tokio::test(start_paused = true)]
-    async fn batch_may_take_longer_than_the_timeout() {
-        let (client, mut server) = tokio::io::duplex(1000);
-        let mut stream: BoxedStream = Box::new(client);
-
-        let read_slowly = async {
-            for _ in 0..10 {
-                tokio::time::sleep(STALL_TIMEOUT / 2).await;
-                server.read_exact(&mut [0; 1000]).await.unwrap();
-            }
-        };
-        let write = async { write_and_shut_down(&mut stream, &[0; 10_000], STALL_TIMEOUT).await.unwrap() };
-
-        tokio::join!(write, read_slowly);
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn server_that_stops_reading_causes_a_timeout() {
-        let (client, _server) = tokio::io::duplex(1000);
-        let mut stream: BoxedStream = Box::new(client);
-
-        let error = write_and_shut_down(&mut stream, &[0; 10_000], STALL_TIMEOUT).await.unwrap_err();
-        assert_eq!(error.kind(), io::ErrorKind::TimedOut);
+        // Counted last, because a failed batch is sent again.
+        let truncated = messages.iter().filter(|message| message.len() > MAX_DATAGRAM_BYTES).count();
+        self.truncated.inc_by(truncated as u64);
+        Ok(())
     }
 }
