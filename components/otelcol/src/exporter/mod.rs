@@ -41,7 +41,7 @@ use net::{BodyEncoding, CloudAuthConfig, Encoding, Http2Use, HttpClientConfig, H
 use parking_lot::Mutex;
 use sink::{
     EndpointIdentity, EndpointState, Impairment, NamedConsumer, Outputs, Poster, PosterConfig, ProbeCoverage,
-    RunningDelivery, StartedEndpoint, Tolerance, Transfer, TransferScope, Transfers, Writer,
+    ProbeStart, RunningDelivery, StartedEndpoint, Tolerance, Transfer, TransferScope, Transfers, Writer,
 };
 use syntax::{Block, Stability};
 use tokio::runtime::Handle;
@@ -100,6 +100,7 @@ pub struct Target {
     queue: SendingQueue,
     retry: Retry,
     transport: TransportConfig,
+    probe_start: ProbeStart,
 }
 
 /// The transport of a target, with the settings that only it has.
@@ -247,7 +248,7 @@ impl<E: OtlpExporter> Writer for ExportWriter<E> {
             options,
         };
         let sender = Arc::new(sender);
-        let connection_check = sender.connection_check();
+        let connection_check = sender.connection_check().with_start(target.probe_start);
 
         // The name includes the signal.
         let scope = TransferScope { name, tenant: tenant.as_ref(), tolerance: Tolerance::None };

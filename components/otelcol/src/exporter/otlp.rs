@@ -7,6 +7,7 @@ use std::time::Duration;
 use http::uri::Authority;
 use net::{HttpUrl, Liveness};
 use otlp::Kind;
+use sink::ProbeStart;
 use syntax::{Block, ByteSize, Secret};
 
 use super::protocol::WireFormat;
@@ -248,6 +249,7 @@ pub(super) fn target(
         queue,
         retry,
         transport: super::TransportConfig::Direct,
+        probe_start: ProbeStart::WithEndpoint,
     })
 }
 

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use net::{HttpUrl, Liveness, OptionalUrl, ProxyConfig};
 use otlp::Kind;
+use sink::ProbeStart;
 use syntax::{Block, ByteSize, Secret};
 
 use super::protocol::WireFormat;
@@ -192,17 +193,33 @@ impl Arguments {
         self.client.tls.http_client(self.client.auth.as_ref(), &self.client.headers)?.0.check_tls()
     }
 
+    /// Returns the signal's own endpoint, if it has one.
+    fn signal_url(&self, kind: Kind) -> Option<&HttpUrl> {
+        match kind {
+            Kind::Traces => self.traces_endpoint.0.as_ref(),
+            Kind::Metrics => self.metrics_endpoint.0.as_ref(),
+            Kind::Logs => self.logs_endpoint.0.as_ref(),
+        }
+    }
+
+    /// Next to the endpoint of a signal, the required base URL may be a placeholder. Its failed probes would
+    /// make a working exporter unhealthy.
+    fn probe_start(&self, kind: Kind) -> ProbeStart {
+        let has_signal_urls = Kind::ALL.into_iter().any(|kind| self.signal_url(kind).is_some());
+
+        if has_signal_urls && self.signal_url(kind).is_none() {
+            ProbeStart::AfterDelivery
+        } else {
+            ProbeStart::WithEndpoint
+        }
+    }
+
     fn url(&self, kind: Kind) -> Option<HttpUrl> {
-        let signal_url = match kind {
-            Kind::Traces => &self.traces_endpoint,
-            Kind::Metrics => &self.metrics_endpoint,
-            Kind::Logs => &self.logs_endpoint,
-        };
         let base = || {
             let base = self.client.endpoint.0.as_ref().ok()?.0.as_ref()?;
             format!("{}/v1/{}", base.as_written().trim_end_matches('/'), kind.name()).parse().ok()
         };
-        signal_url.0.clone().or_else(base)
+        self.signal_url(kind).cloned().or_else(base)
     }
 }
 
@@ -255,6 +272,7 @@ fn target(arguments: &Arguments, kind: Kind) -> Option<Target> {
         queue: arguments.sending_queue.clone(),
         retry: arguments.retry_on_failure.clone(),
         transport: super::TransportConfig::Direct,
+        probe_start: arguments.probe_start(kind),
     })
 }
 
@@ -282,6 +300,21 @@ mod tests {
         assert_eq!(
             urls("client { endpoint = \"\" }\nlogs_endpoint = \"http://b/\"").unwrap()[2],
             "http://b/"
+        );
+    }
+
+    #[test]
+    fn base_url_next_to_a_signal_url_is_probed_only_after_a_delivery() {
+        let probe_starts = |extra: &str| {
+            let source = format!("client {{ endpoint = \"http://a\" }}\n{extra}");
+            let arguments: Arguments = syntax::decode_str(&source, &syntax::Scope::new()).unwrap();
+            [Kind::Traces, Kind::Logs].map(|kind| target(&arguments, kind).unwrap().probe_start)
+        };
+
+        assert_eq!(probe_starts(""), [ProbeStart::WithEndpoint; 2]);
+        assert_eq!(
+            probe_starts("logs_endpoint = \"http://b/\""),
+            [ProbeStart::AfterDelivery, ProbeStart::WithEndpoint]
         );
     }
 

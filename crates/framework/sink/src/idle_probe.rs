@@ -22,8 +22,20 @@ const MIN_RETRY_DELAY: Duration = Duration::from_secs(2);
 /// Allows for a DNS query and a connection attempt that both lose a few packets.
 const TIMEOUT: Duration = Duration::from_secs(15);
 
+/// When an endpoint starts to probe its receiver.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ProbeStart {
+    /// When the endpoint starts.
+    WithEndpoint,
+    /// Once the endpoint has delivered data. Until then, its URL may be a placeholder that is never used.
+    AfterDelivery,
+}
+
 /// Connects to the receiver of an endpoint without sending data.
-pub struct ConnectionCheck(Box<dyn Fn() -> BoxFuture<'static, Response> + Send + Sync>);
+pub struct ConnectionCheck {
+    connect: Box<dyn Fn() -> BoxFuture<'static, Response> + Send + Sync>,
+    start: ProbeStart,
+}
 
 impl ConnectionCheck {
     /// Wraps a function whose outcome is [`Outcome::Accepted`] if the receiver is reachable.
@@ -32,7 +44,13 @@ impl ConnectionCheck {
     where
         F: Future<Output = Response> + Send + 'static,
     {
-        Self(Box::new(move || check().boxed()))
+        Self { connect: Box::new(move || check().boxed()), start: ProbeStart::WithEndpoint }
+    }
+
+    /// Sets when the probes start. The default is [`ProbeStart::WithEndpoint`].
+    #[must_use]
+    pub fn with_start(self, start: ProbeStart) -> Self {
+        Self { start, ..self }
     }
 }
 
@@ -115,9 +133,10 @@ impl IdleProbe {
             Some(Err(_)) | None => {}
         }
 
-        if Instant::now() >= receiver.next_probe_at && self.running.is_empty() {
+        let has_started = self.check.start == ProbeStart::WithEndpoint || self.delivered_at.is_some();
+        if has_started && Instant::now() >= receiver.next_probe_at && self.running.is_empty() {
             receiver.next_probe_at = Instant::now() + INTERVAL;
-            self.running.spawn(attribution::inherit(with_timeout((self.check.0)())));
+            self.running.spawn(attribution::inherit(with_timeout((self.check.connect)())));
         }
     }
 
@@ -217,6 +236,19 @@ mod tests {
         }
         assert_eq!(unused.failure(), None);
         assert_eq!(receiver.connections.load(Ordering::Relaxed), 1);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn possible_placeholder_is_probed_only_after_a_delivery() {
+        let receiver = Arc::new(MockReceiver { is_down: true.into(), ..MockReceiver::default() });
+        let mut probe = IdleProbe::new(receiver.check().with_start(ProbeStart::AfterDelivery), None);
+
+        idle(&mut probe, 120).await;
+        assert_eq!(receiver.connections.load(Ordering::Relaxed), 0);
+
+        probe.tick("test", &delivered(1));
+        idle(&mut probe, 62).await;
+        assert!(probe.failure().is_some());
     }
 
     #[tokio::test(start_paused = true)]

@@ -24,7 +24,7 @@ pub use ::transfer::fuzz_frame;
 pub use counters::queue_counters;
 pub use disk_queue::DiskQueue;
 pub use endpoint_key::{EndpointKey, Tolerance, TransferScope};
-pub use idle_probe::ConnectionCheck;
+pub use idle_probe::{ConnectionCheck, ProbeStart};
 pub use names::{EndpointIdentity, validate_endpoints};
 pub use outputs::Outputs;
 pub use post::{EXCERPT_BYTES, HttpResponse, Poster, PosterConfig, headers};

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use net::{Environment, HttpClientConfig, ProxyConfig, SigV4Config};
 use otlp::Kind;
+use sink::ProbeStart;
 use syntax::{Block, Stability};
 
 use super::protocol::WireFormat;
@@ -203,5 +204,6 @@ fn target(arguments: &Arguments, kind: Kind) -> Option<Target> {
             ..<Retry as Block>::defaults()?
         },
         transport: super::TransportConfig::S3(Arc::new(uploader)),
+        probe_start: ProbeStart::WithEndpoint,
     })
 }

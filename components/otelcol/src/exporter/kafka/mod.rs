@@ -11,6 +11,7 @@ use std::time::Duration;
 use kafka::{Acks, Compression, Partitioner, ProducerConfig, Topics};
 use net::{HttpClientConfig, HttpUrl};
 use otlp::Kind;
+use sink::ProbeStart;
 use syntax::Block;
 
 pub(super) use self::history::KafkaHistory;
@@ -284,6 +285,7 @@ impl Arguments {
             queue: self.sending_queue.clone(),
             retry: self.retry_on_failure.clone(),
             transport: super::TransportConfig::Kafka(Box::new(target)),
+            probe_start: ProbeStart::WithEndpoint,
         }))
     }
 }

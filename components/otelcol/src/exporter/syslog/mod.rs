@@ -17,8 +17,8 @@ use model::flow::Consume;
 use net::{CloudAuthConfig, Dialer, HttpClientConfig, HttpUrl};
 use otlp::{Kind, Otlp};
 use sink::{
-    ConnectionCheck, EndpointIdentity, EndpointState, Outputs, ProbeCoverage, StartedEndpoint, TransferScope,
-    Transfers, Writer,
+    ConnectionCheck, EndpointIdentity, EndpointState, Outputs, ProbeCoverage, ProbeStart, StartedEndpoint,
+    TransferScope, Transfers, Writer,
 };
 use syntax::{Block, Stability};
 use tokio::runtime::Handle;
@@ -165,6 +165,7 @@ impl Arguments {
             queue: self.sending_queue.clone(),
             retry: self.retry_on_failure.clone(),
             transport: super::TransportConfig::Direct,
+            probe_start: ProbeStart::WithEndpoint,
         })
     }
 }
