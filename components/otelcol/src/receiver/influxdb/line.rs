@@ -31,16 +31,18 @@ pub(super) struct Line {
 pub(super) struct Parser<'a> {
     text: &'a str,
     rest: &'a str,
+    /// The offset up to which the text has been read before a rewind.
+    rewound_from: usize,
 }
 
 impl<'a> Parser<'a> {
     pub fn new(text: &'a str) -> Self {
-        Self { text, rest: text }
+        Self { text, rest: text, rewound_from: 0 }
     }
 
     /// Returns the 1-based number of the current line. Takes linear time.
     pub fn line_number(&self) -> usize {
-        self.text[..self.text.len() - self.rest.len()].matches('\n').count() + 1
+        self.text[..self.offset()].matches('\n').count() + 1
     }
 
     /// Returns the next line, skipping blank lines and comments.
@@ -55,6 +57,26 @@ impl<'a> Parser<'a> {
         if self.rest.is_empty() {
             return Ok(None);
         }
+
+        let start = self.offset();
+        self.line().map(Some).inspect_err(|_| self.rewind(start))
+    }
+
+    fn offset(&self) -> usize {
+        self.text.len() - self.rest.len()
+    }
+
+    /// Returns to the start of a malformed line. A string without an end, as in `"C:\"`, extends to a quote
+    /// of a later line, and the lines in between must not be skipped with it.
+    fn rewind(&mut self, start: usize) {
+        // Reading the same text again and again would take quadratic time.
+        if start >= self.rewound_from {
+            self.rewound_from = self.offset();
+            self.rest = &self.text[start..];
+        }
+    }
+
+    fn line(&mut self) -> Result<Line, &'static str> {
         let mut line =
             Line { measurement: self.name(", ").ok_or("expected a measurement")?, ..Line::default() };
         while self.skip(',') {
@@ -83,7 +105,7 @@ impl<'a> Parser<'a> {
             let parsed = timestamp.parse::<i64>().ok().filter(|_| is_separated);
             line.timestamp = Some(parsed.ok_or("expected an integer timestamp after the fields")?);
         }
-        Ok(Some(line))
+        Ok(line)
     }
 
     /// Skips the rest of a line for which [`Parser::next_line`] has failed.
@@ -204,6 +226,22 @@ mod tests {
 
         for measurement in ["a", "b"] {
             assert_eq!(parser.next_line().unwrap().unwrap().measurement, measurement);
+        }
+    }
+
+    #[test]
+    fn string_without_an_end_does_not_extend_to_a_later_string_with_a_delimiter() {
+        for string in [" x", ",x"] {
+            let text = format!("disk path=\"C:\\\"\na v=1\nb s=\"{string}\"\n");
+            let mut parser = Parser::new(&text);
+
+            parser.next_line().unwrap_err();
+            assert_eq!(parser.line_number(), 1);
+            parser.skip_line();
+
+            for measurement in ["a", "b"] {
+                assert_eq!(parser.next_line().unwrap().unwrap().measurement, measurement);
+            }
         }
     }
 
