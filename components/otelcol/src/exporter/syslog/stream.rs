@@ -4,6 +4,7 @@
 //! connection therefore stays open in the background until the current message is complete.
 
 use std::io;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use net::BoxedStream;
@@ -17,7 +18,7 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a connection stays open in the background. It outlasts a pause of the server, and keeps a server
 /// that never resumes from blocking its replacement.
 const BACKGROUND_TIMEOUT: Duration = Duration::from_secs(10 * 60);
-/// Bounds the sockets that a server can occupy by never closing them.
+/// Bounds the sockets that a server can occupy by never closing them. The batches in flight may add to it.
 const MAX_CLOSING_CONNECTIONS: usize = 64;
 
 /// Writes each batch to its own connection. Dropping it closes the connections in the background.
@@ -26,19 +27,33 @@ pub(super) struct StreamWriter {
     stalled: Mutex<JoinSet<()>>,
     /// The connections of written batches, which the server has not closed yet.
     closing: Mutex<JoinSet<()>>,
+    /// Whether the server has ever closed a connection after a batch. Only then does an open one show that
+    /// it is not reading.
+    has_server_closed: AtomicBool,
     /// The number of batches that can be in flight.
     concurrency: usize,
 }
 
 impl StreamWriter {
     pub fn new(concurrency: usize) -> Self {
-        Self { stalled: Mutex::default(), closing: Mutex::default(), concurrency }
+        Self {
+            stalled: Mutex::default(),
+            closing: Mutex::default(),
+            has_server_closed: AtomicBool::new(false),
+            concurrency,
+        }
     }
 
-    /// Fails if new connections have stalled too, because each further one would hold another copy of a
-    /// batch. Until then, a new connection may reach another server.
+    /// Fails if the server has too many unread connections to get another one.
     pub fn check_capacity(&self) -> io::Result<()> {
-        if count_running(&mut self.stalled.lock()) > self.concurrency {
+        // The first retry may reach another server. Further ones would only hold more copies of a batch.
+        let has_stalled_retries = count_running(&mut self.stalled.lock()) > self.concurrency;
+
+        // A batch that fits in the socket buffers is written without a stall, even if the server is frozen.
+        let has_unread_batches = self.has_server_closed.load(Ordering::Relaxed)
+            && count_running(&mut self.closing.lock()) >= MAX_CLOSING_CONNECTIONS;
+
+        if has_stalled_retries || has_unread_batches {
             return Err(stalled_error());
         }
         Ok(())
@@ -92,13 +107,14 @@ impl StreamWriter {
     /// certificate.
     async fn close(&self, mut stream: BoxedStream) -> io::Result<()> {
         if let Ok(result) = timeout(CLOSE_TIMEOUT, read_until_closed(&mut stream)).await {
+            self.has_server_closed.fetch_or(result.is_ok(), Ordering::Relaxed);
             return result;
         }
 
         // The kernel discards the unsent data of a closed socket if the server sends anything, such as a TLS
         // session ticket, or does not read for a few minutes.
         let mut closing = self.closing.lock();
-        if count_running(&mut closing) < MAX_CLOSING_CONNECTIONS {
+        if count_running(&mut closing) < MAX_CLOSING_CONNECTIONS + self.concurrency {
             spawn_in_background(&mut closing, async move { read_until_closed(&mut stream).await });
         }
         Ok(())
@@ -216,6 +232,30 @@ mod tests {
         writer.check_capacity().unwrap_err();
 
         sleep(BACKGROUND_TIMEOUT).await;
+        writer.check_capacity().unwrap();
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn small_batches_reveal_a_server_that_no_longer_closes_connections() {
+        let writer = StreamWriter::new(1);
+        let mut unread = Vec::new();
+
+        for _ in 0..MAX_CLOSING_CONNECTIONS {
+            let (client, server) = connect();
+            writer.write(client, &batch(10), STALL_TIMEOUT).await.unwrap();
+            unread.push(server);
+        }
+
+        // So far, this may be a server that reads but never closes a connection.
+        writer.check_capacity().unwrap();
+
+        let (client, mut server) = connect();
+        server.shutdown().await.unwrap();
+        writer.write(client, &batch(10), STALL_TIMEOUT).await.unwrap();
+        writer.check_capacity().unwrap_err();
+
+        unread.clear();
+        sleep(CLOSE_TIMEOUT).await;
         writer.check_capacity().unwrap();
     }
 
