@@ -12,7 +12,15 @@ const HEALTH_PATH: &str = "/api/v0/web/components/prometheus.aggregate.default";
 /// The range of the queries. After this time, no result depends on earlier samples of a counter.
 const RANGE_SECS: u64 = 14;
 /// Its partition of 10 s overlaps a permanent kill and joins. Two more kills, a restart and leaves follow.
-const CHAOS_SEED: u64 = 4;
+const DEFAULT_SEED: u64 = 4;
+
+/// Returns the schedule that `collector loadtest chaos` runs for the seed in `CHAOS_SEED`, if that is set.
+fn chaos_schedule() -> Schedule {
+    match std::env::var("CHAOS_SEED") {
+        Ok(seed) => Schedule::new(seed.parse().expect("CHAOS_SEED must be a number"), None),
+        Err(_) => Schedule::new(DEFAULT_SEED, Some(Impairment::Partition)),
+    }
+}
 
 /// Returns the guide's pipeline for a cluster whose majority does not return.
 fn forgetting_lost_nodes() -> String {
@@ -98,7 +106,7 @@ async fn chaos_schedule_causes_no_spike_and_ends_with_equal_results() {
     rig.replace_exporter().await;
 
     let dir = tempfile::tempdir().unwrap();
-    let schedule = Schedule::new(CHAOS_SEED, Some(Impairment::Partition));
+    let schedule = chaos_schedule();
     println!("{schedule}");
 
     let workload =
