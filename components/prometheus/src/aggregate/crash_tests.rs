@@ -9,7 +9,7 @@ use model::stale::is_stale;
 use model::{Batch, Slot};
 use testkit::MockQueue;
 
-use super::gauge_journal::FILE_NAME;
+use super::gauge_journal::{self, FILE_NAME};
 use super::tests::{arguments, samples_of_target};
 use super::{Aggregate, shared};
 
@@ -100,4 +100,17 @@ async fn truncated_entry_hides_no_other_gauges() {
     Process::start(storage.path(), "m1", WITHIN_SCRAPE).aggregate(1, 2);
 
     assert_eq!(ended_by_next_process(storage.path()), ["m0", "m1"]);
+}
+
+#[tokio::test]
+async fn new_receivers_are_stored_before_they_get_results() {
+    let storage = tempfile::tempdir().unwrap();
+    let mut crashed = Process::start(storage.path(), "{}", WITHIN_SCRAPE);
+    crashed.aggregate(1, 1);
+
+    let body = format!("rule {{\nmatch = `{{}}`\n{WITHIN_SCRAPE}\noutputs = [\"max\"]\n}}");
+    crashed.component.update(arguments(&MetricsReceiver::new("other"), &body).unwrap()).await.unwrap();
+
+    let (destinations, _) = gauge_journal::read(crashed.component.shared.journal.path()).unwrap();
+    assert_eq!(destinations.next, ["other"]);
 }

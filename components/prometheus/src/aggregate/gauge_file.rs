@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use aggregate::GaugeRecord;
-use component::MetricsReceiver;
 use tokio::time::Instant;
 
 use super::background_file::BackgroundFile;
@@ -37,8 +36,8 @@ impl GaugeFile {
         }
     }
 
-    pub(super) fn set_receivers(&mut self, forward_to: &[MetricsReceiver]) {
-        self.journal.set_receivers(forward_to);
+    /// Makes the next update write the file, because the destinations may have changed.
+    pub(super) fn invalidate(&mut self) {
         self.is_outdated = self.stored.is_some();
         self.next_write = Instant::now();
     }
@@ -67,8 +66,13 @@ impl GaugeFile {
 
     /// Writes the final record, and waits for that.
     pub(super) async fn close(mut self, record: Option<GaugeRecord>) {
+        self.flush(|| record).await;
+    }
+
+    /// Like [`GaugeFile::update`] at any time, and waits for the disk.
+    pub(super) async fn flush(&mut self, current_record: impl FnOnce() -> Option<GaugeRecord>) {
         self.file.wait().await;
-        self.update(|| record);
+        self.update(current_record);
         self.file.wait().await;
     }
 }

@@ -77,8 +77,12 @@ impl GaugeJournal {
         &self.path
     }
 
-    pub(super) fn set_receivers(&self, forward_to: &[MetricsReceiver]) {
-        *self.next.lock() = forward_to.iter().map(|receiver| receiver.owner().to_owned()).collect();
+    /// Returns whether the receivers have changed.
+    pub(super) fn set_receivers(&self, forward_to: &[MetricsReceiver]) -> bool {
+        let ids: Vec<String> = forward_to.iter().map(|receiver| receiver.owner().to_owned()).collect();
+        let previous = std::mem::replace(&mut *self.next.lock(), ids.clone());
+
+        previous != ids
     }
 
     /// Appends the result of [`aggregate::Aggregator::take_unrecorded_gauges`]. It blocks for one write to
@@ -145,7 +149,10 @@ impl GaugeJournal {
         }
 
         appends.has_failed = false;
-        Ok(())
+        drop(appends);
+
+        // A power loss could otherwise undo the rename.
+        self.path.parent().map_or(Ok(()), platform::fs::sync_directory)
     }
 
     fn encode(&self, record: &GaugeRecord) -> io::Result<Vec<u8>> {

@@ -168,7 +168,7 @@ impl Component for Aggregate {
             tokio::select! {
                 event = context.next() => match event {
                     Event::Update(arguments) => {
-                        if let Err(error) = self.update(arguments) {
+                        if let Err(error) = self.update(arguments).await {
                             context.health().reject_update(error);
                         }
                     }
@@ -195,18 +195,24 @@ fn lone_node_warning(arguments: &Arguments, rules: &Rules, settings: Settings) -
 }
 
 impl Aggregate {
-    fn update(&mut self, arguments: Arguments) -> Result<(), BuildError> {
+    async fn update(&mut self, arguments: Arguments) -> Result<(), BuildError> {
         let rules = arguments.rules().map_err(BuildError::new)?;
         let settings = arguments.settings(&rules, self.shared.cluster.is_some());
         let next = Fanout::new(arguments.forward_to.clone(), &self.setup).map_err(BuildError::new)?;
         self.status.warning = lone_node_warning(&arguments, &rules, settings);
         self.standing.forgets_lost_nodes = arguments.forgets_lost_nodes();
 
+        if self.shared.journal.set_receivers(&arguments.forward_to) {
+            // After a crash, the markers must reach the receivers that get results from now on.
+            self.gauge_file.invalidate();
+            self.gauge_file.flush(|| self.shared.aggregator.lock().gauge_record()).await;
+        }
+
         let markers = self.shared.aggregator.lock().configure(rules, settings, self.shared.now());
         // The markers belong to the receivers that got the series.
         self.shared.forward(markers);
         self.shared.next.store(Arc::new(next));
-        self.gauge_file.set_receivers(&arguments.forward_to);
+        self.gauge_file.invalidate();
         if settings.is_clustered != self.partitions.is_clustered() {
             self.partitions.discard_all();
             self.partitions = Partitions::new(self.shared.clone(), settings.is_clustered);
