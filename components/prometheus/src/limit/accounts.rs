@@ -263,6 +263,15 @@ impl Accounts {
         summary
     }
 
+    /// Returns whether a budget that this node uses is exhausted. That includes series that are rejected on
+    /// another node, because the rounds then leave no allowance here.
+    pub(super) fn is_contested(&self) -> bool {
+        self.table.lock().accounts.values().any(|account| {
+            let balance = account.balance.lock();
+            balance.used > 0 && (balance.available() == 0 || balance.excess > 0)
+        })
+    }
+
     /// Returns this node's report for a round. Grants of other rounds are ignored from now on.
     pub(super) fn report(&self, round: u64) -> Report {
         let mut table = self.table.lock();

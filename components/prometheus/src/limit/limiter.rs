@@ -20,6 +20,8 @@ use super::source::{Rejection, Source};
 const STATE_VERSION: u8 = 1;
 /// The admitted series may use the memory limit divided by this.
 const MEMORY_DIVISOR: usize = 8;
+/// The size at which a piece of a snapshot ends. A piece has at most twice this size, which fits a request.
+pub(super) const PIECE_BYTES: usize = 1 << 20;
 
 type SharedSource = Arc<Mutex<Source>>;
 
@@ -88,13 +90,35 @@ impl Limiter {
         snapshot
     }
 
-    /// Like [`Limiter::snapshot`], for one source.
-    pub(super) fn snapshot_of(&self, id: SourceId) -> Vec<u8> {
-        let mut snapshot = Vec::new();
-        if let Some(source) = self.sources.lock().get(&Some(id)) {
-            self.put_source(&mut snapshot, Some(id), &source.lock());
+    /// Like [`Limiter::snapshot`] for some sources, in one or more pieces that can be restored separately.
+    pub(super) fn pieces(&self, ids: &[SourceId]) -> Vec<Vec<u8>> {
+        let mut pieces = Vec::new();
+        let mut piece = Vec::new();
+
+        for id in ids {
+            let Some(shared) = self.sources.lock().get(&Some(*id)).cloned() else { continue };
+            let source = shared.lock();
+
+            for (account, hashes) in source.admitted() {
+                for part in hashes.chunks(PIECE_BYTES / size_of::<u64>()) {
+                    if piece.len() >= PIECE_BYTES {
+                        pieces.push(std::mem::take(&mut piece));
+                    }
+                    put_field(&mut piece, &Vec::from_iter(encode_id(*id)));
+                    put_field(&mut piece, &self.encode(&[(account, part.to_vec())]));
+                }
+            }
         }
-        snapshot
+
+        pieces.push(piece);
+        pieces
+    }
+
+    /// Returns the sources that another node can take over, in ascending order. Pushed series have none.
+    pub(super) fn movable_sources(&self) -> Vec<SourceId> {
+        let mut ids: Vec<SourceId> = self.sources.lock().keys().flatten().copied().collect();
+        ids.sort_unstable();
+        ids
     }
 
     fn put_source(&self, out: &mut Vec<u8>, id: Option<SourceId>, source: &Source) {
@@ -126,7 +150,7 @@ impl Limiter {
         Some(())
     }
 
-    /// Returns the restored sources that have had no batch on this node.
+    /// Returns the sources whose series wait here for their next owner.
     pub(super) fn stored_sources(&self) -> Vec<SourceId> {
         let sources = self.sources.lock();
         sources.iter().filter(|(_, source)| source.lock().is_stored).filter_map(|(id, _)| *id).collect()
@@ -183,12 +207,21 @@ impl SourceState for Limiter {
 
     fn export(&self, id: SourceId, max_bytes: usize) -> Option<Vec<u8>> {
         let shared = self.sources.lock().remove(&Some(id))?;
-        let source = shared.lock();
+        let mut source = shared.lock();
         let admitted = source.admitted();
-        let state = self.encode(&admitted);
-        if admitted.is_empty() || state.len() > max_bytes {
+        if admitted.is_empty() {
             return None;
         }
+
+        let state = self.encode(&admitted);
+        if state.len() > max_bytes {
+            // The series keep their budget here until the redistribution has sent them in pieces.
+            source.is_stored = true;
+            drop(source);
+            self.sources.lock().insert(Some(id), shared);
+            return None;
+        }
+
         for (account, hashes) in &admitted {
             account.record_move(hashes.len() as u64, self.now());
         }
@@ -232,12 +265,14 @@ pub(super) fn decode_ids(bytes: &[u8]) -> impl Iterator<Item = SourceId> {
     })
 }
 
-fn put_field(out: &mut Vec<u8>, field: &[u8]) {
+/// Appends a field with its length.
+pub(super) fn put_field(out: &mut Vec<u8>, field: &[u8]) {
     out.put_u32(field.len() as u32);
     out.put_slice(field);
 }
 
-fn split_field(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
+/// Returns the first field of [`put_field`], and the rest.
+pub(super) fn split_field(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
     let (len, rest) = bytes.split_first_chunk::<4>()?;
     rest.split_at_checked(u32::from_be_bytes(*len) as usize)
 }

@@ -1,12 +1,15 @@
 //! `prometheus.limit`: gives each value of a label a series budget, on one node or across a cluster.
 //!
 //! `source` decides which series pass, `accounts` tracks the budgets on this node, and `ledger` and `rounds`
-//! divide them between nodes (ADR 44). `redistribution` restores the admitted series of a cluster.
+//! divide them between nodes (ADR 44). `redistribution` and `backup` restore the admitted series
+//! of a cluster.
 
 mod accounts;
 mod arguments;
+mod backup;
 mod ledger;
 mod limiter;
+mod process;
 mod redistribution;
 mod rounds;
 mod source;
@@ -39,7 +42,7 @@ use crate::state_file::StateFile;
 const STATE_FILE: &str = "limit.state";
 /// The interval at which idle series, metrics and health are updated.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
-/// The interval at which the admitted series are stored while others are rejected, in case of a crash.
+/// The interval at which the admitted series are stored while a budget is exhausted, in case of a crash.
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(60);
 /// The time without a grant after which the component is degraded.
 const GRANT_TIMEOUT_MS: u64 = 30_000;
@@ -103,8 +106,9 @@ impl Stage {
         }
 
         let rounds = rounds::join(&cluster, setup.id(), self.limiter.clone(), stored_at.is_some());
+        let backup = backup::join(&cluster, setup.id(), self.limiter.clone());
         Box::pin(async {
-            tokio::join!(rounds, redistribution);
+            tokio::join!(rounds, redistribution, backup);
         })
     }
 
@@ -206,8 +210,8 @@ impl Component for Limit {
             let event = tokio::select! {
                 biased;
                 event = context.next() => event,
-                summary = self.maintain() => {
-                    self.checkpoint(&summary).await;
+                _ = self.maintain() => {
+                    self.checkpoint().await;
                     continue;
                 }
             };
@@ -243,8 +247,8 @@ impl Limit {
     }
 
     /// Stores the admitted series if rejected ones would compete with them after a crash.
-    async fn checkpoint(&mut self, summary: &Summary) {
-        if summary.exceeded.is_empty() || Instant::now() < self.next_checkpoint {
+    async fn checkpoint(&mut self) {
+        if Instant::now() < self.next_checkpoint || !self.stage.load().limiter.accounts.is_contested() {
             return;
         }
 

@@ -1,7 +1,8 @@
-//! Sends the series that a node has stored to the nodes that have their sources after a restart.
+//! Sends the series that a node has stored to the nodes that have their sources.
 //!
-//! When a whole cluster restarts, sources get new owners without a handover. Until a source has one, its
-//! stored series count on the node that restored them, so that rejected series cannot take their budget.
+//! Sources get new owners without their series when a whole cluster restarts, when a node crashes, and when
+//! the series do not fit into a handover. Until a source has an owner, its stored series count on the node
+//! that has them, so that rejected series cannot take their budget.
 
 use std::sync::{Arc, Weak};
 use std::time::{Duration, SystemTime};
@@ -14,8 +15,6 @@ use super::limiter::{Limiter, decode_ids, encode_id};
 
 /// How often a node looks for the owners of its stored sources.
 const OFFER_INTERVAL: Duration = Duration::from_secs(1);
-/// No further source is added to a request of this size. The next offer includes the others.
-const REQUEST_BYTES: usize = 4 << 20;
 
 /// The stored series of one component on this node.
 struct Redistribution {
@@ -27,7 +26,8 @@ struct Redistribution {
     series_kind: String,
 }
 
-/// Starts to accept series. The future offers those that were stored at `stored_at`, and never completes.
+/// Starts to accept series. The future offers the stored ones, and never completes. `stored_at` is the time
+/// of the state that the limiter has restored from its file, if any.
 pub(super) fn join(
     cluster: &Cluster,
     component_id: &str,
@@ -43,12 +43,7 @@ pub(super) fn join(
     redistribution.respond_to(&redistribution.offer_kind, select_active);
     redistribution.respond_to(&redistribution.series_kind, accept_series);
 
-    async move {
-        if let Some(stored_at) = stored_at {
-            redistribution.run(stored_at).await;
-        }
-        std::future::pending().await
-    }
+    async move { redistribution.run(stored_at).await }
 }
 
 fn select_active(limiter: &Limiter, offered: &[u8]) -> Option<Bytes> {
@@ -70,22 +65,16 @@ impl Redistribution {
         });
     }
 
-    /// Returns when each stored source has an owner, or has been idle for too long.
-    async fn run(&self, stored_at: SystemTime) {
+    async fn run(&self, stored_at: Option<SystemTime>) {
+        let mut from_file = self.limiter.stored_sources();
+
         loop {
-            let stored = self.limiter.stored_sources();
-            if stored.is_empty() {
-                return;
+            // A node that kept running has taken over the sources, with a more recent backup of their series.
+            if !from_file.is_empty() && stored_at.is_some_and(|time| self.has_peer_started_before(time)) {
+                self.release(&std::mem::take(&mut from_file));
             }
 
-            // A node that kept running has taken over the sources, and admitted series in their place.
-            let peers = self.cluster.peers();
-            let mut working = peers.iter().filter(|peer| !peer.is_self && peer.state == State::Participant);
-            if working.any(|peer| peer.started < stored_at) {
-                return self.release(&stored);
-            }
-
-            for peer in peers.iter().filter(|peer| !peer.is_self) {
+            for peer in self.cluster.peers().iter().filter(|peer| !peer.is_self) {
                 if let Err(error) = self.offer(&peer.name).await {
                     tracing::debug!(peer = %peer.name, %error, "failed to offer stored series");
                 }
@@ -94,23 +83,27 @@ impl Redistribution {
         }
     }
 
+    fn has_peer_started_before(&self, time: SystemTime) -> bool {
+        let peers = self.cluster.peers();
+        peers.iter().any(|peer| !peer.is_self && peer.state == State::Participant && peer.started < time)
+    }
+
     async fn offer(&self, peer: &str) -> Result<(), RequestError> {
         let offered: Bytes = self.limiter.stored_sources().into_iter().flat_map(encode_id).collect();
-        let wanted = self.cluster.request(peer, &self.offer_kind, offered).await?;
-
-        let mut snapshot = Vec::new();
-        let mut included = Vec::new();
-        for id in decode_ids(&wanted) {
-            if snapshot.len() < REQUEST_BYTES {
-                snapshot.extend(self.limiter.snapshot_of(id));
-                included.push(id);
-            }
+        if offered.is_empty() {
+            return Ok(());
         }
 
-        if !included.is_empty() {
-            self.cluster.request(peer, &self.series_kind, snapshot.into()).await?;
-            self.release(&included);
+        let response = self.cluster.request(peer, &self.offer_kind, offered).await?;
+        let wanted: Vec<SourceId> = decode_ids(&response).collect();
+        if wanted.is_empty() {
+            return Ok(());
         }
+
+        for piece in self.limiter.pieces(&wanted) {
+            self.cluster.request(peer, &self.series_kind, piece.into()).await?;
+        }
+        self.release(&wanted);
         Ok(())
     }
 

@@ -10,11 +10,14 @@ use serde::{Deserialize, Serialize};
 
 use super::ledger::{Grant, Report};
 use super::limiter::Limiter;
+use super::process::{ProcessId, running_processes};
 
 const ROUND_INTERVAL: Duration = Duration::from_secs(1);
 /// After a restart, the other nodes get this long to join. Their stored series would otherwise look like
 /// unused budget.
 const RESTART_DELAY: Duration = Duration::from_secs(5);
+/// After the loss of a node, the holder of its backup gets this long in addition to restore it.
+const LOSS_DELAY: Duration = Duration::from_secs(1);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A request from the leader, in JSON. Without a grant, the response is the node's report.
@@ -50,12 +53,14 @@ pub(super) fn join(
             tokio::time::sleep(RESTART_DELAY).await;
         }
 
-        let mut nodes: Vec<String> = Vec::new();
+        let mut nodes: Vec<ProcessId> = Vec::new();
         loop {
             let is_leader = leadership.is_leader();
             let round = async {
                 if is_leader {
                     member.run_round(&mut nodes).await;
+                } else {
+                    nodes = running_processes(&member.cluster);
                 }
                 tokio::time::sleep(ROUND_INTERVAL).await;
             };
@@ -64,8 +69,10 @@ pub(super) fn join(
                 () = round => false,
             };
             if is_changed {
-                // A new leader must also notice a member that leaves during its first round.
-                nodes = member.cluster.peers().iter().map(|peer| peer.name.clone()).collect();
+                // A new leader must notice the loss of its predecessor, and of a member in its first round.
+                let mut joined = running_processes(&member.cluster);
+                joined.retain(|process| !nodes.contains(process));
+                nodes.append(&mut joined);
             }
         }
     }
@@ -92,11 +99,11 @@ fn respond(member: &Weak<Member>, body: &[u8]) -> Result<Bytes, String> {
 
 impl Member {
     /// Collects the reports and sends the grants. `nodes` holds the participants of the previous round.
-    async fn run_round(&self, nodes: &mut Vec<String>) {
+    async fn run_round(&self, nodes: &mut Vec<ProcessId>) {
         let round: u64 = rand::random();
-        let peers = self.cluster.peers();
+        let peers = running_processes(&self.cluster);
         let responses = join_all(peers.iter().map(|peer| self.request(&peer.name, round, None))).await;
-        let mut names: Vec<String> = Vec::new();
+        let mut participants: Vec<ProcessId> = Vec::new();
         let mut reports: Vec<Report> = Vec::new();
         for (peer, response) in peers.iter().zip(responses) {
             let report = match response {
@@ -112,16 +119,22 @@ impl Member {
                     return;
                 }
             }
-            names.push(peer.name.clone());
+            participants.push(peer.clone());
         }
+
         // The series of a node that just left may not have reached their new owners yet.
-        let has_lost_node = nodes.iter().any(|node| !names.contains(node));
-        *nodes = names;
-        if !has_lost_node {
-            let grants = nodes.iter().zip(self.limiter.accounts.allocate(&reports));
-            // A lost grant needs no retry, because the next round starts from new reports.
-            join_all(grants.map(|(node, grant)| self.request(node, round, Some(grant)))).await;
+        let has_lost_node = nodes.iter().any(|node| !participants.contains(node));
+        if has_lost_node {
+            tokio::time::sleep(LOSS_DELAY).await;
+            *nodes = participants;
+            return;
         }
+
+        *nodes = participants;
+        let grants = nodes.iter().zip(self.limiter.accounts.allocate(&reports));
+
+        // A lost grant needs no retry, because the next round starts from new reports.
+        join_all(grants.map(|(node, grant)| self.request(&node.name, round, Some(grant)))).await;
     }
 
     async fn request(&self, node: &str, round: u64, grant: Option<Grant>) -> Result<Bytes, RequestError> {

@@ -132,7 +132,7 @@ pub(super) struct Source {
     generation: u64,
     /// The scrape interval, if the source is a target.
     interval: Option<u64>,
-    /// Whether the series are from the previous process, and the source has had no batch here since.
+    /// Whether the series wait for the source's next owner, after a restart, a crash or an oversized move.
     pub(super) is_stored: bool,
     /// Whether any series was admitted or rejected. Until then, a staleness marker can only end a series that
     /// was sent before this limit knew the source, such as by a process that has crashed.

@@ -287,9 +287,25 @@ async fn admitted_series_survive_a_crash_while_others_are_rejected() {
 
     let mut crashed = Harness::storing_in(directory.path(), "max_series = 1");
     assert_eq!([scraped("a/x"), offender.clone()].map(|batch| crashed.send(batch)), ["a", ""]);
-    let summary = crashed.limit.maintain().await;
-    crashed.limit.checkpoint(&summary).await;
+    crashed.limit.maintain().await;
+    crashed.limit.checkpoint().await;
 
     let restarted = Harness::storing_in(directory.path(), "max_series = 1");
     assert_eq!([offender, scraped("a/x")].map(|batch| restarted.send(batch)), ["", "a"]);
+}
+
+#[tokio::test]
+async fn large_source_is_restored_from_pieces_that_fit_a_request() {
+    const SERIES: usize = 300_000;
+
+    let old = Harness::new("max_series = 0");
+    let names: Vec<String> = (0..SERIES).map(|number| format!("m{number}/x")).collect();
+    old.limit.receiver.consume(scraped(&names.join(" ")));
+
+    let pieces = old.limiter().pieces(&[TARGET]);
+    assert!(pieces.len() > 1 && pieces.iter().all(|piece| piece.len() <= 2 * limiter::PIECE_BYTES));
+
+    let new = Harness::new("max_series = 0");
+    pieces.iter().for_each(|piece| new.limiter().restore(piece).unwrap());
+    assert_eq!(new.limiter().refresh(1000, 0).series, SERIES as u64);
 }
