@@ -13,6 +13,7 @@ mod local_exporters;
 mod operator_settings;
 mod ownership;
 mod replica;
+mod stored_limits;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -186,6 +187,7 @@ impl Scrape {
         if self.allowance.is_outdated(&self.arguments, setup) {
             self.apply_targets(setup);
         }
+        self.replicas.iter_mut().for_each(Replica::checkpoint_limits);
         self.report_health(setup);
     }
 

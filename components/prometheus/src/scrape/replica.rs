@@ -22,9 +22,9 @@ use super::continuation::Continuations;
 use super::handover_order::HandoverOrder;
 use super::identity::{PoolRegistration, ReplicaClaims, ReplicaKeys};
 use super::ownership::{self, TargetShare};
+use super::stored_limits::LimitsFile;
 use super::{Arguments, Sink, job};
 use crate::downstream_state;
-use crate::state_file::StateFile;
 
 /// How long a removed component waits for the next event on its keys: 5 s for nodes that still have the
 /// component, plus the time of a handover.
@@ -46,7 +46,7 @@ pub(super) struct Replica {
     registration: Option<Registration>,
     /// The target states that have been logged.
     journal: TargetJournal,
-    limits_file: StateFile,
+    limits_file: LimitsFile,
 }
 
 /// Returns the number of replicas to run: `replication_factor` if clustered, otherwise 1.
@@ -99,12 +99,7 @@ impl Replica {
             Engine::start(job::config(arguments, setup, assigned, rank)?, deps).map_err(BuildError::new)?;
         let engine = Arc::new(engine);
 
-        let file_name = format!("series_limits-{:016x}.state", xxhash_rust::xxh3::xxh3_64(domain.as_bytes()));
-        let limits_file = StateFile::new(setup.data_path(), &file_name);
-        limits_file.restore(|state| {
-            engine.import_limits(state);
-            Some(())
-        });
+        let limits_file = LimitsFile::restore(setup, &domain, &engine);
 
         let source = Arc::new(ReplicaTargets {
             domain: domain.clone(),
@@ -272,6 +267,11 @@ impl Replica {
         }
     }
 
+    /// Stores the admitted series in the background, if that is due.
+    pub(super) fn checkpoint_limits(&mut self) {
+        self.limits_file.tick(&self.engine);
+    }
+
     /// Stops scraping and cancels scrapes in progress.
     pub(super) async fn stop(mut self, reason: StopReason) {
         self.engine.stop(reason).await;
@@ -279,7 +279,7 @@ impl Replica {
         while self.handovers.join_next().await.is_some() {}
 
         if reason == StopReason::Continued {
-            self.limits_file.save(self.engine.export_limits()).await;
+            self.limits_file.close(&self.engine).await;
         }
     }
 

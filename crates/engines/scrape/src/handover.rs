@@ -77,6 +77,17 @@ impl Handover {
                 fits = target.encode_series(&[], &mut out, remaining + 1);
             }
 
+            if !fits && target.limit.is_some() {
+                // Hashes are smaller than labels, and let the next owner admit the same series.
+                let mut without_series = Self { live: Arc::default(), ..target.clone() };
+                if let Some(limit) = &mut without_series.limit {
+                    limit.admitted.extend(target.live.iter().map(|series| series.stable_hash()));
+                }
+
+                out.truncate(start);
+                fits = without_series.encode_series(&[], &mut out, remaining + 1);
+            }
+
             if !fits {
                 out.truncate(start);
                 let mut without_series = Self { live: Arc::default(), ..target.clone() };
@@ -428,6 +439,22 @@ mod tests {
         let decoded = Handover::decode(&Handover::encode(&targets, 10_000).unwrap()).unwrap();
         assert_eq!(summarize(&decoded), summarize(&targets));
         assert_eq!(decoded[0].limit, limit);
+    }
+
+    #[test]
+    fn omitted_series_stay_admitted() {
+        let mut builder = LayoutBuilder::default();
+        for number in 0..100 {
+            builder.push([("__name__", format!("m{number:0100}").as_str())].into_iter()).unwrap();
+        }
+        let live = Arc::new(builder.finish());
+        let hashes: Vec<u64> = live.iter().map(|series| series.stable_hash()).collect();
+
+        let target = Handover { live, limit: Some(LimitState::default()), ..handover(1, 0) };
+        let decoded = Handover::decode(&Handover::encode(&[target], 2000).unwrap()).unwrap();
+
+        assert!(decoded[0].live.is_empty());
+        assert_eq!(decoded[0].limit.as_ref().unwrap().admitted, hashes);
     }
 
     #[test]

@@ -29,8 +29,23 @@ impl Engine {
     pub fn export_limits(&self) -> Vec<u8> {
         let mut bytes = Vec::new();
         for (id, state) in self.shared.stored_limits.0.lock().drain() {
-            let header = [id.0, state.hour.cast_unsigned(), state.added as u64, state.admitted.len() as u64];
-            bytes.extend(header.into_iter().chain(state.admitted).flat_map(u64::to_le_bytes));
+            put_target(&mut bytes, id, state);
+        }
+        bytes
+    }
+
+    /// Like [`Engine::export_limits`] while the engine runs. It has only the targets that exceed a limit, and
+    /// lacks their absent series and hourly counts.
+    #[must_use]
+    pub fn checkpoint_limits(&self) -> Vec<u8> {
+        let mut bytes = Vec::new();
+
+        for target in self.local_targets().1 {
+            let inventory = target.status.lock().inventory.clone();
+            let Some(layout) = inventory.and_then(|inventory| inventory.contested.clone()) else { continue };
+
+            let admitted = layout.iter().map(|series| series.stable_hash()).collect();
+            put_target(&mut bytes, target.id, LimitState { admitted, ..LimitState::default() });
         }
         bytes
     }
@@ -52,4 +67,9 @@ fn read_target(words: &mut impl Iterator<Item = u64>) -> Option<(TargetId, Limit
     let admitted = words.take(count).collect();
 
     Some((id, LimitState { hour, added, admitted }))
+}
+
+fn put_target(bytes: &mut Vec<u8>, id: TargetId, state: LimitState) {
+    let header = [id.0, state.hour.cast_unsigned(), state.added as u64, state.admitted.len() as u64];
+    bytes.extend(header.into_iter().chain(state.admitted).flat_map(u64::to_le_bytes));
 }

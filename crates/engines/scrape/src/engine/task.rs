@@ -184,7 +184,7 @@ impl ScrapeTask {
         }
 
         // This comes first, so that one of two siblings that fail at once ends their shared series.
-        self.update_inventory(error.is_none(), churn);
+        self.update_inventory(error.is_none(), &counts, churn);
         let siblings = self.find_siblings(&batches, error.as_ref());
         if !siblings.is_empty() {
             batches =
@@ -280,7 +280,7 @@ impl ScrapeTask {
         report.batch(self.timestamp, &values)
     }
 
-    fn update_inventory(&mut self, is_up: bool, mut churn: Vec<(Box<str>, u64)>) {
+    fn update_inventory(&mut self, is_up: bool, counts: &SampleCounts, mut churn: Vec<(Box<str>, u64)>) {
         let is_new = is_up && std::mem::take(&mut self.scrape_state.is_new);
         let ScrapeState { target, series, report, .. } = &*self.scrape_state;
         if is_new {
@@ -293,6 +293,10 @@ impl ScrapeTask {
             let inventory = Arc::make_mut(status.inventory.get_or_insert_default());
             inventory.set_series(is_up.then(|| series.layout().clone()), Some(report.layout().clone()));
             inventory.record_churn(self.timestamp, churn);
+
+            if is_up {
+                inventory.contested = (counts.limited > 0).then(|| series.layout().clone());
+            }
         }
     }
 
