@@ -1,4 +1,4 @@
-//! A file that keeps the state of a component across a clean restart.
+//! A file that keeps the state of a component across a restart.
 //!
 //! It contains the state, followed by its XXH3 hash as a little-endian u64.
 
@@ -21,16 +21,30 @@ impl StateFile {
         Self { directory: directory.to_owned(), path: directory.join(name) }
     }
 
-    /// Writes a state unless it is empty, and logs a failure. An incomplete file fails its checksum.
+    /// Replaces the state, and logs a failure. An empty state has no file, and an incomplete file fails its
+    /// checksum.
     pub(crate) async fn save(&self, state: Vec<u8>) {
         if state.is_empty() {
-            return;
+            return self.discard().await;
         }
 
         let file = self.clone();
         let result = attribution::spawn_blocking(move || file.write(&state)).await;
         if let Err(error) = result.unwrap_or_else(|error| Err(io::Error::other(error))) {
             tracing::warn!(path = %self.path.display(), %error, "failed to store state; the next start will be without it");
+        }
+    }
+
+    /// Deletes the state, if there is one, and logs a failure.
+    pub(crate) async fn discard(&self) {
+        let path = self.path.clone();
+
+        // On a read-only file system, deleting a missing file does not fail with `NotFound`.
+        let delete = move || if path.exists() { std::fs::remove_file(&path) } else { Ok(()) };
+
+        let result = attribution::spawn_blocking(delete).await;
+        if let Err(error) = result.unwrap_or_else(|error| Err(io::Error::other(error))) {
+            tracing::warn!(path = %self.path.display(), %error, "failed to delete outdated state");
         }
     }
 

@@ -60,7 +60,8 @@ pub struct Limit {
     health: HealthCell,
     next_refresh: Instant,
     state_file: StateFile,
-    next_checkpoint: Instant,
+    /// When the stored checkpoint is replaced or deleted, or `None` if there is none.
+    next_checkpoint: Option<Instant>,
 }
 
 /// The limiter with the settings and outputs of one set of arguments.
@@ -199,7 +200,7 @@ impl Component for Limit {
             health: setup.health().clone(),
             next_refresh: Instant::now() + REFRESH_INTERVAL,
             state_file,
-            next_checkpoint: Instant::now(),
+            next_checkpoint: None,
         };
         Ok((component, exports))
     }
@@ -227,8 +228,9 @@ impl Component for Limit {
         };
 
         self.receiver.close();
-        if matches!(stop, Stop::Exit) {
-            self.save().await;
+        match stop {
+            Stop::Exit | Stop::Restart => self.save().await,
+            Stop::Removed => self.state_file.discard().await,
         }
         Ok(())
     }
@@ -248,12 +250,18 @@ impl Limit {
 
     /// Stores the admitted series if rejected ones would compete with them after a crash.
     async fn checkpoint(&mut self) {
-        if Instant::now() < self.next_checkpoint || !self.stage.load().limiter.accounts.is_contested() {
+        if self.next_checkpoint.is_some_and(|due| Instant::now() < due) {
             return;
         }
 
-        self.next_checkpoint = Instant::now() + CHECKPOINT_INTERVAL;
-        self.save().await;
+        let is_contested = self.stage.load().limiter.accounts.is_contested();
+        if is_contested {
+            self.next_checkpoint = Some(Instant::now() + CHECKPOINT_INTERVAL);
+            self.save().await;
+        } else if self.next_checkpoint.take().is_some() {
+            // After a crash, an outdated checkpoint would fill the budget with series that have ended.
+            self.state_file.discard().await;
+        }
     }
 
     async fn save(&mut self) {

@@ -309,3 +309,18 @@ async fn large_source_is_restored_from_pieces_that_fit_a_request() {
     pieces.iter().for_each(|piece| new.limiter().restore(piece).unwrap());
     assert_eq!(new.limiter().refresh(1000, 0).series, SERIES as u64);
 }
+
+#[tokio::test]
+async fn series_of_a_past_shortage_take_no_budget_after_a_crash() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut crashed = Harness::storing_in(directory.path(), "max_series = 1");
+    assert_eq!(crashed.send(scraped("ended/x")), "ended");
+    crashed.limit.checkpoint().await;
+
+    crashed.limiter().import(TARGET, None);
+    crashed.limit.next_checkpoint = Some(Instant::now());
+    crashed.limit.checkpoint().await;
+
+    let restarted = Harness::storing_in(directory.path(), "max_series = 1");
+    assert_eq!(restarted.send(scraped("current/x")), "current");
+}

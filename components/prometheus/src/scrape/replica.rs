@@ -278,9 +278,7 @@ impl Replica {
         // No scrapes are in progress, so the handovers finish without waiting.
         while self.handovers.join_next().await.is_some() {}
 
-        if reason == StopReason::Continued {
-            self.limits_file.close(&self.engine).await;
-        }
+        self.limits_file.close(&self.engine, reason).await;
     }
 
     /// Drops all claims and leases. Without clustering, the engine then scrapes all targets.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use component::Setup;
 use futures_util::FutureExt as _;
-use scrape::Engine;
+use scrape::{Engine, StopReason};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use xxhash_rust::xxh3::xxh3_64;
@@ -51,22 +51,28 @@ impl LimitsFile {
         }
     }
 
-    /// Stores the final state of a stopped engine.
-    pub(super) async fn close(&mut self, engine: &Engine) {
+    /// Stores the final state of a stopped engine, or deletes the checkpoint if no process continues it.
+    pub(super) async fn close(&mut self, engine: &Engine, reason: StopReason) {
         if let Some(checkpoint) = self.checkpoint.take() {
             // The task logs its own failure.
             let _ = checkpoint.await;
         }
 
-        self.file.save(engine.export_limits()).await;
+        if reason == StopReason::Continued {
+            self.file.save(engine.export_limits()).await;
+        } else {
+            self.file.discard().await;
+        }
     }
 }
 
 /// Stores the series of the targets that exceed a limit, and returns the time until the next checkpoint.
-async fn checkpoint(file: StateFile, engine: Arc<Engine>) -> Duration {
+pub(super) async fn checkpoint(file: StateFile, engine: Arc<Engine>) -> Duration {
     // Hashing the series of large targets would delay scrapes.
     let state = attribution::spawn_blocking(move || engine.checkpoint_limits()).await.unwrap_or_default();
     if state.is_empty() {
+        // After a crash, an outdated checkpoint would count all later series against the hourly limit.
+        file.discard().await;
         return CHECK_INTERVAL;
     }
 

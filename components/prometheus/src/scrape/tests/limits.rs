@@ -8,6 +8,8 @@ use model::{Batch, LayoutBuilder, Slot};
 
 use super::*;
 use crate::limit::Limit;
+use crate::scrape::stored_limits;
+use crate::state_file::StateFile;
 
 const TARGETS: usize = 8;
 /// Enough for two series of every target, and for a third series of half of them.
@@ -125,7 +127,10 @@ fn scrape_of(key: u64, ids: impl Iterator<Item = usize>) -> Batch {
 
     let layout = Arc::new(builder.finish());
     let values: Vec<f64> = vec![1.0; layout.len()];
-    Batch { slot: Some(Slot::default()), ..Batch::new(key, layout, 1000, values) }
+
+    // Rejected series count as demand for two intervals. Without demand, a node never gets the whole budget.
+    let slot = Slot { interval: 15_000, ..Slot::default() };
+    Batch { slot: Some(slot), ..Batch::new(key, layout, 1000, values) }
 }
 
 /// How a target loses its owner.
@@ -235,4 +240,20 @@ async fn series_limit_keeps_its_series_through_a_crash() {
     let (_restarted, _, after) = start(storage.path());
     wait_until(|| !forwarded(&[&after]).is_empty()).await;
     assert_eq!(forwarded(&[&after]), forwarded(&[&before]));
+}
+
+#[tokio::test]
+async fn checkpoint_is_deleted_when_no_target_exceeds_a_limit() {
+    let address = changing_target(Arc::new(Mutex::new("m 1\n"))).await;
+    let arguments = arguments_with(&address, &receiver(MockQueue::default()), "series_limit = 1");
+    let storage = tempfile::tempdir().unwrap();
+    let setup = Setup::detached("prometheus.scrape.x", storage.path(), Services::default());
+    let (scrape, _) = Scrape::build(with_long_interval(arguments), &setup).unwrap();
+
+    let file = StateFile::new(storage.path(), "checkpoint");
+    file.save(b"series of a past shortage".to_vec()).await;
+    assert!(file.modified().is_some());
+
+    stored_limits::checkpoint(file.clone(), scrape.replicas[0].engine.clone()).await;
+    assert!(file.modified().is_none());
 }
