@@ -542,7 +542,7 @@ impl Driver {
 
         let mut scrape_state = entry.take_scrape_state(&self.job);
         if let Some(state) = self.shared.stored_limits.take(entry.target.id) {
-            scrape_state.series.inherit_limit_state(state);
+            scrape_state.series.restore_limit_state(state);
         }
         scrape_state.is_new |= self.new_targets.take(id, now);
         let nominal = entry.timetable.slot_start_ms(slot);

@@ -284,6 +284,14 @@ impl TargetSeries {
             limiter.inherited.extend(state.admitted);
         }
     }
+
+    /// Continues from the state that a previous process has stored, unless a handover has provided series.
+    pub(crate) fn restore_limit_state(&mut self, state: LimitState) {
+        // The handover is more recent, and both sets together can exceed the limit, which would void them.
+        if self.limiter.as_ref().is_some_and(|limiter| limiter.inherited.is_empty()) {
+            self.inherit_limit_state(state);
+        }
+    }
 }
 
 /// Returns how many more series fit. A limit of 0 means none, as in the configuration.

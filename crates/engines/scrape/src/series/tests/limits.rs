@@ -154,3 +154,24 @@ fn lowered_limit_ends_the_series_of_the_large_metric() {
 
     assert_eq!(admitted_counts(&mut successor(&previous, 20, 0), &metrics), [5, 15]);
 }
+
+#[test]
+fn stored_series_apply_only_without_a_handover() {
+    let stored = || {
+        let mut crashed = limited(1, 0);
+        crashed.scrape("stored 1 1000\n");
+        crashed.series.limit_state()
+    };
+    let body = "new 1\nstored 1\nmoved 1\n";
+
+    let mut restarted = limited(1, 0);
+    restarted.series.restore_limit_state(stored());
+    assert_eq!(admitted(&mut restarted, body), "stored");
+
+    let mut previous_owner = limited(1, 0);
+    previous_owner.scrape("moved 1\n");
+
+    let mut next_owner = successor(&previous_owner, 1, 0);
+    next_owner.series.restore_limit_state(stored());
+    assert_eq!(admitted(&mut next_owner, body), "moved");
+}
