@@ -10,6 +10,7 @@ mod consumer;
 mod error;
 mod native;
 mod producer;
+mod seen_topics;
 mod tls;
 mod token;
 mod topics;
@@ -20,5 +21,5 @@ pub use consumer::{
     Assignor, ConsumerConfig, ConsumerMetrics, Handler, Health, Record, Records, Source, consume_until,
 };
 pub use error::{Error, ErrorKind};
-pub use producer::{Acks, Compression, Message, Partitioner, Producer, ProducerConfig, SendError};
+pub use producer::{Acks, Compression, KeyPolicy, Message, Partitioner, Producer, ProducerConfig, SendError};
 pub use topics::{TopicPartition, Topics};

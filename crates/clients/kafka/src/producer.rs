@@ -1,6 +1,5 @@
 //! A producer that connects on first use. Its caller owns the queue and the retries.
 
-use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -17,6 +16,7 @@ use crate::cluster::{self, ClusterState};
 use crate::connection::{Connection, millis};
 use crate::error::{Error, ErrorKind};
 use crate::native::{MemoryCharge, Request};
+use crate::seen_topics::SeenTopics;
 use crate::topics::Topics;
 
 /// The target size of a record batch.
@@ -31,9 +31,6 @@ const FRAMING_BYTES: usize = 64 << 10;
 const MAX_COMPRESSION_LEVEL: i32 = 12;
 /// How long brokers have to create a topic before its messages fail. Other data may wait behind them.
 const TOPIC_CREATION_TIMEOUT: Duration = Duration::from_millis(500);
-/// The library never forgets a topic, and keeps querying the missing ones. The client is replaced when it has
-/// seen this many, which is more than a cluster usually has.
-const MAX_TOPICS: usize = 10_000;
 
 /// The replicas that must store a message before it counts as delivered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -160,6 +157,17 @@ impl Message {
     }
 }
 
+/// Whether a topic accepts messages without a key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum KeyPolicy {
+    /// It accepts them.
+    Optional,
+    /// It rejects all of them, because it is compacted.
+    Required,
+    /// Its settings are not available, and it has not stored such a message recently.
+    Unknown,
+}
+
 /// The failure of at least one message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SendError {
@@ -182,7 +190,7 @@ pub struct Producer {
     /// One permit for each byte that the library may hold.
     buffer: Semaphore,
     /// The topics that the current client has seen.
-    topics: Mutex<HashSet<String>>,
+    topics: Mutex<SeenTopics>,
 }
 
 impl Producer {
@@ -209,7 +217,9 @@ impl Producer {
             for message in messages {
                 self.check(message)?;
             }
-            if self.has_too_many_topics(messages) {
+
+            let has_too_many_topics = self.topics.lock().add(messages);
+            if has_too_many_topics {
                 self.client.reset().await;
             }
 
@@ -264,21 +274,25 @@ impl Producer {
         }))
     }
 
-    /// Returns whether a topic that has rejected a message without a key will reject all of them, because it
-    /// is compacted.
-    pub fn requires_keys<'a>(&'a self, topic: &'a str) -> BoxFuture<'a, bool> {
+    /// Returns whether a topic that has rejected a message without a key will reject all of them.
+    pub fn key_policy<'a>(&'a self, topic: &'a str) -> BoxFuture<'a, KeyPolicy> {
         Box::pin(async move {
-            let Ok(client) = self.client.get().await else { return false };
-            let topic = topic.to_owned();
-            let deadline = Instant::now() + self.config.timeout;
-
-            let query = move || Request::cleanup_policy(client.to_any(), &topic, deadline).wait(deadline);
-            match blocking(query).await {
-                Ok(policy) => policy.contains("compact"),
-                // Producers often lack this permission, and Apache Kafka does not validate a record's value.
-                Err(error) => error.kind() == ErrorKind::Denied,
+            match self.cleanup_policy(topic).await {
+                Ok(policy) if policy.contains("compact") => KeyPolicy::Required,
+                Ok(_) => KeyPolicy::Optional,
+                // Producers often lack the permission for this query.
+                Err(_) if self.topics.lock().accepts_keyless(topic) => KeyPolicy::Optional,
+                Err(_) => KeyPolicy::Unknown,
             }
         })
+    }
+
+    async fn cleanup_policy(&self, topic: &str) -> Result<String, Error> {
+        let client = self.client.get().await?;
+        let topic = topic.to_owned();
+        let deadline = Instant::now() + self.config.timeout;
+
+        blocking(move || Request::cleanup_policy(client.to_any(), &topic, deadline).wait(deadline)).await
     }
 
     fn check(&self, message: &Message) -> Result<(), Error> {
@@ -290,22 +304,6 @@ impl Producer {
         }
 
         Topics::check_name(&message.topic).map_err(|message| Error::new(ErrorKind::Invalid, message))
-    }
-
-    /// Records the topics of the messages. Returns true, and starts over, at [`MAX_TOPICS`].
-    fn has_too_many_topics(&self, messages: &[Message]) -> bool {
-        let mut topics = self.topics.lock();
-        for message in messages {
-            if !topics.contains(&message.topic) {
-                topics.insert(message.topic.clone());
-            }
-        }
-
-        let has_too_many = topics.len() > MAX_TOPICS;
-        if has_too_many {
-            topics.clear();
-        }
-        has_too_many
     }
 
     async fn deliver(&self, messages: &[Message], bytes: usize, permits: u32) -> Result<(), SendError> {
@@ -324,6 +322,8 @@ impl Producer {
                 Err(code) => first_failure = first_failure.or(Some((index, code))),
             }
         }
+
+        self.topics.lock().record_stored(delivered.iter().map(|index| &messages[*index]));
 
         let context = client.native().context();
         let Some((index, code)) = first_failure else {

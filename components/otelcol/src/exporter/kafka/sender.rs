@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use delivery::{Outcome, Response};
-use kafka::{Error, ErrorKind, Message, Producer, Topics};
+use kafka::{Error, ErrorKind, KeyPolicy, Message, Producer, Topics};
 use otlp::Level;
 
 use super::attempt::Attempt;
@@ -45,9 +45,15 @@ impl KafkaSender {
         }
 
         // The queue would drop these items as invalid once another topic accepts data.
-        if failure.error.kind() == ErrorKind::Invalid && self.lacks_required_keys(&attempt.messages).await {
+        if failure.error.kind() == ErrorKind::Invalid {
             let remedy = "set message_key_from_metadata_key or a partition argument";
-            return topic_failure(format!("{}; {remedy}", failure.error));
+            let message = format!("{}; {remedy}", failure.error);
+
+            match self.key_policy(&attempt.messages).await {
+                KeyPolicy::Optional => {}
+                KeyPolicy::Required => return topic_failure(message),
+                KeyPolicy::Unknown => return topic_or_item_failure(message),
+            }
         }
 
         if failure.error.kind() == ErrorKind::Unavailable {
@@ -69,13 +75,14 @@ impl KafkaSender {
     }
 
     /// Returns whether the topic requires keys that the settings do not provide, whatever the items are.
-    async fn lacks_required_keys(&self, messages: &[Message]) -> bool {
+    async fn key_policy(&self, messages: &[Message]) -> KeyPolicy {
         // The messages of a request share their metadata, and their topic.
-        let Some(message) = messages.first() else { return false };
-
-        self.target.key == Key::Metadata
-            && message.key.is_none()
-            && self.producer.requires_keys(&message.topic).await
+        match messages.first() {
+            Some(message) if self.target.key == Key::Metadata && message.key.is_none() => {
+                self.producer.key_policy(&message.topic).await
+            }
+            _ => KeyPolicy::Optional,
+        }
     }
 
     /// Forgets the delivered items of a request that the queue has dropped, and returns their number.
@@ -113,6 +120,12 @@ fn topic_failure(message: String) -> Response {
     Response::new(Outcome::Failed, 401, message)
 }
 
+/// Like [`topic_failure`], but the queue also tries the topic's other items. If one of them is stored, the
+/// next attempt shows that this item is invalid.
+fn topic_or_item_failure(message: String) -> Response {
+    Response::new(Outcome::Failed, 403, message)
+}
+
 /// Converts a failure for the delivery policy, which is defined in terms of HTTP statuses.
 fn classify(error: &Error) -> Response {
     let message = error.to_string();
@@ -126,7 +139,7 @@ fn classify(error: &Error) -> Response {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::atomic::{AtomicUsize, Ordering};
+    use std::sync::atomic::{AtomicI16, AtomicUsize, Ordering};
 
     use kafka::SendError;
     use testkit::kafka_mock::{MockBroker, ProduceReply};
@@ -184,6 +197,23 @@ mod tests {
 
             assert_eq!(response.outcome, outcome, "{settings}");
             assert!(response.message.contains("messages need a key"), "{response:?}");
+        }
+    }
+
+    #[tokio::test]
+    async fn invalid_item_does_not_hold_a_topic_that_cannot_be_described() {
+        const INVALID_RECORD: i16 = 87;
+        let code = Arc::new(AtomicI16::new(INVALID_RECORD));
+
+        let reply = Arc::clone(&code);
+        let broker =
+            MockBroker::with_produce_handler(move |_| ProduceReply::Code(reply.load(Ordering::Relaxed)));
+        broker.deny_describing_configs();
+        let sender = sender_to(&broker, "", &Arc::default());
+
+        for (next_code, status) in [(INVALID_RECORD, 403), (0, 200), (INVALID_RECORD, 400)] {
+            code.store(next_code, Ordering::Relaxed);
+            assert_eq!(sender.send(&request(), "").await.status, status);
         }
     }
 

@@ -6,7 +6,9 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use kafka::{Compression, ErrorKind, Inspector, Message, Partitioner, Producer, ProducerConfig, Selection};
+use kafka::{
+    Compression, ErrorKind, Inspector, KeyPolicy, Message, Partitioner, Producer, ProducerConfig, Selection,
+};
 use rdkafka::mocking::MockCluster;
 use rdkafka::producer::DefaultProducerContext;
 use rdkafka::types::{RDKafkaApiKey, RDKafkaRespErr};
@@ -173,6 +175,20 @@ async fn failure_names_the_messages_that_were_delivered() {
 
     assert_eq!((failure.error.kind(), failure.delivered), (ErrorKind::MissingTopic, vec![0, 2]));
     assert!(failure.error.to_string().starts_with("topic missing: "), "{}", failure.error);
+}
+
+#[tokio::test]
+async fn stored_message_shows_that_keys_are_optional_without_the_permission() {
+    let broker = MockBroker::start();
+    broker.deny_describing_configs();
+    let producer = Producer::new(producer_config(&broker.address().to_string()));
+
+    let keyed = Message { key: Some("key".into()), ..message("logs", "tea") };
+    producer.send(&[keyed, message("other", "tea")]).await.unwrap();
+    assert_eq!(producer.key_policy("logs").await, KeyPolicy::Unknown);
+
+    producer.send(&[message("logs", "tea")]).await.unwrap();
+    assert_eq!(producer.key_policy("logs").await, KeyPolicy::Optional);
 }
 
 #[tokio::test]

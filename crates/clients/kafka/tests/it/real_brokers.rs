@@ -405,8 +405,8 @@ async fn compacted_topic_gets_the_messages_with_keys(cluster: &Cluster) {
     assert_eq!(cluster.run("count compacted"), "3");
 
     cluster.run("create uncompacted 1");
-    assert!(producer.requires_keys("compacted").await);
-    assert!(!producer.requires_keys("uncompacted").await);
+    assert_eq!(producer.key_policy("compacted").await, kafka::KeyPolicy::Required);
+    assert_eq!(producer.key_policy("uncompacted").await, kafka::KeyPolicy::Optional);
 }
 
 async fn tls_and_sasl_settings_apply(cluster: &Cluster) {

@@ -61,6 +61,7 @@ struct State {
     connections: Vec<TcpStream>,
     transferred_bytes: usize,
     holds_coordinator_lookups: bool,
+    denies_describing_configs: bool,
     is_unreachable: bool,
     is_stopped: bool,
 }
@@ -101,6 +102,11 @@ impl MockBroker {
     /// Makes the broker describe a topic as compacted.
     pub fn compact(&self, topic: &str) {
         self.0.state.lock().compacted_topics.insert(topic.to_owned());
+    }
+
+    /// Makes the broker deny queries for the settings of topics.
+    pub fn deny_describing_configs(&self) {
+        self.0.state.lock().denies_describing_configs = true;
     }
 
     /// Appends an uncompressed record to the first partition of a topic.

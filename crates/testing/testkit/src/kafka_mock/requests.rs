@@ -11,6 +11,7 @@ use super::{Broker, ProduceReply, log_end};
 const NODE_ID: i32 = 1;
 const MEMBER_ID: &str = "member";
 const NO_ERROR: i16 = 0;
+const TOPIC_AUTHORIZATION_FAILED: i16 = 29;
 const NO_THROTTLE: i32 = 0;
 /// The timestamp with which a client queries the end of a partition.
 const LATEST: i64 = -1;
@@ -261,10 +262,11 @@ impl Broker {
         let resource_type = request.get_i8();
         let topic = request.get_string();
         let is_compacted = self.state.lock().compacted_topics.contains(&topic);
+        let is_denied = self.state.lock().denies_describing_configs;
 
         out.put_i32(NO_THROTTLE);
         out.put_i32(1); // Number of resources
-        out.put_i16(NO_ERROR);
+        out.put_i16(if is_denied { TOPIC_AUTHORIZATION_FAILED } else { NO_ERROR });
         out.put_string(""); // Error message
         out.put_i8(resource_type);
         out.put_string(&topic);
