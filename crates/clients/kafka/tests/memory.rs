@@ -32,6 +32,16 @@ enum Format {
 
 const COMPRESSED: [Format; 5] = [Format::Gzip, Format::Snappy, Format::JavaSnappy, Format::Lz4, Format::Zstd];
 
+const LEGACY: [Format; 4] = [Format::Gzip, Format::Snappy, Format::JavaSnappy, Format::Lz4];
+
+/// The message formats before Kafka 0.11.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum LegacyVersion {
+    /// Without timestamps, and with absolute offsets in a compressed message.
+    V0,
+    V1,
+}
+
 /// A broker whose topic has batches in one format.
 struct Log {
     broker: MockBroker,
@@ -68,6 +78,24 @@ impl Log {
                 (count, encode_batch(start..start + count, codec, &compressed))
             });
         }
+    }
+
+    /// Appends a compressed legacy message that contains `count` others.
+    fn append_legacy(&self, version: LegacyVersion, count: i64, value: &[u8]) {
+        self.broker.append_encoded(TOPIC, |start| {
+            let first = if version == LegacyVersion::V0 { start } else { 0 };
+            let messages = (first..first + count).map(|offset| legacy_message(version, offset, 0, 1, value));
+            let (codec, mut compressed) = self.compress(&Vec::from_iter(messages).concat());
+
+            // The checksum of the frame's header was wrong (KIP-57).
+            if version == LegacyVersion::V0 && matches!(self.format, Format::Lz4) {
+                let has_content_size = compressed[4] & 0x08 != 0;
+                compressed[if has_content_size { 14 } else { 6 }] ^= 0xff;
+            }
+
+            // The outer message has the last offset.
+            (count, legacy_message(version, start + count - 1, codec as u8, 2, &compressed))
+        });
     }
 
     /// Returns the ID of the codec too.
@@ -115,12 +143,18 @@ async fn consumer_stays_within_the_memory_budget() {
 
     if cfg!(target_os = "linux") {
         tiny_records_take_little_memory().await;
+        legacy_responses_take_little_memory().await;
+        large_batches_of_many_brokers_are_fetched_in_turn().await;
     }
 
     memory::budget().set_limit(MEMORY_LIMIT);
     join_all(COMPRESSED.map(unreadable_batches_cost_only_themselves)).await;
     join_all(COMPRESSED.map(large_response_is_read_completely)).await;
-    legacy_batches_are_read_or_counted().await;
+    join_all(LEGACY.map(|format| legacy_batches_are_read_or_counted(format, LegacyVersion::V0))).await;
+    join_all(LEGACY.map(|format| legacy_batches_are_read_or_counted(format, LegacyVersion::V1))).await;
+    legacy_append_time_replaces_the_inner_timestamps().await;
+    batch_with_the_checksum_zero_is_read().await;
+    large_batch_is_read_from_the_committed_offset().await;
     batches_wait_for_memory().await;
     oversized_responses_cost_only_their_records().await;
 }
@@ -137,23 +171,104 @@ async fn tiny_records_take_little_memory() {
     logs.push(Log::new(Format::Uncompressed));
     logs.iter().for_each(|log| log.append_batches(2, RECORDS as i64, &records));
 
+    let growth = peak_growth(&logs, 2 * RECORDS as i64).await;
+    assert!(growth < 48 << 20, "six consumers took {growth} bytes");
+}
+
+/// Each response would take at least 45 MiB in the library.
+async fn legacy_responses_take_little_memory() {
+    const MESSAGES: i64 = 1000;
+    const BATCHES: i64 = 120;
+
+    // A fetch has 1 MiB.
+    memory::budget().set_limit(1 << 30);
+
+    let logs = LEGACY.map(Log::new);
+    for log in &logs {
+        let messages =
+            (0..MESSAGES).map(|offset| legacy_message(LegacyVersion::V1, offset, 0, 1, &[b'x'; 500]));
+        let (codec, compressed) = log.compress(&Vec::from_iter(messages).concat());
+
+        for _ in 0..BATCHES {
+            log.broker.append_encoded(TOPIC, |start| {
+                (
+                    MESSAGES,
+                    legacy_message(LegacyVersion::V1, start + MESSAGES - 1, codec as u8, 1, &compressed),
+                )
+            });
+        }
+    }
+
+    let growth = peak_growth(&logs, BATCHES * MESSAGES).await;
+    assert!(growth < 48 << 20, "four consumers took {growth} bytes");
+}
+
+/// The mock brokers are in this process, so its size would not show whether the responses are reserved.
+async fn large_batches_of_many_brokers_are_fetched_in_turn() {
+    const RECORDS: usize = 50;
+
+    let budget = memory::budget();
+    budget.set_limit(128 << 20);
+
+    // A batch has 5 MiB, and each of the six brokers may send 2.7 MiB.
+    let records = encode_records(std::iter::repeat_n(vec![b'x'; 100 << 10], RECORDS));
+    let logs = [Format::Uncompressed; 6].map(Log::new);
+    let consumers: Vec<TestConsumer> = logs.iter().map(Log::consume_without_keeping).collect();
+    join_all(consumers.iter().map(|consumer| consumer.until_consuming(1))).await;
+
+    testkit::until("the memory is free", || budget.reserved() == 0 && budget.used() == 0).await;
+    let reservation = budget.reserve(budget.max_reservation()).unwrap();
+
+    for (log, consumer) in logs.iter().zip(&consumers) {
+        log.append_batches(2, RECORDS as i64, &records);
+        log.append(&record_of(10));
+        log.append_batches(1, RECORDS as i64, &records);
+
+        consumer.until_health("not enough memory").await;
+        assert_eq!(consumer.recorder.consecutive.load(Ordering::Relaxed), 0);
+    }
+
+    drop(reservation);
+    for consumer in consumers {
+        until_consecutive(&consumer, 3 * RECORDS as i64 + 1).await;
+        consumer.until_consuming(1).await;
+        consumer.stop().await;
+    }
+}
+
+/// Reads `count` records of each log at once, and returns by how much the process has grown meanwhile.
+async fn peak_growth(logs: &[Log], count: i64) -> usize {
+    // This resets the peak (`proc_pid_clear_refs(5)`).
+    std::fs::write("/proc/self/clear_refs", "5").unwrap();
     let before = support::process_memory("VmRSS:");
+
     let consumers: Vec<TestConsumer> = logs.iter().map(Log::consume_without_keeping).collect();
     for consumer in &consumers {
-        let count = || consumer.recorder.consecutive.load(Ordering::Relaxed);
-        consumer.until("all records arrive in order", || count() == 2 * RECORDS as i64).await;
+        until_consecutive(consumer, count).await;
     }
 
     let growth = support::process_memory("VmHWM:") - before;
-    println!("six consumers took {} MiB", growth >> 20);
-    assert!(growth < 48 << 20, "six consumers took {growth} bytes");
+    println!("{} consumers took {} MiB", logs.len(), growth >> 20);
     join_all(consumers.into_iter().map(TestConsumer::stop)).await;
+    growth
 }
 
-/// Encodes a message in the format of Kafka 0.10.
-fn legacy_message(offset: i64, codec: u8, value: &[u8]) -> Vec<u8> {
-    let mut body = vec![1, codec];
-    body.put_i64(1); // Timestamp
+async fn until_consecutive(consumer: &TestConsumer, count: i64) {
+    let received = || consumer.recorder.consecutive.load(Ordering::Relaxed);
+    consumer.until("all records arrive in order", || received() == count).await;
+}
+
+fn legacy_message(
+    version: LegacyVersion,
+    offset: i64,
+    attributes: u8,
+    timestamp: i64,
+    value: &[u8],
+) -> Vec<u8> {
+    let mut body = vec![version as u8, attributes];
+    if version == LegacyVersion::V1 {
+        body.put_i64(timestamp);
+    }
     body.put_i32(-1); // Null key
     body.put_u32(value.len() as u32);
     body.put_slice(value);
@@ -168,36 +283,91 @@ fn legacy_message(offset: i64, codec: u8, value: &[u8]) -> Vec<u8> {
     message
 }
 
-async fn legacy_batches_are_read_or_counted() {
-    let log = Log::new(Format::Gzip);
-    for bytes in [10, MEMORY_LIMIT / 8, 10] {
-        let messages = [0, 1].map(|offset| legacy_message(offset, 0, &vec![b'x'; bytes]));
-        let (_, compressed) = log.compress(&messages.concat());
-
-        // The outer message has the last offset.
-        log.broker.append_encoded(TOPIC, |start| (2, legacy_message(start + 1, 1, &compressed)));
-    }
+async fn legacy_batches_are_read_or_counted(format: Format, version: LegacyVersion) {
+    let log = Log::new(format);
+    log.append_legacy(version, 3, b"tea");
+    log.append_legacy(version, 2, &vec![b'x'; MEMORY_LIMIT / 16]);
+    log.append_legacy(version, 2, b"tea");
+    log.broker.commit(TOPIC, TOPIC, 0, 1);
 
     let consumer = log.consume();
     consumer.until_received(4).await;
 
-    assert_eq!(consumer.offsets(0), [0, 1, 4, 5]);
+    assert_eq!(consumer.offsets(0), [1, 2, 5, 6], "{format:?} {version:?}");
+    let record = consumer.recorder.records.lock()[&0][0].clone();
+    assert_eq!(record.value, "tea");
+    assert_eq!(record.timestamp, if version == LegacyVersion::V0 { -1 } else { 1 });
+
     consumer.until_metric(r#"skipped_messages_total{reason="unreadable",topic="logs"} 2"#).await;
+    consumer.stop().await;
+}
+
+async fn legacy_append_time_replaces_the_inner_timestamps() {
+    const GZIP_WITH_APPEND_TIME: u8 = 0x09;
+
+    let log = Log::new(Format::Gzip);
+    let (_, compressed) = log.compress(&legacy_message(LegacyVersion::V1, 0, 0, 1, b"tea"));
+    let outer = legacy_message(LegacyVersion::V1, 0, GZIP_WITH_APPEND_TIME, 7, &compressed);
+    log.broker.append_encoded(TOPIC, |_| (1, outer));
+
+    let consumer = log.consume();
+    consumer.until_received(1).await;
+
+    assert_eq!(consumer.recorder.records.lock()[&0][0].timestamp, 7);
+    consumer.stop().await;
+}
+
+/// The client cannot distinguish such a batch from one that it produces.
+async fn batch_with_the_checksum_zero_is_read() {
+    const CHECKSUM: std::ops::Range<usize> = 17..21;
+    /// The CRC-32C register that four zero bytes turn into the checksum 0.
+    const ZERO_CHECKSUM_SUFFIX: u32 = 0x641f_6454;
+
+    // This overwrites the end of the record, whose headers are not verified.
+    let mut batch = encode_batch(0..1, 0, &record_of(10));
+    let tail = batch.len() - 4;
+    let register = !crc32c::crc32c(&batch[CHECKSUM.end..tail]);
+    batch[tail..].copy_from_slice(&(register ^ ZERO_CHECKSUM_SUFFIX).to_le_bytes());
+    batch[CHECKSUM].fill(0);
+    assert_eq!(crc32c::crc32c(&batch[CHECKSUM.end..]), 0);
+
+    let log = Log::new(Format::Snappy);
+    log.broker.append_encoded(TOPIC, |_| (1, batch));
+    log.append(&record_of(10));
+
+    let consumer = log.consume();
+    consumer.until_received(2).await;
+    assert_eq!(consumer.offsets(0), [0, 1]);
+    consumer.stop().await;
+}
+
+async fn large_batch_is_read_from_the_committed_offset() {
+    // The records are small enough for an envelope, and the batch exceeds a broker's share of 2 MiB.
+    const RECORDS: i64 = 6000;
+
+    let log = Log::new(Format::Uncompressed);
+    log.append_batches(1, RECORDS, &encode_records(std::iter::repeat_n([b'x'; 400], RECORDS as usize)));
+    log.append(&record_of(10));
+    log.broker.commit(TOPIC, TOPIC, 0, RECORDS - 2);
+
+    let consumer = log.consume();
+    consumer.until_received(3).await;
+    assert_eq!(consumer.offsets(0), [RECORDS - 2, RECORDS - 1, RECORDS]);
     consumer.stop().await;
 }
 
 async fn oversized_responses_cost_only_their_records() {
     let broker = MockBroker::start();
     broker.create_topic(TOPIC, 2);
-    for bytes in [MEMORY_LIMIT, 10, MEMORY_LIMIT + 1, MEMORY_LIMIT + 1, 10] {
+    for bytes in [MEMORY_LIMIT, 10, MEMORY_LIMIT + 1, MEMORY_LIMIT + 1, MEMORY_LIMIT / 4, 10] {
         broker.append(TOPIC, &vec![b'x'; bytes]);
     }
 
     let consumer = TestConsumer::start(consumer_config(&broker.address().to_string(), TOPIC));
     consumer.until_received(2).await;
 
-    assert_eq!(consumer.offsets(0), [1, 4]);
-    consumer.until_metric(r#"skipped_messages_total{reason="unreadable",topic="logs"} 3"#).await;
+    assert_eq!(consumer.offsets(0), [1, 5]);
+    consumer.until_metric(r#"skipped_messages_total{reason="unreadable",topic="logs"} 4"#).await;
     consumer.until_consuming(2).await;
     consumer.stop().await;
 }

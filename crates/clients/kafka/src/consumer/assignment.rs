@@ -10,15 +10,16 @@ use rdkafka::consumer::{Consumer as _, RebalanceProtocol};
 use rdkafka::error::RDKafkaErrorCode as Code;
 use rdkafka::{Offset, Statistics, TopicPartitionList};
 
+use super::limits::Limits;
 use super::listing::committed_offsets;
 use super::metrics::SkipReason;
-use super::oversize_probe::find_oversized;
+use super::oversize_probe::{Probe, Probed};
 use super::partition::Partition;
 use super::reader::{Fetched, Reader};
 use super::{CHECK_INTERVAL, Records, Source};
-use crate::client::NativeConsumer;
+use crate::client::{NativeConsumer, OversizedResponse};
 use crate::error::Error;
-use crate::native::{self, FetchQueue, Offsets, Request, TopicIds};
+use crate::native::{self, FetchQueue, Offsets, Queued, Request, TopicIds};
 use crate::topics::TopicPartition;
 
 /// How long a revocation waits for pending acknowledgements. The next owner reads the remainder again.
@@ -33,7 +34,7 @@ const RESPONSE_MARGIN: Duration = Duration::from_secs(2);
 /// change of its leader takes less.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(10);
 /// The time to forward the records that precede an oversized batch, before the consumer looks for it.
-const PROBE_DELAY: Duration = Duration::from_secs(1);
+const PROBE_DELAY: Duration = Duration::from_millis(200);
 
 /// The assigned partitions of one client.
 pub(super) struct Assignment<'a> {
@@ -142,6 +143,11 @@ impl<'a> Assignment<'a> {
     /// Returns whether the next batch does not fit in the memory budget.
     pub(super) fn is_waiting_for_memory(&self) -> bool {
         self.reader.is_waiting_for_memory()
+    }
+
+    /// Returns the size of the fetched records that have left the library's queue, but are not forwarded yet.
+    pub(super) fn held_bytes(&self) -> usize {
+        self.reader.held_bytes()
     }
 
     /// Forwards some of the fetched records, and returns the memory that this has freed in the queue.
@@ -256,35 +262,64 @@ impl<'a> Assignment<'a> {
         self.seek(id, Offset::Offset(skipped.end))
     }
 
-    /// Marks the partitions of the broker that an error message names.
-    pub(super) fn suspect_oversized_batch(&mut self, reason: &str) {
+    /// Plans a probe for each partition of the broker that has sent the response.
+    pub(super) fn suspect_oversized_batch(&mut self, response: &OversizedResponse, limits: &Limits) {
+        // A batch that can never be received is only located, which needs no large reservation.
+        let is_receivable = response.bytes <= limits.max_response_bytes();
+        let response_bytes = if is_receivable { response.bytes } else { limits.response_share(usize::MAX) };
+        let probe = Probe { due: Instant::now() + PROBE_DELAY, response_bytes };
+
         for partition in self.partitions.values_mut() {
-            if partition.broker.as_ref().is_none_or(|broker| reason.contains(broker)) {
-                partition.probe_at.get_or_insert_with(|| Instant::now() + PROBE_DELAY);
+            if partition.broker.as_ref().is_none_or(|broker| response.reason.contains(broker)) {
+                partition.probe.get_or_insert(probe);
             }
         }
     }
 
-    /// Probes one marked partition, and skips its next record if that cannot be received.
-    pub(super) fn skip_oversized_record(&mut self) -> Result<(), Error> {
-        let now = Instant::now();
-        let is_due = |partition: &Partition| partition.probe_at.is_some_and(|time| time <= now);
-        let Some((id, partition)) = self.partitions.iter_mut().find(|(_, partition)| is_due(partition))
-        else {
-            return Ok(());
-        };
-        let id = id.clone();
+    /// Runs the probe that has been due for the longest time. It fetches the partition's next batch, or skips
+    /// a record that cannot be received. `share` is the size of the consumer's own largest response.
+    pub(super) fn probe(&mut self, limits: &Limits, share: usize) -> Result<(), Error> {
+        let Some((id, probe)) = self.next_probe() else { return Ok(()) };
+        let Some(partition) = self.partitions.get_mut(&id) else { return Ok(()) };
 
-        // If the probe fails or is too early, the library repeats its error within 30 seconds.
-        let result = find_oversized(&self.source.config, &id, partition.offsets.next());
+        let result = probe.run(&self.source.config, &id, partition.offsets.next());
         let result = result.inspect_err(|error| tracing::debug!(%error, "failed to probe a Kafka partition"));
-        let Ok(Some(offset)) = result else {
-            partition.probe_at = None;
-            return Ok(());
-        };
+        let again = Probe { due: Instant::now(), ..probe };
 
-        // The end of the batch is unknown, so the next record is probed too.
-        self.skip(&id, offset..offset + 1)
+        match result {
+            // If a large batch remains, the library repeats its error.
+            Ok(Probed::Nothing) | Err(_) => partition.probe = None,
+            Ok(Probed::OutOfMemory(error)) => {
+                partition.error = Some(Error::unavailable(error.to_string()));
+                partition.probe = Some(Probe { due: again.due + PROBE_DELAY, ..probe });
+            }
+            Ok(Probed::TooLarge { response_bytes, .. }) if response_bytes <= limits.max_response_bytes() => {
+                partition.probe = Some(Probe { response_bytes, ..again });
+            }
+            Ok(Probed::TooLarge { offset, .. }) => {
+                // The end of the batch is unknown, so the next record is probed too.
+                partition.probe = Some(again);
+                self.skip(&id, offset..offset + 1)?;
+            }
+            Ok(Probed::Fetched(records)) => {
+                // A large batch is usually followed by another one.
+                let bytes: usize = records.entries.iter().map(Queued::size).sum();
+                partition.probe = (bytes > share / 2).then_some(again);
+
+                self.seek(&id, Offset::Offset(records.offsets.end))?;
+                self.reader.add_probed(&id, records);
+            }
+        }
+        Ok(())
+    }
+
+    fn next_probe(&self) -> Option<(TopicPartition, Probe)> {
+        let now = Instant::now();
+        let planned = self.partitions.iter().filter_map(|(id, partition)| Some((id, partition.probe?)));
+        let ready = planned.filter(|(id, probe)| probe.due <= now && self.reader.is_ready_for_probe(id));
+
+        let (id, probe) = ready.min_by_key(|(_, probe)| probe.due)?;
+        self.has_capacity().then(|| (id.clone(), probe))
     }
 
     fn seek(&mut self, id: &TopicPartition, offset: Offset) -> Result<(), Error> {

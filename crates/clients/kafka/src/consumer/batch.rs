@@ -9,9 +9,11 @@ use prost::encoding::decode_varint;
 
 use super::Record;
 use super::decompression::{GZIP, UNCOMPRESSED, decompress};
+use super::legacy::Wrapper;
 
 /// The positions of the header's fields.
 const BASE_OFFSET: usize = 0;
+const LENGTH: usize = 8;
 const CHECKSUM: usize = 17;
 const LAST_OFFSET_DELTA: usize = 23;
 const BASE_TIMESTAMP: usize = 27;
@@ -20,7 +22,7 @@ const RECORD_COUNT: usize = 57;
 
 /// The position of the lower byte of the attributes, and its bits.
 const ATTRIBUTES: usize = 22;
-const CODEC_MASK: u8 = 0x07;
+pub(super) const CODEC_MASK: u8 = 0x07;
 const HAS_APPEND_TIME: u8 = 0x08;
 const IS_CONTROL: u8 = 0x20;
 
@@ -35,6 +37,11 @@ impl Header {
     pub(crate) const BYTES: usize = 61;
     /// The position of the first byte that the checksum covers.
     pub(crate) const CHECKED_FROM: usize = CHECKSUM + 4;
+
+    /// Returns the size of the batch, including this header.
+    pub(crate) fn batch_len(&self) -> usize {
+        LENGTH + size_of::<u32>() + u32::from_be_bytes(self.field(LENGTH)) as usize
+    }
 
     pub(crate) fn checksum(&self) -> u32 {
         u32::from_be_bytes(self.field(CHECKSUM))
@@ -88,11 +95,35 @@ pub(super) enum BatchError {
     OutOfMemory,
     /// The rest of the batch is corrupt, or can never fit in the memory limit. It has these offsets.
     Unreadable(Range<i64>),
+    /// The same for legacy messages, of which only the last offset is known.
+    UnreadableThrough(i64),
+}
+
+/// The format of a batch, with what its records have in common.
+enum Format {
+    Current(Header),
+    Legacy(Wrapper),
+}
+
+impl Format {
+    fn codec(&self) -> u8 {
+        match self {
+            Self::Current(header) => header.codec(),
+            Self::Legacy(wrapper) => wrapper.codec,
+        }
+    }
+
+    fn decode_record(&self, input: &mut &[u8]) -> Option<Record> {
+        match self {
+            Self::Current(header) => decode_record(header, input),
+            Self::Legacy(wrapper) => wrapper.decode_record(input),
+        }
+    }
 }
 
 /// A fetched batch, and the position in it.
 pub(crate) struct Batch {
-    header: Header,
+    format: Format,
     /// The records as they were fetched, until [`Self::next_record`] decompresses them.
     records: Vec<u8>,
     /// Set once the records are decompressed.
@@ -110,12 +141,33 @@ impl Batch {
         let header = Header(*header);
 
         Some(Self {
-            header,
+            format: Format::Current(header),
             records: records.to_vec(),
             reservation: None,
             decoded_bytes: 0,
             remaining: header.offsets(),
         })
+    }
+
+    /// Copies compressed messages in a format from before Kafka 0.11.
+    pub(crate) fn legacy(wrapper: Wrapper, compressed: &[u8]) -> Self {
+        Self {
+            remaining: 0..wrapper.last_offset.saturating_add(1),
+            format: Format::Legacy(wrapper),
+            records: compressed.to_vec(),
+            reservation: None,
+            decoded_bytes: 0,
+        }
+    }
+
+    /// Returns the offset that follows the batch.
+    pub(super) fn end_offset(&self) -> i64 {
+        self.remaining.end
+    }
+
+    /// Returns the memory that the batch takes at present.
+    pub(crate) fn size(&self) -> usize {
+        self.records.len()
     }
 
     /// Leaves out the records before `offset`, if that is within the batch.
@@ -127,13 +179,13 @@ impl Batch {
 
     /// Returns the next record, or `None` at the end.
     pub(super) fn next_record(&mut self) -> Result<Option<Record>, BatchError> {
-        if self.header.codec() != UNCOMPRESSED && self.reservation.is_none() {
+        if self.format.codec() != UNCOMPRESSED && self.reservation.is_none() {
             self.decompress()?;
         }
 
         while self.decoded_bytes < self.records.len() && !self.remaining.is_empty() {
             let mut input = &self.records[self.decoded_bytes..];
-            let record = decode_record(&self.header, &mut input).ok_or_else(|| self.unreadable())?;
+            let record = self.format.decode_record(&mut input).ok_or_else(|| self.unreadable())?;
             self.decoded_bytes = self.records.len() - input.len();
 
             if record.offset >= self.remaining.start {
@@ -147,17 +199,24 @@ impl Batch {
     fn decompress(&mut self) -> Result<(), BatchError> {
         let mut reservation = memory::budget().empty_reservation();
 
-        self.records = match decompress(self.header.codec(), &self.records, &mut reservation) {
+        self.records = match decompress(self.format.codec(), &self.records, &mut reservation) {
             Ok(records) => records,
             Err(DecompressError::Memory(_)) => return Err(BatchError::OutOfMemory),
             Err(_) => return Err(self.unreadable()),
         };
         self.reservation = Some(reservation);
+
+        if let Format::Legacy(wrapper) = &mut self.format {
+            wrapper.find_base_offset(&self.records).ok_or_else(|| self.unreadable())?;
+        }
         Ok(())
     }
 
     fn unreadable(&self) -> BatchError {
-        BatchError::Unreadable(self.remaining.clone())
+        match &self.format {
+            Format::Current(_) => BatchError::Unreadable(self.remaining.clone()),
+            Format::Legacy(wrapper) => BatchError::UnreadableThrough(wrapper.last_offset),
+        }
     }
 }
 

@@ -8,14 +8,14 @@ use net::{BodyEncoding, DecompressError, Encoding, OUTPUT_BUFFER};
 
 /// The IDs of the codecs in a batch's attributes.
 pub(super) const UNCOMPRESSED: u8 = 0;
-pub(super) const GZIP: u8 = 1;
-const SNAPPY: u8 = 2;
-const LZ4: u8 = 3;
+pub(crate) const GZIP: u8 = 1;
+pub(crate) const SNAPPY: u8 = 2;
+pub(crate) const LZ4: u8 = 3;
 const ZSTD: u8 = 4;
 
 /// The Java client writes this prefix and two version numbers, and then Snappy blocks with their lengths.
 const JAVA_SNAPPY_MAGIC: &[u8] = b"\x82SNAPPY\0";
-const JAVA_SNAPPY_HEADER_BYTES: usize = 16;
+pub(crate) const JAVA_SNAPPY_HEADER_BYTES: usize = 16;
 
 /// A decompressed batch may use this fraction of the memory limit. It exists twice while its buffer grows,
 /// and is copied again when it is forwarded.
@@ -24,7 +24,7 @@ const BATCH_DIVISOR: usize = 8;
 const MAX_ZSTD_WINDOW_LOG: u32 = 30;
 
 /// Returns the largest size to which a batch may decompress.
-pub(crate) fn max_batch_bytes() -> usize {
+pub(super) fn max_batch_bytes() -> usize {
     memory::budget().share(BATCH_DIVISOR)
 }
 

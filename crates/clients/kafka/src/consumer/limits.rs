@@ -13,13 +13,22 @@ const ENVELOPE_OVERHEAD: usize = 1024;
 const FETCH_DIVISOR: usize = 1024;
 /// The library's minimum. A broker returns at least one record batch, whatever its size.
 const MIN_FETCH_BYTES: usize = 1000;
-/// A response may use this fraction of the memory limit.
+/// The responses of all brokers together may use this fraction of the memory limit. Each exists twice while
+/// it is parsed.
+const ALL_RESPONSES_DIVISOR: usize = 8;
+/// Every broker may send this much, which exceeds its default limit for a batch (`message.max.bytes`).
+const MIN_RESPONSE_SHARE_BYTES: usize = 1280 << 10;
+/// The C allocator may keep freed blocks below this fraction of the memory limit. That includes the responses
+/// that respect the size of a fetch, so reusing their memory costs no page faults.
+const KEPT_BLOCK_DIVISOR: usize = 128;
+/// A response that is fetched alone may use this fraction of the memory limit.
 const RESPONSE_DIVISOR: usize = 4;
 /// The bounds of that size. The lower one leaves space for the metadata of a large cluster.
 const MIN_RESPONSE_BYTES: usize = 16 << 20;
 const MAX_RESPONSE_BYTES: usize = 1 << 30;
 
 /// The limits of one client.
+#[derive(Clone, Copy)]
 pub(super) struct Limits {
     memory_limit: usize,
     fetch_bytes: usize,
@@ -38,10 +47,25 @@ impl Limits {
         (self.memory_limit / QUEUE_DIVISOR).clamp(1 << 20, MAX_QUEUE_BYTES)
     }
 
-    pub(super) fn configure(&self, properties: &mut ClientConfig) {
-        let response_bytes =
-            (self.memory_limit / RESPONSE_DIVISOR).clamp(MIN_RESPONSE_BYTES, MAX_RESPONSE_BYTES);
+    /// Returns the size of the largest response that is ever accepted.
+    pub(super) fn max_response_bytes(&self) -> usize {
+        (self.memory_limit / RESPONSE_DIVISOR).clamp(MIN_RESPONSE_BYTES, MAX_RESPONSE_BYTES)
+    }
 
+    /// Returns the size of the largest response on each of so many connections.
+    pub(super) fn response_share(&self, connections: usize) -> usize {
+        let share = self.memory_limit / ALL_RESPONSES_DIVISOR / connections.max(1);
+
+        // A response has a header for each partition in addition to the fetched bytes.
+        share.max(MIN_RESPONSE_SHARE_BYTES).max(2 * self.fetch_bytes)
+    }
+
+    /// Returns the size from which the library's freed blocks must return to the system.
+    pub(super) fn kept_block_bytes(&self) -> usize {
+        self.memory_limit / KEPT_BLOCK_DIVISOR
+    }
+
+    pub(super) fn configure(&self, properties: &mut ClientConfig) {
         properties
             // The envelopes depend on the checksum function.
             .set("check.crcs", "true")
@@ -50,7 +74,7 @@ impl Limits {
             // The default would leave the queue empty for most of a second.
             .set("fetch.queue.backoff.ms", "10")
             .set("fetch.error.backoff.ms", "250")
-            .set("receive.message.max.bytes", response_bytes.to_string())
+            .set("receive.message.max.bytes", self.max_response_bytes().to_string())
             .set("message.max.bytes", MIN_FETCH_BYTES.to_string())
             .set("fetch.max.bytes", self.fetch_bytes.to_string());
     }

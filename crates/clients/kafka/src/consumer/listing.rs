@@ -33,6 +33,10 @@ pub(super) struct Listing {
     /// The end offsets of the partitions whose leaders responded. Fetch responses contain them too, but there
     /// are none under backpressure, when the lag matters most.
     pub(super) ends: BTreeMap<TopicPartition, i64>,
+    /// The number of brokers in the cluster.
+    pub(super) brokers: usize,
+    /// The approximate size of the response that lists all topics.
+    pub(super) metadata_bytes: usize,
 }
 
 impl Listing {
@@ -50,14 +54,20 @@ impl Listing {
 
         let mut names: Vec<String> = cluster.partitions.keys().map(|id| id.topic.to_string()).collect();
         names.dedup();
-        if detail == Detail::Names || names.is_empty() {
-            return Ok(Self { topics: names, ends: BTreeMap::new() });
+        let mut ends = BTreeMap::new();
+        if detail == Detail::Full && !names.is_empty() {
+            let query = OffsetQuery::start(client, &cluster, Offset::End, Instant::now() + timeout)?;
+
+            // A broker that fails is reported by the health of its partitions.
+            ends = query.wait(&mut Vec::new());
         }
 
-        let ends = OffsetQuery::start(client, &cluster, Offset::End, Instant::now() + timeout)?;
-
-        // A broker that fails is reported by the health of its partitions.
-        Ok(Self { topics: names, ends: ends.wait(&mut Vec::new()) })
+        Ok(Self {
+            topics: names,
+            ends,
+            brokers: cluster.brokers.len(),
+            metadata_bytes: cluster.metadata_bytes,
+        })
     }
 }
 

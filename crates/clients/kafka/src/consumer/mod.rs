@@ -6,6 +6,7 @@ mod config;
 mod decompression;
 mod first_start;
 mod health;
+mod legacy;
 mod limits;
 mod listing;
 mod metrics;
@@ -13,6 +14,7 @@ mod offsets;
 mod oversize_probe;
 mod partition;
 mod reader;
+mod response_limit;
 mod session;
 
 use std::sync::Arc;
@@ -29,10 +31,11 @@ use tokio_util::sync::CancellationToken;
 
 pub(crate) use self::batch::{Batch, Header};
 pub use self::config::{Assignor, ConsumerConfig};
-pub(crate) use self::decompression::max_batch_bytes;
+pub(crate) use self::decompression::{GZIP, JAVA_SNAPPY_HEADER_BYTES, LZ4, SNAPPY};
 use self::first_start::FirstStart;
 pub use self::health::Health;
 use self::health::Reporter;
+pub(crate) use self::legacy::Wrapper;
 pub use self::metrics::ConsumerMetrics;
 use self::session::Session;
 use crate::error::ErrorKind;

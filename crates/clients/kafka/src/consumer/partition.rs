@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use rdkafka::statistics;
 
 use super::offsets::PartitionOffsets;
+use super::oversize_probe::Probe;
 use crate::error::Error;
 use crate::topics::TopicId;
 
@@ -13,8 +14,8 @@ pub(super) struct Partition {
     pub(super) offsets: PartitionOffsets,
     /// The topic that the offsets belong to, if it is known.
     pub(super) topic_id: Option<TopicId>,
-    /// When to probe whether the next batch makes the broker's responses too large.
-    pub(super) probe_at: Option<Instant>,
+    /// Set if the next batch may make the broker's responses too large.
+    pub(super) probe: Option<Probe>,
     /// The offsets that the broker has, as far as they are known.
     pub(super) start: Option<i64>,
     pub(super) end: Option<i64>,
@@ -31,7 +32,7 @@ impl Partition {
         Self {
             offsets: PartitionOffsets::new(committed),
             topic_id,
-            probe_at: None,
+            probe: None,
             start: None,
             end: None,
             last_fetch: Instant::now(),
@@ -67,7 +68,8 @@ impl Partition {
         let is_responding = silence.is_some_and(|micros| Duration::from_micros(micros) <= max_silence);
 
         // The library reports some errors only once. If there are records, their arrival ends the error.
-        let may_still_fail = self.error.is_some() && state.next_offset < state.hi_offset;
+        let may_have_records = state.next_offset < state.hi_offset || self.probe.is_some();
+        let may_still_fail = self.error.is_some() && may_have_records;
         if state.fetch_state == "active" && is_responding && !may_still_fail {
             self.record_fetch();
         }

@@ -11,10 +11,11 @@ use super::assignment::Assignment;
 use super::first_start::FirstStart;
 use super::limits::Limits;
 use super::listing::{Detail, Listing};
+use super::response_limit::ResponseLimit;
 use super::{CHECK_INTERVAL, Consumer, Health, Record};
 use crate::client::{Client, Context, Event, NativeConsumer};
 use crate::error::{Error, ErrorKind};
-use crate::native::{AnyClient, MemoryCharge, TopicIds};
+use crate::native::{self, AnyClient, MemoryCharge, TopicIds};
 
 /// The interval at which events, acknowledgements and health are handled.
 const TICK: Duration = Duration::from_millis(50);
@@ -47,6 +48,7 @@ pub(super) struct Session<'a> {
     events: mpsc::Receiver<Event>,
 
     limits: Limits,
+    response_limit: ResponseLimit,
     /// An estimate of the library's queue.
     queued: MemoryCharge,
 
@@ -73,6 +75,7 @@ impl<'a> Session<'a> {
     ) -> Result<Self, Error> {
         let config = &consumer.source.config;
         let limits = Limits::new(config.max_fetch_bytes, memory::budget().limit());
+        native::release_blocks_above(limits.kept_block_bytes());
 
         let (sender, events) = mpsc::channel();
         let context = Context::new(&config.connection).with_events(sender);
@@ -86,6 +89,7 @@ impl<'a> Session<'a> {
             consumer,
             first_start,
             assignment: Assignment::new(&consumer.source, Arc::clone(&client.native)),
+            response_limit: ResponseLimit::new(Arc::clone(&client.native), limits),
             client,
             events,
             limits,
@@ -111,7 +115,8 @@ impl<'a> Session<'a> {
             self.list_topics()?;
             self.assignment.restart_recreated_topics()?;
             self.acknowledge()?;
-            self.assignment.skip_oversized_record()?;
+            self.response_limit.apply();
+            self.assignment.probe(&self.limits, self.response_limit.bytes())?;
             if let Some(health) = self.health() {
                 self.consumer.report(health);
             }
@@ -132,7 +137,8 @@ impl<'a> Session<'a> {
     fn read_until(&mut self, deadline: Instant) -> Result<(), Error> {
         while let Some(remaining) = deadline.checked_duration_since(Instant::now()) {
             // An overfull queue may itself cause the memory pressure, which only reading it can end.
-            let is_overfull = self.queued.bytes() > 2 * self.limits.queue_bytes();
+            let unread_bytes = self.queued.bytes() + self.assignment.held_bytes();
+            let is_overfull = unread_bytes > 2 * self.limits.queue_bytes();
             let has_capacity =
                 self.assignment.has_capacity() && (is_overfull || memory::budget().admits_input());
 
@@ -185,7 +191,10 @@ impl<'a> Session<'a> {
                     self.assignment.revoke(&partitions)?;
                 }
                 Ok(Event::Statistics(statistics)) => self.observe(&statistics),
-                Ok(Event::OversizedResponse(reason)) => self.assignment.suspect_oversized_batch(&reason),
+                Ok(Event::OversizedResponse(response)) => {
+                    self.response_limit.record_rejection();
+                    self.assignment.suspect_oversized_batch(&response, &self.limits);
+                }
                 Err(_) => {}
             }
         }
@@ -206,6 +215,8 @@ impl<'a> Session<'a> {
     }
 
     fn assign(&mut self, partitions: &TopicPartitionList) -> Result<(), Error> {
+        self.response_limit.set_partitions(self.assignment.len() + partitions.count());
+
         let result = self.first_start.complete(&self.client.native, &self.consumer.source.config);
         if let Err(error) = result.and_then(|()| self.assignment.assign(partitions)) {
             // The library cannot leave the group while it waits for the confirmation.
@@ -287,6 +298,7 @@ impl<'a> Session<'a> {
 
     fn subscribe(&mut self, listing: Listing) -> Result<(), Error> {
         self.first_start.observe(&listing, &self.consumer.source.config);
+        self.response_limit.observe(&listing);
         self.assignment.set_ends(&listing.ends);
         if self.topics.as_ref() == Some(&listing.topics) {
             return Ok(());

@@ -3,23 +3,29 @@
 //!
 //! This module defines every global symbol of the library's objects `crc32c` and `rdgz`, so a linker does not
 //! use those objects. The checksum function sees each fetched batch before it is parsed, and marks it as
-//! gzip. The library then calls the gzip function, which returns the envelope.
+//! gzip. The library then calls the gzip function, which returns the envelope. The formats before Kafka 0.11
+//! have another checksum, so their envelopes come from the function of each codec.
 
 use std::cell::Cell;
 use std::ffi::c_int;
 use std::hash::{BuildHasher as _, RandomState};
-use std::io::Read as _;
 use std::ptr;
 use std::sync::LazyLock;
 
+use bytes::{Buf as _, BufMut as _};
 use prost::encoding::encode_varint;
 use rdkafka_sys::bindings as sys;
 
 use super::slice;
-use crate::consumer::{Header, max_batch_bytes};
+use crate::consumer::{GZIP, Header};
 
-/// The key of every envelope. It is random, so that a producer cannot imitate one.
-pub(super) static KEY: LazyLock<[u8; 8]> = LazyLock::new(|| RandomState::new().hash_one(0).to_be_bytes());
+/// The key of an envelope whose value is a batch. It is random, so that a producer cannot imitate one.
+pub(super) static KEY: LazyLock<[u8; 8]> = LazyLock::new(random_key);
+/// The key of an envelope whose value is the ID of a codec, followed by compressed legacy messages.
+pub(super) static LEGACY_KEY: LazyLock<[u8; 8]> = LazyLock::new(random_key);
+
+/// The size of a message in the first format up to its value, if it has no key.
+const V0_HEADER_BYTES: usize = 26;
 
 /// Makes the linker load this module before it reaches the library, which has the same symbols.
 #[used]
@@ -29,8 +35,21 @@ thread_local! {
     /// Whether the last checksum was 0, so that the next call may continue it although it starts at 0.
     static MAY_CONTINUE: Cell<bool> = const { Cell::new(false) };
 
-    /// The original header of the batch that was last marked as gzip, and the address of its records.
-    static MARKED: Cell<Option<(Header, usize)>> = const { Cell::new(None) };
+    /// The last batch that needs an envelope, until it has one.
+    static MARKED: Cell<Option<MarkedBatch>> = const { Cell::new(None) };
+}
+
+/// A batch that the library is about to decompress.
+#[derive(Clone, Copy)]
+struct MarkedBatch {
+    /// The original header.
+    header: Header,
+    /// The location of the records, which identifies the batch.
+    records: (*const u8, usize),
+}
+
+fn random_key() -> [u8; 8] {
+    RandomState::new().hash_one(0).to_be_bytes()
 }
 
 /// Continues a checksum. For a fetched batch, returns the stored checksum without verifying it, which is also
@@ -42,17 +61,23 @@ thread_local! {
 #[unsafe(no_mangle)]
 unsafe extern "C" fn rd_crc32c(crc: u32, bytes: *mut u8, len: usize) -> u32 {
     let starts_batch = crc == 0 && !MAY_CONTINUE.get() && Header::CHECKED_FROM + len >= Header::BYTES;
+    let mut is_whole_batch = false;
 
     if starts_batch {
         // SAFETY: the whole header is in one buffer, which the calling thread owns.
         let stored = unsafe { &mut *bytes.sub(Header::CHECKED_FROM).cast::<[u8; Header::BYTES]>() };
         let header = Header(*stored);
 
-        // The checksum of a batch that is being produced is still 0.
+        let records_len = Header::CHECKED_FROM + len - Header::BYTES;
+        is_whole_batch = header.batch_len() == Header::BYTES + records_len;
+
+        let needs_envelope = header.needs_envelope(records_len);
+        let records = (stored.as_ptr_range().end, records_len);
+        MARKED.set(needs_envelope.then_some(MarkedBatch { header, records }));
+
+        // The checksum of a batch that is being produced is still 0, and that batch must not be changed.
         if header.checksum() != 0 {
-            let records_len = Header::CHECKED_FROM + len - Header::BYTES;
-            if header.needs_envelope(records_len) {
-                MARKED.set(Some((header, stored.as_ptr_range().end.addr())));
+            if needs_envelope {
                 *stored = header.marked_as_gzip().0;
             }
             return header.checksum();
@@ -61,7 +86,7 @@ unsafe extern "C" fn rd_crc32c(crc: u32, bytes: *mut u8, len: usize) -> u32 {
 
     // SAFETY: the caller's guarantee.
     let result = crc32c::crc32c_append(crc, unsafe { slice(bytes, len) });
-    MAY_CONTINUE.set(result == 0);
+    MAY_CONTINUE.set(result == 0 && !is_whole_batch);
     result
 }
 
@@ -74,26 +99,106 @@ extern "C" fn unittest_rd_crc32c() -> c_int {
     0
 }
 
-/// Returns the records of a batch in a buffer that the library frees, or null after a failure.
+/// Returns an envelope in a buffer that the library frees, or null after a failure.
 ///
 /// # Safety
-/// `input` must have `input_len` bytes, and `output_len` must be valid for a write.
+/// As for [`Envelope::new`]. `output_len` must be valid for a write.
 #[unsafe(no_mangle)]
 unsafe extern "C" fn rd_gz_decompress(input: *const u8, input_len: c_int, output_len: *mut u64) -> *mut u8 {
     // SAFETY: the caller's guarantee.
-    let records = unsafe { slice(input, usize::try_from(input_len).unwrap_or(0)) };
-    let marked = MARKED.take().filter(|(_, address)| *address == input.addr());
+    unsafe {
+        let Some(envelope) = Envelope::new(GZIP, input, usize::try_from(input_len).unwrap_or(0)) else {
+            return ptr::null_mut();
+        };
+        output_len.write(envelope.len() as u64);
+        envelope.export()
+    }
+}
 
-    let (output, len) = if let Some((header, _)) = marked {
-        let no_headers = [0];
-        export(&[&envelope_prefix(&header, records.len()), &header.0, records, &no_headers])
-    } else {
-        inflate_legacy(records).map_or((ptr::null_mut(), 0), |messages| export(&[&messages]))
-    };
+/// What the library gets instead of decompressed data: one record that contains the compressed data.
+pub(super) struct Envelope<'a> {
+    prefix: Vec<u8>,
+    content: &'a [u8],
+    suffix: &'static [u8],
+}
 
-    // SAFETY: the caller's guarantee.
-    unsafe { output_len.write(len as u64) };
-    output
+impl Envelope<'_> {
+    /// Returns `None` for empty input, which is invalid in every codec.
+    ///
+    /// # Safety
+    /// `input` must be the `len` bytes that the library wants to decompress, within their response.
+    pub(super) unsafe fn new(codec: u8, input: *const u8, len: usize) -> Option<Self> {
+        // SAFETY: the caller's guarantee.
+        let content = unsafe { slice(input, len) };
+        if content.is_empty() {
+            return None;
+        }
+
+        if let Some(MarkedBatch { header, .. }) = MARKED.get().filter(|batch| batch.records == (input, len)) {
+            let mut prefix = envelope_prefix(&header, len);
+            prefix.extend_from_slice(&header.0);
+
+            // The record has no headers.
+            return Some(Self { prefix, content, suffix: &[0] });
+        }
+
+        // SAFETY: no format has a shorter header.
+        let header = unsafe { slice(input.sub(V0_HEADER_BYTES), V0_HEADER_BYTES) };
+        let prefix = legacy_prefix(legacy_offset(header, len), codec, content);
+        Some(Self { prefix, content, suffix: &[] })
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.prefix.len() + self.content.len() + self.suffix.len()
+    }
+
+    /// Returns a copy that the library frees.
+    pub(super) fn export(self) -> *mut u8 {
+        MARKED.set(None);
+        export(&[&self.prefix, self.content, self.suffix])
+    }
+
+    /// # Safety
+    /// `output` must have space for [`Self::len`] bytes.
+    pub(super) unsafe fn write(self, output: *mut u8) {
+        MARKED.set(None);
+
+        // SAFETY: the caller's guarantee.
+        unsafe { join(&[&self.prefix, self.content, self.suffix], output) };
+    }
+}
+
+/// Returns the inner offset that gives an envelope the offset of its outer message.
+///
+/// In the first format, inner offsets are absolute, and brokers write the outer message without a key. In the
+/// second one, the header has another layout, and the library converts a relative offset.
+fn legacy_offset(mut header: &[u8], value_len: usize) -> i64 {
+    let offset = header.get_i64();
+    let size = header.get_u32() as usize;
+
+    let is_first_format = size == header.len() + value_len;
+    if is_first_format { offset } else { 0 }
+}
+
+/// Encodes a message of Kafka 0.10 up to `content`, which ends its value.
+fn legacy_prefix(offset: i64, codec: u8, content: &[u8]) -> Vec<u8> {
+    // The version and the attributes. The library replaces the timestamp if the broker has set the outer one.
+    let mut fields = vec![1, 0];
+    fields.put_i64(-1);
+    fields.put_u32(LEGACY_KEY.len() as u32);
+    fields.put_slice(&*LEGACY_KEY);
+    fields.put_u32(1 + content.len() as u32);
+    fields.put_u8(codec);
+
+    let mut checksum = flate2::Crc::new();
+    checksum.update(&fields);
+    checksum.update(content);
+
+    let mut prefix = offset.to_be_bytes().to_vec();
+    prefix.put_u32((size_of::<u32>() + fields.len() + content.len()) as u32);
+    prefix.put_u32(checksum.sum());
+    prefix.extend(fields);
+    prefix
 }
 
 /// Encodes a record up to its value, which is the batch. It has the batch's last offset, so that the library
@@ -119,30 +224,27 @@ fn put_zigzag(value: i64, output: &mut Vec<u8>) {
     encode_varint(((value << 1) ^ (value >> 63)).cast_unsigned(), output);
 }
 
-/// Decompresses messages in a format from before Kafka 0.11. They have no CRC-32C, and so get no envelope.
-fn inflate_legacy(compressed: &[u8]) -> Option<Vec<u8>> {
-    let max_bytes = max_batch_bytes();
-    let mut decoder = flate2::bufread::MultiGzDecoder::new(compressed).take(max_bytes as u64 + 1);
-
-    let mut messages = Vec::new();
-    decoder.read_to_end(&mut messages).ok()?;
-    (messages.len() <= max_bytes).then_some(messages)
-}
-
-/// Joins the parts in a buffer of the library's allocator, and returns its length too.
-fn export(parts: &[&[u8]]) -> (*mut u8, usize) {
+/// Joins the parts in a buffer of the library's allocator.
+pub(super) fn export(parts: &[&[u8]]) -> *mut u8 {
     let total: usize = parts.iter().map(|part| part.len()).sum();
 
     // SAFETY: the function does not use its client, and aborts instead of returning null. The new buffer is
     // large enough for all parts.
     unsafe {
         let buffer = sys::rd_kafka_mem_malloc(ptr::null_mut(), total.max(1)).cast::<u8>();
+        join(parts, buffer);
+        buffer
+    }
+}
 
-        let mut end = buffer;
-        for part in parts {
-            end.copy_from_nonoverlapping(part.as_ptr(), part.len());
-            end = end.add(part.len());
+/// # Safety
+/// `output` must have space for all parts.
+unsafe fn join(parts: &[&[u8]], mut output: *mut u8) {
+    for part in parts {
+        // SAFETY: the caller's guarantee.
+        unsafe {
+            output.copy_from_nonoverlapping(part.as_ptr(), part.len());
+            output = output.add(part.len());
         }
-        (buffer, total)
     }
 }

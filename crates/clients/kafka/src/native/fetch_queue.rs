@@ -15,7 +15,7 @@ use rdkafka::types::RDKafkaRespErr::RD_KAFKA_RESP_ERR_NO_ERROR as NO_ERROR;
 
 use super::{Queue, envelope, slice, text, timeout_ms};
 use crate::client::NativeConsumer;
-use crate::consumer::{Batch, Record};
+use crate::consumer::{Batch, Record, Wrapper};
 use crate::error::Error;
 use crate::topics::TopicPartition;
 
@@ -29,6 +29,17 @@ pub(crate) enum Queued {
     /// The library cannot decompress the batch that contains this offset.
     Blocked(i64),
     Failed(Error),
+}
+
+impl Queued {
+    /// Estimates the memory that the entry takes.
+    pub(crate) fn size(&self) -> usize {
+        match self {
+            Self::Record(record) => record.size(),
+            Self::Batch(batch) => batch.size(),
+            Self::End(_) | Self::Blocked(_) | Self::Failed(_) => 0,
+        }
+    }
 }
 
 /// The queue of a consumer. The library stops fetching while it is full.
@@ -141,10 +152,22 @@ impl Message<'_> {
             return Queued::Batch(batch);
         }
 
+        // SAFETY: the message is valid, and the timestamp's type is optional.
+        let timestamp = unsafe { sys::rd_kafka_message_timestamp(self.pointer.as_ptr(), ptr::null_mut()) };
+
+        if key == *envelope::LEGACY_KEY
+            && let Some((codec, compressed)) = value.split_first()
+        {
+            let append_time = (timestamp >= 0).then_some(timestamp);
+            return Queued::Batch(Batch::legacy(
+                Wrapper::new(*codec, message.offset, append_time),
+                compressed,
+            ));
+        }
+
         Queued::Record(Record {
             offset: message.offset,
-            // SAFETY: the message is valid, and the timestamp's type is optional.
-            timestamp: unsafe { sys::rd_kafka_message_timestamp(self.pointer.as_ptr(), ptr::null_mut()) },
+            timestamp,
             key: Bytes::copy_from_slice(key),
             value: Bytes::copy_from_slice(value),
             headers: self.headers(),

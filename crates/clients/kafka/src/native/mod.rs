@@ -4,6 +4,7 @@
 #![allow(unsafe_code)]
 
 mod all_groups;
+mod codecs;
 mod envelope;
 mod fetch_queue;
 mod handshake;
@@ -12,7 +13,7 @@ mod requests;
 mod topic_ids;
 
 use std::borrow::Cow;
-use std::ffi::{CStr, c_char, c_int};
+use std::ffi::{CStr, CString, c_char, c_int};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -89,6 +90,47 @@ pub(crate) fn member_id(consumer: &NativeConsumer) -> String {
         copy
     }
 }
+
+/// Changes the size above which a running consumer rejects a response.
+pub(crate) fn set_max_response_bytes(consumer: &NativeConsumer, bytes: usize) {
+    let value = CString::new(bytes.to_string()).unwrap_or_default();
+    let mut error = [0; 128];
+
+    // SAFETY: the client is alive, and owns its configuration. For this property, the function stores an
+    // aligned integer, which the library's threads load anew for each response. Either value is valid there.
+    unsafe {
+        sys::rd_kafka_conf_set(
+            sys::rd_kafka_conf(consumer.base().native_ptr()).cast_mut(),
+            c"receive.message.max.bytes".as_ptr(),
+            value.as_ptr(),
+            error.as_mut_ptr(),
+            error.len(),
+        );
+    }
+}
+
+/// Makes the C allocator return freed blocks of at least `bytes` to the system. By default, glibc keeps twice
+/// the largest response so far for each of the library's threads.
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+pub(crate) fn release_blocks_above(bytes: usize) {
+    const M_TRIM_THRESHOLD: c_int = -1;
+    const M_MMAP_THRESHOLD: c_int = -3;
+    /// glibc ignores a larger threshold.
+    const MAX_BYTES: usize = 32 << 20;
+
+    // SAFETY: the signature is that of malloc.h, and the function validates its arguments.
+    unsafe extern "C" {
+        safe fn mallopt(parameter: c_int, value: c_int) -> c_int;
+    }
+
+    let threshold = bytes.min(MAX_BYTES) as c_int;
+    mallopt(M_MMAP_THRESHOLD, threshold);
+    mallopt(M_TRIM_THRESHOLD, 2 * threshold);
+}
+
+/// The allocators of other platforms have no such setting.
+#[cfg(not(all(target_os = "linux", target_env = "gnu")))]
+pub(crate) fn release_blocks_above(_bytes: usize) {}
 
 /// Returns the metadata of each offset in a list. rdkafka panics if that is not UTF-8.
 pub(crate) fn offset_metadata(list: &TopicPartitionList) -> impl Iterator<Item = &[u8]> {
