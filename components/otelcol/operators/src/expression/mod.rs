@@ -3,10 +3,13 @@
 mod collections;
 mod functions;
 mod json;
+mod literal;
 mod operator;
 mod parser;
 mod predicates;
 mod scope;
+#[cfg(test)]
+mod tests;
 
 use std::borrow::Cow;
 use std::cmp::Ordering;
@@ -17,8 +20,8 @@ use regex::Regex;
 
 use self::operator::BinaryOp;
 use self::predicates::PredicateCall;
-use self::scope::{Budget, Element, Scope};
-use crate::entry::{Entry, Value, child, expect_text, type_name};
+use self::scope::{Budget, Element, Scope, Slot, Variable};
+use crate::entry::{Entry, Map, Value, child, expect_text, type_name};
 use crate::field::Root;
 
 /// A compiled expression.
@@ -27,6 +30,15 @@ pub(crate) enum Expression {
     Literal(Value),
     Root(Root),
     List(Vec<Self>),
+    /// The keys and values of a map literal.
+    Map(Vec<(Self, Self)>),
+    /// `let name = value; body`
+    Let {
+        slot: Slot,
+        value: Box<Self>,
+        body: Box<Self>,
+    },
+    Variable(Slot),
     /// A key of a map or an index of a list. If the flag is set, as after `?.`, a nil parent yields nil.
     Member(Box<Self>, Box<Self>, bool),
     /// A part of a string or a list. A missing bound is nil.
@@ -82,7 +94,7 @@ impl Expression {
 
     /// Evaluates the expression for an entry.
     pub fn evaluate<'a>(&'a self, entry: &'a Entry) -> Result<Cow<'a, Value>, String> {
-        self.evaluate_in(Scope { entry, element: None, budget: &Budget::default() })
+        self.evaluate_in(Scope { entry, element: None, variable: None, budget: &Budget::default() })
     }
 
     fn matches_in(&self, scope: Scope<'_, '_>) -> Result<bool, String> {
@@ -96,6 +108,12 @@ impl Expression {
             Self::Pointer(pointer) => return pointer.resolve(scope.element),
             Self::Predicate(call) => call.evaluate(scope)?,
             Self::List(items) => Value::List(evaluate_all(items, scope)?),
+            Self::Map(pairs) => Value::Map(evaluate_map(pairs, scope)?),
+            Self::Let { slot, value, body } => evaluate_let(*slot, value, body, scope)?,
+            Self::Variable(slot) => {
+                // The parser rejects undeclared variables.
+                return Ok(Cow::Borrowed(scope.lookup(*slot).ok_or("a variable is not declared")?));
+            }
             Self::Member(parent, key, is_optional) => {
                 let key = key.evaluate_in(scope)?;
                 match parent.evaluate_in(scope)? {
@@ -154,6 +172,38 @@ impl Expression {
 
 fn evaluate_all(expressions: &[Expression], scope: Scope<'_, '_>) -> Result<Vec<Value>, String> {
     expressions.iter().map(|expression| expression.evaluate_in(scope).map(Cow::into_owned)).collect()
+}
+
+fn evaluate_map(pairs: &[(Expression, Expression)], scope: Scope<'_, '_>) -> Result<Map, String> {
+    let mut map = Map::with_capacity(pairs.len());
+
+    for (key, value) in pairs {
+        let key = expect_text(&*key.evaluate_in(scope)?)?.to_owned();
+        let value = value.evaluate_in(scope)?;
+
+        // Expr keeps the first value of a repeated key.
+        if map.iter().all(|(earlier, _)| *earlier != key) {
+            map.push((key.into(), value.into_owned()));
+        }
+    }
+    Ok(map)
+}
+
+fn evaluate_let(
+    slot: Slot,
+    value: &Expression,
+    body: &Expression,
+    scope: Scope<'_, '_>,
+) -> Result<Value, String> {
+    let value = value.evaluate_in(scope)?;
+
+    // Each variable can be twice as large as the previous one.
+    if let Cow::Owned(computed) = &value {
+        scope.budget.store(computed)?;
+    }
+
+    let variable = Variable { slot, value: &value, outer: scope.variable };
+    body.evaluate_in(Scope { variable: Some(&variable), ..scope }).map(Cow::into_owned)
 }
 
 fn evaluate_range(

@@ -4,14 +4,17 @@ use go_compat::string::{split_literal, unquote};
 use ottl::parsing::Pattern;
 
 use super::functions::FUNCTIONS;
+use super::literal::parse_number;
 use super::operator::BinaryOp;
 use super::predicates::{Function, PREDICATE_FUNCTIONS, PredicateCall};
+use super::scope::Slot;
 use super::{Expression, Pointer};
 use crate::entry::{Value, text_value};
 use crate::field::Root;
 
 /// Limits the depth of the tree, and therefore the recursion of the parser and the evaluator.
 const MAX_DEPTH: usize = 100;
+const PIPE: u8 = 0;
 const COMPARISON: u8 = 3;
 const NOT: u8 = 6;
 const NEGATION: u8 = 8;
@@ -44,7 +47,7 @@ const OPERATORS: &[(&str, BinaryOp, u8)] = &[
 ];
 
 pub(super) fn parse(text: &str) -> Result<Expression, String> {
-    let mut parser = Parser { rest: text.trim_start(), enclosing: None };
+    let mut parser = Parser { rest: text.trim_start(), enclosing: None, variables: Vec::new() };
     let result = match parser.conditional(0) {
         Ok(_) if !parser.rest.is_empty() => Err(parser.unexpected()),
         result => result,
@@ -58,6 +61,8 @@ struct Parser<'a> {
     rest: &'a str,
     /// The function of the innermost predicate that is being parsed.
     enclosing: Option<Function>,
+    /// The names of the variables in scope, in the order of their slots.
+    variables: Vec<&'a str>,
 }
 
 fn is_name_character(character: char) -> bool {
@@ -108,7 +113,11 @@ impl<'a> Parser<'a> {
 
     fn conditional(&mut self, depth: usize) -> Result<Expression, String> {
         let depth = deeper(depth)?;
-        let condition = self.pipe(depth)?;
+        if self.accept("let") {
+            return self.declaration(depth);
+        }
+
+        let condition = self.binary(PIPE, depth)?;
         if !self.accept("?") {
             return Ok(condition);
         }
@@ -117,17 +126,34 @@ impl<'a> Parser<'a> {
         Ok(Expression::Conditional(condition.into(), then.into(), self.conditional(depth)?.into()))
     }
 
-    /// Parses `a | f(b)`, which is another spelling of `f(a, b)`.
-    fn pipe(&mut self, mut depth: usize) -> Result<Expression, String> {
-        let mut value = self.binary(0, depth)?;
-
-        while self.accept("|") {
-            depth = deeper(depth)?;
-            let name = self.name()?;
-            self.require("(")?;
-            value = self.call(name, Some(value), depth)?;
+    /// Parses the rest of `let name = value; body` after the keyword.
+    fn declaration(&mut self, depth: usize) -> Result<Expression, String> {
+        if self.rest.starts_with(|next: char| next.is_ascii_digit()) {
+            return Err(self.unexpected());
         }
-        Ok(value)
+
+        let name = self.name()?;
+        if self.named_value(name).is_some() {
+            return Err(format!("`{name}` is already defined; choose another name"));
+        }
+
+        self.require("=")?;
+        let value = self.conditional(depth)?;
+        self.require(";")?;
+
+        let slot = Slot(self.variables.len());
+        self.variables.push(name);
+        let body = self.conditional(depth)?;
+        self.variables.pop();
+
+        Ok(Expression::Let { slot, value: value.into(), body: body.into() })
+    }
+
+    /// Parses the rest of `value | f(b)`, which is another spelling of `f(value, b)`.
+    fn piped_call(&mut self, value: Expression, depth: usize) -> Result<Expression, String> {
+        let name = self.name()?;
+        self.require("(")?;
+        self.call(name, Some(value), depth)
     }
 
     fn binary(&mut self, min_precedence: u8, mut depth: usize) -> Result<Expression, String> {
@@ -135,6 +161,14 @@ impl<'a> Parser<'a> {
         let mut left = self.unary(depth)?;
         let mut was_ordering = false;
         loop {
+            // A pipe passes everything to its left, and its result is the left operand of any next operator.
+            if min_precedence == PIPE && !self.rest.starts_with("||") && self.accept("|") {
+                depth = deeper(depth)?;
+                left = self.piped_call(left, depth)?;
+                was_ordering = false;
+                continue;
+            }
+
             let start = self.rest;
             let is_negated = self.accept("not");
             let found = OPERATORS.iter().find(|(spelling, ..)| self.accept(spelling));
@@ -234,6 +268,9 @@ impl<'a> Parser<'a> {
         if self.accept("[") {
             return self.list("]", depth).map(Expression::List);
         }
+        if self.accept("{") {
+            return self.map(depth);
+        }
         match self.rest.chars().next() {
             Some('"' | '\'' | '`') => return self.string().map(Expression::Literal),
             Some('0'..='9') => return self.number().map(Expression::Literal),
@@ -244,13 +281,25 @@ impl<'a> Parser<'a> {
         if self.accept("(") {
             return self.call(name, None, depth);
         }
-        Ok(match name {
+
+        self.named_value(name).ok_or_else(|| {
+            format!(
+                "`{name}` is not supported; the variables are body, attributes, resource and those of `let`"
+            )
+        })
+    }
+
+    /// Returns the constant or the variable with this name.
+    fn named_value(&self, name: &str) -> Option<Expression> {
+        if let Some(position) = self.variables.iter().position(|variable| *variable == name) {
+            return Some(Expression::Variable(Slot(position)));
+        }
+
+        Some(match name {
             "nil" => Expression::Literal(Value::Empty),
             "true" | "false" => Expression::Literal(Value::Bool(name == "true")),
             "$" => Expression::Root(Root::Body),
-            _ => Expression::Root(Root::for_name(name).ok_or_else(|| {
-                format!("`{name}` is not supported; the variables are body, attributes and resource")
-            })?),
+            _ => Expression::Root(Root::for_name(name)?),
         })
     }
 
@@ -356,6 +405,34 @@ impl<'a> Parser<'a> {
         Ok(items)
     }
 
+    /// Parses the rest of a map literal after the opening brace.
+    fn map(&mut self, depth: usize) -> Result<Expression, String> {
+        let mut pairs = Vec::new();
+
+        while !self.accept("}") {
+            let key = self.map_key(depth)?;
+            self.require(":")?;
+            pairs.push((key, self.conditional(depth)?));
+
+            if !self.accept(",") {
+                self.require("}")?;
+                break;
+            }
+        }
+        Ok(Expression::Map(pairs))
+    }
+
+    /// Parses a key. A name or a number stands for its own text, and an expression needs parentheses.
+    fn map_key(&mut self, depth: usize) -> Result<Expression, String> {
+        let key = match self.rest.chars().next() {
+            Some('(') => return self.conditional(depth),
+            Some('"' | '\'' | '`') => self.string()?,
+            Some('0'..='9') => text_value(self.advance(self.number_length())),
+            _ => text_value(self.name()?),
+        };
+        Ok(Expression::Literal(key))
+    }
+
     fn string(&mut self) -> Result<Value, String> {
         let (literal, _) = split_literal(self.rest).ok_or("the string has no closing quote")?;
         let text = unquote(literal).map_err(|error| error.to_string())?;
@@ -365,14 +442,17 @@ impl<'a> Parser<'a> {
     }
 
     fn number(&mut self) -> Result<Value, String> {
+        let token = &self.rest[..self.number_length()];
+        let value = parse_number(token).ok_or_else(|| format!("`{token}` is not a valid number"))?;
+
+        self.advance(token.len());
+        Ok(value)
+    }
+
+    /// Returns the length of the number that is next. It ends before the `..` of a range.
+    fn number_length(&self) -> usize {
         let length = self.rest.find(|next: char| !is_name_character(next) && next != '.');
         let token = &self.rest[..length.unwrap_or(self.rest.len())];
-        let length = token.find("..").unwrap_or(token.len());
-
-        let digits = self.rest[..length].replace('_', "");
-        let value = digits.parse().map(Value::Int).or_else(|_| digits.parse().map(Value::Double));
-        let value = value.map_err(|_| format!("`{digits}` is not a decimal number"))?;
-        self.advance(length);
-        Ok(value)
+        token.find("..").unwrap_or(token.len())
     }
 }

@@ -120,7 +120,7 @@ impl<'a> Elements<'a, '_> {
         self.scope.budget.step()?;
 
         let element = Element { value: &self.values[index], index, accumulator };
-        let scope = Scope { entry: self.scope.entry, element: Some(element), budget: self.scope.budget };
+        let scope = Scope { element: Some(element), ..self.scope };
         self.predicate.evaluate_in(scope)
     }
 

@@ -16,7 +16,29 @@ pub(super) struct Scope<'a, 'b> {
     pub entry: &'a Entry,
     /// The current element of the innermost predicate.
     pub element: Option<Element<'a>>,
+    /// The variable of the innermost `let`.
+    pub variable: Option<&'a Variable<'a>>,
     pub budget: &'b Budget,
+}
+
+impl<'a> Scope<'a, '_> {
+    /// Returns the value of a variable.
+    pub fn lookup(self, slot: Slot) -> Option<&'a Value> {
+        let mut variables = std::iter::successors(self.variable, |variable| variable.outer);
+        variables.find(|variable| variable.slot == slot).map(|variable| variable.value)
+    }
+}
+
+/// Identifies a variable by the number of `let` expressions that enclose its declaration.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Slot(pub usize);
+
+/// The value that a `let` has bound.
+pub(super) struct Variable<'a> {
+    pub slot: Slot,
+    pub value: &'a Value,
+    /// The variable of the enclosing `let`.
+    pub outer: Option<&'a Self>,
 }
 
 /// What `#`, `#index` and `#acc` refer to.
@@ -47,7 +69,7 @@ impl Budget {
         self.0.set(self.0.get().saturating_add(steps));
 
         if self.0.get() > MAX_STEPS {
-            return Err(format!("the predicates take more than {MAX_STEPS} steps; use shorter lists"));
+            return Err(format!("the expression takes more than {MAX_STEPS} steps; use shorter lists"));
         }
         Ok(())
     }

@@ -1,0 +1,62 @@
+//! Tests map literals, variables, numbers and pipes.
+
+use super::Expression;
+use crate::entry::{Entry, text_value};
+
+/// Evaluates an expression for the body `warn`, and returns the result as JSON.
+fn evaluate(text: &str) -> Result<String, String> {
+    let expression = Expression::parse(text)?;
+    let entry = Entry::new(text_value("warn"), 0);
+
+    let mut json = String::new();
+    expression.evaluate(&entry)?.write_json(&mut json);
+    Ok(json)
+}
+
+#[test]
+fn results_match_those_of_expr() {
+    for (text, expected) in [
+        ("{a: 1, 'b c': [{}], 404: nil, (body + '!'): 2,}", r#"{"a":1,"b c":[{}],"404":null,"warn!":2}"#),
+        ("{warn: 13, error: 17}[body]", "13"),
+        ("body in {warn: true} ? {a: 1, a: 2}.a : 0", "1"),
+        ("map([1], {{n: #}})", r#"[{"n":1}]"#),
+        ("let a = len(body); let b = a * 2; a + b", "12"),
+        ("let a = 1; map([10, 20], let b = # + a; b * 2)", "[22,42]"),
+        ("let a = (let b = 2; b + 1); let b = 5; [a, b]", "[3,5]"),
+        ("let letter = body[:1]; letter", r#""w""#),
+        ("[0x1F, 0Xe_e, 0o17, 0b101, 017, len(0x1..0x3)]", "[31,238,15,5,17,3]"),
+        ("body | upper() == 'WARN'", "true"),
+        ("body + 's' | len() * 2 > 9 || false ? 'long' : 'short'", r#""long""#),
+        ("1 < 2 | string() | len() < 5", "true"),
+    ] {
+        assert_eq!(evaluate(text).as_deref(), Ok(expected), "{text}");
+    }
+}
+
+#[test]
+fn invalid_expressions_name_their_cause() {
+    for (text, expected) in [
+        ("{a 1}", "column 4: unexpected '1'"),
+        ("{(1): 2}", "expected a string"),
+        ("let body = 1; body", "`body` is already defined"),
+        ("let a = 1; let a = 2; a", "`a` is already defined"),
+        ("let a = a; 1", "`a` is not supported"),
+        ("(let a = 1; a) + a", "`a` is not supported"),
+        ("let a = 1", "incomplete"),
+        ("0x", "not a valid number"),
+        ("0x8000000000000000", "not a valid number"),
+        ("now()", "now() is not supported"),
+    ] {
+        let error = evaluate(text).unwrap_err();
+        assert!(error.contains(expected), "{text}: {error}");
+    }
+}
+
+#[test]
+fn variables_cannot_grow_without_limit() {
+    let doublings: Vec<String> =
+        (0..40).map(|slot| format!("let v{} = v{slot} + v{slot};", slot + 1)).collect();
+    let text = format!("let v0 = body; {} v40", doublings.concat());
+
+    assert!(evaluate(&text).unwrap_err().contains("steps"));
+}
