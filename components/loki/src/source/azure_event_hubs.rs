@@ -29,7 +29,7 @@ pub struct Arguments {
     /// Whether to keep the timestamp of the record or event. Otherwise each line gets the time at which it is
     /// read.
     pub use_incoming_timestamp: bool,
-    /// Whether to drop events that are not Azure resource logs.
+    /// Whether to drop events and records that are not Azure resource logs.
     pub disallow_custom_messages: bool,
     /// Relabeling rules, such as the `rules` export of `loki.relabel`. They can use the `__meta_kafka_*`
     /// labels and `__azure_event_hubs_category`.

@@ -86,7 +86,7 @@ impl Settings {
         }
     }
 
-    /// Converts records to lines. Also returns the number of messages that are not in the required format.
+    /// Converts records to lines. Also returns the number of lines that are not in the required format.
     fn convert(&self, records: Records<'_>, partition_labels: &LabelsBuilder) -> (Batch, u64) {
         let (mut batch, mut invalid, now) = (Batch::default(), 0, crate::now());
         for record in records.records {
@@ -111,12 +111,12 @@ impl Settings {
                 batch.lines.push(Line { time, text: text.into_owned(), stream });
                 continue;
             };
-            let events = azure_event_hubs::parse(&text);
-            if !allows_custom && events.iter().any(|event| event.category.is_none()) {
-                invalid += 1;
-                continue;
-            }
-            for event in events {
+            for event in azure_event_hubs::parse(&text) {
+                if !allows_custom && event.category.is_none() {
+                    invalid += 1;
+                    continue;
+                }
+
                 let mut labels = labels.clone();
                 if let Some(category) = &event.category {
                     self.add_relabeled(&[("__azure_event_hubs_category", category.as_str())], &mut labels);
@@ -155,7 +155,7 @@ impl Forwarder {
             )?,
             invalid: warning(
                 "collector_source_kafka_invalid_messages_total",
-                "Messages skipped because they are not in the required format.",
+                "Messages, or records in them, skipped because they are not in the required format.",
                 "skipped messages that are not Azure resource logs, because disallow_custom_messages is set",
             )?,
             settings,
