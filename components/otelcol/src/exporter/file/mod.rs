@@ -150,7 +150,7 @@ pub struct File {
     input: Consumer,
     buffer: Arc<Buffer>,
     destination: Arc<Mutex<Destination>>,
-    /// Set while there is data whose write has failed.
+    /// Set while a write or the check of the directory fails.
     retry: Option<Retry>,
     failures: FailureLog,
     /// Why the last arguments were rejected.
@@ -225,6 +225,8 @@ impl File {
                 if self.retry.is_none() {
                     setup.health().healthy("writing");
                 }
+                // The pass checks the new directory, even without data.
+                self.buffer.has_data.notify_one();
             }
             Err(error) => {
                 setup.health().reject_update(error);

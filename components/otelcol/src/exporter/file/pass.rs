@@ -20,7 +20,7 @@ pub(super) struct Destination {
 /// The result of a pass.
 #[derive(Default)]
 pub(super) struct WriteReport {
-    /// Why data remains unwritten.
+    /// Why data remains unwritten, or could not be written if there were any.
     pub error: Option<String>,
     /// A problem that needs no retry.
     pub warning: Option<String>,
@@ -54,6 +54,8 @@ impl Destination {
         }
 
         let Pass { unwritten, mut report, .. } = pass;
+        report.error = report.error.or_else(|| self.writer.check_directory().err());
+
         let remaining = self.store(unwritten, &mut report);
         metrics.backlog_bytes.set(self.backlog.bytes() as i64);
         (remaining, report)

@@ -73,6 +73,23 @@ impl FileWriter {
         &self.arguments.path
     }
 
+    /// Verifies that the files of groups can be created, unless an open file proves it. Leaves no file.
+    pub fn check_directory(&self) -> Result<(), String> {
+        if self.open.is_some() || self.arguments.group_attribute().is_none() {
+            return Ok(());
+        }
+
+        // The last ancestor of a relative path is empty, which does not name the working directory.
+        let pattern = Path::new(".").join(&self.arguments.path);
+        let mut directories = pattern.ancestors();
+        let Some(directory) = directories.find(|directory| !directory.to_string_lossy().contains('*')) else {
+            return Ok(());
+        };
+
+        let probe = fs::create_dir_all(directory).and_then(|()| tempfile::tempfile_in(directory));
+        probe.map(drop).map_err(|error| describe(directory, &error))
+    }
+
     /// Divides telemetry by its file. Resources without the attribute of `group_by` have none.
     pub fn group(&self, telemetry: Telemetry) -> Vec<(Option<String>, Telemetry)> {
         let Some(key) = self.arguments.group_attribute() else {
