@@ -9,6 +9,7 @@ pub mod kafka;
 pub mod kafka_mock;
 pub mod kubernetes;
 mod lines;
+pub mod link;
 mod mock_queue;
 pub mod outcome;
 mod profiles;

@@ -58,6 +58,10 @@ struct State {
     /// The committed offsets of each group.
     groups: BTreeMap<String, BTreeMap<PartitionId, i64>>,
     compacted_topics: BTreeSet<String>,
+    /// The address that clients are directed to, if it is not the broker's own.
+    advertised_address: Option<SocketAddr>,
+    /// The SASL `PLAIN` messages that the broker accepts.
+    credentials: Vec<String>,
     connections: Vec<TcpStream>,
     transferred_bytes: usize,
     holds_coordinator_lookups: bool,
@@ -92,6 +96,16 @@ impl MockBroker {
     #[must_use]
     pub fn address(&self) -> SocketAddr {
         self.0.address
+    }
+
+    /// Directs clients to another address, such as that of a relay.
+    pub fn advertise(&self, address: SocketAddr) {
+        self.0.state.lock().advertised_address = Some(address);
+    }
+
+    /// Accepts a user for SASL `PLAIN`. A client that does not authenticate is always accepted.
+    pub fn add_user(&self, name: &str, password: &str) {
+        self.0.state.lock().credentials.push(format!("\0{name}\0{password}"));
     }
 
     /// Creates an empty topic. A topic that a client names first is created with one partition.

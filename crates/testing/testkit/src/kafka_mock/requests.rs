@@ -12,6 +12,7 @@ const NODE_ID: i32 = 1;
 const MEMBER_ID: &str = "member";
 const NO_ERROR: i16 = 0;
 const TOPIC_AUTHORIZATION_FAILED: i16 = 29;
+const SASL_AUTHENTICATION_FAILED: i16 = 58;
 const NO_THROTTLE: i32 = 0;
 /// The timestamp with which a client queries the end of a partition.
 const LATEST: i64 = -1;
@@ -26,7 +27,7 @@ const PRODUCE_VERSION: i16 = 3;
 type Handler = fn(&Broker, &mut Bytes, &mut Vec<u8>);
 
 /// The key, the version and the handler of each request that always gets a response.
-const HANDLERS: [(i16, i16, Handler); 14] = [
+const HANDLERS: [(i16, i16, Handler); 16] = [
     (1, 5, Broker::fetch),
     (2, 1, Broker::list_offsets),
     (3, 2, Broker::metadata),
@@ -39,7 +40,9 @@ const HANDLERS: [(i16, i16, Handler); 14] = [
     (14, 0, Broker::sync_group),
     (15, 0, Broker::describe_groups),
     (16, 0, Broker::list_groups),
+    (17, 1, Broker::sasl_handshake),
     (32, 0, Broker::describe_configs),
+    (36, 0, Broker::sasl_authenticate),
     (API_VERSIONS, 3, Broker::api_versions),
 ];
 
@@ -77,22 +80,37 @@ impl Broker {
         out.put_u8(0);
     }
 
+    fn sasl_handshake(&self, _: &mut Bytes, out: &mut Vec<u8>) {
+        out.put_i16(NO_ERROR);
+        out.put_array(&["PLAIN"], |out, mechanism| out.put_string(mechanism));
+    }
+
+    fn sasl_authenticate(&self, request: &mut Bytes, out: &mut Vec<u8>) {
+        let message = request.get_sized_bytes();
+        let is_known = self.state.lock().credentials.iter().any(|known| known.as_bytes() == message);
+
+        out.put_i16(if is_known { NO_ERROR } else { SASL_AUTHENTICATION_FAILED });
+        out.put_string(""); // Error message
+        out.put_sized_bytes(&[]); // Challenge
+    }
+
     fn put_node(&self, out: &mut Vec<u8>) {
+        let address = self.state.lock().advertised_address.unwrap_or(self.address);
+
         out.put_i32(NODE_ID);
-        out.put_string(&self.address.ip().to_string());
-        out.put_i32(self.address.port().into());
+        out.put_string(&address.ip().to_string());
+        out.put_i32(address.port().into());
     }
 
     fn metadata(&self, request: &mut Bytes, out: &mut Vec<u8>) {
-        let topics = &mut self.state.lock().topics;
-        let names = request.get_array(Bytes::get_string).unwrap_or_else(|| topics.keys().cloned().collect());
-
         out.put_i32(1); // Number of brokers
         self.put_node(out);
         out.put_string(""); // Rack
         out.put_string("cluster");
         out.put_i32(NODE_ID); // Controller
 
+        let topics = &mut self.state.lock().topics;
+        let names = request.get_array(Bytes::get_string).unwrap_or_else(|| topics.keys().cloned().collect());
         out.put_array(&names, |out, name| {
             let partitions = topics.entry(name.clone()).or_insert_with(|| vec![Vec::new()]).len() as i32;
             out.put_i16(NO_ERROR);
