@@ -92,7 +92,10 @@ fn inventory(subscriptions: usize, machines: usize, query: &str) -> Reply {
         return Reply::Json(json!({}));
     }
     if query.is_empty() {
-        let series = json!({ "data": [{ "total": 1 }] });
+        // With a point for each minute of an hour, a response has about 3 kB.
+        let points = (0..60)
+            .map(|minute| json!({ "timeStamp": format!("2026-01-02T03:{minute:02}:00Z"), "total": 1 }));
+        let series = json!({ "data": points.collect::<Value>() });
         let metric = json!({ "name": { "value": "Used Bytes" }, "unit": "Bytes", "timeseries": [series] });
         return Reply::Json(json!({ "value": [metric] }));
     }

@@ -2,19 +2,17 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use parking_lot::Mutex;
 use serde_json::Value;
+use testkit::link::SlowLink;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::{TcpListener, TcpStream};
-
-const LATENCY: Duration = Duration::from_millis(300);
-const BYTES_PER_SECOND: f64 = 1e6;
 
 /// The reaction of the server to a request.
 pub(crate) enum Reply {
     Json(Value),
+    Xml(&'static str),
     /// Closes the connection without a response.
     Close,
     /// Closes the connection in the middle of the body.
@@ -60,19 +58,26 @@ impl SlowServer {
 
         let handler: Arc<Handler> = Arc::new(handler);
         let load = server.load.clone();
+        let link = Arc::new(SlowLink::default());
         tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
-                tokio::spawn(serve(BufReader::new(stream), handler.clone(), load.clone()));
+                tokio::spawn(serve(BufReader::new(stream), handler.clone(), load.clone(), link.clone()));
             }
         });
         server
     }
 }
 
-async fn serve(mut stream: BufReader<TcpStream>, handler: Arc<Handler>, load: Arc<Mutex<Load>>) {
+async fn serve(
+    mut stream: BufReader<TcpStream>,
+    handler: Arc<Handler>,
+    load: Arc<Mutex<Load>>,
+    link: Arc<SlowLink>,
+) {
     while let Some((url, body)) = read_request(&mut stream).await {
         let response = match handler(&url, &body) {
             Reply::Json(value) => value.to_string(),
+            Reply::Xml(text) => text.to_owned(),
             Reply::Close => return,
             Reply::Truncate => {
                 return stream.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 9\r\n\r\n{").await.unwrap();
@@ -81,7 +86,7 @@ async fn serve(mut stream: BufReader<TcpStream>, handler: Arc<Handler>, load: Ar
 
         let account = url.trim_start_matches("/v3").split('/').nth(2).unwrap_or_default();
         load.lock().start_request(account);
-        tokio::time::sleep(LATENCY + Duration::from_secs_f64(response.len() as f64 / BYTES_PER_SECOND)).await;
+        link.round_trip(url.len() + body.len() + response.len()).await;
         load.lock().finish_request(account);
 
         let response = format!("HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n{response}", response.len());

@@ -10,7 +10,8 @@ use http::Request;
 use http::header::{ACCEPT, CONTENT_TYPE};
 use http_body_util::Full;
 use net::{
-    Client, ClientOptions, CloudAuthConfig, FetchError, HttpClientConfig, ProxyConfig, SigV4Config, xml,
+    Client, ClientOptions, CloudAuthConfig, Environment, FetchError, HttpClientConfig, ProxyConfig,
+    SigV4Config, xml,
 };
 use pacing::{Backoff, Jitter};
 use parking_lot::Mutex;
@@ -102,6 +103,10 @@ type RequestCounts = BTreeMap<(Api, &'static str), (f64, f64)>;
 pub struct Aws {
     fips: bool,
     sts_region: String,
+    /// The variables that provide credentials and proxies.
+    environment: Environment,
+    /// The URL that replaces the endpoints of all APIs.
+    endpoint: Option<String>,
     clients: Mutex<HashMap<(Api, RegionRole), Client>>,
     account_ids: Mutex<HashMap<Role, String>>,
     aliases: Mutex<HashMap<Role, CachedAlias>>,
@@ -120,6 +125,8 @@ impl Aws {
         Self {
             fips: !arguments.fips_disabled,
             sts_region: arguments.sts_region.clone(),
+            environment: Environment::from_process(),
+            endpoint: None,
             clients: Mutex::default(),
             account_ids: Mutex::default(),
             aliases: Mutex::default(),
@@ -128,6 +135,17 @@ impl Aws {
             duplicates: AtomicU64::default(),
             errors: Mutex::default(),
         }
+    }
+
+    /// Creates a client that sends all requests to a mock, with fixed credentials.
+    #[cfg(test)]
+    pub fn mock(arguments: &Arguments, url: &str) -> Self {
+        let environment = Environment::from_pairs([
+            ("AWS_ACCESS_KEY_ID", "id"),
+            ("AWS_SECRET_ACCESS_KEY", "key"),
+            ("AWS_EC2_METADATA_DISABLED", "true"),
+        ]);
+        Self { environment, endpoint: Some(url.to_owned()), ..Self::new(arguments) }
     }
 
     /// Writes the request counters.
@@ -205,7 +223,8 @@ impl Aws {
             service_name: api.descriptor().0.to_owned(),
         };
         let cloud = CloudAuthConfig { sigv4: Some(sigv4), ..CloudAuthConfig::default() };
-        let client = Client::with_cloud_auth(&self.http_config(), &cloud, ClientOptions::default());
+        let options = ClientOptions { environment: self.environment.clone(), ..ClientOptions::default() };
+        let client = Client::with_cloud_auth(&self.http_config(), &cloud, options);
         let client = client.map_err(|error| error.to_string())?;
         clients.insert((api, scope.clone()), client.clone());
         Ok(client)
@@ -222,7 +241,7 @@ impl Aws {
         let client = self.client(api, scope)?;
         let host =
             if self.fips { format!("{}-fips", api.descriptor().0) } else { api.descriptor().0.to_owned() };
-        let url = net::aws_endpoint(&host, &scope.region);
+        let url = self.endpoint.clone().unwrap_or_else(|| net::aws_endpoint(&host, &scope.region));
         for attempt in 1.. {
             let request = api_request.request(&url, api, action)?;
             let response = client.fetch(request, REQUEST_TIMEOUT).await;

@@ -10,6 +10,8 @@ mod jobs;
 mod lookups;
 mod names;
 mod services;
+#[cfg(test)]
+mod tests;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -130,24 +132,4 @@ async fn run_concurrently<T, F: Future<Output = Vec<T>>>(jobs: Vec<F>) -> Vec<T>
 
     let results: BTreeMap<usize, Vec<T>> = run_queries(numbered, MAX_CONCURRENT_JOBS).collect().await;
     results.into_values().flatten().collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[tokio::test(start_paused = true)]
-    async fn jobs_of_many_regions_finish_within_the_scrape_timeout() {
-        const JOBS: u64 = 300;
-        let timeout = std::time::Duration::from_secs(10);
-
-        // Each job takes about as long as four requests of 300 ms, and later ones finish first.
-        let jobs = (0..JOBS).map(|number| async move {
-            tokio::time::sleep(std::time::Duration::from_millis(1500 - number)).await;
-            vec![number]
-        });
-
-        let results = tokio::time::timeout(timeout, run_concurrently(jobs.collect())).await;
-        assert_eq!(results.unwrap(), Vec::from_iter(0..JOBS));
-    }
 }

@@ -92,6 +92,22 @@ fn large_project(url: &str) -> Value {
     page
 }
 
+/// Like [`large_project`], with a series for each of ten machines. A project has about 400 kB.
+fn project_with_machines(url: &str) -> Value {
+    let mut response = large_project(url);
+    let Some(template) = response["timeSeries"].get(0).cloned() else { return response };
+
+    let series = (0..10).map(|machine| {
+        let mut series = template.clone();
+        series["resource"]["labels"]["instance_id"] = format!("{machine:019}").into();
+        series["metric"]["labels"] =
+            json!({ "instance_name": format!("gke-shop-default-pool-{machine:08}") });
+        series
+    });
+    response["timeSeries"] = series.collect();
+    response
+}
+
 async fn scrape_gauges(exporter: &Gcp) -> BTreeSet<String> {
     let mut families = Families::default();
     exporter.collect(&Scrape::with_timeout(testkit::TEST_TIMEOUT), &mut families).await.unwrap();
@@ -101,8 +117,8 @@ async fn scrape_gauges(exporter: &Gcp) -> BTreeSet<String> {
 
 #[tokio::test]
 async fn projects_are_queried_concurrently_with_a_limit_for_each() {
-    let server = SlowServer::start(|url, _| Reply::Json(large_project(url))).await;
-    assert_eq!(scrape_gauges(&exporter(&server.url, 8)).await.len(), 800);
+    let server = SlowServer::start(|url, _| Reply::Json(project_with_machines(url))).await;
+    assert_eq!(scrape_gauges(&exporter(&server.url, 8)).await.len(), 8000);
 
     let load = server.load.lock();
     assert_eq!(load.peak_accounts, 8);
