@@ -112,8 +112,11 @@ mod tests {
     fn source_matrix() {
         net::restrict_to_loopback(); // Keeps a source that ignores its mock from contacting a cloud API.
 
-        let failures = matrix_suite().check_sources();
-        assert!(failures.is_empty(), "{} cases failed:\n{}", failures.len(), failures.join("\n"));
+        let result = conformance::with_mock_certificate("registry::tests::source_matrix", || {
+            let failures = matrix_suite().check_sources();
+            assert!(failures.is_empty(), "{} cases failed:\n{}", failures.len(), failures.join("\n"));
+        });
+        result.unwrap_or_else(|output| panic!("{output}"));
     }
 
     fn check_delivery(writer: Writer) {
@@ -136,6 +139,7 @@ mod tests {
     #[test]
     fn receiver_matrix_file() {
         matrix_suite().check_outage(UnacknowledgedWriter::File).unwrap();
+        matrix_suite().check_idle_file_health().unwrap();
     }
 
     #[test]

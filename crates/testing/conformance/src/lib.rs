@@ -26,6 +26,7 @@ pub use matrix::{UnacknowledgedWriter, Writer};
 use model::flow::Capacity;
 pub use running::RunningComponent;
 use runtime::Families;
+pub use sources::with_mock_certificate;
 use syntax::Value;
 
 /// How long a component may take to stop. The application allows 25 s.

@@ -7,6 +7,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use component::HealthState;
 use model::Receipt;
 use model::flow::Consume as _;
 use otlp::{Kind, Otlp};
@@ -16,6 +17,8 @@ use super::writer::{Flush, Payload, items_in, send_to_receiver};
 use super::{ITEMS_PER_PAYLOAD, PAYLOADS};
 use crate::Suite;
 use crate::harness::{Harness, poll_until};
+
+const BACKLOG_BYTES: &str = "collector_exporter_file_backlog_bytes";
 
 /// A writer whose destination does not acknowledge data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -71,6 +74,34 @@ impl Suite {
         self.run_outage(writer, DuringOutage::Restarts).map_err(|error| format!("with a restart: {error}"))
     }
 
+    /// Runs the file exporter without data while its directory cannot be created, and after it can.
+    ///
+    /// # Errors
+    /// Fails unless the health follows the directory, which must stay empty.
+    ///
+    /// # Panics
+    /// Panics if the directory cannot be set up.
+    pub fn check_idle_file_health(&self) -> Result<(), String> {
+        const ID: &str = "otelcol.exporter.file.outage";
+
+        let root = tempfile::tempdir().unwrap();
+        let directory = root.path().join("output");
+        fs::write(&directory, "").unwrap();
+
+        let harness = Harness::start(self);
+        harness.load(&UnacknowledgedWriter::File.block(&directory, 0))?;
+        harness.wait_for_unhealthy(ID).ok_or("the outage is not reported")?;
+
+        fs::remove_file(&directory).unwrap();
+        poll_until(self.timeout, || harness.health(ID).filter(|health| health.state == HealthState::Healthy))
+            .ok_or_else(|| format!("no recovery: {:?}", harness.health(ID)))?;
+
+        match fs::read_dir(&directory).unwrap().next() {
+            None => Ok(()),
+            Some(entry) => Err(format!("a writer without data created {entry:?}")),
+        }
+    }
+
     fn run_outage(&self, writer: UnacknowledgedWriter, during_outage: DuringOutage) -> Result<(), String> {
         // A regular file takes the place of the directory, and the socket does not listen yet.
         let root = tempfile::tempdir().unwrap();
@@ -98,6 +129,12 @@ impl Suite {
                 receipt.acknowledge();
             }
         })?;
+
+        // The health can report the outage before the writer has tried to write the data.
+        let has_stored_backlog = || harness.metric(&id, BACKLOG_BYTES) > 0;
+        if writer == UnacknowledgedWriter::File {
+            poll_until(self.timeout, || has_stored_backlog().then_some(())).ok_or("no backlog is stored")?;
+        }
         harness.wait_for_unhealthy(&id).ok_or("the outage is not reported")?;
 
         if during_outage == DuringOutage::Restarts {

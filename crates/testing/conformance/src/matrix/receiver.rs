@@ -5,7 +5,6 @@
 use std::io;
 use std::net::SocketAddr;
 use std::sync::{Arc, Weak};
-use std::time::Duration;
 
 use bytes::Bytes;
 use http::{Request, Response};
@@ -13,16 +12,13 @@ use http_body_util::{BodyExt as _, Full};
 use hyper::body::Incoming;
 use parking_lot::Mutex;
 use testkit::kafka_mock::{MockBroker, ProduceReply};
+use testkit::link::SlowLink;
 use tokio::net::TcpSocket;
 use tokio::runtime::Handle;
 
 use super::behavior::{Behavior, Fault, KAFKA_ERRORS, grpc_code};
 use super::writer::{self, Writer};
 use super::{ITEMS_PER_PAYLOAD, Scope, tenant_of};
-
-/// The properties of the slow link.
-pub(super) const LATENCY: Duration = Duration::from_millis(300);
-pub(super) const BYTES_PER_SECOND: f64 = 1e6;
 
 /// A receiver with one fault. It runs until its runtime stops.
 pub(super) struct Receiver {
@@ -31,8 +27,7 @@ pub(super) struct Receiver {
     behavior: Behavior,
     scope: Scope,
     state: Mutex<State>,
-    /// Held while a request crosses the slow link, which all connections share.
-    link: tokio::sync::Mutex<()>,
+    link: SlowLink,
     /// Replaces the HTTP server for the Kafka exporter.
     broker: Option<MockBroker>,
 }
@@ -172,9 +167,7 @@ impl Receiver {
         let has_slow_link = self.state.lock().has_slow_link;
         if has_slow_link {
             self.state.lock().transfers.push(items.clone());
-            tokio::time::sleep(LATENCY).await;
-            let _link = self.link.lock().await;
-            tokio::time::sleep(Duration::from_secs_f64(wire_bytes as f64 / BYTES_PER_SECOND)).await;
+            self.link.round_trip(wire_bytes).await;
         }
 
         match self.store(items) {
@@ -191,9 +184,7 @@ impl Receiver {
         let has_slow_link = self.state.lock().has_slow_link;
         if has_slow_link {
             self.state.lock().transfers.push(items.clone());
-            std::thread::sleep(LATENCY);
-            let _link = self.link.blocking_lock();
-            std::thread::sleep(Duration::from_secs_f64(batch.len() as f64 / BYTES_PER_SECOND));
+            self.link.blocking_round_trip(batch.len());
         }
 
         match self.store(items) {

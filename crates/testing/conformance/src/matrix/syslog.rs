@@ -5,15 +5,14 @@
 use std::fs;
 use std::io::Write as _;
 use std::sync::Arc;
-use std::time::Duration;
 
 use component::HealthState;
 use tempfile::NamedTempFile;
+use testkit::link::{LATENCY, SlowLink};
 use tokio::io::AsyncReadExt as _;
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::sync::Mutex;
 
-use super::receiver::{BYTES_PER_SECOND, LATENCY};
 use super::writer::{Flush, Payload, items_in};
 use super::{ITEMS_PER_PAYLOAD, UnacknowledgedWriter, Writer};
 use crate::Suite;
@@ -109,14 +108,19 @@ pub(super) fn refusing_socket() -> TcpSocket {
 pub(super) async fn serve_syslog(socket: TcpSocket, file: fs::File, link: Link) {
     let listener = socket.listen(16).unwrap();
     let file = Arc::new(Mutex::new(file));
+    let slow_link = (link == Link::Slow).then(Arc::<SlowLink>::default);
 
     while let Ok((stream, _)) = listener.accept().await {
-        tokio::spawn(store_connection(stream, file.clone(), link));
+        tokio::spawn(store_connection(stream, file.clone(), slow_link.clone()));
     }
 }
 
-async fn store_connection(mut stream: TcpStream, file: Arc<Mutex<fs::File>>, link: Link) {
-    if link == Link::Slow {
+async fn store_connection(
+    mut stream: TcpStream,
+    file: Arc<Mutex<fs::File>>,
+    slow_link: Option<Arc<SlowLink>>,
+) {
+    if slow_link.is_some() {
         tokio::time::sleep(LATENCY).await;
     }
 
@@ -125,10 +129,8 @@ async fn store_connection(mut stream: TcpStream, file: Arc<Mutex<fs::File>>, lin
     while let Ok(length @ 1..) = stream.read(&mut chunk).await {
         messages.extend_from_slice(&chunk[..length]);
 
-        if link == Link::Slow {
-            // The lock makes the connections share the bandwidth.
-            let _turn = file.lock().await;
-            tokio::time::sleep(Duration::from_secs_f64(length as f64 / BYTES_PER_SECOND)).await;
+        if let Some(link) = &slow_link {
+            link.transmit(length).await;
         }
     }
 

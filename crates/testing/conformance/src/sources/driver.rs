@@ -78,6 +78,8 @@ pub(super) enum Input {
     Cloudflare,
     PubSub,
     Kafka,
+    /// Kafka with TLS and SASL, whose messages are lists of records.
+    EventHubs,
     /// A status page that the source polls.
     NginxStatus,
     /// The metadata of a file, which the source polls.
@@ -114,7 +116,7 @@ impl Input {
                 "following 1 logs"
             }
             Self::PubSub => "pulling from ",
-            Self::Kafka => "consuming ",
+            Self::Kafka | Self::EventHubs => "consuming ",
             Self::NginxStatus | Self::FileMetadata => "collecting",
         }
     }
@@ -137,8 +139,16 @@ impl Input {
     /// Succeeds if several items share a JSON document, so that a syntax error in one could cost the others.
     pub const fn has_json_lists(self) -> Result<(), Exemption> {
         match self {
-            Self::Http(Endpoint { body: Body::Json(_), .. }) => Ok(()),
+            Self::Http(Endpoint { body: Body::Json(_), .. }) | Self::EventHubs => Ok(()),
             _ => Err(Exemption("the items are delimited without parsing JSON")),
+        }
+    }
+
+    /// Succeeds if the peer is the API of a cloud provider.
+    pub const fn is_cloud_api(self) -> Result<(), Exemption> {
+        match self {
+            Self::Cloudflare | Self::PubSub | Self::EventHubs => Ok(()),
+            _ => Err(Exemption("the input is not a cloud API")),
         }
     }
 

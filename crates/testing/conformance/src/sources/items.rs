@@ -13,6 +13,9 @@ use super::driver::HELD;
 pub(super) const DOCKER_PIECE_BYTES: usize = 16 << 10;
 /// More than the 1 MiB to which most sources limit a line.
 const OVERSIZED_BYTES: usize = 3 << 19;
+/// The size of a typical request log or audit log of a cloud service.
+const CLOUD_RECORD_BYTES: usize = 1000;
+const NUMBER_PREFIX: &str = "record-";
 /// Control characters, an invalid escape, an unpaired surrogate and invalid UTF-8.
 const MALFORMED_STRING: &[u8] = b"\t\n\x1b C:\\users \\ud83d caf\xc3";
 
@@ -25,6 +28,17 @@ pub(super) fn with_malformed_string(record: fn(&str) -> Vec<u8>, marker: &str) -
         Some(at) => [&json[..at], MALFORMED_STRING, &json[at..]].concat(),
         None => [b"{\"note\":\"".as_slice(), MALFORMED_STRING, b"\",", &json[1..]].concat(),
     }
+}
+
+/// Returns a marker of a realistic size that contains a number.
+pub(super) fn numbered_marker(number: usize) -> String {
+    format!("{NUMBER_PREFIX}{number:x<CLOUD_RECORD_BYTES$}")
+}
+
+/// Returns the number of the [`numbered_marker`] in a record.
+pub(super) fn marker_number(record: &str) -> Option<usize> {
+    let (_, rest) = record.split_once(NUMBER_PREFIX)?;
+    rest.split('x').next()?.parse().ok()
 }
 
 pub(super) fn text(marker: &str) -> Vec<u8> {
@@ -103,6 +117,16 @@ pub(super) fn pubsub_push(marker: &str) -> Vec<u8> {
 
 pub(super) fn cloudflare_line(marker: &str) -> Vec<u8> {
     format!("{}\n", json!({"ClientRequestURI": marker})).into_bytes()
+}
+
+pub(super) fn azure_resource_log(marker: &str) -> Vec<u8> {
+    let record = json!({
+        "time": "2026-01-02T03:04:05Z",
+        "category": "audit",
+        "resourceId": "shop",
+        "operationName": marker,
+    });
+    record.to_string().into_bytes()
 }
 
 pub(super) fn faro_log(marker: &str) -> Vec<u8> {

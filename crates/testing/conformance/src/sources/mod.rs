@@ -1,5 +1,6 @@
 //! The source matrix: every source against every rule, unless the table states why a rule cannot apply.
 
+mod certificate;
 mod driver;
 mod items;
 mod peers;
@@ -7,6 +8,7 @@ mod rules;
 mod run;
 mod table;
 
+pub use certificate::with_mock_certificate;
 use driver::Driver;
 use parking_lot::Mutex;
 use rules::{RULES, Rule, Unverified};
@@ -19,6 +21,8 @@ const THREADS: usize = 24;
 
 impl Suite {
     /// Checks the sources of the table, and returns the failures. A source that is not in the table is one.
+    ///
+    /// The caller must run in [`with_mock_certificate`].
     #[must_use]
     pub fn check_sources(&self) -> Vec<String> {
         let registrations = self.families.iter().flat_map(|family| family.iter());

@@ -8,6 +8,9 @@ use super::items;
 use super::peers::{Availability, Reply};
 use super::run::{Case, Run};
 
+/// The records of the backlog behind a slow link, which have 3 MB together.
+const BACKLOG_RECORDS: usize = 3000;
+
 /// A rule, and the function that checks it for one source.
 pub(super) struct Rule {
     pub name: &'static str,
@@ -32,7 +35,7 @@ impl From<String> for Unverified {
     }
 }
 
-pub(super) static RULES: [Rule; 7] = [
+pub(super) static RULES: [Rule; 8] = [
     Rule { name: "a held record at shutdown", check: held_record_survives_a_stop },
     Rule { name: "a held record of an idle sender", check: held_record_is_forwarded_when_idle },
     Rule { name: "input during a restart", check: input_during_a_restart_arrives_once },
@@ -40,6 +43,7 @@ pub(super) static RULES: [Rule; 7] = [
     Rule { name: "a malformed JSON string", check: malformed_string_is_converted },
     Rule { name: "a failing neighbor", check: failing_neighbor_causes_no_duplicates },
     Rule { name: "an unreachable peer", check: unreachable_peer_is_reported },
+    Rule { name: "a backlog behind a slow link", check: backlog_crosses_a_slow_link },
 ];
 
 fn held_record_survives_a_stop(case: Case<'_>) -> Result<(), Unverified> {
@@ -139,7 +143,8 @@ fn failing_neighbor_causes_no_duplicates(case: Case<'_>) -> Result<(), Unverifie
         let reply = run.send_record(marker)?;
 
         // A topic keeps its records, so its consumer waits for a full output instead of overflowing it.
-        let waits_when_full = case.driver.input == Input::Kafka && capacity == Capacity::Full;
+        let is_topic = matches!(case.driver.input, Input::Kafka | Input::EventHubs);
+        let waits_when_full = is_topic && capacity == Capacity::Full;
         if reply == Reply::Final && capacity != Capacity::Blocked && !waits_when_full {
             run.wait_for(marker)?;
         }
@@ -184,4 +189,22 @@ fn unreachable_peer_is_reported(case: Case<'_>) -> Result<(), Unverified> {
     run.stop()?;
 
     Ok(run.expect_once(&markers)?)
+}
+
+fn backlog_crosses_a_slow_link(case: Case<'_>) -> Result<(), Unverified> {
+    case.driver.input.is_cloud_api()?;
+    let mut run = Run::start(case, Timeouts::Short)?;
+
+    let markers = (0..BACKLOG_RECORDS).map(items::numbered_marker);
+    let records: Vec<Vec<u8>> = markers.map(|marker| (case.driver.record)(&marker)).collect();
+    let backlog: Vec<&[u8]> = records.iter().map(Vec::as_slice).collect();
+
+    run.slow_down_peer()?;
+    run.send(&backlog)?;
+    run.wait_for_records(BACKLOG_RECORDS)?;
+    run.wait_for_peer()?;
+    run.wait_for_state(HealthState::Healthy)?;
+    run.stop()?;
+
+    Ok(run.expect_numbered_once(BACKLOG_RECORDS)?)
 }

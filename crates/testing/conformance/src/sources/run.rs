@@ -8,6 +8,7 @@ use tempfile::TempDir;
 use tokio::runtime::Handle;
 
 use super::driver::{Driver, Timeouts};
+use super::items;
 use super::peers::{self, Availability, Peer, Reply};
 use crate::harness::{Harness, poll_until};
 use crate::neighbor::{self, NeighborControl};
@@ -127,6 +128,10 @@ impl<'a> Run<'a> {
             .map_err(|error| format!("failed to change the peer: {error}"))
     }
 
+    pub fn slow_down_peer(&mut self) -> Result<(), String> {
+        self.peer.slow_down().map_err(|error| format!("failed to slow down the peer: {error}"))
+    }
+
     /// Waits until the source has confirmed all records to its peer.
     pub fn wait_for_peer(&self) -> Result<(), String> {
         self.poll("the source did not catch up with its peer", || self.peer.is_caught_up().then_some(()))
@@ -141,6 +146,16 @@ impl<'a> Run<'a> {
             (is_measured || self.count(marker) > 0).then_some(())
         });
         arrival.ok_or_else(|| format!("the record {marker:?} did not arrive: {:?}", self.health()))
+    }
+
+    /// Waits until at least `count` records have arrived.
+    pub fn wait_for_records(&mut self, count: usize) -> Result<(), String> {
+        let arrival = poll_until(self.case.suite.timeout, || {
+            self.collect();
+            (self.received.len() >= count).then_some(())
+        });
+        arrival
+            .ok_or_else(|| format!("{} of {count} records arrived: {:?}", self.received.len(), self.health()))
     }
 
     /// Waits until a counter of the source is above zero.
@@ -169,6 +184,21 @@ impl<'a> Run<'a> {
             Some(marker) => Err(format!("the record {marker:?} arrived {} times", self.count(marker))),
             None => Ok(()),
         }
+    }
+
+    /// Checks that exactly one record has arrived for each of the first `count` numbered markers.
+    pub fn expect_numbered_once(&self, count: usize) -> Result<(), String> {
+        let mut numbers: Vec<usize> =
+            self.received.iter().filter_map(|text| items::marker_number(text)).collect();
+        numbers.sort_unstable();
+
+        if numbers.iter().copied().eq(0..count) {
+            return Ok(());
+        }
+
+        let total = numbers.len();
+        numbers.dedup();
+        Err(format!("{total} records arrived for {count}, and {} of them are distinct", numbers.len()))
     }
 
     /// Polls until `probe` returns a value. The error has `failure` and the health of the source.

@@ -70,6 +70,11 @@ impl Peer for Logpull {
         Ok(())
     }
 
+    fn slow_down(&mut self) -> io::Result<()> {
+        self.server.slow_down();
+        Ok(())
+    }
+
     /// A request for a range confirms the earlier ones.
     fn is_caught_up(&self) -> bool {
         let zone = self.zone.lock();

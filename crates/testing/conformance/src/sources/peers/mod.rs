@@ -2,6 +2,7 @@
 
 mod cloudflare;
 mod docker;
+mod event_hubs;
 mod files;
 pub(super) mod kafka;
 mod kubernetes;
@@ -9,6 +10,7 @@ mod nginx;
 mod pubsub;
 mod senders;
 mod server;
+mod tls_relay;
 
 use std::io;
 use std::path::Path;
@@ -54,6 +56,11 @@ pub(super) trait Peer {
         Err(io::ErrorKind::Unsupported.into())
     }
 
+    /// Puts the peer behind a link with 300 ms of latency and 1 MB/s.
+    fn slow_down(&mut self) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
     /// Returns whether the source has confirmed all items, if the protocol has confirmations. A source may
     /// read unconfirmed items again after an outage.
     fn is_caught_up(&self) -> bool {
@@ -75,6 +82,7 @@ pub(super) fn start(input: Input, directory: &Path, runtime: &Handle) -> io::Res
         Input::Cloudflare => Box::new(cloudflare::Logpull::start(runtime)?),
         Input::PubSub => Box::new(pubsub::Subscription::start(runtime)?),
         Input::Kafka => Box::new(kafka::Topic::start()),
+        Input::EventHubs => Box::new(event_hubs::EventHub::start(runtime)?),
         Input::NginxStatus => Box::new(nginx::StatusPage::start(runtime)?),
     })
 }

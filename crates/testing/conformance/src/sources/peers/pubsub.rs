@@ -51,7 +51,7 @@ impl Backlog {
 
         let mut message = Vec::new();
         match request.uri().path().rsplit('/').next() {
-            Some("Pull") => self.pull(&mut message),
+            Some("Pull") => self.pull(&PullRequest::decode(body).unwrap_or_default(), &mut message),
             Some("Acknowledge") => self.acknowledge(&AcknowledgeRequest::decode(body).unwrap_or_default()),
             _ => self.modify_deadline(&ModifyAckDeadlineRequest::decode(body).unwrap_or_default()),
         }
@@ -62,14 +62,15 @@ impl Backlog {
     }
 
     /// Leases the messages that are due, and writes them as a `PullResponse`.
-    fn pull(&mut self, out: &mut Vec<u8>) {
+    fn pull(&mut self, request: &PullRequest, out: &mut Vec<u8>) {
         const RECEIVED_MESSAGES: u32 = 1;
         const ACK_ID: u32 = 1;
         const MESSAGE: u32 = 2;
         const DATA: u32 = 1;
 
         let now = Instant::now();
-        for (id, message) in self.0.iter_mut().filter(|(_, message)| message.due <= now) {
+        let due = self.0.iter_mut().filter(|(_, message)| message.due <= now);
+        for (id, message) in due.take(request.max_messages as usize) {
             message.due = now + LEASE;
             write::message(RECEIVED_MESSAGES, out, |out| {
                 write::bytes(ACK_ID, id.as_bytes(), out);
@@ -79,7 +80,9 @@ impl Backlog {
     }
 
     fn acknowledge(&mut self, request: &AcknowledgeRequest) {
-        self.0.retain(|id, _| !request.ack_ids.contains(id));
+        for id in &request.ack_ids {
+            self.0.remove(id);
+        }
     }
 
     fn modify_deadline(&mut self, request: &ModifyAckDeadlineRequest) {
@@ -112,12 +115,23 @@ impl Peer for Subscription {
         Ok(())
     }
 
+    fn slow_down(&mut self) -> io::Result<()> {
+        self.server.slow_down();
+        Ok(())
+    }
+
     fn is_caught_up(&self) -> bool {
         self.backlog.lock().0.is_empty()
     }
 }
 
 // The fields that are used from the messages in `google/pubsub/v1/pubsub.proto`.
+
+#[derive(Clone, PartialEq, Message)]
+struct PullRequest {
+    #[prost(uint32, tag = "3")]
+    max_messages: u32,
+}
 
 #[derive(Clone, PartialEq, Message)]
 struct AcknowledgeRequest {

@@ -3,13 +3,14 @@
 use std::convert::Infallible;
 use std::io;
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use http::{Request, Response};
 use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt as _, Full};
-use hyper::body::Incoming;
+use hyper::body::{Body as _, Incoming};
+use testkit::link::SlowLink;
 use tokio::net::TcpListener;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
@@ -24,6 +25,7 @@ type Handler = dyn Fn(&Request<Bytes>) -> MockResponse + Send + Sync;
 pub(super) struct MockServer {
     pub address: SocketAddr,
     availability: watch::Sender<Availability>,
+    slow_link: Arc<OnceLock<SlowLink>>,
     task: JoinHandle<()>,
 }
 
@@ -37,10 +39,13 @@ impl MockServer {
 
         let (availability, observed) = watch::channel(Availability::Reachable);
         let handler: Arc<Handler> = Arc::new(handler);
+        let slow_link = Arc::new(OnceLock::new());
+
+        let served_link = slow_link.clone();
         let task = runtime.spawn(testkit::server::serve(listener, move |request| {
-            respond(request, handler.clone(), *observed.borrow())
+            respond(request, handler.clone(), *observed.borrow(), served_link.clone())
         }));
-        Ok(Self { address, availability, task })
+        Ok(Self { address, availability, slow_link, task })
     }
 
     pub fn url(&self) -> String {
@@ -49,6 +54,11 @@ impl MockServer {
 
     pub fn set_availability(&self, availability: Availability) {
         self.availability.send_replace(availability);
+    }
+
+    /// Delays all further requests by the slow link. A streamed response counts as empty.
+    pub fn slow_down(&self) {
+        self.slow_link.get_or_init(SlowLink::default);
     }
 }
 
@@ -62,6 +72,7 @@ async fn respond(
     request: Request<Incoming>,
     handler: Arc<Handler>,
     availability: Availability,
+    slow_link: Arc<OnceLock<SlowLink>>,
 ) -> io::Result<MockResponse> {
     if availability == Availability::Unreachable {
         return Err(io::ErrorKind::ConnectionAborted.into());
@@ -69,7 +80,13 @@ async fn respond(
 
     let (parts, body) = request.into_parts();
     let body = body.collect().await.map_err(io::Error::other)?;
-    Ok(handler(&Request::from_parts(parts, body.to_bytes())))
+    let request = Request::from_parts(parts, body.to_bytes());
+    let response = handler(&request);
+
+    if let Some(link) = slow_link.get() {
+        link.round_trip(request.body().len() + response.body().size_hint().lower() as usize).await;
+    }
+    Ok(response)
 }
 
 /// Returns a response with status 200.

@@ -9,6 +9,28 @@ use crate::sources::peers::kafka::CORRUPT_BATCH;
 
 pub(super) const DRIVERS: &[Driver] = &[
     Driver {
+        component: "loki.source.azure_event_hubs",
+        input: Input::EventHubs,
+        blocks: r#"
+            loki.source.azure_event_hubs "test" {
+                fully_qualified_namespace = "$PEER"
+                event_hubs                = ["matrix"]
+                group_id                  = "matrix"
+                disallow_custom_messages  = true
+                forward_to                = $LOGS
+                authentication {
+                    mechanism         = "connection_string"
+                    connection_string = "key"
+                }
+            }"#,
+        record: items::azure_resource_log,
+        held: Err(WHOLE_RECORDS),
+        invalid: Ok(Invalid {
+            item: || br#"{"category": "incomplete"}"#.to_vec(),
+            counter: "collector_source_kafka_invalid_messages_total",
+        }),
+    },
+    Driver {
         component: "loki.source.kafka",
         input: Input::Kafka,
         blocks: r#"

@@ -14,9 +14,6 @@ const INVALID_MESSAGES: &str = "collector_receiver_invalid_messages_total";
 const WHOLE_RECORDS: Exemption = Exemption("the protocol delimits every record, so none is held");
 const NO_RECORDS: Exemption = Exemption("each poll measures one state, so there are no records");
 
-/// `loki.source.kafka` with other arguments. It requires a certificate from a public CA, which no mock has.
-const EVENT_HUBS: &str = "loki.source.azure_event_hubs";
-
 /// Sources that only accept their arguments, and read nothing.
 const UNIMPLEMENTED_SOURCES: &[&str] = &["loki.source.windowsevent"];
 
@@ -29,7 +26,5 @@ pub(super) fn drivers() -> impl Iterator<Item = &'static Driver> {
 
 /// Returns whether a source has a driver or is deliberately without one.
 pub(super) fn contains(component: &str) -> bool {
-    drivers().any(|driver| driver.component == component)
-        || component == EVENT_HUBS
-        || UNIMPLEMENTED_SOURCES.contains(&component)
+    drivers().any(|driver| driver.component == component) || UNIMPLEMENTED_SOURCES.contains(&component)
 }
