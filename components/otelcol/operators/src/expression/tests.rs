@@ -16,7 +16,7 @@ fn evaluate(text: &str) -> Result<String, String> {
 #[test]
 fn results_match_those_of_expr() {
     for (text, expected) in [
-        ("{a: 1, 'b c': [{}], 404: nil, (body + '!'): 2,}", r#"{"a":1,"b c":[{}],"404":null,"warn!":2}"#),
+        ("{a: 1, 'b c': [{}], 404: nil, (body + '!'): 2,}", r#"{"404":null,"a":1,"b c":[{}],"warn!":2}"#),
         ("{warn: 13, error: 17}[body]", "13"),
         ("body in {warn: true} ? {a: 1, a: 2}.a : 0", "1"),
         ("map([1], {{n: #}})", r#"[{"n":1}]"#),
