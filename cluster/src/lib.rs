@@ -72,7 +72,8 @@
 //!
 //! ```
 //! use std::{collections::HashMap, time::Duration};
-//! use cluster::{ClaimEvent, Claims, Clock, Lease, ownership::KeySpec, slots::SlotClock};
+//! use cluster::{ClaimEvent, Claims, Clock, Lease, ownership::KeySpec};
+//! use cluster::slots::{SlotClock, SlotNumber};
 //! use tokio::{sync::{mpsc, watch}, task::JoinHandle};
 //!
 //! /// The query interval, in milliseconds.
@@ -85,7 +86,7 @@
 //!
 //! /// Queries one database in each slot that the lease permits. Returns the last row read.
 //! async fn poll_database(
-//!     (lease, clock, slots): (Lease, Clock, SlotClock), first_slot: u64, mut last_row: u64,
+//!     (lease, clock, slots): (Lease, Clock, SlotClock), first_slot: SlotNumber, mut last_row: u64,
 //!     mut stop: watch::Receiver<bool>, rows: mpsc::Sender<u64>,
 //! ) -> u64 {
 //!     let mut slot = first_slot;

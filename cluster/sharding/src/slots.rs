@@ -1,6 +1,7 @@
 //! Slot arithmetic, and a clock that smooths small wall clock steps. Clock readings are passed as arguments;
 //! the caller handles timers and scraping.
 
+use std::ops::Add;
 use std::time::Duration;
 
 use xxhash_rust::xxh3::Xxh3;
@@ -21,6 +22,49 @@ pub fn phase(cluster: &str, key: u64, interval_ms: u64) -> u64 {
     hash.update(&key.to_le_bytes());
     let phase = hash.digest() % interval_ms.max(1);
     phase - phase % (interval_ms / 100).clamp(1, MAX_STEP_MS)
+}
+
+/// The position of a slot among the slots of one key, counted from the Unix epoch. Numbers are comparable
+/// only if they refer to the same phase and interval.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct SlotNumber(pub u64);
+
+impl SlotNumber {
+    /// The first slot after the epoch.
+    pub const FIRST: Self = Self(0);
+
+    /// Returns the slot after this one.
+    #[must_use]
+    pub fn next(self) -> Self {
+        self + 1
+    }
+
+    /// Returns the slot before this one, or [`Self::FIRST`] if there is none.
+    #[must_use]
+    pub fn previous(self) -> Self {
+        Self(self.0.saturating_sub(1))
+    }
+
+    /// Returns the slot that is `count` slots earlier, or `None` if it would precede the epoch.
+    #[must_use]
+    pub fn checked_sub(self, count: u64) -> Option<Self> {
+        self.0.checked_sub(count).map(Self)
+    }
+
+    /// Returns how many slots have begun after `earlier`, up to this one. It is 0 if `earlier` is later.
+    #[must_use]
+    pub fn since(self, earlier: Self) -> u64 {
+        self.0.saturating_sub(earlier.0)
+    }
+}
+
+impl Add<u64> for SlotNumber {
+    type Output = Self;
+
+    /// Returns the slot that is `count` slots later. Saturates instead of overflowing.
+    fn add(self, count: u64) -> Self {
+        Self(self.0.saturating_add(count))
+    }
 }
 
 /// The slots of one key: slot k begins at phase + k·interval, in milliseconds since the Unix epoch.
@@ -45,30 +89,30 @@ impl SlotClock {
 
     /// Returns the slot that contains `now_ms`, or 0 before the first slot after the epoch.
     #[must_use]
-    pub fn slot_at(&self, now_ms: u64) -> u64 {
-        now_ms.saturating_sub(self.phase_ms) / self.interval_ms
+    pub fn slot_at(&self, now_ms: u64) -> SlotNumber {
+        SlotNumber(now_ms.saturating_sub(self.phase_ms) / self.interval_ms)
     }
 
     /// The nominal instant of a slot in milliseconds since the epoch.
     #[must_use]
-    pub fn instant(&self, slot: u64) -> u64 {
-        slot.saturating_mul(self.interval_ms).saturating_add(self.phase_ms)
+    pub fn instant(&self, slot: SlotNumber) -> u64 {
+        slot.0.saturating_mul(self.interval_ms).saturating_add(self.phase_ms)
     }
 
     /// The first slot that has not begun at `now_ms`.
     #[must_use]
-    pub fn next_after(&self, now_ms: u64) -> u64 {
+    pub fn next_after(&self, now_ms: u64) -> SlotNumber {
         if now_ms < self.phase_ms {
-            return 0;
+            return SlotNumber::FIRST;
         }
-        self.slot_at(now_ms).saturating_add(1)
+        self.slot_at(now_ms).next()
     }
 
     /// Returns the slot to wait for after `slot`. It is a later one, unless the clock has jumped back.
     #[must_use]
-    pub fn following(&self, slot: u64, now_ms: u64) -> u64 {
+    pub fn following(&self, slot: SlotNumber, now_ms: u64) -> SlotNumber {
         let has_jumped_back = self.instant(slot) > now_ms.saturating_add(MAX_SLEWED_BACK_MS);
-        self.next_after(now_ms).max(if has_jumped_back { 0 } else { slot.saturating_add(1) })
+        self.next_after(now_ms).max(if has_jumped_back { SlotNumber::FIRST } else { slot.next() })
     }
 }
 
@@ -189,7 +233,7 @@ mod tests {
             prop_assert_eq!(clock.slot_at(clock.instant(slot)), slot);
             prop_assert_eq!(clock.next_after(now), slot + 1);
             prop_assert_eq!(clock.instant(slot + 1) - clock.instant(slot), interval);
-            prop_assert!(clock.instant(0) < interval);
+            prop_assert!(clock.instant(SlotNumber::FIRST) < interval);
         }
 
         #[test]
@@ -216,10 +260,12 @@ mod tests {
 
     #[test]
     fn next_slot_before_first_instant_is_zero() {
-        let clock =
-            (0..).map(|key| SlotClock::new("prod", key, 60_000)).find(|clock| clock.instant(0) > 0).unwrap();
-        assert_eq!(clock.next_after(0), 0);
-        assert_eq!(clock.next_after(clock.instant(0)), 1);
+        let clock = (0..)
+            .map(|key| SlotClock::new("prod", key, 60_000))
+            .find(|clock| clock.instant(SlotNumber::FIRST) > 0)
+            .unwrap();
+        assert_eq!(clock.next_after(0), SlotNumber::FIRST);
+        assert_eq!(clock.next_after(clock.instant(SlotNumber::FIRST)), SlotNumber(1));
     }
 
     /// A clock that started a minute ago, in step with the wall clock.
@@ -291,8 +337,11 @@ mod tests {
     #[test]
     fn following_slot_goes_back_only_after_clock_jump() {
         let slots = SlotClock::new("prod", 1, 15_000);
-        assert_eq!(slots.following(1_000, slots.instant(1_000) - 5), 1_001);
-        assert_eq!(slots.following(1_000, slots.instant(1_003)), 1_004);
-        assert_eq!(slots.following(1_000, slots.instant(760)), 761);
+        assert_eq!(
+            slots.following(SlotNumber(1_000), slots.instant(SlotNumber(1_000)) - 5),
+            SlotNumber(1_001)
+        );
+        assert_eq!(slots.following(SlotNumber(1_000), slots.instant(SlotNumber(1_003))), SlotNumber(1_004));
+        assert_eq!(slots.following(SlotNumber(1_000), slots.instant(SlotNumber(760))), SlotNumber(761));
     }
 }

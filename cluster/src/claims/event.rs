@@ -7,6 +7,7 @@ use parking_lot::Mutex;
 
 use super::lease::Lease;
 use crate::ownership::{Name, StartReason, StopReason};
+use crate::slots::SlotNumber;
 
 /// How long a component may take to complete a handover, unless it calls [`Handover::extend`]. After that,
 /// the key moves without its state.
@@ -27,7 +28,7 @@ pub struct StartEvent {
     /// The key.
     pub key: u64,
     /// The first slot to scrape. If its start time has passed, it is the current slot and is due immediately.
-    pub first_slot: u64,
+    pub first_slot: SlotNumber,
     /// The lease to check before each scrape.
     pub lease: Lease,
     /// How this node acquired the key.

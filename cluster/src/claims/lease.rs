@@ -12,7 +12,10 @@ use std::sync::{
 use parking_lot::Mutex;
 use prometheus::IntCounter;
 
-use crate::{clock::Clock, slots::MAX_SLEWED_BACK_MS};
+use crate::{
+    clock::Clock,
+    slots::{MAX_SLEWED_BACK_MS, SlotNumber},
+};
 
 /// A slot that is further ahead than this was begun before the clock jumped back. Clock skew between nodes
 /// accounts for a few seconds at most.
@@ -67,24 +70,26 @@ struct LeaseState {
     /// Whether the work is continuous, so that no slot counts as missed while the key is held.
     is_continuous: bool,
     /// The next slot that may begin.
-    next: u64,
-    last: Option<u64>,
+    next: SlotNumber,
+    last: Option<SlotNumber>,
     interval_ms: u64,
 }
 
 impl LeaseState {
     /// Forgets slots that lie in the future. They would block the key until the clock has caught up.
     fn rewind(&mut self, now_ms: u64) {
-        if self.next > now_ms.saturating_add(MAX_AHEAD_MS) / self.interval_ms + 1 {
+        let latest_plausible = SlotNumber(now_ms.saturating_add(MAX_AHEAD_MS) / self.interval_ms).next();
+
+        if self.next > latest_plausible {
             // Depending on the key's phase, the current slot is this quotient or the one before it.
-            self.next = (now_ms / self.interval_ms).saturating_sub(1);
+            self.next = SlotNumber(now_ms / self.interval_ms).previous();
             self.last = None;
         }
     }
 }
 
 impl Lease {
-    pub(crate) fn new(node: NodeLease, first_slot: u64, interval_ms: u64) -> Self {
+    pub(crate) fn new(node: NodeLease, first_slot: SlotNumber, interval_ms: u64) -> Self {
         let state = LeaseState {
             open: true,
             is_continuous: false,
@@ -100,18 +105,18 @@ impl Lease {
     /// Returns `false` if the key is no longer held, if this or a later slot has already started, if the slot
     /// precedes the first one, or if the node lease has expired. Costs an uncontended lock and a clock read.
     #[must_use]
-    pub fn begin(&self, slot: u64) -> bool {
+    pub fn begin(&self, slot: SlotNumber) -> bool {
         self.begin_if(slot, |state| slot >= state.next)
     }
 
     /// Like `begin`, for a key that covers several scrapes: the last started slot may be started again while
     /// the key is held. The caller must ensure that no scrape uses a slot twice.
     #[must_use]
-    pub fn begin_shared(&self, slot: u64) -> bool {
+    pub fn begin_shared(&self, slot: SlotNumber) -> bool {
         self.begin_if(slot, |state| slot >= state.next || state.last == Some(slot))
     }
 
-    fn begin_if(&self, slot: u64, is_allowed: impl Fn(&LeaseState) -> bool) -> bool {
+    fn begin_if(&self, slot: SlotNumber, is_allowed: impl Fn(&LeaseState) -> bool) -> bool {
         let mut state = self.shared.state.lock();
         if !is_allowed(&state) && self.shared.node.clock.has_jumped_back() {
             state.rewind(self.shared.node.clock.now().wall_ms);
@@ -119,7 +124,7 @@ impl Lease {
         // Check under the lock, so that a loop that is suspended between the checks cannot pass.
         let allowed = state.open && is_allowed(&state) && !self.shared.node.is_expired();
         if allowed {
-            state.next = slot.saturating_add(1);
+            state.next = slot.next();
             state.last = Some(slot);
         } else if let Some(rejected) = &self.shared.node.rejected {
             rejected.inc();
@@ -140,11 +145,11 @@ impl Lease {
     }
 
     /// Closes the lease and returns the last slot that started.
-    pub(crate) fn close(&self) -> Option<u64> {
+    pub(crate) fn close(&self) -> Option<SlotNumber> {
         let mut state = self.shared.state.lock();
         if state.open && state.is_continuous {
             // Depending on the key's phase, this quotient is the current slot or the next one.
-            state.last = Some(self.shared.node.clock.now().wall_ms / state.interval_ms);
+            state.last = Some(SlotNumber(self.shared.node.clock.now().wall_ms / state.interval_ms));
         }
         state.open = false;
         state.last

@@ -6,6 +6,7 @@ use prometheus::IntCounter;
 use tokio::sync::mpsc;
 
 use super::*;
+use crate::slots::SlotNumber;
 
 fn clock() -> Clock {
     Clock::virtual_from(Duration::from_secs(1_700_000_000))
@@ -16,13 +17,13 @@ fn spec(key: u64) -> KeySpec {
 }
 
 fn lease(first_slot: u64) -> Lease {
-    Lease::new(NodeLease::unbounded(clock()), first_slot, 1_000)
+    Lease::new(NodeLease::unbounded(clock()), SlotNumber(first_slot), 1_000)
 }
 
 fn start_event(key: u64, reason: StartReason, state: Option<&'static [u8]>) -> StartEvent {
     StartEvent {
         key,
-        first_slot: 1,
+        first_slot: SlotNumber(1),
         lease: lease(1),
         reason,
         state: state.map(Bytes::from_static),
@@ -48,26 +49,29 @@ fn handed_over(receiver: &mut mpsc::UnboundedReceiver<Option<Bytes>>) -> Option<
 #[tokio::test(start_paused = true)]
 async fn slots_begin_once_in_order_from_first_slot() {
     let lease = lease(10);
-    assert!(!lease.begin(9));
-    assert!(lease.begin(10));
-    assert!(!lease.begin(10), "a slot begins once");
-    assert!(lease.begin(12), "slots may be skipped");
-    assert!(!lease.begin(11));
-    assert_eq!(lease.close(), Some(12));
-    assert!(!lease.begin(13), "no slot may begin after the lease is closed");
+    assert!(!lease.begin(SlotNumber(9)));
+    assert!(lease.begin(SlotNumber(10)));
+    assert!(!lease.begin(SlotNumber(10)), "a slot begins once");
+    assert!(lease.begin(SlotNumber(12)), "slots may be skipped");
+    assert!(!lease.begin(SlotNumber(11)));
+    assert_eq!(lease.close(), Some(SlotNumber(12)));
+    assert!(!lease.begin(SlotNumber(13)), "no slot may begin after the lease is closed");
     assert!(!lease.is_held());
 }
 
 #[tokio::test(start_paused = true)]
 async fn shared_slot_can_begin_repeatedly_while_held() {
     let lease = lease(10);
-    assert!(!lease.begin_shared(9));
-    assert!(lease.begin_shared(10) && lease.begin_shared(10), "one slot, two scrapes");
-    assert!(lease.begin_shared(11));
-    assert!(!lease.begin_shared(10), "a later slot has already started");
-    assert_eq!(lease.close(), Some(11));
+    assert!(!lease.begin_shared(SlotNumber(9)));
     assert!(
-        !lease.begin_shared(11),
+        lease.begin_shared(SlotNumber(10)) && lease.begin_shared(SlotNumber(10)),
+        "one slot, two scrapes"
+    );
+    assert!(lease.begin_shared(SlotNumber(11)));
+    assert!(!lease.begin_shared(SlotNumber(10)), "a later slot has already started");
+    assert_eq!(lease.close(), Some(SlotNumber(11)));
+    assert!(
+        !lease.begin_shared(SlotNumber(11)),
         "the last slot must not restart after close, because the next owner may hold the key"
     );
 }
@@ -77,9 +81,9 @@ async fn continuous_lease_covers_all_slots_until_it_is_closed() {
     let (scheduled, continuous) = (lease(1_700_000_000), lease(1_700_000_000));
     continuous.set_continuous();
     tokio::time::advance(Duration::from_secs(120)).await;
-    assert_eq!((scheduled.close(), continuous.close()), (None, Some(1_700_000_120)));
+    assert_eq!((scheduled.close(), continuous.close()), (None, Some(SlotNumber(1_700_000_120))));
     tokio::time::advance(Duration::from_secs(5)).await;
-    assert_eq!(continuous.close(), Some(1_700_000_120));
+    assert_eq!(continuous.close(), Some(SlotNumber(1_700_000_120)));
 }
 
 #[tokio::test(start_paused = true)]
@@ -87,15 +91,15 @@ async fn no_slot_begins_after_node_lease_expires() {
     let clock = clock();
     let rejected = IntCounter::new("refused", "refused").unwrap();
     let node_lease = NodeLease::new(clock, rejected.clone());
-    let lease = Lease::new(node_lease.clone(), 0, 1_000);
-    assert!(!lease.begin(1), "the node lease is expired until it is extended");
+    let lease = Lease::new(node_lease.clone(), SlotNumber(0), 1_000);
+    assert!(!lease.begin(SlotNumber(1)), "the node lease is expired until it is extended");
     node_lease.set_deadline(3_000);
-    assert!(lease.begin(1));
+    assert!(lease.begin(SlotNumber(1)));
     tokio::time::advance(Duration::from_millis(3_000)).await;
-    assert!(!lease.begin(2), "the lease must detect the stall without outside input");
+    assert!(!lease.begin(SlotNumber(2)), "the lease must detect the stall without outside input");
     assert_eq!(rejected.get(), 2);
     node_lease.set_deadline(6_000);
-    assert!(lease.begin(2));
+    assert!(lease.begin(SlotNumber(2)));
 }
 
 #[test]
@@ -104,7 +108,9 @@ fn concurrent_begin_and_close_agree_on_last_slot() {
         let lease = lease(0);
         let scrape_lease = lease.clone();
         let scrape_thread = std::thread::spawn(move || {
-            (0..50).fold(None, |last, slot| if scrape_lease.begin(slot) { Some(slot) } else { last })
+            (0..50)
+                .map(SlotNumber)
+                .fold(None, |last, slot| if scrape_lease.begin(slot) { Some(slot) } else { last })
         });
         let reported = lease.close();
         assert_eq!(scrape_thread.join().unwrap(), reported);
@@ -223,11 +229,11 @@ async fn standalone_claims_stop_removed_and_reschedule_changed_keys() {
 #[tokio::test(start_paused = true)]
 async fn lease_follows_backward_clock_jump() {
     let clock = Clock::virtual_from(Duration::from_secs(1_700_003_600));
-    let lease = Lease::new(NodeLease::unbounded(clock.clone()), 1_700_003_600, 1_000);
-    assert!(lease.begin(1_700_003_600));
+    let lease = Lease::new(NodeLease::unbounded(clock.clone()), SlotNumber(1_700_003_600), 1_000);
+    assert!(lease.begin(SlotNumber(1_700_003_600)));
     clock.step_virtual(-3_600_000);
-    let slot = clock.now().wall_ms / 1_000;
-    assert_eq!(slot, 1_700_000_000);
+    let slot = SlotNumber(clock.now().wall_ms / 1_000);
+    assert_eq!(slot, SlotNumber(1_700_000_000));
     assert!(lease.begin(slot));
     assert!(!lease.begin(slot), "a slot still begins only once");
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use crate::harness::{
     MemoryNode, MockComponent, clock, each_held_once, memory_addr as addr, names, participants, wait_until,
 };
+use cluster::slots::SlotNumber;
 use cluster::{Clock, JoinEvent, State, Step, memory::Network};
 
 pub const NAMES: [&str; 5] = ["a", "b", "c", "d", "e"];
@@ -524,7 +525,7 @@ async fn stalled_cluster_fences_resyncs_and_resumes() {
     // All processes stall for 4 s. When they resume, none knows what the others did in the meantime.
     tokio::time::advance(Duration::from_secs(4)).await;
     assert!(
-        before.iter().all(|lease| !lease.begin(u64::MAX - 1)),
+        before.iter().all(|lease| !lease.begin(SlotNumber(u64::MAX - 1))),
         "no slot may begin before the node has synchronized"
     );
     wait_until(Duration::from_secs(10), "each key has one owner again", || each_held_once(&all, &keys)).await;

@@ -12,8 +12,10 @@ use std::{
 use crate::harness::{MemoryNode, clock, memory_addr as addr, participants, wait_until};
 use bytes::Bytes;
 use cluster::{
-    ClaimEvent, Claims, Clock, Lease, Protocols, StartEvent, memory::Network, ownership::KeySpec,
-    slots::SlotClock,
+    ClaimEvent, Claims, Clock, Lease, Protocols, StartEvent,
+    memory::Network,
+    ownership::KeySpec,
+    slots::{SlotClock, SlotNumber},
 };
 use parking_lot::Mutex;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
@@ -31,8 +33,8 @@ struct SlotLog {
 }
 
 impl SlotLog {
-    fn record(&self, key: u64, slot: u64, node: &str) {
-        self.started.lock().entry((key, slot)).or_default().push(node.to_owned());
+    fn record(&self, key: u64, slot: SlotNumber, node: &str) {
+        self.started.lock().entry((key, slot.0)).or_default().push(node.to_owned());
     }
 
     /// Slots begun more than once.
@@ -116,7 +118,7 @@ async fn scrape_loop(start: StartEvent, slots: SlotClock, clock: Clock, name: St
     }
 }
 
-fn begin(lease: &Lease, slot: u64) -> bool {
+fn begin(lease: &Lease, slot: SlotNumber) -> bool {
     lease.begin(slot)
 }
 

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use super::message::Envelope;
 use super::view::Name;
 use crate::placement::Basis;
+use crate::slots::SlotNumber;
 
 /// An action for the driver. Actions must be executed in order.
 #[derive(Debug, Clone, PartialEq)]
@@ -51,7 +52,7 @@ pub struct Start {
     /// The key.
     pub key: u64,
     /// The first slot to scrape. If its start time has passed, it is the current slot and is due immediately.
-    pub first_slot: u64,
+    pub first_slot: SlotNumber,
     /// How this node acquired the key.
     pub reason: StartReason,
     /// The state that the previous owner passed through [`super::Stopped::state`].
@@ -107,7 +108,7 @@ pub struct Stopped {
     /// The key.
     pub key: u64,
     /// The last slot in which a scrape started, if any.
-    pub last_slot: Option<u64>,
+    pub last_slot: Option<SlotNumber>,
     /// The state that the next owner needs to continue (layouts, acknowledged position). State larger than
     /// [`super::MAX_STATE_BYTES`] is dropped and counted.
     pub state: Option<Bytes>,

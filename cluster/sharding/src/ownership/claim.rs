@@ -14,7 +14,7 @@ use super::action::{GAP_BOUNDS, LATENCY_BOUNDS_MS, Start, StartReason};
 use super::context::Context;
 use super::domain::Domain;
 use super::entry::{ConsentRequest, Entry, PendingClaim, RequestState, TokenState};
-use super::message::WantResponse;
+use super::message::{ClaimNumber, WantResponse};
 use super::mutant::Mutant;
 use super::peers::PeerId;
 use super::view::Name;
@@ -91,13 +91,13 @@ impl Entry {
         let Some(clock) = self.clock else { return };
         let current = clock.slot_at(cx.now.wall_ms);
         let last = self.last_ms.max(want.last_ms).map(|last_ms| clock.slot_at(cx.clamp_timestamp(last_ms)));
-        let first_slot = match last.filter(|last| last.saturating_add(1) >= current) {
+        let first_slot = match last.filter(|last| last.next() >= current) {
             _ if cx.mutant(Mutant::CurrentSlotOnClaim) => current,
-            Some(last) => clock.next_after(cx.now.wall_ms).max(last.saturating_add(1)),
+            Some(last) => clock.next_after(cx.now.wall_ms).max(last.next()),
             None => clock.next_after(cx.now.wall_ms.saturating_add(MAX_SKEW_MS)),
         };
         cx.counters.claims += 1;
-        let gap = last.map(|last| first_slot.saturating_sub(last.saturating_add(1)));
+        let gap = last.map(|last| first_slot.since(last.next()));
         let reason = StartReason::Free { left: want.departed_owner.clone() };
         let start = Start { domain: domain.clone(), key, first_slot, reason, state: None, gap };
         self.acquire(cx, start, None);
@@ -147,13 +147,13 @@ impl PendingClaim {
     /// Sends the request to a peer and invalidates its earlier response.
     fn request(&mut self, cx: &mut Context<'_>, domain: &Name, key: u64, peer: PeerId) {
         let now = cx.now.mono_ms;
-        if self.pending.iter().any(|request| request.peer == peer && request.min_claim == cx.sequence) {
+        if self.pending.iter().any(|request| request.peer == peer && request.min_claim == cx.claim_number()) {
             return;
         }
         self.pending.retain(|request| request.peer != peer);
         self.pending.push(ConsentRequest {
             peer,
-            min_claim: cx.sequence,
+            min_claim: cx.claim_number(),
             state: RequestState::Sent { at: now },
             silent_since: now,
             disputed_since: None,
@@ -261,7 +261,7 @@ impl Domain {
         &mut self,
         cx: &mut Context<'_>,
         from: PeerId,
-        claim: u64,
+        claim: ClaimNumber,
         key: u64,
         last_ms: Option<u64>,
         pointers: &Pointers,
@@ -298,7 +298,7 @@ impl Domain {
         &mut self,
         cx: &mut Context<'_>,
         from: PeerId,
-        claim: u64,
+        claim: ClaimNumber,
         key: u64,
         state: RequestState,
     ) {

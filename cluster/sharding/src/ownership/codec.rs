@@ -9,8 +9,8 @@ use bytes::{BufMut, Bytes, BytesMut};
 use thiserror::Error;
 
 use super::message::{
-    Envelope, Grant, MAX_FRAME_BYTES, MAX_KEYS, MAX_NAME_BYTES, MAX_POINTERS, MAX_STATE_BYTES, Message,
-    Pointer, WantResponse,
+    ClaimNumber, Envelope, Grant, MAX_FRAME_BYTES, MAX_KEYS, MAX_NAME_BYTES, MAX_POINTERS, MAX_STATE_BYTES,
+    Message, Pointer, WantResponse,
 };
 use super::view::Name;
 
@@ -105,7 +105,7 @@ impl Message {
 fn put_message(out: &mut BytesMut, message: &Message) {
     match message {
         Message::Want { claim, keys } => {
-            out.put_u64_le(*claim);
+            out.put_u64_le(claim.0);
             put_keys(out, keys);
         }
         Message::WantResponse(response) => put_want_response(out, response),
@@ -114,8 +114,8 @@ fn put_message(out: &mut BytesMut, message: &Message) {
             grants.iter().for_each(|grant| put_grant(out, grant));
         }
         Message::Ack { taken, declined } => {
-            put_pairs(out, taken);
-            put_pairs(out, declined);
+            put_key_claims(out, taken);
+            put_key_claims(out, declined);
         }
         Message::Query { round, keys } => {
             out.put_u64_le(*round);
@@ -132,7 +132,7 @@ fn put_message(out: &mut BytesMut, message: &Message) {
 }
 
 fn put_want_response(out: &mut BytesMut, response: &WantResponse) {
-    out.put_u64_le(response.claim);
+    out.put_u64_le(response.claim.0);
     put_keys(out, &response.free);
     put_keys(out, &response.busy);
     put_keys(out, &response.granting);
@@ -148,7 +148,7 @@ fn put_want_response(out: &mut BytesMut, response: &WantResponse) {
 
 fn put_grant(out: &mut BytesMut, grant: &Grant) {
     out.put_u64_le(grant.key);
-    out.put_u64_le(grant.claim);
+    out.put_u64_le(grant.claim.0);
     out.put_u64_le(grant.last_ms);
     match &grant.state {
         None => out.put_u8(0),
@@ -173,6 +173,15 @@ fn put_pairs(out: &mut BytesMut, pairs: &[(u64, u64)]) {
     }
 }
 
+fn put_key_claims(out: &mut BytesMut, claims: &[(u64, ClaimNumber)]) {
+    put_count(out, claims.len());
+
+    for (key, claim) in claims {
+        out.put_u64_le(*key);
+        out.put_u64_le(claim.0);
+    }
+}
+
 /// Writes a count. Message builders keep counts far below `u32::MAX`.
 fn put_count(out: &mut BytesMut, count: usize) {
     out.put_u32_le(u32::try_from(count).unwrap_or(u32::MAX));
@@ -186,10 +195,10 @@ fn put_name(out: &mut BytesMut, name: &str) {
 
 fn decode_message(input: &mut Reader<'_>, kind: u8) -> Result<Message, DecodeError> {
     Ok(match kind {
-        1 => Message::Want { claim: input.u64("claim")?, keys: input.keys("keys")? },
+        1 => Message::Want { claim: input.claim("claim")?, keys: input.keys("keys")? },
         2 => Message::WantResponse(decode_want_response(input)?),
         3 => Message::Grant(decode_grants(input)?),
-        4 => Message::Ack { taken: input.pairs("taken")?, declined: input.pairs("declined")? },
+        4 => Message::Ack { taken: input.key_claims("taken")?, declined: input.key_claims("declined")? },
         5 => Message::Query { round: input.u64("round")?, keys: input.keys("keys")? },
         6 => Message::Status {
             round: input.u64("round")?,
@@ -204,7 +213,7 @@ fn decode_message(input: &mut Reader<'_>, kind: u8) -> Result<Message, DecodeErr
 
 fn decode_want_response(input: &mut Reader<'_>) -> Result<WantResponse, DecodeError> {
     let mut response = WantResponse {
-        claim: input.u64("claim")?,
+        claim: input.claim("claim")?,
         free: input.keys("free")?,
         busy: input.keys("busy")?,
         granting: input.keys("granting")?,
@@ -230,7 +239,7 @@ fn decode_grants(input: &mut Reader<'_>) -> Result<Vec<Grant>, DecodeError> {
     for _ in 0..count {
         grants.push(Grant {
             key: input.u64("key")?,
-            claim: input.u64("claim")?,
+            claim: input.claim("claim")?,
             last_ms: input.u64("last slot time")?,
             state: match input.u8("state flag")? {
                 0 => None,
@@ -293,6 +302,15 @@ impl<'a> Reader<'a> {
         (0..count).map(|_| Ok((self.u64(field)?, self.u64(field)?))).collect()
     }
 
+    fn claim(&mut self, field: &'static str) -> Result<ClaimNumber, DecodeError> {
+        self.u64(field).map(ClaimNumber)
+    }
+
+    fn key_claims(&mut self, field: &'static str) -> Result<Vec<(u64, ClaimNumber)>, DecodeError> {
+        let count = self.count(field, MAX_KEYS, 16)?;
+        (0..count).map(|_| Ok((self.u64(field)?, self.claim(field)?))).collect()
+    }
+
     fn name(&mut self, field: &'static str) -> Result<Name, DecodeError> {
         let length = usize::from(self.array(field).map(u16::from_le_bytes)?);
         let bytes = self.take(field, length)?;
@@ -314,6 +332,10 @@ mod tests {
 
     use super::*;
 
+    fn claim() -> impl Strategy<Value = ClaimNumber> {
+        any::<u64>().prop_map(ClaimNumber)
+    }
+
     fn pointer() -> impl Strategy<Value = Pointer> {
         (".{0,20}", any::<u64>(), any::<bool>(), vec(any::<u64>(), 0..5)).prop_map(
             |(name, incarnation, taken, keys)| Pointer { name: name.into(), incarnation, taken, keys },
@@ -322,7 +344,7 @@ mod tests {
 
     fn response() -> impl Strategy<Value = Message> {
         let keys = || vec(any::<u64>(), 0..9);
-        (any::<u64>(), keys(), keys(), keys(), vec(any::<(u64, u64)>(), 0..5), vec(pointer(), 0..4)).prop_map(
+        (claim(), keys(), keys(), keys(), vec(any::<(u64, u64)>(), 0..5), vec(pointer(), 0..4)).prop_map(
             |(claim, free, busy, granting, last, pointers)| {
                 Message::WantResponse(WantResponse { claim, free, busy, granting, last, pointers })
             },
@@ -331,7 +353,7 @@ mod tests {
 
     fn grant() -> impl Strategy<Value = Grant> {
         let state = prop::option::of(vec(any::<u8>(), 0..40).prop_map(Bytes::from));
-        (any::<(u64, u64, u64)>(), state).prop_map(|((key, claim, last_ms), state)| Grant {
+        (any::<u64>(), claim(), any::<u64>(), state).prop_map(|(key, claim, last_ms, state)| Grant {
             key,
             claim,
             last_ms,
@@ -341,9 +363,9 @@ mod tests {
 
     fn message() -> impl Strategy<Value = Message> {
         let keys = || vec(any::<u64>(), 0..9);
-        let pairs = || vec(any::<(u64, u64)>(), 0..5);
+        let pairs = || vec((any::<u64>(), claim()), 0..5);
         prop_oneof![
-            (any::<u64>(), keys()).prop_map(|(claim, keys)| Message::Want { claim, keys }),
+            (claim(), keys()).prop_map(|(claim, keys)| Message::Want { claim, keys }),
             response(),
             vec(grant(), 0..4).prop_map(Message::Grant),
             (pairs(), pairs()).prop_map(|(taken, declined)| Message::Ack { taken, declined }),
@@ -370,7 +392,7 @@ mod tests {
             from_incarnation: 1,
             to_incarnation: 2,
             domain: "d".into(),
-            message: Message::Want { claim: 3, keys },
+            message: Message::Want { claim: ClaimNumber(3), keys },
         }
     }
 
@@ -462,14 +484,14 @@ mod tests {
     #[test]
     fn largest_messages_fit_frame_limit() {
         let state = Some(Bytes::from(vec![0; MAX_STATE_BYTES]));
-        let mut grants = vec![Grant { key: 1, claim: 1, last_ms: 1, state }];
-        grants.resize(MAX_KEYS, Grant { key: 1, claim: 1, last_ms: 1, state: None });
+        let mut grants = vec![Grant { key: 1, claim: ClaimNumber(1), last_ms: 1, state }];
+        grants.resize(MAX_KEYS, Grant { key: 1, claim: ClaimNumber(1), last_ms: 1, state: None });
         let keys: Vec<u64> = (0..MAX_KEYS as u64).collect();
         let pointer =
             Pointer { name: "n".repeat(1_000).into(), incarnation: 1, taken: true, keys: keys.clone() };
         let last = keys.iter().map(|key| (*key, 0)).collect();
         let response = WantResponse {
-            claim: 1,
+            claim: ClaimNumber(1),
             free: keys,
             last,
             pointers: vec![pointer; 4],

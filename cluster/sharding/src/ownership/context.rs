@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use super::action::{Counters, StartReason};
 use super::entry::{Entry, TokenState};
+use super::message::ClaimNumber;
 use super::mutant::Mutant;
 use super::outbox::Outbox;
 use super::peers::{PeerId, Peers};
@@ -57,7 +58,7 @@ pub(super) struct NodeStatus {
     /// Whether claims wait indefinitely for silent peers.
     pub(super) responses_required: bool,
     /// Wants with lower numbers predate the last fence and are invalid.
-    pub(super) min_valid_claim: u64,
+    pub(super) min_valid_claim: ClaimNumber,
 }
 
 /// The context for processing one input.
@@ -79,6 +80,11 @@ pub(super) struct Context<'a> {
 }
 
 impl Context<'_> {
+    /// Returns the number of the wants that this input sends. No claim has a higher number yet.
+    pub(super) fn claim_number(&self) -> ClaimNumber {
+        ClaimNumber(self.sequence)
+    }
+
     /// Returns whether the given injected fault is enabled.
     pub(super) fn mutant(&self, mutant: Mutant) -> bool {
         self.mutant == Some(mutant)

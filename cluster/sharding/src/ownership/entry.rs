@@ -4,10 +4,11 @@
 use bytes::Bytes;
 
 use super::action::{Move, Phase, StartReason};
+use super::message::ClaimNumber;
 use super::peers::{PeerId, Peers};
 use super::view::Name;
 use crate::placement::KeyPlacement;
-use crate::slots::SlotClock;
+use crate::slots::{SlotClock, SlotNumber};
 
 /// The retention of trails and of entries for undiscovered keys. A multiple of the time that views need to
 /// converge.
@@ -39,10 +40,10 @@ pub(super) struct Entry {
     /// The start of the last slot that may have been scraped here (ms since the epoch).
     pub(super) last_ms: Option<u64>,
     /// The number of the last granted want. Grants for this or an earlier want are duplicates.
-    pub(super) accepted_claim: u64,
+    pub(super) accepted_claim: ClaimNumber,
     /// The number of the last want whose grant was declined. Resent grants must get the same response,
     /// because the sender acts on it.
-    pub(super) declined_claim: u64,
+    pub(super) declined_claim: ClaimNumber,
     /// Whether peers know that this node has discovered the key, and must be notified when that changes.
     pub(super) announced: bool,
     /// Monotonic ms until which the entry is kept if the key is not discovered.
@@ -86,7 +87,7 @@ pub(super) struct PendingClaim {
 pub(super) struct ConsentRequest {
     pub(super) peer: PeerId,
     /// Responses to wants with lower numbers are ignored.
-    pub(super) min_claim: u64,
+    pub(super) min_claim: ClaimNumber,
     pub(super) state: RequestState,
     /// When the peer became silent (monotonic ms).
     pub(super) silent_since: u64,
@@ -111,7 +112,7 @@ pub(super) enum RequestState {
 /// A key scraped here.
 #[derive(Debug)]
 pub(super) struct HeldKey {
-    pub(super) first_slot: u64,
+    pub(super) first_slot: SlotNumber,
     pub(super) since_ms: u64,
     pub(super) reason: StartReason,
 }
@@ -120,7 +121,7 @@ pub(super) struct HeldKey {
 /// so that a node whose discovery lags can take it over with its series. Otherwise the series end.
 #[derive(Debug)]
 pub(super) struct Retained {
-    pub(super) first_slot: u64,
+    pub(super) first_slot: SlotNumber,
     /// The key's last schedule.
     pub(super) clock: SlotClock,
     /// When the retention ends (monotonic ms).
@@ -131,8 +132,8 @@ pub(super) struct Retained {
 #[derive(Debug)]
 pub(super) struct PendingRelease {
     pub(super) to: PeerId,
-    pub(super) claim: u64,
-    pub(super) first_slot: u64,
+    pub(super) claim: ClaimNumber,
+    pub(super) first_slot: SlotNumber,
     /// The schedule that the driver's response refers to.
     pub(super) clock: SlotClock,
 }
@@ -141,7 +142,7 @@ pub(super) struct PendingRelease {
 #[derive(Debug)]
 pub(super) struct PendingGrant {
     pub(super) to: PeerId,
-    pub(super) claim: u64,
+    pub(super) claim: ClaimNumber,
     pub(super) last_ms: u64,
     /// The key's schedule on this node.
     pub(super) clock: SlotClock,
@@ -243,7 +244,7 @@ impl Entry {
 
 impl PendingClaim {
     /// Returns the index of the pending request to `peer`, if a response numbered `claim` is valid for it.
-    pub(super) fn pending_from(&self, peer: PeerId, claim: u64) -> Option<usize> {
+    pub(super) fn pending_from(&self, peer: PeerId, claim: ClaimNumber) -> Option<usize> {
         self.pending.iter().position(|request| request.peer == peer && claim >= request.min_claim)
     }
 }

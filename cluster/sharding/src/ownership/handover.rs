@@ -11,7 +11,7 @@ use super::domain::Domain;
 use super::entry::{
     Entry, PendingGrant, PendingRelease, RETENTION_MS, Retained, TokenState, Trail, TrailReason,
 };
-use super::message::{Grant, MAX_STATE_BYTES, WantResponse};
+use super::message::{ClaimNumber, Grant, MAX_STATE_BYTES, WantResponse};
 use super::mutant::Mutant;
 use super::peers::PeerId;
 use super::view::Name;
@@ -41,7 +41,7 @@ enum GrantOutcome {
 
 impl Domain {
     /// Responds to a peer's want.
-    pub(super) fn on_want(&mut self, cx: &mut Context<'_>, from: PeerId, claim: u64, keys: &[u64]) {
+    pub(super) fn on_want(&mut self, cx: &mut Context<'_>, from: PeerId, claim: ClaimNumber, keys: &[u64]) {
         let mut response = WantResponse { claim, ..WantResponse::default() };
         let mut release_capacity = self.release_capacity();
         for key in keys {
@@ -76,7 +76,7 @@ impl Domain {
         &mut self,
         cx: &mut Context<'_>,
         from: PeerId,
-        claim: u64,
+        claim: ClaimNumber,
         key: u64,
         has_capacity: bool,
     ) -> WantDecision {
@@ -128,7 +128,7 @@ impl Domain {
             let Some(entry) = self.keys.get_mut(&key) else { continue };
             let TokenState::Releasing(release) = &entry.token else { continue };
 
-            let last_slot = last_slot.unwrap_or_else(|| release.first_slot.saturating_sub(1));
+            let last_slot = last_slot.unwrap_or_else(|| release.first_slot.previous());
             let is_within_limit = state.as_ref().is_none_or(|state| state.len() <= MAX_STATE_BYTES);
             cx.counters.states_dropped += u64::from(!is_within_limit);
 
@@ -154,8 +154,8 @@ impl Domain {
         &mut self,
         cx: &mut Context<'_>,
         from: PeerId,
-        taken: &[(u64, u64)],
-        declined: &[(u64, u64)],
+        taken: &[(u64, ClaimNumber)],
+        declined: &[(u64, ClaimNumber)],
     ) {
         for (key, claim) in taken {
             if let Some(entry) = self.keys.get_mut(key).filter(|entry| entry.is_granted_to(from, *claim)) {
@@ -206,7 +206,14 @@ impl Entry {
         WantDecision::Free { last_ms: self.last_ms, trail }
     }
 
-    fn begin_release(&mut self, cx: &mut Context<'_>, domain: &Name, key: u64, to: PeerId, claim: u64) {
+    fn begin_release(
+        &mut self,
+        cx: &mut Context<'_>,
+        domain: &Name,
+        key: u64,
+        to: PeerId,
+        claim: ClaimNumber,
+    ) {
         let (first_slot, clock) = match (&self.token, self.clock) {
             (TokenState::Held(held), Some(clock)) => (held.first_slot, clock),
             (TokenState::Retained(retained), _) => (retained.first_slot, retained.clock),
@@ -235,7 +242,7 @@ impl Entry {
         });
     }
 
-    fn is_granted_to(&self, peer: PeerId, claim: u64) -> bool {
+    fn is_granted_to(&self, peer: PeerId, claim: ClaimNumber) -> bool {
         matches!(&self.token, TokenState::Granted(granted) if granted.to == peer && granted.claim == claim)
     }
 
@@ -250,10 +257,10 @@ impl Entry {
 
         let clock = self.clock.unwrap_or(granted.clock);
         let by = cx.name(from);
-        let next_slot = clock.slot_at(granted.last_ms).saturating_add(1);
+        let next_slot = clock.slot_at(granted.last_ms).next();
         let first_slot = next_slot.max(clock.slot_at(cx.now.wall_ms));
         let reason = StartReason::Returned { by: by.clone() };
-        let gap = Some(first_slot.saturating_sub(next_slot));
+        let gap = Some(first_slot.since(next_slot));
         let start = Start { domain: domain.clone(), key, first_slot, reason, state: granted.state, gap };
 
         if self.discovered() {
@@ -283,7 +290,7 @@ impl Entry {
             return GrantOutcome::Declined;
         }
 
-        let requested = (cx.status.min_valid_claim..=cx.sequence).contains(&grant.claim);
+        let requested = (cx.status.min_valid_claim..=cx.claim_number()).contains(&grant.claim);
         let Some(clock) = self.clock.filter(|_| requested && !cx.status.drained) else {
             self.declined_claim = self.declined_claim.max(grant.claim);
             return GrantOutcome::Declined;
@@ -308,9 +315,9 @@ impl Entry {
         cx.counters.moves_in += 1;
 
         let name = cx.name(from);
-        let next_slot = clock.slot_at(cx.clamp_timestamp(grant.last_ms)).saturating_add(1);
+        let next_slot = clock.slot_at(cx.clamp_timestamp(grant.last_ms)).next();
         let first_slot = next_slot.max(clock.slot_at(cx.now.wall_ms));
-        let gap = first_slot - next_slot;
+        let gap = first_slot.since(next_slot);
         if is_scheduled {
             record_gap(cx, gap);
         }

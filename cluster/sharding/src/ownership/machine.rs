@@ -9,7 +9,7 @@ use super::claim::{PointerAction, Pointers};
 use super::context::{Context, NodeStatus, Placement};
 use super::domain::Domain;
 use super::key_set::KeyChanges;
-use super::message::{Envelope, Message, WantResponse};
+use super::message::{ClaimNumber, Envelope, Message, WantResponse};
 use super::mutant::Mutant;
 use super::outbox::Outbox;
 use super::peers::{PeerId, Peers, PointerTarget};
@@ -280,7 +280,7 @@ impl Ownership {
         }
         self.counters.fences += u64::from(late_ms > 0);
         self.status.synced = false;
-        self.status.min_valid_claim = self.sequence;
+        self.status.min_valid_claim = ClaimNumber(self.sequence);
         out.push_action(Action::Fence { late_ms });
         let (domains, mut cx) = self.split(out);
         domains.values_mut().for_each(|domain| domain.fence(&mut cx));
@@ -421,7 +421,7 @@ impl Ownership {
 
         match envelope.message {
             Message::Want { claim, keys } => domain.on_want(cx, from, claim, &keys),
-            Message::WantResponse(response) if response.claim <= cx.sequence => {
+            Message::WantResponse(response) if response.claim <= cx.claim_number() => {
                 domain.on_want_response(cx, from, &response, pointers)
             }
             // Ignore a response to a request that was never sent.

@@ -19,6 +19,13 @@ pub const MAX_NAME_BYTES: usize = u16::MAX as usize;
 /// The maximum number of pointers in one response. There is one per node that was given or promised keys.
 pub const MAX_POINTERS: usize = 1_024;
 
+/// The number of a `Want`. Responses, grants and acknowledgements echo it, so that the requester can detect
+/// those that are stale or duplicated.
+///
+/// Numbers increase within one incarnation of the requester. The default value precedes every claim.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ClaimNumber(pub u64);
+
 /// A message with the incarnations of both nodes, so that messages from or to an earlier incarnation are
 /// ignored.
 #[derive(Debug, Clone, PartialEq)]
@@ -39,7 +46,7 @@ pub enum Message {
     /// Requests keys that the sender should own according to its view.
     Want {
         /// An increasing request number, echoed in the response.
-        claim: u64,
+        claim: ClaimNumber,
         /// The requested keys.
         keys: Vec<u64>,
     },
@@ -50,9 +57,9 @@ pub enum Message {
     /// The reply to a `Grant`.
     Ack {
         /// (key, claim) of grants accepted now or earlier.
-        taken: Vec<(u64, u64)>,
+        taken: Vec<(u64, ClaimNumber)>,
         /// (key, claim) of grants that the sender has permanently declined.
-        declined: Vec<(u64, u64)>,
+        declined: Vec<(u64, ClaimNumber)>,
     },
     /// Queries whether the receiver, which is the proposed owner, has discovered and holds the keys.
     Query {
@@ -83,7 +90,7 @@ pub enum Message {
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct WantResponse {
     /// The want's number.
-    pub claim: u64,
+    pub claim: ClaimNumber,
     /// Keys that the sender neither holds nor wants. The nodes in `pointers` must consent as well.
     pub free: Vec<u64>,
     /// Keys that the sender holds or wants, or gave to a peer that has not confirmed yet.
@@ -117,7 +124,7 @@ pub struct Grant {
     /// The key.
     pub key: u64,
     /// Number of the want that it grants.
-    pub claim: u64,
+    pub claim: ClaimNumber,
     /// The start time of the last started slot, in ms since the epoch. The receiver starts after that slot.
     pub last_ms: u64,
     /// The previous owner's state for the key.

@@ -39,7 +39,7 @@ pub use digest::KeysDigest;
 pub use key_set::{KeyChanges, KeySet};
 pub use machine::Ownership;
 pub use message::{
-    Envelope, Grant, MAX_FRAME_BYTES, MAX_KEYS, MAX_NAME_BYTES, MAX_POINTERS, MAX_STATE_BYTES, Message,
-    Pointer, WantResponse,
+    ClaimNumber, Envelope, Grant, MAX_FRAME_BYTES, MAX_KEYS, MAX_NAME_BYTES, MAX_POINTERS, MAX_STATE_BYTES,
+    Message, Pointer, WantResponse,
 };
 pub use view::{KeySpec, Name, Node, NodeState, Now, Settings, StaleDomains, View};

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::action::Action;
 use super::entry::Trail;
-use super::message::{Envelope, Grant, MAX_KEYS, MAX_POINTERS, Message, Pointer, WantResponse};
+use super::message::{ClaimNumber, Envelope, Grant, MAX_KEYS, MAX_POINTERS, Message, Pointer, WantResponse};
 use super::peers::{PeerId, Peers};
 use super::view::Name;
 
@@ -25,8 +25,8 @@ pub(super) struct PendingMessages {
     pub(super) wants: Vec<u64>,
     pub(super) response: Option<WantResponse>,
     pub(super) grants: Vec<Grant>,
-    pub(super) taken: Vec<(u64, u64)>,
-    pub(super) declined: Vec<(u64, u64)>,
+    pub(super) taken: Vec<(u64, ClaimNumber)>,
+    pub(super) declined: Vec<(u64, ClaimNumber)>,
     pub(super) queries: Vec<u64>,
     pub(super) status: Option<Message>,
     pub(super) forgot: Vec<u64>,
@@ -73,7 +73,7 @@ impl PendingMessages {
         messages.extend(self.response.map(Message::WantResponse));
         messages.extend(self.status);
         messages.extend(chunks(&self.forgot).map(|keys| Message::Forgot { keys }));
-        messages.extend(chunks(&self.wants).map(|keys| Message::Want { claim: sequence, keys }));
+        messages.extend(chunks(&self.wants).map(|keys| Message::Want { claim: ClaimNumber(sequence), keys }));
         messages.extend(chunks(&self.queries).map(|keys| Message::Query { round: sequence, keys }));
         messages.extend(grant_frames(self.grants).into_iter().map(Message::Grant));
         messages
@@ -137,7 +137,7 @@ mod tests {
     use super::*;
 
     fn grant(key: u64, bytes: usize) -> Grant {
-        Grant { key, claim: 1, last_ms: 0, state: Some(Bytes::from(vec![0; bytes])) }
+        Grant { key, claim: ClaimNumber(1), last_ms: 0, state: Some(Bytes::from(vec![0; bytes])) }
     }
 
     #[test]
@@ -164,7 +164,7 @@ mod tests {
             .messages(9)
             .into_iter()
             .map(|message| match message {
-                Message::Want { claim: 9, keys } => keys.len(),
+                Message::Want { claim: ClaimNumber(9), keys } => keys.len(),
                 other => panic!("{other:?}"),
             })
             .collect();

@@ -201,9 +201,10 @@ fn nonzero(number: u64) -> Option<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::slots::SlotNumber;
 
     fn start(reason: StartReason, gap: Option<u64>) -> Start {
-        Start { domain: "d".into(), key: 1, first_slot: 1, reason, state: None, gap }
+        Start { domain: "d".into(), key: 1, first_slot: SlotNumber(1), reason, state: None, gap }
     }
 
     #[test]

@@ -6,6 +6,7 @@ use std::collections::HashMap;
 use crate::{
     claims::Lease,
     ownership::{KeyChanges, KeySet, KeySpec},
+    slots::SlotNumber,
 };
 
 #[derive(Default)]
@@ -52,7 +53,7 @@ impl LeaseSet {
     }
 
     /// Closes a key's lease and returns the last slot that started.
-    pub(super) fn close(&mut self, key: u64) -> Option<u64> {
+    pub(super) fn close(&mut self, key: u64) -> Option<SlotNumber> {
         self.open.remove(&key).or_else(|| self.retained.remove(&key))?.close()
     }
 
@@ -85,7 +86,7 @@ mod tests {
     use crate::{claims::NodeLease, clock::Clock};
 
     fn lease() -> Lease {
-        Lease::new(NodeLease::unbounded(Clock::system()), 0, 1_000)
+        Lease::new(NodeLease::unbounded(Clock::system()), SlotNumber::FIRST, 1_000)
     }
 
     fn spec(key: u64) -> KeySpec {
@@ -100,10 +101,10 @@ mod tests {
         leases.set_discovered(KeySet::new(vec![spec(1), spec(2)]));
         leases.open(1, one.clone());
         leases.open(2, other.clone());
-        assert!(one.begin(7) && leases.len() == 2);
+        assert!(one.begin(SlotNumber(7)) && leases.len() == 2);
         leases.set_discovered(KeySet::new(vec![spec(2)]));
-        assert!(!one.begin(8) && other.begin(8));
-        assert_eq!((leases.len(), leases.close(1), leases.close(1)), (1, Some(7), None));
+        assert!(!one.begin(SlotNumber(8)) && other.begin(SlotNumber(8)));
+        assert_eq!((leases.len(), leases.close(1), leases.close(1)), (1, Some(SlotNumber(7)), None));
     }
 
     #[test]
@@ -112,7 +113,7 @@ mod tests {
         let one = lease();
         leases.set_discovered(KeySet::new(vec![spec(2)]));
         leases.open(1, one.clone());
-        assert!(!one.begin(1));
+        assert!(!one.begin(SlotNumber(1)));
         assert_eq!((leases.len(), leases.close_all()), (0, vec![1]));
         assert!(leases.close_all().is_empty());
     }

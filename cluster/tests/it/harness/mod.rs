@@ -17,7 +17,7 @@ use bytes::Bytes;
 use certificates::Certificates;
 use cluster::{
     Channel, ClaimEvent, Claims, Clock, Cluster, Config, Key, Lease, Peer, State, StopCause, memory::Network,
-    ownership::KeySpec, resolve::Dns,
+    ownership::KeySpec, resolve::Dns, slots::SlotNumber,
 };
 use hyper_util::{
     rt::{TokioExecutor, TokioIo},
@@ -361,7 +361,7 @@ pub struct MockComponent {
 
 #[derive(Default)]
 pub struct ComponentState {
-    pub leases: BTreeMap<u64, (Lease, u64)>,
+    pub leases: BTreeMap<u64, (Lease, SlotNumber)>,
     pub states: BTreeMap<u64, Bytes>,
     pub stops: Vec<(u64, StopCause)>,
     pub ended: bool,

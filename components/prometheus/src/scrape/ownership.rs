@@ -5,6 +5,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use cluster::slots::SlotNumber;
 use cluster::{Clock, Cluster, Handover, Lease};
 use key_map::KeyMap;
 use model::Labels;
@@ -104,7 +105,7 @@ impl Slots for TargetShare {
         self.keys.as_ref().map(|keys| keys.assign(self.is_assigned().then_some(hints))).unwrap_or_default()
     }
 
-    fn begin(&self, key: u64, slot: u64) -> bool {
+    fn begin(&self, key: u64, slot: SlotNumber) -> bool {
         match self.leases.read().get(&key) {
             // Several targets may share a key.
             Some(lease) => lease.begin_shared(slot),
@@ -190,8 +191,8 @@ mod tests {
     #[test]
     fn unleased_target_is_scraped_only_without_clustering() {
         let share = TargetShare::new(None);
-        assert!(share.begin(1, 1));
+        assert!(share.begin(1, SlotNumber(1)));
         share.set_assigned(true);
-        assert!(!share.begin(1, 2), "a target without a lease must not be scraped");
+        assert!(!share.begin(1, SlotNumber(2)), "a target without a lease must not be scraped");
     }
 }

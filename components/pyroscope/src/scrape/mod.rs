@@ -14,6 +14,7 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use bytes::{Buf as _, BufMut as _};
 use cluster::ownership::{KeySpec, MAX_STATE_BYTES};
+use cluster::slots::SlotNumber;
 use cluster::{ClaimEvent, StartEvent, StopEvent};
 use component::{
     BuildError, Component, Context, Event, FailureLog, Fanout, NoExports, RunError, Setup, Stop,
@@ -208,7 +209,7 @@ impl Scrape {
     fn start(
         &mut self,
         key: u64,
-        first_slot: Option<u64>,
+        first_slot: Option<SlotNumber>,
         mut previous: Vec<ScrapeLoop>,
         mut inherited: HashMap<u64, DeltaState>,
     ) {

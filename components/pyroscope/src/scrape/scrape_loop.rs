@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use bytes::Bytes;
+use cluster::slots::SlotNumber;
 use component::Fanout;
 use http::{Request, Response};
 use model::profiles::{Profile, Profiles};
@@ -66,7 +67,7 @@ impl ScrapeLoop {
         spec: Arc<ScrapeSpec>,
         shared: Arc<ScrapeContext>,
         schedule: Schedule,
-        first_slot: Option<u64>,
+        first_slot: Option<SlotNumber>,
         delta_state: Arc<Mutex<DeltaState>>,
     ) -> Self {
         let (stop_tx, mut stop_rx) = watch::channel(false);

@@ -93,5 +93,5 @@ pub use key::{KeyAlias, KeyHint, KeyLabels};
 pub use metrics::{Metrics, Summaries};
 pub use protocol::{ContentTypeError, Escaping, ScrapeProtocol, UnknownProtocol};
 pub use registry::{LocalTargets, PoolTargets, Registration, TargetRegistry, TargetSource};
-pub use slots::{Clock, NetworkState, SeriesQuery, Slots, StandaloneSlots, SystemClock};
+pub use slots::{Clock, NetworkState, SeriesQuery, SlotNumber, Slots, StandaloneSlots, SystemClock};
 pub use target::{Health, Target, TargetError, TargetStatus};

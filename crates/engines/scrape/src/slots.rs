@@ -9,6 +9,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use key_map::KeyMap;
 use model::Labels;
+pub use sharding::slots::SlotNumber;
 use tokio::time::Instant;
 
 use crate::continuation::{EndedTarget, ScrapedSeries};
@@ -44,7 +45,7 @@ pub trait Slots: Send + Sync {
 
     /// Returns whether this node may scrape in a slot. Each target of the key calls it just before its
     /// scrape, at most once per slot. If it returns false, the slot is skipped.
-    fn begin(&self, key: u64, slot: u64) -> bool;
+    fn begin(&self, key: u64, slot: SlotNumber) -> bool;
 
     /// Returns the targets that use an inherited identity, by their own key. The engine calls it whenever
     /// it builds its targets; `hints` describes all of them.
@@ -100,25 +101,8 @@ impl Slots for StandaloneSlots {
         key % interval_ms.max(1)
     }
 
-    fn begin(&self, _key: u64, _slot: u64) -> bool {
+    fn begin(&self, _key: u64, _slot: SlotNumber) -> bool {
         true
-    }
-}
-
-/// The position of a slot in a [`Timetable`].
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct SlotNumber(pub u64);
-
-impl SlotNumber {
-    pub(crate) const FIRST: Self = Self(0);
-
-    pub(crate) fn next(self) -> Self {
-        Self(self.0.saturating_add(1))
-    }
-
-    /// Returns how many slots have begun after `earlier`, up to this one.
-    pub(crate) fn since(self, earlier: Self) -> u64 {
-        self.0 - earlier.0
     }
 }
 

@@ -7,7 +7,7 @@ use super::gossip::{MemberState, MembershipView, Stage};
 use super::majority::QuorumView;
 use crate::ownership::{KeySpec, Name, Now, Ownership, Settings, View};
 use crate::placement::domain_of_rank;
-use crate::slots::SlotClock;
+use crate::slots::{SlotClock, SlotNumber};
 
 /// Cluster name of all runs.
 pub(super) const CLUSTER: &str = "sim";
@@ -61,8 +61,8 @@ pub(super) struct Node {
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Loop {
     pub(super) clock: SlotClock,
-    pub(super) next: u64,
-    pub(super) last_started: Option<u64>,
+    pub(super) next: SlotNumber,
+    pub(super) last_started: Option<SlotNumber>,
     /// Invalidates the timers of earlier loops.
     pub(super) generation: u64,
     pub(super) stopping: bool,

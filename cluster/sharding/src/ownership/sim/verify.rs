@@ -9,7 +9,7 @@ use super::gossip::{CONVERGE_MS, DETECT_MS, PROPAGATION_MS};
 use super::node::{CLUSTER, REPLICA_DOMAIN, domain_of};
 use super::script::{Class, KeyPlan};
 use crate::ownership::{Name, Owner, Phase};
-use crate::slots::SlotClock;
+use crate::slots::{SlotClock, SlotNumber};
 
 /// The maximum clock skew between two nodes.
 const SKEW_MS: u64 = 1_000;
@@ -181,8 +181,8 @@ impl Cluster {
             clock.instant(clock.next_after(START_MS + COLD_START_MS))
         };
         let end = self.now - SKEW_MS;
-        let slots = (clock.slot_at(first.min(first_expected))..)
-            .map(|slot| clock.instant(slot))
+        let slots = (clock.slot_at(first.min(first_expected)).0..)
+            .map(|slot| clock.instant(SlotNumber(slot)))
             .take_while(|instant| *instant < end);
         let missed: Vec<u64> = slots.filter(|instant| !scrapes.contains_key(instant)).collect();
         summary.missed += missed.len();
@@ -245,7 +245,7 @@ impl Cluster {
                     ));
                 }
             }
-            slot += 1;
+            slot = slot.next();
         }
     }
 

@@ -9,8 +9,8 @@ use rand::{RngExt, SeedableRng};
 
 use super::harness::{DOMAIN, Harness, keys_owned_by, view};
 use crate::ownership::{
-    Action, Envelope, Grant, KeySpec, MAX_KEYS, MAX_STATE_BYTES, Message, Name, Node, NodeState, Now,
-    Ownership, Phase, Pointer, Settings, StartReason, StopReason, Stopped, View, WantResponse,
+    Action, ClaimNumber, Envelope, Grant, KeySpec, MAX_KEYS, MAX_STATE_BYTES, Message, Name, Node, NodeState,
+    Now, Ownership, Phase, Pointer, Settings, StartReason, StopReason, Stopped, View, WantResponse,
 };
 
 fn large_view(nodes: usize) -> View {
@@ -75,7 +75,7 @@ fn undiscovered_keys_and_domains_are_bounded_and_expire() {
         from_incarnation: 1,
         to_incarnation: 1,
         domain: domain.into(),
-        message: Message::Want { claim: 1, keys },
+        message: Message::Want { claim: ClaimNumber(1), keys },
     };
     for frame in 0..9 {
         let keys = (0..MAX_KEYS as u64).map(|key| frame * MAX_KEYS as u64 + key).collect();
@@ -184,9 +184,11 @@ fn random_message(rng: &mut StdRng) -> Message {
     let pairs = |rng: &mut StdRng| {
         (0..rng.random_range(0..4)).map(|_| (rng.random_range(0..10), rng.random())).collect::<Vec<_>>()
     };
+    let claims =
+        |rng: &mut StdRng| pairs(rng).into_iter().map(|(key, claim)| (key, ClaimNumber(claim))).collect();
     let number = if rng.random_bool(0.5) { rng.random_range(0..50_000) } else { rng.random() };
     match rng.random_range(0..7) {
-        0 => Message::Want { claim: number, keys: keys(rng) },
+        0 => Message::Want { claim: ClaimNumber(number), keys: keys(rng) },
         1 => {
             let name = ["a", "b", "c", "x", "y"][rng.random_range(0..5)].into();
             let pointers = vec![Pointer {
@@ -199,15 +201,22 @@ fn random_message(rng: &mut StdRng) -> Message {
             let busy = keys(rng);
             let granting = keys(rng);
             let last = pairs(rng);
-            Message::WantResponse(WantResponse { claim: number, free, busy, granting, last, pointers })
+            Message::WantResponse(WantResponse {
+                claim: ClaimNumber(number),
+                free,
+                busy,
+                granting,
+                last,
+                pointers,
+            })
         }
         2 => Message::Grant(
             keys(rng)
                 .into_iter()
-                .map(|key| Grant { key, claim: number, last_ms: rng.random(), state: None })
+                .map(|key| Grant { key, claim: ClaimNumber(number), last_ms: rng.random(), state: None })
                 .collect(),
         ),
-        3 => Message::Ack { taken: pairs(rng), declined: pairs(rng) },
+        3 => Message::Ack { taken: claims(rng), declined: claims(rng) },
         4 => Message::Query { round: number, keys: keys(rng) },
         5 => Message::Status { round: number, held: keys(rng), known: keys(rng), unknown: keys(rng) },
         _ => Message::Forgot { keys: keys(rng) },

@@ -2,8 +2,8 @@
 
 use super::harness::{Harness, INTERVAL_MS, clock, envelope, keys_owned_by, view};
 use crate::ownership::{
-    Envelope, KeySpec, Message, Name, NodeState, Ownership, Phase, Pointer, StartReason, StopReason, View,
-    WantResponse,
+    ClaimNumber, Envelope, KeySpec, Message, Name, NodeState, Ownership, Phase, Pointer, StartReason,
+    StopReason, View, WantResponse,
 };
 
 #[test]
@@ -188,7 +188,7 @@ fn dead_peers_keys_are_claimed_and_report_previous_owner() {
 fn messages_for_other_incarnations_are_dropped_and_counted() {
     let mut harness = Harness::cluster(&["a", "b"]);
     harness.keys("a", [1]);
-    let want = Message::Want { claim: 1, keys: vec![1] };
+    let want = Message::Want { claim: ClaimNumber(1), keys: vec![1] };
     for (from_incarnation, to_incarnation) in [(0, 1), (1, 0), (1, 2)] {
         let envelope = Envelope { from_incarnation, to_incarnation, ..envelope(want.clone()) };
         let sent = harness.sent("a").len();

@@ -1,7 +1,9 @@
 //! Tests of handovers: stopping, granting, acknowledging and accepting tokens.
 
 use super::harness::{DOMAIN, Harness, INTERVAL_MS, clock, envelope, keys_owned_by, releasing, view};
-use crate::ownership::{Grant, KeySpec, Message, Name, NodeState, Phase, StartReason, WantResponse};
+use crate::ownership::{
+    ClaimNumber, Grant, KeySpec, Message, Name, NodeState, Phase, StartReason, WantResponse,
+};
 use crate::slots::SlotClock;
 
 #[test]
@@ -57,9 +59,9 @@ fn resent_grant_after_further_handover_starts_nothing() {
     harness.input("a", |machine, now| machine.stopped(now, DOMAIN, vec![stopped]));
     assert_eq!(harness.owners(key), ["b"]);
     harness.view_with_states("b", &[("a", NodeState::Participant), ("b", NodeState::Viewer)]);
-    let want = envelope(Message::Want { claim: 77, keys: vec![key] });
+    let want = envelope(Message::Want { claim: ClaimNumber(77), keys: vec![key] });
     harness.input("b", |machine, now| machine.receive(now, "a", want));
-    let taken = envelope(Message::Ack { taken: vec![(key, 77)], declined: Vec::new() });
+    let taken = envelope(Message::Ack { taken: vec![(key, ClaimNumber(77))], declined: Vec::new() });
     harness.input("b", |machine, now| machine.receive(now, "a", taken));
     assert!(harness.owners(key).is_empty(), "b has handed the key over");
     harness.advance(1_000);
@@ -126,9 +128,12 @@ fn unsolicited_responses_and_grants_are_ignored() {
     let key = keys_owned_by("b", &["a", "b"], 1)[0];
     harness.blocked.insert("a".into(), Vec::new());
     harness.keys("b", [key]);
-    let grant = Message::Grant(vec![Grant { key, claim: u64::MAX, last_ms: 0, state: None }]);
-    let response =
-        Message::WantResponse(WantResponse { claim: u64::MAX, free: vec![key], ..WantResponse::default() });
+    let grant = Message::Grant(vec![Grant { key, claim: ClaimNumber(u64::MAX), last_ms: 0, state: None }]);
+    let response = Message::WantResponse(WantResponse {
+        claim: ClaimNumber(u64::MAX),
+        free: vec![key],
+        ..WantResponse::default()
+    });
     for message in [grant, response] {
         harness.input("b", |machine, now| machine.receive(now, "a", envelope(message)));
     }

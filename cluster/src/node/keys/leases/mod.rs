@@ -26,6 +26,7 @@ use crate::{
         Action, Counters, Envelope, KeySpec, Name, Now, Ownership, Settings, Start, StopReason, Stopped, View,
     },
     placement::Table,
+    slots::SlotNumber,
 };
 
 /// A component's domain.
@@ -39,7 +40,7 @@ struct Domain {
 /// A key that was stopped for a handover and whose component has not responded yet.
 struct PendingHandover {
     handover_id: HandoverId,
-    last_slot: Option<u64>,
+    last_slot: Option<SlotNumber>,
     started_ms: u64,
     progress: Arc<Mutex<HandoverProgress>>,
 }
@@ -51,9 +52,9 @@ impl PendingHandover {
     }
 
     /// Returns the last slot that the next owner must not repeat.
-    fn last_completed_slot(&self) -> Option<u64> {
-        let interrupted = u64::from(self.progress.lock().is_interrupted);
-        self.last_slot.map(|slot| slot.saturating_sub(interrupted))
+    fn last_completed_slot(&self) -> Option<SlotNumber> {
+        let is_interrupted = self.progress.lock().is_interrupted;
+        self.last_slot.map(|slot| if is_interrupted { slot.previous() } else { slot })
     }
 }
 
@@ -372,7 +373,7 @@ impl KeyLeases {
         }
     }
 
-    fn handover(&mut self, cx: &Context, domain: Name, key: u64, last_slot: Option<u64>) -> Handover {
+    fn handover(&mut self, cx: &Context, domain: Name, key: u64, last_slot: Option<SlotNumber>) -> Handover {
         let handover_id = self.last_handover_id.advance();
         let node = self.node.clone();
         let id = (domain.clone(), key);

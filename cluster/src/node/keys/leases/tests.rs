@@ -8,7 +8,8 @@ use futures_util::FutureExt;
 use super::*;
 use crate::{
     claims::{ClaimEvent, Claims},
-    ownership::{Grant, Message, Node, NodeState},
+    ownership::{ClaimNumber, Grant, Message, Node, NodeState},
+    slots::SlotNumber,
 };
 
 struct Fixture {
@@ -58,7 +59,7 @@ impl Fixture {
     /// The node leaves, and a peer wants the key.
     fn handover(&mut self) -> Handover {
         self.view(&[("me", NodeState::Terminating), ("b", NodeState::Participant)]);
-        let message = Message::Want { claim: 1, keys: vec![7] };
+        let message = Message::Want { claim: ClaimNumber(1), keys: vec![7] };
         let envelope = Envelope { from_incarnation: 1, to_incarnation: 1, domain: "d".into(), message };
         self.leases.receive(&mut self.cx, "b", envelope);
         let Some(ClaimEvent::Stop(stop)) = self.after(0) else {
@@ -134,7 +135,7 @@ async fn extended_handover_waits_until_extended_timeout() {
 async fn next_owner_repeats_interrupted_slot() {
     let last_ms = |is_interrupted: bool| {
         let (mut node, lease) = Fixture::holding();
-        assert!(lease.begin(node.cx.clock.wall_ms / 1_000 + 3));
+        assert!(lease.begin(SlotNumber(node.cx.clock.wall_ms / 1_000 + 3)));
         let handover = node.handover();
         if is_interrupted {
             handover.repeat_last_slot();

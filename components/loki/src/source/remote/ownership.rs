@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use std::future::pending;
 
 use cluster::ownership::{KeySpec, StartReason};
-use cluster::slots::SlotClock;
+use cluster::slots::{SlotClock, SlotNumber};
 use cluster::{ClaimEvent, Claims, Clock, Cluster, KeyKind, Lease, StartEvent, StopEvent};
 use component::Setup;
 use xxhash_rust::xxh3::xxh3_64;
@@ -26,7 +26,7 @@ pub(super) struct LogOwnership {
     claims: Option<Claims>,
     keys: HashMap<u64, String>,
     /// The log, its lease and its first slot on this node.
-    leases: HashMap<u64, (String, Lease, u64)>,
+    leases: HashMap<u64, (String, Lease, SlotNumber)>,
     /// When this node lost each log without a handover.
     lost_at: HashMap<u64, u64>,
 }
@@ -34,7 +34,7 @@ pub(super) struct LogOwnership {
 /// The permission to forward the lines of a log.
 pub(super) struct ForwardPermit {
     lease: Lease,
-    first_slot: u64,
+    first_slot: SlotNumber,
     clock: Clock,
     slots: SlotClock,
 }
@@ -43,7 +43,7 @@ impl ForwardPermit {
     pub fn is_granted(&self) -> bool {
         let now = self.clock.now().wall_ms;
         // The current slot, not the next one.
-        let slot = self.slots.next_after(now).saturating_sub(1);
+        let slot = self.slots.next_after(now).previous();
         // The previous owner has stopped, so the lease suffices. Slots only record how long this node had
         // the log, and a short-lived pod may be deleted before the first one begins.
         if slot < self.first_slot { self.lease.is_held() } else { self.lease.begin_shared(slot) }

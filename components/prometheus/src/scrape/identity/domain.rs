@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cluster::ownership::{KeySet, KeySpec, Name, Phase};
+use cluster::slots::SlotNumber;
 use cluster::{ClaimEvent, Claims, Cluster, StartEvent};
 use futures_util::future::BoxFuture;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
@@ -217,7 +218,7 @@ impl Router {
             let ReleasedState { last_slot, state, .. } = released.await.unwrap_or_default();
             // Slot numbers are comparable only within one interval.
             let last_slot = last_slot.filter(|_| previous_interval_ms == interval_ms);
-            start.first_slot = start.first_slot.max(last_slot.map_or(next_slot, |last| last + 1));
+            start.first_slot = start.first_slot.max(last_slot.map_or(next_slot, SlotNumber::next));
             start.state = state.or(start.state.take());
             (member, start)
         }));

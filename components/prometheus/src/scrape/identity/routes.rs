@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use std::time::Duration;
 
 use cluster::ownership::{KeySet, KeySpec, StartReason};
+use cluster::slots::SlotNumber;
 use cluster::{Lease, StartEvent};
 use tokio::time::Instant;
 
@@ -16,7 +17,7 @@ struct KeyHolder {
     /// `None` after the key was stopped.
     lease: Option<Lease>,
     interval_ms: u64,
-    first_slot: u64,
+    first_slot: SlotNumber,
     /// Since when the key is stopped, or no member wants it.
     idle_since: Option<Instant>,
 }
@@ -207,7 +208,14 @@ mod tests {
 
     fn start_event(key: u64, lease: &Lease) -> StartEvent {
         let reason = StartReason::Rescheduled;
-        StartEvent { key, first_slot: 0, lease: lease.clone(), reason, state: None, gap: None }
+        StartEvent {
+            key,
+            first_slot: SlotNumber::FIRST,
+            lease: lease.clone(),
+            reason,
+            state: None,
+            gap: None,
+        }
     }
 
     /// Runs the steps and describes each result. With `is_full`, every reconciliation visits all holders.

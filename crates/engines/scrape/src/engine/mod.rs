@@ -130,7 +130,7 @@ pub enum DropReason {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ReleasedState {
     /// The last slot in which this node started a scrape, or else the one before the first that it owned.
-    pub last_slot: Option<u64>,
+    pub last_slot: Option<SlotNumber>,
     /// The state to pass to [`Engine::own`] on the other node.
     pub state: Option<Bytes>,
     /// Whether the engine stopped during a scrape of the last slot, so that the other node should repeat it.
@@ -316,10 +316,8 @@ impl Engine {
     ///
     /// A key that is not in the target set is kept with its state until [`Engine::disown`],
     /// [`Engine::retire`] or [`Engine::release`]. A target that joins an owned key starts at the next slot.
-    pub fn own(&self, key: u64, first_slot: u64, state: Option<Bytes>) {
-        self.shared
-            .inbox
-            .push_command(ClaimKey(key), Command::Own { first_slot: SlotNumber(first_slot), state });
+    pub fn own(&self, key: u64, first_slot: SlotNumber, state: Option<Bytes>) {
+        self.shared.inbox.push_command(ClaimKey(key), Command::Own { first_slot, state });
     }
 
     /// Removes a key and its targets from this node. No staleness markers are sent, because another node

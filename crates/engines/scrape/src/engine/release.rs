@@ -23,7 +23,7 @@ pub(super) struct PendingRelease {
 impl PendingRelease {
     /// Begins a release. A key that was acquired but not scraped yet continues at `first_unscraped_slot`.
     pub(super) fn new(request: ReleaseRequest, first_unscraped_slot: Option<SlotNumber>) -> Self {
-        let last_slot = first_unscraped_slot.and_then(|slot| slot.0.checked_sub(1)).map(SlotNumber);
+        let last_slot = first_unscraped_slot.and_then(|slot| slot.checked_sub(1));
         Self { request, last_slot, handovers: Vec::new(), running: Vec::new(), is_interrupted: false }
     }
 
@@ -63,7 +63,7 @@ impl PendingRelease {
         };
         // The caller may have stopped waiting.
         let _ = self.request.reply.send(State {
-            last_slot: self.last_slot.map(|slot| slot.0),
+            last_slot: self.last_slot,
             state,
             is_interrupted: self.is_interrupted,
         });

@@ -489,7 +489,7 @@ mod tests {
             0
         }
 
-        fn begin(&self, _: u64, _: u64) -> bool {
+        fn begin(&self, _: u64, _: crate::SlotNumber) -> bool {
             true
         }
 

@@ -531,7 +531,7 @@ impl Driver {
     fn scrape(&mut self, id: TargetId, slot: SlotNumber, now: i64) {
         let Some(entry) = self.entries.get_mut(&id) else { return };
         let key = ClaimKey::of(&entry.target);
-        if !self.shared.deps.slots.begin(key.0, slot.0) {
+        if !self.shared.deps.slots.begin(key.0, slot) {
             self.shared.deps.metrics.slots_denied.inc();
             return;
         }

@@ -3,7 +3,7 @@
 use super::*;
 use crate::KeyLabels;
 
-const SLOT: u64 = (EPOCH / 10_000) as u64;
+const SLOT: SlotNumber = SlotNumber((EPOCH / 10_000) as u64);
 
 /// The target `t` with another label.
 fn variant(shard: &str) -> Labels {

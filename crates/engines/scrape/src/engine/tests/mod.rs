@@ -33,7 +33,7 @@ use tokio::time::Instant;
 
 use super::*;
 use crate::fetch::{ResponseFuture, TransportError};
-use crate::slots::NetworkState;
+use crate::slots::{NetworkState, SlotNumber};
 use crate::testing::{BodyEnd, ChunkedBody, text};
 
 /// The virtual epoch: a round number of seconds.
@@ -134,7 +134,7 @@ impl Clock for TestClock {
 #[derive(Default)]
 struct QuarterPhaseSlots {
     denied: AtomicBool,
-    requested: Mutex<Vec<(u64, u64)>>,
+    requested: Mutex<Vec<(u64, SlotNumber)>>,
     network: Mutex<NetworkState>,
 }
 
@@ -143,7 +143,7 @@ impl Slots for QuarterPhaseSlots {
         interval_ms / 4
     }
 
-    fn begin(&self, key: u64, slot: u64) -> bool {
+    fn begin(&self, key: u64, slot: SlotNumber) -> bool {
         self.requested.lock().push((key, slot));
         !self.denied.load(Ordering::Relaxed)
     }

@@ -146,11 +146,11 @@ async fn target_limit_and_pool_size_count_only_owned_targets() {
         (owned, discovered, metrics.exceeded_target_limit.get())
     };
     harness.engine.set_targets(["t", "u", "v"].map(target).into());
-    harness.engine.own(key("t"), (EPOCH / 10_000) as u64, None);
+    harness.engine.own(key("t"), SlotNumber((EPOCH / 10_000) as u64), None);
     harness.advance_to(3.0).await;
     assert_eq!(harness.take_samples(), ["a @2.5 1", "up @2.5 1"]);
     assert_eq!(counts(), (1, 3, 0));
-    harness.engine.own(key("u"), (EPOCH / 10_000) as u64 + 1, None);
+    harness.engine.own(key("u"), SlotNumber((EPOCH / 10_000) as u64 + 1), None);
     harness.advance_to(13.0).await;
     assert_eq!((harness.engine.overview().down, counts()), (2, (2, 3, 1)));
     harness.engine.disown(key("t"));

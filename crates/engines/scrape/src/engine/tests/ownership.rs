@@ -13,8 +13,8 @@ pub(super) fn assigned_harness(
 }
 
 /// Returns the slot that begins a quarter of an interval after this many seconds from the epoch.
-pub(super) fn slot(seconds: i64) -> u64 {
-    ((EPOCH + seconds * 1000) / 10_000) as u64
+pub(super) fn slot(seconds: i64) -> SlotNumber {
+    SlotNumber(((EPOCH + seconds * 1000) / 10_000) as u64)
 }
 
 #[tokio::test(start_paused = true)]

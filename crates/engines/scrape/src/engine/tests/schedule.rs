@@ -10,7 +10,7 @@ async fn targets_are_scraped_at_nominal_slot_times() {
         harness.take_samples(),
         ["a @2.5 1", "up @2.5 1", "a @12.5 1", "up @12.5 1", "a @22.5 1", "up @22.5 1"]
     );
-    let slots: Vec<u64> = harness.slots.requested.lock().iter().map(|(_, slot)| *slot).collect();
+    let slots: Vec<u64> = harness.slots.requested.lock().iter().map(|(_, slot)| slot.0).collect();
     let first = (EPOCH / 10_000) as u64;
     assert_eq!(slots, [first, first + 1, first + 2]);
 }
@@ -48,7 +48,7 @@ async fn hanging_target_is_scraped_in_every_slot() {
     assert_eq!(lines.len(), 6, "{lines:?}");
     assert!(lines.iter().all(|line| line.starts_with("up @") && line.ends_with(" 0")), "{lines:?}");
     assert_eq!(harness.deps.metrics.slots_skipped.get(), 0);
-    let slots: Vec<u64> = harness.slots.requested.lock().iter().map(|(_, slot)| *slot).collect();
+    let slots: Vec<u64> = harness.slots.requested.lock().iter().map(|(_, slot)| slot.0).collect();
     assert!(slots.windows(2).all(|pair| pair[0] + 1 == pair[1]), "{slots:?}");
 }
 

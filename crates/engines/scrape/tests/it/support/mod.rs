@@ -147,7 +147,7 @@ impl Harness {
         let sync_result = engine.set_targets((0..HEALTHY_TARGETS).map(healthy_target).chain([bad]).collect());
         // A first slot in the past triggers an immediate scrape, so the bad target does not wait an hour for
         // its next slot.
-        sync_result.keys.iter().for_each(|(key, _)| engine.own(*key, 0, None));
+        sync_result.keys.iter().for_each(|(key, _)| engine.own(*key, scrape::SlotNumber::FIRST, None));
         Self { engine, sink, registry }
     }
 
