@@ -97,7 +97,7 @@ pub(crate) fn set_max_response_bytes(consumer: &NativeConsumer, bytes: usize) {
     let mut error = [0; 128];
 
     // SAFETY: the client is alive, and owns its configuration. For this property, the function stores an
-    // aligned integer, which the library's threads load anew for each response. Either value is valid there.
+    // aligned integer, which the library's threads reload for each response. Either value is valid there.
     unsafe {
         sys::rd_kafka_conf_set(
             sys::rd_kafka_conf(consumer.base().native_ptr()).cast_mut(),
