@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use bytes::Bytes;
+use loadtest::port::PortReservation;
 use loadtest::process::Process;
 use tokio::process::Command;
 
@@ -22,7 +23,8 @@ struct Exporter {
 impl Exporter {
     /// Starts an exporter. `arguments` must end with the flag for the listen address.
     async fn start(program: &str, arguments: &str, path: &str, dir: &Path) -> Result<Self> {
-        let address = std::net::TcpListener::bind("127.0.0.1:0")?.local_addr()?;
+        let port = PortReservation::reserve()?;
+        let address = port.address();
         let mut command = Command::new(std::path::absolute(program)?);
         command.args(format!("{arguments}={address}").split(' ')).current_dir(dir);
         let process = Process::spawn(program, command, &dir.join("log"))?;

@@ -4,7 +4,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use loadtest::process::{PortReservation, Process, ProcessError};
+use loadtest::port::PortReservation;
+use loadtest::process::{Process, ProcessError};
 use loadtest::receiver::{Receiver, ReceiverTotals, Sink};
 use loadtest::stats::ProcessStats;
 use loadtest::targets::{TargetOptions, TargetsError};
@@ -187,7 +188,6 @@ pub(super) async fn start(
     let mut command = Command::new(&agent.binary);
     command.args((agent.arguments)(&job)).args(&agent.extra_arguments);
     let number = port.number();
-    drop(port);
     let process = Process::spawn(&agent.name, command, &log)?;
     process
         .wait_until_ready(&format!("http://127.0.0.1:{number}{}", agent.ready_path), READY_TIMEOUT)

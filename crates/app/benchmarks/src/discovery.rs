@@ -9,7 +9,8 @@ use std::time::{Duration, Instant};
 use clap::{Args, ValueEnum};
 use loadtest::http::{Client, LOOPBACK, Server};
 use loadtest::local_cluster::metric_sum;
-use loadtest::process::{PortReservation, Process};
+use loadtest::port::PortReservation;
+use loadtest::process::Process;
 use loadtest::stats::ProcessStats;
 use serde::Serialize;
 use tokio::process::Command;
@@ -155,8 +156,8 @@ impl RunningAgent {
         cluster: bool,
         seed: Option<&Self>,
     ) -> Result<Self, String> {
-        let port = PortReservation::reserve().map_err(|error| error.to_string())?.number();
-        let (address, file) = (format!("127.0.0.1:{port}"), dir.join("config.alloy"));
+        let port = PortReservation::reserve().map_err(|error| error.to_string())?;
+        let (address, file) = (port.address().to_string(), dir.join("config.alloy"));
         std::fs::create_dir_all(dir).map_err(|error| error.to_string())?;
         std::fs::write(&file, configuration).map_err(|error| error.to_string())?;
         let mut command = Command::new(&agent.binary);

@@ -14,7 +14,8 @@ use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
 use loadtest::http::{Client, Handler, HttpResponse, LOOPBACK, Server, text};
 use loadtest::local_cluster::metric_sum;
-use loadtest::process::{PortReservation, Process};
+use loadtest::port::PortReservation;
+use loadtest::process::Process;
 use loadtest::stats::ProcessStats;
 use parking_lot::Mutex;
 use serde::Serialize;
@@ -210,7 +211,8 @@ impl RunningAgent {
         let dir = tempfile::tempdir().map_err(io_error)?;
         let sink = Arc::new(Sink::default());
         let server = Server::bind(LOOPBACK, sink.clone()).await.map_err(io_error)?;
-        let port = PortReservation::reserve().map_err(io_error)?.number();
+        let reservation = PortReservation::reserve().map_err(io_error)?;
+        let port = reservation.number();
         let job =
             LogJob { dir: dir.path().to_owned(), glob, port, sink: format!("http://{}", server.address()) };
         let mut command = Command::new(&agent.binary);

@@ -17,7 +17,8 @@ use hyper::body::Incoming;
 use hyper_util::client::legacy::Client as PooledClient;
 use hyper_util::rt::TokioExecutor;
 use loadtest::http::{Handler, HttpResponse, LOOPBACK, Server, text};
-use loadtest::process::{PortReservation, Process, Signal};
+use loadtest::port::PortReservation;
+use loadtest::process::{Process, Signal};
 use loadtest::stats::ProcessStats;
 use otlp::{Kind, Part, RequestWriter, ScopeGroupWriter, Severity, SpanKind, Telemetry};
 use serde::Serialize;
@@ -365,8 +366,8 @@ impl Driver {
         let sink = Arc::new(Sink::default());
         let server = Server::bind(LOOPBACK, sink.clone()).await.map_err(io_error)?;
         let reserve = || PortReservation::reserve().map_err(io_error);
-        let [port, admin_port, producer_port] =
-            [reserve()?, reserve()?, reserve()?].map(|port| port.number());
+        let reservations = [reserve()?, reserve()?, reserve()?];
+        let [port, admin_port, producer_port] = reservations.each_ref().map(PortReservation::number);
         let file = dir.path().join("configuration");
         let sink_url = format!("http://{}", server.address());
         let (configuration, producer) = if case == OtlpCase::KafkaLogs {

@@ -1,8 +1,10 @@
 //! The local ports of the agents that a session starts.
 
 use std::net::{Ipv4Addr, SocketAddr, TcpListener as StdListener, UdpSocket as StdSocket};
+use std::ops::Range;
 
-use anyhow::Result;
+use anyhow::{Result, bail};
+use loadtest::port::PortReservation;
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 
@@ -12,21 +14,35 @@ use crate::redirect::{Addresses, Transport};
 /// Binding this address selects a free port.
 pub const ANY_LOCAL_PORT: (Ipv4Addr, u16) = (Ipv4Addr::LOCALHOST, 0);
 
-/// Ports that stay bound until the agents start, so that no port is assigned twice.
-#[derive(Default)]
+/// The UDP ports to choose from. They are below the ephemeral range, so the system assigns them to no one.
+const UDP_PORTS: Range<u16> = 20_000..23_000;
+
+/// The ports that the agents bind. No other socket gets one of them while the session runs.
+#[derive(Debug, Default)]
 pub struct Reservations {
-    tcp: Vec<StdListener>,
-    udp: Vec<StdSocket>,
+    tcp: Vec<PortReservation>,
+    /// A UDP port cannot be held for another process, so sessions claim the TCP port with the same number.
+    udp_claims: Vec<StdListener>,
 }
 
 impl Reservations {
     /// Reserves a TCP port.
     pub fn tcp(&mut self) -> Result<SocketAddr> {
-        Ok(self.tcp.push_mut(StdListener::bind(ANY_LOCAL_PORT)?).local_addr()?)
+        Ok(self.tcp.push_mut(PortReservation::reserve()?).address())
     }
 
     fn udp(&mut self) -> Result<SocketAddr> {
-        Ok(self.udp.push_mut(StdSocket::bind(ANY_LOCAL_PORT)?).local_addr()?)
+        for port in UDP_PORTS {
+            let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
+            let Ok(claim) = StdListener::bind(address) else { continue };
+
+            if StdSocket::bind(address).is_ok() {
+                self.udp_claims.push(claim);
+                return Ok(address);
+            }
+        }
+
+        bail!("no local UDP port in {UDP_PORTS:?} is free; stop the programs that use them")
     }
 }
 

@@ -35,6 +35,7 @@ pub struct Session {
     tasks: JoinSet<()>,
     /// Empty if the user runs the agents.
     agents: Vec<Agent>,
+    reservations: Reservations,
     /// Declared after the agents, so that it is deleted after they are killed.
     directory: Option<TempDir>,
     /// The parts of the configuration that do not run.
@@ -51,6 +52,7 @@ impl Session {
             pushed_times: PushedTimes::default(),
             tasks: JoinSet::new(),
             agents: Vec::new(),
+            reservations: Reservations::default(),
             directory: None,
             disabled: Vec::new(),
             notes: Vec::new(),
@@ -86,9 +88,8 @@ impl Session {
         let mut session = Self::new(programs.reference, ignore);
         let root = session.directory.insert(private_directory()?).path().to_owned();
 
-        let mut reservations = Reservations::default();
-        let reference = session.prepare(Side::Reference, programs, &root, &mut reservations)?;
-        let collector = session.prepare(Side::Collector, programs, &root, &mut reservations)?;
+        let reference = session.prepare(Side::Reference, programs, &root)?;
+        let collector = session.prepare(Side::Collector, programs, &root)?;
         session.notes = session.disabled.iter().map(|part| format!("Disabled {part}")).collect();
 
         if programs.reference != Reference::Alloy {
@@ -101,7 +102,6 @@ impl Session {
             session.notes.push(format!("Send test data for {} to {address}", first.name));
         }
 
-        drop(reservations);
         for launch in [&reference, &collector] {
             session.agents.push(Agent::spawn(programs, launch)?);
         }
@@ -117,18 +117,13 @@ impl Session {
     }
 
     /// Writes one agent's configuration, and starts the receivers of its writers.
-    fn prepare(
-        &mut self,
-        side: Side,
-        programs: &Programs,
-        root: &Path,
-        reservations: &mut Reservations,
-    ) -> Result<Launch> {
+    fn prepare(&mut self, side: Side, programs: &Programs, root: &Path) -> Result<Launch> {
         let storage = root.join(side.name(self.reference));
         let config = storage.with_extension(self.reference.extension());
-        let address = reservations.tcp()?;
+        let address = self.reservations.tcp()?;
 
         let capture = self.capture(side).clone();
+        let reservations = &mut self.reservations;
         let mut ports = Ports { capture, tasks: &mut self.tasks, reservations, listeners: Vec::new() };
         let rewritten = redirect::rewrite(programs, side, &storage, &mut ports)?;
         std::fs::write(&config, rewritten.text)?;

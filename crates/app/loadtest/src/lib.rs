@@ -14,6 +14,7 @@ pub mod load;
 pub mod local_cluster;
 pub mod logs;
 pub mod otlp;
+pub mod port;
 pub mod process;
 pub mod receiver;
 pub mod relay;

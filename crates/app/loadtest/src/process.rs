@@ -2,7 +2,6 @@
 //! drop. Clusters and agent comparisons both use it.
 
 use std::io::{Read as _, Seek as _, SeekFrom};
-use std::net::{Ipv4Addr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};
 use std::time::{Duration, Instant};
@@ -286,27 +285,6 @@ pub async fn interrupted() {
     }
 }
 
-/// A reserved loopback port. Drop it immediately before a process binds the port.
-#[derive(Debug)]
-pub struct PortReservation {
-    _listener: TcpListener,
-    number: u16,
-}
-
-impl PortReservation {
-    /// Reserves an ephemeral port.
-    pub fn reserve() -> std::io::Result<Self> {
-        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
-        let number = listener.local_addr()?.port();
-        Ok(Self { _listener: listener, number })
-    }
-
-    /// Its number.
-    pub fn number(&self) -> u16 {
-        self.number
-    }
-}
-
 #[cfg(unix)]
 mod os {
     use rustix::process::{Pid, Signal as UnixSignal, kill_process};
@@ -408,9 +386,9 @@ mod tests {
     #[tokio::test]
     async fn readiness_timeout_error_has_the_last_response() {
         let (_dir, process) = shell("sleep 60");
-        let port = PortReservation::reserve().unwrap().number();
-        let error =
-            process.wait_until_ready(&format!("http://127.0.0.1:{port}/"), Duration::ZERO).await.unwrap_err();
+        let port = crate::port::PortReservation::reserve().unwrap();
+        let url = format!("http://{}/", port.address());
+        let error = process.wait_until_ready(&url, Duration::ZERO).await.unwrap_err();
         assert!(
             matches!(&error, ProcessError::NotReady { last_response, .. } if last_response.contains("refused")),
             "{error}"

@@ -1,7 +1,6 @@
 //! A cluster node: its process, files and lifecycle state.
 
 use std::ffi::OsString;
-use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,10 +10,11 @@ use tokio::process::Command;
 
 use super::status::NodeClient;
 use super::{ClusterError, Launch, NODE_VARIABLE, SharedState, system_error};
-use crate::process::{PortReservation, Process, ProcessError, Signal, Stopped};
+use crate::port::PortReservation;
+use crate::process::{Process, ProcessError, Signal, Stopped};
 use crate::relay::Relay;
 
-/// The number of ports to try. Another process can bind a port before the node does.
+/// The number of ports to try. Except on Linux, another process can bind a port before the node does.
 const MAX_PORT_ATTEMPTS: usize = 5;
 
 /// The lifecycle state of a node.
@@ -49,9 +49,8 @@ pub struct Node {
 
 #[derive(Debug)]
 struct Inner {
-    port: u16,
-    /// Reserves the port until the process starts.
-    reserved_port: Option<PortReservation>,
+    /// Peers keep dialing a node that has exited, so its port stays reserved.
+    port: PortReservation,
     state: State,
     process: Option<Arc<Process>>,
     /// The binary that replaces the cluster's binary until the node has been ready once.
@@ -74,13 +73,7 @@ impl Node {
         let relay =
             relay.map_err(|source| system_error(format!("failed to start a relay for {name}"), source))?;
         let first_binary = shared.options.upgrade_from.clone().filter(|_| number <= shared.options.nodes);
-        let inner = Inner {
-            port: reserved_port.number(),
-            reserved_port: Some(reserved_port),
-            state: State::Starting,
-            process: None,
-            first_binary,
-        };
+        let inner = Inner { port: reserved_port, state: State::Starting, process: None, first_binary };
         Ok(Self {
             shared: Arc::clone(shared),
             name: name.to_owned(),
@@ -100,7 +93,7 @@ impl Node {
     /// `127.0.0.1:port` of its listener.
     #[must_use]
     pub fn address(&self) -> String {
-        format!("127.0.0.1:{}", self.inner.lock().port)
+        self.inner.lock().port.address().to_string()
     }
 
     /// Returns the `127.0.0.1:port` address that the node advertises to its peers.
@@ -226,11 +219,10 @@ impl Node {
         inner.state = State::Starting;
         self.write_config(&self.shared.config.lock())?;
         if let Some(relay) = &self.relay {
-            relay.set_upstream((Ipv4Addr::LOCALHOST, inner.port).into());
+            relay.set_upstream(inner.port.address());
         }
-        drop(inner.reserved_port.take());
         let binary = inner.first_binary.as_ref().unwrap_or(&self.shared.options.binary);
-        let command = self.command(binary, inner.port, peers);
+        let command = self.command(binary, inner.port.number(), peers);
         let process = Arc::new(Process::spawn(&self.name, command, &self.dir.join("log"))?);
         inner.process = Some(Arc::clone(&process));
         Ok(process)
@@ -261,9 +253,7 @@ impl Node {
     fn reserve_new_port(&self) -> Result<(), ClusterError> {
         let reserved_port = PortReservation::reserve()
             .map_err(|source| system_error(format!("failed to reserve a port for {}", self.name), source))?;
-        let mut inner = self.inner.lock();
-        inner.port = reserved_port.number();
-        inner.reserved_port = Some(reserved_port);
+        self.inner.lock().port = reserved_port;
         Ok(())
     }
 

@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::engine::EngineError;
 use crate::local_cluster::{NODE_VARIABLE, Node, system_error};
-use crate::process::PortReservation;
+use crate::port::PortReservation;
 use crate::receiver::Receiver;
 use crate::report::OtlpReport;
 use crate::scenario::{Action, Scenario};
@@ -31,7 +31,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 pub(crate) struct OtlpFlow {
     rate: u64,
     /// The OTLP port of each initial node.
-    ports: Vec<u16>,
+    ports: Vec<PortReservation>,
     /// The number of nodes, including those that join later.
     all_nodes: usize,
     ledger: Arc<Ledger>,
@@ -54,7 +54,7 @@ impl OtlpFlow {
         });
         Ok(Self {
             rate: scenario.otlp_rate,
-            ports: reservations.iter().map(PortReservation::number).collect(),
+            ports: reservations,
             all_nodes: scenario.nodes() + joins.sum::<usize>(),
             ledger,
             receiver,
@@ -68,7 +68,7 @@ impl OtlpFlow {
     pub(crate) fn configuration(&self) -> String {
         let mut endpoints = String::new();
         for index in 0..self.all_nodes {
-            let port = self.ports.get(index).copied().unwrap_or(0);
+            let port = self.ports.get(index).map_or(0, PortReservation::number);
             let _ = writeln!(endpoints, "\t\t\t\"node-{}\" = \"127.0.0.1:{port}\",", index + 1);
         }
         let address = self.receiver.address();
@@ -113,7 +113,7 @@ otelcol.exporter.otlphttp "records" {{
         for (stream, (node, port)) in nodes.iter().zip(&self.ports).enumerate() {
             let sender = Sender {
                 node: Arc::clone(node),
-                url: format!("http://127.0.0.1:{port}/v1/logs"),
+                url: format!("http://{}/v1/logs", port.address()),
                 stream,
                 rate: self.rate.div_ceil(self.ports.len() as u64),
                 ledger: Arc::clone(&self.ledger),

@@ -359,9 +359,11 @@ async fn error_status_is_returned_as_response() {
 
 #[tokio::test]
 async fn errors_name_the_step_and_hide_secrets() {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let address = listener.local_addr().unwrap();
-    drop(listener);
+    // A socket that does not listen refuses connections, and keeps other tests from getting its port.
+    let socket = tokio::net::TcpSocket::new_v4().unwrap();
+    socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+    let address = socket.local_addr().unwrap();
+
     let client = client("");
     let error = fetch(&client, &format!("http://me:hunter2@{address}/x?token=hunter2")).await.unwrap_err();
     assert_eq!(error.step, Step::Connect);

@@ -246,9 +246,12 @@ async fn deleted_file_is_reported_and_the_old_graph_stays() {
 
 #[tokio::test]
 async fn renamed_component_takes_over_its_port() {
-    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    let port = listener.local_addr().unwrap().port();
-    drop(listener);
+    // This socket does not listen. It keeps other tests from getting the port, but lets one component bind it.
+    let reservation = tokio::net::TcpSocket::new_v4().unwrap();
+    reservation.set_reuseaddr(true).unwrap();
+    reservation.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+    let port = reservation.local_addr().unwrap().port();
+
     let harness = Harness::running(&format!("fake.node \"a\" {{ port = {port} }}")).await;
     harness.director.wait_for("run fake.node.a").await;
     harness.reload(&format!("fake.node \"b\" {{ port = {port} }}")).await.unwrap();

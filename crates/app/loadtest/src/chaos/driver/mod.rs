@@ -8,7 +8,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use tokio::net::TcpSocket;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
@@ -82,8 +81,6 @@ struct Driver {
     observed: Mutex<Vec<ObservedAction>>,
     /// Keeps two outages from overlapping when the first one runs late.
     outage: tokio::sync::Mutex<()>,
-    /// The ports of exited nodes. Peers keep dialing them, so no other process may get them.
-    reserved_ports: Mutex<Vec<TcpSocket>>,
 }
 
 /// Runs one seed. A problem with the setup is reported as a violation of that seed.
@@ -227,7 +224,6 @@ impl Driver {
             changes: Mutex::default(),
             observed: Mutex::default(),
             outage: tokio::sync::Mutex::default(),
-            reserved_ports: Mutex::default(),
         })
     }
 
@@ -515,17 +511,8 @@ impl Driver {
         others.len() < 2 && others.iter().all(|other| number < *other)
     }
 
-    /// Records a node's exit and reserves its port. A bound socket that does not listen refuses connections,
-    /// and `SO_REUSEADDR` lets the restarted node listen on the same port.
+    /// Records a node's exit, and returns its time.
     fn record_exit(&self, node: &Node) -> i64 {
-        let reserve = || -> Result<TcpSocket, Error> {
-            let socket = TcpSocket::new_v4()?;
-            socket.set_reuseaddr(true)?;
-            socket.bind(node.address().parse()?)?;
-            Ok(socket)
-        };
-        // If the port is already taken, the node restarts on another one.
-        self.reserved_ports.lock().extend(reserve().ok());
         self.observe(format!("{} exited", node.name()))
     }
 
