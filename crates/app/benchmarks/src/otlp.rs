@@ -40,6 +40,9 @@ const FLUSH_TIME: Duration = Duration::from_secs(1);
 const READY_TIMEOUT: Duration = Duration::from_secs(30);
 /// The number of requests in the backlog that a Kafka consumer catches up with.
 const BACKLOG_REQUESTS: u64 = 1000;
+/// The number of backlogs whose median is reported. A new broker's JVM compiles its code during the first
+/// ones, which would slow only the agent that is measured first.
+const BACKLOG_ROUNDS: usize = 7;
 
 /// With fewer brokers, a client that waits for all of them in each round looks faster than it is.
 const MIN_KAFKA_BROKERS: usize = 3;
@@ -72,7 +75,7 @@ struct OtlpMeasurement {
     case: &'static str,
     /// The CPU time per item at maximum speed.
     cpu_us_per_item: f64,
-    /// The time to consume a backlog from Kafka. Zero in the other cases.
+    /// The median time to consume a backlog from Kafka. Zero in the other cases.
     backlog_us_per_item: f64,
     cores_at_rate: f64,
     rss_bytes_at_rate: u64,
@@ -445,18 +448,32 @@ impl Driver {
         Ok(())
     }
 
-    /// Fills the topic while the agent is suspended, and measures how long it takes to catch up.
-    async fn measure_backlog(&mut self) -> Result<(), String> {
+    /// Measures the median of [`BACKLOG_ROUNDS`] backlogs, and logs each of them to expose the spread.
+    async fn measure_backlogs(&mut self) -> Result<(), String> {
+        let mut rounds = Vec::new();
+        for _ in 0..BACKLOG_ROUNDS {
+            rounds.push(self.consume_backlog().await?);
+        }
+        eprintln!("{}: the backlogs took {rounds:.2?}", self.process.name());
+
+        rounds.sort_unstable();
+        let median = rounds[BACKLOG_ROUNDS / 2];
+        let items = BACKLOG_REQUESTS * ITEMS_PER_REQUEST;
+        self.backlog_us_per_item = median.as_secs_f64() * 1e6 / items as f64;
+        Ok(())
+    }
+
+    /// Fills the topic while the agent is suspended, and returns how long it takes to catch up.
+    async fn consume_backlog(&mut self) -> Result<Duration, String> {
         self.process.signal(Signal::Pause);
         for _ in 0..BACKLOG_REQUESTS {
             self.post().await?;
         }
+
         let started = Instant::now();
         self.process.signal(Signal::Resume);
         self.wait_for_in_flight(0).await?;
-        let items = BACKLOG_REQUESTS * ITEMS_PER_REQUEST;
-        self.backlog_us_per_item = started.elapsed().as_secs_f64() * 1e6 / items as f64;
-        Ok(())
+        Ok(started.elapsed())
     }
 
     fn in_flight(&self) -> u64 {
@@ -489,7 +506,7 @@ async fn measure_burst(
     eprintln!("{}: {}: maximum speed for {} s", case.name(), agent.name, load.burst_seconds);
     let mut driver = Driver::start(agent, case, load, collector).await?;
     if case == OtlpCase::KafkaLogs {
-        driver.measure_backlog().await?;
+        driver.measure_backlogs().await?;
     }
     let (before, sent_before, started) = (driver.stats()?, driver.sent, Instant::now());
     while started.elapsed() < Duration::from_secs(load.burst_seconds) {
