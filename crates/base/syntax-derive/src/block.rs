@@ -150,17 +150,26 @@ impl FieldCode {
             Some(default) => quote!(::core::option::Option::<#ty>::Some(#default)),
             None => quote!(<#ty as ::syntax::Block>::defaults()),
         };
+        let presence = presence(spec);
         let (decode, build) = match &spec.default {
             Some(default) => {
                 (quote!(decoder.optional_block::<#ty>(#name)), quote!(#variable?.unwrap_or_else(|| #default)))
             }
-            None => (quote!(decoder.block::<#ty>(#name, #required)), quote!(#variable?)),
+            None => (quote!(decoder.block::<#ty>(#name, #presence)), quote!(#variable?)),
         };
         let omitted_default =
             if *required { quote!(::core::option::Option::<#ty>::None) } else { default.clone() };
+
+        // A block without defaults cannot be omitted, even if it is not marked as required.
+        let documented_presence = if *required {
+            presence
+        } else {
+            quote!(if #default.is_some() { #presence } else { ::syntax::Presence::Required })
+        };
+
         Self {
             schema: quote! {
-                fields.push(::syntax::Field::block::<#ty>(#name, #required || #default.is_none(), #doc));
+                fields.push(::syntax::Field::block::<#ty>(#name, #documented_presence, #doc));
             },
             decode,
             build,
@@ -174,7 +183,9 @@ impl FieldCode {
         let FieldSpec { ident, name, doc, .. } = spec;
         let variable = variable(spec);
         Self {
-            schema: quote!(fields.push(::syntax::Field::block::<#ty>(#name, false, #doc));),
+            schema: quote! {
+                fields.push(::syntax::Field::block::<#ty>(#name, ::syntax::Presence::Optional, #doc));
+            },
             decode: quote!(decoder.optional_block::<#ty>(#name)),
             build: quote!(#variable?),
             default: Some(quote!(::core::option::Option::None)),
@@ -194,9 +205,10 @@ impl FieldCode {
     fn repeated_block(spec: &FieldSpec<'_>, ty: &syn::Type) -> Self {
         let FieldSpec { ident, name, doc, required, .. } = spec;
         let variable = variable(spec);
+        let presence = presence(spec);
         Self {
-            schema: quote!(fields.push(::syntax::Field::blocks::<#ty>(#name, #required, #doc));),
-            decode: quote!(decoder.repeated_block::<#ty>(#name, #required)),
+            schema: quote!(fields.push(::syntax::Field::blocks::<#ty>(#name, #presence, #doc));),
+            decode: quote!(decoder.repeated_block::<#ty>(#name, #presence)),
             build: quote!(#variable?),
             default: (!required).then(|| quote!(::std::vec::Vec::new())),
             statements: quote! {
@@ -250,6 +262,11 @@ fn marked_schema(spec: &FieldSpec<'_>, schema: &TokenStream) -> TokenStream {
             #actual
         }
     }
+}
+
+/// Returns the path of the `Presence` that a field declares.
+fn presence(spec: &FieldSpec<'_>) -> TokenStream {
+    if spec.required { quote!(::syntax::Presence::Required) } else { quote!(::syntax::Presence::Optional) }
 }
 
 fn variable(spec: &FieldSpec<'_>) -> syn::Ident {

@@ -20,8 +20,10 @@ pub fn expand(input: &DeriveInput) -> Result<TokenStream> {
         })
         .collect::<Result<Vec<_>>>()?;
 
-    let fields =
-        variants.iter().map(|(_, name, ty, doc)| quote!(::syntax::Field::blocks::<#ty>(#name, false, #doc)));
+    let optional = quote!(::syntax::Presence::Optional);
+    let fields = variants
+        .iter()
+        .map(|(_, name, ty, doc)| quote!(::syntax::Field::blocks::<#ty>(#name, #optional, #doc)));
     let decodes = variants.iter().map(|(variant, name, ty, _)| {
         quote!(#name => ::core::option::Option::Some(<#ty as ::syntax::Block>::decode_block(block, scope).map(Self::#variant)))
     });

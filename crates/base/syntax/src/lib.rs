@@ -121,7 +121,7 @@ mod value;
 mod yaml;
 
 pub use block::{
-    Block, BlockEnum, Decoder, Effect, Field, FieldKind, Schema, Statement, check, check_block,
+    Block, BlockEnum, Decoder, Effect, Field, FieldKind, Presence, Schema, Statement, check, check_block,
     check_block_effects, check_effects, decode_str, example_value, unset_variables,
 };
 pub use convert::{

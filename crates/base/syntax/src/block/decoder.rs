@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::check::literal_error;
 use super::structure::{Structure, label_error, missing_field_error};
-use super::{Block, BlockEnum, Field, Schema, correction, pending, unset};
+use super::{Block, BlockEnum, Field, Presence, Schema, correction, pending, unset};
 use crate::ast;
 use crate::convert::{FromValue, TypeInfo, ValueError};
 use crate::diagnostics::{Diagnostic, Diagnostics};
@@ -92,13 +92,13 @@ impl<'a> Decoder<'a> {
     /// zero value.
     pub fn attribute<T: FromValue>(&mut self, name: &str) -> Option<T> {
         let attribute = self.find(name)?;
-        self.convert(attribute, false)
+        self.convert(attribute, Presence::Optional)
     }
 
     /// Decodes a required attribute.
     pub fn required_attribute<T: FromValue>(&mut self, name: &str) -> Option<T> {
         match self.find(name) {
-            Some(attribute) => self.convert(attribute, true),
+            Some(attribute) => self.convert(attribute, Presence::Required),
             None => {
                 self.report_missing(name);
                 None
@@ -111,7 +111,9 @@ impl<'a> Decoder<'a> {
         let attributes = self.structure.attributes.clone();
         let decoded: Vec<Option<(String, T)>> = attributes
             .into_iter()
-            .map(|attribute| Some((attribute.name.name.to_string(), self.convert(attribute, true)?)))
+            .map(|attribute| {
+                Some((attribute.name.name.to_string(), self.convert(attribute, Presence::Required)?))
+            })
             .collect();
         decoded.into_iter().collect()
     }
@@ -120,11 +122,11 @@ impl<'a> Decoder<'a> {
         self.structure.attributes.iter().find(|attribute| &*attribute.name.name == name).copied()
     }
 
-    fn convert<T: FromValue>(&mut self, attribute: &ast::Attribute, required: bool) -> Option<T> {
+    fn convert<T: FromValue>(&mut self, attribute: &ast::Attribute, presence: Presence) -> Option<T> {
         if self.scope.depends_on_pending(&attribute.value) {
             return self.placeholder(attribute);
         }
-        self.evaluate_attribute(attribute, required).unwrap_or_else(|error| {
+        self.evaluate_attribute(attribute, presence).unwrap_or_else(|error| {
             self.reject(attribute, error);
             None
         })
@@ -135,12 +137,12 @@ impl<'a> Decoder<'a> {
     fn evaluate_attribute<T: FromValue>(
         &self,
         attribute: &ast::Attribute,
-        required: bool,
+        presence: Presence,
     ) -> Result<Option<T>, Diagnostic> {
         let mut converted = None;
         let mut convert = |value: &Value| T::from_value(value).map(|value| converted = Some(value));
 
-        self.evaluate_with(attribute, required, TypeInfo::of::<T>, &mut convert)?;
+        self.evaluate_with(attribute, presence, TypeInfo::of::<T>, &mut convert)?;
         Ok(converted)
     }
 
@@ -148,14 +150,14 @@ impl<'a> Decoder<'a> {
     fn evaluate_with(
         &self,
         attribute: &ast::Attribute,
-        required: bool,
+        presence: Presence,
         type_info: fn() -> TypeInfo,
         convert: &mut dyn FnMut(&Value) -> Result<(), ValueError>,
     ) -> Result<(), Diagnostic> {
         let value = eval::evaluate(&attribute.value, self.scope).map_err(|diagnostic| *diagnostic)?;
 
         let Err(error) = convert(&value) else { return Ok(()) };
-        if value.is_null() && !required {
+        if value.is_null() && presence == Presence::Optional {
             return Ok(());
         }
 
@@ -185,7 +187,7 @@ impl<'a> Decoder<'a> {
         if let Some(error) = literal_error(attribute, &info, self.schema.field(&attribute.name.name)) {
             self.structure.errors.push(error);
         } else if pending::has_known_type(&attribute.value, self.scope) {
-            match self.evaluate_attribute(attribute, true) {
+            match self.evaluate_attribute(attribute, Presence::Required) {
                 Ok(example) => return T::placeholder().or(example),
                 Err(error) => {
                     let corrected = pending::suggest_fix(&attribute.value, self.scope, &info);
@@ -208,11 +210,14 @@ impl<'a> Decoder<'a> {
     }
 
     /// Decodes a single block. An absent block has its defaults, or is an error if it has none.
-    pub fn block<T: Block>(&mut self, name: &str, required: bool) -> Option<T> {
+    pub fn block<T: Block>(&mut self, name: &str, presence: Presence) -> Option<T> {
         match self.optional_block(name)? {
             Some(block) => Some(block),
             None => {
-                let defaults = if required { None } else { T::defaults() };
+                let defaults = match presence {
+                    Presence::Required => None,
+                    Presence::Optional => T::defaults(),
+                };
                 if defaults.is_none() {
                     self.report_missing(name);
                 }
@@ -230,9 +235,9 @@ impl<'a> Decoder<'a> {
     }
 
     /// Decodes all blocks with one name, in source order.
-    pub fn repeated_block<T: Block>(&mut self, name: &str, required: bool) -> Option<Vec<T>> {
+    pub fn repeated_block<T: Block>(&mut self, name: &str, presence: Presence) -> Option<Vec<T>> {
         let blocks = self.blocks_named(name);
-        if blocks.is_empty() && required {
+        if blocks.is_empty() && presence == Presence::Required {
             self.report_missing(name);
             return None;
         }

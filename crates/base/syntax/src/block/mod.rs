@@ -21,7 +21,7 @@ pub use check::{check, check_block};
 pub use decoder::Decoder;
 pub use effects::{check_block_effects, check_effects};
 pub use pending::example_value;
-pub use schema::{Effect, Field, FieldKind, Schema};
+pub use schema::{Effect, Field, FieldKind, Presence, Schema};
 pub use statement::Statement;
 pub use unset::unset_variables;
 

@@ -137,6 +137,15 @@ fn example_of(info: &TypeInfo) -> String {
     example.to_owned()
 }
 
+/// Whether a configuration must contain an attribute or a block.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Presence {
+    /// Its absence is an error.
+    Required,
+    /// It may be omitted.
+    Optional,
+}
+
 /// The constructors that the derive uses.
 impl Field {
     /// An attribute.
@@ -161,12 +170,12 @@ impl Field {
 
     /// A block that may occur once.
     #[must_use]
-    pub fn block<T: Block>(name: &str, required: bool, doc: &'static str) -> Self {
+    pub fn block<T: Block>(name: &str, presence: Presence, doc: &'static str) -> Self {
         Self {
             name: name.to_owned(),
             kind: FieldKind::Block,
             type_name: "block".to_owned(),
-            required,
+            required: presence == Presence::Required,
             default: None,
             doc,
             repeated: false,
@@ -181,8 +190,8 @@ impl Field {
 
     /// A block that may occur several times.
     #[must_use]
-    pub fn blocks<T: Block>(name: &str, required: bool, doc: &'static str) -> Self {
-        Self { type_name: "list(block)".to_owned(), repeated: true, ..Self::block::<T>(name, required, doc) }
+    pub fn blocks<T: Block>(name: &str, presence: Presence, doc: &'static str) -> Self {
+        Self { type_name: "list(block)".to_owned(), repeated: true, ..Self::block::<T>(name, presence, doc) }
     }
 
     /// The label.

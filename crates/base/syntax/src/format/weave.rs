@@ -59,6 +59,20 @@ impl Gap {
     }
 }
 
+/// Whether a cell without text takes part in the alignment of its column.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum EmptyCell {
+    Counts,
+    Ignored,
+}
+
+/// Whether the next row is aligned with the columns of a row.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Columns {
+    Continue,
+    End,
+}
+
 #[derive(Default)]
 struct RowBuilder {
     rows: Vec<Row>,
@@ -84,12 +98,12 @@ impl RowBuilder {
             if gap.next_line == Some(line) {
                 self.space(Space::Blank)
             } else {
-                self.end_cell(true)
+                self.end_cell(EmptyCell::Counts)
             }
             return;
         }
         gap.take_comment_indentation().into_iter().for_each(|space| self.space(space));
-        self.line_feeds(line.saturating_sub(self.line), true);
+        self.line_feeds(line.saturating_sub(self.line), Columns::End);
     }
 
     fn comment(&mut self, comment: &Comment) {
@@ -106,12 +120,14 @@ impl RowBuilder {
             self.space(Space::Blank);
         }
         gap.space.iter().filter(|space| is_indentation(**space)).for_each(|space| self.space(*space));
-        self.line_feeds(next_line.saturating_sub(self.line), gap.space.contains(&Space::Break));
+
+        let columns = if gap.space.contains(&Space::Break) { Columns::End } else { Columns::Continue };
+        self.line_feeds(next_line.saturating_sub(self.line), columns);
     }
 
-    fn line_feeds(&mut self, count: u32, ends_columns: bool) {
+    fn line_feeds(&mut self, count: u32, columns: Columns) {
         for _ in 0..count.min(MAX_LINE_FEEDS) {
-            self.end_row(ends_columns);
+            self.end_row(columns);
         }
     }
 
@@ -121,9 +137,9 @@ impl RowBuilder {
                 self.write_indent();
                 self.cell.text.push(' ');
             }
-            Space::Cell => self.end_cell(false),
-            Space::Line => self.end_row(false),
-            Space::Break => self.end_row(true),
+            Space::Cell => self.end_cell(EmptyCell::Ignored),
+            Space::Line => self.end_row(Columns::Continue),
+            Space::Break => self.end_row(Columns::End),
             Space::Indent => self.indent += 1,
             Space::Unindent => self.indent = self.indent.saturating_sub(1),
         }
@@ -145,22 +161,22 @@ impl RowBuilder {
         self.line = end_line;
     }
 
-    fn end_cell(&mut self, counts_if_empty: bool) {
+    fn end_cell(&mut self, if_empty: EmptyCell) {
         self.write_indent();
         let cell = std::mem::take(&mut self.cell);
-        self.row.cells.push(Cell { counts_if_empty, ..cell });
+        self.row.cells.push(Cell { counts_if_empty: if_empty == EmptyCell::Counts, ..cell });
     }
 
-    fn end_row(&mut self, ends_columns: bool) {
+    fn end_row(&mut self, columns: Columns) {
         let cell = std::mem::take(&mut self.cell);
         self.row.cells.push(cell);
-        self.row.ends_columns = ends_columns;
+        self.row.ends_columns = columns == Columns::End;
         self.rows.push(std::mem::take(&mut self.row));
         self.at_row_start = true;
     }
 
     fn finish(mut self) -> Vec<Row> {
-        self.end_row(true);
+        self.end_row(Columns::End);
         self.rows
     }
 }

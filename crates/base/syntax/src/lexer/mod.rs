@@ -206,7 +206,10 @@ impl<'a> Lexer<'a> {
         let start = self.position();
         let kind = match self.next_char() {
             None => self.end_of_file(),
-            Some('\n') => self.terminator(true),
+            Some('\n') => {
+                self.bump();
+                self.terminator()
+            }
             Some('/') if self.rest().starts_with("//") || self.rest().starts_with("/*") => {
                 self.comment(start)
             }
@@ -246,13 +249,10 @@ impl<'a> Lexer<'a> {
     }
 
     fn end_of_file(&mut self) -> TokenKind {
-        if self.pending_terminator { self.terminator(false) } else { TokenKind::Eof }
+        if self.pending_terminator { self.terminator() } else { TokenKind::Eof }
     }
 
-    fn terminator(&mut self, consume: bool) -> TokenKind {
-        if consume {
-            self.bump();
-        }
+    fn terminator(&mut self) -> TokenKind {
         self.pending_terminator = false;
         TokenKind::Terminator
     }
@@ -260,7 +260,7 @@ impl<'a> Lexer<'a> {
     /// Lexes a comment, or first emits the pending terminator if the comment ends the line.
     fn comment(&mut self, start: Position) -> TokenKind {
         if self.pending_terminator && comments_end_line(self.rest()) {
-            return self.terminator(false);
+            return self.terminator();
         }
         self.pending_terminator = false;
         if self.rest().starts_with("/*") {

@@ -103,7 +103,7 @@ pub fn with_fixed_masks(source: &str, redacted: &str) -> String {
 /// Returns the ranges of the secret strings in a parsed source, without their quotes.
 pub(crate) fn secret_ranges(body: &Body, source: &str) -> Vec<Range<usize>> {
     let mut literals = Vec::new();
-    collect_secret_ranges(body, false, &mut literals);
+    collect_secret_ranges(body, BodyKind::Other, &mut literals);
 
     // The parser also produces a string for text whose quotes are missing.
     let without_quotes = |literal: Range<usize>| {
@@ -122,15 +122,25 @@ pub fn may_hold_secret(attribute_name: &str) -> bool {
     attribute_name.trim_end_matches('s').ends_with("header") || may_be_secret_name(attribute_name)
 }
 
-/// Collects the ranges to mask. `is_header` is set for the body of a `header` block, whose `value` is a
-/// header value.
-fn collect_secret_ranges(body: &Body, is_header: bool, values: &mut Vec<Range<usize>>) {
+/// The kind of body that contains an attribute.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum BodyKind {
+    /// A `header` block, whose `value` is a header value.
+    Header,
+    Other,
+}
+
+/// Collects the ranges to mask.
+fn collect_secret_ranges(body: &Body, kind: BodyKind, values: &mut Vec<Range<usize>>) {
     for statement in &body.statements {
         match statement {
-            Stmt::Block(block) => collect_secret_ranges(&block.body, block.full_name() == "header", values),
+            Stmt::Block(block) => {
+                let kind = if block.full_name() == "header" { BodyKind::Header } else { BodyKind::Other };
+                collect_secret_ranges(&block.body, kind, values);
+            }
             Stmt::Attribute(attribute) => {
                 let name = &*attribute.name.name;
-                let is_header_value = is_header && name == "value";
+                let is_header_value = kind == BodyKind::Header && name == "value";
                 let is_secret_rule = name == "replacement" && has_secret_replacement(body);
                 if is_header_value
                     || is_secret_rule

@@ -67,8 +67,8 @@ impl<'a> Printer<'a> {
             Value::Bool(flag) if matches!(self.verb, 't' | 'v') => {
                 self.write_padded(if *flag { "true" } else { "false" })
             }
-            Value::Number(Number::Int(number)) => self.integer(value, number.unsigned_abs(), *number < 0),
-            Value::Number(Number::Uint(number)) => self.integer(value, *number, false),
+            Value::Number(Number::Int(number)) => self.integer(value, i128::from(*number)),
+            Value::Number(Number::Uint(number)) => self.integer(value, i128::from(*number)),
             Value::Number(Number::Float(number)) => self.float(value, *number),
             Value::String(text) => self.text(value, text),
             Value::Bytes(bytes) => self.text(value, &String::from_utf8_lossy(bytes)),
@@ -130,7 +130,10 @@ impl<'a> Printer<'a> {
         if self.is_go_syntax() { ", " } else { " " }
     }
 
-    fn integer(&mut self, value: &Value, magnitude: u64, negative: bool) {
+    fn integer(&mut self, value: &Value, number: i128) {
+        let magnitude = number.unsigned_abs() as u64; // the number is an `i64` or a `u64`
+        let negative = number < 0;
+
         let character = u32::try_from(magnitude).ok().filter(|_| !negative).and_then(char::from_u32);
         let character = character.unwrap_or(char::REPLACEMENT_CHARACTER);
         let (prefix, digits) = match self.verb {
