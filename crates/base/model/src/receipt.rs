@@ -31,36 +31,36 @@ impl Receipt {
     /// clones were acknowledged. `done` runs on the thread that releases the last clone, so it must not block
     /// or forward data.
     pub fn new(done: impl FnOnce(bool) + Send + Sync + 'static) -> Self {
-        Self::with_callback(false, Box::new(|is_safe, _| done(is_safe)))
+        Self::with_callback(Replay::Impossible, Box::new(|is_safe, _| done(is_safe)))
     }
 
     /// Like [`Receipt::new`], for a source that can pass a rejection on to its sender.
     pub fn reporting(done: impl FnOnce(bool, Option<Rejection>) + Send + Sync + 'static) -> Self {
-        Self::with_callback(false, Box::new(done))
+        Self::with_callback(Replay::Impossible, Box::new(done))
     }
 
     /// Like [`Receipt::new`], for a source that retains the data, such as a file, and continues reading
     /// without waiting.
     pub fn replayable(done: impl FnOnce(bool) + Send + Sync + 'static) -> Self {
-        Self::with_callback(true, Box::new(|is_safe, _| done(is_safe)))
+        Self::with_callback(Replay::Possible, Box::new(|is_safe, _| done(is_safe)))
     }
 
     /// Creates an untracked receipt for a source that does not wait for delivery. After forwarding the data,
     /// the source reads [`Receipt::rejection`] to find out whether a transform rejected it.
     #[must_use]
     pub fn synchronous() -> Self {
-        Self::with_state(false, None)
+        Self::with_state(Replay::Impossible, None)
     }
 
-    fn with_callback(is_replayable: bool, done: CompletionCallback) -> Self {
-        Self::with_state(is_replayable, Some(done))
+    fn with_callback(replay: Replay, done: CompletionCallback) -> Self {
+        Self::with_state(replay, Some(done))
     }
 
-    fn with_state(is_replayable: bool, done: Option<CompletionCallback>) -> Self {
+    fn with_state(replay: Replay, done: Option<CompletionCallback>) -> Self {
         Self(Some(Arc::new(ReceiptState {
             acknowledged: AtomicBool::new(true),
             rejection: OnceLock::new(),
-            is_replayable,
+            replay,
             done,
             streams: Vec::new(),
             throttles: Vec::new(),
@@ -88,7 +88,7 @@ impl Receipt {
         if !streams.iter().any(Self::is_tracked) {
             return Self::default();
         }
-        Self::with_callback(streams.iter().all(Self::is_replayable), Box::new(|_, _| {}))
+        Self::with_callback(Replay::of_all(&streams), Box::new(|_, _| {}))
             .modified(|state| state.streams = streams)
     }
 
@@ -120,7 +120,7 @@ impl Receipt {
         if tracked.len() < 2 {
             return tracked.pop().unwrap_or_default();
         }
-        let is_replayable = tracked.iter().all(Self::is_replayable);
+        let replay = Replay::of_all(&tracked);
         let mut throttles: Vec<ThrottleHandle> = tracked.iter().flat_map(Self::throttles).cloned().collect();
         throttles.dedup_by(|a, b| a.is_same(b));
         let done = move |safe, rejection: Option<Rejection>| {
@@ -131,7 +131,7 @@ impl Receipt {
                 tracked.into_iter().for_each(Self::acknowledge);
             }
         };
-        Self::with_callback(is_replayable, Box::new(done)).modified(|state| state.throttles = throttles)
+        Self::with_callback(replay, Box::new(done)).modified(|state| state.throttles = throttles)
     }
 
     /// Acknowledges that this clone's part of the data is safe.
@@ -171,7 +171,7 @@ impl Receipt {
     /// source blocks on it.
     #[must_use]
     pub fn is_replayable(&self) -> bool {
-        self.0.as_ref().is_some_and(|state| state.is_replayable)
+        self.0.as_ref().is_some_and(|state| state.replay == Replay::Possible)
     }
 }
 
@@ -189,11 +189,25 @@ impl fmt::Debug for Receipt {
     }
 }
 
+/// Whether the source retains the data, so that it can read it again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Replay {
+    Possible,
+    Impossible,
+}
+
+impl Replay {
+    /// Combined data can be replayed only if all of its parts can.
+    fn of_all(receipts: &[Receipt]) -> Self {
+        if receipts.iter().all(Receipt::is_replayable) { Self::Possible } else { Self::Impossible }
+    }
+}
+
 /// The state shared by the clones of a receipt.
 struct ReceiptState {
     acknowledged: AtomicBool,
     rejection: OnceLock<Rejection>,
-    is_replayable: bool,
+    replay: Replay,
     /// `None` for [`Receipt::synchronous`].
     done: Option<CompletionCallback>,
     /// See [`Receipt::by_stream`].

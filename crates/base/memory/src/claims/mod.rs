@@ -226,6 +226,13 @@ impl Default for Claim {
     }
 }
 
+/// Whether a claim holds the memory that it demands.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Grant {
+    Granted,
+    Denied,
+}
+
 impl Claim {
     /// Returns the budget.
     pub fn budget(&self) -> &'static Budget {
@@ -275,27 +282,30 @@ impl Claim {
             || total <= budget.share(GUARANTEED_DIVISOR);
 
         let is_granted = (fits || displaces_another) && is_safe;
-        self.update(&mut ledger, bytes, is_granted);
+        let grant = if is_granted { Grant::Granted } else { Grant::Denied };
+        self.update(&mut ledger, bytes, grant);
         is_granted
     }
 
     /// Corrects the size of a granted claim.
     pub fn resize(&mut self, bytes: usize) {
         if bytes.abs_diff(self.held) > self.held / 64 {
-            self.update(&mut self.budget.claims.lock(), bytes, true);
+            self.update(&mut self.budget.claims.lock(), bytes, Grant::Granted);
         }
     }
 
     /// Records that the target frees its series, and would need `demand` bytes.
     pub fn give_up(&mut self, demand: usize) {
-        self.update(&mut self.budget.claims.lock(), demand, false);
+        self.update(&mut self.budget.claims.lock(), demand, Grant::Denied);
     }
 
     fn class_for(&self, bytes: usize) -> SizeClass {
         self.rank.map_or(SizeClass::of(bytes), |rank| rank.class.after(bytes))
     }
 
-    fn update(&mut self, ledger: &mut Ledger, demand: usize, is_granted: bool) {
+    fn update(&mut self, ledger: &mut Ledger, demand: usize, grant: Grant) {
+        let is_granted = grant == Grant::Granted;
+
         ledger.remove(self.rank);
         ledger.arrivals += 1;
 

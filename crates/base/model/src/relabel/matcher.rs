@@ -52,10 +52,17 @@ impl<'t> Groups<'t> {
     }
 }
 
+/// Whether the caller reads the capture groups of a match.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum GroupUse {
+    Read,
+    Ignored,
+}
+
 impl Matcher {
-    /// Compiles a pattern. `needs_groups` specifies whether the caller reads capture groups.
-    pub(super) fn new(pattern: &Translation, needs_groups: bool) -> Result<Self, SyntaxError> {
-        match simple(&pattern.hir()?, needs_groups) {
+    /// Compiles a pattern.
+    pub(super) fn new(pattern: &Translation, groups: GroupUse) -> Result<Self, SyntaxError> {
+        match simple(&pattern.hir()?, groups) {
             Some(simple) => Ok(simple),
             None => Ok(Self::Engine(pattern.compile()?)),
         }
@@ -84,7 +91,7 @@ fn middle<'t>(text: &'t str, prefix: &str, suffix: &str, min_bytes: usize) -> Op
     text.strip_prefix(prefix)?.strip_suffix(suffix).filter(|middle| middle.len() >= min_bytes)
 }
 
-fn simple(hir: &Hir, needs_groups: bool) -> Option<Matcher> {
+fn simple(hir: &Hir, groups: GroupUse) -> Option<Matcher> {
     let parts = match hir.kind() {
         HirKind::Concat(parts) => &parts[..],
         _ => std::slice::from_ref(hir),
@@ -101,7 +108,7 @@ fn simple(hir: &Hir, needs_groups: bool) -> Option<Matcher> {
         },
         _ => parts,
     };
-    if needs_groups && parts.iter().any(|part| part.properties().explicit_captures_len() > 0) {
+    if groups == GroupUse::Read && parts.iter().any(|part| part.properties().explicit_captures_len() > 0) {
         return None;
     }
     let mut words = concat_words(parts)?;
@@ -217,8 +224,8 @@ pub(super) fn translate(pattern: &str) -> Result<Translation, SyntaxError> {
 mod tests {
     use super::*;
 
-    fn kind(pattern: &str, needs_groups: bool) -> &'static str {
-        match Matcher::new(&translate(pattern).unwrap(), needs_groups).unwrap() {
+    fn kind(pattern: &str, groups: GroupUse) -> &'static str {
+        match Matcher::new(&translate(pattern).unwrap(), groups).unwrap() {
             Matcher::Words(_) => "words",
             Matcher::Affix { .. } => "affix",
             Matcher::Engine(_) => "engine",
@@ -240,7 +247,7 @@ mod tests {
             "a{2,3}",
             "x|",
         ] {
-            assert_eq!(kind(pattern, true), "words", "{pattern}");
+            assert_eq!(kind(pattern, GroupUse::Read), "words", "{pattern}");
         }
         for pattern in [
             "(.*)",
@@ -253,7 +260,7 @@ mod tests {
             "^metrics.*$",
             "(.*?):9100",
         ] {
-            assert_eq!(kind(pattern, true), "affix", "{pattern}");
+            assert_eq!(kind(pattern, GroupUse::Read), "affix", "{pattern}");
         }
         for pattern in [
             "(a)b",
@@ -266,10 +273,10 @@ mod tests {
             "(a)|b",
             r"foo\b",
         ] {
-            assert_eq!(kind(pattern, true), "engine", "{pattern}");
+            assert_eq!(kind(pattern, GroupUse::Read), "engine", "{pattern}");
         }
         for pattern in ["(a)b", "(a)|b", "(http)(s)?"] {
-            assert_eq!(kind(pattern, false), "words", "{pattern}: groups are not needed");
+            assert_eq!(kind(pattern, GroupUse::Ignored), "words", "{pattern}: groups are not needed");
         }
     }
 
@@ -282,8 +289,10 @@ mod tests {
         for entry in corpus.as_array().unwrap().iter().filter(|entry| entry["error"].is_null()) {
             let pattern = entry["pattern"].as_str().unwrap();
             let translation = translate(pattern).unwrap();
-            let (without_groups, with_groups) =
-                (Matcher::new(&translation, false).unwrap(), Matcher::new(&translation, true).unwrap());
+            let (without_groups, with_groups) = (
+                Matcher::new(&translation, GroupUse::Ignored).unwrap(),
+                Matcher::new(&translation, GroupUse::Read).unwrap(),
+            );
             without_engine += usize::from(!matches!(with_groups, Matcher::Engine(_)));
             for case in entry["cases"].as_array().unwrap() {
                 let input = case["input"].as_str().unwrap();
@@ -305,8 +314,8 @@ mod tests {
 
     #[test]
     fn word_expansion_is_bounded() {
-        assert_eq!(kind("((a{60}){60}){60}", false), "engine");
-        assert_eq!(kind("(a|b){6}", false), "words");
-        assert_eq!(kind("(a|b){7}", false), "engine");
+        assert_eq!(kind("((a{60}){60}){60}", GroupUse::Ignored), "engine");
+        assert_eq!(kind("(a|b){6}", GroupUse::Ignored), "words");
+        assert_eq!(kind("(a|b){7}", GroupUse::Ignored), "engine");
     }
 }

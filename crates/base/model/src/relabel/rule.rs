@@ -4,7 +4,7 @@ use std::sync::OnceLock;
 
 use md5::{Digest, Md5};
 
-use super::matcher::{self, Matcher};
+use super::matcher::{self, GroupUse, Matcher};
 use super::validate::{check, is_valid_label_name};
 use super::{Action, Config, Error, NameScheme};
 use crate::LabelsBuilder;
@@ -51,6 +51,11 @@ struct Replace {
     rejected: OnceLock<Box<str>>,
 }
 
+/// Returns whether a rule with these templates reads capture groups.
+fn group_use(templates: &[&Template]) -> GroupUse {
+    if templates.iter().any(|template| template.needs_groups()) { GroupUse::Read } else { GroupUse::Ignored }
+}
+
 impl Rule {
     /// Validates and compiles a rule. `names` determines which target names `replace` may write.
     ///
@@ -60,11 +65,12 @@ impl Rule {
         let regex = matcher::translate(&config.regex)?;
         check(&config)?;
         let step = match config.action {
-            Action::Keep | Action::Drop => {
-                Step::Filter { pattern: Matcher::new(&regex, false)?, keep: config.action == Action::Keep }
-            }
+            Action::Keep | Action::Drop => Step::Filter {
+                pattern: Matcher::new(&regex, GroupUse::Ignored)?,
+                keep: config.action == Action::Keep,
+            },
             Action::LabelKeep | Action::LabelDrop => Step::FilterNames {
-                pattern: Matcher::new(&regex, false)?,
+                pattern: Matcher::new(&regex, GroupUse::Ignored)?,
                 keep: config.action == Action::LabelKeep,
             },
             Action::KeepEqual | Action::DropEqual => {
@@ -75,12 +81,12 @@ impl Rule {
             Action::Uppercase => Step::ChangeCase { map: to_upper },
             Action::LabelMap => {
                 let name = Template::new(&config.replacement, &regex.group_names);
-                Step::LabelMap { pattern: Matcher::new(&regex, name.needs_groups())?, name }
+                Step::LabelMap { pattern: Matcher::new(&regex, group_use(&[&name]))?, name }
             }
             Action::Replace => {
                 let target = Template::new(&config.target_label, &regex.group_names);
                 let value = Template::new(&config.replacement, &regex.group_names);
-                let pattern = Matcher::new(&regex, target.needs_groups() || value.needs_groups())?;
+                let pattern = Matcher::new(&regex, group_use(&[&target, &value]))?;
                 Step::Replace(Box::new(Replace { pattern, target, value, names, rejected: OnceLock::new() }))
             }
         };
