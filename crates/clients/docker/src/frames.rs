@@ -38,7 +38,11 @@ impl LogStream {
     /// Returns an error if the connection fails or the data is not a log stream.
     pub async fn next(&mut self) -> Result<Option<Vec<LogChunk>>, String> {
         loop {
-            let chunks = take_chunks(&mut self.buffer, self.has_terminal)?;
+            let chunks = if self.has_terminal {
+                take_terminal_output(&mut self.buffer)
+            } else {
+                take_frames(&mut self.buffer)?
+            };
             if !chunks.is_empty() {
                 return Ok(Some(chunks));
             }
@@ -56,15 +60,17 @@ impl LogStream {
     }
 }
 
-/// Removes the complete pieces from the buffer and returns them.
-fn take_chunks(buffer: &mut BytesMut, has_terminal: bool) -> Result<Vec<LogChunk>, String> {
-    let mut chunks = Vec::new();
-    if has_terminal {
-        if !buffer.is_empty() {
-            chunks.push(LogChunk { is_stderr: false, text: buffer.split().freeze() });
-        }
-        return Ok(chunks);
+/// Empties the buffer of a container with a terminal, whose log has no frames.
+fn take_terminal_output(buffer: &mut BytesMut) -> Vec<LogChunk> {
+    if buffer.is_empty() {
+        return Vec::new();
     }
+    vec![LogChunk { is_stderr: false, text: buffer.split().freeze() }]
+}
+
+/// Removes the complete frames from the buffer and returns them.
+fn take_frames(buffer: &mut BytesMut) -> Result<Vec<LogChunk>, String> {
+    let mut chunks = Vec::new();
     while let Some(header) = buffer.first_chunk::<HEADER_SIZE>() {
         let [stream, 0, 0, 0, length @ ..] = *header else {
             return Err("the response is not a container log stream".to_owned());
@@ -89,7 +95,7 @@ fn take_chunks(buffer: &mut BytesMut, has_terminal: bool) -> Result<Vec<LogChunk
 
 /// Fuzzing entry point for multiplexed log streams.
 pub fn fuzz(data: &[u8]) {
-    drop(take_chunks(&mut BytesMut::from(data), false));
+    drop(take_frames(&mut BytesMut::from(data)));
 }
 
 #[cfg(test)]
@@ -101,14 +107,14 @@ mod tests {
         let log = b"\x01\0\0\0\0\0\0\x02a\n\x02\0\0\0\0\0\0\x03bc\n";
         for split_offset in 0..log.len() {
             let mut buffer = BytesMut::from(&log[..split_offset]);
-            let mut chunks = take_chunks(&mut buffer, false).unwrap();
+            let mut chunks = take_frames(&mut buffer).unwrap();
             buffer.extend_from_slice(&log[split_offset..]);
-            chunks.extend(take_chunks(&mut buffer, false).unwrap());
+            chunks.extend(take_frames(&mut buffer).unwrap());
             let decoded: Vec<_> = chunks.iter().map(|chunk| (chunk.is_stderr, &chunk.text[..])).collect();
             assert_eq!(decoded, [(false, &b"a\n"[..]), (true, b"bc\n")], "split at offset {split_offset}");
         }
-        assert!(take_chunks(&mut BytesMut::from(&b"HTTP/1.1"[..]), false).is_err());
-        let error = take_chunks(&mut BytesMut::from(&b"\x03\0\0\0\0\0\0\x04bad\n"[..]), false).unwrap_err();
+        assert!(take_frames(&mut BytesMut::from(&b"HTTP/1.1"[..])).is_err());
+        let error = take_frames(&mut BytesMut::from(&b"\x03\0\0\0\0\0\0\x04bad\n"[..])).unwrap_err();
         assert_eq!(error, "bad");
     }
 }

@@ -46,6 +46,13 @@ pub(crate) struct TokenSource {
     cache: LeaseCache<(HeaderValue, Secret)>,
 }
 
+/// Where a token request carries the client credentials.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum AuthStyle {
+    Header,
+    Body,
+}
+
 impl TokenSource {
     pub(crate) fn new(
         config: &OAuth2Config,
@@ -128,15 +135,14 @@ impl TokenSource {
             return send_request(&self.client, ERROR_PREFIX, request).await?.token();
         }
         let credentials_in_body = self.credentials_in_body.load(Ordering::Relaxed);
+        let style = if credentials_in_body { AuthStyle::Body } else { AuthStyle::Header };
         let first_attempt =
-            send_request(&self.client, ERROR_PREFIX, self.request(secret, credentials_in_body)?)
-                .await?
-                .token();
+            send_request(&self.client, ERROR_PREFIX, self.request(secret, style)?).await?.token();
         if first_attempt.is_ok() || credentials_in_body {
             return first_attempt;
         }
         let body_attempt =
-            send_request(&self.client, ERROR_PREFIX, self.request(secret, true)?).await?.token();
+            send_request(&self.client, ERROR_PREFIX, self.request(secret, AuthStyle::Body)?).await?.token();
         if body_attempt.is_ok() {
             self.credentials_in_body.store(true, Ordering::Relaxed);
             return body_attempt;
@@ -148,9 +154,9 @@ impl TokenSource {
         self.parameters.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect()
     }
 
-    fn request(&self, secret: &Secret, credentials_in_body: bool) -> Result<Request<Full<Bytes>>, StepError> {
+    fn request(&self, secret: &Secret, style: AuthStyle) -> Result<Request<Full<Bytes>>, StepError> {
         let mut fields = self.fields();
-        if credentials_in_body {
+        if style == AuthStyle::Body {
             // As in Go: a parameter of that name is replaced.
             fields.retain(|(name, _)| !matches!(*name, "client_id" | "client_secret"));
             fields.push(("client_id", self.client_id.as_str()));
@@ -161,7 +167,7 @@ impl TokenSource {
         // Go sends the parameters in name order.
         fields.sort_by_key(|(name, _)| *name);
         let mut request = form_request(ERROR_PREFIX, &self.token_url, &fields)?;
-        if !credentials_in_body {
+        if style == AuthStyle::Header {
             // RFC 6749 §2.3.1: the ID and secret are form-encoded before they are used for basic
             // authentication.
             let encoded = |text: &str| byte_serialize(text.as_bytes()).collect::<String>();

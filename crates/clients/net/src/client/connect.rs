@@ -129,13 +129,15 @@ impl ConnectorState {
 
         if !is_tls {
             let is_proxied = route.is_some_and(|route| route.kind != Kind::Socks5);
-            let stream = Stream::new(io, is_proxied, self.is_http2, self.open_connections.clone());
+            let stream = Stream::new(io, self.open_connections.clone())
+                .with_proxy(is_proxied)
+                .with_http2(self.is_http2);
             return Ok(stream.with_abort_switch(abort_switch));
         }
 
         let io = self.handshake(io, host, self.tls_config()?).await?;
         let is_http2 = io.get_ref().1.alpn_protocol() == Some(b"h2");
-        let stream = Stream::new(Box::new(io), false, is_http2, self.open_connections.clone());
+        let stream = Stream::new(Box::new(io), self.open_connections.clone()).with_http2(is_http2);
         Ok(stream.with_abort_switch(abort_switch))
     }
 
@@ -328,7 +330,7 @@ mod tests {
         }
 
         let state = ConnectorState {
-            tls: TlsSource::new(&TlsConfig::default(), false).unwrap(),
+            tls: TlsSource::new(&TlsConfig::default(), crate::tls::Alpn::Http1).unwrap(),
             proxy: None,
             socket: None,
             is_http2: false,

@@ -246,9 +246,7 @@ mod tests {
         // Simulate a received FIN: reads return EOF, and writes succeed.
         let half_closed = tokio::io::join(tokio::io::empty(), tokio::io::sink());
         let mut connection =
-            Http1::new(Stream::new(Box::new(half_closed), false, false, OpenConnections::new(0)), 8192)
-                .await
-                .unwrap();
+            Http1::new(Stream::new(Box::new(half_closed), OpenConnections::new(0)), 8192).await.unwrap();
         let request = Request::get("/").body(Full::default()).unwrap();
         let send_error = tokio::time::timeout(Duration::from_secs(5), connection.exchange(request))
             .await

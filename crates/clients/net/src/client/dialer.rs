@@ -15,8 +15,8 @@ use crate::client::resolve::Resolver;
 use crate::client::stream::{Io, OpenConnections};
 use crate::config::{HttpClientConfig, TlsConfig};
 use crate::error::{ConfigError, Error, Step, StepError};
-use crate::tls::TlsSource;
 use crate::tls::policy::suite_name;
+use crate::tls::{Alpn, TlsSource};
 use crate::unix::UnixStream;
 
 /// A bidirectional byte stream.
@@ -51,7 +51,7 @@ impl Dialer {
     /// Fails if the TLS arguments are unusable.
     pub fn new(tls: &TlsConfig) -> Result<Self, ConfigError> {
         Ok(Self(ConnectorState {
-            tls: TlsSource::new(tls, false)?,
+            tls: TlsSource::new(tls, Alpn::Http1)?,
             proxy: None,
             socket: None,
             is_http2: false,

@@ -273,7 +273,7 @@ mod tests {
     fn delivered(chunks: &[&[u8]]) -> Vec<u8> {
         let empty_io = tokio::io::join(tokio::io::empty(), tokio::io::sink());
         let mut normalizer =
-            HeadNormalizer::new(Stream::new(Box::new(empty_io), false, false, OpenConnections::new(0)), 200);
+            HeadNormalizer::new(Stream::new(Box::new(empty_io), OpenConnections::new(0)), 200);
         for chunk in chunks {
             // As in `poll_read`, data after the last head is not processed.
             if normalizer.expects_head {

@@ -41,13 +41,27 @@ impl Drop for StreamSlot {
     }
 }
 
+/// Whether a connection sends pings while it has no open streams.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum IdlePings {
+    Send,
+    Skip,
+}
+
+/// Whether a connection has served earlier requests.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ConnectionUse {
+    First,
+    Reused,
+}
+
 impl Http2 {
     /// Performs the HTTP/2 handshake. `max_head` limits the size of response headers.
     pub(crate) async fn new(
         stream: Stream,
         max_head: usize,
         pings: Liveness,
-        pings_while_idle: bool,
+        idle_pings: IdlePings,
     ) -> hyper::Result<Self> {
         stream.abort_switch().limit_unsent_data();
 
@@ -55,7 +69,7 @@ impl Http2 {
             .timer(TokioTimer::new())
             .keep_alive_interval(pings.idle)
             .keep_alive_timeout(pings.timeout)
-            .keep_alive_while_idle(pings_while_idle)
+            .keep_alive_while_idle(idle_pings == IdlePings::Send)
             .initial_max_send_streams(1_usize)
             .max_header_list_size(u32::try_from(max_head).unwrap_or(u32::MAX))
             .handshake(stream)
@@ -84,17 +98,20 @@ impl Http2 {
         (self, slot)
     }
 
-    /// Sends a request and waits for the response head. `is_reused` is true if the connection has served
-    /// earlier requests.
+    /// Sends a request and waits for the response head.
     pub(crate) async fn exchange(
         mut self,
         request: Request<Full<Bytes>>,
-        is_reused: bool,
+        connection_use: ConnectionUse,
     ) -> Result<Response<Incoming>, SendError> {
         self.sender.try_send_request(request).await.map_err(|mut send_error| {
             let is_unsent = send_error.take_message().is_some();
             let error = send_error.into_error();
-            SendError { is_unprocessed: is_unsent || is_unprocessed(&error, is_reused), is_unsent, error }
+            SendError {
+                is_unprocessed: is_unsent || is_unprocessed(&error, connection_use),
+                is_unsent,
+                error,
+            }
         })
     }
 }
@@ -120,7 +137,7 @@ async fn drive(driver: Arc<Mutex<Option<Driver>>>) {
 /// later streams. As in Go (golang/go#47635), `PROTOCOL_ERROR` also counts, because servers use it for
 /// requests that raced with the settings that forbid them. A GOAWAY with an error on the first request does
 /// not count, because a retry would fail in the same way.
-fn is_unprocessed(error: &hyper::Error, is_reused: bool) -> bool {
+fn is_unprocessed(error: &hyper::Error, connection_use: ConnectionUse) -> bool {
     use h2::Reason;
     // The request was still waiting for a stream when the connection closed.
     if error.is_user() {
@@ -133,7 +150,7 @@ fn is_unprocessed(error: &hyper::Error, is_reused: bool) -> bool {
     };
     let reason = cause.reason().unwrap_or(Reason::NO_ERROR);
     if cause.is_go_away() {
-        is_reused || reason == Reason::NO_ERROR
+        connection_use == ConnectionUse::Reused || reason == Reason::NO_ERROR
     } else {
         matches!(reason, Reason::REFUSED_STREAM | Reason::PROTOCOL_ERROR)
     }

@@ -42,7 +42,7 @@ use crate::auth::credentials::{Credentials, basic_auth_header};
 use crate::config::{CloudAuthConfig, HttpClientConfig};
 use crate::environment::Environment;
 use crate::error::{ConfigError, Error, Step, StepError};
-use crate::tls::TlsSource;
+use crate::tls::{Alpn, TlsSource};
 use crate::url::decode_userinfo;
 use body::drain;
 use connect::Connector;
@@ -192,8 +192,10 @@ impl Client {
         options: ClientOptions,
     ) -> Result<Self, ConfigError> {
         let offers_http2 = config.enable_http2.unwrap_or(options.http2 != Http2Use::Never);
+        let alpn = if offers_http2 { Alpn::Http2OrHttp1 } else { Alpn::Http1 };
+
         let connector = Connector(Arc::new(connect::ConnectorState {
-            tls: TlsSource::new(&config.tls_config, offers_http2)?
+            tls: TlsSource::new(&config.tls_config, alpn)?
                 .with_system_roots(config.further.include_system_roots)
                 .with_policy(&config.further.tls_policy),
             socket: config.further.socket.clone().or_else(|| options.socket.clone()),

@@ -21,7 +21,7 @@ use tokio::time::Instant;
 use crate::client::ClientOptions;
 use crate::client::connect::Connector;
 use crate::client::connection::{Http1, ResponseBody, SendError};
-use crate::client::http2::{Http2, StreamSlot};
+use crate::client::http2::{ConnectionUse, Http2, IdlePings, StreamSlot};
 use crate::client::round_robin::RoundRobin;
 use crate::client::stream::Stream;
 use crate::config::ExtraClientOptions;
@@ -36,7 +36,7 @@ pub(crate) struct Pool {
     options: ClientOptions,
     idle_connections: Arc<IdleConnections>,
     round_robin: Option<RoundRobin>,
-    pings_while_idle: bool,
+    idle_pings: IdlePings,
 }
 
 /// The pool key: whether TLS is used, the host and port, and the preferred address of the host.
@@ -113,7 +113,7 @@ impl Pool {
             options,
             idle_connections: Arc::new(idle_connections),
             round_robin: None,
-            pings_while_idle: true,
+            idle_pings: IdlePings::Send,
         }
     }
 
@@ -121,7 +121,7 @@ impl Pool {
     pub(crate) fn with_extra_options(mut self, extra: &ExtraClientOptions) -> Self {
         self.round_robin = extra.balances_requests.then(RoundRobin::default);
         self.options.liveness = extra.pings.or(self.options.liveness);
-        self.pings_while_idle = !extra.skips_idle_pings;
+        self.idle_pings = if extra.skips_idle_pings { IdlePings::Skip } else { IdlePings::Send };
         self
     }
 
@@ -142,10 +142,11 @@ impl Pool {
         };
         let peer = (uri.scheme_str() == Some("https"), authority.clone(), address);
         let generation = self.generation(uses_tls)?;
-        let (checkout, is_reused) = match self.idle_connections.take(&peer) {
-            Some(checkout) => (checkout, true),
-            None => (self.open(uri, &peer, generation).await?, false),
+        let (checkout, connection_use) = match self.idle_connections.take(&peer) {
+            Some(checkout) => (checkout, ConnectionUse::Reused),
+            None => (self.open(uri, &peer, generation).await?, ConnectionUse::First),
         };
+        let is_reused = connection_use == ConnectionUse::Reused;
         let is_read_only =
             matches!(*request.method(), Method::GET | Method::HEAD | Method::OPTIONS | Method::TRACE);
         let to_failure = |SendError { error, is_unsent, is_unprocessed }| {
@@ -169,7 +170,7 @@ impl Pool {
             }
             Checkout::Http2(connection, slot) => {
                 prepare_http2(&mut request);
-                let response = connection.exchange(request, is_reused).await.map_err(to_failure)?;
+                let response = connection.exchange(request, connection_use).await.map_err(to_failure)?;
                 Ok(response.map(|body| ResponseBody::from_http2(body, slot)))
             }
         }
@@ -197,9 +198,8 @@ impl Pool {
             return Ok(Checkout::Http1(stream));
         }
         let pings = self.options.liveness.unwrap_or(crate::Liveness::HTTP2);
-        let new_connection = Http2::new(stream, self.max_buffer(), pings, self.pings_while_idle)
-            .await
-            .map_err(connect_error)?;
+        let new_connection =
+            Http2::new(stream, self.max_buffer(), pings, self.idle_pings).await.map_err(connect_error)?;
         let is_pooled = self.options.keep_alive && !self.connector.0.open_connections.exceeds_limit();
         let (connection, slot) = if is_pooled {
             self.idle_connections.add_http2(peer, new_connection, generation)

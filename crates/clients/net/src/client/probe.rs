@@ -23,7 +23,7 @@ use crate::client::connect::host_and_port;
 use crate::client::connection::ResponseBody;
 use crate::client::dialer::{BoxedStream, Dialer, TlsInfo};
 use crate::client::head_normalizer::HeadNormalizer;
-use crate::client::http2::Http2;
+use crate::client::http2::{ConnectionUse, Http2, IdlePings};
 use crate::client::liveness::Liveness;
 use crate::client::pool::{host, prepare_http1, prepare_http2};
 use crate::client::proxy::{Kind, Proxy, Route};
@@ -159,7 +159,9 @@ impl ProbeClient {
                 request.headers_mut().insert(PROXY_AUTHORIZATION, authorization.clone());
             }
         }
-        let stream = Stream::new(io, is_proxied, is_http2, self.dialer.0.open_connections.clone());
+        let stream = Stream::new(io, self.dialer.0.open_connections.clone())
+            .with_proxy(is_proxied)
+            .with_http2(is_http2);
         let start = Instant::now();
         let response =
             if is_http2 { send_http2(stream, request).await } else { send_http1(stream, request).await };
@@ -297,6 +299,6 @@ async fn send_http1(stream: Stream, mut request: Request<Full<Bytes>>) -> hyper:
 
 async fn send_http2(stream: Stream, mut request: Request<Full<Bytes>>) -> hyper::Result<Response<Incoming>> {
     prepare_http2(&mut request);
-    let connection = Http2::new(stream, MAX_HEAD_SIZE, PINGS, false).await?;
-    connection.exchange(request, false).await.map_err(|failure| failure.error)
+    let connection = Http2::new(stream, MAX_HEAD_SIZE, PINGS, IdlePings::Skip).await?;
+    connection.exchange(request, ConnectionUse::First).await.map_err(|failure| failure.error)
 }

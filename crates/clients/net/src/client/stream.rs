@@ -48,21 +48,29 @@ pub(crate) struct Stream {
 }
 
 impl Stream {
-    pub(crate) fn new(
-        io: Box<dyn Io>,
-        is_proxied: bool,
-        is_http2: bool,
-        open_connections: OpenConnections,
-    ) -> Self {
+    /// Wraps a direct HTTP/1.1 connection.
+    pub(crate) fn new(io: Box<dyn Io>, open_connections: OpenConnections) -> Self {
         open_connections.count.fetch_add(1, Ordering::Relaxed);
         Self {
             io: TokioIo::new(io),
-            is_proxied,
-            is_http2,
+            is_proxied: false,
+            is_http2: false,
             open_connections,
             abort_switch: AbortSwitch::default(),
             _socket: OutgoingSocket::new(),
         }
+    }
+
+    /// Sets whether the peer is an HTTP proxy.
+    pub(crate) fn with_proxy(mut self, is_proxied: bool) -> Self {
+        self.is_proxied = is_proxied;
+        self
+    }
+
+    /// Sets whether the connection uses HTTP/2.
+    pub(crate) fn with_http2(mut self, is_http2: bool) -> Self {
+        self.is_http2 = is_http2;
+        self
     }
 
     /// Sets the switch that the underlying socket is attached to.

@@ -2,7 +2,7 @@
 
 use syntax::{Block, Secret};
 
-use crate::tls::TlsSource;
+use crate::tls::{Alpn, TlsSource};
 
 syntax::text_enum! {
     /// The minimum TLS version. Versions before 1.2 are not supported, so selecting one allows 1.2 and later.
@@ -81,6 +81,6 @@ impl TlsConfig {
         // Whether this system has root certificates does not affect the validity of the arguments.
         let insecure_skip_verify = self.insecure_skip_verify || self.ca_pem.is_empty();
         let config = Self { insecure_skip_verify, ..self.clone() };
-        TlsSource::new(&config, false).map(drop).map_err(|error| error.to_string())
+        TlsSource::new(&config, Alpn::Http1).map(drop).map_err(|error| error.to_string())
     }
 }

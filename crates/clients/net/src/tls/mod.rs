@@ -34,13 +34,20 @@ static TLS12_ONLY: &[&SupportedProtocolVersion] = &[&version::TLS12];
 /// Provides a TLS configuration and rebuilds it when its files change.
 pub(crate) struct TlsSource {
     config: TlsConfig,
-    http2: bool,
+    alpn: Alpn,
     tls12_only: bool,
     server_name: Option<ServerName<'static>>,
     skip_name_check: bool,
     include_system_roots: bool,
     policy: TlsPolicy,
     cached: Mutex<Option<(Vec<FileStamp>, VersionedTlsConfig)>>,
+}
+
+/// The application protocols that a client offers in the handshake.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Alpn {
+    Http1,
+    Http2OrHttp1,
 }
 
 /// A TLS configuration and its generation.
@@ -54,7 +61,7 @@ pub(crate) struct VersionedTlsConfig {
 impl TlsSource {
     /// Validates the inline settings. Files are read at the first connection, because they may not exist yet.
     /// The system's roots are also loaded lazily, because a client that never uses TLS does not need them.
-    pub(crate) fn new(config: &TlsConfig, http2: bool) -> Result<Self, ConfigError> {
+    pub(crate) fn new(config: &TlsConfig, alpn: Alpn) -> Result<Self, ConfigError> {
         let server_name = match config.server_name.as_str() {
             "" => None,
             name => Some(
@@ -64,7 +71,7 @@ impl TlsSource {
         };
         let source = Self {
             config: config.clone(),
-            http2,
+            alpn,
             tls12_only: false,
             server_name,
             skip_name_check: false,
@@ -160,8 +167,10 @@ impl TlsSource {
             }))
         };
         let mut tls = self.with_client_certificate(builder)?;
-        tls.alpn_protocols =
-            if self.http2 { vec![b"h2".to_vec(), b"http/1.1".to_vec()] } else { vec![b"http/1.1".to_vec()] };
+        tls.alpn_protocols = match self.alpn {
+            Alpn::Http1 => vec![b"http/1.1".to_vec()],
+            Alpn::Http2OrHttp1 => vec![b"h2".to_vec(), b"http/1.1".to_vec()],
+        };
         Ok(tls)
     }
 
