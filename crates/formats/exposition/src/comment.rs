@@ -6,7 +6,7 @@ use crate::error::Reason;
 use crate::series::{
     LexError, continues_metric, is_space, quoted_end, skip_nul, skip_spaces, skip_while, starts_metric,
 };
-use crate::visitor::Entry;
+use crate::visitor::{CommentDetail, Entry};
 
 /// A parsed `#` line, with its length excluding the terminating newline.
 #[derive(Debug, PartialEq, Eq)]
@@ -32,7 +32,7 @@ pub(crate) fn read(
     text: &[u8],
     hash: usize,
     newline: usize,
-    want_entry: bool,
+    detail: CommentDetail,
 ) -> Result<Comment<'_>, LexError> {
     let word = skip_spaces(text, hash + 1);
     if word == hash + 1 {
@@ -51,10 +51,10 @@ pub(crate) fn read(
     };
     let name = skip_while(text, word + len, |byte| is_space(byte) || byte == 0);
     if keyword == Keyword::Unit {
-        let entry = if want_entry { unit(&text[name..newline]) } else { None };
+        let entry = if detail == CommentDetail::WithEntry { unit(&text[name..newline]) } else { None };
         return Ok(Comment::Metadata { kind: None, entry, end: newline });
     }
-    parse_metadata(text, keyword, name, newline, want_entry)
+    parse_metadata(text, keyword, name, newline, detail)
 }
 
 /// Matches a keyword with NULs between its letters, which Prometheus skips. Returns the keyword and its
@@ -74,18 +74,18 @@ fn parse_metadata(
     keyword: Keyword,
     name: usize,
     newline: usize,
-    want_entry: bool,
+    detail: CommentDetail,
 ) -> Result<Comment<'_>, LexError> {
     let first = text.get(name).copied().unwrap_or(b'\n');
     let (family, name_end) = if first == b'"' {
         let end = quoted_end(text, name)?;
         (&text[name + 1..end - 1], end)
     } else if starts_metric(first) {
-        if keyword == Keyword::Help && !want_entry {
+        if keyword == Keyword::Help && detail == CommentDetail::Minimal {
             // The end of the name does not affect validity, because anything may follow it.
             return validate_help(text, name, newline);
         }
-        if let Some(kind) = plain_type(&text[name..newline]).filter(|_| !want_entry) {
+        if let Some(kind) = plain_type(&text[name..newline]).filter(|_| detail == CommentDetail::Minimal) {
             return Ok(Comment::Metadata { kind: Some(kind), entry: None, end: newline });
         }
         let end = skip_while(text, name, continues_metric);
@@ -98,7 +98,8 @@ fn parse_metadata(
         return Err(Reason::Nul.into());
     }
     let content = text_after_name(&text[name_end..end]);
-    let family = if want_entry { simdutf8::basic::from_utf8(family).ok() } else { None };
+    let family =
+        if detail == CommentDetail::WithEntry { simdutf8::basic::from_utf8(family).ok() } else { None };
     if keyword == Keyword::Help {
         let text = simdutf8::basic::from_utf8(content).map_err(|_| Reason::HelpUtf8)?;
         return Ok(Comment::Metadata {
@@ -189,9 +190,9 @@ mod tests {
 
     fn read_line(line: &[u8]) -> Result<Comment<'_>, LexError> {
         let newline = memchr::memchr(b'\n', line).unwrap();
-        let with_entry = read(line, 0, newline, true);
+        let with_entry = read(line, 0, newline, CommentDetail::WithEntry);
         // Requesting the entry must not change the result.
-        match (&with_entry, read(line, 0, newline, false)) {
+        match (&with_entry, read(line, 0, newline, CommentDetail::Minimal)) {
             (Ok(Comment::Metadata { kind, end, .. }), Ok(other)) => {
                 assert_eq!(
                     other,

@@ -157,6 +157,23 @@ pub trait Visitor {
     fn learn_comments(&mut self, _text: &[u8], _comments: Comments) {}
 }
 
+/// How much of a metadata comment a parser decodes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum CommentDetail {
+    /// Only what validation and the parser's own state need.
+    Minimal,
+    /// Also the [`Entry`].
+    WithEntry,
+}
+
+impl CommentDetail {
+    /// Returns the detail that a visitor needs.
+    #[inline]
+    pub(crate) fn wanted_by(visitor: &impl Visitor) -> Self {
+        if visitor.wants_metadata() { Self::WithEntry } else { Self::Minimal }
+    }
+}
+
 /// Looks up the row of a known series, calling the visitor's methods in the documented order.
 #[inline]
 pub(crate) fn lookup_row<V: Visitor>(visitor: &mut V, text: &[u8]) -> Option<u32> {

@@ -2,6 +2,7 @@
 //! the expected position first.
 
 use std::collections::HashMap;
+use std::num::NonZeroU32;
 
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -24,12 +25,25 @@ pub(super) struct Line {
     key: u64,
     /// The length of the text, or 0 if it spans several lines.
     len: u32,
-    /// The index of the histogram, or [`NO_GROUP`] if the line belongs to none.
-    pub(super) group: u32,
+    /// The histogram that the line belongs to.
+    pub(super) group: Option<GroupId>,
     pub(super) part: Part,
 }
 
-const NO_GROUP: u32 = u32::MAX;
+/// Identifies a histogram in the cache. It stores the index plus one, so that an `Option` adds no bytes to a
+/// [`Line`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct GroupId(NonZeroU32);
+
+impl GroupId {
+    fn new(index: usize) -> Self {
+        Self(NonZeroU32::MIN.saturating_add(index as u32))
+    }
+
+    fn index(self) -> usize {
+        self.0.get() as usize - 1
+    }
+}
 
 /// The identity and series text of one histogram.
 #[derive(Debug)]
@@ -43,7 +57,7 @@ struct Group {
 pub(super) struct LineCache {
     lines: Vec<Line>,
     groups: Vec<Group>,
-    group_index: HashMap<u64, u32>,
+    group_index: HashMap<u64, GroupId>,
     /// A lookup table by key, built when a line is not at its expected position.
     index: Option<HashMap<u64, u32>>,
     /// The line that is expected next.
@@ -74,8 +88,8 @@ impl LineCache {
     }
 
     /// The text of a histogram's series.
-    pub(super) fn text(&self, group: u32) -> &[u8] {
-        &self.groups[group as usize].text
+    pub(super) fn text(&self, group: GroupId) -> &[u8] {
+        &self.groups[group.index()].text
     }
 
     pub(super) fn expected_len(&self) -> usize {
@@ -108,7 +122,7 @@ impl LineCache {
     ) -> usize {
         let position = self.lines.len();
         let key = key(text, section);
-        let group = group.map_or(NO_GROUP, |hash| self.group(hash, render));
+        let group = group.map(|hash| self.group(hash, render));
         let len = if text.contains(&b'\n') { 0 } else { text.len() as u32 };
         self.lines.push(Line { key, len, group, part });
         if let Some(index) = &mut self.index {
@@ -117,12 +131,12 @@ impl LineCache {
         position
     }
 
-    fn group(&mut self, hash: u64, render: impl FnOnce(&mut SeriesText)) -> u32 {
+    fn group(&mut self, hash: u64, render: impl FnOnce(&mut SeriesText)) -> GroupId {
         let (groups, text) = (&mut self.groups, &mut self.text);
         *self.group_index.entry(hash).or_insert_with(|| {
             render(text);
             groups.push(Group { hash, text: text.bytes().into() });
-            groups.len() as u32 - 1
+            GroupId::new(groups.len() - 1)
         })
     }
 
@@ -150,7 +164,7 @@ impl LineCache {
 
     fn rebuild(&mut self) {
         let mut seen = vec![false; self.lines.len()];
-        let mut new_group: Vec<Option<u32>> = vec![None; self.groups.len()];
+        let mut new_group: Vec<Option<GroupId>> = vec![None; self.groups.len()];
         let mut groups = Vec::with_capacity(self.groups.len());
         let mut lines = Vec::with_capacity(self.in_order + self.order.len());
         for position in (0..self.in_order).chain(self.order.drain(..).map(|position| position as usize)) {
@@ -158,13 +172,13 @@ impl LineCache {
                 continue;
             }
             let mut line = self.lines[position];
-            if line.group != NO_GROUP {
-                let (hash, text) =
-                    (self.groups[line.group as usize].hash, &mut self.groups[line.group as usize].text);
-                line.group = *new_group[line.group as usize].get_or_insert_with(|| {
-                    groups.push(Group { hash, text: std::mem::take(text) });
-                    groups.len() as u32 - 1
+            if let Some(old) = line.group {
+                let Group { hash, text } = &mut self.groups[old.index()];
+                let new = new_group[old.index()].get_or_insert_with(|| {
+                    groups.push(Group { hash: *hash, text: std::mem::take(text) });
+                    GroupId::new(groups.len() - 1)
                 });
+                line.group = Some(*new);
             }
             lines.push(line);
         }
@@ -176,7 +190,7 @@ impl LineCache {
     }
 
     fn index_groups(&mut self) {
-        self.group_index = self.groups.iter().map(|group| group.hash).zip(0..).collect();
+        self.group_index = self.groups.iter().map(|group| group.hash).zip((0..).map(GroupId::new)).collect();
     }
 
     #[cfg(test)]

@@ -26,7 +26,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 pub(crate) use convert::ClassicHistogram;
 pub use convert::ConvertError;
-use lines::{LineCache, Part};
+use lines::{GroupId, LineCache, Part};
 
 use crate::buffer::LabelBuffer;
 use crate::error::Error;
@@ -58,7 +58,7 @@ pub struct ClassicHistograms {
     /// The line that was recognised last.
     current: Option<usize>,
     /// The histogram that is being collected.
-    collecting: Option<u32>,
+    collecting: Option<GroupId>,
     parts: ClassicHistogram,
     timestamp: Option<i64>,
     created: Option<i64>,
@@ -225,7 +225,7 @@ impl<V: Visitor> ConvertingVisitor<'_, V> {
     /// forwarded.
     fn enter_line(&mut self, index: usize, text: &[u8]) -> Option<u32> {
         let line = self.state.lines.get(index);
-        if self.state.collecting.is_some_and(|group| group != line.group) {
+        if self.state.collecting.is_some_and(|group| line.group != Some(group)) {
             self.close_histogram();
         }
         self.state.current = Some(index);
@@ -302,7 +302,7 @@ impl<V: Visitor> Visitor for ConvertingVisitor<'_, V> {
         let Some(index) = self.state.current else { return self.inner.sample(row, value, timestamp) };
         let line = self.state.lines.advance(index);
         if line.part != Part::Other {
-            self.state.collecting = Some(line.group);
+            self.state.collecting = line.group;
         }
         self.state.collect(line.part, value, timestamp);
         if self.is_hidden(line.part) { Ok(()) } else { self.inner.sample(row, value, timestamp) }

@@ -4,7 +4,7 @@ use model::MetricType;
 
 use crate::error::Reason;
 use crate::series::{LexError, continues_metric, quoted_end, skip_nul, skip_while, starts_metric};
-use crate::visitor::Entry;
+use crate::visitor::{CommentDetail, Entry};
 
 /// A parsed `#` line.
 #[derive(Debug, PartialEq, Eq)]
@@ -37,7 +37,7 @@ enum Keyword {
 
 /// Parses the comment at the start of `text`. `newline` is the offset of the line's newline, but a quoted
 /// family name may extend past it.
-pub(crate) fn read(text: &[u8], newline: usize, want_entry: bool) -> Result<Comment<'_>, LexError> {
+pub(crate) fn read(text: &[u8], newline: usize, detail: CommentDetail) -> Result<Comment<'_>, LexError> {
     if !text.starts_with(b"# ") {
         return Err(Reason::Comment.into());
     }
@@ -52,7 +52,7 @@ pub(crate) fn read(text: &[u8], newline: usize, want_entry: bool) -> Result<Comm
             None => return Err(Reason::Comment.into()),
         },
     };
-    parse_metadata(text, keyword, skip_nul(text, name), want_entry).map(Comment::Metadata)
+    parse_metadata(text, keyword, skip_nul(text, name), detail).map(Comment::Metadata)
 }
 
 /// Matches a keyword with NULs between or after its letters. Returns the keyword (`None` for EOF) and its
@@ -76,7 +76,7 @@ fn parse_metadata(
     text: &[u8],
     keyword: Keyword,
     name: usize,
-    want_entry: bool,
+    detail: CommentDetail,
 ) -> Result<Metadata<'_>, LexError> {
     let (family, name_end) = match text.get(name).copied().ok_or(LexError::Incomplete)? {
         b'"' => {
@@ -97,7 +97,7 @@ fn parse_metadata(
     let (kind, entry) = parse_entry(keyword, family, content)?;
     Ok(Metadata {
         kind,
-        entry: entry.filter(|_| want_entry),
+        entry: entry.filter(|_| detail == CommentDetail::WithEntry),
         family_len: family.len(),
         is_help: keyword == Keyword::Help,
         end,
@@ -150,7 +150,7 @@ mod tests {
     use super::*;
 
     fn read_line(line: &[u8]) -> Result<Comment<'_>, LexError> {
-        read(line, memchr::memchr(b'\n', line).unwrap(), true)
+        read(line, memchr::memchr(b'\n', line).unwrap(), CommentDetail::WithEntry)
     }
 
     fn help<'a>(family: &'a str, text: &'a str) -> Entry<'a> {
@@ -194,7 +194,8 @@ mod tests {
                 "{line:?}"
             );
             assert_eq!((metadata.family_len, metadata.end), (family_len, line.len() - 1), "{line:?}");
-            let Ok(Comment::Metadata(without_entry)) = read(line.as_bytes(), line.find('\n').unwrap(), false)
+            let Ok(Comment::Metadata(without_entry)) =
+                read(line.as_bytes(), line.find('\n').unwrap(), CommentDetail::Minimal)
             else {
                 panic!("{line:?}")
             };

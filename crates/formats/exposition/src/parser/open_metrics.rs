@@ -9,7 +9,7 @@ use crate::open_metrics::comment::{self, Comment};
 use crate::open_metrics::start_timestamps::{has_start_timestamp, is_created};
 use crate::open_metrics::tail::{self, Tail, begins_exemplar, read_exemplar};
 use crate::series::Series;
-use crate::visitor::Visitor;
+use crate::visitor::{CommentDetail, Visitor};
 
 impl Parser {
     /// Parses a metadata line or `# EOF`. Returns the number of bytes consumed, or `None` if the line is
@@ -20,7 +20,7 @@ impl Parser {
         visitor: &mut V,
     ) -> Result<Option<usize>, Error<V::Error>> {
         let Some(newline) = self.newline(rest)? else { return Ok(None) };
-        let metadata = match comment::read(self.view(rest), newline, visitor.wants_metadata()) {
+        let metadata = match comment::read(self.view(rest), newline, CommentDetail::wanted_by(visitor)) {
             Ok(Comment::Metadata(metadata)) => metadata,
             Ok(Comment::Eof { end }) => {
                 self.ended = true;
@@ -157,7 +157,7 @@ pub(super) fn last_family_len(mut run: &[u8]) -> usize {
     }
     let mut len = 0;
     while let Some(newline) = memchr(b'\n', run)
-        && let Ok(Comment::Metadata(metadata)) = comment::read(run, newline, false)
+        && let Ok(Comment::Metadata(metadata)) = comment::read(run, newline, CommentDetail::Minimal)
     {
         len = metadata.family_len;
         run = &run[metadata.end + 1..];

@@ -7,7 +7,7 @@ use crate::comment::{self, Comment};
 use crate::error::{Error, Reason};
 use crate::number::{parse_timestamp, parse_value};
 use crate::series::{LexError, Series, is_space, skip_spaces, skip_while};
-use crate::visitor::Visitor;
+use crate::visitor::{CommentDetail, Visitor};
 
 impl Parser {
     /// Parses any line. Returns the number of bytes consumed, or `None` if the line is incomplete.
@@ -46,7 +46,7 @@ impl Parser {
         visitor: &mut V,
     ) -> Result<usize, LexError> {
         let view = self.view(rest);
-        match comment::read(view, hash, newline, visitor.wants_metadata())? {
+        match comment::read(view, hash, newline, CommentDetail::wanted_by(visitor))? {
             Comment::Plain(end) => Ok(end),
             Comment::Metadata { kind, entry, end } => {
                 self.kind = kind.unwrap_or(self.kind);

@@ -198,6 +198,14 @@ struct MetricEmitter<'a, V> {
     visitor: &'a mut V,
 }
 
+/// Whether an exemplar needs a timestamp.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum ExemplarTimestamp {
+    /// An exemplar without one is skipped.
+    Required,
+    Optional,
+}
+
 impl<V: Visitor> MetricEmitter<'_, V> {
     fn emit_counter(&mut self, metric: &Metric) -> Result<(), Abort<V::Error>> {
         let row = self.sample(Role::Plain, metric.counter.value)?;
@@ -205,7 +213,7 @@ impl<V: Visitor> MetricEmitter<'_, V> {
             self.exemplar(
                 row,
                 ExemplarParts::Nested(Nested::new(self.message, field::COUNTER, field::COUNTER_EXEMPLAR)),
-                false,
+                ExemplarTimestamp::Optional,
             )?;
         }
         Ok(())
@@ -262,10 +270,10 @@ impl<V: Visitor> MetricEmitter<'_, V> {
         while let Some(histogram_field) = fields.next()? {
             match histogram_field {
                 HistogramField::Exemplar(exemplar) => {
-                    self.exemplar(row, ExemplarParts::One(Some(exemplar)), true)?
+                    self.exemplar(row, ExemplarParts::One(Some(exemplar)), ExemplarTimestamp::Required)?
                 }
                 HistogramField::Bucket(bucket) if !metric.histogram.has_exemplars => {
-                    self.bucket_exemplar(row, bucket, true)?
+                    self.bucket_exemplar(row, bucket, ExemplarTimestamp::Required)?
                 }
                 _ => {}
             }
@@ -298,7 +306,7 @@ impl<V: Visitor> MetricEmitter<'_, V> {
             let bucket = Bucket::read(message)?;
             let row = self.sample(Role::Bucket(bucket.upper_bound), bucket.count())?;
             if bucket.has_exemplar {
-                self.bucket_exemplar(row, message, false)?;
+                self.bucket_exemplar(row, message, ExemplarTimestamp::Optional)?;
             }
             if bucket.upper_bound == f64::INFINITY {
                 return Ok(());
@@ -339,24 +347,24 @@ impl<V: Visitor> MetricEmitter<'_, V> {
         }
     }
 
-    fn bucket_exemplar(&mut self, row: u32, bucket: &[u8], require_timestamp: bool) -> Result<(), Malformed> {
-        self.exemplar(
-            row,
-            ExemplarParts::Field(Cursor::new(bucket), field::BUCKET_EXEMPLAR),
-            require_timestamp,
-        )
+    fn bucket_exemplar(
+        &mut self,
+        row: u32,
+        bucket: &[u8],
+        timestamp: ExemplarTimestamp,
+    ) -> Result<(), Malformed> {
+        self.exemplar(row, ExemplarParts::Field(Cursor::new(bucket), field::BUCKET_EXEMPLAR), timestamp)
     }
 
-    /// Emits the exemplar in `parts`. If `require_timestamp` is set, an exemplar without a timestamp is
-    /// skipped.
+    /// Emits the exemplar in `parts`.
     fn exemplar(
         &mut self,
         row: u32,
         mut parts: ExemplarParts<'_>,
-        require_timestamp: bool,
+        timestamp: ExemplarTimestamp,
     ) -> Result<(), Malformed> {
         if let Some(exemplar) = Exemplar::read(&mut parts)?
-            && (!require_timestamp || exemplar.timestamp.is_some())
+            && (timestamp == ExemplarTimestamp::Optional || exemplar.timestamp.is_some())
         {
             self.visitor.exemplar(row, exemplar);
         }
