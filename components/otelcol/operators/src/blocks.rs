@@ -37,6 +37,15 @@ impl Multiline {
     }
 }
 
+/// Whether more input can continue the last record of a text.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum InputEnd {
+    /// An unterminated record is incomplete.
+    Pending,
+    /// The end of the text completes a record.
+    Reached,
+}
+
 /// Finds the boundaries of records in decoded text.
 #[derive(Clone, Debug)]
 pub struct Splitter {
@@ -75,9 +84,9 @@ impl Splitter {
     }
 
     /// Returns the first record of `text` and the number of bytes that it consumes, which is never 0. Returns
-    /// `None` if the record is incomplete. With `is_end`, the end of `text` completes a record.
+    /// `None` if the record is incomplete.
     #[must_use]
-    pub fn split<'a>(&self, text: &'a str, is_end: bool) -> Option<(&'a str, usize)> {
+    pub fn split<'a>(&self, text: &'a str, input_end: InputEnd) -> Option<(&'a str, usize)> {
         let mut start = 0;
         match &self.boundary {
             Boundary::Newline => {
@@ -106,7 +115,7 @@ impl Splitter {
                 }
             }
         }
-        (is_end && !text.is_empty()).then_some((&text[start..], text.len()))
+        (input_end == InputEnd::Reached && !text.is_empty()).then_some((&text[start..], text.len()))
     }
 }
 

@@ -136,7 +136,7 @@ fn combine(line: JoinedLine<Entry>) -> Combined {
 
 /// Parses a record of Docker's json-file driver. Only the last part of a line ends with a newline.
 fn parse_docker(line: &str) -> Result<(Value, Framing), String> {
-    let record = json_object(line, false)?;
+    let record = json_object(line, ottl::parsing::JsonNumbers::Doubles)?;
 
     let is_stderr = child(&record, "stream").and_then(Value::as_text) == Some(Stream::Stderr.name());
     let stream = if is_stderr { Stream::Stderr } else { Stream::Stdout };

@@ -22,7 +22,7 @@ mod syslog_parser;
 mod tests;
 mod transformers;
 
-pub use blocks::{Encoding, Multiline, RetryOnFailure, Splitter, Trim};
+pub use blocks::{Encoding, InputEnd, Multiline, RetryOnFailure, Splitter, Trim};
 pub use compile::Operators;
 pub use entry::{Entry, Map, Value};
 pub use expression::Templates;

@@ -1,6 +1,6 @@
 //! The operators that parse text into structured values, and the settings that they share.
 
-use ottl::parsing::{self, Pattern};
+use ottl::parsing::{self, JsonNumbers, Pattern};
 
 use crate::compile::Transform;
 use crate::entry::{Entry, Map, Value, expect_text, text_value, type_name};
@@ -65,7 +65,7 @@ fn parser(
 }
 
 pub(crate) fn regex(settings: &mut Settings) -> Result<Transform, String> {
-    let pattern = Pattern::new(&settings.required_text("regex")?, false)?;
+    let pattern = Pattern::new(&settings.required_text("regex")?)?;
     if pattern.names.iter().all(Option::is_none) {
         return Err("`regex` needs a named capture group, such as (?P<name>.*)".to_owned());
     }
@@ -83,8 +83,8 @@ pub(crate) fn regex(settings: &mut Settings) -> Result<Transform, String> {
     })
 }
 
-pub(crate) fn json_object(text: &str, keeps_integers: bool) -> Result<Value, String> {
-    match parsing::json(text, keeps_integers)? {
+pub(crate) fn json_object(text: &str, numbers: JsonNumbers) -> Result<Value, String> {
+    match parsing::json(text, numbers)? {
         object @ Value::Map(_) => Ok(object),
         other => Err(format!("expected a JSON object, but found {}", type_name(&other))),
     }
@@ -92,13 +92,14 @@ pub(crate) fn json_object(text: &str, keeps_integers: bool) -> Result<Value, Str
 
 pub(crate) fn json(settings: &mut Settings) -> Result<Transform, String> {
     let keeps_integers = settings.flag("parse_ints", false)?;
-    parser(settings, move |text, _| json_object(text, keeps_integers))
+    let numbers = if keeps_integers { JsonNumbers::KeepIntegers } else { JsonNumbers::Doubles };
+    parser(settings, move |text, _| json_object(text, numbers))
 }
 
 pub(crate) fn json_array(settings: &mut Settings) -> Result<Transform, String> {
     let header = settings.text("header", "")?;
     parser(settings, move |text, _| {
-        let Value::List(mut values) = parsing::json(text, true)? else {
+        let Value::List(mut values) = parsing::json(text, JsonNumbers::KeepIntegers)? else {
             return Err("expected a JSON array".to_owned());
         };
         for value in &mut values {

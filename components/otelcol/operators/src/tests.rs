@@ -6,7 +6,7 @@ use syntax::{Block, Scope};
 use tail::Ledger;
 
 use crate::expression::Expression;
-use crate::{Entry, Multiline, Operators, Pipeline, Records, Splitter, Value};
+use crate::{Entry, InputEnd, Multiline, Operators, Pipeline, Records, Splitter, Value};
 
 #[derive(Block, Clone, Debug, PartialEq)]
 struct Arguments {
@@ -240,7 +240,7 @@ fn splitter_finds_record_boundaries() {
         };
         let (splitter, mut rest, mut records) =
             (Splitter::new(Some(&multiline)).unwrap(), "x\n#a\nb;\n#c", Vec::new());
-        while let Some((record, length)) = splitter.split(rest, true) {
+        while let Some((record, length)) = splitter.split(rest, InputEnd::Reached) {
             records.push(record);
             rest = &rest[length..];
         }

@@ -127,8 +127,8 @@ pub(crate) fn unquote(settings: &mut Settings) -> Result<Transform, String> {
 pub(crate) fn regex_replace(settings: &mut Settings) -> Result<Transform, String> {
     let (regex, name) = (settings.text("regex", "")?, settings.text("regex_name", "")?);
     let pattern = match (regex.is_empty(), name.as_str()) {
-        (false, "") => Pattern::new(&regex, false)?,
-        (true, "ansi_control_sequences") => Pattern::new(ANSI_CONTROL_SEQUENCES, false)?,
+        (false, "") => Pattern::new(&regex)?,
+        (true, "ansi_control_sequences") => Pattern::new(ANSI_CONTROL_SEQUENCES)?,
         _ => return Err("set either `regex`, or `regex_name = \"ansi_control_sequences\"`".to_owned()),
     };
     let template = settings.text("replace_with", "")?;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use component::{BuildError, Fanout, Setup, Transform};
 use model::flow::{Consume as _, Signal as _};
 use otlp::encode::{self, EncodedAttributes, TimeRange};
-use otlp::{Attributes, Entry, Kind, MetricKind, Otlp, Telemetry};
+use otlp::{Attributes, Entry, Kind, MetricKind, Otlp, Telemetry, Temporality};
 use ottl::{Context, Scratch};
 use syntax::{Block, Stability};
 
@@ -223,7 +223,7 @@ fn write(counts: &[CountMetric], table: &CountTable, out: &mut Vec<u8>) {
     for ((resource, metric_index), by_attributes) in table {
         let Metric { name, description, .. } = &counts[*metric_index].metric;
         encode::resource(resource, SCOPE, out, |out| {
-            encode::metric(name, [description, ""], (MetricKind::Sum, true), out, |out| {
+            encode::metric(name, [description, ""], (MetricKind::Sum, Temporality::DELTA), out, |out| {
                 by_attributes.iter().for_each(|(pairs, count)| {
                     encode::count(pairs, TimeRange { start: end, end }, *count, &[], out)
                 });

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use component::{BuildError, Fanout, Flush, Setup, StateCharge, StateLimit, Transform};
 use model::flow::Signal as _;
 use otlp::encode::{self, EncodedAttributes, TimeRange};
-use otlp::{Kind, MetricKind, Otlp, Telemetry};
+use otlp::{Kind, MetricKind, Otlp, Telemetry, Temporality};
 use parking_lot::Mutex;
 use syntax::Block;
 
@@ -114,13 +114,19 @@ impl Transform for HostInfo {
         drop(state);
         let (timestamp, mut out) = (now(), Vec::new());
         encode::resource(&[], "hostinfoconnector", &mut out, |out| {
-            encode::metric("traces_host_info", ["", ""], (MetricKind::Gauge, false), out, |out| {
-                for host in hosts.keys() {
-                    let mut pairs = EncodedAttributes::default();
-                    pairs.push("grafana.host.id", &(&**host).into());
-                    encode::count(&pairs, TimeRange { start: timestamp, end: timestamp }, 1, &[], out);
-                }
-            });
+            encode::metric(
+                "traces_host_info",
+                ["", ""],
+                (MetricKind::Gauge, Temporality::UNSPECIFIED),
+                out,
+                |out| {
+                    for host in hosts.keys() {
+                        let mut pairs = EncodedAttributes::default();
+                        pairs.push("grafana.host.id", &(&**host).into());
+                        encode::count(&pairs, TimeRange { start: timestamp, end: timestamp }, 1, &[], out);
+                    }
+                },
+            );
         });
         flush::forward(generated_telemetry(Kind::Metrics, out, hosts.len()), next);
     }

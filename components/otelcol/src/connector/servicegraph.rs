@@ -8,7 +8,7 @@ use component::{BuildError, Fanout, Flush, Setup, StateCharge, StateLimit, Trans
 use hashbrown::HashMap;
 use model::flow::Signal as _;
 use otlp::encode::{self, EncodedAttributes, Histogram, TimeRange};
-use otlp::{Kind, MetricKind, Otlp, Resource, Span, SpanKind, StatusCode, Telemetry, Value};
+use otlp::{Kind, MetricKind, Otlp, Resource, Span, SpanKind, StatusCode, Telemetry, Temporality, Value};
 use parking_lot::Mutex;
 use prometheus::IntCounter;
 use syntax::Block;
@@ -350,11 +350,17 @@ impl ServiceGraph {
                 ("total", (|item| item.requests) as fn(&Series) -> u64),
                 ("failed_total", |item| item.failed),
             ] {
-                encode::metric(&metric_name(name), ["", ""], (MetricKind::Sum, false), out, |out| {
-                    series
-                        .iter()
-                        .for_each(|(pairs, item)| encode::count(pairs, time_range, select(item), &[], out));
-                });
+                encode::metric(
+                    &metric_name(name),
+                    ["", ""],
+                    (MetricKind::Sum, Temporality::CUMULATIVE),
+                    out,
+                    |out| {
+                        series.iter().for_each(|(pairs, item)| {
+                            encode::count(pairs, time_range, select(item), &[], out)
+                        });
+                    },
+                );
             }
             let shape = if self.arguments.exponential_histogram_max_size > 0 {
                 MetricKind::Exponential
@@ -365,7 +371,7 @@ impl ServiceGraph {
                 ("client", (|item| &item.client) as fn(&Series) -> &Histogram),
                 ("server", |item| &item.server),
             ] {
-                encode::metric(&metric_name(name), ["", "s"], (shape, false), out, |out| {
+                encode::metric(&metric_name(name), ["", "s"], (shape, Temporality::CUMULATIVE), out, |out| {
                     series.iter().for_each(|(pairs, item)| {
                         select(item).write(pairs, time_range, &[], &self.bounds, out)
                     });

@@ -25,11 +25,12 @@ pub(super) struct MetricSets {
 }
 
 impl MetricSets {
-    pub fn new(endpoint: self_metrics::Metrics, exporter: &str, url: &url::Url, is_grpc: bool) -> Self {
+    /// `path` is the value of `url_path`, which only HTTP exporters have.
+    pub fn new(endpoint: self_metrics::Metrics, exporter: &str, url: &url::Url, path: Option<&str>) -> Self {
         let port = url.port_or_known_default().unwrap_or_default().to_string();
         let labels = [("server_address", url.host_str().unwrap_or_default()), ("server_port", port.as_str())];
         let server = endpoint.with_labels(labels);
-        let path = (!is_grpc).then_some(("url_path", url.path()));
+        let path = path.map(|path| ("url_path", path));
         Self {
             exporter: endpoint.with_labels([("exporter", exporter)]),
             destination: server.with_labels(path.into_iter().chain([("exporter", exporter)])),
@@ -173,7 +174,7 @@ mod tests {
     fn disk_evictions_count_as_enqueue_failures() {
         let metrics = self_metrics::Metrics::detached();
         let queue = sink::queue_counters(&metrics, "spans").unwrap();
-        let sets = MetricSets::new(metrics.clone(), "e", &"http://a".parse().unwrap(), true);
+        let sets = MetricSets::new(metrics.clone(), "e", &"http://a".parse().unwrap(), None);
         Metrics::new(&sets, Kind::Traces, &queue).unwrap();
         queue.rejected.inc_by(2);
         queue.disk_full.inc_by(3);

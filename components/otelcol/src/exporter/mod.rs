@@ -194,7 +194,8 @@ impl<E: OtlpExporter> Writer for ExportWriter<E> {
         let labels = labels.into_iter().filter(|(_, value)| !value.is_empty());
         let is_grpc = target.wire_format == WireFormat::Grpc;
         let metrics = setup.metrics().with_labels(labels);
-        let metrics = MetricSets::new(metrics, &qualified_id(E::NAME, setup), target.url.parsed(), is_grpc);
+        let path = (!is_grpc).then(|| target.url.parsed().path());
+        let metrics = MetricSets::new(metrics, &qualified_id(E::NAME, setup), target.url.parsed(), path);
         let counters =
             sink::queue_counters(&metrics.endpoint, QueuedTelemetry::ROW_NAME).map_err(BuildError::new)?;
         let exporter_metrics = Metrics::new(&metrics, target.kind, &counters).map_err(BuildError::new)?;

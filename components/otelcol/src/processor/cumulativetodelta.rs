@@ -95,8 +95,8 @@ impl MetricSelector {
         Ok(Self { config: config.clone(), patterns })
     }
 
-    /// Returns whether the name and the type of a metric match. An empty list yields `if_empty`.
-    fn matches(&self, name: &str, shape: MetricKind, if_empty: bool) -> [bool; 2] {
+    /// Returns whether the name and the type of a metric match. An empty list yields `None`.
+    fn matches(&self, name: &str, shape: MetricKind) -> [Option<bool>; 2] {
         let kind = match shape {
             MetricKind::Histogram => "histogram",
             MetricKind::Exponential => "exponentialhistogram",
@@ -106,7 +106,7 @@ impl MetricSelector {
         let is_named = metrics.iter().any(|metric| metric == name) && self.patterns.is_empty();
         let has_name = is_named || self.patterns.iter().any(|pattern| pattern.is_match(name));
         let has_type = metric_types.iter().any(|metric_type| metric_type.eq_ignore_ascii_case(kind));
-        [has_name || (metrics.is_empty() && if_empty), has_type || (metric_types.is_empty() && if_empty)]
+        [(!metrics.is_empty()).then_some(has_name), (!metric_types.is_empty()).then_some(has_type)]
     }
 }
 
@@ -172,8 +172,8 @@ impl Transform for CumulativeToDelta {
             let is_convertible = shape.has_temporality() && is_monotonic(entry);
             let name = entry.metric.name();
             let is_selected = is_convertible
-                && self.include.matches(&name, shape, true) == [true; 2]
-                && self.exclude.matches(&name, shape, false) == [false; 2];
+                && !self.include.matches(&name, shape).contains(&Some(false))
+                && !self.exclude.matches(&name, shape).contains(&Some(true));
             !is_selected || self.convert_point(entry, &mut streams)
         });
         drop(streams);

@@ -6,7 +6,7 @@ use component::Stability;
 use http::Request;
 use net::{Client, ClientOptions, HttpClientConfig, HttpUrl};
 use otlp::encode::{self, EncodedAttributes, TimeRange};
-use otlp::{MetricKind, Value};
+use otlp::{MetricKind, Temporality, Value};
 use syntax::Block;
 
 use super::polling::{Collection, Poll, Schedule, check_interval};
@@ -141,12 +141,12 @@ fn to_metrics(counts: [u64; 7], time_range: TimeRange) -> Collection {
     let mut request = Vec::new();
     encode::resource(&[], SCOPE, &mut request, |out| {
         for (name, texts, total) in totals {
-            encode::metric(name, texts, (MetricKind::Sum, false), out, |out| {
+            encode::metric(name, texts, (MetricKind::Sum, Temporality::CUMULATIVE), out, |out| {
                 encode::count(&EncodedAttributes::default(), time_range, total, &[], out);
             });
         }
         let texts = ["Current number of connections by state.", "connections"];
-        encode::non_monotonic_sum("nginx.connections_current", texts, false, out, |out| {
+        encode::non_monotonic_sum("nginx.connections_current", texts, Temporality::CUMULATIVE, out, |out| {
             for (state, count) in states {
                 let mut pairs = EncodedAttributes::default();
                 pairs.push("state", &Value::from(state));

@@ -6,6 +6,7 @@ use push_source::Rejection;
 use serde_json::{Value, json};
 
 use super::partial::Decoded;
+use super::zipkin::StringTags;
 use super::{jaeger, thrift::Protocol, zipkin};
 
 fn read(telemetry: Result<Telemetry, Rejection>) -> Value {
@@ -41,12 +42,12 @@ fn all_formats_decode_to_the_same_spans() {
         ),
         (
             "JSON",
-            zipkin::json::valid_spans(include_bytes!("recorded/zipkin.json"), true)
+            zipkin::json::valid_spans(include_bytes!("recorded/zipkin.json"), StringTags::Parse)
                 .and_then(Decoded::into_complete),
         ),
         (
             "protobuf",
-            zipkin::protobuf::valid_spans(include_bytes!("recorded/zipkin.pb"), true)
+            zipkin::protobuf::valid_spans(include_bytes!("recorded/zipkin.pb"), StringTags::Parse)
                 .and_then(Decoded::into_complete),
         ),
     ];
@@ -107,20 +108,31 @@ fn malformed_requests_are_rejected() {
         ["", "{}", "[{}]", "[", r#"[{"traceId":"x","id":"1"}]"#, r#"[{"traceId":"1","id":"0"}]"#, "[] []"]
     {
         assert!(
-            zipkin::json::valid_spans(text.as_bytes(), false).and_then(Decoded::into_complete).is_err(),
+            zipkin::json::valid_spans(text.as_bytes(), StringTags::Keep)
+                .and_then(Decoded::into_complete)
+                .is_err(),
             "{text}"
         );
     }
-    assert!(zipkin::json::valid_spans(b"[]", false).and_then(Decoded::into_complete).unwrap().items() == 0);
+    assert!(
+        zipkin::json::valid_spans(b"[]", StringTags::Keep).and_then(Decoded::into_complete).unwrap().items()
+            == 0
+    );
     let clock_set_back = br#"[{"traceId":"1","id":"2","timestamp":1556604172355737,"duration":-1431}]"#;
     assert!(
-        zipkin::json::valid_spans(clock_set_back, false).and_then(Decoded::into_complete).unwrap().items()
+        zipkin::json::valid_spans(clock_set_back, StringTags::Keep)
+            .and_then(Decoded::into_complete)
+            .unwrap()
+            .items()
             == 1
     );
     let lenient =
         br#"[{"traceId":"a1","id":"a1","parentId":"0000000000000000","tags":{"a":null,"b":"\ud83d"}}]"#;
     assert_eq!(
-        zipkin::json::valid_spans(lenient, false).and_then(Decoded::into_complete).unwrap().items(),
+        zipkin::json::valid_spans(lenient, StringTags::Keep)
+            .and_then(Decoded::into_complete)
+            .unwrap()
+            .items(),
         1
     );
 }

@@ -8,7 +8,7 @@ use proto::wire::Reader;
 use proto::write;
 
 use crate::value::{self, Value, length_delimited_fields};
-use crate::views::{MetricKind, NumberPoint};
+use crate::views::{MetricKind, NumberPoint, Temporality};
 
 /// Attributes, encoded as fields of a number data point. Equal attributes in the same order have equal bytes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -97,51 +97,54 @@ pub fn resource(resource_bytes: &[u8], scope: &str, out: &mut Vec<u8>, metrics: 
     });
 }
 
-/// Writes a metric. `points` writes its data points. Sums are monotonic, and `is_delta` selects delta
+/// Writes a metric. `points` writes its data points. Sums are monotonic, and gauges ignore the
 /// temporality.
 pub fn metric(
     name: &str,
     texts: [&str; 2],
-    (shape, is_delta): (MetricKind, bool),
+    (shape, temporality): (MetricKind, Temporality),
     out: &mut Vec<u8>,
     points: impl FnOnce(&mut Vec<u8>),
 ) {
-    write_metric(name, texts, (shape, is_delta), shape == MetricKind::Sum, out, points);
+    write_metric(name, texts, shape, out, |out| {
+        points(out);
+        if shape != MetricKind::Gauge {
+            write::number(2, temporality.0, out);
+        }
+        if shape == MetricKind::Sum {
+            write::number(3, 1, out);
+        }
+    });
 }
 
 /// Like [`metric`], for a sum that can decrease.
 pub fn non_monotonic_sum(
     name: &str,
     texts: [&str; 2],
-    is_delta: bool,
+    temporality: Temporality,
     out: &mut Vec<u8>,
     points: impl FnOnce(&mut Vec<u8>),
 ) {
-    write_metric(name, texts, (MetricKind::Sum, is_delta), false, out, points);
+    write_metric(name, texts, MetricKind::Sum, out, |out| {
+        points(out);
+        write::number(2, temporality.0, out);
+    });
 }
 
+/// Writes a metric. `data` writes the fields of its data message.
 fn write_metric(
     name: &str,
     [description, unit]: [&str; 2],
-    (shape, is_delta): (MetricKind, bool),
-    is_monotonic: bool,
+    shape: MetricKind,
     out: &mut Vec<u8>,
-    points: impl FnOnce(&mut Vec<u8>),
+    data: impl FnOnce(&mut Vec<u8>),
 ) {
     write::message(2, out, |out| {
         write::bytes(1, name.as_bytes(), out);
         for (field, text) in [(2, description), (3, unit)].into_iter().filter(|(_, text)| !text.is_empty()) {
             write::bytes(field, text.as_bytes(), out);
         }
-        write::message(shape.field_number(), out, |out| {
-            points(out);
-            if shape != MetricKind::Gauge {
-                write::number(2, if is_delta { 1 } else { 2 }, out);
-            }
-            if is_monotonic {
-                write::number(3, 1, out);
-            }
-        });
+        write::message(shape.field_number(), out, data);
     });
 }
 
@@ -424,11 +427,11 @@ mod tests {
             [0.0, 0.5, 1.0, 5.0, 100.0].map(|value| histogram.observe(value, &bounds)).into_iter().collect()
         });
         resource(&[], "s", &mut out, |out| {
-            metric("calls", ["", ""], (MetricKind::Sum, true), out, |out| {
+            metric("calls", ["", ""], (MetricKind::Sum, Temporality::DELTA), out, |out| {
                 count(&pairs, time_range, 7, &exemplars, out)
             });
             for histogram in &histograms {
-                metric("d", ["", "s"], (histogram.shape(), false), out, |out| {
+                metric("d", ["", "s"], (histogram.shape(), Temporality::CUMULATIVE), out, |out| {
                     histogram.write(&pairs, time_range, &exemplars, &bounds, out)
                 });
             }

@@ -45,17 +45,27 @@ pub(crate) fn insert(state: &str, key: &str, value: &str) -> Option<String> {
 }
 
 fn is_key(key: &str) -> bool {
-    let is_part = |part: &str, max_len: usize, allows_leading_digit: bool| {
-        let is_first =
-            |first: char| first.is_ascii_lowercase() || allows_leading_digit && first.is_ascii_digit();
-        part.len() <= max_len
-            && part.starts_with(is_first)
-            && part.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'_' | b'-' | b'*' | b'/'))
-    };
     match key.split_once('@') {
-        Some((tenant, system)) => is_part(tenant, 241, true) && is_part(system, 14, false),
-        None => is_part(key, 256, false),
+        Some((tenant, system)) => is_tenant(tenant) && is_name(system, 14),
+        None => is_name(key, 256),
     }
+}
+
+/// Unlike a name, a tenant may start with a digit.
+fn is_tenant(part: &str) -> bool {
+    part.len() <= 241
+        && part.starts_with(|first: char| first.is_ascii_lowercase() || first.is_ascii_digit())
+        && part.bytes().all(is_key_byte)
+}
+
+fn is_name(part: &str, max_len: usize) -> bool {
+    part.len() <= max_len
+        && part.starts_with(|first: char| first.is_ascii_lowercase())
+        && part.bytes().all(is_key_byte)
+}
+
+fn is_key_byte(byte: u8) -> bool {
+    matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'_' | b'-' | b'*' | b'/')
 }
 
 fn is_value(value: &str) -> bool {

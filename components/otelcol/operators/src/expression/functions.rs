@@ -55,7 +55,7 @@ pub(super) fn call(name: &str, arguments: &[Value]) -> Option<Value> {
         ("float", value) => Value::Double(number(value)?),
         ("floor", value) => Value::Double(number(value)?.floor()),
         ("fromJSON", _) => from_json(text(0)?)?,
-        ("get", parent) => match member(parent, arguments.get(1)?, true) {
+        ("get", parent) => match member(parent, arguments.get(1)?) {
             Ok(Some(value)) => value.clone(),
             Ok(None) | Err(_) => Value::Empty,
         },

@@ -1,6 +1,6 @@
 //! The functions `toJSON` and `fromJSON`.
 
-use ottl::parsing;
+use ottl::parsing::{self, JsonNumbers};
 
 use crate::entry::Value;
 
@@ -9,7 +9,9 @@ const INDENT: &str = "  ";
 /// Parses any JSON value. As in Go, all numbers become floats.
 pub(super) fn from_json(text: &str) -> Option<Value> {
     // The parser accepts only arrays and objects.
-    let Value::List(mut values) = parsing::json(&format!("[{text}]"), false).ok()? else { return None };
+    let Value::List(mut values) = parsing::json(&format!("[{text}]"), JsonNumbers::Doubles).ok()? else {
+        return None;
+    };
     values.pop().filter(|_| values.is_empty())
 }
 

@@ -117,11 +117,12 @@ impl Expression {
             Self::Member(parent, key, is_optional) => {
                 let key = key.evaluate_in(scope)?;
                 match parent.evaluate_in(scope)? {
-                    Cow::Borrowed(parent) => match member(parent, &key, *is_optional)? {
+                    parent if *is_optional && matches!(*parent, Value::Empty) => Value::Empty,
+                    Cow::Borrowed(parent) => match member(parent, &key)? {
                         Some(value) => return Ok(Cow::Borrowed(value)),
                         None => Value::Empty,
                     },
-                    Cow::Owned(parent) => member(&parent, &key, *is_optional)?.cloned().unwrap_or_default(),
+                    Cow::Owned(parent) => member(&parent, &key)?.cloned().unwrap_or_default(),
                 }
             }
             Self::Slice { parent, from, to } => collections::slice(
@@ -228,7 +229,7 @@ fn is_nil(value: &Value) -> bool {
 }
 
 /// Returns `None` for nil.
-fn member<'a>(parent: &'a Value, key: &Value, is_optional: bool) -> Result<Option<&'a Value>, String> {
+fn member<'a>(parent: &'a Value, key: &Value) -> Result<Option<&'a Value>, String> {
     match (parent, key) {
         (Value::Map(_), Value::Text(key)) => Ok(child(parent, key)),
         (Value::List(values), &Value::Int(index)) => {
@@ -236,7 +237,6 @@ fn member<'a>(parent: &'a Value, key: &Value, is_optional: bool) -> Result<Optio
             let value = usize::try_from(index).ok().and_then(|index| values.get(index));
             value.map(Some).ok_or_else(|| "the index is out of range".to_owned())
         }
-        (Value::Empty, _) if is_optional => Ok(None),
         _ => Err(format!("cannot index {} with {}", type_name(parent), type_name(key))),
     }
 }

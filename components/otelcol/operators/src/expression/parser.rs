@@ -187,7 +187,7 @@ impl<'a> Parser<'a> {
             depth = deeper(depth)?;
             left = match (operator, self.binary(precedence + 1, depth)?) {
                 (BinaryOp::Matches, Expression::Literal(Value::Text(pattern))) => {
-                    Expression::Matches(left.into(), Pattern::new(&pattern, false)?.regex)
+                    Expression::Matches(left.into(), Pattern::new(&pattern)?.regex)
                 }
                 (BinaryOp::Matches, _) => {
                     return Err("the pattern after `matches` must be a string literal".to_owned());

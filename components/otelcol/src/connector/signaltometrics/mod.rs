@@ -9,7 +9,7 @@ use std::sync::LazyLock;
 use component::{BuildError, Fanout, Setup, Transform};
 use model::flow::{Consume as _, Signal as _};
 use otlp::encode::{self, EncodedAttributes, Histogram, Number, TimeRange};
-use otlp::{Entry, Kind, Level, MetricKind, Otlp, Resource, Telemetry, Value};
+use otlp::{Entry, Kind, Level, MetricKind, Otlp, Resource, Telemetry, Temporality, Value};
 use ottl::Scratch;
 use syntax::Stability;
 
@@ -218,7 +218,9 @@ fn write_metric(
     };
     let texts = [definition.description.as_str(), definition.unit.as_str()];
     match definition.shape {
-        MetricKind::Sum => encode::non_monotonic_sum(&definition.name, texts, true, out, write_points),
-        shape => encode::metric(&definition.name, texts, (shape, true), out, write_points),
+        MetricKind::Sum => {
+            encode::non_monotonic_sum(&definition.name, texts, Temporality::DELTA, out, write_points)
+        }
+        shape => encode::metric(&definition.name, texts, (shape, Temporality::DELTA), out, write_points),
     }
 }

@@ -410,7 +410,9 @@ impl SpanMetrics {
     /// Writes the metrics of a resource and returns the number of points. If `start_at_zero` is set, new sums
     /// are written as 0.
     fn write(&self, resource: &ResourceSeries, start_at_zero: bool, out: &mut Vec<u8>) -> usize {
-        let (end, is_delta) = (now(), self.is_delta());
+        let end = now();
+        let temporality =
+            if self.is_delta() { otlp::Temporality::DELTA } else { otlp::Temporality::CUMULATIVE };
         let Arguments { namespace, histogram, .. } = &self.arguments;
         let metric_name =
             |name: &str| if namespace.is_empty() { name.to_owned() } else { format!("{namespace}.{name}") };
@@ -418,7 +420,7 @@ impl SpanMetrics {
             if table.is_empty() {
                 return;
             }
-            encode::metric(&metric_name(name), ["", ""], (MetricKind::Sum, is_delta), out, |out| {
+            encode::metric(&metric_name(name), ["", ""], (MetricKind::Sum, temporality), out, |out| {
                 for (key, Series { typed, value, start, exemplars, is_new, .. }) in table {
                     let pairs = typed.as_ref().unwrap_or(key);
                     // A sum starts at 0 because Prometheus could not otherwise detect the first increase.
@@ -430,7 +432,7 @@ impl SpanMetrics {
         encode::resource(&resource.resource_message, "spanmetricsconnector", out, |out| {
             counts("calls", &resource.calls, out);
             if let Some(first) = resource.durations.values().next() {
-                let shape = (first.value.shape(), is_delta);
+                let shape = (first.value.shape(), temporality);
                 encode::metric(&metric_name("duration"), ["", histogram.unit.as_str()], shape, out, |out| {
                     for (key, Series { typed, value, start, exemplars, .. }) in &resource.durations {
                         let pairs = typed.as_ref().unwrap_or(key);

@@ -181,8 +181,11 @@ fn or_default(duration: &mut Duration, seconds: u64) {
 type Resolution = Result<Vec<String>, String>;
 
 enum ResolverKind {
-    /// The flag records whether the list has been returned.
-    Static(Static, bool),
+    Static {
+        listed: Static,
+        /// Whether the list has been returned.
+        is_returned: bool,
+    },
     Dns(Dns, Poller),
     CloudMap(CloudMap, cloud_map::Api, Poller),
     Kubernetes(Kubernetes, Option<View<Endpoints>>),
@@ -192,7 +195,9 @@ enum ResolverKind {
 impl Resolver {
     pub fn new(config: &ResolverConfig, metrics: ResolverMetrics) -> Self {
         let kind = match config.clone() {
-            ResolverConfig { listed: Some(listed), .. } => ResolverKind::Static(listed, false),
+            ResolverConfig { listed: Some(listed), .. } => {
+                ResolverKind::Static { listed, is_returned: false }
+            }
             ResolverConfig { dns: Some(mut dns), .. } => {
                 or_default(&mut dns.interval, 5);
                 or_default(&mut dns.timeout, 1);
@@ -213,7 +218,7 @@ impl Resolver {
     /// Returns the value of the `resolver` metric label.
     const fn name(&self) -> &'static str {
         match self.kind {
-            ResolverKind::Static(..) | ResolverKind::Unconfigured => "static",
+            ResolverKind::Static { .. } | ResolverKind::Unconfigured => "static",
             ResolverKind::Dns(..) => "dns",
             ResolverKind::CloudMap(..) => "aws",
             ResolverKind::Kubernetes(..) => "k8s",
@@ -234,7 +239,7 @@ impl Resolver {
     pub async fn changed(&mut self) {
         loop {
             let resolved = match &mut self.kind {
-                ResolverKind::Static(listed, is_returned) if !*is_returned => {
+                ResolverKind::Static { listed, is_returned } if !*is_returned => {
                     *is_returned = true;
                     Ok(listed.hostnames.clone())
                 }
@@ -255,7 +260,7 @@ impl Resolver {
                         }
                     },
                 },
-                ResolverKind::Static(..) | ResolverKind::Unconfigured => std::future::pending().await,
+                ResolverKind::Static { .. } | ResolverKind::Unconfigured => std::future::pending().await,
             };
             let name = self.name();
             self.metrics

@@ -238,7 +238,7 @@ impl Writer for Syslog {
         let url = format!("{}://{}", arguments.network.as_str(), arguments.address());
         let sets = setup.metrics().with_labels([("data_type", Kind::Logs.name()), ("url", url.as_str())]);
         // Like gRPC, syslog has no `url_path` label.
-        let sets = MetricSets::new(sets, &qualified_id(Self::NAME, setup), target.url.parsed(), true);
+        let sets = MetricSets::new(sets, &qualified_id(Self::NAME, setup), target.url.parsed(), None);
         let counters =
             sink::queue_counters(&sets.endpoint, QueuedTelemetry::ROW_NAME).map_err(BuildError::new)?;
         let metrics = Metrics::new(&sets, Kind::Logs, &counters).map_err(BuildError::new)?;

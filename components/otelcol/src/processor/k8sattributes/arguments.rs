@@ -239,19 +239,31 @@ impl Field {
     }
 }
 
+impl Condition {
+    /// Labels support the operators of fields, and tests for existence.
+    fn label_selector(&self) -> Result<String, String> {
+        match &*self.op {
+            "exists" => Ok(self.key.clone()),
+            "does-not-exist" => Ok(format!("!{}", self.key)),
+            _ => self.field_selector(),
+        }
+    }
+
+    fn field_selector(&self) -> Result<String, String> {
+        let Self { key, value, op } = self;
+        match &**op {
+            "" | "equals" => Ok(format!("{key}={value}")),
+            "not-equals" => Ok(format!("{key}!={value}")),
+            other => Err(format!("unsupported op {other:?} for {key:?}")),
+        }
+    }
+}
+
 impl Filter {
     /// Converts the filter to an API server query.
     pub(super) fn query(&self) -> Result<Query, String> {
-        let condition = |Condition { key, value, op }: &Condition, is_label: bool| match &**op {
-            "" | "equals" => Ok(format!("{key}={value}")),
-            "not-equals" => Ok(format!("{key}!={value}")),
-            "exists" if is_label => Ok(key.clone()),
-            "does-not-exist" if is_label => Ok(format!("!{key}")),
-            other => Err(format!("unsupported op {other:?} for {key:?}")),
-        };
-        let labels = self.label.iter().map(|label| condition(label, true)).collect::<Result<Vec<_>, _>>()?;
-        let mut fields =
-            self.field.iter().map(|field| condition(field, false)).collect::<Result<Vec<_>, _>>()?;
+        let labels = self.label.iter().map(Condition::label_selector).collect::<Result<Vec<_>, _>>()?;
+        let mut fields = self.field.iter().map(Condition::field_selector).collect::<Result<Vec<_>, _>>()?;
         if !self.node.is_empty() {
             fields.push(format!("spec.nodeName={}", self.node));
         }

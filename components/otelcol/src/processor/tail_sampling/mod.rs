@@ -193,7 +193,7 @@ impl Transform for TailSampling {
             let previous = self.state.lock().decision(&id);
             let keep = previous.unwrap_or_else(|| !is_dropped && self.should_sample(&trace));
             self.metrics.decided[usize::from(keep)].inc();
-            let max = self.cache_size(keep);
+            let max = if keep { self.sampled_cache_size() } else { self.non_sampled_cache_size() };
             self.state.lock().decided[usize::from(keep)].add(id, max);
             if keep {
                 kept.append(trace);
@@ -286,16 +286,22 @@ impl TailSampling {
             state.bytes -= buffered_trace.request.len();
             state.buffered.remove(&id);
             self.metrics.decided[0].inc();
-            state.decided[0].add(id, self.cache_size(false));
+            state.decided[0].add(id, self.non_sampled_cache_size());
         } else if has_root && !self.arguments.decision_wait_after_root_received.is_zero() {
             state.rooted.push_back((id, now));
         }
     }
 
-    fn cache_size(&self, kept: bool) -> usize {
-        let cache = &self.arguments.decision_cache;
-        let size = if kept { cache.sampled_cache_size } else { cache.non_sampled_cache_size };
-        size.max(self.arguments.num_traces).min(self.max_decisions)
+    fn sampled_cache_size(&self) -> usize {
+        self.bounded_cache_size(self.arguments.decision_cache.sampled_cache_size)
+    }
+
+    fn non_sampled_cache_size(&self) -> usize {
+        self.bounded_cache_size(self.arguments.decision_cache.non_sampled_cache_size)
+    }
+
+    fn bounded_cache_size(&self, configured: usize) -> usize {
+        configured.max(self.arguments.num_traces).min(self.max_decisions)
     }
 
     /// Removes and returns the traces that are due, and the oldest traces while a limit is exceeded.

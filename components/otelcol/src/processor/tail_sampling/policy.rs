@@ -250,6 +250,13 @@ fn compile_probabilistic(settings: &Probabilistic) -> CompiledPolicy {
     CompiledPolicy::Probabilistic(max_hash, fnv(0xcbf2_9ce4_8422_2325, salt.as_bytes()))
 }
 
+/// What an attribute belongs to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum AttributeOwner {
+    Resource,
+    Span,
+}
+
 impl CompiledPolicy {
     /// Evaluates the policy for a trace.
     pub fn evaluate(&self, trace: &Trace<'_>, failures: &StatementFailures) -> Decision {
@@ -278,18 +285,19 @@ impl CompiledPolicy {
             Self::Text { key, values, patterns, inverted: is_inverted } => {
                 // As in Alloy, a value of another type counts as empty, and an empty value can match only a
                 // pattern and only on a resource.
-                let is_match = |value: Option<Value<'_>>, on_resource: bool| {
+                let is_match = |value: Option<Value<'_>>, owner: AttributeOwner| {
                     let Some(value) = value else { return false };
                     let text = value.as_text().unwrap_or_default();
                     if patterns.is_empty() {
                         !text.is_empty() && values.iter().any(|value| value == text)
                     } else {
-                        (on_resource || !text.is_empty()) && patterns.iter().any(|it| it.is_match(text))
+                        let may_match = owner == AttributeOwner::Resource || !text.is_empty();
+                        may_match && patterns.iter().any(|it| it.is_match(text))
                     }
                 };
                 let found = trace.any(|resource, span| {
-                    is_match(resource.attributes().get(key), true)
-                        || is_match(span.attributes().get(key), false)
+                    is_match(resource.attributes().get(key), AttributeOwner::Resource)
+                        || is_match(span.attributes().get(key), AttributeOwner::Span)
                 });
                 inverted(*is_inverted, found)
             }

@@ -268,7 +268,7 @@ async fn accept_request(
         return Err(rate_limited());
     }
     let output = &settings.arguments.output;
-    check_capacity(state, output, true, true).map_err(to_reply)?; // Check before the body is read into memory.
+    check_capacity(state, output, Signals::ALL).map_err(to_reply)?; // Check before the body is read into memory.
     let max = match max_allowed_payload_size.0 {
         0 => MAX_PAYLOAD_SIZE,
         max => max as usize,
@@ -303,24 +303,32 @@ async fn accept_request(
     }
     let rendered = render(&settings.arguments, &payload, limit).map_err(to_reply)?;
     let has_spans = payload.traces.as_ref().is_some_and(|traces| traces.items() > 0);
-    check_capacity(state, output, payload.counts() != [0; 4], has_spans).map_err(to_reply)?;
+    let signals = Signals { has_lines: payload.counts() != [0; 4], has_spans };
+    check_capacity(state, output, signals).map_err(to_reply)?;
     forward(state, settings, payload, rendered, origin);
     Ok(())
 }
 
-/// Checks the combined capacity of the log queues, the trace queues, or both.
-fn check_capacity(
-    state: &PushState<Faro>,
-    output: &Output,
+/// The signals that a request contains.
+#[derive(Clone, Copy)]
+struct Signals {
     has_lines: bool,
     has_spans: bool,
-) -> Result<(), Rejection> {
+}
+
+impl Signals {
+    /// What a request may contain while its body is unknown.
+    const ALL: Self = Self { has_lines: true, has_spans: true };
+}
+
+/// Checks the combined capacity of the log queues, the trace queues, or both.
+fn check_capacity(state: &PushState<Faro>, output: &Output, signals: Signals) -> Result<(), Rejection> {
     let mut capacities = Vec::new();
     let mut collect_capacity = |queue: &dyn QueueControl| capacities.push(queue.capacity());
-    if has_lines {
+    if signals.has_lines {
         state.downstream().queues((), &mut collect_capacity);
     }
-    if has_spans {
+    if signals.has_spans {
         output.traces.iter().for_each(|consumer| consumer.queues(Kind::Traces, &mut collect_capacity));
     }
     state.admit(Capacity::combine_all(capacities))

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use component::Stability;
 use otlp::encode::{self, EncodedAttributes, Number, TimeRange};
-use otlp::{MetricKind, Resource, Value};
+use otlp::{MetricKind, Resource, Temporality, Value};
 use regex::Regex;
 use tail::FileSearch;
 
@@ -129,9 +129,15 @@ impl Scanner {
         if self.metrics.count.enabled.unwrap_or(false) {
             let texts = ["Number of matching files and directories.", "{file}"];
             encode::resource(&[], SCOPE, &mut collection.request, |out| {
-                encode::metric("file.count", texts, (MetricKind::Gauge, false), out, |out| {
-                    encode::count(&EncodedAttributes::default(), time_range, file_count as u64, &[], out);
-                });
+                encode::metric(
+                    "file.count",
+                    texts,
+                    (MetricKind::Gauge, Temporality::UNSPECIFIED),
+                    out,
+                    |out| {
+                        encode::count(&EncodedAttributes::default(), time_range, file_count as u64, &[], out);
+                    },
+                );
             });
             collection.points += 1;
         }
@@ -190,7 +196,7 @@ impl Scanner {
                 if name == "file.ctime" {
                     pairs.push("file.permissions", &Value::from(permissions(file_metadata::mode(metadata))));
                 }
-                encode::non_monotonic_sum(name, [description, "s"], false, out, |out| {
+                encode::non_monotonic_sum(name, [description, "s"], Temporality::CUMULATIVE, out, |out| {
                     encode::number(&pairs, time_range, Number::Int(seconds), out);
                 });
             }
@@ -198,7 +204,7 @@ impl Scanner {
                 encode::metric(
                     "file.size",
                     ["Size in bytes.", "b"],
-                    (MetricKind::Gauge, false),
+                    (MetricKind::Gauge, Temporality::UNSPECIFIED),
                     out,
                     |out| {
                         encode::count(&EncodedAttributes::default(), time_range, metadata.len(), &[], out);

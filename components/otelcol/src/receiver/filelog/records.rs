@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use model::Receipt;
 use model::logs::Lines;
-use operators::{Encoding, Entry, Operators, Pipeline, Records, Splitter, Templates, Trim, Value};
+use operators::{Encoding, Entry, InputEnd, Operators, Pipeline, Records, Splitter, Templates, Trim, Value};
 use ottl::parsing::Pattern;
 use reassembly::{CriLine, HeldRecord, ReleaseScope};
 
@@ -49,8 +49,7 @@ impl Format {
                 return Err("header: metadata_operators must contain at least one operator".to_owned());
             }
             Some(header) => {
-                let pattern =
-                    Pattern::new(&header.pattern, false).map_err(|error| format!("header: {error}"))?;
+                let pattern = Pattern::new(&header.pattern).map_err(|error| format!("header: {error}"))?;
                 Some((pattern, header.metadata_operators.clone()))
             }
             None => None,
@@ -225,7 +224,7 @@ impl Emitter {
         let (text, mut receipts) = source.pending.take();
 
         let combined = Receipt::combine(receipts.iter().cloned());
-        let rest = self.emit_records(&text, false, source, &combined, out);
+        let rest = self.emit_records(&text, InputEnd::Pending, source, &combined, out);
         out.hold(combined);
 
         // The position may advance past the reads that the rest does not come from.
@@ -257,21 +256,21 @@ impl Emitter {
 
         let (text, receipts) = source.pending.take();
         let combined = Receipt::combine(receipts);
-        self.emit_records(&text, true, source, &combined, out);
+        self.emit_records(&text, InputEnd::Reached, source, &combined, out);
         out.hold(combined);
     }
 
-    /// Emits the records in `text`, and returns the incomplete rest. With `is_end`, there is none.
+    /// Emits the records in `text`, and returns the incomplete rest. At the end of the input, there is none.
     fn emit_records<'a>(
         &mut self,
         mut text: &'a str,
-        is_end: bool,
+        input_end: InputEnd,
         source: &mut Source,
         receipt: &Receipt,
         out: &mut Records,
     ) -> &'a str {
         let now = otlp::now();
-        while let Some((record, length)) = self.format.splitter.split(text, is_end) {
+        while let Some((record, length)) = self.format.splitter.split(text, input_end) {
             self.emit(record, source, now, receipt, out);
             text = &text[length..];
         }

@@ -100,8 +100,8 @@ impl Order {
 
 impl Ordering {
     fn new(criteria: &OrderingCriteria) -> Result<Self, String> {
-        let regex = Pattern::new(&criteria.regex, false)?;
-        let group_by = (!criteria.group_by.is_empty()).then(|| Pattern::new(&criteria.group_by, false));
+        let regex = Pattern::new(&criteria.regex)?;
+        let group_by = (!criteria.group_by.is_empty()).then(|| Pattern::new(&criteria.group_by));
         let mut orders = Vec::new();
         for sort in &criteria.sort_by {
             orders.push((Order::new(sort, &regex)?, sort.ascending));

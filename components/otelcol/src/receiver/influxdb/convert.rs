@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use otlp::encode::{self, EncodedAttributes, Number, TimeRange};
-use otlp::{Kind, MetricDataWriter, MetricKind, RequestWriter, Telemetry};
+use otlp::{Kind, MetricDataWriter, MetricKind, RequestWriter, Telemetry, Temporality};
 use push_source::{Rejection, WorkingMemory};
 
 use super::line::{Field, Line, Parser};
@@ -279,7 +279,9 @@ fn encode_groups(groups: Groups) -> Telemetry {
             group.scope_group(|group| {
                 group.encoded_scope(&scope);
                 for (name, metric) in metrics {
-                    encode::metric(&name, ["", ""], (metric.shape, metric.is_delta), group.buffer(), |out| {
+                    let temporality =
+                        if metric.is_delta { Temporality::DELTA } else { Temporality::CUMULATIVE };
+                    encode::metric(&name, ["", ""], (metric.shape, temporality), group.buffer(), |out| {
                         out.extend_from_slice(&metric.points);
                         for ((end, attributes), point) in metric.partial {
                             point.write(&attributes, TimeRange { start: 0, end }, out);

@@ -77,8 +77,8 @@ impl Decoder {
                 write::message(1, &mut request, |out| write::bytes(1, value, out));
                 jaeger::protobuf::valid_spans(&request)
             }
-            Self::ZipkinProto => zipkin::protobuf::valid_spans(value, false),
-            Self::ZipkinJson => zipkin::json::valid_spans(value, false),
+            Self::ZipkinProto => zipkin::protobuf::valid_spans(value, zipkin::StringTags::Keep),
+            Self::ZipkinJson => zipkin::json::valid_spans(value, zipkin::StringTags::Keep),
             Self::ZipkinThrift => zipkin::decode_thrift(value),
         };
         decoded.map_err(|error| error.to_string())

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use encoding_rs::Decoder;
-use operators::{Encoding, Splitter, Trim};
+use operators::{Encoding, InputEnd, Splitter, Trim};
 
 /// The maximum number of digits in a length prefix.
 const MAX_DIGITS: usize = 9;
@@ -81,12 +81,12 @@ impl<'a> Framer<'a> {
         std::mem::take(&mut self.oversized)
     }
 
-    /// Emits the complete records, or everything with `flush`. Returns the number of consumed bytes; the
-    /// others must start the next input.
-    pub fn push(&mut self, bytes: &[u8], flush: bool, emit: &mut dyn FnMut(&str)) -> usize {
+    /// Emits the complete records, or everything at the end of the input. Returns the number of consumed
+    /// bytes; the others must start the next input.
+    pub fn push(&mut self, bytes: &[u8], input_end: InputEnd, emit: &mut dyn FnMut(&str)) -> usize {
         let framing = self.framing;
         if matches!(framing.boundary, Boundary::OctetCount) {
-            return self.push_counted(bytes, flush, emit);
+            return self.push_counted(bytes, input_end, emit);
         }
         match &mut self.decoder {
             Some(decoder) => {
@@ -97,9 +97,9 @@ impl<'a> Framer<'a> {
         }
         let mut rest = self.text.as_str();
         while !rest.is_empty() {
-            let whole = flush.then_some((rest, rest.len()));
+            let whole = (input_end == InputEnd::Reached).then_some((rest, rest.len()));
             let found = match &framing.boundary {
-                Boundary::Pattern(splitter) => splitter.split(rest, flush),
+                Boundary::Pattern(splitter) => splitter.split(rest, input_end),
                 Boundary::Nul => {
                     rest.split_once('\0').map(|(record, _)| (record, record.len() + 1)).or(whole)
                 }
@@ -126,10 +126,10 @@ impl<'a> Framer<'a> {
     /// Emits all records of decoded text, such as a datagram.
     pub fn push_text(&mut self, text: &str, emit: &mut dyn FnMut(&str)) {
         self.text.push_str(text);
-        self.push(&[], true, emit);
+        self.push(&[], InputEnd::Reached, emit);
     }
 
-    fn push_counted(&mut self, bytes: &[u8], flush: bool, emit: &mut dyn FnMut(&str)) -> usize {
+    fn push_counted(&mut self, bytes: &[u8], input_end: InputEnd, emit: &mut dyn FnMut(&str)) -> usize {
         let framing = self.framing;
         let mut rest = bytes;
         loop {
@@ -139,7 +139,7 @@ impl<'a> Framer<'a> {
             // A record without a prefix ends at a newline, so that it does not block the following ones.
             let length = counted_length(rest).or_else(|| rest.iter().position(|byte| *byte == b'\n'));
             let wanted = length.unwrap_or(usize::MAX).min(framing.max_bytes);
-            if rest.is_empty() || (rest.len() < wanted && !flush) {
+            if rest.is_empty() || (rest.len() < wanted && input_end == InputEnd::Pending) {
                 return bytes.len() - rest.len();
             }
             let (record, after) = rest.split_at(wanted.min(rest.len()));
@@ -163,10 +163,10 @@ pub(super) fn split_in_reads(framing: &Framing, input: &[u8], size: usize) -> Ve
     let (mut framer, mut buffer, mut records) = (Framer::new(framing), Vec::new(), Vec::new());
     for chunk in input.chunks(size) {
         buffer.extend_from_slice(chunk);
-        let consumed = framer.push(&buffer, false, &mut |record| records.push(record.to_owned()));
+        let consumed = framer.push(&buffer, InputEnd::Pending, &mut |record| records.push(record.to_owned()));
         buffer.drain(..consumed);
     }
-    framer.push(&buffer, true, &mut |record| records.push(record.to_owned()));
+    framer.push(&buffer, InputEnd::Reached, &mut |record| records.push(record.to_owned()));
     records
 }
 

@@ -13,7 +13,7 @@ use futures_util::future::join_all;
 use model::Receipt;
 use net::dns::ReverseCache;
 use net::server::canonical;
-use operators::{Encoding, Entry, Multiline, Records, Splitter, SyslogParser, Trim, Value};
+use operators::{Encoding, Entry, InputEnd, Multiline, Records, Splitter, SyslogParser, Trim, Value};
 use syntax::ByteSize;
 use tokio::net::UdpSocket;
 use tokio::time::timeout;
@@ -125,11 +125,12 @@ impl TextInput {
 
             let mut records = Records::default();
             let mut emit = |text: &str| self.add(text, &attributes, &mut records);
-            let consumed = framer.push(&buffer.bytes, input != Input::Data, &mut emit);
+            let input_end = if input == Input::Data { InputEnd::Pending } else { InputEnd::Reached };
+            let consumed = framer.push(&buffer.bytes, input_end, &mut emit);
             if !buffer.consume(consumed, framer.buffered_bytes(), &self.pipeline) {
                 let error = "split a record because incomplete records have reached their memory limit";
                 self.pipeline.report_invalid(InvalidReason::Memory, 1, error);
-                let consumed = framer.push(&buffer.bytes, true, &mut emit);
+                let consumed = framer.push(&buffer.bytes, InputEnd::Reached, &mut emit);
                 buffer.consume(consumed, 0, &self.pipeline);
             }
 

@@ -11,6 +11,7 @@ use push_source::{Rejection, WorkingMemory};
 use serde::de::{Deserialize, Deserializer as _, MapAccess, SeqAccess, Visitor};
 use serde_json::value::RawValue;
 
+use super::StringTags;
 use super::span::{self, Endpoint};
 use crate::receiver::partial::Decoded;
 use crate::receiver::spans::{Event, MAX_PER_SPAN, Span, SpanCollector, SpanError, TOO_MANY_FIELDS, nanos};
@@ -51,8 +52,8 @@ struct Annotation<'a> {
 }
 
 /// Decodes the valid spans of a list.
-pub(in crate::receiver) fn valid_spans(body: &[u8], parse_tags: bool) -> Result<Decoded, Rejection> {
-    decode_list(body, |spans, text| add(spans, parse_span(text)?, parse_tags))
+pub(in crate::receiver) fn valid_spans(body: &[u8], string_tags: StringTags) -> Result<Decoded, Rejection> {
+    decode_list(body, |spans, text| add(spans, parse_span(text)?, string_tags))
 }
 
 /// Calls `add` with the text of each element that is not null, and skips the invalid spans.
@@ -122,7 +123,7 @@ impl<'de> Visitor<'de> for SpanListVisitor<'_> {
     }
 }
 
-fn add(spans: &mut SpanCollector, json_span: JsonSpan<'_>, parse_tags: bool) -> Result<(), SpanError> {
+fn add(spans: &mut SpanCollector, json_span: JsonSpan<'_>, string_tags: StringTags) -> Result<(), SpanError> {
     let id = |text: &str, digits: usize| {
         span::parse_id(text, digits).ok_or_else(|| format!("{text:?} is not a valid ID"))
     };
@@ -157,7 +158,7 @@ fn add(spans: &mut SpanCollector, json_span: JsonSpan<'_>, parse_tags: bool) -> 
     }
     let [local, remote] =
         [json_span.local_endpoint, json_span.remote_endpoint].map(Option::unwrap_or_default);
-    let added = span::add(spans, span, micros(json_span.duration), [&local, &remote], parse_tags);
+    let added = span::add(spans, span, micros(json_span.duration), [&local, &remote], string_tags);
     added.map_err(SpanError::Limit)
 }
 

@@ -84,8 +84,16 @@ impl HttpProtocol for ZipkinApi {
     }
 }
 
-/// Decodes a request body. The flag is `parse_string_tags`.
-type Decoder = fn(&[u8], bool) -> Result<Decoded, Rejection>;
+/// What happens to tag values that are strings.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum StringTags {
+    Keep,
+    /// Those that contain a number or a boolean are converted to that type.
+    Parse,
+}
+
+/// Decodes a request body.
+type Decoder = fn(&[u8], StringTags) -> Result<Decoded, Rejection>;
 
 async fn handle_http(
     push_state: &Arc<PushState<Zipkin>>,
@@ -105,9 +113,9 @@ async fn handle_http(
     if !arguments.output.accepts(Kind::Traces) {
         return text_response(StatusCode::NOT_FOUND, &no_output_message(Kind::Traces));
     }
-    let parse_tags = arguments.parse_string_tags;
+    let string_tags = if arguments.parse_string_tags { StringTags::Parse } else { StringTags::Keep };
     let options = TransportOptions::http(transport, &arguments.server);
-    let result = options.handle(push_state, Kind::Traces, request, move |_, body| decode(&body, parse_tags));
+    let result = options.handle(push_state, Kind::Traces, request, move |_, body| decode(&body, string_tags));
     match result.await {
         // The API specifies status 202: <https://zipkin.io/zipkin-api/#/default/post_spans>.
         // It also applies if some spans were skipped, because a client may resend all spans after an error.
@@ -122,7 +130,7 @@ async fn handle_http(
 
 /// Decodes the valid spans of a Thrift list of v1 spans.
 pub(super) fn decode_thrift(body: &[u8]) -> Result<Decoded, Rejection> {
-    v1::thrift::valid_spans(body, false)
+    v1::thrift::valid_spans(body, StringTags::Keep)
 }
 
 /// Fuzzing entry point for all Zipkin formats. Returns the results of the decoders that succeed.
@@ -133,7 +141,7 @@ pub fn fuzz(data: &[u8]) -> Vec<Telemetry> {
         [v1::thrift::valid_spans, v1::json::valid_spans, protobuf::valid_spans, json::valid_spans];
     decoders
         .into_iter()
-        .filter_map(|decode| decode(data, true).ok())
+        .filter_map(|decode| decode(data, StringTags::Parse).ok())
         .map(|decoded| decoded.telemetry)
         .collect()
 }
@@ -152,9 +160,9 @@ mod tests {
         let protobuf = [span, b"\x0a\x00", b"\x0a\x02\x0a\x05", span].concat();
 
         let results = [
-            json::valid_spans(json.as_bytes(), false),
-            v1::json::valid_spans(json.as_bytes(), false),
-            protobuf::valid_spans(&protobuf, false),
+            json::valid_spans(json.as_bytes(), StringTags::Keep),
+            v1::json::valid_spans(json.as_bytes(), StringTags::Keep),
+            protobuf::valid_spans(&protobuf, StringTags::Keep),
         ];
         for decoded in results.map(Result::unwrap) {
             assert_eq!((decoded.telemetry.items(), decoded.skipped.count), (2, 2));
@@ -174,9 +182,9 @@ mod tests {
         let thrift = [&b"\x0c\0\0\0\x03\0"[..], &annotations, b"\0\0"].concat();
 
         let results = [
-            json::valid_spans(json.as_bytes(), false),
-            v1::json::valid_spans(json.as_bytes(), false),
-            v1::thrift::valid_spans(&thrift, false),
+            json::valid_spans(json.as_bytes(), StringTags::Keep),
+            v1::json::valid_spans(json.as_bytes(), StringTags::Keep),
+            v1::thrift::valid_spans(&thrift, StringTags::Keep),
         ];
         for Decoded { telemetry, skipped } in results.map(Result::unwrap) {
             assert_eq!((telemetry.items(), skipped.count, skipped.oversized), (2, 1, 1));

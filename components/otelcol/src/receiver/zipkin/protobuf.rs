@@ -5,23 +5,24 @@ use std::net::{Ipv4Addr, Ipv6Addr};
 use otlp::Value;
 use push_source::Rejection;
 
+use super::StringTags;
 use super::span::{self, Endpoint};
 use crate::receiver::partial::Decoded;
 use crate::receiver::protobuf::Message;
 use crate::receiver::spans::{MAX_PER_SPAN, Span, SpanCollector, SpanError, check};
 
 /// Decodes the valid spans of a `ListOfSpans`.
-pub(in crate::receiver) fn valid_spans(body: &[u8], parse_tags: bool) -> Result<Decoded, Rejection> {
+pub(in crate::receiver) fn valid_spans(body: &[u8], string_tags: StringTags) -> Result<Decoded, Rejection> {
     check(body)?;
 
     let mut spans = SpanCollector::new(body.len());
     for message in Message(body).repeated(1) {
-        add(&mut spans, message, parse_tags).or_else(|error| spans.skip(error))?;
+        add(&mut spans, message, string_tags).or_else(|error| spans.skip(error))?;
     }
     Ok(spans.finish())
 }
 
-fn add(spans: &mut SpanCollector, message: Message<'_>, parse_tags: bool) -> Result<(), SpanError> {
+fn add(spans: &mut SpanCollector, message: Message<'_>, string_tags: StringTags) -> Result<(), SpanError> {
     check(message.0).map_err(|rejection| rejection.to_string())?;
 
     let mut span = Span {
@@ -56,7 +57,7 @@ fn add(spans: &mut SpanCollector, message: Message<'_>, parse_tags: bool) -> Res
     }
 
     let [local, remote] = [8, 9].map(|field| endpoint(message.message(field)));
-    span::add(spans, span, message.number(7).saturating_mul(1000), [&local, &remote], parse_tags)
+    span::add(spans, span, message.number(7).saturating_mul(1000), [&local, &remote], string_tags)
         .map_err(SpanError::Limit)
 }
 

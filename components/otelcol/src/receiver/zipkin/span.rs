@@ -7,6 +7,7 @@ use std::net::IpAddr;
 use otlp::Value;
 use push_source::Rejection;
 
+use super::StringTags;
 use crate::receiver::spans::{Attributes, Event, Link, Span, SpanCollector, deduplicate, take, take_text};
 
 /// The local or remote endpoint of a span.
@@ -69,7 +70,7 @@ pub(super) fn add<'a>(
     mut span: Span<'a>,
     duration: u64,
     [local, remote]: [&Endpoint<'a>; 2],
-    parse_tags: bool,
+    string_tags: StringTags,
 ) -> Result<(), Rejection> {
     let tags = &mut span.attributes;
     deduplicate(tags);
@@ -82,7 +83,7 @@ pub(super) fn add<'a>(
     (span.status, span.message) = status(tags);
     span.links = take_links(tags);
     let resource = take_resource(tags, local);
-    if parse_tags {
+    if string_tags == StringTags::Parse {
         tags.iter_mut().for_each(|(_, value)| parse_tag_value(value));
     }
     for (endpoint, address_name, port_name) in

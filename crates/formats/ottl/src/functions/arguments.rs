@@ -8,7 +8,7 @@ use otlp::Value;
 
 use super::grok::Grok;
 use super::locale::Locale;
-use super::pattern::Pattern;
+use super::pattern::{Pattern, PatternSyntax};
 use super::strings::to_camel_case;
 use super::time_format::TimeFormat;
 use super::time_layout::TimeLayout;
@@ -38,8 +38,8 @@ enum Argument {
     BoolLiteral(bool),
     Pattern(Box<Pattern>),
     Grok(Box<Grok>),
-    /// A pattern that is only known at run time. The `bool` is true for a glob.
-    Dynamic(Expression, bool),
+    /// A pattern that is only known at run time.
+    Dynamic(Expression, PatternSyntax),
     Function(&'static FunctionDef),
     TimeFormat(Box<TimeFormat>),
     TimeLayout(TimeLayout),
@@ -238,12 +238,13 @@ impl Parameter {
     }
 
     fn pattern(&self, node: &Node, compiler: Compiler) -> Result<Argument, CompileError> {
-        let is_glob = self.kind == ParameterType::Glob;
+        let syntax =
+            if self.kind == ParameterType::Glob { PatternSyntax::Glob } else { PatternSyntax::Regex };
         let expression = ParameterType::Text.expression(node, compiler)?;
         let Expression::Constant(Datum::Plain(Value::Text(text))) = &expression else {
-            return Ok(Argument::Dynamic(expression, is_glob));
+            return Ok(Argument::Dynamic(expression, syntax));
         };
-        let pattern = Pattern::new(text, is_glob).map_err(|message| CompileError::new(node.at, message))?;
+        let pattern = syntax.compile(text).map_err(|message| CompileError::new(node.at, message))?;
         Ok(Argument::Pattern(Box::new(pattern)))
     }
 }
@@ -418,9 +419,9 @@ impl Arguments {
     ) -> Result<Cow<'v, Pattern>, RunError> {
         match self.0.get(at) {
             Some(Argument::Pattern(pattern)) => Ok(Cow::Borrowed(pattern)),
-            Some(Argument::Dynamic(expression, is_glob)) => {
+            Some(Argument::Dynamic(expression, syntax)) => {
                 let text = expression.eval(eval_context)?.into_text()?;
-                Ok(Cow::Owned(Pattern::new(&text, *is_glob)?))
+                Ok(Cow::Owned(syntax.compile(&text)?))
             }
             _ => Err("missing pattern argument".into()),
         }

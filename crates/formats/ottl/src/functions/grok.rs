@@ -101,7 +101,7 @@ impl Grok {
         }
         let mut expansion = Expansion { definitions, is_named_only, out: String::new(), fields: Vec::new() };
         expansion.write(text, 0)?;
-        let pattern = Pattern::new(&expansion.out, false)?;
+        let pattern = Pattern::new(&expansion.out)?;
         let field = |(group, name): (usize, &Option<Box<str>>)| {
             let name = name.as_deref()?;
             let custom =

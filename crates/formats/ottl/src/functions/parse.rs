@@ -58,8 +58,8 @@ fn parse_json<'v>(
     if !json.starts_with(['[', '{']) {
         return Err("expected a JSON array or object".into());
     }
-    let value =
-        from_json(json, MAX_DEPTH, false).or_else(|_| from_json(&normalize_json(json), MAX_DEPTH, false));
+    let value = from_json(json, MAX_DEPTH, JsonNumbers::Doubles)
+        .or_else(|_| from_json(&normalize_json(json), MAX_DEPTH, JsonNumbers::Doubles));
     Ok(Datum::Plain(value.map_err(|error| format!("invalid JSON: {error}"))?))
 }
 
@@ -94,16 +94,24 @@ fn normalize_json(json: &str) -> String {
 /// The maximum nesting depth of lists and maps, which matches that of `serde_json`.
 pub(super) const MAX_DEPTH: usize = 128;
 
-/// Converts JSON to a value. Without `keeps_integers`, all numbers become doubles, as in the reference
-/// implementation. They are parsed from their text, because `serde_json` can be off in the last digit.
+/// How JSON numbers are converted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum JsonNumbers {
+    /// All numbers become doubles, as in the reference implementation.
+    Doubles,
+    /// Integers that fit in 64 bits remain integers.
+    KeepIntegers,
+}
+
+/// Converts JSON to a value. Numbers are parsed from their text, because `serde_json` can be off in the last
+/// digit.
 pub(super) fn from_json(
     json: &str,
     depth: usize,
-    keeps_integers: bool,
+    numbers: JsonNumbers,
 ) -> Result<Value<'static>, Box<dyn std::error::Error>> {
-    let inner = |raw: &RawValue| {
-        from_json(raw.get(), depth.checked_sub(1).ok_or("nested too deeply")?, keeps_integers)
-    };
+    let inner =
+        |raw: &RawValue| from_json(raw.get(), depth.checked_sub(1).ok_or("nested too deeply")?, numbers);
     Ok(match json.bytes().next() {
         Some(b'[') => {
             let values: Vec<&RawValue> = serde_json::from_str(json)?;
@@ -118,7 +126,9 @@ pub(super) fn from_json(
         Some(b'n') => Value::Empty,
         Some(flag @ (b't' | b'f')) => Value::Bool(flag == b't'),
         _ => {
-            if keeps_integers && let Ok(number) = json.parse::<i64>() {
+            if numbers == JsonNumbers::KeepIntegers
+                && let Ok(number) = json.parse::<i64>()
+            {
                 return Ok(Value::Int(number));
             }
             let number = json.parse::<f64>()?;
@@ -297,7 +307,7 @@ mod tests {
     #[test]
     fn json_numbers_keep_full_precision() {
         for number in [0.214_285_714_285_714_27, 1_712_345_678.123_456_7, 985.690_694_632_869_5, -1e-300] {
-            let read = from_json(&format!("[ {number:?} , null]"), MAX_DEPTH, false).unwrap();
+            let read = from_json(&format!("[ {number:?} , null]"), MAX_DEPTH, JsonNumbers::Doubles).unwrap();
             assert_eq!(read, Value::List(vec![Value::Double(number), Value::Empty]));
         }
     }
@@ -305,8 +315,8 @@ mod tests {
     #[test]
     fn excessive_json_depth_and_magnitude_are_rejected() {
         let nested = |depth| format!("{}{}", "[".repeat(depth), "]".repeat(depth));
-        assert!(from_json(&nested(100), MAX_DEPTH, false).is_ok());
-        assert!(from_json(&nested(10_000), MAX_DEPTH, false).is_err());
-        assert!(from_json("[1e999]", MAX_DEPTH, false).is_err());
+        assert!(from_json(&nested(100), MAX_DEPTH, JsonNumbers::Doubles).is_ok());
+        assert!(from_json(&nested(10_000), MAX_DEPTH, JsonNumbers::Doubles).is_err());
+        assert!(from_json("[1e999]", MAX_DEPTH, JsonNumbers::Doubles).is_err());
     }
 }

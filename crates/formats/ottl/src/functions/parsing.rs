@@ -4,20 +4,21 @@ use jiff::tz::TimeZone;
 use otlp::Value;
 
 use super::locale::Locale;
+pub use super::parse::JsonNumbers;
 pub use super::pattern::Pattern;
 use super::time_layout::TimeLayout;
 use super::{csv, parse, url};
 
-/// Parses a JSON array or object. Without `keeps_integers`, all numbers become doubles.
+/// Parses a JSON array or object.
 ///
 /// # Errors
 /// Returns an error if the text is not a JSON array or object.
-pub fn json(text: &str, keeps_integers: bool) -> Result<Value<'static>, String> {
+pub fn json(text: &str, numbers: JsonNumbers) -> Result<Value<'static>, String> {
     let text = text.trim_ascii();
     if !text.starts_with(['[', '{']) {
         return Err("expected a JSON array or object".to_owned());
     }
-    let read = |text: &str| parse::from_json(text, parse::MAX_DEPTH, keeps_integers);
+    let read = |text: &str| parse::from_json(text, parse::MAX_DEPTH, numbers);
     read(text)
         .or_else(|_| read(&escape_controls(&String::from_utf8_lossy(&model::repair_json(text.as_bytes())))))
         .map_err(|error| format!("invalid JSON: {error}"))

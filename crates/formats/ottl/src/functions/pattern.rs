@@ -5,6 +5,23 @@ use std::borrow::Cow;
 use model::re2;
 use regex::{Captures, Regex};
 
+/// The language in which a pattern is written.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum PatternSyntax {
+    Regex,
+    Glob,
+}
+
+impl PatternSyntax {
+    /// Compiles a pattern that is written in this language.
+    pub(crate) fn compile(self, text: &str) -> Result<Pattern, String> {
+        match self {
+            Self::Regex => Pattern::new(text),
+            Self::Glob => Pattern::glob(text),
+        }
+    }
+}
+
 /// A compiled pattern.
 #[derive(Clone, Debug)]
 pub struct Pattern {
@@ -15,20 +32,21 @@ pub struct Pattern {
 }
 
 impl Pattern {
-    /// Compiles a Go regular expression or a glob.
+    /// Compiles a Go regular expression.
     ///
     /// # Errors
     /// Returns an error if the pattern is invalid.
-    pub fn new(text: &str, is_glob: bool) -> Result<Self, String> {
-        if is_glob {
-            let regex = go_compat::glob::gobwas_regex(text).ok_or_else(|| {
-                format!("{text:.60?} has an unclosed bracket or brace", text = model::Truncated(&text))
-            })?;
-            return Ok(Self { regex, names: Vec::new() });
-        }
+    pub fn new(text: &str) -> Result<Self, String> {
         let translation = re2::translate(text).map_err(|error| error.to_string())?;
         let regex = translation.compile().map_err(|error| error.to_string())?;
         Ok(Self { regex, names: translation.group_names })
+    }
+
+    fn glob(text: &str) -> Result<Self, String> {
+        let regex = go_compat::glob::gobwas_regex(text).ok_or_else(|| {
+            format!("{text:.60?} has an unclosed bracket or brace", text = model::Truncated(&text))
+        })?;
+        Ok(Self { regex, names: Vec::new() })
     }
 
     /// Appends `template` to `out`, substituting captures for `$1`, `$name` and `${name}`.

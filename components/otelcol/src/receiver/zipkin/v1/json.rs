@@ -7,6 +7,7 @@ use push_source::Rejection;
 use super::{Annotation, Endpoint, V1Span};
 use crate::receiver::partial::Decoded;
 use crate::receiver::spans::{Span, SpanCollector, SpanError};
+use crate::receiver::zipkin::StringTags;
 use crate::receiver::zipkin::json::{BoundedList, decode_list, parse_span};
 use crate::receiver::zipkin::span::{START_TIME_ABSENT, parse_id, parse_tag_value};
 
@@ -88,11 +89,14 @@ fn endpoint(json: Option<JsonEndpoint>) -> Endpoint {
 }
 
 /// Decodes the valid spans of a list.
-pub(in crate::receiver::zipkin) fn valid_spans(body: &[u8], parse_tags: bool) -> Result<Decoded, Rejection> {
-    decode_list(body, |spans, text| add(spans, parse_span(text)?, parse_tags))
+pub(in crate::receiver::zipkin) fn valid_spans(
+    body: &[u8],
+    string_tags: StringTags,
+) -> Result<Decoded, Rejection> {
+    decode_list(body, |spans, text| add(spans, parse_span(text)?, string_tags))
 }
 
-fn add(spans: &mut SpanCollector, json: JsonSpan, parse_tags: bool) -> Result<(), SpanError> {
+fn add(spans: &mut SpanCollector, json: JsonSpan, string_tags: StringTags) -> Result<(), SpanError> {
     let id = |text: &str, max_digits: usize| {
         let id = parse_id(text, max_digits).filter(|id| *id != 0 && [16, max_digits].contains(&text.len()));
         id.ok_or_else(|| format!("{text:?} is not a valid ID"))
@@ -123,7 +127,7 @@ fn add(spans: &mut SpanCollector, json: JsonSpan, parse_tags: bool) -> Result<()
             Scalar::Text(text) => (text.clone(), Value::Text(text.into())),
             Scalar::Bool(flag) => (String::new(), Value::Bool(flag)),
         };
-        if parse_tags {
+        if string_tags == StringTags::Parse {
             parse_tag_value(&mut value);
         }
         decoded.add_tag(tag.key.unwrap_or_default().into(), &text, value, endpoint(tag.endpoint));

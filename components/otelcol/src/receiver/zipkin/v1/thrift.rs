@@ -13,9 +13,13 @@ use super::{Annotation, Endpoint, V1Span};
 use crate::receiver::partial::Decoded;
 use crate::receiver::spans::{MAX_PER_SPAN, SpanCollector};
 use crate::receiver::thrift::{Protocol, ReadError, Reader, Type};
+use crate::receiver::zipkin::StringTags;
 
 /// Decodes the valid spans of a list. Binary annotations have types, so `parse_string_tags` does not apply.
-pub(in crate::receiver::zipkin) fn valid_spans(body: &[u8], _parse_tags: bool) -> Result<Decoded, Rejection> {
+pub(in crate::receiver::zipkin) fn valid_spans(
+    body: &[u8],
+    _string_tags: StringTags,
+) -> Result<Decoded, Rejection> {
     let mut spans = SpanCollector::new(body.len());
     let mut outcome = Ok(());
 

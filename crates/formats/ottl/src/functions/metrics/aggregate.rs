@@ -1,6 +1,7 @@
 //! Aggregates data points that have identical attributes after an edit.
 
-use model::key_index::KeyIndex;
+use std::collections::BTreeMap;
+
 use otlp::encode::Number;
 use otlp::{
     AttributesMut, Buckets, DataPoint, Entry, ExponentialPoint, HistogramPoint, MetricKind, NumberPoint,
@@ -63,22 +64,24 @@ fn merge(
 ) -> Result<(), RunError> {
     let Some(mut data) = entry.metric.data() else { return Ok(()) };
     let shape = data.kind();
-    let is_delta = shape.has_temporality() && data.temporality() == Temporality::DELTA;
+    let temporality = shape.has_temporality().then(|| data.temporality());
 
-    let mut groups: Vec<(String, Vec<DataPoint<'static>>)> = Vec::new();
-    let mut index = KeyIndex::default();
+    // The groups keep the order of their first points.
+    let mut groups: Vec<Vec<DataPoint<'static>>> = Vec::new();
+    let mut positions = BTreeMap::new();
     for mut point in data.points() {
         edit(&mut point.attributes_mut());
-        let key = key(&point, is_delta);
-        match index.position(groups.as_slice(), &key) {
-            Some(at) => groups[at].1.push(point.into_owned()),
-            None => groups.push((key, vec![point.into_owned()])),
+
+        let position = *positions.entry(GroupKey::new(&point, temporality)).or_insert(groups.len());
+        match groups.get_mut(position) {
+            Some(group) => group.push(point.into_owned()),
+            None => groups.push(vec![point.into_owned()]),
         }
     }
 
     let function = arguments.text_literal(0).unwrap_or("sum");
     let mut merged = Vec::with_capacity(groups.len());
-    for (_, points) in groups {
+    for points in groups {
         let point = match shape {
             MetricKind::Gauge | MetricKind::Sum => aggregate_number_points(points, function),
             _ => merge_distributions(points)?,
@@ -91,23 +94,55 @@ fn merge(
     Ok(())
 }
 
-/// Returns the grouping key. Points with equal keys are aggregated.
-fn key(point: &DataPoint<'_>, is_delta: bool) -> String {
-    let mut key = String::new();
-    json_object(&point.attributes().to_vec(), &mut key);
-    let start = if is_delta { point.start_time() } else { 0 };
+/// Points with equal keys are aggregated.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct GroupKey {
+    /// The attributes as a JSON object.
+    attributes: String,
+    time: u64,
+    /// Only delta points are distinguished by their start.
+    start_time: Option<u64>,
+    layout: Option<HistogramLayout>,
+}
 
-    let bucket_layout: Option<(Vec<u64>, bool, bool, u32)> = match point {
-        DataPoint::Histogram(point) => {
-            let bounds = point.explicit_bounds().into_iter().map(f64::to_bits).collect();
-            Some((bounds, point.min().is_some(), point.max().is_some(), point.flags()))
+impl GroupKey {
+    fn new(point: &DataPoint<'_>, temporality: Option<Temporality>) -> Self {
+        let mut attributes = String::new();
+        json_object(&point.attributes().to_vec(), &mut attributes);
+
+        let start_time = (temporality == Some(Temporality::DELTA)).then(|| point.start_time());
+        Self { attributes, time: point.time(), start_time, layout: HistogramLayout::of(point) }
+    }
+}
+
+/// The properties that histogram points must share to be merged.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct HistogramLayout {
+    /// The bits of the explicit bounds, or the scale of an exponential histogram.
+    buckets: Vec<u64>,
+    has_min: bool,
+    has_max: bool,
+    flags: u32,
+}
+
+impl HistogramLayout {
+    fn of(point: &DataPoint<'_>) -> Option<Self> {
+        match point {
+            DataPoint::Histogram(point) => Some(Self {
+                buckets: point.explicit_bounds().into_iter().map(f64::to_bits).collect(),
+                has_min: point.min().is_some(),
+                has_max: point.max().is_some(),
+                flags: point.flags(),
+            }),
+            DataPoint::Exponential(point) => Some(Self {
+                buckets: vec![point.scale() as u64],
+                has_min: point.min().is_some(),
+                has_max: point.max().is_some(),
+                flags: point.flags(),
+            }),
+            DataPoint::Number(_) | DataPoint::Summary(_) => None,
         }
-        DataPoint::Exponential(point) => {
-            Some((vec![point.scale() as u64], point.min().is_some(), point.max().is_some(), point.flags()))
-        }
-        DataPoint::Number(_) | DataPoint::Summary(_) => None,
-    };
-    format!("{key} {} {start} {bucket_layout:?}", point.time())
+    }
 }
 
 /// Returns the first point with its value replaced by the aggregate of all points.

@@ -19,7 +19,7 @@ fn selected(tree: &Tree, arguments: &Arguments) -> Result<Vec<usize>, RunError> 
 
 fn serialize(tree: &Tree) -> Datum<'static> {
     let mut out = String::new();
-    tree.write(ROOT, false, &mut out);
+    tree.write(ROOT, &mut out);
     out.into()
 }
 
@@ -42,7 +42,7 @@ pub(super) fn get<'v>(
     let mut out = String::new();
     for id in selected(&tree, arguments)? {
         match tree.nodes[id].kind {
-            NodeType::Element => tree.write(id, false, &mut out),
+            NodeType::Element => tree.write(id, &mut out),
             NodeType::Text | NodeType::CData | NodeType::Attribute => escape(&tree.nodes[id].value, &mut out),
             _ => {}
         }

@@ -61,6 +61,13 @@ fn invalid(reason: &str) -> RunError {
     format!("invalid XML: {reason}").into()
 }
 
+/// How the whitespace around text is written. `xml:space` selects it for an element and its descendants.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Whitespace {
+    Preserve,
+    Trim,
+}
+
 impl Tree {
     pub(super) fn empty() -> Self {
         Self { nodes: vec![Node::new(NodeType::Document, "", String::new(), ROOT)] }
@@ -156,12 +163,18 @@ impl Tree {
     }
 
     /// Serializes a node with its descendants.
-    pub(super) fn write(&self, id: usize, mut trim: bool, out: &mut String) {
+    pub(super) fn write(&self, id: usize, out: &mut String) {
+        self.write_node(id, Whitespace::Preserve, out);
+    }
+
+    fn write_node(&self, id: usize, mut whitespace: Whitespace, out: &mut String) {
         let node = &self.nodes[id];
         match node.kind {
             _ if node.is_removed => {}
-            NodeType::Document => node.children.iter().for_each(|child| self.write(*child, trim, out)),
-            NodeType::Text if trim => escape(node.value.trim(), out),
+            NodeType::Document => {
+                node.children.iter().for_each(|child| self.write_node(*child, whitespace, out))
+            }
+            NodeType::Text if whitespace == Whitespace::Trim => escape(node.value.trim(), out),
             NodeType::Text | NodeType::Attribute => escape(&node.value, out),
             NodeType::CData => out.extend(["<![CDATA[", node.value.as_str(), "]]>"]),
             NodeType::Comment => out.extend(["<!--", node.value.as_str(), "-->"]),
@@ -173,14 +186,18 @@ impl Tree {
                         continue;
                     }
                     if attribute.name == "xml:space" {
-                        trim = attribute.value == "default";
+                        whitespace = if attribute.value == "default" {
+                            Whitespace::Trim
+                        } else {
+                            Whitespace::Preserve
+                        };
                     }
                     out.extend([" ", attribute.name.as_str(), "=\""]);
                     escape(&attribute.value, out);
                     out.push('"');
                 }
                 out.push('>');
-                node.children.iter().for_each(|child| self.write(*child, trim, out));
+                node.children.iter().for_each(|child| self.write_node(*child, whitespace, out));
                 out.extend(["</", node.name.as_str(), ">"]);
             }
         }
