@@ -268,6 +268,13 @@ struct LineAssembler {
     waited: (i64, Duration),
 }
 
+/// Whether a piece of text ends its line.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum LineEnd {
+    Pending,
+    Reached,
+}
+
 impl LineAssembler {
     fn new(has_tty: bool, is_stream_dropped: [bool; 2], errors: IntCounter, incomplete: Warning) -> Self {
         let waited = (0, Duration::ZERO);
@@ -328,7 +335,8 @@ impl LineAssembler {
         for piece in pieces {
             if !self.has_tty {
                 let is_partial = piece.text.len() >= PIECE_BYTES && !piece.text.ends_with(b"\n");
-                let line = self.add(usize::from(piece.is_stderr), &piece.text, is_partial);
+                let end = if is_partial { LineEnd::Pending } else { LineEnd::Reached };
+                let line = self.add(usize::from(piece.is_stderr), &piece.text, end);
                 self.release_or_defer(line, &mut assemble);
                 continue;
             }
@@ -336,7 +344,7 @@ impl LineAssembler {
             let tty_buffer = std::mem::take(&mut self.tty_buffer);
             let complete_len = memchr::memrchr(b'\n', &tty_buffer).map_or(0, |at| at + 1);
             for line in tty_buffer[..complete_len].split_inclusive(|byte| *byte == b'\n') {
-                assemble.extend(self.add(0, line, false));
+                assemble.extend(self.add(0, line, LineEnd::Reached));
             }
             self.tty_buffer = tty_buffer[complete_len..].to_vec();
             if self.tty_buffer.len() >= MAX_LINE {
@@ -345,7 +353,7 @@ impl LineAssembler {
                 let tty_buffer = std::mem::take(&mut self.tty_buffer);
                 let time = memchr::memchr(b' ', &tty_buffer).map_or(0, |at| at + 1);
                 self.tty_buffer = tty_buffer[..time].to_vec();
-                assemble.extend(self.add(0, &tty_buffer, false));
+                assemble.extend(self.add(0, &tty_buffer, LineEnd::Reached));
             }
         }
         assemble
@@ -385,7 +393,7 @@ impl LineAssembler {
     }
 
     /// Adds a timestamp-prefixed line or part of one. Returns the line once it is complete.
-    fn add(&mut self, stream: usize, text: &[u8], is_partial: bool) -> Option<Line> {
+    fn add(&mut self, stream: usize, text: &[u8], end: LineEnd) -> Option<Line> {
         let (timestamp_prefix, text) =
             text.split_at(memchr::memchr(b' ', text).map_or(text.len(), |at| at + 1));
         let start_line =
@@ -405,6 +413,8 @@ impl LineAssembler {
             }
         }
         bytes.extend_from_slice(&text[from..]);
+
+        let is_partial = end == LineEnd::Pending;
         if is_partial && bytes.len() < MAX_LINE {
             self.partial[stream] = Some((time, bytes));
             return None;
@@ -421,7 +431,7 @@ impl LineAssembler {
     /// Flushes the partial lines, and those that wait for them.
     fn flush(&mut self) -> Vec<Line> {
         let tty_buffer = std::mem::take(&mut self.tty_buffer);
-        let partial_lines = [self.add(0, &tty_buffer, false), self.add(1, &[], false)];
+        let partial_lines = [self.add(0, &tty_buffer, LineEnd::Reached), self.add(1, &[], LineEnd::Reached)];
         partial_lines.into_iter().flatten().chain(self.take_deferred()).collect()
     }
 }

@@ -18,7 +18,7 @@ use serde::Deserialize;
 use syntax::Block;
 use tokio::time::{Instant, sleep_until};
 
-use super::kubernetes::{Clustering, ContainerLog, split_lines_counter};
+use super::kubernetes::{Clustering, ContainerLog, MetaLabels, split_lines_counter};
 use super::remote::{Cursor, LogTarget, Remote};
 use crate::LogsReceiver;
 
@@ -241,10 +241,12 @@ impl Remote for PodLogsSource {
                     let log = ContainerLog::new(&api, &target, &self.split_lines)?;
                     // A container has one target per port, and several resources may select it.
                     if let Some(labels) = rule.labels(&target, &log) {
-                        let keep_meta_labels = arguments.preserve_discovered_labels;
-                        targets
-                            .entry(log.key())
-                            .or_insert_with(|| log.into_target(&labels, "", keep_meta_labels));
+                        let meta = if arguments.preserve_discovered_labels {
+                            MetaLabels::Keep
+                        } else {
+                            MetaLabels::Remove
+                        };
+                        targets.entry(log.key()).or_insert_with(|| log.into_target(&labels, "", meta));
                     }
                 }
             }

@@ -174,11 +174,11 @@ impl Writer for Write {
     }
 
     fn tick(&self) {
-        self.blocks.flush(false);
+        self.blocks.flush_due();
     }
 
     fn flush(&self) {
-        self.blocks.flush(true);
+        self.blocks.flush_all();
     }
 
     fn debug(endpoints: Vec<EndpointState>) -> DebugInfo {
@@ -243,7 +243,7 @@ impl Consume<Logs> for WriteInput {
     }
 
     fn queues(&self, (): (), visit: &mut dyn FnMut(&dyn QueueControl)) {
-        TransientBuffer { is_blocked: false, flush: &|| self.0.flush(true) }.queues(
+        TransientBuffer { is_blocked: false, flush: &|| self.0.flush_all() }.queues(
             self.0.outputs(),
             (),
             visit,

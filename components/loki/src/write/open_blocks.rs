@@ -134,13 +134,21 @@ impl OpenBlocks {
         &self.outputs
     }
 
-    /// Seals and forwards the blocks that are due, or all blocks. They are ordered by tenant, because
-    /// requests are built from adjacent blocks.
-    pub fn flush(&self, force: bool) {
-        let is_due = |tenant: &str, open: &OpenBlock| {
+    /// Seals and forwards the blocks that have been open for long enough.
+    pub fn flush_due(&self) {
+        self.flush_where(|tenant, open| {
             let wait = if tenant.is_empty() { MAX_OPEN_TIME } else { TENANT_MAX_OPEN_TIME };
-            force || open.opened_at.elapsed() >= wait
-        };
+            open.opened_at.elapsed() >= wait
+        });
+    }
+
+    /// Seals and forwards all blocks.
+    pub fn flush_all(&self) {
+        self.flush_where(|_, _| true);
+    }
+
+    /// Forwards the blocks in the order of their tenants, because requests are built from adjacent blocks.
+    fn flush_where(&self, is_due: impl Fn(&str, &OpenBlock) -> bool) {
         let mut due: Vec<(String, usize)> = Vec::new();
         for (shard_index, shard) in self.shards.iter().enumerate() {
             let shard = shard.lock();

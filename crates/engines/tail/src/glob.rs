@@ -59,10 +59,14 @@ impl FileSearch {
         let glob = Glob::new(pattern)?;
         // Alloy matches an exclusion against the path as the pattern spells it, so the names in the working
         // directory's own path must not exclude the files of a relative pattern.
-        let from_root = leaves_working_directory(pattern);
+        let start = if leaves_working_directory(pattern) {
+            RecursionStart::Root
+        } else {
+            RecursionStart::WorkingDirectory
+        };
         let mut alternatives = Vec::new();
         for exclude in excludes.iter().filter(|exclude| !exclude.is_empty()) {
-            alternatives.extend(Glob::parse(exclude, from_root)?.0);
+            alternatives.extend(Glob::parse(exclude, start)?.0);
         }
         let exclude = (!alternatives.is_empty()).then_some(Glob(alternatives));
         Ok(Self { pattern: glob, exclude, max_age, includes_directories: false })
@@ -111,19 +115,25 @@ pub struct Matches {
     pub errors: Vec<String>,
 }
 
+/// Where a leading `**` starts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum RecursionStart {
+    WorkingDirectory,
+    Root,
+}
+
 impl Glob {
     /// Parses a pattern. A relative pattern starts at the working directory.
     fn new(pattern: &str) -> Result<Self, String> {
-        Self::parse(pattern, false)
+        Self::parse(pattern, RecursionStart::WorkingDirectory)
     }
 
-    /// Parses a pattern. If `from_root` is set, a leading `**` starts at the root.
-    fn parse(pattern: &str, from_root: bool) -> Result<Self, String> {
+    fn parse(pattern: &str, start: RecursionStart) -> Result<Self, String> {
         let invalid = |error: &str| format!("pattern {pattern:?}: {error}");
         let mut patterns = Vec::new();
         expand(&normalize(pattern), &mut patterns).map_err(invalid)?;
         for expanded in &mut patterns {
-            if from_root && Path::new(expanded.as_str()).starts_with("**") {
+            if start == RecursionStart::Root && Path::new(expanded.as_str()).starts_with("**") {
                 expanded.insert(0, '/');
             }
         }
@@ -283,6 +293,14 @@ struct Walk<'a> {
     errors: Vec<String>,
 }
 
+/// What a directory entry reveals about a path. Knowing that it is a file saves a `stat` call.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum EntryKind {
+    File,
+    /// Anything else, including a symbolic link to a file.
+    Unknown,
+}
+
 impl Walk<'_> {
     /// Matches `parts` under `dir`. `ancestors` lists the directories entered through `**`, to detect
     /// symbolic link cycles.
@@ -290,12 +308,17 @@ impl Walk<'_> {
         let Some((part, rest)) = parts.split_first() else { return };
         match part {
             PathSegment::Volume(volume) => {
-                self.enter(Path::new(&format!("{volume}{MAIN_SEPARATOR_STR}")), false, rest, ancestors);
+                self.enter(
+                    Path::new(&format!("{volume}{MAIN_SEPARATOR_STR}")),
+                    EntryKind::Unknown,
+                    rest,
+                    ancestors,
+                );
             }
-            PathSegment::Name(name) => self.enter(&dir.join(name), false, rest, ancestors),
-            PathSegment::Wildcard(pattern) => self.entries(dir, &mut |walk, name, is_file| {
+            PathSegment::Name(name) => self.enter(&dir.join(name), EntryKind::Unknown, rest, ancestors),
+            PathSegment::Wildcard(pattern) => self.entries(dir, &mut |walk, name, kind| {
                 if pattern.is_match(name) {
-                    walk.enter(&dir.join(name), is_file, rest, ancestors);
+                    walk.enter(&dir.join(name), kind, rest, ancestors);
                 }
             }),
             PathSegment::Recursive => {
@@ -308,14 +331,14 @@ impl Walk<'_> {
                 if !rest.is_empty() {
                     self.walk(dir, rest, &mut Vec::new());
                 } else if self.search.includes_directories {
-                    self.enter(dir, false, rest, ancestors);
+                    self.enter(dir, EntryKind::Unknown, rest, ancestors);
                 }
-                self.entries(dir, &mut |walk, name, is_file| {
+                self.entries(dir, &mut |walk, name, kind| {
                     let path = dir.join(name);
-                    if !is_file && path.is_dir() {
+                    if kind == EntryKind::Unknown && path.is_dir() {
                         walk.walk(&path, parts, ancestors);
                     } else if rest.is_empty() {
-                        walk.enter(&path, is_file, rest, ancestors);
+                        walk.enter(&path, kind, rest, ancestors);
                     }
                 });
                 ancestors.pop();
@@ -323,8 +346,8 @@ impl Walk<'_> {
         }
     }
 
-    /// Continues the search at `path`. `is_file` comes from the directory entry, which saves a `stat` call.
-    fn enter(&mut self, path: &Path, is_file: bool, rest: &[PathSegment], ancestors: &mut Vec<(u64, u64)>) {
+    /// Continues the search at `path`.
+    fn enter(&mut self, path: &Path, kind: EntryKind, rest: &[PathSegment], ancestors: &mut Vec<(u64, u64)>) {
         if !rest.is_empty() {
             return self.walk(path, rest, ancestors);
         }
@@ -333,7 +356,7 @@ impl Walk<'_> {
         if self.match_count >= MAX_FILES || exclude.as_ref().is_some_and(|exclude| exclude.matches(path)) {
             return;
         }
-        if !is_file || !max_age.is_zero() {
+        if kind == EntryKind::Unknown || !max_age.is_zero() {
             // A file without a modification time counts as new.
             let age = |metadata: &fs::Metadata| metadata.modified().ok()?.elapsed().ok();
             match fs::metadata(path) {
@@ -348,8 +371,8 @@ impl Walk<'_> {
         (self.visit)(path);
     }
 
-    /// Visits the names in a directory, each with whether it is a regular file and not a link.
-    fn entries(&mut self, dir: &Path, visit: &mut dyn FnMut(&mut Self, &str, bool)) {
+    /// Visits the names in a directory, each with its kind.
+    fn entries(&mut self, dir: &Path, visit: &mut dyn FnMut(&mut Self, &str, EntryKind)) {
         let entries = match fs::read_dir(dir) {
             Ok(entries) => entries,
             Err(error) => return self.record_error(dir, &error),
@@ -357,7 +380,10 @@ impl Walk<'_> {
         let mut non_utf8 = 0;
         for entry in entries.flatten() {
             match entry.file_name().to_str() {
-                Some(name) => visit(self, name, entry.file_type().is_ok_and(|kind| kind.is_file())),
+                Some(name) => {
+                    let is_file = entry.file_type().is_ok_and(|kind| kind.is_file());
+                    visit(self, name, if is_file { EntryKind::File } else { EntryKind::Unknown });
+                }
                 None => non_utf8 += 1,
             }
         }

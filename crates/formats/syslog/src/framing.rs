@@ -5,11 +5,20 @@ use bytes::{Buf as _, Bytes, BytesMut};
 /// Longer messages are split.
 pub const MAX_MESSAGE: usize = 1 << 20;
 
+/// What the messages of a stream or datagram contain.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Content {
+    /// Syslog messages, which start with a priority.
+    Syslog,
+    /// Any text.
+    Raw,
+}
+
 /// Removes the next message from the buffer, or returns `None` if it is incomplete. `delimiter` is the
 /// delimiter of messages without a length prefix.
-pub fn next(buffer: &mut BytesMut, delimiter: u8, is_raw: bool) -> Option<Bytes> {
+pub fn next(buffer: &mut BytesMut, delimiter: u8, content: Content) -> Option<Bytes> {
     skip_delimiters(buffer);
-    if let Some((header, length)) = length_prefix(buffer, is_raw) {
+    if let Some((header, length)) = length_prefix(buffer, content) {
         let length = length.min(MAX_MESSAGE);
         if buffer.len() < header + length {
             return None;
@@ -44,8 +53,8 @@ impl LengthLimit {
 
     /// Removes the incomplete message that fills the buffer and returns its received part. The rest of an
     /// octet-counted message is dropped on arrival, so that the following messages stay intact.
-    pub fn take_incomplete(&mut self, buffer: &mut BytesMut, is_raw: bool) -> Bytes {
-        if let Some((header, length)) = length_prefix(buffer, is_raw) {
+    pub fn take_incomplete(&mut self, buffer: &mut BytesMut, content: Content) -> Bytes {
+        if let Some((header, length)) = length_prefix(buffer, content) {
             buffer.advance(header);
             self.remaining = length.saturating_sub(buffer.len());
         }
@@ -60,7 +69,7 @@ impl LengthLimit {
             buffer.advance(available);
             self.remaining -= available;
             skip_delimiters(buffer);
-            match length_prefix(buffer, false) {
+            match length_prefix(buffer, Content::Syslog) {
                 Some((header, length)) if length > self.max => self.remaining = header + length,
                 _ => return dropped,
             }
@@ -70,11 +79,11 @@ impl LengthLimit {
 }
 
 /// Splits a datagram into messages, which may be octet-counted. `delimiter` applies to the raw format.
-pub fn split_datagram(datagram: &[u8], delimiter: u8, is_raw: bool) -> Vec<&[u8]> {
-    if let Some(messages) = split_octet_counted(datagram, is_raw) {
+pub fn split_datagram(datagram: &[u8], delimiter: u8, content: Content) -> Vec<&[u8]> {
+    if let Some(messages) = split_octet_counted(datagram, content) {
         return messages;
     }
-    if !is_raw {
+    if content == Content::Syslog {
         return split_at_priorities(datagram).collect();
     }
     let lines = datagram.split(|byte| *byte == delimiter).map(<[u8]>::trim_ascii);
@@ -82,10 +91,10 @@ pub fn split_datagram(datagram: &[u8], delimiter: u8, is_raw: bool) -> Vec<&[u8]
 }
 
 /// Returns `None` unless octet-counted messages fill the datagram, because text may also start with a number.
-fn split_octet_counted(mut datagram: &[u8], is_raw: bool) -> Option<Vec<&[u8]>> {
+fn split_octet_counted(mut datagram: &[u8], content: Content) -> Option<Vec<&[u8]>> {
     let mut messages = Vec::new();
     loop {
-        let (header, length) = length_prefix(datagram, is_raw)?;
+        let (header, length) = length_prefix(datagram, content)?;
         let (message, rest) = datagram[header..].split_at_checked(length)?;
         messages.push(message);
         datagram = rest.trim_ascii_start();
@@ -114,9 +123,9 @@ fn split_at_priorities(datagram: &[u8]) -> impl Iterator<Item = &[u8]> {
 
 /// Parses a length prefix, and returns its size and value. Unless the format is raw, a priority must follow,
 /// because some devices start messages with other numbers.
-fn length_prefix(buffer: &[u8], is_raw: bool) -> Option<(usize, usize)> {
+fn length_prefix(buffer: &[u8], content: Content) -> Option<(usize, usize)> {
     let digits = buffer.iter().take(9).take_while(|byte| byte.is_ascii_digit()).count();
-    let next: &[u8] = if is_raw { b" " } else { b" <" };
+    let next: &[u8] = if content == Content::Raw { b" " } else { b" <" };
     if digits == 0 || !buffer[digits..].starts_with(next) {
         return None;
     }
@@ -132,11 +141,13 @@ mod tests {
     #[test]
     fn octet_counted_and_delimited_framing_can_be_mixed() {
         let mut buffer = BytesMut::from("7 <13>a\nb<13>c d\r\n\0<1>e\n5 <2>f9 <3>");
-        let messages: Vec<Bytes> = std::iter::from_fn(|| next(&mut buffer, b'\n', false)).collect();
+        let messages: Vec<Bytes> = std::iter::from_fn(|| next(&mut buffer, b'\n', Content::Syslog)).collect();
         assert_eq!(messages, ["<13>a\nb", "<13>c d\r", "<1>e", "<2>f9"].map(Bytes::from));
         assert_eq!(buffer, " <3>".trim());
         assert_eq!(
-            next(&mut BytesMut::from(&vec![b'x'; MAX_MESSAGE + 1][..]), b'\n', false).unwrap().len(),
+            next(&mut BytesMut::from(&vec![b'x'; MAX_MESSAGE + 1][..]), b'\n', Content::Syslog)
+                .unwrap()
+                .len(),
             MAX_MESSAGE
         );
     }
@@ -151,7 +162,7 @@ mod tests {
                 buffer.extend_from_slice(chunk);
                 messages.extend(std::iter::from_fn(|| {
                     dropped += limit.drop_oversized(&mut buffer);
-                    next(&mut buffer, b'\n', false)
+                    next(&mut buffer, b'\n', Content::Syslog)
                 }));
             }
             assert_eq!(messages, ["<1>ab", "<5>delimited", "<6>h"].map(Bytes::from));
@@ -162,16 +173,16 @@ mod tests {
     #[test]
     fn taking_an_incomplete_message_keeps_the_following_ones_intact() {
         let (mut limit, mut buffer) = (LengthLimit::new(100), BytesMut::from("9 <1>ab"));
-        assert_eq!(limit.take_incomplete(&mut buffer, false), Bytes::from("<1>ab"));
+        assert_eq!(limit.take_incomplete(&mut buffer, Content::Syslog), Bytes::from("<1>ab"));
         buffer.extend_from_slice(b"cdef4 <2>g");
         assert_eq!(limit.drop_oversized(&mut buffer), 0);
-        assert_eq!(next(&mut buffer, b'\n', false), Some(Bytes::from("<2>g")));
+        assert_eq!(next(&mut buffer, b'\n', Content::Syslog), Some(Bytes::from("<2>g")));
     }
 
     #[test]
     fn datagrams_may_have_several_messages_or_several_lines() {
         let split = |datagram: &str| {
-            split_datagram(datagram.as_bytes(), b'\n', false)
+            split_datagram(datagram.as_bytes(), b'\n', Content::Syslog)
                 .into_iter()
                 .map(|part| String::from_utf8_lossy(part).into_owned())
                 .collect::<Vec<_>>()
@@ -182,8 +193,8 @@ mod tests {
 
     #[test]
     fn raw_datagram_is_octet_counted_only_if_the_lengths_match() {
-        assert_eq!(split_datagram(b"3 errors found", b'\n', true), [&b"3 errors found"[..]]);
-        assert_eq!(split_datagram(b"a\nb\0c\0", 0, true), [&b"a\nb"[..], &b"c"[..]]);
+        assert_eq!(split_datagram(b"3 errors found", b'\n', Content::Raw), [&b"3 errors found"[..]]);
+        assert_eq!(split_datagram(b"a\nb\0c\0", 0, Content::Raw), [&b"a\nb"[..], &b"c"[..]]);
     }
 
     proptest! {
@@ -195,7 +206,7 @@ mod tests {
             let (mut buffer, mut messages) = (BytesMut::new(), Vec::new());
             for piece in stream.as_bytes().chunks(size) {
                 buffer.extend_from_slice(piece);
-                messages.extend(std::iter::from_fn(|| next(&mut buffer, b'\n', false)));
+                messages.extend(std::iter::from_fn(|| next(&mut buffer, b'\n', Content::Syslog)));
             }
             prop_assert_eq!(messages, texts.into_iter().map(Bytes::from).collect::<Vec<_>>());
         }

@@ -23,13 +23,27 @@ const MAX_BUFFERED_BYTES: usize = 4 << 20;
 const BATCH_BYTES: usize = 256 << 10;
 /// The number of entries by which the index grows at least.
 const MIN_INDEX_GROWTH: usize = 1024;
-/// The sort key of a line without `EdgeStartTimestamp`.
-const NO_TIME: i64 = i64::MAX;
+
+/// The optional `EdgeStartTimestamp` of a line, in eight bytes. Lines without one sort last.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct StartTime(i64);
+
+impl StartTime {
+    const ABSENT: Self = Self(i64::MAX);
+
+    fn new(time: Option<i64>) -> Self {
+        time.map_or(Self::ABSENT, Self)
+    }
+
+    fn get(self) -> Option<i64> {
+        (self != Self::ABSENT).then_some(self.0)
+    }
+}
 
 /// The sort key and the location of a line.
 #[derive(Clone, Copy)]
 struct IndexEntry {
-    time: i64,
+    time: StartTime,
     hash: u32,
     length: u32,
     offset: u64,
@@ -184,7 +198,7 @@ impl SortedLines {
 
         for entry in self.index.iter().skip(first) {
             let text = self.text.read(*entry).map_err(|error| self.text.describe(&error))?;
-            let time = if entry.time == NO_TIME { crate::now() } else { entry.time };
+            let time = entry.time.get().unwrap_or_else(crate::now);
 
             bytes += text.len();
             lines.push(Line { time, text, stream: 0 });
@@ -202,7 +216,7 @@ impl SortedLines {
 
         let offset = self.text.append(line).map_err(|error| self.text.describe(&error))?;
         let hash = xxh3_64(line);
-        let time = start_time(line).unwrap_or(NO_TIME);
+        let time = StartTime::new(start_time(line));
 
         self.fingerprint = self.fingerprint.wrapping_add(hash);
         self.index.push(IndexEntry { time, hash: hash as u32, length: line.len() as u32, offset });

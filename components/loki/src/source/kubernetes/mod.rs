@@ -110,7 +110,9 @@ impl Remote for Kubernetes {
                 }
             };
             // A container has a target for each port.
-            targets.entry(log.key()).or_insert_with(|| log.into_target(labels, &self.job, false));
+            targets
+                .entry(log.key())
+                .or_insert_with(|| log.into_target(labels, &self.job, MetaLabels::Remove));
         }
         Ok(targets.into_values().collect())
     }
@@ -129,6 +131,13 @@ pub struct ContainerLog {
     /// Whether the container was last seen to have terminated for good.
     has_terminated: bool,
     split_lines: IntCounter,
+}
+
+/// What happens to the `__meta_*` labels of a target.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum MetaLabels {
+    Keep,
+    Remove,
 }
 
 impl ContainerLog {
@@ -162,11 +171,13 @@ impl ContainerLog {
         format!("{}/{}:{}", self.namespace, self.pod, self.container)
     }
 
-    /// Pairs the log with its target's labels. Labels that start with `__` are removed, except `__meta_*`
-    /// labels if `keep_meta_labels` is set.
-    pub(super) fn into_target(self, target: &Labels, job: &str, keep_meta_labels: bool) -> LogTarget<Self> {
+    /// Pairs the log with its target's labels. Labels that start with `__` are removed, except those that
+    /// `meta` keeps.
+    pub(super) fn into_target(self, target: &Labels, job: &str, meta: MetaLabels) -> LogTarget<Self> {
         let mut labels = target.to_builder();
-        labels.retain(|name, _| !name.starts_with("__") || keep_meta_labels && name.starts_with("__meta_"));
+        labels.retain(|name, _| {
+            !name.starts_with("__") || meta == MetaLabels::Keep && name.starts_with("__meta_")
+        });
         for (name, value) in [("job", job), ("instance", &self.instance())] {
             if target.get(name).is_none() {
                 labels.set(name, value);

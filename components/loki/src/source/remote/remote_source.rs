@@ -160,7 +160,7 @@ impl<R: Remote> Component for RemoteSource<R> {
     }
 
     async fn run(mut self, mut context: Context<Self>) -> Result<(), RunError> {
-        self.sync_followers(true, context.setup());
+        self.sync_followers(RunningFollowers::Reuse, context.setup());
         loop {
             tokio::select! {
                 biased;
@@ -170,13 +170,21 @@ impl<R: Remote> Component for RemoteSource<R> {
                     Event::Stop(_) => break,
                 },
                 event = self.ownership.next_event() => self.handle_claim_event(event),
-                () = self.remote.changed() => self.sync_followers(true, context.setup()),
+                () = self.remote.changed() => self.sync_followers(RunningFollowers::Reuse, context.setup()),
                 () = sleep(SAVE_INTERVAL) => self.save(context.setup()),
             }
         }
         self.stop(context.setup()).await;
         Ok(())
     }
+}
+
+/// What happens to the running followers of logs that are still wanted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum RunningFollowers {
+    /// They keep running, unless their streams have changed.
+    Reuse,
+    Restart,
 }
 
 impl<R: Remote> RemoteSource<R> {
@@ -189,15 +197,15 @@ impl<R: Remote> RemoteSource<R> {
                 self.shared.outputs.store(Arc::new(next));
                 let can_reuse = R::can_reuse_followers(&self.arguments, &arguments);
                 self.arguments = arguments;
-                self.sync_followers(can_reuse, setup);
+                let followers = if can_reuse { RunningFollowers::Reuse } else { RunningFollowers::Restart };
+                self.sync_followers(followers, setup);
             }
             Err(error) => setup.health().reject_update(error),
         }
     }
 
-    /// Starts and stops followers to match the wanted logs. If `can_reuse` is set, existing followers keep
-    /// running.
-    fn sync_followers(&mut self, can_reuse: bool, setup: &Setup) {
+    /// Starts and stops followers to match the wanted logs.
+    fn sync_followers(&mut self, followers: RunningFollowers, setup: &Setup) {
         self.target_errors.clear();
         let discovered = match self.remote.logs(&self.arguments, &mut self.target_errors) {
             Ok(discovered) => discovered,
@@ -206,6 +214,8 @@ impl<R: Remote> RemoteSource<R> {
         self.ownership
             .set_logs(R::is_clustered(&self.arguments), discovered.iter().map(|target| target.key.as_str()));
         self.discovered = discovered.into_iter().map(|target| (target.key.clone(), target)).collect();
+
+        let can_reuse = followers == RunningFollowers::Reuse;
         let mut previous = std::mem::take(&mut self.running);
         let owned: Vec<String> =
             self.discovered.keys().filter(|key| self.ownership.is_owned(key)).cloned().collect();

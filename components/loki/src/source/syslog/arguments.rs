@@ -7,6 +7,7 @@ use component::RelabelRules;
 use net::TlsConfig;
 use net::server::{ClientAuth, ServerTlsConfig};
 use syntax::Block;
+use syslog::framing::Content;
 
 use crate::LogsReceiver;
 
@@ -154,6 +155,11 @@ impl Listener {
     /// Whether the format is `raw`.
     pub fn is_raw(&self) -> bool {
         self.syslog_format == Format::Raw
+    }
+
+    /// What the messages contain, which determines how they are framed.
+    pub fn content(&self) -> Content {
+        if self.is_raw() { Content::Raw } else { Content::Syslog }
     }
 
     /// The delimiter of messages without a length prefix.

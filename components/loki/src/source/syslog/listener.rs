@@ -162,7 +162,7 @@ async fn read(mut stream: impl AsyncRead + Unpin, peer: IpAddr, shared: Listener
         let sender = processor.sender_labels(peer).await;
         loop {
             processor.over_max_length.add(limit.drop_oversized(&mut buffer));
-            let Some(message) = framing::next(&mut buffer, listener.delimiter(), listener.is_raw()) else {
+            let Some(message) = framing::next(&mut buffer, listener.delimiter(), listener.content()) else {
                 break;
             };
             processor.too_long.add(u64::from(message.len() == framing::MAX_MESSAGE));
@@ -182,7 +182,7 @@ async fn read(mut stream: impl AsyncRead + Unpin, peer: IpAddr, shared: Listener
             if processor.incomplete_messages.fits(buffer.capacity()) {
                 charge.resize(buffer.capacity());
             } else {
-                let message = limit.take_incomplete(&mut buffer, listener.is_raw());
+                let message = limit.take_incomplete(&mut buffer, listener.content());
                 processor.add(&listener, &sender, &message, &mut batch);
             }
         }
@@ -211,7 +211,7 @@ async fn receive(mut socket: DatagramSocket, shared: ListenerContext) {
             let length = datagram.len().min(listener.max_length());
             processor.over_max_length.add(u64::from(length < datagram.len()));
             for message in
-                framing::split_datagram(&datagram[..length], listener.delimiter(), listener.is_raw())
+                framing::split_datagram(&datagram[..length], listener.delimiter(), listener.content())
             {
                 processor.add(&listener, &senders[peer], message, &mut batch);
                 processor.forward_if_full(&mut batch, None);
