@@ -31,7 +31,7 @@ pub(crate) struct NodeLease {
 
 impl NodeLease {
     /// A deadline that the clock never reaches. It is a number, because the deadline is stored in an atomic.
-    pub(crate) const NO_DEADLINE: u64 = u64::MAX;
+    const NO_DEADLINE: u64 = u64::MAX;
 
     /// Creates a node lease that is expired until it is extended.
     pub(crate) fn new(clock: Clock, rejected: IntCounter) -> Self {

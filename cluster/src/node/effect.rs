@@ -95,8 +95,8 @@ pub(super) enum Signal {
     NameLost,
     /// This node continues under a new generation.
     NewGeneration,
-    /// The quorum permits slots to start until this reading of the monotonic clock.
-    NodeLease(u64),
+    /// The quorum permits slots to start until this reading of the monotonic clock. `None` lifts the limit.
+    NodeLease(Option<u64>),
     QuorumLost,
     QuorumRegained,
     /// Whether the policy `majority` is in force from now on.

@@ -15,7 +15,6 @@ use super::{
     effect::{Action, Signal, StatusUpdate},
 };
 use crate::{
-    claims::NodeLease,
     membership::{Identity, Phase, Record, State, table::Liveness},
     metrics::Metrics,
     ownership::Name,
@@ -85,7 +84,7 @@ impl QuorumGuard {
         if !self.enforced {
             return;
         }
-        cx.signal(Signal::NodeLease(self.quorum.lease_ms(cx.clock.mono_ms)));
+        cx.signal(Signal::NodeLease(Some(self.quorum.lease_ms(cx.clock.mono_ms))));
         let has_quorum = self.quorum.may_work(cx.clock.mono_ms, self.has_quorum);
         if std::mem::replace(&mut self.has_quorum, has_quorum) == has_quorum {
             return;
@@ -145,7 +144,7 @@ impl QuorumGuard {
         } else {
             self.has_quorum = true;
             cx.report_status(StatusUpdate::Quorum(true));
-            cx.signal(Signal::NodeLease(NodeLease::NO_DEADLINE));
+            cx.signal(Signal::NodeLease(None));
         }
     }
 
@@ -384,6 +383,6 @@ mod tests {
         cx.members.merge_direct(Record::named("c"), cx.now);
         guard.tick(&mut cx);
         assert!(guard.may_work() && guard.is_fresh(&cx, None));
-        assert!(cx.signals().ends_with(&[Signal::QuorumEnforced(false), Signal::NodeLease(u64::MAX)]));
+        assert!(cx.signals().ends_with(&[Signal::QuorumEnforced(false), Signal::NodeLease(None)]));
     }
 }

@@ -1,7 +1,7 @@
 //! Reports rejected streams and dropped messages. Each is counted, and logged with a remedy once per address
 //! and reason. The state for this is bounded regardless of the number of clients.
 
-use std::{borrow::Cow, collections::HashMap, net::SocketAddr, sync::Arc, time::Duration};
+use std::{collections::HashMap, net::SocketAddr, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -15,13 +15,17 @@ const LOG_INTERVAL: Duration = Duration::from_secs(3600);
 /// The maximum number of remembered violations.
 const MAX_ENTRIES: usize = 1024;
 
-/// The peer's address and the reason.
-type Violation = (String, Cow<'static, str>);
+/// What a peer did. Each kind is logged once per address.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+enum Violation {
+    RejectedStream(RejectReason),
+    DroppedMessage(FrameKind),
+}
 
 /// Counts violations and logs each once. Clones share the state.
 #[derive(Clone, Default)]
 pub(crate) struct RejectionLog {
-    logged: Arc<Mutex<HashMap<Violation, Instant>>>,
+    logged: Arc<Mutex<HashMap<(String, Violation), Instant>>>,
 }
 
 impl RejectionLog {
@@ -40,8 +44,9 @@ impl RejectionLog {
         };
         let address = format_ip(remote.or(claimed_addr));
         let reason = rejection.reason.as_str();
+        let violation = Violation::RejectedStream(rejection.reason);
 
-        if rejection.reason == RejectReason::Unavailable || !self.is_first(address.clone(), reason.into()) {
+        if rejection.reason == RejectReason::Unavailable || !self.is_first(address.clone(), violation) {
             tracing::debug!(%address, node = name, reason, "rejected a peer again");
             return;
         }
@@ -65,7 +70,7 @@ impl RejectionLog {
     ) {
         local.metrics.receive_failures(kind).inc();
         let address = format_ip(Some(peer.addr));
-        if !self.is_first(address.clone(), format!("{kind:?}").into()) {
+        if !self.is_first(address.clone(), Violation::DroppedMessage(kind)) {
             tracing::debug!(%address, node = %peer.name, ?kind, %cause, "dropped a peer's message again");
             return;
         }
@@ -73,7 +78,7 @@ impl RejectionLog {
         tracing::warn!(%address, node = %peer.name, ?kind, %cause, remedy, "dropped a peer's message");
     }
 
-    fn is_first(&self, address: String, reason: Cow<'static, str>) -> bool {
+    fn is_first(&self, address: String, violation: Violation) -> bool {
         let now = Instant::now();
         let mut logged = self.logged.lock();
         logged.retain(|_, instant| now.duration_since(*instant) < LOG_INTERVAL);
@@ -81,7 +86,7 @@ impl RejectionLog {
             // With this many distinct clients, stop logging. The counter still records them.
             return false;
         }
-        logged.insert((address, reason), now).is_none()
+        logged.insert((address, violation), now).is_none()
     }
 }
 
@@ -94,23 +99,24 @@ fn format_ip(address: Option<SocketAddr>) -> String {
 mod tests {
     use super::*;
 
+    const WRONG_KEY: Violation = Violation::RejectedStream(RejectReason::Key);
+
     #[tokio::test(start_paused = true)]
     async fn violation_is_logged_once_per_peer_and_reason_per_hour() {
         let rejections = RejectionLog::default();
-        assert!(rejections.is_first("10.0.0.1".into(), "key".into()));
-        assert!(!rejections.is_first("10.0.0.1".into(), "key".into()));
-        assert!(rejections.is_first("10.0.0.1".into(), "name".into()));
-        assert!(rejections.is_first("10.0.0.2".into(), "key".into()));
+        assert!(rejections.is_first("10.0.0.1".into(), WRONG_KEY));
+        assert!(!rejections.is_first("10.0.0.1".into(), WRONG_KEY));
+        assert!(rejections.is_first("10.0.0.1".into(), Violation::RejectedStream(RejectReason::Name)));
+        assert!(rejections.is_first("10.0.0.2".into(), WRONG_KEY));
         tokio::time::advance(LOG_INTERVAL).await;
-        assert!(rejections.is_first("10.0.0.1".into(), "key".into()));
+        assert!(rejections.is_first("10.0.0.1".into(), WRONG_KEY));
     }
 
     #[tokio::test(start_paused = true)]
     async fn many_distinct_addresses_do_not_grow_state_or_log() {
         let rejections = RejectionLog::default();
-        let logged = (0..10 * MAX_ENTRIES)
-            .filter(|index| rejections.is_first(index.to_string(), "key".into()))
-            .count();
+        let logged =
+            (0..10 * MAX_ENTRIES).filter(|index| rejections.is_first(index.to_string(), WRONG_KEY)).count();
         assert_eq!(logged, MAX_ENTRIES);
         assert_eq!(rejections.logged.lock().len(), MAX_ENTRIES);
     }

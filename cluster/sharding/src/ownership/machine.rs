@@ -9,7 +9,7 @@ use super::claim::{PointerAction, Pointers};
 use super::context::{Context, NodeStatus, Placement};
 use super::domain::Domain;
 use super::key_set::KeyChanges;
-use super::message::{ClaimNumber, Envelope, Message, WantResponse};
+use super::message::{ClaimNumber, Envelope, Message, Pointer, WantResponse};
 use super::mutant::Mutant;
 use super::outbox::Outbox;
 use super::peers::{PeerId, Peers, PointerTarget};
@@ -377,20 +377,28 @@ impl Ownership {
     fn resolve_pointers(&mut self, message: &Message) -> Pointers {
         let mut pointers = Pointers::new();
         let Message::WantResponse(WantResponse { pointers: received, .. }) = message else { return pointers };
-        for pointer in received.iter().filter(|pointer| pointer.name != self.settings.me) {
-            let action =
-                match self.peers.resolve_pointer(&pointer.name, pointer.incarnation, self.last_input.mono_ms)
-                {
-                    PointerTarget::Ended => continue,
-                    PointerTarget::Disputed => PointerAction::Disputed,
-                    // A node that was only promised the key received the request like all others, so its
-                    // response is valid.
-                    PointerTarget::Alive(_) if !pointer.taken => continue,
-                    PointerTarget::Alive(peer) => PointerAction::Requery(peer),
-                };
+
+        for pointer in received {
+            let Some(action) = self.resolve_pointer(pointer) else { continue };
             pointer.keys.iter().for_each(|key| pointers.entry(*key).or_default().push(action));
         }
         pointers
+    }
+
+    /// Returns the condition that a pointer imposes on its keys, if any.
+    fn resolve_pointer(&mut self, pointer: &Pointer) -> Option<PointerAction> {
+        if pointer.name == self.settings.me {
+            return None;
+        }
+
+        match self.peers.resolve_pointer(&pointer.name, pointer.incarnation, self.last_input.mono_ms) {
+            PointerTarget::Ended => None,
+            PointerTarget::Disputed => Some(PointerAction::Disputed),
+            // A node that was only promised the key received the request like all others, so its response is
+            // valid.
+            PointerTarget::Alive(_) if !pointer.taken => None,
+            PointerTarget::Alive(peer) => Some(PointerAction::Requery(peer)),
+        }
     }
 
     /// Applies peer additions and removals that a message caused.

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, HashMap};
 
 use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 
-use super::{Rank, Table};
+use super::{Assignment, Rank, Table};
 use crate::Name;
 use crate::ring::Ring;
 
@@ -50,6 +50,17 @@ pub struct Proposal {
     choices: HashMap<Name, HashMap<u64, NodeChoice>>,
 }
 
+/// Returns the assigned node, or its backup if the node has left. `ring_indexes` has the ring index of each
+/// node of the table.
+fn choose_node(assignment: &Assignment, ring_indexes: &[Option<u32>]) -> Option<NodeChoice> {
+    if let Some(node) = ring_indexes[assignment.node as usize] {
+        return Some(NodeChoice { node, basis: Basis::Table });
+    }
+
+    let node = ring_indexes[assignment.backup as usize]?;
+    Some(NodeChoice { node, basis: Basis::Backup })
+}
+
 impl Proposal {
     pub(crate) fn new(ring: Ring, zones: &BTreeMap<Name, Name>, table: &Table) -> Self {
         // The ring index of each node of the table, unless the node has left.
@@ -60,13 +71,9 @@ impl Proposal {
             .collect();
 
         let choices = table.domains().map(|(domain, assignments)| {
-            let choices = assignments.iter().filter_map(|(key, assignment)| {
-                let choice = match nodes[assignment.node as usize] {
-                    Some(node) => NodeChoice { node, basis: Basis::Table },
-                    None => NodeChoice { node: nodes[assignment.backup as usize]?, basis: Basis::Backup },
-                };
-                Some((*key, choice))
-            });
+            let choices = assignments
+                .iter()
+                .filter_map(|(key, assignment)| Some((*key, choose_node(assignment, &nodes)?)));
             (domain.clone(), choices.collect())
         });
         let choices = choices.collect();

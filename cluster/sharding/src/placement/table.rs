@@ -154,27 +154,31 @@ impl Table {
     }
 }
 
-/// Converts to the wire format, sorted by key so that the encoding is deterministic.
+/// Converts to the wire format.
 fn to_wire(
     author: &str,
     nodes: &[Name],
     assignments: &BTreeMap<Name, HashMap<u64, Assignment>>,
 ) -> wire::Table {
-    let domains = assignments.iter().map(|(name, assignments)| {
-        let mut sorted: Vec<_> = assignments.iter().collect();
-        sorted.sort_unstable_by_key(|(key, _)| **key);
-        wire::Domain {
-            name: name.to_string(),
-            keys: sorted.iter().map(|(key, _)| **key).collect(),
-            nodes: sorted.iter().map(|(_, assignment)| assignment.node).collect(),
-            backups: sorted.iter().map(|(_, assignment)| assignment.backup).collect(),
-            weights: sorted.iter().map(|(_, assignment)| assignment.weight).collect(),
-        }
-    });
+    let domains = assignments.iter().map(|(name, assignments)| domain_to_wire(name, assignments));
     wire::Table {
         author: author.to_owned(),
         nodes: nodes.iter().map(ToString::to_string).collect(),
         domains: domains.collect(),
+    }
+}
+
+/// Converts a domain, sorted by key so that the encoding is deterministic.
+fn domain_to_wire(name: &Name, assignments: &HashMap<u64, Assignment>) -> wire::Domain {
+    let mut sorted: Vec<_> = assignments.iter().collect();
+    sorted.sort_unstable_by_key(|(key, _)| **key);
+
+    wire::Domain {
+        name: name.to_string(),
+        keys: sorted.iter().map(|(key, _)| **key).collect(),
+        nodes: sorted.iter().map(|(_, assignment)| assignment.node).collect(),
+        backups: sorted.iter().map(|(_, assignment)| assignment.backup).collect(),
+        weights: sorted.iter().map(|(_, assignment)| assignment.weight).collect(),
     }
 }
 

@@ -63,8 +63,8 @@ pub(in crate::node) struct KeyLeases {
     machine: Ownership,
     node_lease: NodeLease,
     responses_required: bool,
-    /// The time until which the quorum permits slots to start.
-    quorum_deadline_ms: u64,
+    /// The time until which the quorum permits slots to start, if it sets a limit.
+    quorum_deadline_ms: Option<u64>,
     node: NodeSender,
     domains: HashMap<Name, Domain>,
     releasing: HashMap<(Name, u64), PendingHandover>,
@@ -81,7 +81,7 @@ impl KeyLeases {
             machine: machine(cx),
             node_lease: NodeLease::new(clock, cx.metrics.slots_rejected.clone()),
             responses_required: false,
-            quorum_deadline_ms: NodeLease::NO_DEADLINE,
+            quorum_deadline_ms: None,
             node,
             domains: HashMap::new(),
             releasing: HashMap::new(),
@@ -247,14 +247,16 @@ impl KeyLeases {
         self.input(cx, |machine, now| machine.receive(now, from, envelope));
     }
 
-    /// Sets the monotonic time from which the quorum permits no more slots.
-    pub(in crate::node) fn set_node_lease(&mut self, until_ms: u64) {
+    /// Sets the monotonic time from which the quorum permits no more slots, or lifts that limit.
+    pub(in crate::node) fn set_node_lease(&mut self, until_ms: Option<u64>) {
         self.quorum_deadline_ms = until_ms;
         self.extend_node_lease();
     }
 
     fn extend_node_lease(&self) {
-        self.node_lease.set_deadline(self.machine.scrape_until_ms().min(self.quorum_deadline_ms));
+        let fence_ms = self.machine.scrape_until_ms();
+        let until_ms = self.quorum_deadline_ms.map_or(fence_ms, |quorum_ms| quorum_ms.min(fence_ms));
+        self.node_lease.set_deadline(until_ms);
     }
 
     /// Releases all keys after this node lost quorum.

@@ -106,9 +106,9 @@ async fn unresponsive_component_delays_handover_by_two_seconds() {
 #[tokio::test(start_paused = true)]
 async fn no_slot_begins_without_quorum_or_after_stall() {
     let (mut node, lease) = Fixture::holding();
-    node.leases.set_node_lease(0);
+    node.leases.set_node_lease(Some(0));
     assert!(!lease.is_held());
-    node.leases.set_node_lease(u64::MAX);
+    node.leases.set_node_lease(None);
     assert!(matches!(node.after(3_000), Some(ClaimEvent::Stop(stop)) if stop.reason == StopCause::Fenced));
     assert!(!lease.is_held() && node.cx.signals() == [Signal::Fenced]);
 }
