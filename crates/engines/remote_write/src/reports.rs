@@ -31,6 +31,13 @@ pub(crate) struct Reporter {
     tenant_log: Mutex<LogRateLimiter>,
 }
 
+/// What happens to a metadata request that failed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum AfterFailure {
+    Retry,
+    Drop,
+}
+
 impl Reporter {
     pub fn new(endpoint: &Endpoint<QueuedBatch>, metrics: EndpointMetrics) -> Self {
         let [metadata_log, disabled_log, unsupported_log, tenant_log] = [(); 4].map(|()| Mutex::default());
@@ -119,14 +126,14 @@ impl Reporter {
         }
     }
 
-    /// Logs a failed metadata request. `will_retry` is a field of the message.
-    pub fn report_metadata_failure(&self, message: &str, will_retry: bool) {
+    /// Logs a failed metadata request.
+    pub fn report_metadata_failure(&self, message: &str, next: AfterFailure) {
         if let Some(suppressed) = self.metadata_log.lock().check(Instant::now(), LOG_INTERVAL) {
             warn!(
                 remote_name = &*self.name,
                 url = &*self.url,
                 error = message,
-                will_retry,
+                will_retry = next == AfterFailure::Retry,
                 suppressed,
                 "failed to send metadata"
             );

@@ -21,17 +21,7 @@ const HINTS: [ResetHint; 4] = [ResetHint::Unknown, ResetHint::Yes, ResetHint::No
 /// Appends all lists.
 pub(super) fn put(out: &mut Vec<u8>, details: &Details) {
     put_rows(out, &details.histograms, put_histogram);
-    put_rows(out, &details.exemplars, |out, exemplar| {
-        put_f64(out, exemplar.value);
-        out.push(u8::from(exemplar.timestamp.is_some()));
-        if let Some(timestamp) = exemplar.timestamp {
-            put_signed(out, timestamp);
-        }
-        put_list(out, &exemplar.labels.iter().collect::<Vec<_>>(), |out, (name, value)| {
-            put_text(out, name);
-            put_text(out, value);
-        });
-    });
+    put_rows(out, &details.exemplars, put_exemplar);
     put_rows(out, &details.created, |out, timestamp| put_signed(out, *timestamp));
 }
 
@@ -39,14 +29,30 @@ pub(super) fn put(out: &mut Vec<u8>, details: &Details) {
 pub(super) fn read(input: &mut Input<'_>, rows: u32) -> Result<Details, MalformedRecord> {
     Ok(Details {
         histograms: read_rows(input, rows, read_histogram)?,
-        exemplars: read_rows(input, rows, |input| {
-            let value = input.f64()?;
-            let timestamp = if input.u8()? > 0 { Some(input.signed()?) } else { None };
-            let labels = input.list(|input| Ok((input.text()?, input.text()?)))?;
-            Ok(Exemplar { labels: labels.iter().copied().collect(), value, timestamp })
-        })?,
+        exemplars: read_rows(input, rows, read_exemplar)?,
         created: read_rows(input, rows, Input::signed)?,
     })
+}
+
+fn put_exemplar(out: &mut Vec<u8>, exemplar: &Exemplar) {
+    put_f64(out, exemplar.value);
+
+    out.push(u8::from(exemplar.timestamp.is_some()));
+    if let Some(timestamp) = exemplar.timestamp {
+        put_signed(out, timestamp);
+    }
+
+    put_list(out, &exemplar.labels.iter().collect::<Vec<_>>(), |out, (name, value)| {
+        put_text(out, name);
+        put_text(out, value);
+    });
+}
+
+fn read_exemplar(input: &mut Input<'_>) -> Result<Exemplar, MalformedRecord> {
+    let value = input.f64()?;
+    let timestamp = if input.u8()? > 0 { Some(input.signed()?) } else { None };
+    let labels = input.list(|input| Ok((input.text()?, input.text()?)))?;
+    Ok(Exemplar { labels: labels.iter().copied().collect(), value, timestamp })
 }
 
 fn put_histogram(out: &mut Vec<u8>, histogram: &Histogram) {

@@ -346,16 +346,25 @@ fn read_families(
     input: &mut Input<'_>,
     series: usize,
 ) -> Result<Vec<Option<Arc<Metadata>>>, MalformedRecord> {
-    let families = input.list(|input| {
-        let kind = *TYPES.get(usize::from(input.u8()?)).ok_or(MalformedRecord)?;
-        let [family, help, unit] = [input.text()?, input.text()?, input.text()?].map(Into::into);
-        Ok(Metadata { family, kind, help, unit }.shared())
-    })?;
-    let family = |_| match usize::from(input.u16()?) {
+    let families = input.list(read_metadata)?;
+    (0..series).map(|_| read_family(input, &families)).collect()
+}
+
+fn read_metadata(input: &mut Input<'_>) -> Result<Arc<Metadata>, MalformedRecord> {
+    let kind = *TYPES.get(usize::from(input.u8()?)).ok_or(MalformedRecord)?;
+    let [family, help, unit] = [input.text()?, input.text()?, input.text()?].map(Into::into);
+    Ok(Metadata { family, kind, help, unit }.shared())
+}
+
+/// Reads a series' reference to `families`, which are numbered from one.
+fn read_family(
+    input: &mut Input<'_>,
+    families: &[Arc<Metadata>],
+) -> Result<Option<Arc<Metadata>>, MalformedRecord> {
+    match usize::from(input.u16()?) {
         0 => Ok(None),
         number => families.get(number - 1).cloned().map(Some).ok_or(MalformedRecord),
-    };
-    (0..series).map(family).collect()
+    }
 }
 
 /// Appends the words of a column, plane by plane.

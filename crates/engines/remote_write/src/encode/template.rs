@@ -225,6 +225,28 @@ fn boxed<T: Copy>(items: &[T]) -> Box<[T]> {
     items.into()
 }
 
+/// The distances between the consecutive holes of a compressed block.
+struct HoleGaps<'a> {
+    holes: std::slice::Iter<'a, (usize, usize)>,
+    /// The offset of the previous hole.
+    previous: usize,
+}
+
+impl HoleGaps<'_> {
+    /// Returns the distance to the next hole. What exceeds an entry's range is added to `entries` as bridges.
+    fn advance(&mut self, entries: &mut Vec<HoleEntry>) -> Option<u16> {
+        let &(offset, _) = self.holes.next()?;
+        let mut gap = offset - self.previous;
+        self.previous = offset;
+
+        while gap > usize::from(u16::MAX) {
+            entries.push(HoleEntry::bridge(u16::MAX));
+            gap -= usize::from(u16::MAX);
+        }
+        Some(gap as u16)
+    }
+}
+
 impl Fragment {
     fn build(
         chunk: &Chunk,
@@ -277,28 +299,18 @@ impl Fragment {
 
         let mut entries = Vec::new();
         let mut constants = Vec::<Constant>::new();
-        let mut end = 0;
-        let mut holes = block.holes.iter();
-        let mut gap = |entries: &mut Vec<HoleEntry>| {
-            let mut gap = holes.next()?.0 - end;
-            end += gap;
-            while gap > usize::from(u16::MAX) {
-                entries.push(HoleEntry::bridge(u16::MAX));
-                gap -= usize::from(u16::MAX);
-            }
-            Some(gap as u16)
-        };
+        let mut gaps = HoleGaps { holes: block.holes.iter(), previous: 0 };
 
         let has_row_timestamps = block.timestamp_bytes.is_empty();
         for row in sent_rows {
             if !row.hole.is_none() {
-                let gap = gap(&mut entries)?;
+                let gap = gaps.advance(&mut entries)?;
                 entries.push(HoleEntry::for_value(gap, row.number, row.hole, row.bits));
             } else if !constants.last_mut().is_some_and(|constant| constant.extend(row.number, row.bits)) {
                 constants.push(Constant::new(row.number, row.bits));
             }
             if has_row_timestamps {
-                let gap = gap(&mut entries)?;
+                let gap = gaps.advance(&mut entries)?;
                 entries.push(HoleEntry::for_timestamp(gap, row.number));
             }
         }

@@ -21,6 +21,7 @@ pub(crate) use families::FamilyTracker;
 use crate::config::MetadataConfig;
 use crate::encode::{Message, Scratch, Tally, metadata_request};
 use crate::negotiation::Compression;
+use crate::reports::AfterFailure;
 use crate::send;
 use crate::sender::Sender;
 
@@ -92,7 +93,7 @@ async fn send(sender: &Sender, families: &[Arc<Metadata>], tenant: Option<&str>)
             Outcome::Failed if response.status != 429 || config.queue.retry_on_http_429 => {
                 attempts = attempts.saturating_add(1);
                 metrics.metadata_retried.inc_by(families.len() as u64);
-                reporter.report_metadata_failure(&response.message, true);
+                reporter.report_metadata_failure(&response.message, AfterFailure::Retry);
                 sleep(backoff.requested_or_next_delay(response.retry_after)).await;
             }
             Outcome::Renegotiated => {}
@@ -105,7 +106,7 @@ async fn send(sender: &Sender, families: &[Arc<Metadata>], tenant: Option<&str>)
 /// Counts and logs a dropped request.
 fn record_failure(sender: &Sender, families: &[Arc<Metadata>], message: &str) -> bool {
     sender.reporter.metrics.metadata_failed.inc_by(families.len() as u64);
-    sender.reporter.report_metadata_failure(message, false);
+    sender.reporter.report_metadata_failure(message, AfterFailure::Drop);
     true
 }
 

@@ -63,15 +63,19 @@ impl TenantMetrics {
     /// Removes the series of the tenants that have been idle for at least `timeout`.
     pub(super) fn remove_idle(&self, timeout: Duration) {
         self.last_used.lock().retain(|tenant, used_at| {
-            if used_at.elapsed() < timeout {
-                return true;
+            let is_active = used_at.elapsed() < timeout;
+            if !is_active {
+                self.remove_series(tenant);
             }
-            for outcome in OUTCOMES {
-                let labels: [&str; 4] = [&self.name, &self.url, tenant, outcome];
-                drop(self.family.remove_label_values(&labels));
-            }
-            false
+            is_active
         });
+    }
+
+    fn remove_series(&self, tenant: &str) {
+        for outcome in OUTCOMES {
+            let labels: [&str; 4] = [&self.name, &self.url, tenant, outcome];
+            drop(self.family.remove_label_values(&labels));
+        }
     }
 }
 

@@ -77,6 +77,18 @@ struct ChunkPart {
     copy: Option<Layout>,
 }
 
+impl ChunkPart {
+    /// Returns the index of a tenant's part, which is added if the tenant has none.
+    fn find_or_add(parts: &mut Vec<Self>, tenant: Arc<Tenant>) -> usize {
+        if let Some(index) = parts.iter().position(|part| Arc::ptr_eq(&part.tenant, &tenant)) {
+            return index;
+        }
+
+        parts.push(Self { tenant, rows: Vec::new(), copy: None });
+        parts.len() - 1
+    }
+}
+
 /// The series of one tenant in a batch.
 struct BatchPart {
     tenant: Arc<Tenant>,
@@ -133,15 +145,18 @@ impl Router {
             offset += chunk.len() as u32; // a chunk has at most 512 rows
         }
 
-        let into_queued = |BatchPart { tenant, rows, chunks }: BatchPart| {
+        let mut batches = Vec::with_capacity(parts.len());
+        for BatchPart { tenant, rows, chunks } in parts {
             let selected =
                 if rows.len() == batch.len() { batch.clone() } else { select(&batch, &rows, chunks) };
             if records_families {
                 tenant.families.record(&selected.layout);
             }
-            QueuedBatch(selected, Envelope { tenant: Some(tenant.id.clone()), arrival_time: None })
-        };
-        RoutedBatch { batches: parts.into_iter().map(into_queued).collect(), fallbacks }
+
+            let envelope = Envelope { tenant: Some(tenant.id.clone()), arrival_time: None };
+            batches.push(QueuedBatch(selected, envelope));
+        }
+        RoutedBatch { batches, fallbacks }
     }
 
     /// Returns each tenant with its metadata.
@@ -197,12 +212,7 @@ impl Router {
             let index = index.unwrap_or_else(|| {
                 let admitted = self.admit(&id);
                 fallbacks += usize::from(admitted.is_none());
-                let tenant = admitted.unwrap_or_else(|| self.default.clone());
-                let index = parts.iter().position(|part| Arc::ptr_eq(&part.tenant, &tenant));
-                index.unwrap_or_else(|| {
-                    parts.push(ChunkPart { tenant, rows: Vec::new(), copy: None });
-                    parts.len() - 1
-                })
+                ChunkPart::find_or_add(&mut parts, admitted.unwrap_or_else(|| self.default.clone()))
             });
             parts[index].rows.push(row as u32); // a chunk has at most 512 rows
         }
