@@ -54,6 +54,18 @@ pub(super) struct PendingCommands {
     closed: bool,
 }
 
+impl PendingCommands {
+    /// Replaces the pending command for a key.
+    fn push_command(&mut self, key: ClaimKey, command: Command) {
+        // The releases that are already pending for the key must be applied before the new command.
+        self.releases_before.extend(self.releases.extract_if(.., |(released, _)| *released == key));
+
+        if let Some(previous @ Command::Own { state: Some(_), .. }) = self.commands.insert(key, command) {
+            self.superseded.insert(key, previous);
+        }
+    }
+}
+
 #[derive(Default)]
 pub(super) struct Inbox {
     pending: Mutex<PendingCommands>,
@@ -66,17 +78,7 @@ impl Inbox {
     }
 
     pub(super) fn push_command(&self, key: ClaimKey, command: Command) {
-        self.update(|pending| {
-            let (before, after) =
-                std::mem::take(&mut pending.releases).into_iter().partition(|(released, _)| *released == key);
-            pending.releases = after;
-            pending.releases_before.extend::<Vec<_>>(before);
-            if let Some(previous @ Command::Own { state: Some(_), .. }) =
-                pending.commands.insert(key, command)
-            {
-                pending.superseded.insert(key, previous);
-            }
-        });
+        self.update(|pending| pending.push_command(key, command));
     }
 
     pub(super) fn disown_all(&self) {

@@ -131,6 +131,13 @@ pub(super) struct SetBuilder {
     resolved_groups: usize,
 }
 
+/// Converts a new label set to a target, reusing the equal target in `previous` if there is one.
+fn convert_labels(labels: &Labels, config: &Config, previous: &TargetList, arrival: Arrival) -> Converted {
+    let target = Target::new(labels, config).map_err(|error| Box::new(InvalidTarget { error, arrival }))?;
+    let existing = previous.get(SortKey::of(&target));
+    Ok(Candidate { target: reuse_existing(target, existing), arrival })
+}
+
 impl SetBuilder {
     /// Builds the next set. The targets that are also in `previous` keep their scrape status.
     pub(super) fn build(
@@ -215,13 +222,7 @@ impl SetBuilder {
             let arrival = self.next_arrival;
             self.next_arrival.0 += 1;
 
-            let converted = match Target::new(labels, config) {
-                Ok(target) => {
-                    let existing = previous.get(SortKey::of(&target));
-                    Ok(Candidate { target: reuse_existing(target, existing), arrival })
-                }
-                Err(error) => Err(Box::new(InvalidTarget { error, arrival })),
-            };
+            let converted = convert_labels(labels, config, previous, arrival);
             added.push(converted.clone());
             Some(converted)
         });

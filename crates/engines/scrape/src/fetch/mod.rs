@@ -247,25 +247,29 @@ struct ResponseReader<'a> {
     compression: Option<Box<str>>,
 }
 
+/// A body with an unsupported `compression` cannot be parsed, so the compression is reported as the cause.
+fn to_scrape_error(error: SeriesError, compression: Option<Box<str>>) -> ScrapeError {
+    match (error, compression) {
+        (SeriesError::Syntax(_) | SeriesError::Protobuf(_), Some(compression)) => {
+            ScrapeError::Encoding(compression)
+        }
+        (error, _) => error.into(),
+    }
+}
+
 impl ResponseReader<'_> {
     fn outcome(self, read: Result<(), ScrapeError>) -> FetchOutcome {
         let body_size = i64::try_from(self.decoded).unwrap_or(i64::MAX);
         let counts = self.session.counts();
-        let to_scrape_error = |error| match (error, self.compression) {
-            (SeriesError::Syntax(_) | SeriesError::Protobuf(_), Some(compression)) => {
-                ScrapeError::Encoding(compression)
-            }
-            (error, _) => error.into(),
-        };
 
         match read.map(|()| self.session.finish()) {
             Ok(Ok(scraped)) => FetchOutcome { counts: scraped.counts, result: Ok(scraped), body_size },
             // As in Prometheus, the size is reported even if the content is invalid.
             Ok(Err((error, counts))) => {
-                FetchOutcome { result: Err(to_scrape_error(error)), counts, body_size }
+                FetchOutcome { result: Err(to_scrape_error(error, self.compression)), counts, body_size }
             }
             Err(ScrapeError::Series(error)) => {
-                FetchOutcome { result: Err(to_scrape_error(error)), counts, body_size }
+                FetchOutcome { result: Err(to_scrape_error(error, self.compression)), counts, body_size }
             }
             Err(error) => FetchOutcome::failed(error),
         }

@@ -15,7 +15,7 @@ use super::layouts;
 use super::plan::LayoutPlan;
 use super::session::ScrapeOutput;
 use super::state::{Rows, TargetSeries};
-use super::timestamps::{self, MAX_AGE_MS, NEVER, SampleStamp};
+use super::timestamps::{self, MAX_AGE_MS, SampleStamp};
 use crate::inventory::count_by_metric;
 
 /// Applies a scrape to the target's state, and returns its batches.
@@ -78,15 +78,37 @@ pub(super) fn commit(mut appender: Appender<'_>) -> ScrapeOutput {
     output
 }
 
-/// Returns the last explicit timestamp of a row, or [`NEVER`].
-fn last_stamp(target: &TargetSeries, row: u32) -> i64 {
-    target.stamps.as_ref().and_then(|stamps| stamps.get(row as usize)).map_or(NEVER, |stamp| stamp.timestamp)
+/// Returns whether `time` is later than every explicit timestamp that a row has had.
+fn follows_last_stamp(target: &TargetSeries, row: u32, time: i64) -> bool {
+    let last = target.stamps.as_ref().and_then(|stamps| stamps.get(row as usize));
+    last.is_none_or(|stamp| time > stamp.timestamp)
 }
 
 /// Returns the items of `column` in `order`. `beyond` supplies those after its end, numbered from zero.
 fn gather<T: Copy>(order: &[u32], column: &[T], beyond: impl Fn(usize) -> T) -> Vec<T> {
     let item = |row: usize| column.get(row).copied().unwrap_or_else(|| beyond(row - column.len()));
     order.iter().map(|row| item(*row as usize)).collect()
+}
+
+/// Maps the rows of a previous layout to those of a new one, in four bytes per row.
+struct Renumbering(Vec<u32>);
+
+impl Renumbering {
+    const VANISHED: u32 = u32::MAX;
+
+    /// `order` lists the previous row of each new row, out of `previous_rows` rows.
+    fn new(order: &[u32], previous_rows: usize) -> Self {
+        let mut new_rows = vec![Self::VANISHED; previous_rows];
+        for (row, previous_row) in (0..).zip(order) {
+            new_rows[*previous_row as usize] = row;
+        }
+        Self(new_rows)
+    }
+
+    /// Returns `None` if the series has vanished.
+    fn new_row(&self, previous_row: u32) -> Option<u32> {
+        self.0.get(previous_row as usize).copied().filter(|row| *row != Self::VANISHED)
+    }
 }
 
 impl Appender<'_> {
@@ -167,14 +189,9 @@ impl Appender<'_> {
 
     /// Updates the references to rows for a new `order`, and removes those to vanished rows.
     fn renumber_rows(&mut self, order: &[u32]) {
-        const VANISHED: u32 = u32::MAX;
         let Self { target, columns, .. } = self;
-
-        let mut new_rows = vec![VANISHED; columns.values.len()];
-        for (row, old_row) in (0..).zip(order) {
-            new_rows[*old_row as usize] = row;
-        }
-        let new_row = |row: u32| new_rows.get(row as usize).copied().filter(|row| *row != VANISHED);
+        let renumbering = Renumbering::new(order, columns.values.len());
+        let new_row = |row: u32| renumbering.new_row(row);
 
         columns.renumber(new_row);
         if let Some(cache) = target.exemplars.take() {
@@ -248,7 +265,9 @@ impl Appender<'_> {
                 .created
                 .iter()
                 .copied()
-                .filter(|&(row, start)| start < time_of(row) && start > last_stamp(target, row).max(earliest))
+                .filter(|&(row, start)| {
+                    start < time_of(row) && start > earliest && follows_last_stamp(target, row, start)
+                })
                 .collect();
             details::zero_samples(target.source, &target.layout, &starts, details, *timestamp)
         } else {
