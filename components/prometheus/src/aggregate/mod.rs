@@ -194,6 +194,15 @@ fn lone_node_warning(arguments: &Arguments, rules: &Rules, settings: Settings) -
     ))
 }
 
+/// What a node waits for when it leaves the aggregation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum LeaveCondition {
+    /// Its partials have been delivered.
+    Delivered,
+    /// In addition, other nodes have taken over all of its partitions.
+    HandedOver,
+}
+
 impl Aggregate {
     async fn update(&mut self, arguments: Arguments) -> Result<(), BuildError> {
         let rules = arguments.rules().map_err(BuildError::new)?;
@@ -297,7 +306,7 @@ impl Aggregate {
 
         self.partitions.discard_all();
         if was_excluded {
-            self.partitions = Partitions::new(self.shared.clone(), true);
+            self.partitions = Partitions::new(self.shared.clone(), is_clustered);
         } else {
             tracing::warn!(component_id = self.setup.id(), "lost contact with the majority; not aggregating");
         }
@@ -367,13 +376,13 @@ impl Aggregate {
         self.partitions.withdraw();
 
         let announced_at = Instant::now() + ANNOUNCEMENT_TIME;
-        self.leave(REMOVAL_TIMEOUT, true).await;
+        self.leave(REMOVAL_TIMEOUT, LeaveCondition::HandedOver).await;
         tokio::time::sleep_until(announced_at).await;
     }
 
     /// Delivers the last partials, and ends the gauges that no other node has taken over.
     async fn exit_cluster(&mut self) {
-        self.leave(EXIT_TIMEOUT, false).await;
+        self.leave(EXIT_TIMEOUT, LeaveCondition::Delivered).await;
         self.interrupt_gauges();
 
         let is_delivered = self.shared.aggregator.lock().is_delivered();
@@ -388,14 +397,13 @@ impl Aggregate {
         self.shared.forward(markers);
     }
 
-    /// Delivers the partials of all windows, including open ones, and optionally waits for the handover of
-    /// all partitions.
-    async fn leave(&mut self, timeout: Duration, waits_for_partitions: bool) {
+    /// Delivers the partials of all windows, including open ones, and waits until the condition is met.
+    async fn leave(&mut self, timeout: Duration, until: LeaveCondition) {
         let deadline = Instant::now() + timeout;
         self.shared.aggregator.lock().flush(self.shared.now());
         loop {
             let is_delivered = self.shared.aggregator.lock().is_delivered();
-            if is_delivered && (!waits_for_partitions || self.partitions.count() == 0) {
+            if is_delivered && (until == LeaveCondition::Delivered || self.partitions.count() == 0) {
                 return;
             }
             let Ok(work) = tokio::time::timeout_at(deadline, self.next_work()).await else { break };

@@ -14,7 +14,7 @@ use crate::input::{Input, is_markers};
 use crate::member::SharedLists;
 use crate::open_window::{Contributor, OpenWindow, Payload};
 use crate::output::{OutputGroups, Window};
-use crate::partial::{Omission, Partial, Sample};
+use crate::partial::{Omission, Partial, Sample, SamplePosition};
 use crate::pushed::{PushedSample, PushedState};
 use crate::rule::Rule;
 use crate::share::{self, Share};
@@ -70,7 +70,8 @@ impl FirstStage {
 
         let window = window_end(input.slot.start, interval);
         let target = Target::find(self.targets.entry(source).or_default(), input.slot.target);
-        let is_last = target.closes(input, window);
+        let position =
+            if target.closes(input, window) { SamplePosition::Last } else { SamplePosition::Earlier };
         let counted_until = target.follow_schedule(input.slot);
 
         let current = self.windows.remove(&window).unwrap_or_default();
@@ -84,9 +85,9 @@ impl FirstStage {
 
         target.read(input, &mut self.table, report, |contributor, sample, period| {
             let partial = windows.current.partial_of(contributor, input.isolated);
-            let Period::Since(since) = period else { return partial.add(sample, is_last) };
+            let Period::Since(since) = period else { return partial.add(sample, position) };
 
-            partial.add_without_increase(sample, is_last);
+            partial.add_without_increase(sample, position);
             windows.add_shares(input, contributor, sample, counters::gap_period(since, input.slot));
         });
 
@@ -107,9 +108,9 @@ impl FirstStage {
             let PushedSample { contributor, sample, time, period, reserved_until } = pushed;
             let open = self.windows.entry(window_end(time, interval)).or_default();
             let partial = open.partial_of(contributor, input.isolated);
-            let Some(period) = period else { return partial.add(sample, false) };
+            let Some(period) = period else { return partial.add(sample, SamplePosition::Earlier) };
 
-            partial.add_without_increase(sample, false);
+            partial.add_without_increase(sample, SamplePosition::Earlier);
             for (end, share) in share::by_window(period, 0, interval) {
                 if end <= reserved_until {
                     omitted_shares += 1;
@@ -309,10 +310,10 @@ fn add_scrape(target: &mut Target, input: &Input<'_>, table: &mut GroupTable, re
         partial.omission =
             if has_only_repeats && period == Period::Repeated { Omission::Total } else { Omission::None };
 
-        let Period::Since(since) = period else { return partial.add(sample, true) };
+        let Period::Since(since) = period else { return partial.add(sample, SamplePosition::Last) };
 
         let before = 1.0 - slot.interval as f64 / (slot.start - since) as f64;
-        partial.add_without_increase(sample, true);
+        partial.add_without_increase(sample, SamplePosition::Last);
         partial.add_share(sample, Share { from: before, to: 1.0 });
 
         let earlier = missed.entry((group, since + slot.interval)).or_default();

@@ -68,6 +68,15 @@ impl Default for Partial {
     }
 }
 
+/// Where a sample lies among those of its series in a window.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum SamplePosition {
+    /// It counts as the value of the series.
+    Last,
+    /// A later sample may still follow.
+    Earlier,
+}
+
 impl Partial {
     /// Returns a partial that marks its group as lacking samples.
     pub(crate) fn incomplete() -> Self {
@@ -88,10 +97,10 @@ impl Partial {
         self.samples() == 0 && !self.has_share
     }
 
-    /// Adds a sample. `is_last` is set for the last scrape of a target in the window.
+    /// Adds a sample.
     #[inline]
-    pub(crate) fn add(&mut self, sample: Sample<'_>, is_last: bool) {
-        self.add_value(sample, is_last);
+    pub(crate) fn add(&mut self, sample: Sample<'_>, position: SamplePosition) {
+        self.add_value(sample, position);
         match sample {
             Sample::Float { increase, .. } => self.increase += increase,
             Sample::Histogram { increase, .. } => {
@@ -101,8 +110,8 @@ impl Partial {
     }
 
     /// Adds a sample whose increase is added in shares.
-    pub(crate) fn add_without_increase(&mut self, sample: Sample<'_>, is_last: bool) {
-        self.add_value(sample, is_last);
+    pub(crate) fn add_without_increase(&mut self, sample: Sample<'_>, position: SamplePosition) {
+        self.add_value(sample, position);
 
         // The total of a histogram needs its layout, even if this window gets no share.
         self.add_share(sample, Share::NONE);
@@ -121,7 +130,9 @@ impl Partial {
 
     /// As in PromQL, a NaN makes the sums NaN, and is ignored by the minimum and the maximum.
     #[inline]
-    fn add_value(&mut self, sample: Sample<'_>, is_last: bool) {
+    fn add_value(&mut self, sample: Sample<'_>, position: SamplePosition) {
+        let is_last = position == SamplePosition::Last;
+
         self.series += u64::from(is_last);
         match sample {
             Sample::Float { value, .. } => {

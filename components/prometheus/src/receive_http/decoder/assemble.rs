@@ -14,8 +14,19 @@ use proto::wire::{Malformed, Reader};
 
 /// The limit on the labels of all rows, counted per row. A chunk uses four bytes for each.
 const MAX_ROW_LABELS: usize = 8 << 20;
-/// Marks a row whose series was rejected.
-const REJECTED_ROW: u32 = u32::MAX;
+
+/// The position of a parsed row in its batch, if it has one, in four bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct BatchRow(u32);
+
+impl BatchRow {
+    const REJECTED: Self = Self(u32::MAX);
+
+    /// Returns `None` if the row's series was rejected.
+    fn get(self) -> Option<u32> {
+        (self != Self::REJECTED).then_some(self.0)
+    }
+}
 
 /// The result of decoding a request.
 #[derive(Debug, Default)]
@@ -40,7 +51,7 @@ pub(super) struct Scratch {
     /// The accepted rows of one source.
     accepted: Vec<u32>,
     /// The index of each row within its batch.
-    batch_rows: Vec<u32>,
+    batch_rows: Vec<BatchRow>,
 }
 
 /// The inputs for assembling a request.
@@ -65,7 +76,7 @@ impl<'a> Assembler<'a> {
         let mut decoded = DecodedRequest::default();
         let mut current_series = CurrentSeries::default();
         scratch.batch_rows.clear();
-        scratch.batch_rows.resize(if has_details { rows.len() } else { 0 }, REJECTED_ROW);
+        scratch.batch_rows.resize(if has_details { rows.len() } else { 0 }, BatchRow::REJECTED);
         let ends = self.sort_by_source(&mut scratch.order);
         let order = std::mem::take(&mut scratch.order);
         let mut start = 0;
@@ -85,7 +96,7 @@ impl<'a> Assembler<'a> {
             )?;
             if has_details {
                 for (row, batch_row) in scratch.accepted.iter().zip(0..) {
-                    scratch.batch_rows[*row as usize] = batch_row;
+                    scratch.batch_rows[*row as usize] = BatchRow(batch_row);
                 }
             }
             if !batch.is_empty() {
@@ -97,7 +108,9 @@ impl<'a> Assembler<'a> {
         if has_details {
             self.attach_details(&scratch.batch_rows, &mut decoded, rejections)?;
         }
-        [&mut scratch.order, &mut scratch.accepted, &mut scratch.batch_rows].into_iter().for_each(reset);
+        reset(&mut scratch.order);
+        reset(&mut scratch.accepted);
+        reset(&mut scratch.batch_rows);
         Ok(decoded)
     }
 
@@ -262,16 +275,16 @@ impl<'a> Assembler<'a> {
     /// Attaches histograms, start times and exemplars to the batches.
     fn attach_details(
         &self,
-        batch_rows: &[u32],
+        batch_rows: &[BatchRow],
         decoded: &mut DecodedRequest,
         rejections: &mut Rejections,
     ) -> Result<(), InvalidRequest> {
         let mut per_source: Vec<CollectedDetails> =
             (0..SOURCES).map(|_| CollectedDetails::default()).collect();
-        let batch_row = |row: u32| (usize::from(self.series_of(row).source), batch_rows[row as usize]);
+        let batch_row = |row: u32| (usize::from(self.series_of(row).source), batch_rows[row as usize].get());
         for (row, histogram) in &self.parsed.histograms {
             let (source, batch_row) = batch_row(*row);
-            if batch_row != REJECTED_ROW {
+            if let Some(batch_row) = batch_row {
                 per_source[source].histograms.push((batch_row, histogram.clone()));
                 decoded.histograms += 1;
                 decoded.samples -= 1;
@@ -279,7 +292,7 @@ impl<'a> Assembler<'a> {
         }
         for (row, start) in &self.parsed.created {
             let (source, batch_row) = batch_row(*row);
-            if batch_row != REJECTED_ROW {
+            if let Some(batch_row) = batch_row {
                 per_source[source].created.push((batch_row, *start));
             }
         }
@@ -297,8 +310,8 @@ impl<'a> Assembler<'a> {
                 continue;
             };
             let (source, batch_row) = batch_row(row);
-            match exemplar {
-                Some(exemplar) if batch_row != REJECTED_ROW => {
+            match (exemplar, batch_row) {
+                (Some(exemplar), Some(batch_row)) => {
                     per_source[source].exemplars.push((batch_row, exemplar));
                     decoded.exemplars += 1;
                 }

@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::registry::{Claim, ClaimQuery};
-use super::table::ClaimTable;
+use super::table::{ClaimStatus, ClaimTable, QueryScope};
 use super::wire;
 
 /// How often the node checks for new targets and peers. New targets of one interval share a request.
@@ -129,7 +129,7 @@ async fn resolve(
             if table.is_natural_only() {
                 return Ok(());
             }
-            table.due_queries(Instant::now(), false, wire::MAX_QUERIES).into_iter().unzip()
+            table.due_queries(Instant::now(), QueryScope::Unconfirmed, wire::MAX_QUERIES).into_iter().unzip()
         };
         if queries.is_empty() {
             return Ok(());
@@ -140,7 +140,7 @@ async fn resolve(
         } else {
             request_claims(cluster, coordinator, &queries).await?
         };
-        let targets = table.lock().apply(ids.into_iter().zip(claims).collect(), true);
+        let targets = table.lock().apply(ids.into_iter().zip(claims).collect(), ClaimStatus::Confirmed);
         if targets > 0 {
             tracing::info!(
                 targets,
@@ -172,8 +172,11 @@ async fn resolve_with_deputies(cluster: &Cluster, peers: &[Peer], table: &Mutex<
         by_age.into_iter().skip(1).take_while(|peer| !peer.is_self).take(DEPUTIES).collect();
 
     while !deputies.is_empty() && !table.lock().is_natural_only() {
-        let (ids, queries): (Vec<_>, Vec<ClaimQuery>) =
-            table.lock().due_queries(Instant::now(), true, wire::MAX_QUERIES).into_iter().unzip();
+        let (ids, queries): (Vec<_>, Vec<ClaimQuery>) = table
+            .lock()
+            .due_queries(Instant::now(), QueryScope::Pending, wire::MAX_QUERIES)
+            .into_iter()
+            .unzip();
         if queries.is_empty() {
             return;
         }
@@ -182,7 +185,7 @@ async fn resolve_with_deputies(cluster: &Cluster, peers: &[Peer], table: &Mutex<
             deputies.iter().map(|&deputy| request_claims(cluster, deputy, &queries)).collect();
         while let Some(response) = responses.next().await {
             if let Ok(claims) = response {
-                table.lock().apply(ids.into_iter().zip(claims).collect(), false);
+                table.lock().apply(ids.into_iter().zip(claims).collect(), ClaimStatus::Provisional);
                 break;
             }
             deputies.remove(0);
@@ -198,9 +201,9 @@ async fn resolve_with_deputies(cluster: &Cluster, peers: &[Peer], table: &Mutex<
 fn resolve_provisionally(table: &mut ClaimTable) {
     let now = Instant::now();
     let (ids, queries): (Vec<_>, Vec<ClaimQuery>) =
-        table.due_queries(now, true, usize::MAX).into_iter().unzip();
+        table.due_queries(now, QueryScope::Pending, usize::MAX).into_iter().unzip();
     let claims = table.resolve(&queries, now);
-    table.apply(ids.into_iter().zip(claims).collect(), false);
+    table.apply(ids.into_iter().zip(claims).collect(), ClaimStatus::Provisional);
 }
 
 /// Restricts the table to natural claims while a peer runs a release that has no claim directory: such a

@@ -121,6 +121,24 @@ impl Default for ClaimTable {
     }
 }
 
+/// The targets whose claims are queried.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum QueryScope {
+    /// All whose claim the coordinator has not confirmed.
+    Unconfirmed,
+    /// Only those that have no claim at all.
+    Pending,
+}
+
+/// Whether resolved claims are final.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum ClaimStatus {
+    /// The coordinator has granted them.
+    Confirmed,
+    /// They are used until the coordinator responds.
+    Provisional,
+}
+
 impl ClaimTable {
     /// Adds a component. The receiver signals changes of its [`Assignment`] that [`Self::assign`] did not
     /// return.
@@ -204,16 +222,16 @@ impl ClaimTable {
         }
     }
 
-    /// At most `limit` queries for the coordinator. With `only_pending`, omits targets that have a claim.
+    /// At most `limit` queries for the coordinator.
     pub(super) fn due_queries(
         &self,
         now: Instant,
-        only_pending: bool,
+        scope: QueryScope,
         limit: usize,
     ) -> Vec<(EntryId, ClaimQuery)> {
         let is_due = |id: &&EntryId| {
             self.entry(**id).is_some_and(|entry| match entry.claim {
-                Some(_) => !only_pending,
+                Some(_) => scope == QueryScope::Unconfirmed,
                 None => now >= entry.added_at + MOVE_WINDOW || !self.may_be_moving(**id, entry),
             })
         };
@@ -222,14 +240,14 @@ impl ClaimTable {
     }
 
     /// Applies the results of queries. Returns how many targets changed a claim that they were using.
-    pub(super) fn apply(&mut self, resolved: Vec<(EntryId, Claim)>, confirmed: bool) -> usize {
+    pub(super) fn apply(&mut self, resolved: Vec<(EntryId, Claim)>, status: ClaimStatus) -> usize {
         if self.natural_only {
             return 0;
         }
         let (mut changed, mut replaced) = (Vec::new(), 0);
         // All outdated claims are released first, because two targets may swap theirs.
         for (id, claim) in resolved {
-            if confirmed {
+            if status == ClaimStatus::Confirmed {
                 self.unconfirmed.remove(&id);
             }
             if self.entry(id).is_some_and(|entry| entry.claim.as_ref() != Some(&claim)) {
@@ -282,7 +300,7 @@ impl ClaimTable {
     pub(super) fn set_natural_only(&mut self, natural_only: bool) {
         if natural_only && !self.natural_only {
             let all = self.by_series.iter().filter_map(|(_, id)| Some((*id, self.natural(*id)?))).collect();
-            self.apply(all, false);
+            self.apply(all, ClaimStatus::Provisional);
         }
         self.natural_only = natural_only;
     }
@@ -402,9 +420,9 @@ mod tests {
         let now = Instant::now() + MOVE_WINDOW;
         for _ in 0..4 {
             let (ids, queries): (Vec<_>, Vec<_>) =
-                table.due_queries(now, false, usize::MAX).into_iter().unzip();
+                table.due_queries(now, QueryScope::Unconfirmed, usize::MAX).into_iter().unzip();
             let claims = coordinator.as_deref_mut().unwrap_or(table).resolve(&queries, now);
-            table.apply(ids.into_iter().zip(claims).collect(), true);
+            table.apply(ids.into_iter().zip(claims).collect(), ClaimStatus::Confirmed);
         }
         assert!(table.unconfirmed.is_empty());
     }
@@ -443,9 +461,9 @@ mod tests {
                 table.set_natural_only(action == 0);
                 if action > 1 {
                     let (ids, queries): (Vec<_>, Vec<_>) =
-                        table.due_queries(now + MOVE_WINDOW, false, usize::MAX).into_iter().unzip();
+                        table.due_queries(now + MOVE_WINDOW, QueryScope::Unconfirmed, usize::MAX).into_iter().unzip();
                     let claims = table.resolve(&queries, now);
-                    table.apply(ids.into_iter().zip(claims).collect(), true);
+                    table.apply(ids.into_iter().zip(claims).collect(), ClaimStatus::Confirmed);
                 }
                 assert_assignments_are_current(&mut table);
             }
@@ -470,7 +488,7 @@ mod tests {
         let now = Instant::now();
         let (b, _) = table.add_pool("b".into());
         table.assign(b, &KeyMap::from_iter([hint(1, 7)]), now);
-        assert_eq!(table.due_queries(now, false, usize::MAX), []);
+        assert_eq!(table.due_queries(now, QueryScope::Unconfirmed, usize::MAX), []);
         table.assign(1, &KeyMap::from_iter([]), now);
         converge(&mut table, None);
         assert_eq!(used(&table, (b, 1)), Some(claim("a", 1)));
