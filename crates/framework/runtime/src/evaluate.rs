@@ -160,10 +160,17 @@ pub(crate) struct GraphEvaluation {
     pub failed: HashMap<Arc<str>, String>,
 }
 
+/// Whether an evaluation belongs to the first load of the process.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum LoadKind {
+    First,
+    Subsequent,
+}
+
 impl Evaluator {
     /// Evaluates all nodes in order, continuing after errors. During the first load, errors in content from a
     /// server are downgraded to warnings.
-    pub fn evaluate_all(&self, graph: &Graph, is_first: bool) -> GraphEvaluation {
+    pub fn evaluate_all(&self, graph: &Graph, load: LoadKind) -> GraphEvaluation {
         let _span = tracing::info_span!(target: "trace", "GraphEvaluate").entered();
         let warnings = Warnings::new();
         let mut evaluation = GraphEvaluation::default();
@@ -187,10 +194,11 @@ impl Evaluator {
                     }
 
                     let origin = node.module.origin.as_ref();
-                    let is_warning_only = origin.is_some() && is_first;
+                    let is_warning_only = origin.is_some() && load == LoadKind::First;
                     // Always fail the reload here, or a user who changed a password would assume that the old
                     // one is revoked.
-                    let keeps_old_credentials = !is_first && *node.id == *crate::setting::HTTP;
+                    let keeps_old_credentials =
+                        load == LoadKind::Subsequent && *node.id == *crate::setting::HTTP;
                     let severity = |diagnostic: &Diagnostic| match (is_warning_only, keeps_old_credentials) {
                         (true, _) => Severity::Warning,
                         (_, true) => Severity::Error,

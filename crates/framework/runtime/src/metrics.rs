@@ -111,15 +111,17 @@ impl Metrics {
         self.waiting.observe(time.as_secs_f64());
     }
 
-    /// Records the outcome of a load.
-    pub fn loaded(&self, successful: bool) {
-        self.successful.set(f64::from(u8::from(successful)));
-        if successful {
-            let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-            self.success_time.set(now.as_secs_f64());
-        } else {
-            self.failures.inc();
-        }
+    /// Records that a load succeeded.
+    pub fn record_successful_load(&self) {
+        let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+        self.successful.set(1.0);
+        self.success_time.set(now.as_secs_f64());
+    }
+
+    /// Records that a load failed.
+    pub fn record_failed_load(&self) {
+        self.successful.set(0.0);
+        self.failures.inc();
     }
 
     /// Gathers the runtime's metrics, those derived from the graph and the configuration hash, and those of

@@ -87,6 +87,13 @@ pub struct JsonParser<'a> {
     reservation: Reservation,
 }
 
+/// Whether the buffer contains the end of the body.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum BodyEnd {
+    Pending,
+    Reached,
+}
+
 impl<'a> JsonParser<'a> {
     /// Creates a parser that adds the label `meta` to each target. `previous` must have the same `meta`.
     ///
@@ -119,7 +126,7 @@ impl<'a> JsonParser<'a> {
         self.reserve(self.buffer.len() + data.len())?;
         self.buffer.extend_from_slice(data);
         if self.buffer.len() >= self.parse_at {
-            self.parse_buffer(false)?;
+            self.parse_buffer(BodyEnd::Pending)?;
             self.parse_at = BATCH_BYTES.max(2 * self.buffer.len());
         }
         Ok(())
@@ -130,7 +137,7 @@ impl<'a> JsonParser<'a> {
     /// # Errors
     /// Fails if the document is invalid or exceeds the memory budget.
     pub fn finish(mut self) -> Result<Document, String> {
-        self.parse_buffer(true)?;
+        self.parse_buffer(BodyEnd::Reached)?;
         match self.state {
             State::End => Ok(self.document),
             State::Start | State::Unstreamed => {
@@ -147,7 +154,7 @@ impl<'a> JsonParser<'a> {
     }
 
     /// Parses and removes the complete groups in the buffer.
-    fn parse_buffer(&mut self, is_last: bool) -> Result<(), String> {
+    fn parse_buffer(&mut self, end: BodyEnd) -> Result<(), String> {
         if self.state == State::Start {
             // UTF-16 without a byte-order mark has a zero in the second byte.
             let is_list = self.buffer.trim_ascii_start().starts_with(b"[") && self.buffer.get(1) != Some(&0);
@@ -160,7 +167,7 @@ impl<'a> JsonParser<'a> {
         }
         let mut buffer = std::mem::take(&mut self.buffer);
         let mut parsed = 0;
-        while let Some(length) = self.parse_token(&buffer[parsed..], is_last, buffer.len())? {
+        while let Some(length) = self.parse_token(&buffer[parsed..], end, buffer.len())? {
             self.advance(&buffer[parsed..parsed + length]);
             parsed += length;
         }
@@ -173,7 +180,7 @@ impl<'a> JsonParser<'a> {
     fn parse_token(
         &mut self,
         rest: &[u8],
-        is_last: bool,
+        end: BodyEnd,
         buffer_bytes: usize,
     ) -> Result<Option<usize>, String> {
         let Some(&first) = rest.first() else { return Ok(None) };
@@ -185,7 +192,7 @@ impl<'a> JsonParser<'a> {
             (State::AfterBracket | State::AfterComma, _) => {
                 let text = match serde_json::Deserializer::from_slice(rest).into_iter::<&RawValue>().next() {
                     Some(Ok(group)) => group.get(),
-                    Some(Err(error)) if error.is_eof() && !is_last => return Ok(None),
+                    Some(Err(error)) if error.is_eof() && end == BodyEnd::Pending => return Ok(None),
                     _ => return Err(self.syntax_error(rest)),
                 };
                 self.add_group(text, buffer_bytes)?;

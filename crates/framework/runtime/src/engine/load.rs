@@ -14,7 +14,7 @@ use super::planning::PlanOutcome;
 use super::{Engine, LoadTrigger, RemovedComponents, imports};
 use crate::drain::{abort, drain};
 use crate::error::{Findings, LoadError, LoadReport};
-use crate::evaluate::GraphEvaluation;
+use crate::evaluate::{GraphEvaluation, LoadKind};
 use crate::graph::{Graph, Node};
 use crate::live::Task;
 use crate::module::Module;
@@ -42,7 +42,7 @@ impl Engine {
     }
 
     fn record_read_error(&self, error: &SourceError) {
-        self.shared.metrics.loaded(false);
+        self.shared.metrics.record_failed_load();
         self.shared.status.send_modify(|status| {
             status.attempts += 1;
             status.finished_at = Some(SystemTime::now());
@@ -64,7 +64,10 @@ impl Engine {
         let map = source.map().clone();
         let mut outcome = self.replace(source, trigger).await;
         self.review(&mut outcome, &map).await;
-        self.shared.metrics.loaded(outcome.is_ok());
+        match outcome {
+            Ok(_) => self.shared.metrics.record_successful_load(),
+            Err(_) => self.shared.metrics.record_failed_load(),
+        }
         let is_applied = outcome.as_ref().map_or_else(LoadError::is_applied, |_| true);
         self.shared.status.send_modify(|status| {
             status.attempts += 1;
@@ -125,7 +128,7 @@ impl Engine {
             is_running && status.error.take().is_some()
         });
         if is_cleared {
-            self.shared.metrics.loaded(true);
+            self.shared.metrics.record_successful_load();
         }
     }
 
@@ -148,11 +151,12 @@ impl Engine {
         let evaluator = self.evaluator.clone();
         let evaluated = graph.clone();
         let is_first = self.running.is_none();
+        let load = if is_first { LoadKind::First } else { LoadKind::Subsequent };
         let GraphEvaluation { findings: evaluation_findings, updates, needs_replan, failed } = self
             .run_blocking(move || {
                 // Collect the notices here, because that is slow for thousands of nodes.
                 evaluated.notices();
-                evaluator.evaluate_all(&evaluated, is_first)
+                evaluator.evaluate_all(&evaluated, load)
             })
             .await?;
         let plan_warnings = warnings.clone();
@@ -196,7 +200,7 @@ impl Engine {
         let evaluator = self.evaluator.clone();
         let evaluated = graph.clone();
         let GraphEvaluation { findings, updates, .. } =
-            self.run_blocking(move || evaluator.evaluate_all(&evaluated, false)).await?;
+            self.run_blocking(move || evaluator.evaluate_all(&evaluated, LoadKind::Subsequent)).await?;
         self.start(&graph, updates);
         Ok(findings)
     }

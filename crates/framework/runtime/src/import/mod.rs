@@ -123,7 +123,8 @@ pub(crate) fn read(
 ) -> Result<Arc<ImportContent>, ImportError> {
     let any = arguments.as_any_ref();
     if let Some(ImportString { content }) = any.downcast_ref() {
-        let text = ImportContent::parse(&Source::text(id, content.expose()), !content.is_secret())?;
+        let quoting = if content.is_secret() { Quoting::Forbidden } else { Quoting::Allowed };
+        let text = ImportContent::parse(&Source::text(id, content.expose()), quoting)?;
         return Ok(Arc::new(ImportContent { directory: None, ..text }));
     }
     let Some(ImportFile { filename, poll_frequency, .. }) = any.downcast_ref() else {
@@ -136,7 +137,7 @@ pub(crate) fn read(
             ImportError { findings: error.into(), texts: Sources::new() }
         }
     })?;
-    let text = ImportContent::parse(&source, true)?;
+    let text = ImportContent::parse(&source, Quoting::Allowed)?;
     Ok(Arc::new(ImportContent { watched: Some((filename.into(), *poll_frequency)), ..text }))
 }
 
@@ -170,14 +171,25 @@ pub(crate) fn module_source(exports: &Value) -> Option<Arc<ModuleSourceData>> {
 pub(crate) fn parse_module_source(
     module_source: &ModuleSourceData,
 ) -> Result<Arc<ImportContent>, ImportError> {
-    let text = ImportContent::parse(&Source::from_module_source(module_source), true)?;
+    let text = ImportContent::parse(&Source::from_module_source(module_source), Quoting::Allowed)?;
     let directory = text.directory.filter(|_| !module_source.directory.is_empty());
     Ok(Arc::new(ImportContent { directory, ..text }))
 }
 
+/// Whether diagnostics may quote the source of a module.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Quoting {
+    Allowed,
+    /// The source is a secret.
+    Forbidden,
+}
+
 impl ImportContent {
-    fn parse(source: &Source, may_quote: bool) -> Result<Self, ImportError> {
-        let texts = if may_quote { source.texts().clone() } else { Sources::new() };
+    fn parse(source: &Source, quoting: Quoting) -> Result<Self, ImportError> {
+        let texts = match quoting {
+            Quoting::Allowed => source.texts().clone(),
+            Quoting::Forbidden => Sources::new(),
+        };
         let (mut files, mut findings) = (Vec::new(), Diagnostics::new());
         for (name, text) in source.files() {
             let (file, diagnostics) = syntax::parse(name, text);

@@ -37,7 +37,7 @@ pub(crate) use self::imports::{ContentChoice, PlanContext, ResolvedImport};
 pub use self::isolation::{Isolation, validate_isolated};
 pub(crate) use self::links::wrap_argument;
 pub(crate) use self::unchanged::{are_same_values, is_same_value};
-use self::values::StaticValues;
+use self::values::{StaticValues, Variables};
 use crate::catalog::Catalog;
 use crate::error::Findings;
 use crate::foreach::{self, Foreach};
@@ -401,7 +401,7 @@ impl Draft {
                 node.is_unchanged = values.are_unchanged_for(node) && unchanged::is_same_node(node, old);
             }
             if node.is_unchanged {
-                values.add(node, true);
+                values.add(node, Variables::AllSet);
                 continue;
             }
 
@@ -419,7 +419,7 @@ impl Draft {
                 None => node.kind.decode(&node.block, &scope, minimum).err().unwrap_or_default(),
             };
             let unset = syntax::unset_variables(&node.block, &scope);
-            values.add(node, unset.is_empty());
+            values.add(node, if unset.is_empty() { Variables::AllSet } else { Variables::SomeUnset });
             // Invalid data from a component fails only its own item, when that is evaluated.
             let errors = errors.into_iter().filter(|_| !node.module.has_dynamic_values);
             self.collector.add(&node.scope, errors.chain(unset));

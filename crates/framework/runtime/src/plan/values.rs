@@ -26,6 +26,13 @@ struct StaticValue {
     is_unchanged: bool,
 }
 
+/// Whether the environment variables that a node reads are set.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Variables {
+    AllSet,
+    SomeUnset,
+}
+
 impl StaticValues {
     pub fn for_nodes(nodes: &[PlannedNode], unknown_names: Vec<Arc<str>>) -> Self {
         let referenced = nodes.iter().flat_map(|node| &node.dependencies);
@@ -57,7 +64,7 @@ impl StaticValues {
     }
 
     /// Records the value that dependants see for a node. Values derived from unset variables are unknown.
-    pub fn add(&mut self, node: &PlannedNode, is_set: bool) {
+    pub fn add(&mut self, node: &PlannedNode, variables: Variables) {
         if !self.by_id.contains_key(&node.id) {
             return;
         }
@@ -68,7 +75,7 @@ impl StaticValues {
                 StaticValue { value, is_real: false, is_unchanged: node.live.is_some() }
             }
             Kind::Argument | Kind::Export => {
-                let value = node.block.body.attributes().next().filter(|_| is_set);
+                let value = node.block.body.attributes().next().filter(|_| variables == Variables::AllSet);
                 let example = value.and_then(|value| syntax::example_value(&value.value, &self.scope(node)));
                 let (value, is_real) = example.unwrap_or_default();
                 let is_argument = matches!(node.kind, Kind::Argument);
