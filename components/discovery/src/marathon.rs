@@ -116,19 +116,26 @@ struct Port<'a> {
 
 /// Returns the ports that an application declares, and the prefix for their labels.
 fn ports(app: &Value, uses_container_network: bool) -> (Vec<Port<'_>>, &'static str) {
-    let declared = |pointer: &str, field: &str, is_fixed: bool| {
-        let ports = app.pointer(pointer).and_then(Value::as_array).into_iter().flatten();
-        let number = |port: &Value| port[field].as_u64().filter(|port| is_fixed && *port > 0);
-        ports.map(|port| Port { number: number(port), labels: port.get("labels") }).collect::<Vec<_>>()
-    };
     let field = if uses_container_network { "containerPort" } else { "hostPort" };
     for pointer in ["/container/portMappings", "/container/docker/portMappings"] {
-        let mappings = declared(pointer, field, true);
+        let mappings = declared_ports(app, pointer, field);
         if !mappings.is_empty() {
             return (mappings, "port_mapping_label_");
         }
     }
-    (declared("/portDefinitions", "port", app["requirePorts"] == true), "port_definition_label_")
+
+    let mut definitions = declared_ports(app, "/portDefinitions", "port");
+    if app["requirePorts"] != true {
+        definitions.iter_mut().for_each(|port| port.number = None);
+    }
+    (definitions, "port_definition_label_")
+}
+
+/// Returns the ports in the list at `pointer`, whose numbers are in `field`.
+fn declared_ports<'a>(app: &'a Value, pointer: &str, field: &str) -> Vec<Port<'a>> {
+    let ports = app.pointer(pointer).and_then(Value::as_array).into_iter().flatten();
+    let number = |port: &Value| port[field].as_u64().filter(|port| *port > 0);
+    ports.map(|port| Port { number: number(port), labels: port.get("labels") }).collect()
 }
 
 /// Builds a target for each port of each task.

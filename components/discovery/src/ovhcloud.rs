@@ -165,9 +165,10 @@ impl OvhCloud {
         let parse_single =
             |address: &String| address.strip_suffix("/32").unwrap_or(address).parse::<IpAddr>().ok();
         let addresses: Vec<IpAddr> = addresses.iter().filter_map(parse_single).collect();
-        let last_address =
-            |is_v6| addresses.iter().rfind(|address| address.is_ipv6() == is_v6).map(IpAddr::to_string);
-        let address = last_address(false).or_else(|| last_address(true))?;
+        let ipv4 = addresses.iter().rfind(|address| address.is_ipv4()).map(IpAddr::to_string);
+        let ipv6 = addresses.iter().rfind(|address| address.is_ipv6()).map(IpAddr::to_string);
+        let address = ipv4.as_ref().or(ipv6.as_ref())?.clone();
+
         let (mut builder, fields): (_, &[_]) = match self.arguments.service {
             Service::Vps => (TargetBuilder::new("__meta_ovhcloud_vps_"), VPS_FIELDS),
             Service::Dedicated => {
@@ -175,9 +176,7 @@ impl OvhCloud {
             }
         };
         builder.set_from_json(server, fields).set_unprefixed("instance", &string_at(server, "/name"));
-        builder
-            .set("ipv4", &last_address(false).unwrap_or_default())
-            .set("ipv6", &last_address(true).unwrap_or_default());
+        builder.set("ipv4", &ipv4.unwrap_or_default()).set("ipv6", &ipv6.unwrap_or_default());
         if self.arguments.service == Service::Vps {
             // Format the list as Go does.
             builder.set("datacenter", &format!("[{}]", strings_at(server, "/model/datacenter").join(" ")));

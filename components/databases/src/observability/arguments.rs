@@ -184,9 +184,14 @@ impl CommonArguments {
         warnings
     }
 
-    pub(crate) fn is_enabled(&self, collector: &str, is_default: bool) -> bool {
-        let is_in = |names: &[String]| names.iter().any(|name| name == collector);
-        is_in(&self.enable_collectors) || is_default && !is_in(&self.disable_collectors)
+    /// Returns whether a collector that is enabled by default runs.
+    pub(crate) fn is_enabled(&self, collector: &str) -> bool {
+        self.is_requested(collector) || !self.disable_collectors.iter().any(|name| name == collector)
+    }
+
+    /// Returns whether `enable_collectors` lists a collector.
+    pub(crate) fn is_requested(&self, collector: &str) -> bool {
+        self.enable_collectors.iter().any(|name| name == collector)
     }
 
     pub(crate) fn provider(&self, host: &str) -> Result<Option<Provider>, String> {

@@ -146,9 +146,18 @@ fn code(sql: &str, dialect: Dialect) -> Vec<Token<'_>> {
     tokens
 }
 
-/// Removes the comments of a PostgreSQL statement and, if `redact` is true, replaces its literals with `?`.
-/// Column positions, as in `GROUP BY 1, 2`, are kept.
-pub fn clean_postgres(sql: &str, redact: bool) -> String {
+/// What happens to the literals of a statement.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Literals {
+    /// They are replaced with `?`.
+    Redact,
+    /// They are left unchanged.
+    Keep,
+}
+
+/// Removes the comments of a PostgreSQL statement. Column positions, as in `GROUP BY 1, 2`, are never
+/// redacted.
+pub fn clean_postgres(sql: &str, literals: Literals) -> String {
     let mut cleaned = String::new();
     let (mut in_positions, mut follows_clause) = (false, false);
     let mut follows_comment = false;
@@ -166,7 +175,9 @@ pub fn clean_postgres(sql: &str, redact: bool) -> String {
         let is_separator = token.text == "," || token.is_any("ASC DESC");
         in_positions = follows_clause && token.is_any("BY") || is_position || in_positions && is_separator;
         follows_clause = token.is_any("GROUP ORDER");
-        cleaned.push_str(if redact && token.is_literal() && !is_position { "?" } else { token.text });
+
+        let is_redacted = literals == Literals::Redact && token.is_literal() && !is_position;
+        cleaned.push_str(if is_redacted { "?" } else { token.text });
     }
     cleaned.trim().to_owned()
 }
@@ -379,7 +390,7 @@ pub fn identifier(name: &str, dialect: Dialect) -> String {
 
 /// Analyzes a statement in both dialects, for fuzzing.
 pub fn fuzz(sql: &str) {
-    drop((clean_postgres(sql, true), redact_mysql(sql), parameter_count(sql)));
+    drop((clean_postgres(sql, Literals::Redact), redact_mysql(sql), parameter_count(sql)));
     for dialect in [Dialect::Mysql, Dialect::Postgres] {
         let _ = (traceparent(sql, dialect), explainable(sql, dialect, &[]));
         for table in tables(sql, dialect) {
@@ -405,9 +416,9 @@ mod tests {
             ("SELECT 'secret", "SELECT ?"),
             ("SELECT /* secret", "SELECT ?"),
         ] {
-            assert_eq!(clean_postgres(sql, true), expected);
+            assert_eq!(clean_postgres(sql, Literals::Redact), expected);
         }
-        assert_eq!(clean_postgres("SELECT 'a' /* b */", false), "SELECT 'a'");
+        assert_eq!(clean_postgres("SELECT 'a' /* b */", Literals::Keep), "SELECT 'a'");
         assert_eq!(
             redact_mysql("(`a`.`B` >= DATE'2020-01-01' and c in (1,\"x\",0x41))"),
             "( `a` . `b` >= date ? and c in ( ... ) )"

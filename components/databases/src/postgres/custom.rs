@@ -63,6 +63,15 @@ impl LoadedQueries {
     }
 }
 
+/// The database that a connection leads to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DatabaseKind {
+    /// The one that the data source names. Only it runs the queries that are marked `master`.
+    Master,
+    /// Another database of the same server.
+    Discovered,
+}
+
 impl CustomQueries {
     pub fn new(path: &String) -> Self {
         Self { path: path.into(), cache: Mutex::default() }
@@ -97,12 +106,13 @@ impl CustomQueries {
         &self,
         queries: &LoadedQueries,
         source: &DataSource,
-        is_master: bool,
+        kind: DatabaseKind,
         connection: &mut Connection,
         out: &mut Families,
     ) -> bool {
         let (server, database) = (source.address(), source.get("dbname").unwrap_or_default());
         let mut is_complete = true;
+        let is_master = kind == DatabaseKind::Master;
         for (name, query) in queries.0.iter().filter(|(_, query)| is_master || !query.master) {
             match self.run_cached(name, query, format!("{server}/{database}"), connection).await {
                 Ok(families) => merge(families, &server, out),

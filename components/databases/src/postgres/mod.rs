@@ -20,7 +20,7 @@ use collectors::{COLLECTORS, Collector};
 use component::exporter::{Exporter, Families, Kind, Scrape, build_info};
 use component::{BuildError, Setup};
 use connection::Connection;
-use custom::CustomQueries;
+use custom::{CustomQueries, DatabaseKind};
 use net::Dialer;
 use parking_lot::Mutex;
 use source::{DataSource, service_files};
@@ -172,14 +172,16 @@ impl Postgres {
             }
         }
         let Some((custom, queries)) = self.custom.as_ref().zip(queries) else { return Ok(is_complete) };
-        is_complete &= custom.run(&queries, source, true, &mut connection, out).await;
+        is_complete &= custom.run(&queries, source, DatabaseKind::Master, &mut connection, out).await;
         if self.arguments.autodiscovery.enabled {
             for database in self.databases(&mut connection).await? {
                 let source = source.with_database(&database);
                 // Managed services have internal databases that reject connections, so continue after a
                 // failure.
                 is_complete &= match Connection::open(&source, dialer, context.deadline).await {
-                    Ok(mut connection) => custom.run(&queries, &source, false, &mut connection, out).await,
+                    Ok(mut connection) => {
+                        custom.run(&queries, &source, DatabaseKind::Discovered, &mut connection, out).await
+                    }
                     Err(error) => {
                         out.report_error(format!("database {database}: {error}"));
                         false

@@ -78,8 +78,14 @@ pub fn write_info(text: &str, include_system_metrics: bool, writer: &mut MetricW
             "Sentinel" => write_sentinel_field(field, value, writer),
             _ => false,
         };
-        if !is_handled {
-            write_field(field, value, include_system_metrics, writer);
+        if is_handled {
+            continue;
+        }
+
+        if include_system_metrics && field == "total_system_memory" {
+            write_value("total_system_memory_bytes", Kind::Gauge, value, writer);
+        } else {
+            write_field(field, value, writer);
         }
     }
     for (command, parts) in percentiles {
@@ -130,22 +136,24 @@ pub fn write_cluster_info(text: &str, info_text: &str, writer: &mut MetricWriter
         info_text.lines().filter_map(|line| line.trim().split_once(':')).collect();
     for (field, value) in text.lines().filter_map(|line| line.trim().split_once(':')) {
         if !info_fields.contains_key(field) {
-            write_field(field, value, false, writer);
+            write_field(field, value, writer);
         }
     }
 }
 
 /// Converts a field that maps directly to one metric.
-pub fn write_field(field: &str, value: &str, include_system_metrics: bool, writer: &mut MetricWriter<'_>) {
+pub fn write_field(field: &str, value: &str, writer: &mut MetricWriter<'_>) {
     let (kind, name) = match FIELD_METRICS.get(field) {
         Some(entry) => *entry,
-        None if include_system_metrics && field == "total_system_memory" => {
-            (Kind::Gauge, "total_system_memory_bytes")
-        }
         None if writer.families.0.len() >= MAX_FAMILIES => return,
         None if field.starts_with("db") || field.starts_with("cluster_") => (Kind::Gauge, field),
         None => return,
     };
+    write_value(name, kind, value, writer);
+}
+
+/// Writes the value of a field as a metric, unless it is neither a number nor a status.
+fn write_value(name: &str, kind: Kind, value: &str, writer: &mut MetricWriter<'_>) {
     let value = match value {
         "ok" | "true" => 1.0,
         "err" | "fail" | "false" => 0.0,

@@ -215,7 +215,7 @@ pub async fn collect_tile38(
 ) -> Result<(), String> {
     for (field, value) in optional_command(connection, &["SERVER", "EXT"]).await?.pairs() {
         let field = if field.starts_with("tile38_") { field } else { format!("tile38_{field}") };
-        write_field(&field, &value.text(), false, writer);
+        write_field(&field, &value.text(), writer);
     }
     Ok(())
 }

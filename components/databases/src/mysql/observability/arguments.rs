@@ -187,13 +187,17 @@ impl Arguments {
     pub(super) fn schedules(&self) -> Vec<Schedule> {
         let mut schedules = vec![Schedule::new("health_check", self.common.health_check.collect_interval)];
         for (name, interval) in self.optional_collectors() {
-            if self.common.is_enabled(name, name != "locks") {
+            let is_enabled = match name {
+                "locks" => self.common.is_requested(name),
+                _ => self.common.is_enabled(name),
+            };
+            if is_enabled {
                 schedules.push(Schedule { name, interval, is_per_node: name == "setup_consumers" });
             }
         }
         if self.allow_update_performance_schema_settings
             && self.query_samples.auto_enable_setup_consumers
-            && self.common.is_enabled("query_samples", true)
+            && self.common.is_enabled("query_samples")
         {
             let interval = self.query_samples.setup_consumers_check_interval;
             schedules.push(Schedule::new("auto_enable_setup_consumers", interval));

@@ -127,7 +127,7 @@ impl Arguments {
     pub(super) fn schedules(&self) -> Vec<Schedule> {
         let mut schedules = vec![Schedule::new("health_check", self.common.health_check.collect_interval)];
         for (name, interval) in self.optional_collectors() {
-            if self.common.is_enabled(name, true) {
+            if self.common.is_enabled(name) {
                 schedules.push(Schedule::new(name, interval));
             }
         }

@@ -90,7 +90,7 @@ async fn explain(connection: &mut Connection, database: &str, query: &str) -> Re
 fn node(plan: &Value) -> Node {
     let text = |key: &str| plan[key].as_str().map(str::to_owned);
     // Keys and filters can contain literals, for example from a view.
-    let redact = |value: &Value| value.as_str().map(|text| sql::clean_postgres(text, true));
+    let redact = |value: &Value| value.as_str().map(|text| sql::clean_postgres(text, sql::Literals::Redact));
     let total_cost = |plan: &Value| plan["Total Cost"].as_f64().unwrap_or_default();
     let children = items(&plan["Plans"]);
     let own_cost = children.iter().fold(total_cost(plan), |rest, child| rest - total_cost(child));

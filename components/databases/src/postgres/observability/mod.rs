@@ -76,7 +76,7 @@ impl Engine for PostgresObservability {
             arguments: arguments.clone(),
             exporter: Postgres::new(&exporter, setup)?,
             tables: Mutex::default(),
-            has_listed_tables: watch::Sender::new(!arguments.common.is_enabled("schema_details", true)),
+            has_listed_tables: watch::Sender::new(!arguments.common.is_enabled("schema_details")),
             errors: Mutex::new(ErrorCounts::new(jiff::Timestamp::now())),
         })
     }
@@ -202,8 +202,12 @@ impl PostgresObservability {
         for row in rows.iter() {
             let (id, database) = (("queryid", row.cell(0)), ("datname", row.cell(1)));
             // The server does not normalize all statements: `ALTER ROLE` keeps its password, for example.
-            let text =
-                sql::clean_postgres(row.cell(2), !self.arguments.query_samples.disable_query_redaction);
+            let literals = if self.arguments.query_samples.disable_query_redaction {
+                sql::Literals::Keep
+            } else {
+                sql::Literals::Redact
+            };
+            let text = sql::clean_postgres(row.cell(2), literals);
             out.push("query_association", &[id, ("querytext", text.as_str()), database]);
             for table in sql::tables(row.cell(2), Dialect::Postgres) {
                 let resolved = known.get(row.cell(1)).and_then(|names| schema::resolve(names, &table));

@@ -322,7 +322,8 @@ async fn validate_response(
     // A body that cannot be read, even because of the deadline, fails its patterns.
     measurements.failed_by_pattern = matches_body || (is_valid && failure.is_some());
     let read = if !last.is_redirect {
-        body::read(body, module, matches_body, &mut measurements.content).await
+        let body_use = if matches_body { body::BodyUse::Buffer } else { body::BodyUse::Measure };
+        body::read(body, module, body_use, &mut measurements.content).await
     } else if matches_body && !body.is_end_stream() {
         Err("body patterns cannot match a redirect that is not followed".to_owned())
     } else {

@@ -61,25 +61,25 @@ impl CgroupReader<'_> {
             let device = self.machine.device_name(&counter.disk).unwrap_or_default();
             let (major, minor) = counter.disk.split_once(':').unwrap_or_default();
             let labels = [("device", &*device)];
-            match (counter.is_bytes, &*counter.operation) {
-                (true, "Read") => {
+            match (counter.unit, &*counter.operation) {
+                (IoUnit::Bytes, "Read") => {
                     let (name, help) = ("container_fs_reads_bytes_total", "Total bytes read.");
                     writer.add(name, help, Kind::Counter, &labels, counter.value);
                 }
-                (true, "Write") => {
+                (IoUnit::Bytes, "Write") => {
                     let (name, help) = ("container_fs_writes_bytes_total", "Total bytes written.");
                     writer.add(name, help, Kind::Counter, &labels, counter.value);
                 }
                 // For the root cgroup, these series were already written from the disk statistics.
-                (false, "Read") if !self.cgroup.is_root() => {
+                (IoUnit::Operations, "Read") if !self.cgroup.is_root() => {
                     writer.add(COLUMNS[0].0, COLUMNS[0].1, Kind::Counter, &labels, counter.value);
                 }
-                (false, "Write") if !self.cgroup.is_root() => {
+                (IoUnit::Operations, "Write") if !self.cgroup.is_root() => {
                     writer.add(COLUMNS[4].0, COLUMNS[4].1, Kind::Counter, &labels, counter.value);
                 }
                 _ => {}
             }
-            if counter.is_bytes {
+            if counter.unit == IoUnit::Bytes {
                 let labels = [
                     ("device", &*device),
                     ("major", major),
@@ -100,29 +100,32 @@ impl CgroupReader<'_> {
         if self.is_unified() {
             // Lines look like `8:0 rbytes=90430464 wbytes=299008000 rios=8950 wios=1252 dbytes=50331648
             // dios=3021`.
-            const NAMES: [(&str, bool, &str); 6] = [
-                ("rbytes", true, "Read"),
-                ("wbytes", true, "Write"),
-                ("dbytes", true, "Discard"),
-                ("rios", false, "Read"),
-                ("wios", false, "Write"),
-                ("dios", false, "Discard"),
+            const NAMES: [(&str, IoUnit, &str); 6] = [
+                ("rbytes", IoUnit::Bytes, "Read"),
+                ("wbytes", IoUnit::Bytes, "Write"),
+                ("dbytes", IoUnit::Bytes, "Discard"),
+                ("rios", IoUnit::Operations, "Read"),
+                ("wios", IoUnit::Operations, "Write"),
+                ("dios", IoUnit::Operations, "Discard"),
             ];
             let text = self.cgroup.read_text("", "io.stat").unwrap_or_default();
             let disks = text.lines().filter_map(|line| line.split_once(' '));
             let parse_disk = |(write_disk_usage, numbers): (&str, &str)| {
                 let numbers = numbers.split(' ').filter_map(|pair| pair.split_once('='));
                 let counters = numbers.filter_map(|(name, value)| {
-                    let (_, is_bytes, operation) = NAMES.iter().find(|(key, ..)| *key == name)?;
-                    Some(IoCounter::new(write_disk_usage, *is_bytes, operation, value))
+                    let (_, unit, operation) = NAMES.iter().find(|(key, ..)| *key == name)?;
+                    Some(IoCounter::new(write_disk_usage, *unit, operation, value))
                 });
                 counters.collect::<Vec<_>>()
             };
             return disks.flat_map(parse_disk).collect();
         }
         // Lines look like `8:0 Read 4096`. Each I/O scheduler has its own files.
-        let read_value = |is_bytes: bool| {
-            let stat_name = if is_bytes { "io_service_bytes" } else { "io_serviced" };
+        let read_value = |unit: IoUnit| {
+            let stat_name = match unit {
+                IoUnit::Bytes => "io_service_bytes",
+                IoUnit::Operations => "io_serviced",
+            };
             let files =
                 ["bfq.", "throttle."].map(|scheduler| format!("blkio.{scheduler}{stat_name}_recursive"));
             let lines = |file: &String| {
@@ -131,14 +134,21 @@ impl CgroupReader<'_> {
                     let [write_disk_usage, operation, value] = line.split(' ').collect::<Vec<_>>()[..] else {
                         return None;
                     };
-                    Some(IoCounter::new(write_disk_usage, is_bytes, operation, value))
+                    Some(IoCounter::new(write_disk_usage, unit, operation, value))
                 };
                 text.lines().filter_map(line).collect::<Vec<_>>()
             };
             files.iter().map(lines).find(|lines| !lines.is_empty()).unwrap_or_default()
         };
-        [read_value(true), read_value(false)].concat()
+        [read_value(IoUnit::Bytes), read_value(IoUnit::Operations)].concat()
     }
+}
+
+/// What a block I/O counter counts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum IoUnit {
+    Bytes,
+    Operations,
 }
 
 /// One block I/O counter of a disk.
@@ -146,16 +156,15 @@ impl CgroupReader<'_> {
 struct IoCounter {
     /// The device number, such as `8:0`.
     disk: String,
-    /// Whether the value counts bytes rather than operations.
-    is_bytes: bool,
+    unit: IoUnit,
     operation: String,
     value: f64,
 }
 
 impl IoCounter {
-    fn new(disk: &str, is_bytes: bool, operation: &str, value: &str) -> Self {
+    fn new(disk: &str, unit: IoUnit, operation: &str, value: &str) -> Self {
         let value = value.parse().unwrap_or_default();
-        Self { disk: disk.to_owned(), is_bytes, operation: operation.to_owned(), value }
+        Self { disk: disk.to_owned(), unit, operation: operation.to_owned(), value }
     }
 }
 

@@ -184,31 +184,34 @@ impl Device {
             name: name.to_owned(),
             properties,
             string_attributes,
-            sysfs_only: SysfsOnlyProperties::read(name, true, host),
+            sysfs_only: SysfsOnlyProperties::read(name, host),
         }
     }
 
     fn is_unchanged(&self, host: &mut Host) -> bool {
         // The kernel reports no speed for a device that is down.
         let is_up = self.sysfs_only.flags.is_none_or(|flags| flags as u64 & 1 == 1);
-        SysfsOnlyProperties::read(&self.name, is_up, host) == self.sysfs_only
+        let current = if is_up {
+            SysfsOnlyProperties::read(&self.name, host)
+        } else {
+            SysfsOnlyProperties::read_without_speed(&self.name, host)
+        };
+        current == self.sysfs_only
     }
 }
 
 impl SysfsOnlyProperties {
-    fn read(name: &str, has_speed: bool, host: &mut Host) -> Self {
+    fn read(name: &str, host: &mut Host) -> Self {
+        let properties = Self::read_without_speed(name, host);
+        let speed = host.sys_number(&attribute_path(name, "speed")).ok();
+        let duplex = host.sys(&attribute_path(name, "duplex")).unwrap_or_default();
+        Self { speed, duplex, ..properties }
+    }
+
+    fn read_without_speed(name: &str, host: &mut Host) -> Self {
         let [assign_type, flags] =
             ["addr_assign_type", "flags"].map(|file| host.sys_number(&attribute_path(name, file)).ok());
-        if !has_speed {
-            return Self { assign_type, flags, speed: None, duplex: String::new() };
-        }
-        let speed = host.sys_number(&attribute_path(name, "speed")).ok();
-        Self {
-            assign_type,
-            flags,
-            speed,
-            duplex: host.sys(&attribute_path(name, "duplex")).unwrap_or_default(),
-        }
+        Self { assign_type, flags, speed: None, duplex: String::new() }
     }
 }
 
