@@ -201,8 +201,10 @@ impl App {
         let (stop, stopped) = watch::channel(false);
         let limiter = ConnectionLimiter::new(net::server::admin_connection_limit(), api.metrics.registry())?;
         let gate = access_control.gate.clone();
+        let pprof =
+            if self.options.flags.enable_pprof { admin::Pprof::Enabled } else { admin::Pprof::Disabled };
         let listener = Listener::new(
-            admin::routes(api.clone(), &self.options.flags.ui_path_prefix, self.options.flags.enable_pprof),
+            admin::routes(api.clone(), &self.options.flags.ui_path_prefix, pprof),
             clustering,
             limiter,
             access_control,

@@ -6,7 +6,7 @@ use std::process::ExitCode;
 
 use anyhow::{Context as _, Result};
 use clap::Args;
-use convert::{Format, Report, SourceFiles, convert_with_files};
+use convert::{Clustering, Format, Report, SourceFiles, convert_with_files};
 use syntax::Stability;
 
 #[derive(Args)]
@@ -39,12 +39,13 @@ impl Convert {
         let text = self.read()?;
         let mut report = Report::new(crate::registry::families());
         let mut files = self.file.as_deref().map_or_else(SourceFiles::default, SourceFiles::of);
+        let clustering = if self.clustering { Clustering::Enabled } else { Clustering::Disabled };
         let converted = match convert_with_files(
             &text,
             &mut files,
             self.source_format,
             &self.extra_args.join(" "),
-            self.clustering,
+            clustering,
             &mut report,
         ) {
             Ok(converted) => converted,
@@ -115,7 +116,7 @@ mod tests {
         ] {
             let file = format!("remote_write: [{{url: 'http://m', protobuf_message: {message}}}]");
             let mut report = Report::new(crate::registry::families());
-            let converted = convert::convert(&file, None, "", false, &mut report).unwrap();
+            let converted = convert::convert(&file, None, "", Clustering::Disabled, &mut report).unwrap();
             assert_eq!(required_stability(&converted), expected, "{converted}");
         }
     }

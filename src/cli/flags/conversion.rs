@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use anyhow::{Result, bail};
 use clap::{ArgAction, Args, ValueEnum};
-use convert::{Format, Report, SourceFiles};
+use convert::{Clustering, Format, Report, SourceFiles};
 use parking_lot::Mutex;
 use runtime::{Conversion, Source, SourceConverter};
 
@@ -100,7 +100,7 @@ impl Converter {
             files,
             Some(self.format),
             &self.extra_args,
-            false,
+            Clustering::Disabled,
             &mut report,
         )?;
         if report.has_errors() && !self.bypass_errors {

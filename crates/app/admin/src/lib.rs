@@ -148,8 +148,17 @@ fn base_path(prefix: &str) -> String {
     if prefix.is_empty() { String::new() } else { format!("/{prefix}") }
 }
 
-/// All routes; UI and API below `prefix` (`--server.http.ui-path-prefix`), `/debug/pprof` if `pprof` is on.
-pub fn routes(api: Api, prefix: &str, pprof: bool) -> Router {
+/// Whether the server has the `/debug/pprof` routes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Pprof {
+    /// Profiles are served.
+    Enabled,
+    /// The routes return 404.
+    Disabled,
+}
+
+/// All routes; UI and API below `prefix` (`--server.http.ui-path-prefix`).
+pub fn routes(api: Api, prefix: &str, pprof: Pprof) -> Router {
     let web = Router::new()
         .route("/components", get(components::list))
         .route("/components/{*id}", get(components::detail))
@@ -190,7 +199,7 @@ pub fn routes(api: Api, prefix: &str, pprof: bool) -> Router {
         .route("/-/log-level", get(log_level::get_level).put(log_level::set_level))
         .route("/-/support", get(bundle))
         .route("/api/v0/component/{*rest}", axum::routing::any(components::proxy));
-    let unprefixed = if pprof {
+    let unprefixed = if pprof == Pprof::Enabled {
         unprefixed
             .route("/debug/pprof", get(pprof::index))
             .route("/debug/pprof/", get(pprof::index))

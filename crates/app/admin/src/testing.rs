@@ -120,7 +120,8 @@ impl TestNode {
 
     /// Sends a request to the node's routes.
     pub async fn request(&self, request: Request<Body>) -> (StatusCode, String) {
-        let response = crate::routes(self.api.clone(), "", false).oneshot(request).await.unwrap();
+        let response =
+            crate::routes(self.api.clone(), "", crate::Pprof::Disabled).oneshot(request).await.unwrap();
         let status = response.status();
         let body = axum::body::to_bytes(response.into_body(), usize::MAX).await.unwrap();
         (status, String::from_utf8(body.to_vec()).unwrap())

@@ -88,16 +88,17 @@ impl Body {
 
     /// Adds an attribute from an expression. It is written even if it equals the default.
     pub fn set(&mut self, name: &str, expression: impl Into<String>) -> &mut Self {
-        self.push(name, ItemValue::Expression(expression.into(), 0), true)
+        self.push(name, ItemValue::Expression(expression.into(), 0))
     }
 
     /// Adds a nested block that is always written.
     pub fn add(&mut self, name: &str, body: Self) -> &mut Self {
-        self.push(name, ItemValue::Block(body), true)
+        self.push(name, ItemValue::Block(body))
     }
 
-    fn push(&mut self, name: &str, value: ItemValue, always_emit: bool) -> &mut Self {
-        self.parts.push(BodyItem { name: name.to_owned(), value, always_emit });
+    /// Adds an item that is written even if it equals the default.
+    fn push(&mut self, name: &str, value: ItemValue) -> &mut Self {
+        self.parts.push(BodyItem { name: name.to_owned(), value, always_emit: true });
         self
     }
 
@@ -163,7 +164,8 @@ impl Body {
                 let rendered = expression(&with_default_if_unset(node, field), &field.type_name);
                 // An environment variable may equal the default here and differ at run time.
                 let is_dynamic = reads_environment(&rendered);
-                self.push(&field.name, ItemValue::Expression(rendered, line), is_dynamic);
+                let value = ItemValue::Expression(rendered, line);
+                self.parts.push(BodyItem { name: field.name.clone(), value, always_emit: is_dynamic });
             }
             return;
         };
@@ -179,7 +181,11 @@ impl Body {
             inner.fill(nested(), section, mapping, location, report);
             // An explicitly empty block is kept.
             let always_emit = is_empty || inner.is_dynamic();
-            self.push(&field.name, ItemValue::Block(inner), always_emit);
+            self.parts.push(BodyItem {
+                name: field.name.clone(),
+                value: ItemValue::Block(inner),
+                always_emit,
+            });
         }
     }
 
@@ -352,7 +358,7 @@ fn is_always_written(schema: &Schema, field: &Field) -> bool {
 pub fn with_authorization(mut section: Section) -> Section {
     for (old, new) in [("bearer_token", "credentials"), ("bearer_token_file", "credentials_file")] {
         if let Some(token) = section.take(old) {
-            let kind = Node { line: token.line, value: Value::Scalar("Bearer".to_owned(), true) };
+            let kind = Node { line: token.line, value: Value::text("Bearer") };
             let block = Section(vec![("type".to_owned(), kind), (new.to_owned(), token)]);
             section.put("authorization", Value::Map(block));
         }
@@ -383,7 +389,7 @@ fn named_items(node: Node, nested: &Schema) -> Vec<Node> {
     }
     let items = section.0.iter().map(|(name, node)| {
         let mut inner = node.clone().section();
-        inner.put("name", Value::Scalar(name.clone(), true));
+        inner.put("name", Value::text(name.clone()));
         Node { line: node.line, value: Value::Map(inner) }
     });
     items.collect()
@@ -462,7 +468,7 @@ pub fn logging(level: Option<Node>, format: Option<Node>, report: &mut Report) -
             }
             _ => continue,
         };
-        body.push(name, ItemValue::Expression(rendered, line), true);
+        body.push(name, ItemValue::Expression(rendered, line));
     }
     (!body.parts.is_empty()).then(|| unlabeled_block("logging", &body, report))
 }

@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use syntax::{format_duration, is_identifier, parse_duration, quoted};
 
 use super::deferred;
-use super::yaml::{Node, Value};
+use super::yaml::{Node, Quoting, Value};
 
 /// Converts a value for an argument of the given type.
 pub fn expression(node: &Node, type_name: &str) -> String {
@@ -27,7 +27,7 @@ pub fn expression(node: &Node, type_name: &str) -> String {
         (Value::Scalar(..), None, _) if type_name == "bool" && node.as_bool().is_some() => {
             node.as_bool().unwrap_or_default().to_string()
         }
-        (Value::Scalar(text, is_quoted), None, _) => scalar(text, *is_quoted, type_name),
+        (Value::Scalar(text, quoting), None, _) => scalar(text, *quoting, type_name),
         // Prometheus' form of header values: `{ values: [a], secrets: [b] }`.
         (Value::Map(section), Some(item), _) => {
             let lists = section.0.iter().map(|(_, node)| node.clone().items());
@@ -45,10 +45,10 @@ fn element_type<'a>(type_name: &'a str, outer: &str) -> Option<&'a str> {
     type_name.strip_prefix(outer)?.strip_prefix('(')?.strip_suffix(')')
 }
 
-fn scalar(text: &str, is_quoted: bool, type_name: &str) -> String {
+fn scalar(text: &str, quoting: Quoting, type_name: &str) -> String {
     match type_name {
         "duration" => quoted(&duration(text)),
-        "number" | "any" if !is_quoted && is_plain_literal(text) => text.to_owned(),
+        "number" | "any" if quoting == Quoting::Plain && is_plain_literal(text) => text.to_owned(),
         _ => quoted(text),
     }
 }

@@ -83,6 +83,15 @@ impl Format {
     }
 }
 
+/// Whether the converted scrape jobs are distributed over a cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Clustering {
+    /// Every job that scrapes metrics gets a `clustering` block.
+    Enabled,
+    /// The jobs are converted as they are.
+    Disabled,
+}
+
 /// Converts a file whose directory is unknown. Its relative paths stay relative.
 ///
 /// # Errors
@@ -91,7 +100,7 @@ pub fn convert(
     text: &str,
     format: Option<Format>,
     flags: &str,
-    clustering: bool,
+    clustering: Clustering,
     report: &mut Report,
 ) -> Result<String, String> {
     convert_with_files(text, &mut SourceFiles::default(), format, flags, clustering, report)
@@ -106,7 +115,7 @@ pub fn convert_with_files(
     files: &mut SourceFiles,
     format: Option<Format>,
     flags: &str,
-    clustering: bool,
+    clustering: Clustering,
     report: &mut Report,
 ) -> Result<String, String> {
     let extra = ExtraArgs::parse(flags, report);
@@ -132,7 +141,9 @@ pub fn convert_with_files(
     }
 
     let jobs_path = format.jobs_path();
-    if clustering && (jobs_path.is_empty() || prometheus::enable_clustering(&mut node, jobs_path) == 0) {
+    if clustering == Clustering::Enabled
+        && (jobs_path.is_empty() || prometheus::enable_clustering(&mut node, jobs_path) == 0)
+    {
         report.warn("--clustering has no effect: the file has no job that scrapes metrics");
     }
 

@@ -71,14 +71,14 @@ struct SharedSettings {
 
 /// Converts a whole configuration.
 pub fn convert(config: Section, extra: ExtraArgs, report: &mut Report) -> Vec<String> {
-    instance(config, "", extra.expand_env, report)
+    instance(config, "", extra, report)
 }
 
 /// Converts one of several configurations, whose labels begin with `prefix`.
-pub fn instance(mut config: Section, prefix: &str, expand_env: bool, report: &mut Report) -> Vec<String> {
+pub fn instance(mut config: Section, prefix: &str, extra: ExtraArgs, report: &mut Report) -> Vec<String> {
     let writer = if prefix.is_empty() { "default".to_owned() } else { to_label(prefix) };
     let mut jobs = config.take_list("scrape_configs");
-    variables(&mut config, &mut jobs, expand_env, report);
+    variables(&mut config, &mut jobs, extra.expand_env, report);
     let mut clients = config.take_list("clients");
     // Promtail's `/config` page includes a client without a URL.
     clients.extend(
@@ -182,7 +182,7 @@ fn write_client(
         client.put("batch_size", size.unwrap_or(node.value));
     }
     if client.take("drop_rate_limited_batches").and_then(|node| node.as_bool()) == Some(true) {
-        client.put("retry_on_http_429", Value::Scalar("false".to_owned(), false));
+        client.put("retry_on_http_429", Value::plain("false"));
     }
     let endpoint = report.catalog.schema("loki.write")?.field("endpoint")?.nested?;
     let (mut body, mut inner) = (Body::default(), Body::default());
@@ -267,7 +267,7 @@ impl<'a> Job<'a> {
                     section.0.iter().find(|(key, _)| key == "role").and_then(|(_, role)| role.clone().text());
                 if role.as_deref() == Some("pod") {
                     let mut selector = Section::default();
-                    selector.put("role", Value::Scalar("pod".to_owned(), true));
+                    selector.put("role", Value::text("pod"));
                     selector.put("field", Value::Expression(LOCAL_NODE_SELECTOR.to_owned()));
                     section.put("selectors", Value::Map(selector));
                 }
@@ -283,7 +283,7 @@ impl<'a> Job<'a> {
         let mut rest = self.config.take_all(&["encoding", "decompression"]);
         rest.insert("file_watch", self.global.file_watch.clone());
         let mut matching = Section::default();
-        matching.put("enabled", Value::Scalar("true".to_owned(), false));
+        matching.put("enabled", Value::plain("true"));
         matching.0.extend(self.global.sync_period.clone().map(|period| ("sync_period".to_owned(), period)));
         rest.put("file_match", Value::Map(matching));
         out.extend(block::fill_component(

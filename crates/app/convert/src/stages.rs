@@ -115,7 +115,7 @@ fn metrics(mut metrics: Section, report: &mut Report) -> Body {
                 &addition,
             );
         }
-        section.put("name", Value::Scalar(name, true));
+        section.put("name", Value::text(name));
         let mut inner = Body::default();
         if !section.has("max_idle_duration") {
             inner.set("max_idle_duration", "\"0s\"");

@@ -21,11 +21,20 @@ pub struct Node {
     pub value: Value,
 }
 
+/// Whether a scalar is certainly a string.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Quoting {
+    /// It is quoted, or tagged as a string.
+    Quoted,
+    /// It may be a number, a boolean or null.
+    Plain,
+}
+
 /// A YAML value, or its replacement during a conversion.
 #[derive(Clone, Debug)]
 pub enum Value {
-    /// A scalar, and whether it is quoted. An unquoted one may be a number or boolean.
-    Scalar(String, bool),
+    /// A scalar.
+    Scalar(String, Quoting),
     /// An expression in the configuration language, inserted by a converter.
     Expression(String),
     /// A string expression whose result is parsed as YAML if the setting is not a string. It comes from a
@@ -44,12 +53,12 @@ pub struct Section(pub Vec<(String, Node)>);
 impl Value {
     /// Creates a string.
     pub fn text(text: impl Into<String>) -> Self {
-        Self::Scalar(text.into(), true)
+        Self::Scalar(text.into(), Quoting::Quoted)
     }
 
     /// Creates a number or boolean.
     pub fn plain(text: &str) -> Self {
-        Self::Scalar(text.to_owned(), false)
+        Self::Scalar(text.to_owned(), Quoting::Plain)
     }
 
     /// Creates a mapping.
@@ -181,12 +190,12 @@ impl Section {
 impl Node {
     /// Whether the value is null.
     pub fn is_null(&self) -> bool {
-        matches!(&self.value, Value::Scalar(text, false) if ["", "~", "null", "Null", "NULL"].contains(&&**text))
+        matches!(&self.value, Value::Scalar(text, Quoting::Plain) if ["", "~", "null", "Null", "NULL"].contains(&&**text))
     }
 
     /// Parses a YAML 1.1 boolean: <https://yaml.org/type/bool.html>
     pub fn as_bool(&self) -> Option<bool> {
-        let Value::Scalar(text, false) = &self.value else { return None };
+        let Value::Scalar(text, Quoting::Plain) = &self.value else { return None };
         match text.to_lowercase().as_str() {
             "true" | "yes" | "on" | "y" => Some(true),
             "false" | "no" | "off" | "n" => Some(false),
@@ -291,7 +300,8 @@ impl<'a, E: Iterator<Item = Result<(Event<'a>, usize), ScanError>>> Reader<E> {
         let (anchor, value) = match event {
             Event::Scalar(text, style, anchor, tag) => {
                 let is_string = style != ScalarStyle::Plain || tag.is_some_and(|tag| tag.suffix() == "str");
-                (anchor, Value::Scalar(text.into_owned(), is_string))
+                let quoting = if is_string { Quoting::Quoted } else { Quoting::Plain };
+                (anchor, Value::Scalar(text.into_owned(), quoting))
             }
             Event::SequenceStart(_, anchor, _) => {
                 let mut items = Vec::new();
@@ -367,7 +377,7 @@ pub fn write(node: &Node) -> String {
             };
             section.0.iter().map(entry).collect()
         }
-        Value::Scalar(text, false) if !text.contains('\n') => format!("{text}\n"),
+        Value::Scalar(text, Quoting::Plain) if !text.contains('\n') => format!("{text}\n"),
         Value::Scalar(text, _) | Value::Expression(text) | Value::Substitution(text) => scalar(text) + "\n",
     }
 }

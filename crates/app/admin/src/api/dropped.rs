@@ -121,7 +121,7 @@ fn visit_dropped(api: &Api, scraped_elsewhere: ScrapedElsewhere, visit: &mut Vis
     let pools = api.targets.pools();
     let scraped = pools.iter().flat_map(|pool| pool.targets.iter()).map(|target| target.discovered.clone());
     let results = RelabelResults::collect(&api.controller).mark_scraped(scraped.collect());
-    results.visit(false, visit);
+    results.visit(DroppedKind::Unscraped, visit);
     let mut unlisted = 0;
     for pool in &pools {
         unlisted += pool.dropped_count.saturating_sub(pool.dropped.len());
@@ -137,7 +137,7 @@ fn visit_dropped(api: &Api, scraped_elsewhere: ScrapedElsewhere, visit: &mut Vis
         }
     }
     if scraped_elsewhere == ScrapedElsewhere::Include {
-        results.visit(true, visit);
+        results.visit(DroppedKind::ScrapedElsewhere, visit);
     }
     unlisted
 }
@@ -214,6 +214,13 @@ struct RelabelResults {
     inputs_by_output: HashMap<Labels, Vec<Labels>>,
 }
 
+/// Whether a target that one component drops is scraped through another.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum DroppedKind {
+    Unscraped,
+    ScrapedElsewhere,
+}
+
 impl RelabelResults {
     fn collect(controller: &Controller) -> Self {
         let mut results = Self::default();
@@ -257,8 +264,9 @@ impl RelabelResults {
         self
     }
 
-    /// Visits the dropped targets that are, or are not, scraped through another component.
-    fn visit(&self, is_scraped: bool, visit: &mut Visitor<'_>) {
+    /// Visits the dropped targets of one kind.
+    fn visit(&self, kind: DroppedKind, visit: &mut Visitor<'_>) {
+        let is_scraped = kind == DroppedKind::ScrapedElsewhere;
         let suffix = if is_scraped { "; it is scraped through another component" } else { "" };
         for component in &self.components {
             for (target, rule) in component.targets.iter().zip(&component.dropping_rules) {
@@ -296,8 +304,8 @@ mod tests {
 
     fn described(results: &RelabelResults) -> Vec<DroppedTarget> {
         let mut all = Vec::new();
-        for is_scraped in [false, true] {
-            results.visit(is_scraped, &mut |describe| all.push(describe()));
+        for kind in [DroppedKind::Unscraped, DroppedKind::ScrapedElsewhere] {
+            results.visit(kind, &mut |describe| all.push(describe()));
         }
         all
     }

@@ -118,7 +118,7 @@ async fn component_details(api: &Api) -> std::io::Result<Vec<u8>> {
 /// Returns the response body of a local route.
 async fn fetch_route(api: &Api, path: &str) -> Vec<u8> {
     let Ok(request) = Request::get(path).body(Body::empty()) else { return Vec::new() };
-    let response = match crate::routes(api.clone(), "", true).oneshot(request).await {
+    let response = match crate::routes(api.clone(), "", crate::Pprof::Enabled).oneshot(request).await {
         Ok(response) => response,
         Err(never) => match never {},
     };

@@ -3,6 +3,7 @@
 //! Values keep their lines, so that errors about the result apply to the original file.
 
 use anyhow::{Result, anyhow, bail};
+use convert::yaml::Quoting;
 pub use convert::yaml::{Node, Section, Value};
 
 /// Parses the first document, and resolves its aliases and merge keys.
@@ -103,8 +104,8 @@ struct Writer {
 impl Writer {
     fn value(&mut self, value: &Value) {
         match value {
-            Value::Scalar(text, false) if text.is_empty() => self.text.push_str("null"),
-            Value::Scalar(text, false) if may_be_typed(text) => self.text.push_str(text),
+            Value::Scalar(text, Quoting::Plain) if text.is_empty() => self.text.push_str("null"),
+            Value::Scalar(text, Quoting::Plain) if may_be_typed(text) => self.text.push_str(text),
             Value::Scalar(text, _) | Value::Expression(text) | Value::Substitution(text) => self.quoted(text),
             Value::List(items) => {
                 self.text.push('[');

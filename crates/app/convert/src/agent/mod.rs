@@ -110,7 +110,7 @@ fn logs(mut logs: Section, report: &mut Report) -> Vec<String> {
             instance.insert("clients", clients.clone());
         }
         instance.put("global", Value::Map(global.clone()));
-        blocks.extend(promtail::instance(instance, &format!("logs_{name}"), false, report));
+        blocks.extend(promtail::instance(instance, &format!("logs_{name}"), ExtraArgs::default(), report));
     }
     report.unsupported_keys("logs", logs);
     blocks

@@ -3,7 +3,7 @@
 use syntax::quoted;
 
 use super::super::Report;
-use super::super::yaml::{Node, Section, Value};
+use super::super::yaml::{Node, Quoting, Section, Value};
 use super::pipelines::Signal;
 use crate::untyped;
 
@@ -69,8 +69,8 @@ fn set_statement(id: &str, name: &str, action: &mut Section, report: &mut Report
     let value = match action.take("value").map(|node| node.value) {
         // `set` ignores nil, as the action ignores a missing source attribute.
         None => attribute(&action.take_text("from_attribute")?),
-        Some(Value::Scalar(text, true)) => quoted(&text),
-        Some(Value::Scalar(text, false)) => plain_literal(&text),
+        Some(Value::Scalar(text, Quoting::Quoted)) => quoted(&text),
+        Some(Value::Scalar(text, Quoting::Plain)) => plain_literal(&text),
         // The value of an environment variable is known only at run time, so it is quoted then.
         Some(Value::Expression(value)) => {
             let (prefix, suffix) = (quoted(&prefix), quoted(&suffix));

@@ -26,14 +26,14 @@ fn assert_contains_all(text: &str, parts: &[&str]) {
 /// Returns the output and the report, without requiring that the output is valid.
 fn attempted(text: &str) -> (String, Vec<String>) {
     let mut report = Report::new(catalog::test_families());
-    let text = convert(text, None, "", false, &mut report).unwrap();
+    let text = convert(text, None, "", Clustering::Disabled, &mut report).unwrap();
 
     (text, report.lines)
 }
 
 fn converted_with(format: Format, text: &str, flags: &str) -> (String, Vec<String>) {
     let mut report = Report::new(catalog::test_families());
-    let text = convert(text, Some(format), flags, false, &mut report).unwrap();
+    let text = convert(text, Some(format), flags, Clustering::Disabled, &mut report).unwrap();
     let source = runtime::Source::text("converted.alloy", &*text);
     let actual = runtime::validate(&source, catalog::test_families(), syntax::Stability::Experimental, "");
     assert!(!actual.diagnostics.has_errors(), "{text}\n{}", actual.diagnostics);
@@ -110,7 +110,7 @@ fn errors_have_source_line_numbers() {
                 - {target_label: a}\n  - {regex: '(', action: keep}\n  scrape_interval: soon\n\
                 - job_name: a\n  file_sd_configs:\n  - {}\n- scheme: http";
     let mut report = Report::new(catalog::test_families());
-    convert(file, None, "", false, &mut report).unwrap();
+    convert(file, None, "", Clustering::Disabled, &mut report).unwrap();
     for expected in [
         "4: prometheus.remote_write.default: \"x\" should be number",
         "10: discovery.relabel.a: error parsing regexp",
@@ -144,7 +144,7 @@ fn clustering_applies_to_jobs_but_not_integrations() {
         ("clients: [{url: http://l}]\nscrape_configs: [{job_name: a, journal: {}}]".to_owned(), 0),
     ] {
         let mut report = Report::new(catalog::test_families());
-        let text = convert(&file, None, "", true, &mut report).unwrap();
+        let text = convert(&file, None, "", Clustering::Enabled, &mut report).unwrap();
         assert_eq!(text.matches("clustering {\n\t\tenabled = true").count(), clustered_jobs, "{text}");
         assert!(!report.has_errors(), "{:?}", report.lines);
         assert_eq!(report.lines.concat().contains("--clustering has no effect"), clustered_jobs == 0);
@@ -325,8 +325,13 @@ fn omitted_keys_are_reported_with_their_line() {
             "{file}\n{report:?}"
         );
     }
-    let alloy_syntax =
-        convert("loki.echo \"a\" { }", None, "", false, &mut Report::new(catalog::test_families()));
+    let alloy_syntax = convert(
+        "loki.echo \"a\" { }",
+        None,
+        "",
+        Clustering::Disabled,
+        &mut Report::new(catalog::test_families()),
+    );
     assert!(alloy_syntax.unwrap_err().contains("needs no conversion"));
 }
 
@@ -496,7 +501,7 @@ fn report_suggests_additions_for_behavior_differences() {
         ),
     ] {
         let mut report = Report::new(catalog::test_families());
-        let text = convert(file, Some(format), "", false, &mut report).unwrap();
+        let text = convert(file, Some(format), "", Clustering::Disabled, &mut report).unwrap();
         assert!(
             !text.contains(absent) && report.lines.concat().contains(expected),
             "{text}{:#?}",
@@ -540,7 +545,7 @@ fn alloys_pairs_are_the_same_byte_for_byte() {
         let file = std::fs::read_to_string(path.with_extension("yaml")).unwrap();
         let mut report = Report::new(catalog::test_families());
         report.omits_ineffective_defaults = false;
-        let actual = convert(&file, Some(Format::Promtail), "", false, &mut report).unwrap();
+        let actual = convert(&file, Some(Format::Promtail), "", Clustering::Disabled, &mut report).unwrap();
         if actual == expected {
             same += 1;
         } else {

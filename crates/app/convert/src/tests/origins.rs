@@ -14,7 +14,14 @@ struct Converter(PathBuf);
 impl SourceConverter for Converter {
     fn convert(&self, text: &str) -> Result<Conversion, String> {
         let mut report = Report::new(catalog::test_families());
-        let text = convert_with_files(text, &mut SourceFiles::of(&self.0), None, "", false, &mut report)?;
+        let text = convert_with_files(
+            text,
+            &mut SourceFiles::of(&self.0),
+            None,
+            "",
+            Clustering::Disabled,
+            &mut report,
+        )?;
 
         Ok(Conversion { origins: report.origins_of(&text), text, warnings: Vec::new() })
     }

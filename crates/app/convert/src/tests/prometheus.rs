@@ -112,7 +112,7 @@ fn included_files_have_their_own_directory_and_lines() {
 
     let mut files = SourceFiles::of(&path);
     let mut report = Report::new(catalog::test_families());
-    let text = convert_with_files(main, &mut files, None, "", true, &mut report).unwrap();
+    let text = convert_with_files(main, &mut files, None, "", Clustering::Enabled, &mut report).unwrap();
 
     let absolute = |name: &str| syntax::quoted(&directory.path().join(name).display().to_string());
     assert_contains_all(&text, &[&absolute("token"), &absolute("jobs/a.json"), "files = [\"a\"]"]);

@@ -145,7 +145,7 @@ async fn accept(mut listener: TcpListener, mut context: RelayContext) {
         let Ok(permit) = Arc::clone(&permits).acquire_owned().await else { return };
         let accepted = tokio::select! {
             accepted = listener.accept() => Some(accepted),
-            Ok(()) = context.wait_for_refusal(true) => None,
+            Ok(()) = context.wait_for_refusal() => None,
         };
 
         match accepted {
@@ -173,7 +173,7 @@ async fn refuse_until_healed(context: &mut RelayContext) -> std::io::Result<TcpL
     socket.set_reuseaddr(true)?;
     socket.bind(context.relay)?;
 
-    context.wait_for_refusal(false).await.map_err(std::io::Error::other)?;
+    context.wait_for_end_of_refusal().await.map_err(std::io::Error::other)?;
     socket.listen(BACKLOG)
 }
 
@@ -229,13 +229,19 @@ async fn copy(mut from: ReadHalf<'_>, mut to: WriteHalf<'_>, delay: &Delay) -> s
     }
 }
 
+fn any_refuses(partitions: &[(u64, Partition)]) -> bool {
+    partitions.iter().any(|(_, partition)| partition.mode == PartitionMode::Refuse)
+}
+
 impl RelayContext {
-    /// Waits until the presence of a partition that refuses connections is as `expected`.
-    async fn wait_for_refusal(&mut self, expected: bool) -> Result<(), watch::error::RecvError> {
-        let is_expected = |partitions: &Arc<Vec<(u64, Partition)>>| {
-            partitions.iter().any(|(_, partition)| partition.mode == PartitionMode::Refuse) == expected
-        };
-        self.partitions.wait_for(is_expected).await.map(drop)
+    /// Waits until a partition refuses connections.
+    async fn wait_for_refusal(&mut self) -> Result<(), watch::error::RecvError> {
+        self.partitions.wait_for(|partitions| any_refuses(partitions)).await.map(drop)
+    }
+
+    /// Waits until no partition refuses connections.
+    async fn wait_for_end_of_refusal(&mut self) -> Result<(), watch::error::RecvError> {
+        self.partitions.wait_for(|partitions| !any_refuses(partitions)).await.map(drop)
     }
 
     /// Waits until the connection from `from` is not stalled. Returns `false` if it must be reset.

@@ -151,19 +151,26 @@ fn form(ids: BTreeSet<&str>, request: &PageRequest) -> Form {
 
 /// Returns a component with everything upstream and downstream of it.
 fn connected_to<'a>(id: &'a str, edges: &[(&'a str, &'a str)]) -> BTreeSet<&'a str> {
-    let follow = |is_upstream: bool| {
-        let (mut visited, mut next) = (BTreeSet::from([id]), vec![id]);
-        while let Some(current) = next.pop() {
-            for (from, to) in edges {
-                let (near, far) = if is_upstream { (to, from) } else { (from, to) };
-                if *near == current && visited.insert(*far) {
-                    next.push(far);
-                }
+    if id.is_empty() {
+        return BTreeSet::new();
+    }
+
+    let reversed: Vec<_> = edges.iter().map(|&(from, to)| (to, from)).collect();
+    &reachable_from(id, edges) | &reachable_from(id, &reversed)
+}
+
+/// Returns a component with everything that the edges lead to from it.
+fn reachable_from<'a>(id: &'a str, edges: &[(&'a str, &'a str)]) -> BTreeSet<&'a str> {
+    let mut visited = BTreeSet::from([id]);
+    let mut next = vec![id];
+    while let Some(current) = next.pop() {
+        for &(from, to) in edges {
+            if from == current && visited.insert(to) {
+                next.push(to);
             }
         }
-        visited
-    };
-    if id.is_empty() { BTreeSet::new() } else { &follow(true) | &follow(false) }
+    }
+    visited
 }
 
 /// Returns the state of each component. A module is degraded if anything in it is, since it may be collapsed.
