@@ -122,6 +122,8 @@ impl RejectionTracker {
 pub(crate) struct Evidence {
     /// When the receiver last accepted a whole request. A partial write may have stored nothing.
     pub accepted_at: Option<Instant>,
+    /// The newest time of a payload that it has accepted, in milliseconds since the epoch.
+    pub accepted_time: i64,
     /// When it last rejected a request of this queue, not of a partition.
     pub rejected_at: Option<Instant>,
     /// The rejected rows that were dropped since the last success.
@@ -134,8 +136,9 @@ pub(crate) struct Evidence {
 
 impl Evidence {
     /// Records an accepted request. It shows nothing about rows that were rejected while it was in flight.
-    pub fn record_accepted(&mut self, kept_before_request: u64) {
+    pub fn record_accepted(&mut self, time: i64, kept_before_request: u64) {
         self.accepted_at = Some(Instant::now());
+        self.accepted_time = self.accepted_time.max(time);
         self.dropped_rows = 0;
         self.kept_before_success = self.kept_before_success.max(kept_before_request);
     }

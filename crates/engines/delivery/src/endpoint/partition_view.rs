@@ -18,11 +18,6 @@ impl<P: Payload> Endpoint<P> {
         self.partitions.read().range(..PartitionKey::Isolation).map(|(_, queue)| queue.clone()).collect()
     }
 
-    /// Returns the undelivered rows of the isolation queue.
-    pub(crate) fn isolated_rows(&self) -> u64 {
-        self.partitions.read().get(&PartitionKey::Isolation).map_or(0, |queue| queue.backlog_rows())
-    }
-
     /// Returns the bytes that the partitions have in memory.
     pub(crate) fn partition_bytes(&self) -> usize {
         self.partitions.read().values().map(|queue| queue.with_queue(|queue| queue.usage().bytes)).sum()

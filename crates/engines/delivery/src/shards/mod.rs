@@ -245,7 +245,7 @@ impl<R: Protocol> Shard<R> {
         match response.outcome {
             Outcome::Accepted | Outcome::Partial(_) => {
                 if response.outcome == Outcome::Accepted {
-                    context.main.evidence.lock().record_accepted(kept_before_request);
+                    context.main.evidence.lock().record_accepted(request.first().time(), kept_before_request);
                 }
                 context.size_limit.record_success(built.bytes, elapsed);
                 self.splits.record_accepted(elapsed, now);

@@ -7,7 +7,7 @@
 //!    all of them. Until then, rejected rows are kept in the isolation queue, where they delay nothing.
 //!
 //! No setting causes an error about a sample's time, so those rules do not apply to it. A search that
-//! exceeds its budget continues in the isolation queue, after a time error only while that queue is short.
+//! exceeds its budget continues in the isolation queue, whose disk quota bounds it.
 
 use std::time::Duration;
 
@@ -20,17 +20,16 @@ use crate::endpoint::SERVED_WINDOW;
 use crate::partition_key::QueueRole;
 use crate::payload::Payload as _;
 use crate::protocol::Protocol;
-use crate::response::{Outcome, Response};
+use crate::response::{OUT_OF_BOUNDS, Outcome, Response, TOO_OLD};
 
 /// How long a shard waits for the response to a request without data, if the protocol sets no lower limit.
 const EMPTY_REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// After a success, this many rows may be dropped if nothing else is queued. The last invalid rows of a burst
 /// would otherwise wait for data that may never come. It bounds the loss when a setting becomes wrong.
 const MAX_TRAILING_ROWS: u64 = 10;
-/// After a time error, a search moves to the isolation queue only while that has fewer rows than this. Each
-/// rejected row takes two serial requests there, so the backlog of a crashed node would take days. Valid rows
-/// gain little from a longer queue, because newer samples of their series overtake them.
-const MAX_TIME_SEARCH_ROWS: u64 = 20_000;
+/// Prometheus appends no sample in order that is this many milliseconds older than its newest one
+/// (`appendableMinValidTime` in `tsdb/head_append.go`).
+const APPENDABLE_MS: i64 = 3_600_000;
 /// A search with slower requests than this is spread over all shards, if the queue is behind.
 const SLOW_REJECTION: Duration = Duration::from_millis(100);
 
@@ -60,7 +59,7 @@ impl<R: Protocol> Shard<R> {
         let is_free =
             *role == QueueRole::Isolation && (rejection.is_about_time() || self.may_drop_rejected());
         let cause = if is_free { SplitCause::Limit } else { SplitCause::Rejection };
-        !is_out_of_bounds(request, rejection) && self.splits.split(&request.slices, cause, now)
+        !self.has_expired(request, rejection) && self.splits.split(&request.slices, cause, now)
     }
 
     /// Drops a rejected request that cannot be split, unless its data may not be the cause.
@@ -76,8 +75,7 @@ impl<R: Protocol> Shard<R> {
         }
 
         if rejection.is_about_time() {
-            let is_proven_invalid = request.built.rows == 1 || is_out_of_bounds(request, &rejection);
-            if is_proven_invalid || self.context.main.isolated_rows() >= MAX_TIME_SEARCH_ROWS {
+            if request.built.rows == 1 || self.has_expired(request, &rejection) {
                 return self.discard(request, &rejection);
             }
             return self.keep_rejected(request, &rejection).await;
@@ -145,9 +143,15 @@ impl<R: Protocol> Shard<R> {
         let rows_at_stake = evidence.dropped_rows + status.pending_samples as u64 + status.disk_samples;
         rows_at_stake <= 1 || is_working && (precedes_success || rows_at_stake <= MAX_TRAILING_ROWS)
     }
-}
 
-/// Returns whether a request is from one scrape whose timestamp the receiver accepts for no series.
-fn is_out_of_bounds<R: Protocol>(request: &Request<R>, rejection: &Response) -> bool {
-    request.slices.len() == 1 && request.first().expires_as_a_whole() && rejection.is_out_of_bounds()
+    /// Returns whether a request is from one scrape whose timestamp the receiver accepts for no series. This
+    /// ends the search in an outdated backlog, which takes two requests per rejected row.
+    fn has_expired(&self, request: &Request<R>, rejection: &Response) -> bool {
+        // With an out-of-order window, a recent time is too old only for the series that have a newer sample.
+        let oldest_appendable = self.context.main.evidence.lock().accepted_time - APPENDABLE_MS;
+        let is_too_old = rejection.mentions(TOO_OLD) && request.first().time() < oldest_appendable;
+
+        let has_one_timestamp = request.slices.len() == 1 && request.first().expires_as_a_whole();
+        has_one_timestamp && (is_too_old || rejection.mentions(OUT_OF_BOUNDS))
+    }
 }

@@ -109,22 +109,38 @@ async fn peers_get_a_timeout_for_a_node_whose_requests_are_all_rejected() {
     assert_eq!(harness.endpoint().report(&[0]).activity, Activity::Idle);
 }
 
-/// A crashed node returns after another node has delivered newer samples of its targets.
+/// A crashed node returns after another node has delivered newer samples of most of its series.
 #[tokio::test(start_paused = true)]
-async fn search_of_a_large_rejected_backlog_is_bounded() {
-    const BACKLOG_ROWS: u32 = 200_000;
+async fn valid_rows_of_a_large_rejected_backlog_arrive() {
+    const BACKLOG_ROWS: u32 = 30_000;
     const SERIES: u8 = 250;
 
-    let script = rejecting("out of order sample", |id| *id < BACKLOG_ROWS);
-    let harness = Harness::start(|_| {}, script);
+    let is_invalid = |id: &u32| id % u32::from(SERIES) != 200;
+    let harness = Harness::start(|_| {}, rejecting("too old sample", is_invalid));
     harness.set_latency(Duration::from_millis(10));
 
-    // The last scrape is valid.
-    let scrapes = (0..=BACKLOG_ROWS / u32::from(SERIES)).map(|scrape| Items::scrape(scrape, SERIES));
+    let scrapes = (0..BACKLOG_ROWS / u32::from(SERIES)).map(|scrape| Items::scrape(scrape, SERIES));
     harness.endpoint().adopt(scrapes.collect()).unwrap();
+    sleep(20 * MINUTE).await;
+
+    assert_eq!(harness.stored_sorted(), Vec::from_iter((0..BACKLOG_ROWS).filter(|id| !is_invalid(id))));
+    assert_eq!(harness.stored().len() + harness.dropped().len(), BACKLOG_ROWS as usize);
+}
+
+#[tokio::test(start_paused = true)]
+async fn scrapes_that_are_too_old_for_every_series_are_not_searched() {
+    const BACKLOG_ROWS: u32 = 20_000;
+    const SERIES: u8 = 250;
+
+    let harness = Harness::start(|_| {}, rejecting("too old sample", |id| *id < BACKLOG_ROWS));
+    harness.set_latency(Duration::from_millis(10));
+
+    // The time of a scrape is its first ID, so the last scrape is two hours newer than the backlog.
+    let numbers = (0..BACKLOG_ROWS / u32::from(SERIES)).chain([7_200_000 / u32::from(SERIES)]);
+    harness.endpoint().adopt(numbers.map(|number| Items::scrape(number, SERIES)).collect()).unwrap();
     sleep(10 * MINUTE).await;
 
     assert_eq!(harness.stored().len(), usize::from(SERIES));
     assert_eq!(harness.dropped().len(), BACKLOG_ROWS as usize);
-    assert!(harness.requests() < 50_000, "{} requests", harness.requests());
+    assert!(harness.requests() < 2000, "{} requests", harness.requests());
 }
