@@ -35,6 +35,9 @@ pub enum Outcome {
     TooLarge,
     /// The attempt failed, and the response does not show that the data is invalid.
     Failed,
+    /// The receiver got this many rows from the start of the request, at least one, and then failed. Only for
+    /// protocols that filter no rows.
+    Interrupted(usize),
     /// The protocol has switched to another encoding, so the request must be built again.
     Renegotiated,
     /// The request could not be built, so nothing was sent.

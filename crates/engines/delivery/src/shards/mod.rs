@@ -7,6 +7,7 @@
 //! | Outcome | Action | Module |
 //! |---|---|---|
 //! | accepted, or stored in part | The rows leave the queue. | this one |
+//! | interrupted | The first rows leave the queue, and the others form a new request. | this one |
 //! | rejected as a whole | Split between payloads, then rows. Only rejected rows are dropped. | `splits` |
 //! | rejected, and not to be split | Drop if the rows are proven invalid, else isolate. | `rejection` |
 //! | too large | Split, and build smaller requests for a while. | `splits`, `size_limit` |
@@ -37,13 +38,14 @@ use crate::config::QueueConfig;
 use crate::endpoint::Endpoint;
 use crate::partition_key::QueueRole;
 use crate::partitions::{Partitions, StartFn};
+use crate::payload::Payload as _;
 use crate::protocol::{BuiltRequest, Protocol};
 use crate::queue::{Position, Resolution, Slice, Step};
 use crate::read_gate::ReadGate;
 use crate::response::{Outcome, Response};
 use crate::size_limit::{LearnedSizeLimit, MIN_LIMIT};
 use attempts::RetryState;
-use request::Request;
+use request::{Request, first_rows};
 use splits::{SplitCause, SplitStack};
 
 /// A receiver that takes longer than this to respond counts as failing for the purpose of memory limits.
@@ -253,6 +255,7 @@ impl<R: Protocol> Shard<R> {
                 self.finish(request, started);
                 return AttemptResult::Stored;
             }
+            Outcome::Interrupted(rows) => self.resolve(&first_rows(slices.clone(), rows), Resolution::Final),
             Outcome::Renegotiated => {}
             Outcome::Rejected if self.split_rejected(request, &response, elapsed) => {}
             Outcome::Failed | Outcome::Rejected => return AttemptResult::Failed(response),

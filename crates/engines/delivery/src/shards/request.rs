@@ -47,14 +47,7 @@ impl<R: Protocol> Request<R> {
         let built = protocol.build(&mut payloads.next().into_iter().chain(payloads), max_bytes, state);
 
         // At least one row is covered, so that a lane always makes progress.
-        let mut rows = built.rows.max(1);
-        slices.retain_mut(|slice| {
-            let is_covered = rows > 0;
-            slice.rows.end = slice.rows.end.min(slice.rows.start + rows);
-            rows -= slice.rows.len();
-            is_covered
-        });
-        Self { built, slices }
+        Self { slices: first_rows(slices, built.rows.max(1)), built }
     }
 
     /// Returns its first payload, which stands for the partition of all of them.
@@ -81,6 +74,17 @@ impl<R: Protocol> Request<R> {
     pub fn end(&self) -> Position {
         self.slices.last().map_or(Position::START, Slice::end)
     }
+}
+
+/// Returns the slices that cover the first `rows` rows of `slices`.
+pub(super) fn first_rows<P: Payload>(mut slices: Vec<Slice<P>>, mut rows: usize) -> Vec<Slice<P>> {
+    slices.retain_mut(|slice| {
+        let is_covered = rows > 0;
+        slice.rows.end = slice.rows.end.min(slice.rows.start + rows);
+        rows -= slice.rows.len();
+        is_covered
+    });
+    slices
 }
 
 /// Returns the `following` slices that may share a request with `first`: those of its group, up to the first

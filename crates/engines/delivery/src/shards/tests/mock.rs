@@ -11,8 +11,8 @@ use tokio::runtime::Handle;
 
 use crate::{
     BufferConfig, BuiltRequest, Codec, Config, Counters, Delivery, DiskConfig, DrainResult, Endpoint,
-    MalformedRecord, OpenedDelivery, OrderRequirement, Payload, Protocol, QueueConfig, RecordHeader, Records,
-    Response, Status, WhenFull, classify,
+    MalformedRecord, OpenedDelivery, OrderRequirement, Outcome, Payload, Protocol, QueueConfig, RecordHeader,
+    Records, Response, Status, WhenFull, classify,
 };
 
 /// Rows of one tenant. It serves as payload and as request.
@@ -180,7 +180,9 @@ impl Protocol for MockProtocol {
         let response = self.script.lock()(request);
         let mut recorded = self.recorded.lock();
         recorded.requests += 1;
-        if response.status == 200 {
+        if let Outcome::Interrupted(rows) = response.outcome {
+            recorded.stored.extend(&request.ids[..rows]);
+        } else if response.status == 200 {
             recorded.stored.extend(&request.ids);
         }
         response

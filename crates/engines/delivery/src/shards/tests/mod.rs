@@ -378,3 +378,17 @@ async fn valid_rows_do_not_wait_behind_a_flood_of_invalid_ones() {
 
     assert_eq!(harness.stored(), (10..160).step_by(20).collect::<Vec<_>>());
 }
+
+#[tokio::test(start_paused = true)]
+async fn interrupted_request_continues_after_the_rows_that_arrived() {
+    let script = |request: &Items| match request.ids.len() {
+        ..=70 => respond(200),
+        _ => Response::new(Outcome::Interrupted(70), 0, "connection reset".to_owned()),
+    };
+    let harness = Harness::start(|_| {}, script);
+
+    (0..6).for_each(|payload| harness.send(Items::new("", payload * 50..(payload + 1) * 50)));
+    sleep(MINUTE).await;
+
+    assert_eq!(harness.stored(), Vec::from_iter(0..300));
+}
