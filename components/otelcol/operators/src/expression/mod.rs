@@ -10,6 +10,7 @@ mod predicates;
 mod scope;
 #[cfg(test)]
 mod tests;
+mod time;
 
 use std::borrow::Cow;
 use std::cmp::Ordering;
@@ -21,6 +22,7 @@ use regex::Regex;
 use self::operator::BinaryOp;
 use self::predicates::PredicateCall;
 use self::scope::{Budget, Element, Scope, Slot, Variable};
+use self::time::{TimeExpression, TimeQuery};
 use crate::entry::{Entry, Map, Value, child, expect_text, type_name};
 use crate::field::Root;
 
@@ -56,6 +58,8 @@ pub(crate) enum Expression {
     Call(&'static str, Vec<Self>),
     Predicate(Box<PredicateCall>),
     Pointer(Pointer),
+    Time(Box<TimeExpression>),
+    TimeQuery(Box<TimeQuery>),
 }
 
 /// A variable of the innermost predicate.
@@ -107,6 +111,8 @@ impl Expression {
             Self::Root(root) => return Ok(Cow::Borrowed(root.of(scope.entry))),
             Self::Pointer(pointer) => return pointer.resolve(scope.element),
             Self::Predicate(call) => call.evaluate(scope)?,
+            Self::Time(time) => Value::from(time.evaluate(scope)?.to_string()),
+            Self::TimeQuery(query) => query.evaluate(scope)?,
             Self::List(items) => Value::List(evaluate_all(items, scope)?),
             Self::Map(pairs) => Value::Map(evaluate_map(pairs, scope)?),
             Self::Let { slot, value, body } => evaluate_let(*slot, value, body, scope)?,

@@ -8,8 +8,9 @@ use super::literal::parse_number;
 use super::operator::BinaryOp;
 use super::predicates::{Function, PREDICATE_FUNCTIONS, PredicateCall};
 use super::scope::Slot;
+use super::time::{self, TIME_FUNCTIONS, TimeExpression};
 use super::{Expression, Pointer};
-use crate::entry::{Value, text_value};
+use crate::entry::{Value, expect_text, text_value};
 use crate::field::Root;
 
 /// Limits the depth of the tree, and therefore the recursion of the parser and the evaluator.
@@ -139,6 +140,9 @@ impl<'a> Parser<'a> {
 
         self.require("=")?;
         let value = self.conditional(depth)?;
+        if let Expression::Time(_) = value {
+            return Err("a variable cannot hold a time or a duration; repeat its expression".to_owned());
+        }
         self.require(";")?;
 
         let slot = Slot(self.variables.len());
@@ -193,6 +197,11 @@ impl<'a> Parser<'a> {
                     return Err("the pattern after `matches` must be a string literal".to_owned());
                 }
                 (BinaryOp::Range, right) => Expression::Range(left.into(), right.into()),
+                (_, right)
+                    if matches!((&left, &right), (Expression::Time(_), _) | (_, Expression::Time(_))) =>
+                {
+                    time::compile_binary(operator, left, right)?
+                }
                 (_, right) => Expression::Binary(operator, left.into(), right.into()),
             };
             if is_negated {
@@ -223,13 +232,43 @@ impl<'a> Parser<'a> {
             value = if self.accept("[") {
                 self.subscript(value, is_optional, depth)?
             } else if is_optional_access || (!self.rest.starts_with("..") && self.accept(".")) {
-                let key = Expression::Literal(text_value(self.name()?));
-                Expression::Member(value.into(), key.into(), is_optional)
+                let name = self.name()?;
+                match value {
+                    Expression::Time(receiver) => self.time_method(receiver, name, depth)?,
+                    _ => Expression::Member(
+                        value.into(),
+                        Expression::Literal(text_value(name)).into(),
+                        is_optional,
+                    ),
+                }
             } else {
                 return Ok(value);
             };
             depth = deeper(depth)?;
         }
+    }
+
+    /// Parses the arguments of a method of a time or a duration.
+    fn time_method(
+        &mut self,
+        receiver: Box<TimeExpression>,
+        name: &str,
+        depth: usize,
+    ) -> Result<Expression, String> {
+        self.require("(")?;
+        if name != "In" {
+            return time::compile_method(*receiver, name, self.list(")", depth)?);
+        }
+
+        let is_zone = self.accept("timezone") && self.accept("(") && self.rest.starts_with(['"', '\'', '`']);
+        if !is_zone {
+            return Err("In() needs a literal zone, as in In(timezone('Europe/Zurich'))".to_owned());
+        }
+        let zone = time::load_zone(expect_text(&self.string()?)?)?;
+
+        self.require(")")?;
+        self.require(")")?;
+        Ok(TimeExpression::InZone(receiver, zone).into())
     }
 
     /// Parses the rest of `parent[key]` or `parent[from:to]` after the opening bracket.
@@ -329,9 +368,14 @@ impl<'a> Parser<'a> {
             return self.predicate_call(name, function, piped, depth);
         }
 
+        if TIME_FUNCTIONS.contains(&name) {
+            return time::compile_call(name, piped.into_iter().chain(self.list(")", depth)?).collect());
+        }
+
         let Some(&(name, min, max)) = FUNCTIONS.iter().find(|function| function.0 == name) else {
             let mut names: Vec<&str> = FUNCTIONS.iter().map(|function| function.0).collect();
             names.extend(PREDICATE_FUNCTIONS.iter().map(|function| function.0));
+            names.extend(TIME_FUNCTIONS);
             names.sort_unstable();
             return Err(format!(
                 "{name}() is not supported; use one of {}, or otelcol.processor.transform",

@@ -1,4 +1,4 @@
-//! Tests map literals, variables, numbers and pipes.
+//! Tests map literals, variables, numbers, pipes and times.
 
 use super::Expression;
 use crate::entry::{Entry, text_value};
@@ -34,6 +34,27 @@ fn results_match_those_of_expr() {
 }
 
 #[test]
+fn times_can_be_compared_shifted_and_formatted() {
+    for (text, expected) in [
+        ("now() > date('2020-01-01') && now().Year() > 2020", "true"),
+        ("now() - date('2020-01-01') > duration('24h')", "true"),
+        ("date('2023-08-14T02:00:00+02:00') == date('2023-08-14')", "true"),
+        ("date('2023-08-14 00:00:01').UnixMilli()", "1691971201000"),
+        ("(date('2023-08-14') - date('2023-08-12')).Hours() == 48", "true"),
+        ("duration('1h') - duration('90m')", r#""-30m0s""#),
+        ("duration('1h') + date('2023-08-14')", r#""2023-08-14 01:00:00 +0000 UTC""#),
+        ("date('2023-08-14').In(timezone('Europe/Zurich')).Hour()", "2"),
+        (
+            "date('14.08.2023', '02.01.2006', 'Europe/Zurich').UTC().Format('Jan 2 15:04')",
+            r#""Aug 13 22:00""#,
+        ),
+        ("(date('2023-10-29', '2006-01-02', 'Europe/Zurich') + duration('12h')).Hour()", "11"),
+    ] {
+        assert_eq!(evaluate(text).as_deref(), Ok(expected), "{text}");
+    }
+}
+
+#[test]
 fn invalid_expressions_name_their_cause() {
     for (text, expected) in [
         ("{a 1}", "column 4: unexpected '1'"),
@@ -45,7 +66,14 @@ fn invalid_expressions_name_their_cause() {
         ("let a = 1", "incomplete"),
         ("0x", "not a valid number"),
         ("0x8000000000000000", "not a valid number"),
-        ("now()", "now() is not supported"),
+        ("now(1)", "now() with 1 arguments is not supported"),
+        ("now() > '2026'", "a time or a duration on both sides"),
+        ("now() > duration('1h')", "cannot compare"),
+        ("now() + now()", "expected a duration"),
+        ("now().Round(1)", "Round() is not supported"),
+        ("now().In(timezone('Mars'))", "unknown time zone"),
+        ("let t = now(); t", "cannot hold a time"),
+        ("date(body)", "does not match"),
     ] {
         let error = evaluate(text).unwrap_err();
         assert!(error.contains(expected), "{text}: {error}");
