@@ -138,3 +138,22 @@ async fn writer_without_an_endpoint_is_a_problem_and_counts_what_it_discards() {
     assert_eq!(counter(&api, "collector_component_dropped_total|loki.write.none").await, 1.0);
     assert_eq!(get(&format!("http://{api}/-/healthy")).await.0, 200);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn idle_writer_that_cannot_connect_is_a_problem_but_passes_the_probes() {
+    let directory = tempfile::tempdir().unwrap();
+    let refusing = tokio::net::TcpSocket::new_v4().unwrap();
+    refusing.bind(([127, 0, 0, 1], 0).into()).unwrap();
+
+    let address = refusing.local_addr().unwrap();
+    let config = format!("loki.write \"idle\" {{\nendpoint {{\nurl = \"http://{address}/push\"\n}}\n}}");
+    let (_process, api) = start(directory.path(), "collector", &config);
+
+    wait_until("the writer is listed as a problem", TIMEOUT, async || {
+        get(&format!("http://{api}/api/v1/problems")).await.1.contains("idle, and cannot connect")
+    })
+    .await;
+
+    assert_eq!(get(&format!("http://{api}/-/healthy")).await.0, 200);
+    assert_eq!(get(&format!("http://{api}/-/ready")).await.0, 200);
+}

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
-use component::{BuildError, RelabelRules, Setup, Target};
+use component::{BuildError, ProbeEffect, RelabelRules, Setup, Target};
 use docker::{Engine, LogChunk, LogStream, State};
 use model::Labels;
 use net::HttpClientConfig;
@@ -136,6 +136,7 @@ impl Remote for Docker {
                 engine: engine.clone(),
                 id: id.to_owned(),
                 last_state: State::default(),
+                probe: ProbeEffect::Fails,
                 has_tty: false,
                 is_stream_dropped: streams.each_ref().map(Option::is_none),
                 errors: self.errors.clone(),
@@ -159,6 +160,8 @@ pub struct ContainerLog {
     id: String,
     /// The container's state when the log was opened.
     last_state: State,
+    /// An engine that stops after the end of the log does not fail the probe, because no line is waiting.
+    probe: ProbeEffect,
     has_tty: bool,
     /// Whether to drop the lines of stdout and of stderr.
     is_stream_dropped: [bool; 2],
@@ -169,9 +172,15 @@ pub struct ContainerLog {
 impl RemoteLog for ContainerLog {
     type Open = OpenLog;
 
+    fn probe_effect(&self) -> ProbeEffect {
+        self.probe
+    }
+
     async fn open(&mut self, from: &Cursor) -> Result<Option<OpenLog>, String> {
         let Some(container) = self.engine.container(&self.id).await? else { return Ok(None) };
         (self.last_state, self.has_tty) = (container.state, container.config.tty);
+        self.probe = ProbeEffect::Fails;
+
         let frames = match self.engine.logs(&self.id, container.config.tty, from.since()).await {
             Err(error) if error.contains(LOGS_UNSUPPORTED) => {
                 let name = container.name.trim_start_matches('/');
@@ -232,7 +241,10 @@ impl RemoteLog for ContainerLog {
                 Ok(Some(container)) if container.state.running => return true,
                 Ok(Some(_)) => {}
                 // Opening the log reports the error in the component's health.
-                Err(_) => return true,
+                Err(_) => {
+                    self.probe = ProbeEffect::Passes;
+                    return true;
+                }
             }
         }
     }
@@ -463,6 +475,7 @@ mod tests {
             engine: Engine::new(&server.url(""), &HttpClientConfig::default()).unwrap(),
             id: "a".to_owned(),
             last_state: State::default(),
+            probe: ProbeEffect::Fails,
             has_tty: false,
             is_stream_dropped: [true; 2],
             errors: IntCounter::new("a", "a").unwrap(),
@@ -514,6 +527,7 @@ mod tests {
 
         assert_eq!(timeout(testkit::TEST_TIMEOUT, log.wait_for_more()).await, Ok(true));
         assert!(log.open(&Cursor::default()).await.is_err());
+        assert_eq!(log.probe_effect(), ProbeEffect::Passes);
     }
 
     #[tokio::test(start_paused = true)]

@@ -48,6 +48,18 @@ pub enum HealthCause {
     NestedComponent,
 }
 
+/// Whether an unhealthy component makes `/-/healthy` fail, ordered by severity.
+///
+/// Deployments use that route as a probe, so it must keep succeeding where a released version let it succeed.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum ProbeEffect {
+    /// The route ignores the component. Its peer is unavailable, but version 1.0.0 did not detect this case.
+    Passes,
+    /// The route fails.
+    #[default]
+    Fails,
+}
+
 /// The delivery error of one endpoint.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EndpointFailure {
@@ -76,6 +88,8 @@ pub struct Health {
     pub cause: HealthCause,
     /// The kind of the error in the message, which selects the advice.
     pub error_kind: ErrorKind,
+    /// Applies only if the state is [`HealthState::Unhealthy`].
+    pub probe: ProbeEffect,
     /// Whether the component is healthy but degraded, as described by the message.
     pub is_degraded: bool,
     /// The time of the last change to the state or the message.
@@ -94,6 +108,7 @@ impl Health {
             message,
             cause: HealthCause::Other,
             error_kind: ErrorKind::Other,
+            probe: ProbeEffect::Fails,
             is_degraded: false,
             updated: now,
             since: now,
@@ -114,10 +129,16 @@ impl Health {
         }
     }
 
+    /// Returns whether `/-/healthy` fails because of this health.
+    #[must_use]
+    pub fn fails_probe(&self) -> bool {
+        self.state == HealthState::Unhealthy && self.probe == ProbeEffect::Fails
+    }
+
     /// Returns the worse of two values, or the newer one if they are equally bad.
     #[must_use]
     pub fn worst(self, other: Self) -> Self {
-        let rank = |health: &Self| (health.state, health.is_degraded, health.updated);
+        let rank = |health: &Self| (health.state, health.probe, health.is_degraded, health.updated);
         let keep_self = rank(&self) >= rank(&other);
         if keep_self { self } else { other }
     }
@@ -158,11 +179,17 @@ impl HealthCell {
 
     /// Like [`HealthCell::unhealthy`], with a cause that the API and the UI distinguish.
     pub fn unhealthy_because(&self, cause: HealthCause, error: impl Into<ClassifiedError>) {
+        self.unhealthy_with(cause, ProbeEffect::Fails, error);
+    }
+
+    /// Like [`HealthCell::unhealthy_because`], for a fault that `/-/healthy` may have to ignore.
+    pub fn unhealthy_with(&self, cause: HealthCause, probe: ProbeEffect, error: impl Into<ClassifiedError>) {
         let ClassifiedError { kind, message } = error.into();
 
         let mut reported = self.reported.lock();
         reported.set(HealthState::Unhealthy, message);
         reported.cause = cause;
+        reported.probe = probe;
         reported.error_kind = kind;
     }
 
@@ -220,6 +247,20 @@ mod tests {
         assert_eq!(old.clone().worst(new.clone()).message, "new");
         assert_eq!(new.clone().worst(old).message, "new");
         assert_eq!(healthy.worst(new).message, "new");
+    }
+
+    #[test]
+    fn fault_that_the_probe_ignores_hides_no_other_fault() {
+        let older = Health::now(HealthState::Unhealthy, "evaluation failed");
+        let cell = HealthCell::default();
+
+        cell.unhealthy_with(HealthCause::Other, ProbeEffect::Passes, "unreachable");
+        assert_eq!(cell.get().state, HealthState::Unhealthy);
+        assert!(!cell.get().fails_probe());
+        assert!(cell.get().worst(older).fails_probe());
+
+        cell.unhealthy("unreachable");
+        assert!(cell.get().fails_probe());
     }
 
     #[test]

@@ -121,7 +121,9 @@ impl InstanceControl {
     #[must_use]
     pub fn health(&self) -> Health {
         let reported = self.setup.health.get();
-        let rejected = self.setup.health.update_failure().filter(|_| reported.state < HealthState::Unhealthy);
+        let is_failing = reported.fails_probe() || reported.state == HealthState::Exited;
+
+        let rejected = self.setup.health.update_failure().filter(|_| !is_failing);
         self.setup.supervisor.health().or(rejected).unwrap_or(reported)
     }
 

@@ -7,7 +7,7 @@ use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime};
 
-use component::{ComponentHttp, Health, HealthState, Services, Tap};
+use component::{ComponentHttp, Health, Services, Tap};
 use parking_lot::RwLock;
 use prometheus::proto::MetricFamily;
 use serde_json::Value as Json;
@@ -314,11 +314,11 @@ impl Controller {
         Some(self.component(id).await?.to_json())
     }
 
-    /// Returns the global IDs of the unhealthy components.
+    /// Returns the global IDs of the unhealthy components for which `/-/healthy` fails.
     #[must_use]
     pub fn unhealthy(&self) -> Vec<String> {
         let graph = self.graph();
-        let unhealthy = graph.listed().filter(|node| node.live.health().state == HealthState::Unhealthy);
+        let unhealthy = graph.listed().filter(|node| node.live.health().fails_probe());
         unhealthy.map(|node| node.id.to_string()).collect()
     }
 

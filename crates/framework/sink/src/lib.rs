@@ -31,5 +31,6 @@ pub use post::{EXCERPT_BYTES, HttpResponse, Poster, PosterConfig, headers};
 pub use queue_dirs::endpoint_dir;
 pub use queued::QueuedEndpoint;
 pub use writer::{
-    EXIT_DEADLINE, EndpointState, NamedConsumer, RunningDelivery, StartedEndpoint, Writer, WriterComponent,
+    EXIT_DEADLINE, EndpointError, EndpointState, NamedConsumer, RunningDelivery, StartedEndpoint, Writer,
+    WriterComponent,
 };

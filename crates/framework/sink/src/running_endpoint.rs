@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use component::{ClassifiedError, Stop};
+use component::{ClassifiedError, ProbeEffect, Stop};
 use delivery::{DrainResult, FINAL_RESPONSE_TIMEOUT, Payload as _, Status};
 use model::flow::Consume;
 
@@ -12,7 +12,7 @@ use crate::idle_probe::IdleProbe;
 use crate::names::EndpointIdentity;
 use crate::queue_dirs;
 use crate::remainder::{Amount, Remainder};
-use crate::writer::{EXIT_DEADLINE, EndpointState, RunningDelivery as _, Writer};
+use crate::writer::{EXIT_DEADLINE, EndpointError, EndpointState, RunningDelivery as _, Writer};
 
 /// How long the endpoints of a failed component may send before its restart. The disk queue keeps the rest.
 const RESTART_DEADLINE: Duration = Duration::from_secs(5);
@@ -99,20 +99,26 @@ impl<W: Writer> RunningEndpoint<W> {
         }
     }
 
-    /// Returns the endpoint's errors, most severe first. The message is empty if there are none.
-    pub fn error(&self) -> ClassifiedError {
+    /// Returns the endpoint's errors, most severe first.
+    pub fn error(&self) -> Option<EndpointError> {
         self.error_in(&self.delivery.status())
     }
 
-    fn error_in(&self, status: &Status) -> ClassifiedError {
+    fn error_in(&self, status: &Status) -> Option<EndpointError> {
         let error = status.error();
         if !error.message.is_empty() {
-            return error;
+            return Some(EndpointError { error, probe: ProbeEffect::Fails });
         }
 
         // An impaired endpoint has no failing requests once its node has no targets.
-        let impairment = self.delivery.impairment().and_then(|impairment| impairment.cause());
-        impairment.map(ClassifiedError::from).or_else(|| self.idle_probe.failure()).unwrap_or(error)
+        if let Some(cause) = self.delivery.impairment().and_then(|impairment| impairment.cause()) {
+            return Some(EndpointError { error: ClassifiedError::from(cause), probe: ProbeEffect::Fails });
+        }
+
+        self.delivery.stall().or_else(|| {
+            let error = self.idle_probe.failure()?;
+            Some(EndpointError { error, probe: ProbeEffect::Passes })
+        })
     }
 
     /// Returns what the UI and the API expose about the endpoint.
@@ -120,7 +126,7 @@ impl<W: Writer> RunningEndpoint<W> {
         let status = self.delivery.status();
         let name = self.name.clone();
         let url = self.endpoint.url().to_string();
-        let error = self.error_in(&status).message;
+        let error = self.error_in(&status).map_or_else(String::new, |failure| failure.error.message);
 
         EndpointState { name, url, error, status }
     }

@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use cluster::Cluster;
 use component::{
-    BuildError, Component, Context, EndpointFailure, ErrorKind, Event, HealthCause, Receiver, RunError,
-    Setup, Stop, UnstableFeature,
+    BuildError, ClassifiedError, Component, Context, EndpointFailure, ErrorKind, Event, HealthCause,
+    ProbeEffect, Receiver, RunError, Setup, Stop, UnstableFeature,
 };
 use delivery::{DrainResult, FINAL_RESPONSE_TIMEOUT, Payload, Status};
 use futures_util::future::{join, join_all};
@@ -138,6 +138,11 @@ pub trait RunningDelivery: Send + 'static {
     /// Returns the endpoint's status.
     fn status(&self) -> Status;
 
+    /// Returns the error of a receiver that keeps requests from finishing, if they have no timeout.
+    fn stall(&self) -> Option<EndpointError> {
+        None
+    }
+
     /// Stops accepting data and sends the remaining data until the deadline.
     fn shutdown(self, deadline: Duration) -> impl Future<Output = DrainResult> + Send;
 
@@ -162,6 +167,14 @@ pub trait RunningDelivery: Send + 'static {
     {
         self.shutdown(EXIT_DEADLINE - FINAL_RESPONSE_TIMEOUT)
     }
+}
+
+/// Why an endpoint is unhealthy.
+pub struct EndpointError {
+    /// The cause.
+    pub error: ClassifiedError,
+    /// Whether `/-/healthy` fails.
+    pub probe: ProbeEffect,
 }
 
 /// The state of an endpoint.
@@ -553,15 +566,14 @@ impl<W: Writer> WriterComponent<W> {
             return; // keep the error of the endpoint that failed to start
         }
 
-        let failing: Vec<_> = self
-            .endpoints
+        let failing: Vec<_> =
+            self.endpoints.iter().filter_map(|endpoint| Some((&endpoint.name, endpoint.error()?))).collect();
+        let kind = ErrorKind::combine(failing.iter().map(|(_, failure)| failure.error.kind));
+        let probe = failing.iter().map(|(_, failure)| failure.probe).fold(ProbeEffect::Passes, Ord::max);
+        let failures: Vec<_> = failing
             .iter()
-            .map(|endpoint| (&endpoint.name, endpoint.error()))
-            .filter(|(_, error)| !error.message.is_empty())
+            .map(|(name, failure)| EndpointFailure::new(name, &failure.error.message))
             .collect();
-        let kind = ErrorKind::combine(failing.iter().map(|(_, error)| error.kind));
-        let failures: Vec<_> =
-            failing.iter().map(|(name, error)| EndpointFailure::new(name, &error.message)).collect();
 
         let errors = failures.iter().map(|failure| format!("endpoint {}: {}", failure.name, failure.error));
         let rejected = setup.health().update_failure().map(|failure| failure.message);
@@ -572,7 +584,7 @@ impl<W: Writer> WriterComponent<W> {
         match orphan_warning {
             _ if is_rejected => setup.health().unhealthy(error),
             _ if !errors.is_empty() => {
-                setup.health().unhealthy_because(HealthCause::Endpoints(failures), error)
+                setup.health().unhealthy_with(HealthCause::Endpoints(failures), probe, error)
             }
             _ if self.configured_count == 0 => setup.health().degraded(format!(
                 "no endpoint is configured, so all {} are discarded ({} so far); add an `endpoint` block with \

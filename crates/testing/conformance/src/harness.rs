@@ -111,6 +111,20 @@ impl Harness {
             .map(|health| health.message)
     }
 
+    /// Waits until a component without data is unhealthy.
+    ///
+    /// # Errors
+    /// Fails if it stays healthy, or if `/-/healthy` would fail, which it does not in version 1.0.0.
+    pub fn wait_for_idle_outage(&self, id: &str) -> Result<(), String> {
+        let message = self.wait_for_unhealthy(id).ok_or("the outage is not reported")?;
+
+        if self.controller.unhealthy().is_empty() {
+            Ok(())
+        } else {
+            Err(format!("/-/healthy fails although no data is waiting: {message}"))
+        }
+    }
+
     /// The arguments in use, as the API shows them.
     pub fn arguments(&self, id: &str) -> Option<String> {
         let detail = self.runtime.block_on(self.controller.component(id))?;

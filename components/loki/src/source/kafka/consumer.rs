@@ -4,7 +4,10 @@ use std::collections::BTreeMap;
 use std::marker::PhantomData;
 use std::sync::Arc;
 
-use component::{BuildError, Component, Context, Event, Fanout, NoExports, RelabelRules, RunError, Setup};
+use component::{
+    BuildError, Component, Context, Event, Fanout, HealthCause, NoExports, ProbeEffect, RelabelRules,
+    RunError, Setup,
+};
 use kafka::{ConsumerConfig, ConsumerMetrics, Handler, Health, Records, Source};
 use model::flow::{Capacity, Downstream as _};
 use model::logs::Logs;
@@ -229,6 +232,9 @@ impl<K: KafkaLogs> Component for KafkaSource<K> {
             let report = Box::new(move |health: Health| match health {
                 Health::Healthy(message) => cell.healthy(message),
                 Health::Degraded(message) => cell.degraded(message),
+                Health::Stalled(message) => {
+                    cell.unhealthy_with(HealthCause::Other, ProbeEffect::Passes, message)
+                }
                 Health::Unhealthy(message) => cell.unhealthy(message),
             });
             next = kafka::consume_until(vec![source], report, Self::next_source(&mut context)).await;

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use component::ProbeEffect;
 use model::Labels;
 use model::flow::{Capacity, Downstream as _};
 use pacing::{Backoff, Jitter};
@@ -35,6 +36,8 @@ pub(super) struct Follower<L> {
     pub shared: Arc<FollowerContext>,
     pub ledger: Arc<Ledger<Cursor>>,
     pub error: Arc<Mutex<String>>,
+    /// Whether that error makes `/-/healthy` fail.
+    pub probe: Arc<Mutex<ProbeEffect>>,
     /// Whether the log is no longer wanted. Every update, even to the same value, ends a retry backoff.
     pub is_removed: watch::Receiver<bool>,
     /// In a cluster, the permission to forward lines.
@@ -94,6 +97,7 @@ impl<L: RemoteLog> Follower<L> {
                     }
                 }
                 ReadEnd::Retry(error) => {
+                    *self.probe.lock() = self.log.probe_effect();
                     *self.error.lock() = error;
                     if *self.is_removed.borrow() {
                         attempts_left -= 1;
@@ -292,6 +296,7 @@ mod tests {
                 }),
                 ledger: ledger.clone(),
                 error: Arc::default(),
+                probe: Arc::default(),
                 is_removed,
                 permit: None,
                 previous_task: None,

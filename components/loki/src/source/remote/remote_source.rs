@@ -7,8 +7,8 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use cluster::{ClaimEvent, HANDOVER_TIMEOUT, StopEvent};
 use component::{
-    BuildError, Component, Context, Event, FailureLog, Fanout, NoExports, Permission, RunError, Setup,
-    Stability,
+    BuildError, Component, Context, Event, FailureLog, Fanout, HealthCause, NoExports, Permission,
+    ProbeEffect, RunError, Setup, Stability,
 };
 use model::Labels;
 use model::flow::Downstream as _;
@@ -69,6 +69,7 @@ struct FollowedLog {
     /// See [`super::RemoteLog::revision`].
     revision: String,
     error: Arc<Mutex<String>>,
+    probe: Arc<Mutex<ProbeEffect>>,
     remove: watch::Sender<bool>,
 }
 
@@ -321,19 +322,23 @@ impl<R: Remote> RemoteSource<R> {
         // Reuse the ledger, so that in-flight lines are not forwarded twice.
         let ledger = replaced.as_ref().map(|replaced| replaced.ledger.clone());
         let ledger = ledger.unwrap_or_else(|| Arc::new(Ledger::new(cursor)));
-        let (error, remove) = (Arc::default(), watch::Sender::new(false));
+
+        let error = Arc::default();
+        let probe = Arc::default();
+        let remove = watch::Sender::new(false);
         let follower = Follower {
             log,
             streams: streams.clone(),
             shared: self.shared.clone(),
             ledger: ledger.clone(),
             error: Arc::clone(&error),
+            probe: Arc::clone(&probe),
             is_removed: remove.subscribe(),
             permit: self.ownership.permit(&key),
             previous_task: replaced.as_mut().and_then(FollowedLog::abort),
         };
         let task = Some(component::spawn(follower.run()));
-        self.running.insert(key, FollowedLog { task, slot, ledger, streams, revision, error, remove });
+        self.running.insert(key, FollowedLog { task, slot, ledger, streams, revision, error, probe, remove });
     }
 
     /// Saves positions and updates health.
@@ -352,15 +357,20 @@ impl<R: Remote> RemoteSource<R> {
             self.last_cleanup = Instant::now();
             self.remove_idle_positions();
         }
+
         let mut errors = self.target_errors.clone();
+        let mut probe = if errors.is_empty() { ProbeEffect::Passes } else { ProbeEffect::Fails };
         for (key, running) in &self.running {
             let error = running.error.lock();
             if !error.is_empty() {
                 errors.push(format!("{key}: {error}"));
+                probe = probe.max(*running.probe.lock());
             }
         }
         errors.sort();
+
         if let Err(error) = self.positions.save() {
+            probe = ProbeEffect::Fails;
             errors.push(format!(
                 "failed to save positions in {}: {error}; lines will be sent again after a restart; make \
                  sure the collector's user owns the directory",
@@ -375,11 +385,9 @@ impl<R: Remote> RemoteSource<R> {
         } else if errors.is_empty() {
             setup.health().degraded(format!("{} files are skipped: {summary}", problems.len()));
         } else {
-            setup.health().unhealthy(format!(
-                "failed to read {} of {} logs: {summary}",
-                errors.len(),
-                self.running.len() + self.target_errors.len()
-            ));
+            let logs = self.running.len() + self.target_errors.len();
+            let message = format!("failed to read {} of {logs} logs: {summary}", errors.len());
+            setup.health().unhealthy_with(HealthCause::Other, probe, message);
         }
     }
 

@@ -11,7 +11,7 @@ mod writer;
 use std::sync::Arc;
 use std::time::Duration;
 
-use component::{BuildError, Component, Context, Event, FailureLog, RunError, Setup, Stop};
+use component::{BuildError, Component, Context, Event, FailureLog, HealthCause, RunError, Setup, Stop};
 use otlp::Telemetry;
 use pacing::{Backoff, Jitter};
 use parking_lot::Mutex;
@@ -260,10 +260,11 @@ impl File {
 
         let problem = report.error.as_deref().or(report.warning.as_deref());
         self.failures.update(setup.id(), problem.unwrap_or_default());
-        match (self.update_error.as_ref().or(report.error.as_ref()), report.warning) {
-            (Some(error), _) => setup.health().unhealthy(error.clone()),
-            (None, Some(warning)) => setup.health().degraded(warning),
-            (None, None) => setup.health().healthy("writing"),
+        match (&self.update_error, report.error, report.warning) {
+            (Some(error), ..) => setup.health().unhealthy(error),
+            (None, Some(error), _) => setup.health().unhealthy_with(HealthCause::Other, report.probe, error),
+            (None, None, Some(warning)) => setup.health().degraded(warning),
+            (None, None, None) => setup.health().healthy("writing"),
         }
     }
 

@@ -2,6 +2,7 @@
 
 use std::collections::HashSet;
 
+use component::ProbeEffect;
 use model::flow::Signal as _;
 use otlp::{Kind, Otlp, Telemetry};
 
@@ -22,6 +23,8 @@ pub(super) struct Destination {
 pub(super) struct WriteReport {
     /// Why data remains unwritten, or could not be written if there were any.
     pub error: Option<String>,
+    /// Whether `/-/healthy` fails because of that error.
+    pub probe: ProbeEffect,
     /// A problem that needs no retry.
     pub warning: Option<String>,
     /// Whether the next pass can continue with the backlog at once.
@@ -54,7 +57,11 @@ impl Destination {
         }
 
         let Pass { unwritten, mut report, .. } = pass;
-        report.error = report.error.or_else(|| self.writer.check_directory().err());
+        if report.error.is_none() && unwritten.is_empty() {
+            // No write has failed, so an error can only concern future data.
+            report.error = self.writer.check_directory().err();
+            report.probe = ProbeEffect::Passes;
+        }
 
         let remaining = self.store(unwritten, &mut report);
         metrics.backlog_bytes.set(self.backlog.bytes() as i64);

@@ -326,7 +326,7 @@ impl LoadBalancing {
             (Some(error), None) => setup.health().unhealthy(error),
             (_, None) => {}
             (_, Some(health)) if health.state == component::HealthState::Unhealthy => {
-                setup.health().unhealthy(health.message);
+                setup.health().unhealthy_with(component::HealthCause::Other, health.probe, health.message);
             }
             (Some(error), Some(_)) => {
                 setup.health().degraded(format!("keeping the last resolved backends: {error}"))

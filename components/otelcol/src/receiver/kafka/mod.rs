@@ -6,7 +6,9 @@ mod decode;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use component::{BuildError, Component, Context, Event, Fanout, NoExports, RunError, Setup};
+use component::{
+    BuildError, Component, Context, Event, Fanout, HealthCause, NoExports, ProbeEffect, RunError, Setup,
+};
 use kafka::{ConsumerMetrics, Handler, Health, Record, Records, Source};
 use model::Receipt;
 use model::flow::{Capacity, Consume as _, Downstream as _};
@@ -51,6 +53,9 @@ impl Component for Kafka {
             let report = Box::new(move |health: Health| match health {
                 Health::Healthy(message) => cell.healthy(message),
                 Health::Degraded(message) => cell.degraded(message),
+                Health::Stalled(message) => {
+                    cell.unhealthy_with(HealthCause::Other, ProbeEffect::Passes, message)
+                }
                 Health::Unhealthy(message) => cell.unhealthy(message),
             });
             next = kafka::consume_until(sources, report, next_sources(&mut context)).await;

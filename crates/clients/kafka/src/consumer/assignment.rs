@@ -10,6 +10,7 @@ use rdkafka::consumer::{Consumer as _, RebalanceProtocol};
 use rdkafka::error::RDKafkaErrorCode as Code;
 use rdkafka::{Offset, Statistics, TopicPartitionList};
 
+use super::health::Health;
 use super::limits::Limits;
 use super::listing::committed_offsets;
 use super::metrics::SkipReason;
@@ -463,13 +464,13 @@ impl<'a> Assignment<'a> {
     }
 
     /// Describes the first failure. Fetches are expected only since `reading_since`.
-    pub(super) fn failure(&self, reading_since: Instant) -> Option<String> {
+    pub(super) fn failure(&self, reading_since: Instant) -> Option<Health> {
         let timeout = FETCH_TIMEOUT + self.source.config.max_fetch_wait;
         let mut failing = self.partitions.iter().filter(|(_, partition)| {
             partition.error.is_some() || partition.last_fetch.max(reading_since).elapsed() > timeout
         });
         let Some((id, partition)) = failing.next() else {
-            return self.commit_error.as_ref().map(Error::to_string);
+            return self.commit_error.as_ref().map(|error| Health::Unhealthy(error.to_string()));
         };
 
         let cause = match (&partition.error, &partition.broker) {
@@ -477,7 +478,10 @@ impl<'a> Assignment<'a> {
             (None, Some(broker)) => format!("no successful fetch from {broker}; check that broker"),
             (None, None) => "it has no leader; check the brokers that hold its replicas".to_owned(),
         };
-        Some(format!("failed to fetch {} of {} partitions; {id}: {cause}", failing.count() + 1, self.len()))
+        let message =
+            format!("failed to fetch {} of {} partitions; {id}: {cause}", failing.count() + 1, self.len());
+
+        Some(if self.commit_error.is_some() { Health::Unhealthy(message) } else { Health::Stalled(message) })
     }
 }
 

@@ -11,7 +11,9 @@ pub enum Health {
     Healthy(String),
     /// The consumer waits for a topic or for downstream capacity.
     Degraded(String),
-    /// The consumer cannot read or commit.
+    /// The consumer cannot fetch some of its partitions.
+    Stalled(String),
+    /// The consumer cannot list the topics, join its group or commit.
     Unhealthy(String),
 }
 
@@ -40,8 +42,8 @@ impl Reporter {
         if previous.as_ref() == Some(&health) {
             return;
         }
-        if let Health::Unhealthy(error) = &health
-            && !matches!(previous, Some(Health::Unhealthy(_)))
+        if let Health::Stalled(error) | Health::Unhealthy(error) = &health
+            && !matches!(previous, Some(Health::Stalled(_) | Health::Unhealthy(_)))
         {
             tracing::warn!(%error, "failed to consume from Kafka; retrying");
         }

@@ -347,7 +347,7 @@ impl<'a> Session<'a> {
 
         let missing = config.topics.missing(topics);
         Some(match self.assignment.failure(self.reading_since) {
-            Some(failure) => Health::Unhealthy(failure),
+            Some(failure) => failure,
             None if self.is_paused() => Health::Degraded(
                 "fetching is paused by downstream backpressure or the memory limit".to_owned(),
             ),

@@ -482,7 +482,7 @@ async fn frozen_broker_stops_only_its_partitions(cluster: &Cluster) {
 
     cluster.run("produce frozen 0 2 10");
     consumer.until_received(3).await;
-    consumer.until_health("Unhealthy(\"failed to fetch 1 of 2 partitions; partition 1 of topic frozen").await;
+    consumer.until_health("failed to fetch 1 of 2 partitions; partition 1 of topic frozen").await;
 
     cluster.run("signal 2 CONT");
     consumer.until_consuming(2).await;
@@ -501,7 +501,7 @@ async fn killed_broker_is_replaced_by_a_replica(cluster: &Cluster) {
     unreplicated.until_consuming(1).await;
 
     cluster.run("signal 3 KILL");
-    unreplicated.until_health("Unhealthy(\"failed to fetch 1 of 1 partitions").await;
+    unreplicated.until_health("failed to fetch 1 of 1 partitions").await;
 
     Producer::new(producer_config(cluster.address())).send(&[message("replicated", "tea")]).await.unwrap();
     replicated.until_received(4).await;

@@ -90,7 +90,7 @@ impl Suite {
 
         let harness = Harness::start(self);
         harness.load(&UnacknowledgedWriter::File.block(&directory, 0))?;
-        harness.wait_for_unhealthy(ID).ok_or("the outage is not reported")?;
+        harness.wait_for_idle_outage(ID)?;
 
         fs::remove_file(&directory).unwrap();
         poll_until(self.timeout, || harness.health(ID).filter(|health| health.state == HealthState::Healthy))

@@ -44,7 +44,7 @@ impl Suite {
         let socket = refusing_socket();
 
         let harness = self.start_syslog(&socket)?;
-        harness.wait_for_unhealthy(ID).ok_or("the outage is not reported")?;
+        harness.wait_for_idle_outage(ID)?;
 
         harness.handle().spawn(serve_syslog(socket, messages.reopen().unwrap(), Link::Fast));
         poll_until(self.timeout, || harness.health(ID).filter(|health| health.state == HealthState::Healthy))

@@ -22,7 +22,7 @@ impl Suite {
         harness.load(&format!("{SHARED_BLOCKS}{block}"))?;
 
         let id = format!("{}.idle", writer.component());
-        harness.wait_for_unhealthy(&id).ok_or("the outage is not reported")?;
+        harness.wait_for_idle_outage(&id)?;
 
         receiver.become_reachable(harness.handle());
         poll_until(self.timeout, || {
