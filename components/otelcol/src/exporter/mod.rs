@@ -40,8 +40,9 @@ use model::flow::Consume;
 use net::{BodyEncoding, CloudAuthConfig, Encoding, Http2Use, HttpClientConfig, HttpUrl};
 use parking_lot::Mutex;
 use sink::{
-    EndpointIdentity, EndpointState, Impairment, NamedConsumer, Outputs, Poster, PosterConfig, ProbeCoverage,
-    ProbeStart, RunningDelivery, StartedEndpoint, Tolerance, Transfer, TransferScope, Transfers, Writer,
+    EndpointError, EndpointIdentity, EndpointState, Impairment, NamedConsumer, Outputs, Poster, PosterConfig,
+    ProbeCoverage, ProbeStart, RunningDelivery, StartedEndpoint, Tolerance, Transfer, TransferScope,
+    Transfers, Writer,
 };
 use syntax::{Block, Stability};
 use tokio::runtime::Handle;
@@ -270,6 +271,7 @@ impl<E: OtlpExporter> Writer for ExportWriter<E> {
             delivery: opened.start(sender, &Handle::current()),
             redistribution: self.router.clone().map(|router| (router, target.clone())),
             kafka_history,
+            syslog_sender: None,
             _metrics: metrics,
         };
         let input = QueueInput {
@@ -345,6 +347,7 @@ pub struct RunningEndpoint {
     /// Moves the backlog to another node when this one leaves its cluster.
     transfer: Option<Transfer<QueuedTelemetry>>,
     kafka_history: Option<Arc<KafkaHistory>>,
+    syslog_sender: Option<Arc<syslog::Sender>>,
     /// The endpoint's metrics, which are unregistered when it is dropped.
     _metrics: MetricSets,
 }
@@ -356,6 +359,10 @@ impl RunningDelivery for RunningEndpoint {
             history.add_outage(&mut status);
         }
         status
+    }
+
+    fn stall(&self) -> Option<EndpointError> {
+        self.syslog_sender.as_ref()?.stall()
     }
 
     async fn shutdown(self, deadline: Duration) -> DrainResult {

@@ -4,7 +4,7 @@ use component::{Component as _, Services, Setup};
 use model::flow::Consume as _;
 use otelcol_components::exporter::syslog::Syslog;
 use otlp::{Kind, Telemetry};
-use serde_json::json;
+use serde_json::{Value, json};
 use sink::WriterComponent;
 use tempfile::TempDir;
 use testkit::TEST_TIMEOUT;
@@ -18,15 +18,23 @@ const STACK_TRACE: &str = "failed:\n404 Not Found";
 
 /// Starts an exporter and sends it one record with `attributes`.
 fn export(port: u16, settings: &str, attributes: &[(&str, &str)]) -> (WriterComponent<Syslog>, TempDir) {
+    export_records(port, settings, vec![record(attributes)])
+}
+
+fn record(attributes: &[(&str, &str)]) -> Value {
+    let attributes: Vec<_> =
+        attributes.iter().map(|(key, value)| json!({"key": key, "value": {"stringValue": value}})).collect();
+    json!({"attributes": attributes})
+}
+
+fn export_records(port: u16, settings: &str, records: Vec<Value>) -> (WriterComponent<Syslog>, TempDir) {
     let source = format!("endpoint = \"127.0.0.1\"\nport = {port}\n{settings}\ntls {{ insecure = true }}");
     let arguments = syntax::decode_str(&source, &syntax::Scope::new()).unwrap();
     let directory = tempfile::tempdir().unwrap();
     let setup = Setup::detached("otelcol.exporter.syslog.x", directory.path(), Services::default());
     let (component, exports) = WriterComponent::<Syslog>::build(arguments, &setup).unwrap();
 
-    let attributes: Vec<_> =
-        attributes.iter().map(|(key, value)| json!({"key": key, "value": {"stringValue": value}})).collect();
-    let request = json!({"resourceLogs": [{"scopeLogs": [{"logRecords": [{"attributes": attributes}]}]}]});
+    let request = json!({"resourceLogs": [{"scopeLogs": [{"logRecords": records}]}]});
     let request = otlp::from_json(Kind::Logs, request.to_string().as_bytes()).unwrap();
     exports.input.consume(Telemetry::validate(Kind::Logs, request.into()).unwrap());
 
@@ -81,4 +89,38 @@ async fn datagram_contains_only_the_message() {
         let length = timeout(TEST_TIMEOUT, socket.recv(&mut datagram)).await.unwrap().unwrap();
         assert_eq!(String::from_utf8_lossy(&datagram[..length]), format!("{HEADER} {STACK_TRACE}"));
     }
+}
+
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn batch_continues_after_a_reset() {
+    const RECORDS: usize = 2000;
+    const READ_RECORDS: usize = 1000;
+    const LINE_BYTES: usize = 1024;
+
+    // With a fixed buffer, the result does not depend on the round-trip time.
+    let socket = tokio::net::TcpSocket::new_v4().unwrap();
+    socket.set_recv_buffer_size(48 << 10).unwrap();
+    socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let listener = socket.listen(8).unwrap();
+
+    let width = LINE_BYTES - HEADER.len() - " \n".len();
+    let records = (0..RECORDS).map(|number| record(&[("message", &format!("{number:0width$}"))]));
+    let _exporter = export_records(listener.local_addr().unwrap().port(), "", records.collect());
+
+    // The server ends one connection with unread messages, and reads all others.
+    let mut received: Vec<usize> = Vec::new();
+    while received.last() != Some(&(RECORDS - 1)) {
+        let (stream, _) = timeout(TEST_TIMEOUT, listener.accept()).await.unwrap().unwrap();
+        let limit = if received.len() < READ_RECORDS { READ_RECORDS - received.len() } else { RECORDS };
+
+        let mut text = String::new();
+        stream.take((limit * LINE_BYTES) as u64).read_to_string(&mut text).await.unwrap();
+        received.extend(text.lines().map(|line| line[HEADER.len() + 1..].parse::<usize>().unwrap()));
+    }
+
+    let (before, after) = received.split_at(READ_RECORDS);
+    assert_eq!(before, Vec::from_iter(0..READ_RECORDS));
+    assert!((READ_RECORDS - 256..=READ_RECORDS).contains(&after[0]), "continued at {}", after[0]);
+    assert_eq!(after, Vec::from_iter(after[0]..RECORDS));
 }

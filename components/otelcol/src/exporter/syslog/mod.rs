@@ -3,7 +3,6 @@
 mod format;
 mod framing;
 mod sender;
-mod stream;
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -20,6 +19,7 @@ use sink::{
     ConnectionCheck, EndpointIdentity, EndpointState, Outputs, ProbeCoverage, ProbeStart, StartedEndpoint,
     TransferScope, Transfers, Writer,
 };
+use stream_sender::StreamSender;
 use syntax::{Block, Stability};
 use tokio::runtime::Handle;
 
@@ -36,8 +36,11 @@ use crate::output::DebugMetrics;
 use crate::own_metrics::qualified_id;
 use crate::{Consumer, Exports};
 use framing::Framing;
-use sender::Sender;
-use stream::StreamWriter;
+pub(super) use sender::Sender;
+use sender::SyslogCounters;
+
+/// The timeout that stands in for a disabled one.
+const NO_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
 
 syntax::text_enum! {
     /// The transport protocol.
@@ -81,7 +84,8 @@ pub struct Arguments {
     /// Prefix each message with its length (RFC 6587), so that it may contain newlines. Requires `rfc5424`.
     /// Has no effect with `udp`.
     pub enable_octet_counting: bool,
-    /// Timeout for connecting, and for a server that has stopped reading. 0 means no timeout.
+    /// Timeout for connecting, and the time after which a server that does not read makes the component
+    /// unhealthy. 0 means no timeout.
     #[syntax(default = Duration::from_secs(5))]
     pub timeout: Duration,
     /// TLS settings for connections to the server.
@@ -125,6 +129,10 @@ impl Arguments {
     /// As in the OpenTelemetry Collector, a configured CA enables TLS in spite of `insecure`.
     fn uses_tls(&self) -> bool {
         !self.tls.insecure || !self.tls.ca_file.is_empty() || !self.tls.ca_pem.is_empty()
+    }
+
+    fn effective_timeout(&self) -> Duration {
+        if self.timeout.is_zero() { NO_TIMEOUT } else { self.timeout.min(NO_TIMEOUT) }
     }
 
     fn framing(&self) -> Framing {
@@ -247,7 +255,15 @@ impl Writer for Syslog {
             "collector_exporter_syslog_truncated_messages_total",
             "Number of messages that were truncated to fit in a UDP datagram.",
         );
-        let truncated = truncated.map_err(BuildError::new)?;
+        let repeated = sets.endpoint.counter(
+            "collector_exporter_syslog_repeated_messages_total",
+            "Number of messages that are sent again after a failure, although the server may have read them.",
+        );
+        let syslog_counters = SyslogCounters {
+            truncated: truncated.map_err(BuildError::new)?,
+            repeated: repeated.map_err(BuildError::new)?,
+            unconfirmed: counters.unconfirmed.clone(),
+        };
 
         let config = target.queue.config(Kind::Logs, target.url.as_written(), dir, &target.retry);
         let capacity = target.options(config.buffer.memory_bytes as u64, None, None).capacity;
@@ -257,10 +273,10 @@ impl Writer for Syslog {
         let sender = Sender {
             arguments: arguments.clone(),
             dialer,
-            streams: StreamWriter::new(config.queue.max_shards),
+            streams: StreamSender::new(arguments.effective_timeout()),
             endpoint: queue.clone(),
             metrics: metrics.clone(),
-            truncated,
+            counters: syslog_counters,
             capacity,
         };
         let sender = Arc::new(sender);
@@ -276,9 +292,10 @@ impl Writer for Syslog {
 
         let delivery = RunningEndpoint {
             transfer,
-            delivery: opened.start(sender, &Handle::current()),
+            delivery: opened.start(sender.clone(), &Handle::current()),
             redistribution: None,
             kafka_history: None,
+            syslog_sender: Some(sender),
             _metrics: sets,
         };
         let input = QueueInput {

@@ -1,23 +1,24 @@
 //! The syslog protocol for the delivery queue.
 //!
-//! Syslog has no acknowledgments, and a write to a connection that the server has closed appears to succeed.
-//! Each request therefore opens its own connection.
+//! Syslog has no acknowledgments, so the transport is the only evidence of what has arrived. Messages whose
+//! fate is in doubt are counted: as unconfirmed if they are not sent again, and otherwise as repeated.
 
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
 
-use delivery::{BuiltRequest, Endpoint, Outcome, Payload as _, Protocol, Response};
+use component::ProbeEffect;
+use delivery::{BuiltRequest, ClassifiedError, Endpoint, Outcome, Payload as _, Protocol, Response};
 use net::{BoxedStream, Dialer};
 use otlp::{Kind, LogRecord};
 use prometheus::IntCounter;
+use sink::EndpointError;
+use stream_sender::{BrokenBatch, Receipt, Remainder, Stall, StreamSender, TcpMonitor, Transport};
 use tokio::net::UdpSocket;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, timeout};
 
-use super::stream::StreamWriter;
 use super::{Arguments, Format, Network, format};
 use crate::exporter::QueuedTelemetry;
 use crate::exporter::metrics::Metrics;
@@ -25,20 +26,40 @@ use crate::exporter::queue::MAX_REQUEST_BYTES;
 
 /// The maximum payload of a UDP datagram over IPv4.
 const MAX_DATAGRAM_BYTES: usize = 65_507;
-/// The timeout that stands in for a disabled one.
-const NO_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
+
+/// The counters that only this exporter has.
+pub(super) struct SyslogCounters {
+    /// Messages that did not fit in a datagram.
+    pub truncated: IntCounter,
+    /// Messages that are sent again, although the server may have read them.
+    pub repeated: IntCounter,
+    /// Messages that are not sent again, although the server may not have read them.
+    pub unconfirmed: IntCounter,
+}
 
 /// The state that all shards of the endpoint share.
-pub(super) struct Sender {
-    pub arguments: Arguments,
-    pub dialer: Dialer,
-    pub streams: StreamWriter,
-    pub endpoint: Arc<Endpoint<QueuedTelemetry>>,
-    pub metrics: Metrics,
-    /// Counts the messages that did not fit in a datagram.
-    pub truncated: IntCounter,
+pub(in crate::exporter) struct Sender {
+    pub(super) arguments: Arguments,
+    pub(super) dialer: Dialer,
+    pub(super) streams: StreamSender,
+    pub(super) endpoint: Arc<Endpoint<QueuedTelemetry>>,
+    pub(super) metrics: Metrics,
+    pub(super) counters: SyslogCounters,
     /// The queue capacity in bytes.
-    pub capacity: u64,
+    pub(super) capacity: u64,
+}
+
+/// A request or a batch that was not sent completely.
+struct SendFailure {
+    error: ClassifiedError,
+    /// The number of messages at its start that must not be sent again.
+    arrived: usize,
+}
+
+impl From<ClassifiedError> for SendFailure {
+    fn from(error: ClassifiedError) -> Self {
+        Self { error, arrived: 0 }
+    }
 }
 
 impl Protocol for Sender {
@@ -86,13 +107,19 @@ impl Protocol for Sender {
 
     async fn send(&self, messages: &Self::Request, _: u32) -> Response {
         let _in_flight = self.metrics.start_request();
-        match self.transmit(messages).await {
-            Ok(()) => {
-                self.metrics.sent.inc_by(messages.len() as u64);
-                Response::new(Outcome::Accepted, 200, String::new())
-            }
-            Err(error) => Response::transport_error(error),
-        }
+        let result = match self.arguments.network {
+            Network::Udp => self.send_datagrams(messages).await,
+            Network::Tcp | Network::Unix => self.send_stream(messages).await,
+        };
+
+        let Err(SendFailure { error, arrived }) = result else {
+            self.metrics.sent.inc_by(messages.len() as u64);
+            return Response::new(Outcome::Accepted, 200, String::new());
+        };
+
+        self.metrics.sent.inc_by(arrived as u64);
+        let outcome = if arrived == 0 { Outcome::Failed } else { Outcome::Interrupted(arrived) };
+        Response { outcome, ..Response::transport_error(error) }
     }
 
     /// Syslog has no responses, so the queue has no rejection to verify.
@@ -118,6 +145,20 @@ impl Sender {
         self.send(&Vec::new(), 0).await
     }
 
+    /// Returns the error of a server that does not read. No request fails for that, because its batch waits.
+    pub fn stall(&self) -> Option<EndpointError> {
+        let (cause, probe) = match self.streams.stall()? {
+            Stall::Blocked => ("has stopped reading", ProbeEffect::Fails),
+            Stall::Unconfirmed => {
+                ("does not seem to read: it has not closed the connection of a batch", ProbeEffect::Passes)
+            }
+        };
+
+        let address = self.arguments.address();
+        let message = format!("{address} {cause}; check whether the server is frozen or overloaded");
+        Some(EndpointError { error: message.into(), probe })
+    }
+
     fn format(&self, record: &LogRecord<'_>) -> String {
         let message = match self.arguments.protocol {
             Format::Rfc5424 => format::rfc5424(record),
@@ -126,61 +167,116 @@ impl Sender {
         self.arguments.framing().frame(message)
     }
 
-    async fn transmit(&self, messages: &[String]) -> Result<(), String> {
-        let arguments = &self.arguments;
-        let limit = if arguments.timeout.is_zero() { NO_TIMEOUT } else { arguments.timeout.min(NO_TIMEOUT) };
-        let deadline = Instant::now() + limit;
-        let failed = |error: io::Error| format!("failed to send to {}: {error}", arguments.address());
-        let timed_out = || io::Error::from(io::ErrorKind::TimedOut);
-        if arguments.network == Network::Udp {
-            let sent = timeout_at(deadline, self.send_datagrams(messages)).await;
-            return sent.unwrap_or_else(|_| Err(timed_out())).map_err(failed);
-        }
-
-        self.streams.check_capacity().map_err(failed)?;
-
-        let stream = self.connect(deadline).await?;
-        self.streams.write(stream, messages, limit).await.map_err(failed)
+    fn describe(&self, error: io::Error) -> ClassifiedError {
+        ClassifiedError::from(error).context(format_args!("failed to send to {}", self.arguments.address()))
     }
 
-    async fn connect(&self, deadline: Instant) -> Result<BoxedStream, String> {
+    /// Sends a request in as many connections as it needs.
+    async fn send_stream(&self, messages: &[String]) -> Result<(), SendFailure> {
+        if messages.is_empty() {
+            let (stream, transport) = self.connect().await?;
+            return self.streams.probe(stream, transport).await.map_err(|error| self.describe(error).into());
+        }
+
+        let mut arrived = 0;
+        while arrived < messages.len() {
+            match self.send_batch(&messages[arrived..]).await {
+                Ok(count) => arrived += count,
+                Err(failure) => return Err(SendFailure { arrived: arrived + failure.arrived, ..failure }),
+            }
+        }
+        Ok(())
+    }
+
+    /// Sends the first messages over one connection, and returns their number.
+    async fn send_batch(&self, messages: &[String]) -> Result<usize, SendFailure> {
+        let (stream, transport) = self.connect().await?;
+        let count = count_complete(messages, self.streams.max_batch_bytes(&transport)).max(1);
+        let batch = &messages[..count];
+        let remainder = if count < messages.len() { Remainder::Waiting } else { Remainder::None };
+
+        match self.streams.send(stream, transport, batch.concat().as_bytes(), remainder).await {
+            Ok(Receipt::Confirmed) => Ok(count),
+            Ok(Receipt::Unconfirmed) => {
+                self.counters.unconfirmed.inc_by(count as u64);
+                Ok(count)
+            }
+            Err(BrokenBatch { error, arrived_bytes, sent_bytes }) => {
+                let arrived = count_complete(batch, arrived_bytes);
+                let sent = count_complete(batch, sent_bytes);
+
+                self.counters.unconfirmed.inc_by(arrived as u64);
+                self.counters.repeated.inc_by(sent.saturating_sub(arrived) as u64);
+                Err(SendFailure { error: self.describe(error), arrived })
+            }
+        }
+    }
+
+    async fn connect(&self) -> Result<(BoxedStream, Transport), ClassifiedError> {
         let arguments = &self.arguments;
         if arguments.network == Network::Unix {
-            let stream = Dialer::connect_unix(Path::new(&arguments.endpoint)).await;
-            return stream.map_err(|error| error.to_string());
+            return Ok((Dialer::connect_unix(Path::new(&arguments.endpoint)).await?, Transport::Unix));
         }
-        let stream = self.dialer.connect(arguments.host(), arguments.port, deadline).await;
-        let stream = stream.map_err(|error| error.to_string())?;
+
+        let deadline = Instant::now() + arguments.effective_timeout();
+        let socket = self.dialer.connect_tcp(arguments.host(), arguments.port, deadline).await?;
+        let transport = Transport::Tcp(TcpMonitor::attach(&socket).map_err(|error| self.describe(error))?);
         if !arguments.uses_tls() {
-            return Ok(stream);
+            return Ok((Box::new(socket), transport));
         }
-        match self.dialer.start_tls(stream, arguments.host(), &[], deadline).await {
-            Ok((stream, _)) => Ok(stream),
-            Err(error) => Err(format!("{error} (for a server without TLS, set insecure = true in tls)")),
+
+        match self.dialer.start_tls(Box::new(socket), arguments.host(), &[], deadline).await {
+            Ok((stream, _)) => Ok((stream, transport)),
+            Err(error) => {
+                let ClassifiedError { kind, message } = error.into();
+                Err(kind.error(format!("{message} (for a server without TLS, set insecure = true in tls)")))
+            }
         }
     }
 
-    async fn send_datagrams(&self, messages: &[String]) -> io::Result<()> {
+    async fn send_datagrams(&self, messages: &[String]) -> Result<(), SendFailure> {
+        let mut sent = 0;
+        let sending = timeout(self.arguments.effective_timeout(), self.write_datagrams(messages, &mut sent));
+        let result = sending.await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
+
+        // A rejection of an earlier datagram shows that the server is down, but not since when.
+        let is_rejected = result.as_ref().is_err_and(|error| error.kind() != io::ErrorKind::TimedOut);
+        let arrived = if is_rejected { 0 } else { sent };
+
+        let truncated = messages[..arrived].iter().filter(|message| message.len() > MAX_DATAGRAM_BYTES);
+        self.counters.truncated.inc_by(truncated.count() as u64);
+        self.counters.repeated.inc_by((sent - arrived) as u64);
+
+        result.map_err(|error| SendFailure { error: self.describe(error), arrived })
+    }
+
+    /// Sends each message as a datagram, and counts them in `sent`.
+    async fn write_datagrams(&self, messages: &[String], sent: &mut usize) -> io::Result<()> {
         // Prefer IPv4, as Go does, because UDP cannot detect which address a server listens on.
         let addresses = net::lookup_host(self.arguments.host(), self.arguments.port).await?;
         let address = addresses.min_by_key(SocketAddr::is_ipv6);
         let address = address.ok_or_else(|| io::Error::other("the host has no address"))?;
+
         let local = match address {
             SocketAddr::V4(_) => SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0)),
             SocketAddr::V6(_) => SocketAddr::from((Ipv6Addr::UNSPECIFIED, 0)),
         };
         let socket = UdpSocket::bind(local).await?;
         socket.connect(address).await?;
+
         for message in messages {
             socket.send(&message.as_bytes()[..message.floor_char_boundary(MAX_DATAGRAM_BYTES)]).await?;
+            *sent += 1;
         }
-        if let Some(error) = socket.take_error()? {
-            return Err(error);
-        }
-
-        // Counted last, because a failed batch is sent again.
-        let truncated = messages.iter().filter(|message| message.len() > MAX_DATAGRAM_BYTES).count();
-        self.truncated.inc_by(truncated as u64);
-        Ok(())
+        socket.take_error()?.map_or(Ok(()), Err)
     }
+}
+
+/// Returns the number of messages that end within the first `bytes` of a batch.
+fn count_complete(messages: &[String], bytes: usize) -> usize {
+    let ends = messages.iter().scan(0, |end, message| {
+        *end += message.len();
+        Some(*end)
+    });
+    ends.take_while(|end| *end <= bytes).count()
 }

@@ -87,6 +87,7 @@ const WORKSPACE_CRATES: &[&str] = &[
     "sharding",
     "sink",
     "stages",
+    "stream_sender",
     "syntax",
     "syslog",
     "tail",

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use rustls_pki_types::CertificateDer;
+use tokio::net::TcpStream;
 use tokio::time::Instant;
 
 use crate::client::connect::{ConnectorState, dial_from, without_zone};
@@ -123,13 +124,25 @@ impl Dialer {
         port: u16,
         deadline: Instant,
     ) -> BoxFuture<'a, Result<BoxedStream, Error>> {
+        Box::pin(async move { Ok(Box::new(self.connect_tcp(host, port, deadline).await?) as BoxedStream) })
+    }
+
+    /// Like [`Dialer::connect`], for a caller that needs the socket.
+    ///
+    /// # Errors
+    /// The error names the host, the port and the step that failed.
+    pub fn connect_tcp<'a>(
+        &'a self,
+        host: &'a str,
+        port: u16,
+        deadline: Instant,
+    ) -> BoxFuture<'a, Result<TcpStream, Error>> {
         Box::pin(async move {
             let result = tokio::time::timeout_at(deadline, self.0.dial(host, port, deadline)).await;
             let timed_out = || Err(StepError::new(Step::Connect, "connection timed out"));
-            match result.unwrap_or_else(|_| timed_out()) {
-                Ok(stream) => Ok(Box::new(stream) as BoxedStream),
-                Err(error) => Err(error.with_address(format!("{host}:{port}"))),
-            }
+            result
+                .unwrap_or_else(|_| timed_out())
+                .map_err(|error| error.with_address(format!("{host}:{port}")))
         })
     }
 

@@ -1,0 +1,15 @@
+//! Sends batches over stream sockets for protocols without acknowledgments, such as syslog.
+//!
+//! Each batch has its own connection, because only its end shows what the server has done. A server that has
+//! read everything closes the connection. One that closes it with unread data, or crashes, resets it. After a
+//! reset, TCP still shows how many bytes have reached the server's host.
+
+mod sender;
+mod server;
+mod socket;
+#[cfg(test)]
+mod tests;
+
+pub use sender::{BrokenBatch, Receipt, Remainder, StreamSender};
+pub use server::Stall;
+pub use socket::{TcpMonitor, Transport};

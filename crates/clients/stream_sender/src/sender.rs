@@ -1,0 +1,245 @@
+//! Sends one batch, watches its progress, and determines how much of it has arrived.
+
+use std::io;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::server::{SHORT_CLOSE_TIMEOUT, ServerState, Stall};
+use crate::socket::{Backlog, Transport};
+
+/// How often the progress of a batch is checked.
+const CHECK_INTERVAL: Duration = Duration::from_millis(250);
+/// The size of one write, and of one TLS record. It bounds the data that the TLS layer holds back.
+const CHUNK_BYTES: usize = 16 << 10;
+/// A host that acknowledges nothing for this long has vanished. The kernel would take 15 minutes to give up.
+const ACKNOWLEDGMENT_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long a batch waits for a server that does not read. It outlasts a pause of the server, and keeps a
+/// server that never resumes from blocking its replacement.
+pub(crate) const ABANDON_TIMEOUT: Duration = Duration::from_secs(10 * 60);
+
+/// What is known about a batch that must not be sent again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Receipt {
+    /// The server has read all of it.
+    Confirmed,
+    /// The server has not closed the connection, so it may not have read the batch.
+    Unconfirmed,
+}
+
+/// Whether more data of the same request follows a batch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Remainder {
+    /// The batch is the last one.
+    None,
+    /// Further batches cannot be written until this one has ended.
+    Waiting,
+}
+
+/// A batch whose connection has failed.
+#[derive(Debug)]
+pub struct BrokenBatch {
+    /// The cause.
+    pub error: io::Error,
+    /// The length of the prefix that must not be sent again. The server's host has acknowledged it, and so
+    /// much after it that the server has probably read it.
+    pub arrived_bytes: usize,
+    /// The length of the prefix that may have reached the server.
+    pub sent_bytes: usize,
+}
+
+/// How far a batch has been written.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+struct Written {
+    /// The bytes that the stream has accepted.
+    accepted: usize,
+    /// The bytes that the socket has accepted. TLS holds back the others.
+    flushed: usize,
+    /// Whether the end of the stream is written too.
+    is_complete: bool,
+}
+
+/// Sends batches to one server.
+pub struct StreamSender {
+    server: ServerState,
+    stall_timeout: Duration,
+}
+
+impl StreamSender {
+    /// Creates a sender that reports a [`Stall`] when a batch makes no progress for `stall_timeout`.
+    #[must_use]
+    pub fn new(stall_timeout: Duration) -> Self {
+        Self { server: ServerState::default(), stall_timeout }
+    }
+
+    /// Returns whether the server seems not to read.
+    #[must_use]
+    pub fn stall(&self) -> Option<Stall> {
+        self.server.stall()
+    }
+
+    /// Returns the size up to which a batch should be sent over a new connection.
+    #[must_use]
+    pub fn max_batch_bytes(&self, transport: &Transport) -> usize {
+        // Small batches gain nothing without a confirmation, and only a large one proves reading.
+        if self.server.leaves_connections_open() { usize::MAX } else { transport.part_bytes() }
+    }
+
+    /// Ends a new connection without data.
+    ///
+    /// # Errors
+    /// Fails if the server rejects the connection.
+    pub async fn probe(
+        &self,
+        stream: impl AsyncRead + AsyncWrite + Unpin,
+        transport: Transport,
+    ) -> io::Result<()> {
+        let written = Mutex::default();
+        if let Ok(result) = timeout(SHORT_CLOSE_TIMEOUT, transfer(stream, &transport, &[], &written)).await {
+            result?;
+            self.server.record_closed();
+        }
+
+        transport.close_normally();
+        Ok(())
+    }
+
+    /// Sends a batch over a new connection, and waits until the server has read it.
+    ///
+    /// A stall does not end the connection, because a server that resumes would read its data in addition to
+    /// that of a retry.
+    ///
+    /// # Errors
+    /// Fails if the connection breaks, or if it makes no progress for minutes.
+    pub async fn send(
+        &self,
+        stream: impl AsyncRead + AsyncWrite + Unpin,
+        transport: Transport,
+        batch: &[u8],
+        remainder: Remainder,
+    ) -> Result<Receipt, BrokenBatch> {
+        let written = Mutex::default();
+
+        let result = tokio::select! {
+            biased;
+            result = transfer(stream, &transport, batch, &written) => result.map(|()| Receipt::Confirmed),
+            result = self.watch(&transport, &written, remainder) => {
+                result.map(|()| Receipt::Unconfirmed)
+            }
+        };
+        let receipt = result.map_err(|error| describe_failure(error, &transport, *written.lock()))?;
+
+        match receipt {
+            Receipt::Confirmed => self.server.record_closed(),
+            Receipt::Unconfirmed => {
+                let acknowledged_bytes = transport.backlog().map_or(0, |_| batch.len());
+                self.server.record_left_open(acknowledged_bytes);
+            }
+        }
+        transport.close_normally();
+        Ok(receipt)
+    }
+
+    /// Reports the stalls of a batch. Returns if the batch has arrived, and waiting for the server to close
+    /// the connection is of no more use.
+    async fn watch(
+        &self,
+        transport: &Transport,
+        written: &Mutex<Written>,
+        remainder: Remainder,
+    ) -> io::Result<()> {
+        let mut progress = (Written::default(), None);
+        let mut progressed_at = Instant::now();
+        let mut _stall_guard = None;
+
+        loop {
+            sleep(CHECK_INTERVAL).await;
+
+            let written = *written.lock();
+            let backlog = transport.backlog();
+            if (written, backlog) != progress {
+                progress = (written, backlog);
+                progressed_at = Instant::now();
+            }
+
+            let idle = progressed_at.elapsed();
+            let has_arrived = written.is_complete && backlog.is_none_or(Backlog::is_empty);
+            if has_arrived && self.server.close_timeout().is_some_and(|limit| idle >= limit) {
+                return Ok(());
+            }
+
+            let is_stalled = idle >= self.stall_timeout;
+            let is_all_written = written.is_complete && remainder == Remainder::None;
+            let stall = if is_all_written { Stall::Unconfirmed } else { Stall::Blocked };
+            _stall_guard = is_stalled.then(|| self.server.record_stall(stall));
+
+            let is_unreachable = backlog.is_some_and(Backlog::has_data_in_flight);
+            if is_stalled && is_unreachable && idle >= ACKNOWLEDGMENT_TIMEOUT {
+                return Err(timed_out("the server's host does not respond"));
+            }
+            if is_stalled && idle >= ABANDON_TIMEOUT {
+                return Err(timed_out("the server has stopped reading"));
+            }
+        }
+    }
+}
+
+/// Writes a batch, and waits until the server closes the connection.
+async fn transfer(
+    mut stream: impl AsyncRead + AsyncWrite + Unpin,
+    transport: &Transport,
+    batch: &[u8],
+    written: &Mutex<Written>,
+) -> io::Result<()> {
+    let mut offset = 0;
+    while offset < batch.len() {
+        let chunk = &batch[offset..batch.len().min(offset + CHUNK_BYTES)];
+        match stream.write(chunk).await? {
+            0 => return Err(io::ErrorKind::WriteZero.into()),
+            length => offset += length,
+        }
+        written.lock().accepted = offset;
+
+        stream.flush().await?;
+        written.lock().flushed = offset;
+    }
+
+    stream.shutdown().await?;
+    written.lock().is_complete = true;
+
+    match tokio::io::copy(&mut stream, &mut tokio::io::sink()).await {
+        // Many servers close a TLS connection without a notification.
+        Err(error) if error.kind() != io::ErrorKind::UnexpectedEof => return Err(error),
+        _ => {}
+    }
+
+    // A server can close before the data arrives, as a proxy without a backend does. The reset follows later.
+    loop {
+        transport.check()?;
+        if batch.is_empty() || transport.backlog().is_none_or(Backlog::is_empty) {
+            return Ok(());
+        }
+        sleep(CHECK_INTERVAL).await;
+    }
+}
+
+fn describe_failure(error: io::Error, transport: &Transport, written: Written) -> BrokenBatch {
+    let Some(backlog) = transport.backlog() else {
+        return BrokenBatch { error, arrived_bytes: 0, sent_bytes: written.accepted };
+    };
+
+    // The overhead of TLS makes this too low, which repeats data instead of losing it.
+    let acknowledged_bytes = written.flushed.saturating_sub(backlog.unacknowledged);
+
+    BrokenBatch {
+        error,
+        arrived_bytes: acknowledged_bytes.saturating_sub(transport.buffer_bytes()),
+        sent_bytes: written.accepted.saturating_sub(backlog.unsent),
+    }
+}
+
+fn timed_out(cause: &str) -> io::Error {
+    io::Error::new(io::ErrorKind::TimedOut, format!("timed out, because {cause}"))
+}
