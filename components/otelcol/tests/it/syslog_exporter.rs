@@ -93,16 +93,12 @@ async fn datagram_contains_only_the_message() {
 
 #[cfg(target_os = "linux")]
 #[tokio::test]
-async fn batch_continues_after_a_reset() {
+async fn reset_repeats_only_the_batch_of_its_connection() {
     const RECORDS: usize = 2000;
-    const READ_RECORDS: usize = 1000;
+    const READ_RECORDS: usize = 1009;
     const LINE_BYTES: usize = 1024;
 
-    // With a fixed buffer, the result does not depend on the round-trip time.
-    let socket = tokio::net::TcpSocket::new_v4().unwrap();
-    socket.set_recv_buffer_size(48 << 10).unwrap();
-    socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
-    let listener = socket.listen(8).unwrap();
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
 
     let width = LINE_BYTES - HEADER.len() - " \n".len();
     let records = (0..RECORDS).map(|number| record(&[("message", &format!("{number:0width$}"))]));
@@ -110,9 +106,13 @@ async fn batch_continues_after_a_reset() {
 
     // The server ends one connection with unread messages, and reads all others.
     let mut received: Vec<usize> = Vec::new();
+    let mut reset_batch_start = 0;
     while received.last() != Some(&(RECORDS - 1)) {
         let (stream, _) = timeout(TEST_TIMEOUT, listener.accept()).await.unwrap().unwrap();
         let limit = if received.len() < READ_RECORDS { READ_RECORDS - received.len() } else { RECORDS };
+        if received.len() < READ_RECORDS {
+            reset_batch_start = received.len();
+        }
 
         let mut text = String::new();
         stream.take((limit * LINE_BYTES) as u64).read_to_string(&mut text).await.unwrap();
@@ -121,6 +121,6 @@ async fn batch_continues_after_a_reset() {
 
     let (before, after) = received.split_at(READ_RECORDS);
     assert_eq!(before, Vec::from_iter(0..READ_RECORDS));
-    assert!((READ_RECORDS - 256..=READ_RECORDS).contains(&after[0]), "continued at {}", after[0]);
+    assert_eq!(after[0], reset_batch_start);
     assert_eq!(after, Vec::from_iter(after[0]..RECORDS));
 }

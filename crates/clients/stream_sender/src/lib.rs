@@ -1,8 +1,7 @@
 //! Sends batches over stream sockets for protocols without acknowledgments, such as syslog.
 //!
 //! Each batch has its own connection, because only its end shows what the server has done. A server that has
-//! read everything closes the connection. One that closes it with unread data, or crashes, resets it. After a
-//! reset, TCP still shows how many bytes have reached the server's host.
+//! read everything closes the connection. One that closes it with unread data, or crashes, resets it.
 
 mod sender;
 mod server;

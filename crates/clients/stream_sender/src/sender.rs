@@ -1,4 +1,4 @@
-//! Sends one batch, watches its progress, and determines how much of it has arrived.
+//! Sends one batch, watches its progress, and determines whether it has arrived.
 
 use std::io;
 use std::time::Duration;
@@ -38,14 +38,12 @@ pub enum Remainder {
     Waiting,
 }
 
-/// A batch whose connection has failed.
+/// A batch whose connection has failed. All of it must be sent again, because a server may not have read even
+/// the data that its host has acknowledged.
 #[derive(Debug)]
 pub struct BrokenBatch {
     /// The cause.
     pub error: io::Error,
-    /// The length of the prefix that must not be sent again. The server's host has acknowledged it, and so
-    /// much after it that the server has probably read it.
-    pub arrived_bytes: usize,
     /// The length of the prefix that may have reached the server.
     pub sent_bytes: usize,
 }
@@ -55,8 +53,6 @@ pub struct BrokenBatch {
 struct Written {
     /// The bytes that the stream has accepted.
     accepted: usize,
-    /// The bytes that the socket has accepted. TLS holds back the others.
-    flushed: usize,
     /// Whether the end of the stream is written too.
     is_complete: bool,
 }
@@ -203,7 +199,6 @@ async fn transfer(
         written.lock().accepted = offset;
 
         stream.flush().await?;
-        written.lock().flushed = offset;
     }
 
     stream.shutdown().await?;
@@ -226,18 +221,8 @@ async fn transfer(
 }
 
 fn describe_failure(error: io::Error, transport: &Transport, written: Written) -> BrokenBatch {
-    let Some(backlog) = transport.backlog() else {
-        return BrokenBatch { error, arrived_bytes: 0, sent_bytes: written.accepted };
-    };
-
-    // The overhead of TLS makes this too low, which repeats data instead of losing it.
-    let acknowledged_bytes = written.flushed.saturating_sub(backlog.unacknowledged);
-
-    BrokenBatch {
-        error,
-        arrived_bytes: acknowledged_bytes.saturating_sub(transport.buffer_bytes()),
-        sent_bytes: written.accepted.saturating_sub(backlog.unsent),
-    }
+    let unsent = transport.backlog().map_or(0, |backlog| backlog.unsent);
+    BrokenBatch { error, sent_bytes: written.accepted.saturating_sub(unsent) }
 }
 
 fn timed_out(cause: &str) -> io::Error {

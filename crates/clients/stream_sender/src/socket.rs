@@ -6,7 +6,7 @@ use std::time::Duration;
 use socket2::{SockRef, Socket, TcpKeepalive};
 use tokio::net::TcpStream;
 
-/// What a TCP socket with Linux's default settings accepts while its owner does not read (`tcp_rmem`).
+/// The size of a batch on a fast TCP link. It fits into a socket with Linux's default settings (`tcp_rmem`).
 const TCP_BUFFER_BYTES: usize = 128 << 10;
 /// The same for a Unix socket (`wmem_default`), rounded up.
 const UNIX_BUFFER_BYTES: usize = 256 << 10;
@@ -57,18 +57,9 @@ impl Transport {
         }
     }
 
-    /// Returns how many of the last acknowledged bytes a server has probably not read when it fails.
-    pub(crate) const fn buffer_bytes(&self) -> usize {
-        match self {
-            Self::Tcp(_) => TCP_BUFFER_BYTES,
-            Self::Unix => UNIX_BUFFER_BYTES,
-        }
-    }
-
     /// Returns how many bytes this connection should carry.
     ///
-    /// On a fast link, the server is the bottleneck, and its buffer can grow to megabytes of acknowledged but
-    /// unread data. Connections are cheap there, so each carries only what is resent in full after a reset.
+    /// A reset repeats all of them, so a connection carries little on a fast link, where it is cheap.
     pub(crate) fn part_bytes(&self) -> usize {
         let Self::Tcp(monitor) = self else { return UNIX_BUFFER_BYTES };
 

@@ -90,7 +90,7 @@ async fn batch_is_kept_if_a_server_that_used_to_close_stays_frozen() {
     let mut sending = pin!(sender.send(client, Transport::Unix, &[0; 10], Remainder::None));
     timeout(ABANDON_TIMEOUT / 2, &mut sending).await.unwrap_err();
 
-    assert_eq!(sending.await.unwrap_err().arrived_bytes, 0);
+    assert_eq!(sending.await.unwrap_err().sent_bytes, 10);
 }
 
 #[tokio::test(start_paused = true)]
@@ -127,7 +127,7 @@ async fn orderly_close_confirms_a_batch() {
 
 #[cfg(target_os = "linux")]
 #[tokio::test]
-async fn reset_repeats_only_the_end_of_what_was_acknowledged() {
+async fn reset_reports_what_the_server_may_have_read() {
     const READ_BYTES: usize = 1 << 20;
 
     let sender = StreamSender::new(STALL_TIMEOUT);
@@ -137,9 +137,7 @@ async fn reset_repeats_only_the_end_of_what_was_acknowledged() {
     let read_and_fail = async move { server.read_exact(&mut vec![0; READ_BYTES]).await.unwrap() };
     let (result, _) = tokio::join!(sender.send(client, transport, &batch, Remainder::None), read_and_fail);
 
-    // The host delays the acknowledgment of up to one buffer.
     let broken = result.unwrap_err();
-    assert!((READ_BYTES - (256 << 10)..=READ_BYTES).contains(&broken.arrived_bytes), "{broken:?}");
     assert!((READ_BYTES..READ_BYTES + (256 << 10)).contains(&broken.sent_bytes), "{broken:?}");
 }
 
@@ -151,7 +149,7 @@ async fn acknowledged_batch_is_kept_if_the_server_ends_without_reading() {
     let fail = async move { server.peek(&mut [0]).await.unwrap() };
     let (result, _) = tokio::join!(sender.send(client, transport, &[0; 100], Remainder::None), fail);
 
-    assert_eq!(result.unwrap_err().arrived_bytes, 0);
+    result.unwrap_err();
 }
 
 #[cfg(target_os = "linux")]
@@ -163,8 +161,5 @@ async fn close_before_the_data_confirms_nothing() {
     drop(server);
     assert_eq!(client.peek(&mut [0]).await.unwrap(), 0);
 
-    assert_eq!(
-        sender.send(client, transport, &[0; 100], Remainder::None).await.unwrap_err().arrived_bytes,
-        0
-    );
+    sender.send(client, transport, &[0; 100], Remainder::None).await.unwrap_err();
 }

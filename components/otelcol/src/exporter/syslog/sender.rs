@@ -49,7 +49,7 @@ pub(in crate::exporter) struct Sender {
     pub(super) capacity: u64,
 }
 
-/// A request or a batch that was not sent completely.
+/// A request that was not sent completely.
 struct SendFailure {
     error: ClassifiedError,
     /// The number of messages at its start that must not be sent again.
@@ -182,14 +182,14 @@ impl Sender {
         while arrived < messages.len() {
             match self.send_batch(&messages[arrived..]).await {
                 Ok(count) => arrived += count,
-                Err(failure) => return Err(SendFailure { arrived: arrived + failure.arrived, ..failure }),
+                Err(error) => return Err(SendFailure { error, arrived }),
             }
         }
         Ok(())
     }
 
     /// Sends the first messages over one connection, and returns their number.
-    async fn send_batch(&self, messages: &[String]) -> Result<usize, SendFailure> {
+    async fn send_batch(&self, messages: &[String]) -> Result<usize, ClassifiedError> {
         let (stream, transport) = self.connect().await?;
         let count = count_complete(messages, self.streams.max_batch_bytes(&transport)).max(1);
         let batch = &messages[..count];
@@ -201,13 +201,9 @@ impl Sender {
                 self.counters.unconfirmed.inc_by(count as u64);
                 Ok(count)
             }
-            Err(BrokenBatch { error, arrived_bytes, sent_bytes }) => {
-                let arrived = count_complete(batch, arrived_bytes);
-                let sent = count_complete(batch, sent_bytes);
-
-                self.counters.unconfirmed.inc_by(arrived as u64);
-                self.counters.repeated.inc_by(sent.saturating_sub(arrived) as u64);
-                Err(SendFailure { error: self.describe(error), arrived })
+            Err(BrokenBatch { error, sent_bytes }) => {
+                self.counters.repeated.inc_by(count_complete(batch, sent_bytes) as u64);
+                Err(self.describe(error))
             }
         }
     }
