@@ -56,7 +56,9 @@ pub(crate) fn open_existing<P: Payload>(main: &Endpoint<P>) -> io::Result<Worker
 
     for path in directories(&disk.directory)? {
         if let Some(key) = path.file_name().and_then(|name| PartitionKey::parse(name.to_str()?)) {
-            partitions.insert(key, open_partition(main, key, partitions.len())?);
+            let worker = open_partition(main, key, partitions.len())?;
+            main.partitions.write().insert(key, worker.endpoint.clone());
+            partitions.insert(key, worker);
         }
     }
     Ok(partitions)

@@ -34,6 +34,8 @@ pub(crate) const VERIFY_INTERVAL: Duration = Duration::from_secs(5);
 /// another log may be about to free space.
 const FINAL_RETRIES: u32 = 4;
 const FINAL_RETRY_DELAY: Duration = Duration::from_millis(100);
+/// The longest wait for [`Endpoint::resume_replay`]. Outside a cluster, nothing else calls it.
+const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(12);
 
 /// The state of the spool task. It moves to a blocking thread whenever it has work.
 pub(crate) struct Spool<P: Payload> {
@@ -92,15 +94,18 @@ impl<P: Payload> Spool<P> {
     }
 
     async fn serve(mut self, mut finish: oneshot::Receiver<()>) -> Result<Self, JoinError> {
+        let confirm_by = Instant::now() + CONFIRMATION_TIMEOUT;
         loop {
             self = self.work(Phase::Running).await?;
             let until = self.next_deadline();
+            let is_unconfirmed = self.endpoint.unconfirmed.lock().is_some();
             tokio::select! {
                 biased;
                 _ = &mut finish => break,
                 () = self.endpoint.spool.notified() => {}
                 () = self.log.account.eviction_requested.notified() => {}
                 () = sleep_until(until.unwrap_or_else(Instant::now)), if until.is_some() => {}
+                () = sleep_until(confirm_by), if is_unconfirmed => self.endpoint.resume_replay(&[]),
             }
         }
 
@@ -169,7 +174,12 @@ impl<P: Payload> Spool<P> {
         let is_forced = is_retry || phase == Phase::Final;
         let must_verify = is_forced || self.next_verify().is_some_and(|at| at <= now);
         let may_save = is_forced || self.saved_at + SAVE_INTERVAL <= now;
-        self.log.acknowledge(&self.endpoint.with_queue(Queue::take_acknowledged));
+
+        // This precedes the acknowledgements, which then include the transferred records. A queue that has
+        // closed does not wait, because its storage may be deleted next.
+        let is_unconfirmed = self.endpoint.unconfirmed.lock().is_some();
+        let may_replay = phase == Phase::Running && !(is_unconfirmed && self.endpoint.is_open());
+        self.log.acknowledge(&self.endpoint.with_queue(|queue| std::mem::take(&mut queue.acknowledged)));
 
         // A write that exceeds the disk limit would be dropped immediately.
         let max_bytes = (self.log.account.limit() / 2).min(WRITE_BYTES as u64) as usize;
@@ -180,7 +190,7 @@ impl<P: Payload> Spool<P> {
         }
 
         writes.iter().for_each(|write| self.read_gate.record_payload(write.payload.bytes()));
-        let (parked, read_bytes) = self.select_reads(phase);
+        let (parked, read_bytes) = self.select_reads(may_replay);
         let has_data = !writes.is_empty() || !parked.is_empty() || read_bytes > 0;
         let must_save = may_save && self.log.is_unsaved();
         if !(has_data || must_verify || must_save || self.log.account.must_evict()) {
@@ -218,8 +228,8 @@ impl<P: Payload> Spool<P> {
     }
 
     /// Returns the parked payloads to read, and otherwise how many bytes of unread records.
-    fn select_reads(&mut self, phase: Phase) -> (Vec<Parked>, usize) {
-        let may_read = phase == Phase::Running && self.read_retry_at.is_none() && self.read_gate.try_pass();
+    fn select_reads(&mut self, may_replay: bool) -> (Vec<Parked>, usize) {
+        let may_read = may_replay && self.read_retry_at.is_none() && self.read_gate.try_pass();
         let first_record = self.log.first_record();
         let has_lost_segments = std::mem::replace(&mut self.first_record, first_record) != first_record;
 

@@ -1,7 +1,7 @@
 //! The end of a transfer, and the time that is reserved for its last responses.
 //!
-//! A frame without a response stays on this node, although the other node has probably accepted it. Both
-//! would deliver it, so a frame starts only if its response is expected well before the end.
+//! A frame without a response stays on this node until `confirmation` finds out whether the other node has
+//! accepted it. That can fail, so a frame starts only if its response is expected well before the end.
 
 use std::time::Duration;
 

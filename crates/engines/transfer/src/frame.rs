@@ -7,12 +7,17 @@
 //!
 //! Records have the queue's format on disk, so each signal's [`Codec`] encodes them. The header depends on
 //! the [`Format`].
+//!
+//! A *query* is a header of [`Format::Stream`] followed by [`QUERY`]. Its reply is [`Reply::Accepted`] if
+//! the frame with that header was accepted. Otherwise it ends the stream, so that the frame never will be.
 
 use bytes::{Buf as _, BufMut as _, Bytes};
 use delivery::{Codec, MalformedRecord, Payload, Records};
 
 /// The first byte of a [`Format::Samples`] frame.
 const SAMPLES_VERSION: u8 = 1;
+/// Takes the place of the records in a query. It is shorter than the length of a record.
+pub(crate) const QUERY: &[u8] = &[0];
 /// The maximum memory that the content of one frame may take. It fits a scrape of two million series.
 const MAX_DECODED_BYTES: usize = 256 << 20;
 
@@ -39,6 +44,11 @@ impl FrameId {
     /// Returns the first frame of a new stream.
     pub fn first() -> Self {
         Self { stream: rand::random(), number: 0 }
+    }
+
+    /// Returns the query for this frame.
+    pub fn query(self) -> Bytes {
+        [&Format::Stream.begin_frame(self), QUERY].concat().into()
     }
 }
 
@@ -79,7 +89,8 @@ pub enum Reply {
     Accepted,
     /// The queue has no capacity at present.
     NoCapacity,
-    /// The receiver no longer has the earlier records of the stream, so the sender must begin a new one.
+    /// The stream has ended, or the receiver no longer has its earlier records. The sender must begin a new
+    /// one.
     Restart,
 }
 

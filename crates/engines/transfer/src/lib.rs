@@ -7,6 +7,7 @@
 //! The caller provides the transport through [`Peers`]. The tests of `remote_write` and `sink` also cover
 //! this crate, with their payloads.
 
+mod confirmation;
 mod deadline;
 mod frame;
 mod link;
@@ -14,12 +15,15 @@ mod receiver;
 mod shipment;
 #[cfg(test)]
 mod tests;
+mod unconfirmed_file;
+mod window;
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 use delivery::MalformedRecord;
 
+pub use confirmation::confirm_earlier_transfer;
 #[doc(hidden)]
 pub use frame::fuzz_frame;
 pub use frame::{Format, Reply};

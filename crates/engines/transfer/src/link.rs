@@ -40,6 +40,16 @@ pub(crate) enum Progress {
     TooLarge(usize),
     /// Nothing was sent, because the response might arrive after the deadline.
     OutOfTime,
+    /// The node may have accepted this many as the frame `id`. The link must be dropped.
+    Unconfirmed { id: FrameId, count: usize, error: SendError },
+}
+
+/// Why a frame is not known to be accepted.
+enum Failure {
+    /// The node has responded to every attempt.
+    Rejected(SendError),
+    /// An attempt got no response.
+    NoResponse(SendError),
 }
 
 /// The stream to one node. It must be dropped after an error, because the node may have used the frame's ID.
@@ -84,9 +94,17 @@ impl<P: Payload, T: Peers> Link<P, T> {
                 return Ok(Progress::TooLarge(count));
             }
 
-            if self.deliver(peers, frame, deadline).await? == Reply::Accepted {
-                self.next.number += 1;
-                return Ok(Progress::Accepted(count));
+            match self.deliver(peers, frame, deadline).await {
+                Ok(Reply::Accepted) => {
+                    self.next.number += 1;
+                    return Ok(Progress::Accepted(count));
+                }
+                Ok(_) => {}
+                // Nodes of earlier releases do not support queries.
+                Err(Failure::NoResponse(error)) if self.format == Format::Stream => {
+                    return Ok(Progress::Unconfirmed { id: self.next, count, error });
+                }
+                Err(Failure::NoResponse(error) | Failure::Rejected(error)) => return Err(error),
             }
 
             if self.next.number == 0 {
@@ -134,8 +152,10 @@ impl<P: Payload, T: Peers> Link<P, T> {
     }
 
     /// Sends a frame until the node accepts it or requests a new stream.
-    async fn deliver(&mut self, peers: &T, frame: Bytes, deadline: Deadline) -> Result<Reply, SendError> {
+    async fn deliver(&mut self, peers: &T, frame: Bytes, deadline: Deadline) -> Result<Reply, Failure> {
         let started = Instant::now();
+        let mut failure: fn(SendError) -> Failure = Failure::Rejected;
+
         loop {
             let sent_at = Instant::now();
             let result = deadline.wait_for(peers.send(&self.node, &self.route, frame.clone())).await;
@@ -148,10 +168,11 @@ impl<P: Payload, T: Peers> Link<P, T> {
                 }
                 // The node may have the frame already, so a retry can only prevent a duplicate.
                 Err(SendError::Temporary(cause)) => {
+                    failure = Failure::NoResponse;
                     let has_time = deadline.awaits_response_after(RETRY_DELAY);
                     (cause, has_time && started.elapsed() < RESPONSE_TIMEOUT)
                 }
-                Err(error @ SendError::Permanent(_)) => return Err(error),
+                Err(error @ SendError::Permanent(_)) => return Err(failure(error)),
                 Ok(reply) => {
                     self.round_trip = sent_at.elapsed();
                     self.adapt_frame_size(deadline);
@@ -160,7 +181,7 @@ impl<P: Payload, T: Peers> Link<P, T> {
             };
 
             if !may_retry {
-                return Err(SendError::Temporary(cause));
+                return Err(failure(SendError::Temporary(cause)));
             }
             sleep(RETRY_DELAY).await;
         }

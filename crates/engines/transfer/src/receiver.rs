@@ -39,6 +39,14 @@ struct Stream<C> {
     /// The state that later frames refer to, until it is freed.
     codec: Option<C>,
     active_at: Instant,
+    /// Whether a query has reported the next frame as missing. That frame may still be on its way.
+    has_ended: bool,
+}
+
+impl<C> Stream<C> {
+    const fn new(stream: u64, now: Instant) -> Self {
+        Self { next: FrameId { stream, number: 0 }, codec: None, active_at: now, has_ended: false }
+    }
 }
 
 /// Accepts the frames for one endpoint.
@@ -57,7 +65,8 @@ impl<P: Payload> Receiver<P> {
         Arc::new(Self { queue: Arc::downgrade(queue), adapter, streams: Mutex::default() })
     }
 
-    /// Accepts a frame, unless it is a duplicate. Returns when its payloads would survive a crash.
+    /// Accepts a frame unless it is a duplicate, or replies to a query. Returns when the payloads of the
+    /// frame would survive a crash.
     ///
     /// # Errors
     /// See [`ReceiveError`].
@@ -85,8 +94,7 @@ impl<P: Payload> Receiver<P> {
         let mut streams = self.streams.lock();
         let index = streams.iter().position(|stream| stream.next.stream == id.stream);
         let known = index.and_then(|index| streams.remove(index));
-        let mut stream =
-            known.unwrap_or(Stream { next: FrameId { number: 0, ..id }, codec: None, active_at: now });
+        let mut stream = known.unwrap_or(Stream::new(id.stream, now));
         stream.active_at = now;
 
         let reply = self.add_to_queue(&mut stream, format, id, records);
@@ -105,6 +113,11 @@ impl<P: Payload> Receiver<P> {
     ) -> Result<Reply, ReceiveError> {
         if id.number < stream.next.number {
             return Ok(Reply::Accepted);
+        }
+
+        stream.has_ended |= format == Format::Stream && records == frame::QUERY;
+        if stream.has_ended {
+            return Ok(Reply::Restart);
         }
 
         let lacks_earlier_records = id.number > stream.next.number || id.number > 0 && stream.codec.is_none();

@@ -12,9 +12,11 @@ use futures_util::future::{join, join_all};
 use tokio::time::{Instant, sleep};
 use tracing::warn;
 
+use crate::confirmation::Unconfirmed;
 use crate::deadline::Deadline;
 use crate::link::{Link, Progress};
-use crate::{Adapter, NodeName, Peers, SendError};
+use crate::window::WindowProgress;
+use crate::{Adapter, NodeName, Peers, SendError, unconfirmed_file};
 
 /// The bytes of payloads that are read at a time. Two windows are in memory.
 const WINDOW_BYTES: usize = 8 << 20;
@@ -102,6 +104,8 @@ struct Share<P: Payload, T: Peers> {
     /// The indices in the window that remain to be sent.
     pending: Vec<usize>,
     accepted: Vec<usize>,
+    /// The last frame, if it got no response. Its payloads are still pending.
+    unconfirmed: Option<Unconfirmed<usize>>,
 }
 
 /// Why a [`Share`] has stopped without an error.
@@ -117,6 +121,7 @@ impl<P: Payload, T: Peers> Shipment<'_, P, T> {
         let mut is_complete = true;
         with_log_blocking(&mut log, Log::rewind).await;
 
+        let mut unconfirmed = Vec::new();
         let mut window = read_window(&mut log).await;
         while !window.is_empty() {
             if self.recipients().await.is_empty() {
@@ -127,11 +132,15 @@ impl<P: Payload, T: Peers> Shipment<'_, P, T> {
             let older = self.take_unwritten_before(&payloads);
             self.send_from_memory(older).await;
 
-            let accepted;
-            (accepted, window) = join(self.send_window(payloads), read_window(&mut log)).await;
+            let result;
+            (result, window) = join(self.send_window(payloads), read_window(&mut log)).await;
+            is_complete &= result.accepted.len() == records.len();
 
-            is_complete &= accepted.len() == records.len();
-            acknowledge(&mut log, accepted.into_iter().map(|index| records[index]).collect()).await;
+            let to_records = |indices: Vec<usize>| indices.into_iter().map(|index| records[index]).collect();
+            for Unconfirmed { node, id, payloads } in result.unconfirmed {
+                unconfirmed.push(Unconfirmed { node, id, payloads: to_records(payloads) });
+            }
+            record_progress(&mut log, to_records(result.accepted), unconfirmed.clone()).await;
         }
 
         // A read error ends the log early.
@@ -160,49 +169,61 @@ impl<P: Payload, T: Peers> Shipment<'_, P, T> {
 
     /// Sends payloads that are in no log.
     async fn send_from_memory(&mut self, payloads: Vec<P>) {
-        for index in self.send_window(payloads.clone()).await {
+        for index in self.send_window(payloads.clone()).await.accepted {
             payloads[index].acknowledge();
             self.rows_from_memory += payloads[index].rows() as u64;
         }
     }
 
-    /// Sends payloads to their nodes concurrently. Returns the indices of those that were accepted.
-    async fn send_window(&mut self, mut payloads: Vec<P>) -> Vec<usize> {
+    /// Sends payloads to their nodes concurrently.
+    async fn send_window(&mut self, mut payloads: Vec<P>) -> WindowProgress {
         self.adapter.prepare(&mut payloads);
-        let mut pending: Vec<usize> = (0..payloads.len()).collect();
-        let mut accepted = Vec::new();
+        let mut window =
+            WindowProgress { pending: (0..payloads.len()).collect(), ..WindowProgress::default() };
 
-        while !pending.is_empty() {
-            let nodes = self.recipients().await;
+        while !window.pending.is_empty() {
+            let mut nodes = self.recipients().await;
+            window.confirm(self.peers, self.deadline).await;
             if nodes.is_empty() {
                 break;
             }
 
-            // Self-contained frames are smaller if the payloads of a source are adjacent.
-            pending.sort_unstable_by_key(|&index| (payloads[index].source(), index));
-            let mut shares = self.divide(std::mem::take(&mut pending), &payloads, &nodes);
-            let results =
-                join_all(shares.iter_mut().map(|share| share.send(self.peers, &payloads, self.deadline)))
-                    .await;
-
-            for (share, result) in shares.into_iter().zip(results) {
-                accepted.extend(share.accepted);
-                pending.extend(share.pending);
-                self.links.extend(share.link.map(|link| (share.node.clone(), link)));
-
-                match result {
-                    Ok(ShareOutcome::Sent) => {}
-                    // A second recipient for the last seconds would send the same sources concurrently.
-                    Ok(ShareOutcome::OutOfTime) => self.deadline.expire(),
-                    Err(error) => self.record_failure(share.node, &error),
-                }
+            // A node would not recognize the payloads of its unconfirmed frame in a new stream.
+            self.busy.extend(window.unconfirmed.iter().map(|frame| frame.node.clone()));
+            nodes.retain(|node| !self.busy.contains(node));
+            if !nodes.is_empty() {
+                self.send_pending(&mut window, &payloads, &nodes).await;
+                window.forget_resent_frames();
             }
         }
 
-        let rows = accepted.iter().map(|&index| payloads[index].rows() as u64).sum();
+        let rows = window.accepted.iter().map(|&index| payloads[index].rows() as u64).sum();
         self.adapter.count_shipped(rows);
         self.rows += rows;
-        accepted
+        window
+    }
+
+    /// Divides the pending payloads among `nodes`, and sends until each node has its share or has failed.
+    async fn send_pending(&mut self, window: &mut WindowProgress, payloads: &[P], nodes: &[NodeName]) {
+        // Self-contained frames are smaller if the payloads of a source are adjacent.
+        window.pending.sort_unstable_by_key(|&index| (payloads[index].source(), index));
+        let mut shares = self.divide(std::mem::take(&mut window.pending), payloads, nodes);
+        let results =
+            join_all(shares.iter_mut().map(|share| share.send(self.peers, payloads, self.deadline))).await;
+
+        for (share, result) in shares.into_iter().zip(results) {
+            window.accepted.extend(share.accepted);
+            window.pending.extend(share.pending);
+            window.unconfirmed.extend(share.unconfirmed);
+            self.links.extend(share.link.map(|link| (share.node.clone(), link)));
+
+            match result {
+                Ok(ShareOutcome::Sent) => {}
+                // A second recipient for the last seconds would send the same sources concurrently.
+                Ok(ShareOutcome::OutOfTime) => self.deadline.expire(),
+                Err(error) => self.record_failure(share.node, &error),
+            }
+        }
     }
 
     /// Returns the nodes to send to. There are none once the transfer must end.
@@ -241,7 +262,7 @@ impl<P: Payload, T: Peers> Shipment<'_, P, T> {
 
         let shares = indices.into_iter().map(|(node, pending)| {
             let link = self.links.remove(&node);
-            Share { node, link, pending, accepted: Vec::new() }
+            Share { node, link, pending, accepted: Vec::new(), unconfirmed: None }
         });
         shares.collect()
     }
@@ -289,6 +310,11 @@ impl<P: Payload, T: Peers> Share<P, T> {
                     self.pending.drain(..count);
                 }
                 Progress::OutOfTime => return Ok(ShareOutcome::OutOfTime),
+                Progress::Unconfirmed { id, count, error } => {
+                    let payloads = self.pending[..count].to_vec();
+                    self.unconfirmed = Some(Unconfirmed { node: self.node.clone(), id, payloads });
+                    return Err(error);
+                }
             }
         }
 
@@ -313,10 +339,16 @@ async fn read_window<P: Payload>(log: &mut Option<Log<P>>) -> Vec<(u64, P)> {
     window.and_then(Result::ok).unwrap_or_default()
 }
 
-async fn acknowledge<P: Payload>(log: &mut Option<Log<P>>, records: Vec<u64>) {
+/// Stores which records a restart must not send, and for which it must query another node first.
+async fn record_progress<P: Payload>(
+    log: &mut Option<Log<P>>,
+    accepted: Vec<u64>,
+    unconfirmed: Vec<Unconfirmed<u64>>,
+) {
     let saved = with_log_blocking(log, move |log| {
-        log.acknowledge(&records);
-        log.save()
+        log.acknowledge(&accepted);
+        log.save()?;
+        unconfirmed_file::save(&log.unconfirmed_file(), &unconfirmed)
     });
 
     if let Some(Ok(Err(error))) = saved.await {

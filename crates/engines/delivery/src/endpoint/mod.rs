@@ -4,6 +4,7 @@ mod partition_view;
 mod reports;
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -53,6 +54,8 @@ pub struct Endpoint<P: Payload> {
     pub(crate) evidence: Mutex<Evidence>,
     /// The partitions of a main queue. The `partitions` module runs them.
     pub(crate) partitions: RwLock<BTreeMap<PartitionKey, Arc<Self>>>,
+    /// The [`Log::unconfirmed_file`], while the replay waits for its frames to be confirmed.
+    pub(crate) unconfirmed: Mutex<Option<PathBuf>>,
     pub(crate) config: Config,
     /// The disk budget of the log, while the log is open.
     account: Weak<Account>,
@@ -85,6 +88,7 @@ impl<P: Payload> Endpoint<P> {
             health: Mutex::default(),
             evidence: Mutex::default(),
             partitions: RwLock::default(),
+            unconfirmed: Mutex::new(log.map(Log::unconfirmed_file).filter(|file| file.exists())),
             config,
             account: log.map_or_else(Weak::new, |log| Arc::downgrade(&log.account)),
             span: tracing::Span::current(),
@@ -180,6 +184,22 @@ impl<P: Payload> Endpoint<P> {
         self.counters.adopted.inc_by(rows);
         self.hold_begun.notify_one();
         Ok(())
+    }
+
+    /// Returns the queues that wait for [`Endpoint::resume_replay`], each with its [`Log::unconfirmed_file`].
+    /// Another node may have some of their records, and both nodes would deliver those.
+    pub fn unconfirmed_queues(self: &Arc<Self>) -> Vec<(Arc<Self>, PathBuf)> {
+        let with_file = |queue: &Arc<Self>| Some((queue.clone(), queue.unconfirmed.lock().clone()?));
+        self.partitions.read().values().chain([self]).filter_map(with_file).collect()
+    }
+
+    /// Lets the queue read its log, except for the records that were `transferred`.
+    pub fn resume_replay(&self, transferred: &[u64]) {
+        self.with_queue(|queue| queue.acknowledged.extend(transferred));
+
+        // A file that remains only causes another query at the next start.
+        drop(self.unconfirmed.lock().take().map(std::fs::remove_file));
+        self.spool.notify_one();
     }
 
     /// Waits until the adopted payloads are on disk or delivered, so that their node can delete its copy.

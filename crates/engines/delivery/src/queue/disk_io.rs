@@ -132,11 +132,6 @@ impl<P: Payload> Queue<P> {
         }
     }
 
-    /// Returns the records that were acknowledged since the last call.
-    pub fn take_acknowledged(&mut self) -> Vec<u64> {
-        std::mem::take(&mut self.acknowledged)
-    }
-
     /// Returns when the next write is due. After `None`, the caller is woken when that changes.
     pub fn next_write(&mut self, now: Instant) -> Option<Instant> {
         let next = self.write_due(now);

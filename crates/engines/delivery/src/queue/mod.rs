@@ -139,8 +139,8 @@ pub(crate) struct Queue<P: Payload> {
     backlog: DiskBacklog,
     disk: Disk,
     spool: SpoolState,
-    /// Records that were acknowledged since the spool last collected them.
-    acknowledged: Vec<u64>,
+    /// The acknowledged records, which the spool must take and pass to its log.
+    pub acknowledged: Vec<u64>,
     /// The payloads that the caller must take, and acknowledge after releasing the lock.
     pub ready_to_ack: Vec<P>,
     /// The tasks that the caller must wake. It then resets this.

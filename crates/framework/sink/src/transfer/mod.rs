@@ -164,13 +164,17 @@ impl<P: Payload> Transfers<P> {
             self.accept_frames(&self.kinds.logs(key), key, Format::Logs);
         }
 
-        Transfer {
+        let registration = Transfer {
             transfers: self.clone(),
             endpoint,
             adapter,
             impairment: self.impairment(scope.name),
             probing: None,
-        }
+        };
+
+        // The task ends by itself within seconds.
+        drop(attribution::spawn(transfer::confirm_earlier_transfer(queue, registration.peers(None))));
+        registration
     }
 
     /// Returns the impairment of an endpoint, which continues if the endpoint restarts after a transfer.

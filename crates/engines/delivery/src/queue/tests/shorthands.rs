@@ -24,6 +24,11 @@ impl<P: Payload> Queue<P> {
         self.release(lane);
     }
 
+    /// Returns the records that were acknowledged since the last call.
+    pub fn take_acknowledged(&mut self) -> Vec<u64> {
+        std::mem::take(&mut self.acknowledged)
+    }
+
     /// Returns the tasks that `change` wakes.
     pub fn woken_by(&mut self, change: impl FnOnce(&mut Self)) -> Wake {
         self.wake = Wake::default();

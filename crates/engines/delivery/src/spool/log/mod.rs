@@ -9,7 +9,7 @@ mod writing;
 
 use std::collections::VecDeque;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use tracing::warn;
@@ -127,6 +127,11 @@ impl<P: Payload> Log<P> {
         self.acknowledged.insert(0..self.cursor.record);
         let _ = self.remove_acknowledged(); // `save` tries again and returns the error
         Ok(())
+    }
+
+    /// Returns the path of the optional file that lists the frames of a transfer that got no response.
+    pub fn unconfirmed_file(&self) -> PathBuf {
+        self.directory.path.join("unconfirmed")
     }
 
     /// Returns whether there are unread records.

@@ -1,6 +1,7 @@
 //! Transfers between a log on disk and queues that do not send, with mock peers in virtual time.
 
 mod impairment;
+mod unconfirmed;
 
 use std::collections::BTreeMap;
 use std::path::Path;
