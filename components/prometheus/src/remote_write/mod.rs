@@ -175,6 +175,9 @@ impl Writer for RemoteWrite {
         let destination = Destination::new(name, endpoint_config);
         let ordering =
             self.ordering.as_ref().map(|ordering| ordering.register(name, destination, &delivery, dir));
+        if let Some((ordering, transfer)) = ordering.as_ref().zip(transfer.as_ref()) {
+            ordering.report_waits_to(transfer.impairment());
+        }
 
         let identity = RelayIdentity::new(destination, endpoint_config);
         let cluster = setup.services().get::<Cluster>();
@@ -262,8 +265,10 @@ impl RunningDelivery for RunningEndpoint {
         let (queue, _metrics) = self.delivery.into_queue();
         let remaining = Transfer::exit(self.transfer, queue).await;
 
-        if let Some(ordering) = self.ordering.filter(|_| remaining.on_disk > 0) {
-            ordering.announce_backlog().await;
+        match self.ordering {
+            Some(ordering) if remaining.on_disk > 0 => ordering.announce_backlog().await,
+            Some(ordering) => ordering.record_emptied(),
+            None => {}
         }
         remaining
     }

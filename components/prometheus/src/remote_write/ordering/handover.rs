@@ -1,4 +1,4 @@
-//! Finds the targets that cannot be in the backlog of an absent node although no witness has listed it.
+//! Finds the targets that cannot be in the unknown backlog of a node that is absent or does not respond.
 //!
 //! A target's previous owner waits for all older samples itself. If it handed the target over directly, and
 //! waits for nothing, then no other node has samples of the target that are worth waiting for.

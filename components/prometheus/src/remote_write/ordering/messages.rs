@@ -62,6 +62,9 @@ pub(super) struct Response {
     stuck: bool,
     /// Sources with the time of their oldest undelivered sample, in milliseconds since the epoch.
     oldest: Vec<(u64, i64)>,
+    /// Set once a leaving node has transferred all of those samples.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub emptied_ms_ago: Option<u64>,
     /// Nodes that may return with a backlog, with the milliseconds since they disappeared. A node that has
     /// joined since then cannot know them otherwise.
     absent: Vec<(String, u64)>,
@@ -91,6 +94,7 @@ impl Response {
         Self {
             destination: Some(destination),
             backlog_sources: None,
+            emptied_ms_ago: None,
             absent_since: None,
             absent_backlogs: Vec::new(),
             delivering: report.activity == Activity::Delivering,
@@ -104,6 +108,14 @@ impl Response {
     /// Returns whether the node runs release 1.0.0.
     pub(super) fn is_from_earlier_release(&self) -> bool {
         self.destination.is_none()
+    }
+
+    /// Forgets the samples of a node that had transferred them before a round of this `age` began. In an
+    /// earlier round, their recipient may have responded before it had them.
+    pub(super) fn omit_transferred(&mut self, age: Duration) {
+        if self.emptied_ms_ago.is_some_and(|ago| Duration::from_millis(ago) > age) {
+            self.oldest.clear();
+        }
     }
 
     /// Returns whether the node cannot deliver, or has more than the samples of its last seconds.
@@ -137,6 +149,18 @@ pub(super) fn decode<T: DeserializeOwned>(body: &[u8]) -> Result<T, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn transferred_samples_count_in_a_round_that_began_before_the_transfer_ended() {
+        let body = r#"{"delivering":false,"failing":true,"oldest":[[7,1]],"absent":[],"emptied_ms_ago":50}"#;
+        let mut response = decode::<Response>(body.as_bytes()).unwrap();
+
+        response.omit_transferred(Duration::from_millis(50));
+        assert_eq!(response.oldest, [(7, 1)]);
+
+        response.omit_transferred(Duration::from_millis(49));
+        assert_eq!(response.oldest, []);
+    }
 
     #[test]
     fn wire_format_is_stable_and_extensible() {

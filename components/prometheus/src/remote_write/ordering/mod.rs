@@ -13,7 +13,7 @@ mod witness;
 
 use std::collections::{BTreeSet, HashMap};
 use std::path::Path;
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -24,7 +24,7 @@ use parking_lot::Mutex;
 use remote_write::{
     Adapter, BacklogReport, Delivery, DrainResult, EndpointQueue, MAX_ROUND_SOURCES, QueuedBatch,
 };
-use sink::EndpointKey;
+use sink::{EndpointKey, Impairment};
 use tokio::runtime::Handle;
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep, timeout};
@@ -136,6 +136,10 @@ struct BacklogReporter {
     witness: Arc<Mutex<Witness>>,
     /// The sources that were held when the endpoint stopped for its replacement.
     held_sources: Mutex<Vec<u64>>,
+    /// When the stopped queue, which still lists its samples, had transferred the last of them.
+    emptied_at: OnceLock<Instant>,
+    /// Is notified of the peers that wait, so that a node with a bad connection transfers its backlog.
+    impairment: OnceLock<Weak<Impairment>>,
 }
 
 #[derive(Clone)]
@@ -206,6 +210,8 @@ impl SampleOrdering {
             absent: Mutex::new(absent),
             witness: endpoints.get(name).map(|replaced| replaced.witness.clone()).unwrap_or_default(),
             held_sources: Mutex::default(),
+            emptied_at: OnceLock::new(),
+            impairment: OnceLock::new(),
         });
         endpoints.insert(name.to_owned(), reporter.clone());
         reporter.flag_backlog(&self.flags);
@@ -364,8 +370,14 @@ impl BacklogReporter {
             }
         };
 
+        let impairment = self.impairment.get().and_then(Weak::upgrade);
+        if let Some(impairment) = impairment.filter(|_| !report.oldest.is_empty()) {
+            impairment.record_awaited();
+        }
+
         let absent = self.absent.lock();
         let mut response = Response::new(report, absent.list(Instant::now()), self.destination.hash);
+        response.emptied_ms_ago = self.emptied_at.get().map(|at| at.elapsed().as_millis() as u64);
         response.absent_since = absent.complete_since;
         response
     }
@@ -393,6 +405,17 @@ pub(super) struct OrderingRegistration {
 }
 
 impl OrderingRegistration {
+    /// Notifies `impairment` whenever a peer holds a target of which this endpoint has samples.
+    pub(super) fn report_waits_to(&self, impairment: &Arc<Impairment>) {
+        self.reporter.impairment.get_or_init(|| Arc::downgrade(impairment));
+    }
+
+    /// Notes that the stopped endpoint has nothing left. The node stays a member until its other queues are
+    /// empty too, and the peers need not wait for that.
+    pub(super) fn record_emptied(&self) {
+        self.reporter.emptied_at.get_or_init(Instant::now);
+    }
+
     /// Stops the endpoint without sending its held samples, and leaves its holds to its replacement.
     pub(super) async fn stop_for_replacement(&self, delivery: Delivery) -> DrainResult {
         *self.reporter.held_sources.lock() = delivery.queue().begin_round().sources;

@@ -1,14 +1,15 @@
 //! The task of one endpoint that queries the peers for as long as the queue holds samples.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use cluster::{Peer, RequestError, State};
+use cluster::{Peer, REQUEST_TIMEOUT, RequestError, State};
 use futures_util::future::join_all;
 use remote_write::{Activity, Coordinator, Decision, Delivery, EndpointQueue, PeerState, Round, Route};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 use tracing::{debug, info, warn};
 
 use super::messages::{self, Request, Response};
@@ -19,6 +20,10 @@ pub(super) const MIN_INTERVAL: Duration = Duration::from_millis(100);
 pub(super) const MAX_INTERVAL: Duration = Duration::from_secs(1);
 /// The minimum interval per member. It limits each node of a large cluster to 100 requests per second.
 const INTERVAL_PER_MEMBER: Duration = Duration::from_millis(10);
+/// While a round waits for a response, the targets that cannot depend on it are released at this interval.
+const PARTIAL_ROUND_INTERVAL: Duration = Duration::from_secs(1);
+/// How long such a partial round waits for responses.
+const PARTIAL_ROUND_TIMEOUT: Duration = Duration::from_millis(500);
 /// A shorter wait is part of every move, and is not logged.
 const LOG_AFTER: Duration = Duration::from_secs(10);
 /// How often a node that sends nothing checks whether the failure of its peers is an outage.
@@ -30,13 +35,19 @@ const JOIN_TIME: Duration = Duration::from_secs(3);
 /// How long after its start a node with a configuration may still be loading the modules that it imports.
 const LOADING_TIME: Duration = Duration::from_secs(10);
 
+/// What the peers have reported in one round.
+struct Reports {
+    /// The state of every node that may have samples for the endpoint.
+    states: BTreeMap<String, PeerState>,
+    /// Whether a peer that may have the same destination has failing requests.
+    is_own_destination_failing: bool,
+}
+
 /// Queries the peers in rounds on behalf of one endpoint.
 pub(super) struct OrderingTask {
     peers: PeerClient,
     route: Route,
     next_probe: Instant,
-    /// Whether a peer that may have the same destination reported failing requests in the last round.
-    is_own_destination_failing: bool,
     /// When a member, which may be this node, was first seen as a participant.
     found_cluster_at: Option<Instant>,
     queue: Arc<EndpointQueue>,
@@ -62,7 +73,6 @@ impl OrderingTask {
             peers,
             route: delivery.route(),
             next_probe: Instant::now(),
-            is_own_destination_failing: false,
             found_cluster_at: None,
             queue: delivery.queue(),
             reporter,
@@ -88,13 +98,20 @@ impl OrderingTask {
                 self.coordinator.suspend();
                 Decision::default()
             } else {
-                let mut peers = self.query_peers(&round, &members, &absent).await;
-                self.narrow_unknown_backlogs(&round, &members, &mut peers).await;
+                let mut reports = tokio::select! {
+                    reports = self.query_peers(&round, &members, &absent, REQUEST_TIMEOUT) => reports,
+                    never = self.run_partial_rounds() => match never {},
+                };
+                self.narrow_unknown_backlogs(&round, &members, &mut reports.states).await;
+                self.release_despite_silent_peers(&round, &members, &reports.states).await;
 
-                let decision = self.coordinator.decide(&round, &peers, Instant::now());
+                let decision = self.coordinator.decide(&round, &reports.states, Instant::now());
                 self.queue.end_round(&round, &decision);
 
-                if decision.is_outage && round.activity == Activity::Idle {
+                if decision.is_outage
+                    && round.activity == Activity::Idle
+                    && !reports.is_own_destination_failing
+                {
                     self.verify_outage().await;
                 }
                 decision
@@ -117,7 +134,7 @@ impl OrderingTask {
     /// Checks whether this node could deliver although its peers fail, because it writes to another
     /// destination. Peers with the same destination send through this node if it does better.
     async fn verify_outage(&mut self) {
-        if self.is_own_destination_failing || Instant::now() < self.next_probe {
+        if Instant::now() < self.next_probe {
             return;
         }
 
@@ -128,13 +145,54 @@ impl OrderingTask {
         self.next_probe = Instant::now() + PROBE_INTERVAL;
     }
 
-    /// Returns the state of every node that may have samples for this endpoint.
+    /// Keeps a peer that is slow to respond from delaying the targets of which it has no samples.
+    async fn run_partial_rounds(&self) -> Infallible {
+        loop {
+            sleep(PARTIAL_ROUND_INTERVAL).await;
+
+            let round = self.queue.begin_round();
+            let (members, absent) = self.reporter.update_membership(&self.peers);
+            let mut reports = self.query_peers(&round, &members, &absent, PARTIAL_ROUND_TIMEOUT).await;
+
+            self.narrow_unknown_backlogs(&round, &members, &mut reports.states).await;
+            self.release_despite_silent_peers(&round, &members, &reports.states).await;
+        }
+    }
+
+    /// Decides on the targets that peers have handed over as if the members without a report did not exist.
+    async fn release_despite_silent_peers(
+        &self,
+        round: &Round,
+        members: &[Peer],
+        states: &BTreeMap<String, PeerState>,
+    ) {
+        let is_silent = |state: &PeerState| {
+            matches!(state, PeerState::Unresponsive | PeerState::UnresponsiveWithoutBacklog)
+        };
+        if !states.values().any(is_silent) {
+            return;
+        }
+
+        let mut round = round.clone();
+        round.sources = Vec::from_iter(self.cleared_sources(&round, members, states).await);
+        let mut states = states.clone();
+        states.retain(|_, state| !is_silent(state));
+
+        // The timeouts must not advance here, because a silent peer may be delivering over a slow link.
+        let decision = Coordinator::new(self.wait).decide(&round, &states, Instant::now());
+        if !round.sources.is_empty() && !decision.is_outage {
+            self.queue.end_round(&round, &decision);
+        }
+    }
+
+    /// Queries all members. Those that do not respond within `max_wait` count as unresponsive.
     async fn query_peers(
-        &mut self,
+        &self,
         round: &Round,
         members: &[Peer],
         absent: &[(String, Duration)],
-    ) -> BTreeMap<String, PeerState> {
+        max_wait: Duration,
+    ) -> Reports {
         let cluster = &self.peers.cluster;
         let body = messages::encode(&Request::Oldest {
             address: self.peers.address(),
@@ -143,24 +201,28 @@ impl OrderingTask {
             known_absent: Some(self.reporter.witness.lock().listed_nodes()),
         });
         let others = || members.iter().filter(|member| !member.is_self);
-        let responses =
-            join_all(others().map(|peer| self.peers.request_while_member(&peer.name, body.clone()))).await;
+        let requests =
+            others().map(|peer| timeout(max_wait, self.peers.request_while_member(&peer.name, body.clone())));
+
+        let requested_at = Instant::now();
+        let responses = join_all(requests).await;
 
         let own_start = members.iter().find(|member| member.is_self).map(|member| member.started);
         let mut states = BTreeMap::new();
         let mut absent = absent.to_vec();
-        self.is_own_destination_failing = false;
+        let mut is_own_destination_failing = false;
         for (peer, response) in others().zip(responses) {
+            let response = response.unwrap_or(Err(RequestError::TimedOut));
             let state = match response.map(|body| messages::decode::<Response>(&body)) {
                 Ok(Ok(mut response)) => {
                     self.inform_witness(peer, &mut response);
+                    response.omit_transferred(requested_at.elapsed());
 
                     let is_own_destination =
                         response.destination.is_none_or(|hash| hash == self.reporter.destination.hash);
                     let complete_since = response.absent_since.unwrap_or(peer.started);
                     let (report, reported_absent) = response.into_parts();
-                    self.is_own_destination_failing |=
-                        is_own_destination && report.activity == Activity::Failing;
+                    is_own_destination_failing |= is_own_destination && report.activity == Activity::Failing;
 
                     // The list passes only from older to newer processes, so that an entry cannot circulate.
                     if Some(peer.started) < own_start {
@@ -205,7 +267,7 @@ impl OrderingTask {
                 states.entry(name).or_insert(PeerState::Missing(ago, sources));
             }
         }
-        states
+        Reports { states, is_own_destination_failing }
     }
 
     /// Exempts targets that peers have handed over from the wait for absent nodes that have no list.
@@ -222,11 +284,7 @@ impl OrderingTask {
             return;
         }
 
-        let has_reported = |peer: &&Peer| {
-            matches!(states.get(&peer.name), Some(PeerState::Reported(_) | PeerState::Leaving(_)))
-        };
-        let reporting: Vec<&Peer> = members.iter().filter(has_reported).collect();
-        let cleared = handover::cleared_sources(&self.peers, &reporting, &round.sources).await;
+        let cleared = self.cleared_sources(round, members, states).await;
         if cleared.is_empty() {
             return;
         }
@@ -238,6 +296,21 @@ impl OrderingTask {
                 *sources = Some(uncertain.clone());
             }
         }
+    }
+
+    /// Returns the sources of `round` of which only the reporting peers can have older samples.
+    async fn cleared_sources(
+        &self,
+        round: &Round,
+        members: &[Peer],
+        states: &BTreeMap<String, PeerState>,
+    ) -> BTreeSet<u64> {
+        let has_reported = |peer: &&Peer| {
+            matches!(states.get(&peer.name), Some(PeerState::Reported(_) | PeerState::Leaving(_)))
+        };
+        let reporting: Vec<&Peer> = members.iter().filter(has_reported).collect();
+
+        handover::cleared_sources(&self.peers, &reporting, &round.sources).await
     }
 
     fn inform_witness(&self, peer: &Peer, response: &mut Response) {

@@ -487,3 +487,58 @@ async fn handed_over_target_waits_for_an_unknown_backlog_only_if_its_previous_ow
     waiting.sort_unstable();
     assert_eq!(waiting, [TARGET, from_lost_node]);
 }
+
+#[tokio::test]
+async fn handed_over_target_waits_for_a_silent_member_only_if_its_previous_owner_does() {
+    let nodes = TestCluster::new(FOREVER);
+    let targets = Vec::from_iter(100..140);
+    let b = nodes.start(2, &[], true).await;
+    b.claim(&targets);
+    while !b.cluster.holds_any("scrape").await {
+        sleep(Duration::from_millis(10)).await;
+    }
+
+    let c = nodes.start(3, &[2], true).await;
+    let handed_over = c.claim(&targets);
+    wait_until(|| handed_over.lock().len() >= 2).await;
+    let [from_silent_node, unaffected] = [0, 1].map(|index| handed_over.lock()[index]);
+
+    // This node is behind, and sends heartbeats but no reports.
+    let silent = nodes.start_cluster(1, &[2]);
+    silent.on_request(&request_kind("x"), |_| std::future::pending::<Result<Bytes, String>>());
+    silent.set_backlog(QueueId::new("x", "e"), true);
+    silent.participate();
+    for node in [&b, &c] {
+        node.wait_until_peer_is_behind("n1", true).await;
+    }
+
+    b.scrape_target(from_silent_node, &[]);
+    c.scrape_target(from_silent_node, &[2]);
+    c.scrape(&[3]);
+    c.scrape_target(unaffected, &[100]);
+    nodes.assert_received(&[100]).await;
+
+    let mut waiting = c.delivery.queue().begin_round().sources;
+    waiting.sort_unstable();
+    assert_eq!(waiting, [TARGET, from_silent_node]);
+}
+
+#[tokio::test]
+async fn node_that_has_transferred_its_backlog_is_not_awaited_until_it_leaves() {
+    let nodes = TestCluster::new(FOREVER);
+    let Node { cluster, delivery, registration, .. } = nodes.start(1, &[], false).await;
+    let staying = nodes.start(2, &[1], true).await;
+
+    delivery.consumer().consume(testkit::samples(TARGET, 1, &[1.0]));
+    cluster.drain(Duration::from_secs(10)).await;
+    drop(delivery.into_queue().0.shutdown_for_handover(Duration::ZERO).await);
+
+    // The recipient waits for as long as the leaving node may have more.
+    staying.delivery.queue().adopt(vec![QueuedBatch::from(testkit::samples(TARGET, 1, &[1.0]))]).unwrap();
+    staying.scrape(&[2]);
+    nodes.assert_received(&[1]).await;
+
+    registration.record_emptied();
+    nodes.assert_received(&[1, 2]).await;
+    assert_eq!(staying.cluster.peers().len(), 2);
+}

@@ -11,7 +11,7 @@ use rand::seq::SliceRandom as _;
 use tokio::time::sleep;
 use transfer::NodeName;
 
-use super::lag::{self, Lag};
+use super::lag::{self, Lag, Trickle};
 use super::probe::{COMPARED_PEERS, PeerState, ProbeReply};
 use super::{Impairment, Registered, Sharing, Transfers};
 use crate::endpoint_key::EndpointKey;
@@ -68,6 +68,7 @@ impl<P: Payload> Transfers<P> {
         let mut failed_checks = 0;
         let mut data_failures = DataFailures::default();
         let mut lag = Lag::default();
+        let mut trickle = Trickle::default();
 
         loop {
             sleep(CHECK_INTERVAL).await;
@@ -75,7 +76,9 @@ impl<P: Payload> Transfers<P> {
 
             let status = queue.status();
             let activity = queue.activity();
-            let is_lagging = lag.check(&status) && activity == Activity::Delivering;
+            let is_growing = lag.check(&status) && activity == Activity::Delivering;
+            let is_lagging = trickle.check(&status, activity, *impairment.awaited_at.lock()) || is_growing;
+            let lag_cause = if is_growing { lag::CAUSE } else { lag::TRICKLE_CAUSE };
 
             // Samples that wait for other nodes cause no requests, but belong to the backlog too.
             let is_impaired = impairment.cause().is_some();
@@ -96,7 +99,7 @@ impl<P: Payload> Transfers<P> {
             };
             let lags_alone = is_lagging && peers.best_state == PeerState::DeliversPromptly;
             let data_failure = data_failures.check(queue.status(), &peers);
-            let data_failure = data_failure.or_else(|| lags_alone.then(|| lag::CAUSE.to_owned()));
+            let data_failure = data_failure.or_else(|| lags_alone.then(|| lag_cause.to_owned()));
 
             let is_worse_off = lags_alone || is_failing && !peers.names.is_empty();
             if !is_impaired && !is_worse_off {

@@ -37,6 +37,8 @@ pub struct Impairment {
     pub(super) reference: Mutex<Reference>,
     suspension: Mutex<Option<Suspension>>,
     is_transfer_due: AtomicBool,
+    /// When another node last held data because of the backlog of this one.
+    pub(super) awaited_at: Mutex<Option<Instant>>,
 }
 
 impl Impairment {
@@ -49,7 +51,13 @@ impl Impairment {
             reference: Mutex::default(),
             suspension: Mutex::default(),
             is_transfer_due: false.into(),
+            awaited_at: Mutex::default(),
         }
+    }
+
+    /// Notes that another node holds a source of which the endpoint has undelivered data.
+    pub fn record_awaited(&self) {
+        *self.awaited_at.lock() = Some(Instant::now());
     }
 
     /// Returns why the endpoint fails, if it is impaired.

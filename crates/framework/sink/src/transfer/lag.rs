@@ -1,17 +1,23 @@
-//! Detects an endpoint whose requests succeed, but too slowly for its load.
+//! Detects an endpoint whose requests succeed, but too slowly for its load or for the nodes that wait for it.
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use delivery::Status;
+use delivery::{Activity, Status};
+use tokio::time::Instant;
 
-/// The number of checks over which the backlog must grow.
+/// The number of checks over which the backlog must grow, or delay other nodes.
 const CHECKS: usize = 10;
 /// An endpoint counts as slow for this long after an overdue response.
 const SLOW_WINDOW: Duration = Duration::from_secs(20);
+/// A condition is ongoing if it was observed within this time, which covers a failed request and its backoff.
+const ONGOING_WINDOW: Duration = Duration::from_secs(6);
 
 /// The cause that a lagging endpoint reports.
 pub(super) const CAUSE: &str = "the receiver responds too slowly, and the backlog grows";
+/// The cause that a trickling endpoint reports.
+pub(super) const TRICKLE_CAUSE: &str =
+    "requests are slow or keep failing, and other nodes wait for the backlog";
 
 /// The backlog of an endpoint at its latest checks, for as long as its responses are slow. A backlog that
 /// grows despite prompt responses is caused by the load, and would grow on any node.
@@ -40,6 +46,26 @@ impl Lag {
     }
 }
 
+/// Detects that other nodes hold fresh samples for a backlog that drains at the pace of a bad connection.
+/// Such a backlog need not grow, because the node has handed some of its targets over.
+#[derive(Default)]
+pub(super) struct Trickle {
+    checks: usize,
+}
+
+impl Trickle {
+    /// Records a check, and returns whether the endpoint has trickled for [`CHECKS`] in a row.
+    pub(super) fn check(&mut self, status: &Status, activity: Activity, awaited_at: Option<Instant>) -> bool {
+        let is_ongoing = |at: Option<Instant>| at.is_some_and(|at| at.elapsed() < ONGOING_WINDOW);
+        let is_hindered = is_ongoing(status.slow_at) || is_ongoing(status.failed_at);
+
+        // An outage does not count, because no node delivers in it.
+        let is_trickling = activity == Activity::Delivering && is_hindered && is_ongoing(awaited_at);
+        self.checks = if is_trickling { self.checks + 1 } else { 0 };
+        self.checks >= CHECKS
+    }
+}
+
 /// Returns whether a response was overdue lately.
 pub(super) fn is_slow(status: &Status) -> bool {
     status.slow_at.is_some_and(|at| at.elapsed() < SLOW_WINDOW)
@@ -47,8 +73,6 @@ pub(super) fn is_slow(status: &Status) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use tokio::time::Instant;
-
     use super::*;
 
     fn is_lagging(backlogs: impl IntoIterator<Item = u64>, slow_at: Option<Instant>) -> bool {

@@ -166,6 +166,33 @@ async fn node_that_lags_alone_gives_up_its_targets() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn shrinking_backlog_is_transferred_only_if_it_delays_a_faster_node() {
+    for (peer_link, is_awaited, is_impaired) in
+        [(PROMPT, true, true), (PROMPT, false, false), (SLOW, true, false)]
+    {
+        let network = Network::new();
+        let clock = Clock::virtual_from(Duration::from_secs(1_700_000_000));
+        let slow = Node::start(&network, &clock, 1, Link(SLOW));
+        let peer = Node::start(&network, &clock, 2, Link(peer_link));
+        sleep(10 * SECOND).await;
+
+        // The slow node has handed its source over, and needs 90 s for these rows.
+        (0..30).for_each(|number| assert!(slow.delivery.endpoint().enqueue(Row(number))));
+        for number in 0..30 {
+            assert!(peer.delivery.endpoint().enqueue(Row(number)));
+            if is_awaited {
+                slow.transfer.impairment().record_awaited();
+            }
+            sleep(SECOND).await;
+        }
+
+        let impairment = slow.transfer.impairment();
+        assert_eq!(impairment.cause().as_deref(), is_impaired.then_some(lag::TRICKLE_CAUSE));
+        assert_eq!(impairment.is_transfer_due(), is_impaired);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn node_whose_requests_hang_gives_up_its_targets() {
     assert_eq!(first_node_impairment([HANGING, PROMPT, PROMPT]).await.as_deref(), Some("timed out"));
 }
