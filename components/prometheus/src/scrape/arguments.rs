@@ -53,7 +53,7 @@ pub struct Arguments {
     /// Interval between scrapes of each target. Must be greater than 0.
     #[syntax(default = Duration::from_secs(60))]
     pub scrape_interval: Duration,
-    /// Timeout of each scrape. Must not exceed `scrape_interval`.
+    /// Timeout of each scrape, without the time for parsing. Must not exceed `scrape_interval`.
     #[syntax(default = DEFAULT_TIMEOUT)]
     pub scrape_timeout: Duration,
     /// File to which scrapes that get no response body are appended, as one JSON object per line.

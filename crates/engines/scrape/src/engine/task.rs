@@ -80,7 +80,7 @@ impl ScrapeTask {
             outcome = self.scrape() => outcome,
         };
 
-        if self.has_timed_out_in_stall(&outcome, start) {
+        if self.has_timed_out_in_stall(&outcome) {
             self.scrape_state.stalled_scrapes += 1;
             shared.deps.metrics.failures_discarded.inc();
             return self.scrape_state;
@@ -126,10 +126,10 @@ impl ScrapeTask {
     }
 
     /// Returns whether a target that was up may have responded in time, but this node was not running.
-    fn has_timed_out_in_stall(&self, outcome: &FetchOutcome, start: Instant) -> bool {
-        let Err(ScrapeError::Timeout { after, .. }) = &outcome.result else { return false };
+    fn has_timed_out_in_stall(&self, outcome: &FetchOutcome) -> bool {
+        let Err(ScrapeError::Timeout { deadline, .. }) = &outcome.result else { return false };
 
-        start.elapsed() > *after + STALL_THRESHOLD
+        deadline.elapsed() > STALL_THRESHOLD
             && self.scrape_state.stalled_scrapes < MAX_STALLED_SCRAPES
             && self.scrape_state.target.status.lock().health != Health::Down
     }

@@ -1,6 +1,7 @@
 //! Performs one scrape over HTTP: sends the request, checks the response head, and streams the body into the
 //! target's series. The engine handles scheduling and the outcome.
 
+mod body;
 mod one_shot;
 mod request;
 mod transport;
@@ -10,7 +11,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::{Response, StatusCode, header};
 use http_body::Body;
-use http_body_util::BodyExt;
 use net::{DecodeError, Decoder, Encoding, ErrorKind};
 use tokio::time::{Instant, timeout_at};
 
@@ -21,6 +21,7 @@ pub use transport::{HttpTransport, ResponseFuture, Transport, TransportError};
 use crate::pool::{BufferPool, Inflaters, WorkBuffers};
 use crate::protocol::{ContentTypeError, ScrapeProtocol, check_content_type};
 use crate::series::{Format, SampleCounts, ScrapeOutput, SeriesError, Session, TargetSeries};
+use body::TimedBody;
 use model::duration;
 use one_shot::CompressedBody;
 
@@ -32,10 +33,6 @@ const WIRE_SLACK: u64 = 64 << 10;
 /// Compressed data is inflated in pieces of this size, and the task can yield between them. Most bodies are
 /// one piece.
 const INFLATE_CHUNK_SIZE: usize = 16 << 10;
-/// The maximum bytes of an unwanted body to drain for connection reuse. A longer body closes the connection.
-const MAX_DRAIN_BYTES: usize = 64 << 10;
-/// The time limit for draining, so that a scrape timeout does not mask the original error.
-const DRAIN_TIMEOUT: Duration = Duration::from_millis(20);
 /// The number of decoded bytes after which the task yields.
 const YIELD_AFTER_BYTES: u64 = 1 << 20;
 
@@ -50,6 +47,8 @@ pub enum ScrapeError {
     Timeout {
         /// The timeout.
         after: Duration,
+        /// When it expired. Parsing postpones that.
+        deadline: Instant,
         /// Whether the response had started.
         response_started: bool,
     },
@@ -193,12 +192,12 @@ pub(crate) async fn scrape(
     pool: &BufferPool,
 ) -> FetchOutcome {
     let deadline = Instant::now() + options.timeout;
-    let timed_out = |response_started| ScrapeError::Timeout { after: options.timeout, response_started };
+    let timed_out = || ScrapeError::Timeout { after: options.timeout, deadline, response_started: false };
 
     let response = match timeout_at(deadline, transport.send(request.build())).await {
-        Ok(Ok(response)) => response,
+        Ok(Ok(response)) => response.map(|body| TimedBody::new(body, options.timeout, deadline)),
         Ok(Err(error)) => return FetchOutcome::failed(error.into()),
-        Err(_) => return FetchOutcome::failed(timed_out(false)),
+        Err(_) => return FetchOutcome::failed(timed_out()),
     };
 
     let content_type = response.headers().get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok());
@@ -219,10 +218,7 @@ pub(crate) async fn scrape(
         compression: None,
     };
 
-    let read = match timeout_at(deadline, reader.read(response, inflaters)).await {
-        Ok(read) => read,
-        Err(_) => Err(timed_out(true)),
-    };
+    let read = reader.read(response, inflaters).await;
 
     let is_small = reader.decoded <= MAX_POOLED_FAILURE_BYTES;
     let outcome = reader.outcome(read);
@@ -275,14 +271,18 @@ impl ResponseReader<'_> {
         }
     }
 
-    async fn read<B>(&mut self, response: Response<B>, inflaters: &mut Inflaters) -> Result<(), ScrapeError>
+    async fn read<B>(
+        &mut self,
+        response: Response<TimedBody<B>>,
+        inflaters: &mut Inflaters,
+    ) -> Result<(), ScrapeError>
     where
         B: Body<Data = Bytes> + Unpin,
         B::Error: std::fmt::Display,
     {
         let (head, mut body) = response.into_parts();
         if head.status != StatusCode::OK {
-            drain(&mut body).await;
+            body.drain().await;
             return Err(ScrapeError::Status(head.status));
         }
 
@@ -300,17 +300,17 @@ impl ResponseReader<'_> {
         };
 
         if matches!(read, Err(ScrapeError::Series(_) | ScrapeError::ContentType(_))) {
-            drain(&mut body).await;
+            body.drain().await;
         }
         read
     }
 
-    async fn read_plain<B>(&mut self, body: &mut B) -> Result<(), ScrapeError>
+    async fn read_plain<B>(&mut self, body: &mut TimedBody<B>) -> Result<(), ScrapeError>
     where
         B: Body<Data = Bytes> + Unpin,
         B::Error: std::fmt::Display,
     {
-        while let Some(data) = next_chunk(body).await? {
+        while let Some(data) = body.next_chunk().await? {
             self.process_in_steps(&data).await?;
         }
         Ok(())
@@ -327,18 +327,22 @@ impl ResponseReader<'_> {
         Ok(())
     }
 
-    async fn read_gzip<B>(&mut self, body: &mut B, inflaters: &mut Inflaters) -> Result<(), ScrapeError>
+    async fn read_gzip<B>(
+        &mut self,
+        body: &mut TimedBody<B>,
+        inflaters: &mut Inflaters,
+    ) -> Result<(), ScrapeError>
     where
         B: Body<Data = Bytes> + Unpin,
         B::Error: std::fmt::Display,
     {
         let Inflaters { one_shot, gunzip } = inflaters;
         let mut compressed = CompressedBody::new();
-        let mut next_data = next_chunk(body).await?;
+        let mut next_data = body.next_chunk().await?;
         while let Some(data) = &next_data
             && compressed.try_append(data)
         {
-            next_data = next_chunk(body).await?;
+            next_data = body.next_chunk().await?;
         }
 
         if next_data.is_none()
@@ -360,7 +364,7 @@ impl ResponseReader<'_> {
                 return Err(self.too_large());
             }
             self.inflate(&data, gunzip).await?;
-            next_data = next_chunk(body).await?;
+            next_data = body.next_chunk().await?;
         }
         Ok(gunzip.finish()?)
     }
@@ -422,38 +426,6 @@ impl ResponseReader<'_> {
 fn is_compression(encoding: &str) -> bool {
     let known = ["gzip", "x-gzip", "deflate", "zstd", "br", "compress", "x-compress"];
     encoding.split(',').any(|name| known.iter().any(|known| name.trim().eq_ignore_ascii_case(known)))
-}
-
-async fn next_chunk<B>(body: &mut B) -> Result<Option<Bytes>, ScrapeError>
-where
-    B: Body<Data = Bytes> + Unpin,
-    B::Error: std::fmt::Display,
-{
-    while let Some(frame) = body.frame().await {
-        let frame = frame.map_err(|error| ScrapeError::BodyRead(error.to_string().into()))?;
-        // Other frames are trailers, which are ignored.
-        if let Ok(data) = frame.into_data() {
-            return Ok(Some(data));
-        }
-    }
-    Ok(None)
-}
-
-/// Reads the rest of a short body.
-async fn drain<B>(body: &mut B)
-where
-    B: Body<Data = Bytes> + Unpin,
-    B::Error: std::fmt::Display,
-{
-    let rest = async {
-        let mut drained = 0;
-        while drained <= MAX_DRAIN_BYTES
-            && let Ok(Some(data)) = next_chunk(body).await
-        {
-            drained += data.len();
-        }
-    };
-    let _ = tokio::time::timeout(DRAIN_TIMEOUT, rest).await;
 }
 
 #[cfg(test)]

@@ -339,6 +339,37 @@ async fn timeout_covers_whole_scrape() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn timeout_does_not_include_the_parsing() {
+    // The scrape yields twice while it parses this body, which arrives in one piece.
+    let comment = format!("#{}\n", "x".repeat(1023));
+    let content = comment.repeat(2 * YIELD_AFTER_BYTES as usize / 1024) + "a 1\n";
+    let response = text("").map(|_| Bytes::from(content).into());
+    let transport = StartedResponse(Mutex::new(Some(Box::pin(std::future::ready(Ok(response))))));
+    let server = Server::start(|_| text("")).await;
+
+    let mut scraper = Scraper::new();
+    scraper.options.limit = BodyLimit::new(0, u64::MAX);
+    let timeout = scraper.options.timeout;
+
+    // The node runs other tasks for longer than the timeout whenever the scrape yields.
+    let overload = async {
+        loop {
+            tokio::time::advance(2 * timeout).await;
+        }
+    };
+
+    let started = Instant::now();
+    let outcome = tokio::select! {
+        biased;
+        outcome = scraper.scrape_with(&transport, &server) => outcome,
+        () = overload => unreachable!("the overload does not end"),
+    };
+
+    assert!(started.elapsed() > timeout);
+    assert_eq!(values(&outcome), [1.0]);
+}
+
 #[tokio::test]
 async fn broken_connection_fails_scrape() {
     let server =
