@@ -22,8 +22,6 @@ const CONSENT_MS: i64 = 10_000;
 const RAMP_UP_MS: i64 = 10_000;
 /// A stall of this length within one sampling period can make a node stop scraping, or its peers drop it.
 const FREEZE_MS: i64 = 2_500;
-/// A node discards a scrape if it notices the timeout, which is one interval, this much too late.
-const LATE_TIMEOUT_MS: i64 = 250;
 /// The cluster has one owner per target again within this time after a freeze.
 const RECOVERY_MS: i64 = 10_000;
 /// The nodes' `--cluster.forget-after`. It exceeds the longest scheduled partition.
@@ -204,29 +202,23 @@ fn latest_acquisition_ms(history: &History, scrape: &Scrape, kill: &Kill) -> Opt
 }
 
 /// A scrape with `up == 0`. The targets never fail, so only a timeout on an overloaded machine explains it.
-pub(super) fn failed_scrape(history: &History, timestamp_ms: i64, node: &str) -> Option<Allowance> {
-    let waited =
-        history.waited_ms(TimeRange::new(timestamp_ms, timestamp_ms + history.interval_ms), |n| n == node);
+pub(super) fn failed_scrape(
+    history: &History,
+    target: usize,
+    timestamp_ms: i64,
+    sender: &str,
+) -> Option<Allowance> {
+    let until_timeout = TimeRange::new(timestamp_ms, timestamp_ms + history.interval_ms);
+
+    // After a transfer, the sender is not the node that scraped. The target's log has that node, unless the
+    // request never arrived.
+    let requests = history.scrapes[target].iter().filter(|scrape| until_timeout.contains(scrape.at_ms));
+    let scrapers = requests.map(|scrape| scrape.client.as_str()).chain([sender]);
+    let waits = scrapers.map(|scraper| history.waited_ms(until_timeout, |node| node == scraper));
+
+    let waited = waits.max().unwrap_or_default();
     let starved = 2 * waited >= history.interval_ms - history.latency_near(timestamp_ms);
     starved.then_some(Allowance::Overload).or_else(|| freeze(history, timestamp_ms))
-}
-
-/// A scrape of which nothing arrived. A node discards a scrape whose timeout it notices late, because
-/// `up = 0` would blame the target. It then starts the next scrape late too.
-pub(super) fn discarded_scrape(history: &History, target: usize, scrape: &Scrape) -> Option<Allowance> {
-    let is_same_replica = |other: &&Scrape| history.replicas == 1 || other.client == scrape.client;
-    let mut others = history.scrapes[target].iter().filter(is_same_replica);
-    let previous = others.clone().rfind(|other| other.seq < scrape.seq);
-    let next = others.find(|other| other.seq > scrape.seq)?;
-
-    // The request of a starved node reaches the target long after the timeout has started.
-    // After a gap, the previous scrape shows nothing about this one.
-    let due_ms = previous.map(|previous| previous.at_ms + history.interval_ms);
-    let due_ms = due_ms.filter(|due_ms| scrape.at_ms - due_ms < history.interval_ms);
-    let started_ms = due_ms.map_or(scrape.at_ms, |due_ms| due_ms.min(scrape.at_ms));
-
-    let has_overrun = next.at_ms - started_ms > history.interval_ms + LATE_TIMEOUT_MS;
-    failed_scrape(history, started_ms, &scrape.client).filter(|_| has_overrun)
 }
 
 /// A sample that arrived after a newer one of its series.

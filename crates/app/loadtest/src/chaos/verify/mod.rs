@@ -239,7 +239,7 @@ fn deliveries<'a>(history: &'a History, deviations: &mut Vec<Deviation>) -> BTre
 fn check_values(history: &History, deliveries: &Deliveries<'_>, deviations: &mut Vec<Deviation>) {
     for (&timestamp_ms, Delivery { first, failed, markers, .. }) in deliveries {
         if *failed {
-            let allowance = allowance::failed_scrape(history, timestamp_ms, &first.sender);
+            let allowance = allowance::failed_scrape(history, first.target, timestamp_ms, &first.sender);
             let detail = format!("up is 0, sent by {}", first.sender);
             deviations.push(Deviation::from_write(first, ViolationKind::FailedScrape, detail, allowance));
         } else if *markers > 0 {
@@ -287,10 +287,7 @@ fn check_losses<'a>(
             at_ms: scrape.at_ms,
             detail: format!("scrape {} by {} {arrived}", scrape.seq, scrape.client),
             allowance: allowance::lost_scrape(history, scrape, overtaken_ms)
-                .or_else(|| allowance::superseded_scrape(history, target, scrape))
-                .or_else(|| {
-                    allowance::discarded_scrape(history, target, scrape).filter(|_| delivery.is_none())
-                }),
+                .or_else(|| allowance::superseded_scrape(history, target, scrape)),
         });
     }
     lost

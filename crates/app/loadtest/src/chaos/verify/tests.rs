@@ -234,15 +234,33 @@ fn staleness_markers_and_failed_scrapes_fail() {
 }
 
 #[test]
-fn starved_node_may_discard_only_a_scrape_that_overran_its_timeout() {
-    let lost_before = |delay_ms| {
-        let run = HistoryBuilder::new().scrape("a", 0..9).lose("a", 9..10);
-        run.scrape_at("a", slot_start_ms(10) + delay_ms, slot_start_ms(11)).scrape("a", 11..SLOTS)
+fn failed_scrape_that_was_transferred_is_excused_by_a_stall_of_its_scraper() {
+    let failed_on_b = || {
+        let mut run = HistoryBuilder::new().scrape("b", 0..9).lose("b", 9..10).scrape("b", 10..SLOTS);
+        run.write(Metric::Up, slot_start_ms(9), 0.0, slot_start_ms(10));
+        run
     };
 
-    lost_before(300).stall("a", 9, 600).expect(&[], &[(Allowance::Overload, 1)]);
-    lost_before(300).stall("b", 9, 600).expect(&[ViolationKind::LostScrape], &[]);
-    lost_before(100).stall("a", 9, 600).expect(&[ViolationKind::LostScrape], &[]);
+    failed_on_b().stall("b", 9, 600).expect(&[], &[(Allowance::Overload, 1)]);
+    failed_on_b().stall("c", 9, 600).expect(&[ViolationKind::FailedScrape], &[]);
+}
+
+#[test]
+fn replay_may_take_longer_by_the_cpu_wait_of_one_node() {
+    // The replay limit and the age of an ordinary delivery end 16.6 s after the outage.
+    let late_samples = |stalled_nodes: &[&str]| {
+        let mut run =
+            HistoryBuilder::new().scrape("a", 0..1).scrape_at("a", slot_start_ms(1), slot_start_ms(20));
+        run.0.outages.push(TimeRange::new(slot_start_ms(1), slot_start_ms(2)));
+        run.0.replay_ms = 5_000;
+
+        let stalls = (3..).zip(stalled_nodes);
+        let run = stalls.fold(run, |run, (slot, node)| run.stall(node, slot, 400));
+        freshness::violations(&run.0).len()
+    };
+
+    assert_eq!(late_samples(&["a"; 4]), 0);
+    assert_eq!(late_samples(&["a", "a", "b", "b"]), 1);
 }
 
 #[test]
