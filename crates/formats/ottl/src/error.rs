@@ -54,17 +54,23 @@ pub(crate) fn with_suggestion<'k>(
 
 /// A statement or condition failed on a record. The failed statement leaves the record unchanged.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0}")]
-pub struct RunError(pub(crate) Cow<'static, str>);
+pub enum RunError {
+    /// The map that a function returned lacks the key that indexes it.
+    #[error("the result has no key {0:?}")]
+    MissingKey(Box<str>),
+    /// Only the message describes the error.
+    #[error("{0}")]
+    Other(Cow<'static, str>),
+}
 
 impl From<&'static str> for RunError {
     fn from(message: &'static str) -> Self {
-        Self(message.into())
+        Self::Other(message.into())
     }
 }
 
 impl From<String> for RunError {
     fn from(message: String) -> Self {
-        Self(message.into())
+        Self::Other(message.into())
     }
 }

@@ -172,7 +172,7 @@ fn index_strictly<'v>(
             let found = pairs.into_iter().find(|(other, _)| *other == name);
             found
                 .map(|(_, value)| Datum::Plain(value))
-                .ok_or_else(|| format!("the result has no key {name:?}").into())
+                .ok_or_else(|| RunError::MissingKey(name.to_string().into()))
         }
         Datum::Plain(Value::List(mut values)) => {
             let index = key.index(values.len(), eval_context)?;

@@ -10,9 +10,6 @@ use ottl::{Condition, Context, RunError, Scratch, ValueExpression};
 use super::arguments::{Arguments, Attribute, Metric, default_bounds};
 use crate::processor;
 
-/// Part of the OTTL error for indexing the result of a converter with a key that it lacks.
-const MISSING_KEY_ERROR: &str = "the result has no key";
-
 /// What replaces a missing attribute.
 enum Fallback {
     Required,
@@ -184,7 +181,7 @@ impl Definition {
             (Ok(Some(value)), _) => value,
             (Ok(None), MetricKind::Gauge) => return Ok(None),
             // As in Alloy, a gauge skips items for which a pattern, such as a Grok pattern, has no match.
-            (Err(error), MetricKind::Gauge) if error.to_string().contains(MISSING_KEY_ERROR) => {
+            (Err(ottl::RunError::MissingKey(_)), MetricKind::Gauge) => {
                 return Ok(None);
             }
             (Ok(None), _) => return Err((text.as_str(), "expected a number, found nil".into())),

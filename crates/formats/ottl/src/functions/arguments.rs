@@ -260,7 +260,7 @@ impl ParameterType {
     fn expression(self, node: &Node, compiler: Compiler) -> Result<Expression, CompileError> {
         let expression = compiler.expression(node)?;
         if let Expression::Constant(datum) = &expression {
-            self.accepts(datum.clone()).map_err(|error| CompileError::new(node.at, error.0))?;
+            self.accepts(datum.clone()).map_err(|error| CompileError::new(node.at, error.to_string()))?;
         }
         Ok(expression)
     }
