@@ -4,6 +4,7 @@
 use std::{borrow::Cow, fmt, net::IpAddr};
 
 use async_trait::async_trait;
+use net::ErrorKind;
 
 /// A source of peer addresses, queried before each round of dialling.
 #[async_trait]
@@ -36,4 +37,6 @@ pub struct DiscoveryError {
     pub cause: String,
     /// The suggested remedy.
     pub remedy: Cow<'static, str>,
+    /// The kind of the cause.
+    pub kind: ErrorKind,
 }

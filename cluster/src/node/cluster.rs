@@ -14,6 +14,7 @@ use arc_swap::ArcSwap;
 use bytes::Bytes;
 use http::{Request, Response};
 use hyper::body::Incoming;
+use net::ClassifiedError;
 use parking_lot::Mutex;
 use prometheus::Registry;
 use tokio::{
@@ -387,7 +388,7 @@ impl Cluster {
     /// Returns what currently keeps this node from working in its cluster, if anything: the last join
     /// failure, or a cluster below its minimum size.
     #[must_use]
-    pub fn problem(&self) -> Option<Arc<String>> {
+    pub fn problem(&self) -> Option<Arc<ClassifiedError>> {
         self.shared.node.status.problem()
     }
 

@@ -4,6 +4,7 @@
 use std::net::SocketAddr;
 
 use bytes::Bytes;
+use net::ClassifiedError;
 
 use super::{input::CheckId, join_event::JoinEvent, peer::Peer, placement_job::PlacementJob};
 use crate::{
@@ -72,7 +73,7 @@ pub(super) enum Action {
 pub(super) enum StatusUpdate {
     Join(JoinEvent),
     /// The problem that keeps this node from working in its cluster, if any.
-    Problem(Option<String>),
+    Problem(Option<ClassifiedError>),
     Peers(Vec<Peer>),
     Member(Change),
     /// Whether this node has a quorum.

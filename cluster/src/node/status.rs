@@ -6,6 +6,7 @@ use std::sync::{
 };
 
 use arc_swap::{ArcSwap, ArcSwapOption};
+use net::ClassifiedError;
 use parking_lot::Mutex;
 use tokio::{sync::broadcast, time::Instant};
 
@@ -32,7 +33,7 @@ const NO_QUORUM: &str = "this node cannot reach a majority of the cluster and is
 /// The status that the node last published. Reading it does not wait for the node.
 pub(super) struct Status {
     peers: ArcSwap<Vec<Peer>>,
-    problem: ArcSwapOption<String>,
+    problem: ArcSwapOption<ClassifiedError>,
     lost: LostNodes,
     quorum: AtomicBool,
     join_events: broadcast::Sender<JoinEvent>,
@@ -67,9 +68,9 @@ impl Status {
         self.peers.load_full()
     }
 
-    pub(super) fn problem(&self) -> Option<Arc<String>> {
+    pub(super) fn problem(&self) -> Option<Arc<ClassifiedError>> {
         match self.problem.load_full() {
-            None if !self.has_quorum() => Some(Arc::new(NO_QUORUM.to_owned())),
+            None if !self.has_quorum() => Some(Arc::new(NO_QUORUM.into())),
             problem => problem,
         }
     }

@@ -16,6 +16,7 @@ use std::{
     time::Duration,
 };
 
+use net::ErrorKind;
 use tokio::time::timeout;
 
 use crate::{
@@ -156,6 +157,8 @@ pub struct ResolveError {
     pub cause: String,
     /// `dns`, or `discovery`.
     pub step: Step,
+    /// The kind of the cause.
+    pub kind: ErrorKind,
     remedy: Cow<'static, str>,
 }
 
@@ -166,12 +169,18 @@ impl ResolveError {
         } else {
             "check the name servers in /etc/resolv.conf and that this host can reach them"
         };
-        Self { no_records, cause, step: Step::Dns, remedy: remedy.into() }
+        Self { no_records, cause, step: Step::Dns, kind: ErrorKind::Other, remedy: remedy.into() }
     }
 
     /// Converts a discovery error. `no_records` is never set, because peers may exist.
     fn discovery(error: DiscoveryError) -> Self {
-        Self { no_records: false, cause: error.cause, step: Step::Discovery, remedy: error.remedy }
+        Self {
+            no_records: false,
+            cause: error.cause,
+            step: Step::Discovery,
+            kind: error.kind,
+            remedy: error.remedy,
+        }
     }
 
     /// The suggested remedy.
@@ -223,10 +232,8 @@ impl Resolver {
     /// The lookup failed or found no address.
     pub async fn resolve(&self, address: &JoinAddress) -> Result<Vec<SocketAddr>, ResolveError> {
         let ips = timeout(LOOKUP_TIMEOUT, self.ips(address)).await.unwrap_or_else(|_| {
-            Err(ResolveError::dns(
-                false,
-                format!("the DNS lookup timed out after {} s", LOOKUP_TIMEOUT.as_secs()),
-            ))
+            let cause = format!("the DNS lookup timed out after {} s", LOOKUP_TIMEOUT.as_secs());
+            Err(ResolveError { kind: ErrorKind::Timeout, ..ResolveError::dns(false, cause) })
         });
         Ok(self.addrs(ips?.into_iter().map(|ip| (ip, address.port))))
     }
@@ -299,12 +306,17 @@ impl Resolver {
 async fn discover(discovery: &dyn PeerDiscovery) -> Result<Vec<(IpAddr, Option<u16>)>, ResolveError> {
     let found = timeout(DISCOVERY_TIMEOUT, discovery.peers()).await.unwrap_or_else(|_| {
         let cause = format!("timed out after {} s", DISCOVERY_TIMEOUT.as_secs());
-        Err(DiscoveryError { cause, remedy: "check that this host can reach the source".into() })
+        Err(DiscoveryError {
+            cause,
+            remedy: "check that this host can reach the source".into(),
+            kind: ErrorKind::Timeout,
+        })
     });
     match found.map_err(ResolveError::discovery)? {
         peers if peers.is_empty() => Err(ResolveError::discovery(DiscoveryError {
             cause: "found no peers, not even this node".to_owned(),
             remedy: "check its namespace, selectors or filters".into(),
+            kind: ErrorKind::Other,
         })),
         found => Ok(found),
     }

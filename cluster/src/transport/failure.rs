@@ -1,5 +1,7 @@
 //! The errors of reaching and being admitted by a peer, each with the failed step, the cause and a remedy.
 
+use net::{ClassifiedError, ErrorKind};
+
 use super::{
     frame::FrameError,
     timeouts::{CONNECT_TIMEOUT, HANDSHAKE_TIMEOUT, IDLE_TIMEOUT},
@@ -186,7 +188,7 @@ pub(crate) enum ConnectError {
     ConnectionRefused,
     /// The network reported the host as unreachable.
     #[error("{0}")]
-    Unreachable(String),
+    Unreachable(ClassifiedError),
     /// The connection attempt timed out.
     #[error("connection timed out after {} s", CONNECT_TIMEOUT.as_secs())]
     TimedOut,
@@ -269,6 +271,16 @@ impl DialError {
             Self::Connect(_) => Step::Tcp,
             Self::Rejected { reason, .. } => reason.step(),
             Self::HandshakeTimeout | Self::Stream(_) | Self::IdleTimeout | Self::Overflow => Step::Stream,
+        }
+    }
+
+    /// Returns the kind that selects the advice. The other errors have only their [`remedy`](Self::remedy).
+    pub(crate) fn kind(&self) -> ErrorKind {
+        match self {
+            Self::Connect(ConnectError::Unreachable(cause)) => cause.kind,
+            _ if self.timed_out() => ErrorKind::Timeout,
+            _ if self.step() == Step::Tls => ErrorKind::Certificate,
+            _ => ErrorKind::Other,
         }
     }
 

@@ -144,7 +144,7 @@ fn tcp_error(error: io::Error) -> ConnectError {
     match error.kind() {
         io::ErrorKind::ConnectionRefused => ConnectError::ConnectionRefused,
         io::ErrorKind::TimedOut => ConnectError::TimedOut,
-        _ => ConnectError::Unreachable(error.to_string()),
+        _ => ConnectError::Unreachable(error.into()),
     }
 }
 

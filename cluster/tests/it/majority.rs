@@ -175,7 +175,7 @@ async fn minority_stops_before_majority_takes_over_and_then_heals() {
         })
         .await;
     let problem = cluster.node(0).cluster.problem().unwrap();
-    assert!(problem.contains("majority") && !cluster.node(0).cluster.has_majority(), "{problem}");
+    assert!(problem.message.contains("majority") && !cluster.node(0).cluster.has_majority(), "{problem}");
     cluster.advance(60).await;
     cluster.heal();
     cluster

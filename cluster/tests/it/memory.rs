@@ -97,7 +97,7 @@ async fn node_with_wrong_key_never_starts_alone() {
     tokio::time::sleep(Duration::from_secs(600)).await;
     assert_eq!(names(&second.cluster, |peer| peer.state == State::Viewer), ["b"]);
     assert!(
-        second.cluster.problem().is_some_and(|problem| problem.contains("step key")),
+        second.cluster.problem().is_some_and(|problem| problem.message.contains("step key")),
         "the cause must still be reported"
     );
 }

@@ -18,6 +18,7 @@ use hyper_util::{
     rt::{TokioExecutor, TokioIo},
     server::conn::auto,
 };
+use net::ErrorKind;
 use parking_lot::Mutex;
 use tokio::net::TcpStream;
 
@@ -65,15 +66,22 @@ async fn wait_for_failure(node: &Node, wanted: Step) -> (String, String, String)
 #[tokio::test]
 async fn node_waits_until_failing_source_recovers() {
     let seed = Node::start("a", &[]).await;
-    let error = DiscoveryError { cause: "forbidden".into(), remedy: "grant access".into() };
+    let error = DiscoveryError {
+        cause: "forbidden".into(),
+        remedy: "grant access".into(),
+        kind: ErrorKind::Forbidden,
+    };
     let (node, mock) = start_with_discovery("b", Err(error)).await;
     let reported = wait_for_failure(&node, Step::Discovery).await;
     assert_eq!(
         reported,
         ("--cluster.discover-peers (list)".into(), "forbidden".into(), "grant access".into())
     );
-    let reports_problem =
-        || node.cluster.problem().is_some_and(|problem| problem.contains("at step discovery: forbidden"));
+    let reports_problem = || {
+        node.cluster.problem().is_some_and(|problem| {
+            problem.kind == ErrorKind::Forbidden && problem.message.contains("at step discovery: forbidden")
+        })
+    };
     wait_until(TIMEOUT, "the node reports why it is not ready", reports_problem).await;
     // Longer than a node waits when all its addresses are accounted for.
     tokio::time::sleep(Duration::from_secs(6)).await;

@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
-use component::Target;
 use component::discovery::{DiscoveredTargets, Discovery, RefreshResult, check_interval};
+use component::{ClassifiedError, Target};
 use docker::{Container, Engine, Network, Networks};
 use model::LabelsBuilder;
 use model::labels::sanitized;
@@ -102,7 +102,7 @@ impl Discovery for Docker {
                     ..RefreshResult::default()
                 }
             }
-            Err::<_, String>(error) => RefreshResult::failed(error),
+            Err::<_, ClassifiedError>(error) => RefreshResult::failed(error),
         }
     }
 }

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use component::Target;
 use component::discovery::check_interval;
+use component::{ClassifiedError, Target};
 use http::header::AUTHORIZATION;
 use net::{Api, HttpClientConfig, HttpUrl};
 use serde_json::Value;
@@ -99,11 +99,11 @@ impl Polled for Marathon {
                 .await
             {
                 Ok(response) => return Ok(list(&response, "apps")?.iter().flat_map(targets).collect()),
-                Err(error) => failures.push(error.to_string()),
+                Err(error) => failures.push(net::classified(error)),
             }
             self.current_server = (self.current_server + 1) % self.arguments.servers.len();
         }
-        Err(failures.join("; ").into())
+        Err(ClassifiedError::join(&failures).into())
     }
 }
 

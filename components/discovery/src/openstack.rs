@@ -4,6 +4,7 @@
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
+use component::ClassifiedError;
 use component::discovery::check_interval;
 use http::header::CONTENT_TYPE;
 use http::{HeaderName, Request};
@@ -191,7 +192,7 @@ impl Polled for OpenStack {
 
 impl OpenStack {
     /// Obtains a token and the service catalog.
-    async fn authenticate(&self) -> Result<Session<'_>, String> {
+    async fn authenticate(&self) -> Result<Session<'_>, ClassifiedError> {
         let has_version = self.identity.url.parsed().path().trim_end_matches('/').ends_with("/v3");
         let path: &[&str] = if has_version { &["auth", "tokens"] } else { &["v3", "auth", "tokens"] };
         let request =
@@ -200,7 +201,7 @@ impl OpenStack {
             .body(self.arguments.auth_request().to_string().into())
             .map_err(|error| error.to_string())?;
         let response = self.identity.client.fetch(request, request_timeout(self.interval())).await;
-        let response = response.map_err(|error| format!("authentication failed: {error}"))?;
+        let response = response.map_err(|error| net::classified(error).context("authentication failed"))?;
         let token = response.headers.get("x-subject-token").and_then(|token| token.to_str().ok());
         let token = token.ok_or("the identity service returned no token")?.to_owned();
         let catalog = serde_json::from_slice(&response.body).map_err(|error| error.to_string())?;
@@ -218,7 +219,7 @@ impl Session<'_> {
         path: &[&str],
         name: &str,
         query: &str,
-    ) -> Result<Vec<Value>, String> {
+    ) -> Result<Vec<Value>, ClassifiedError> {
         let api = Api { url: self.service_url(service_url)?, ..self.api.clone() };
         let links = format!("{name}_links");
         let next = |_: &_, _: &_, page: &Value| {
@@ -229,7 +230,7 @@ impl Session<'_> {
         };
         let pages =
             api.pages(api.url_for(path, query), request_timeout(self.arguments.refresh_interval), next).await;
-        let pages = pages.map_err(|error| error.to_string())?;
+        let pages = pages.map_err(net::classified)?;
         Ok(all_items(&pages, name)?.into_iter().cloned().collect())
     }
 
@@ -293,7 +294,7 @@ impl Session<'_> {
     }
 
     /// Returns floating IPs, keyed by device ID and fixed address.
-    async fn floating(&self) -> Result<HashMap<(String, String), String>, String> {
+    async fn floating(&self) -> Result<HashMap<(String, String), String>, ClassifiedError> {
         let ports = self.list("network", &["v2.0", "ports"], "ports", "").await?;
         let devices: HashMap<String, String> =
             ports.iter().map(|port| (string_at(port, "/id"), string_at(port, "/device_id"))).collect();

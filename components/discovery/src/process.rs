@@ -102,7 +102,7 @@ impl Discovery for Processes {
                 },
                 ..RefreshResult::default()
             },
-            Ok(Err(error)) => RefreshResult::failed(format!("{}: {error}", self.proc.display())),
+            Ok(Err(error)) => RefreshResult::failed(net::classified(error).context(self.proc.display())),
             Err(error) => RefreshResult::failed(error.to_string()),
         }
     }

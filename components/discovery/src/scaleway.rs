@@ -4,8 +4,8 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
-use component::Target;
 use component::discovery::check_interval;
+use component::{ClassifiedError, Target};
 use http::HeaderName;
 use net::{Api, ApiError, HttpClientConfig, HttpUrl, with_parameter};
 use serde_json::Value;
@@ -113,7 +113,7 @@ impl Polled for Scaleway {
 impl Scaleway {
     /// Fetches all items of a paginated list. The APIs name the page size parameter differently, but all of
     /// them return the total count (<https://www.scaleway.com/en/developers/api/>).
-    async fn list(&self, path: &[&str], name: &str, query: &str) -> Result<Vec<Value>, String> {
+    async fn list(&self, path: &[&str], name: &str, query: &str) -> Result<Vec<Value>, ClassifiedError> {
         let (size_parameter, page_size) =
             if path[0] == "instance" { ("per_page", 100) } else { ("page_size", 100) };
         let first_page = self.api.url_for(path, query);
@@ -129,7 +129,7 @@ impl Scaleway {
         };
         let pages: Result<_, ApiError> =
             self.api.pages(first_page, request_timeout(self.interval()), next).await;
-        let pages = pages.map_err(|error| error.to_string())?;
+        let pages = pages.map_err(net::classified)?;
         Ok(all_items(&pages, name)?.into_iter().cloned().collect())
     }
 
@@ -142,7 +142,7 @@ impl Scaleway {
     }
 
     /// Looks up the private addresses of instances that report no address, keyed by interface ID.
-    async fn private_addresses(&self, servers: &[Value]) -> Result<HashMap<String, String>, String> {
+    async fn private_addresses(&self, servers: &[Value]) -> Result<HashMap<String, String>, ClassifiedError> {
         let has_no_address =
             |server: &&Value| ["private_ip", "public_ip", "ipv6"].iter().all(|name| server[*name].is_null());
         let interfaces =

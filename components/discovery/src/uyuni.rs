@@ -4,8 +4,8 @@
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
-use component::Target;
 use component::discovery::check_interval;
+use component::{ClassifiedError, Target};
 use http::Request;
 use http::header::CONTENT_TYPE;
 use net::{Api, HttpClientConfig, HttpUrl};
@@ -132,7 +132,7 @@ impl Uyuni {
         builder.build(&string_at(network, "/hostname"), endpoint["port"].as_u64().unwrap_or_default())
     }
 
-    async fn session(&mut self) -> Result<Value, String> {
+    async fn session(&mut self) -> Result<Value, ClassifiedError> {
         if let Some((session, renew_at)) = &self.session
             && Instant::now() < *renew_at
         {
@@ -143,20 +143,21 @@ impl Uyuni {
         let session = self
             .call("auth.login", &credentials)
             .await
-            .map_err(|error| format!("authentication failed: {error}"))?;
+            .map_err(|error| error.context("authentication failed"))?;
         self.session = Some((session.clone(), Instant::now() + Duration::from_secs(SESSION_SECONDS / 2)));
         Ok(session)
     }
 
-    async fn call(&self, method: &str, arguments: &[Value]) -> Result<Value, String> {
+    async fn call(&self, method: &str, arguments: &[Value]) -> Result<Value, ClassifiedError> {
         let url = self.api.url_for(&["rpc", "api"], "");
         let request = Request::post(url.as_str()).header(CONTENT_TYPE, "text/xml");
         let request = request
             .body(xml_rpc::encode_call(method, arguments).into())
             .map_err(|error| error.to_string())?;
         let response = self.api.client.fetch(request, request_timeout(self.interval())).await;
-        let response = response.map_err(|error| error.to_string())?;
-        xml_rpc::decode_response(&xml::text(&response.body)?).map_err(|error| format!("{method}: {error}"))
+        let response = response.map_err(net::classified)?;
+        xml_rpc::decode_response(&xml::text(&response.body)?)
+            .map_err(|error| format!("{method}: {error}").into())
     }
 }
 

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use component::exporter::{Exporter, Families, Kind, Scrape};
-use component::{BuildError, Setup};
+use component::{BuildError, ClassifiedError, Setup};
 use http::{Request, header};
 use net::{Client, ClientOptions, FetchError, HttpClientConfig, HttpUrl, TlsConfig};
 use parking_lot::Mutex;
@@ -60,7 +60,7 @@ impl Exporter for Apache {
         crate::url_authority(&self.url)
     }
 
-    async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), String> {
+    async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), ClassifiedError> {
         let mut request = Request::get(self.url.to_uri().map_err(|error| error.to_string())?);
         if !self.arguments.host_override.is_empty() {
             request = request.header(header::HOST, &self.arguments.host_override);
@@ -80,7 +80,7 @@ impl Exporter for Apache {
                 write_metrics(&page, out);
             }
             Err(error) => {
-                out.report_error(format!("failed to read the Apache status page: {error}"));
+                out.report_error(net::classified(error).context("failed to read the Apache status page"));
                 let mut failures = self.failures.lock();
                 *failures += 1.0;
                 out.counter("apache_exporter_scrape_failures_total", "Total number of failed scrapes.")

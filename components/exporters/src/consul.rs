@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use component::exporter::{Exporter, Families, Kind, Scrape};
-use component::{BuildError, Setup};
+use component::{BuildError, ClassifiedError, Setup};
 use futures_util::StreamExt as _;
 use http::HeaderName;
 use model::re2;
@@ -112,7 +112,7 @@ impl Exporter for Consul {
         crate::url_authority(&self.api.url)
     }
 
-    async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), String> {
+    async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), ClassifiedError> {
         let results = [
             self.peers(scrape, out).await,
             self.leader(scrape, out).await,
@@ -124,7 +124,9 @@ impl Exporter for Consul {
             self.collect_kv(scrape, out).await,
         ];
         for error in results.iter().filter_map(|part| part.as_ref().err()) {
-            out.report_error(format!("failed to collect some Consul metrics: {error}"));
+            out.report_error(
+                net::classify(error).error(format!("failed to collect some Consul metrics: {error}")),
+            );
         }
         let is_up = results.iter().all(Result::is_ok);
         out.gauge("consul_up", "Whether all requests to Consul succeeded.")

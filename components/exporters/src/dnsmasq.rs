@@ -7,7 +7,7 @@ use std::io::ErrorKind;
 use std::time::Duration;
 
 use component::exporter::{Exporter, Families, Scrape};
-use component::{BuildError, Setup};
+use component::{BuildError, ClassifiedError, Setup};
 use hickory_proto::op::{Message, MessageType, OpCode, Query};
 use hickory_proto::rr::{DNSClass, Name, RData, RecordType};
 use syntax::Block;
@@ -50,15 +50,17 @@ impl Exporter for Dnsmasq {
         self.0.address.clone()
     }
 
-    async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), String> {
+    async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), ClassifiedError> {
         let result = tokio::time::timeout_at(scrape.deadline.into(), self.query_stats(out)).await;
-        if let Err(error) = result.unwrap_or_else(|_| Err("request timed out".to_owned())) {
-            out.report_error(format!("failed to query dnsmasq at {}: {error}", self.0.address));
+        if let Err(error) = result.unwrap_or_else(|_| Err("request timed out".into())) {
+            out.report_error(error.context(format_args!("failed to query dnsmasq at {}", self.0.address)));
         }
         match tokio::fs::read_to_string(&self.0.leases_file).await {
             Ok(text) => self.write_lease_metrics(&text, out),
             Err(error) if error.kind() == ErrorKind::NotFound => self.write_lease_metrics("", out),
-            Err(error) => out.report_error(format!("leases_file {}: {error}", self.0.leases_file)),
+            Err(error) => out.report_error(
+                net::classified(error).context(format_args!("leases_file {}", self.0.leases_file)),
+            ),
         }
         component::exporter::build_info("dnsmasq_exporter", out);
         Ok(())
@@ -66,7 +68,7 @@ impl Exporter for Dnsmasq {
 }
 
 impl Dnsmasq {
-    async fn query_stats(&self, out: &mut Families) -> Result<(), String> {
+    async fn query_stats(&self, out: &mut Families) -> Result<(), ClassifiedError> {
         for (name, help) in CACHE_STATS {
             for text in query_txt(&self.0.address, &format!("{name}.bind.")).await? {
                 let value = text.parse().map_err(|_| format!("{name}: {text:?} is not a number"))?;
@@ -111,7 +113,7 @@ impl Dnsmasq {
 }
 
 /// Queries the TXT records of a name in the CHAOS class, with up to three attempts.
-async fn query_txt(address: &str, name: &str) -> Result<Vec<String>, String> {
+async fn query_txt(address: &str, name: &str) -> Result<Vec<String>, ClassifiedError> {
     /// The timeout of each attempt, as in the Go client.
     const TIMEOUT: Duration = Duration::from_secs(2);
     let to_message = |error: &dyn std::fmt::Display| error.to_string();
@@ -123,16 +125,16 @@ async fn query_txt(address: &str, name: &str) -> Result<Vec<String>, String> {
     message.add_query(query);
     let request = message.to_vec().map_err(|error| to_message(&error))?;
     let (host, port) = crate::host_and_port(address, 53)?;
-    let mut addresses = net::lookup_host(&host, port).await.map_err(|error| to_message(&error))?;
+    let mut addresses = net::lookup_host(&host, port).await.map_err(net::classified)?;
     let address = addresses.next().ok_or_else(|| format!("{address} did not resolve to an IP address"))?;
     let bind_address = if address.is_ipv4() { "0.0.0.0:0" } else { "[::]:0" };
-    let socket = UdpSocket::bind(bind_address).await.map_err(|error| to_message(&error))?;
-    socket.connect(address).await.map_err(|error| to_message(&error))?;
+    let socket = UdpSocket::bind(bind_address).await.map_err(net::classified)?;
+    socket.connect(address).await.map_err(net::classified)?;
     let mut buffer = vec![0; 4096];
     for _ in 0..3 {
-        socket.send(&request).await.map_err(|error| to_message(&error))?;
+        socket.send(&request).await.map_err(net::classified)?;
         let Ok(read) = tokio::time::timeout(TIMEOUT, socket.recv(&mut buffer)).await else { continue };
-        let length = read.map_err(|error| to_message(&error))?;
+        let length = read.map_err(net::classified)?;
         let response = Message::from_vec(&buffer[..length]).map_err(|error| to_message(&error))?;
         let records = response.answers.iter().filter_map(|record| match &record.data {
             RData::TXT(text) => {
@@ -142,5 +144,5 @@ async fn query_txt(address: &str, name: &str) -> Result<Vec<String>, String> {
         });
         return Ok(records.flatten().collect());
     }
-    Err("no response".to_owned())
+    Err("no response".into())
 }

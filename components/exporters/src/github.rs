@@ -7,7 +7,7 @@
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use component::exporter::{Exporter, Families, Kind, Scrape};
-use component::{BuildError, Setup};
+use component::{BuildError, ClassifiedError, Setup};
 use futures_util::StreamExt as _;
 use http::{Request, header};
 use net::{Api, ApiError, BufferedResponse, Client, ClientOptions, HttpClientConfig, HttpUrl};
@@ -99,7 +99,7 @@ impl Exporter for Github {
         crate::url_authority(&self.url)
     }
 
-    async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), String> {
+    async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), ClassifiedError> {
         let timeout = TIMEOUT.min(crate::time_remaining(scrape));
         let token = self.token(timeout).await?;
         let mut headers = vec![(header::ACCEPT, "application/vnd.github+json".to_owned())];
@@ -117,12 +117,14 @@ impl Exporter for Github {
         while let Some((name, response)) = responses.next().await {
             match response {
                 Ok(fetched) => fetched.iter().for_each(|repository| repository.write_metrics(out)),
-                Err(error) => out.report_error(format!("failed to fetch {name} from GitHub: {error}")),
+                Err(error) => out.report_error(
+                    net::classified(error).context(format_args!("failed to fetch {name} from GitHub")),
+                ),
             }
         }
         // GitHub Enterprise may have rate limiting disabled.
         if let Err(error) = api.write_rate_limits(out).await {
-            out.report_error(format!("failed to fetch the GitHub rate limits: {error}"));
+            out.report_error(net::classified(error).context("failed to fetch the GitHub rate limits"));
         }
         component::exporter::build_info("github_exporter", out);
         Ok(())
@@ -130,10 +132,10 @@ impl Exporter for Github {
 }
 
 impl Github {
-    async fn token(&self, timeout: Duration) -> Result<String, String> {
+    async fn token(&self, timeout: Duration) -> Result<String, ClassifiedError> {
         let Arguments { api_token, api_token_file, github_app_key_path: path, .. } = &self.arguments;
         let read = async |path: &str| {
-            tokio::fs::read_to_string(path).await.map_err(|error| format!("{path}: {error}"))
+            tokio::fs::read_to_string(path).await.map_err(|error| net::classified(error).context(path))
         };
         if !self.arguments.has_app() {
             let from_file = !api_token_file.is_empty() && api_token.is_empty();
@@ -158,7 +160,7 @@ impl Github {
         }
         let request = Request::post(url.as_str()).header(header::AUTHORIZATION, format!("Bearer {jwt}"));
         let request = request.body(Default::default()).map_err(|error| error.to_string())?;
-        let response = self.client.fetch(request, timeout).await.map_err(|error| error.to_string())?;
+        let response = self.client.fetch(request, timeout).await.map_err(net::classified)?;
         let response: Value = serde_json::from_slice(&response.body).map_err(|error| error.to_string())?;
         let token =
             response["token"].as_str().ok_or("the GitHub App token response contains no token")?.to_owned();

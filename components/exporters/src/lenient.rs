@@ -4,11 +4,11 @@
 //! exports no targets.
 
 use component::exporter::{Exporter, Families, Scrape};
-use component::{BuildError, Setup, Target};
+use component::{BuildError, ClassifiedError, Setup, Target};
 use syntax::Stability;
 
 /// An exporter, or the reason why it is disabled.
-pub(crate) struct Lenient<E>(Result<E, String>);
+pub(crate) struct Lenient<E>(Result<E, ClassifiedError>);
 
 fn disabled(cause: &str) -> String {
     format!("the exporter is disabled and exports no targets: {cause}")
@@ -25,7 +25,9 @@ impl<E: Exporter> Exporter for Lenient<E> {
     type Arguments = E::Arguments;
 
     fn new(arguments: &E::Arguments, setup: &Setup) -> Result<Self, BuildError> {
-        Ok(Self(E::new(arguments, setup).map_err(|error| disabled(&error.to_string()))))
+        let exporter = E::new(arguments, setup).map_err(ClassifiedError::from);
+
+        Ok(Self(exporter.map_err(|error| error.kind.error(disabled(&error.message)))))
     }
 
     fn instance(&self, setup: &Setup) -> String {
@@ -40,14 +42,14 @@ impl<E: Exporter> Exporter for Lenient<E> {
         self.0.as_ref().map(|exporter| exporter.targets(base)).unwrap_or_default()
     }
 
-    async fn run(&self) -> Result<(), String> {
+    async fn run(&self) -> Result<(), ClassifiedError> {
         match &self.0 {
             Ok(exporter) => exporter.run().await,
             Err(reason) => Err(reason.clone()),
         }
     }
 
-    async fn collect(&self, scrape: &Scrape, families: &mut Families) -> Result<(), String> {
+    async fn collect(&self, scrape: &Scrape, families: &mut Families) -> Result<(), ClassifiedError> {
         match &self.0 {
             Ok(exporter) => exporter.collect(scrape, families).await,
             Err(reason) => Err(reason.clone()),
@@ -70,6 +72,6 @@ mod tests {
         let setup = Setup::detached("prometheus.exporter.gcp.x", directory.path(), Services::default());
         let exporter = Lenient::<Gcp>::new(&arguments, &setup).unwrap();
         assert!(exporter.targets(component::exporter::target("x", "x", "x", "x")).is_empty());
-        assert!(exporter.run().await.unwrap_err().contains("project_ids"));
+        assert!(exporter.run().await.unwrap_err().message.contains("project_ids"));
     }
 }

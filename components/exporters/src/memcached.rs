@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use component::exporter::{Exporter, Families, Kind, Scrape};
-use component::{BuildError, Setup};
+use component::{BuildError, ClassifiedError, Setup};
 use net::{BoxedStream, Dialer, TlsConfig};
 use syntax::Block;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
@@ -49,11 +49,11 @@ impl Exporter for Memcached {
         self.arguments.address.clone()
     }
 
-    async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), String> {
+    async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), ClassifiedError> {
         let deadline = tokio::time::Instant::now() + self.arguments.timeout;
         let result =
             tokio::time::timeout_at(deadline.min(scrape.deadline.into()), self.fetch_stats(deadline)).await;
-        let result = result.unwrap_or_else(|_| Err("request timed out".to_owned()));
+        let result = result.unwrap_or_else(|_| Err("request timed out".into()));
         let up = out.gauge("memcached_up", "Whether the memcached server responded.");
         match result {
             Ok([general, settings, items, slabs]) => {
@@ -65,7 +65,9 @@ impl Exporter for Memcached {
             }
             Err(error) => {
                 up.add_unlabeled(0.0);
-                out.report_error(format!("failed to query memcached at {}: {error}", self.arguments.address));
+                out.report_error(
+                    error.context(format_args!("failed to query memcached at {}", self.arguments.address)),
+                );
             }
         }
         component::exporter::build_info("memcached_exporter", out);
@@ -74,7 +76,7 @@ impl Exporter for Memcached {
 }
 
 impl Memcached {
-    async fn fetch_stats(&self, deadline: tokio::time::Instant) -> Result<[Stats; 4], String> {
+    async fn fetch_stats(&self, deadline: tokio::time::Instant) -> Result<[Stats; 4], ClassifiedError> {
         let stream = self.connect(deadline).await?;
         let mut io = BufReader::new(stream);
         let mut responses = [const { Stats::new() }; 4];
@@ -88,13 +90,13 @@ impl Memcached {
         Ok(responses)
     }
 
-    async fn connect(&self, deadline: tokio::time::Instant) -> Result<BoxedStream, String> {
+    async fn connect(&self, deadline: tokio::time::Instant) -> Result<BoxedStream, ClassifiedError> {
         let address = &*self.arguments.address;
         if address.contains('/') {
-            return Dialer::connect_unix(address.as_ref()).await.map_err(|error| error.to_string());
+            return Dialer::connect_unix(address.as_ref()).await.map_err(net::classified);
         }
         let (host, port) = crate::host_and_port(address, 11211)?;
-        let stream = self.dialer.connect(&host, port, deadline).await.map_err(|error| error.to_string())?;
+        let stream = self.dialer.connect(&host, port, deadline).await.map_err(net::classified)?;
         if self.arguments.tls_config.is_none() {
             return Ok(stream);
         }
@@ -102,7 +104,7 @@ impl Memcached {
             .start_tls(stream, &host, &[], deadline)
             .await
             .map(|(stream, _)| stream)
-            .map_err(|error| error.to_string())
+            .map_err(net::classified)
     }
 }
 

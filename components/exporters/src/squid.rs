@@ -4,7 +4,7 @@
 //! (<https://github.com/boynux/squid-exporter>).
 
 use component::exporter::{Exporter, Families, Kind, Scrape};
-use component::{BuildError, Setup};
+use component::{BuildError, ClassifiedError, Setup};
 use http::Request;
 use net::{BasicAuth, Client, ClientOptions, HttpClientConfig};
 use syntax::{Block, Secret};
@@ -59,10 +59,10 @@ impl Exporter for Squid {
         self.arguments.address.clone()
     }
 
-    async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), String> {
+    async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), ClassifiedError> {
         let counters = self.fetch_page("counters", scrape).await;
         if let Err(error) = &counters {
-            out.report_error(format!("failed to query the Squid cache manager: {error}"));
+            out.report_error(error.kind.error(format!("failed to query the Squid cache manager: {error}")));
         }
         let host = self.arguments.address.rsplit_once(':').map_or("", |(host, _)| host);
         let is_up = f64::from(u8::from(counters.is_ok()));
@@ -78,14 +78,11 @@ impl Exporter for Squid {
 }
 
 impl Squid {
-    async fn fetch_page(&self, name: &str, scrape: &Scrape) -> Result<String, String> {
+    async fn fetch_page(&self, name: &str, scrape: &Scrape) -> Result<String, ClassifiedError> {
         let url = format!("http://{}/squid-internal-mgr/{name}", self.arguments.address);
         let request = Request::get(url).body(Default::default()).map_err(|error| error.to_string())?;
-        let response = self
-            .client
-            .fetch(request, crate::time_remaining(scrape))
-            .await
-            .map_err(|error| error.to_string())?;
+        let response =
+            self.client.fetch(request, crate::time_remaining(scrape)).await.map_err(net::classified)?;
         Ok(String::from_utf8_lossy(&response.body).into_owned())
     }
 }

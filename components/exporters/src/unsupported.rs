@@ -8,7 +8,7 @@ use std::marker::PhantomData;
 use std::time::Duration;
 
 use component::exporter::{Exporter, Families, Scrape};
-use component::{BuildError, Setup, Target};
+use component::{BuildError, ClassifiedError, Setup, Target};
 use syntax::{Block, Secret, Stability};
 
 /// Describes an exporter that is not implemented.
@@ -42,8 +42,8 @@ impl<A: UnsupportedExporter> Exporter for Placeholder<A> {
         Vec::new()
     }
 
-    async fn collect(&self, _: &Scrape, _: &mut Families) -> Result<(), String> {
-        Err(A::ALTERNATIVE.to_owned())
+    async fn collect(&self, _: &Scrape, _: &mut Families) -> Result<(), ClassifiedError> {
+        Err(A::ALTERNATIVE.into())
     }
 }
 

@@ -84,7 +84,7 @@ fn find(arguments: &Arguments) -> RefreshResult {
         if result.files.is_empty() && result.errors.is_empty() {
             unmatched_patterns.push(label("__path__"));
         }
-        failures.extend(result.errors.into_iter().map(Into::into));
+        failures.extend(result.errors);
         for path in result.files.iter().filter_map(|path| path.to_str()) {
             let mut labels = labels.to_builder();
             labels.set("__path__", path);

@@ -138,8 +138,9 @@ pub struct File;
 impl File {
     fn exports(arguments: &Arguments) -> Result<Exports, BuildError> {
         let dir = PathBuf::from(&arguments.directory);
-        let failed =
-            |error: std::io::Error| BuildError::new(format!("directory {:?}: {error}", arguments.directory));
+        let failed = |error: std::io::Error| {
+            net::classified(error).context(format_args!("directory {:?}", arguments.directory))
+        };
         if arguments.create_directory {
             let mode =
                 u32::from_str_radix(&arguments.directory_permissions, 8).ok().filter(|mode| *mode <= 0o777);

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use component::remote::{Remote, check_intervals};
-use component::{ClassifiedError, Permission, PermissionScope, Setup};
+use component::{ClassifiedError, ErrorKind, Permission, PermissionScope, Setup};
 use kubernetes::object::{ConfigMap, Object, Secret};
 use kubernetes::{Api, ClientArguments, Watches, permission_hint};
 use syntax::{Block, OptionalSecret};
@@ -117,7 +117,7 @@ impl<H: DataObject> Remote for ObjectReader<H> {
     }
 }
 
-async fn read<H: DataObject>(api: &Arc<Api>, arguments: &Arguments) -> Result<Exports, String> {
+async fn read<H: DataObject>(api: &Arc<Api>, arguments: &Arguments) -> Result<Exports, ClassifiedError> {
     let Arguments { namespace, name, poll_timeout, .. } = arguments;
     let object = timeout(*poll_timeout, api.object::<H>(namespace, name)).await;
     match object {
@@ -127,8 +127,9 @@ async fn read<H: DataObject>(api: &Arc<Api>, arguments: &Arguments) -> Result<Ex
                 Some(403) => format!("; {}", permission_hint(H::RESOURCE, namespace, &["get"])),
                 _ => String::new(),
             };
-            Err(format!("{} {namespace}/{name}: {error}{hint}", H::KIND))
+            Err(error.kind.error(format!("{} {namespace}/{name}: {error}{hint}", H::KIND)))
         }
-        Err(_) => Err(format!("{} {namespace}/{name}: no response within {poll_timeout:?}", H::KIND)),
+        Err(_) => Err(ErrorKind::Timeout
+            .error(format!("{} {namespace}/{name}: no response within {poll_timeout:?}", H::KIND))),
     }
 }

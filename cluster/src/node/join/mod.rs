@@ -98,7 +98,7 @@ impl Join {
             self.readiness.record_unsynchronized(cx);
         }
         if self.readiness.update_rest(cx) {
-            self.progress.set_problem(cx, self.readiness.rest_reason().map(str::to_owned));
+            self.progress.set_problem(cx, self.readiness.rest_reason().map(Into::into));
         }
         if let Some(event) = self.readiness.poll(cx, leaving, self.resync.is_done()) {
             self.progress.emit(cx, event);
@@ -138,7 +138,8 @@ impl Join {
     }
 
     pub(super) fn dial_failed(&mut self, cx: &mut Context, addr: SocketAddr, error: &DialError) {
-        self.progress.failed(cx, &addr.to_string(), error.step(), error.to_string(), error.remedy());
+        let cause = error.kind().error(error.to_string());
+        self.progress.failed(cx, &addr.to_string(), error.step(), cause, error.remedy());
         let change = name_conflict::on_rejected(cx, error);
         self.apply_identity_change(cx, change);
     }
@@ -193,7 +194,13 @@ impl Join {
                 Resolution::Addrs(addrs)
             }
             Err(error) => {
-                self.progress.failed(cx, &address, error.step, error.to_string(), error.remedy());
+                self.progress.failed(
+                    cx,
+                    &address,
+                    error.step,
+                    error.kind.error(&error.cause),
+                    error.remedy(),
+                );
                 if error.no_records { Resolution::NoRecords } else { Resolution::Failed }
             }
         };

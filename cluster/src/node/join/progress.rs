@@ -3,6 +3,7 @@
 
 use std::{collections::BTreeSet, net::SocketAddr, time::Duration};
 
+use net::{ClassifiedError, ErrorKind};
 use tokio::time::Instant;
 
 use super::{bootstrap::STALE_GRACE, failures::Failures};
@@ -37,29 +38,43 @@ pub(super) struct JoinProgress {
 
 impl JoinProgress {
     pub(super) fn emit(&mut self, cx: &mut Context, event: JoinEvent) {
+        self.emit_with_kind(cx, event, ErrorKind::Other);
+    }
+
+    /// Emits an event. If it is a problem, `kind` is the kind of its cause.
+    fn emit_with_kind(&mut self, cx: &mut Context, event: JoinEvent, kind: ErrorKind) {
         tracing::debug!(?event, "joining");
-        let problem = event.problem();
+        let problem = event.problem().map(|problem| kind.error(problem));
         if problem.is_some() || event.is_progress() {
             self.set_problem(cx, problem);
         }
         cx.report_status(StatusUpdate::Join(event));
     }
 
-    pub(super) fn set_problem(&mut self, cx: &mut Context, problem: Option<String>) {
+    pub(super) fn set_problem(&mut self, cx: &mut Context, problem: Option<ClassifiedError>) {
         self.has_problem = problem.is_some();
         cx.report_status(StatusUpdate::Problem(problem));
     }
 
-    pub(super) fn failed(&mut self, cx: &mut Context, peer: &str, step: Step, cause: String, remedy: &str) {
+    pub(super) fn failed(
+        &mut self,
+        cx: &mut Context,
+        peer: &str,
+        step: Step,
+        cause: ClassifiedError,
+        remedy: &str,
+    ) {
+        let ClassifiedError { kind, message: cause } = cause;
+
         cx.metrics.join_failed(step);
         let failed =
             |cause| JoinEvent::Failed { peer: peer.to_owned(), step, cause, remedy: remedy.to_owned() };
         if self.failures.record(peer, step, &cause, remedy) {
             tracing::warn!(peer, step = step.as_str(), cause, remedy, "failed to connect to a peer");
-            self.emit(cx, failed(cause));
+            self.emit_with_kind(cx, failed(cause), kind);
         } else if !self.has_problem && !cx.has_joined() {
             // The failure was already logged and persists.
-            self.set_problem(cx, failed(cause).problem());
+            self.set_problem(cx, failed(cause).problem().map(|problem| kind.error(problem)));
         }
     }
 
@@ -108,7 +123,7 @@ impl JoinProgress {
         }
 
         let event = JoinEvent::Failed { peer, step: Step::Dns, cause, remedy: remedy.to_owned() };
-        if was_stale { self.set_problem(cx, event.problem()) } else { self.emit(cx, event) }
+        if was_stale { self.set_problem(cx, event.problem().map(Into::into)) } else { self.emit(cx, event) }
     }
 
     pub(super) fn joined(&mut self, cx: &Context, new_cluster: bool, unaccounted: &[String]) {

@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 use std::fmt::Write as _;
 
+use component::ClassifiedError;
 use md5::{Digest as _, Md5};
 use net::scram::{ClientFirst, Hash};
 
@@ -15,7 +16,7 @@ use super::uri::{Mechanism, Uri};
 const EXTERNAL: &str = "$external";
 
 /// Authenticates with the mechanism and credentials of `uri`, if it has any.
-pub async fn authenticate(connection: &mut Connection, uri: &Uri) -> Result<(), String> {
+pub async fn authenticate(connection: &mut Connection, uri: &Uri) -> Result<(), ClassifiedError> {
     match uri.mechanism {
         Mechanism::X509 => {
             // The server derives the user from the client certificate.
@@ -50,11 +51,15 @@ pub async fn authenticate(connection: &mut Connection, uri: &Uri) -> Result<(), 
     }
 }
 
-async fn run(connection: &mut Connection, database: &str, command: Document) -> Result<Document, String> {
-    connection.run(database, command).await.map_err(|error| error.to_string())
+async fn run(
+    connection: &mut Connection,
+    database: &str,
+    command: Document,
+) -> Result<Document, ClassifiedError> {
+    connection.run(database, command).await.map_err(net::classified)
 }
 
-async fn scram(connection: &mut Connection, uri: &Uri, hash: Hash) -> Result<(), String> {
+async fn scram(connection: &mut Connection, uri: &Uri, hash: Hash) -> Result<(), ClassifiedError> {
     let password = scram_password(hash, &uri.user, uri.password.expose());
     let client_first = ClientFirst::new(hash, &uri.user);
     let message = client_first.message().into_bytes();
@@ -62,7 +67,7 @@ async fn scram(connection: &mut Connection, uri: &Uri, hash: Hash) -> Result<(),
     let client_final = client_first.prove(&password, &String::from_utf8_lossy(sasl.payload()))?;
     sasl.step(client_final.message.into_bytes()).await?;
     if sasl.payload() != client_final.expected.as_bytes() {
-        return Err("the server signature is invalid".to_owned());
+        return Err("the server signature is invalid".into());
     }
     sasl.finish().await
 }
@@ -96,7 +101,7 @@ impl<'a> Sasl<'a> {
         database: &'a str,
         mechanism: &str,
         message: Vec<u8>,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, ClassifiedError> {
         let mut command = doc([
             ("saslStart", 1.into()),
             ("mechanism", mechanism.into()),
@@ -118,7 +123,7 @@ impl<'a> Sasl<'a> {
         }
     }
 
-    async fn step(&mut self, message: Vec<u8>) -> Result<(), String> {
+    async fn step(&mut self, message: Vec<u8>) -> Result<(), ClassifiedError> {
         let command = doc([
             ("saslContinue", 1.into()),
             ("conversationId", self.conversation.clone()),
@@ -129,7 +134,7 @@ impl<'a> Sasl<'a> {
     }
 
     /// Sends the final empty message that servers before 4.4 require.
-    async fn finish(mut self) -> Result<(), String> {
+    async fn finish(mut self) -> Result<(), ClassifiedError> {
         while self.response.get("done") == Some(&Bson::Bool(false)) {
             self.step(Vec::new()).await?;
         }

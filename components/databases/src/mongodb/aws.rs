@@ -4,6 +4,7 @@
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
+use component::ClassifiedError;
 use http::Request;
 use http_body_util::Full;
 use net::{ClientOptions, Environment, SigV4Config};
@@ -19,11 +20,11 @@ pub fn client_first(nonce: &[u8]) -> Vec<u8> {
 }
 
 /// Returns the response to the server's first message: the headers that authenticate the STS request.
-pub async fn client_final(uri: &Uri, nonce: &[u8], server_first: &[u8]) -> Result<Vec<u8>, String> {
+pub async fn client_final(uri: &Uri, nonce: &[u8], server_first: &[u8]) -> Result<Vec<u8>, ClassifiedError> {
     let server_first = Document::decode(server_first)?;
     let server_nonce = match server_first.get("s") {
         Some(Bson::Binary(bytes)) if bytes.len() == 64 && bytes.starts_with(nonce) => bytes,
-        _ => return Err("the server nonce is invalid".to_owned()),
+        _ => return Err("the server nonce is invalid".into()),
     };
     let host = server_first.text(&["h"]);
     let mut config = SigV4Config {

@@ -1,6 +1,7 @@
 //! A minimal client that sends commands to MongoDB 3.6 and later
 //! (<https://www.mongodb.com/docs/manual/reference/mongodb-wire-protocol/>).
 
+use component::ClassifiedError;
 use net::{BoxedStream, Dialer};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::Instant;
@@ -39,12 +40,17 @@ pub struct Connection {
     /// The estimated memory of the last response.
     response_bytes: usize,
     /// The reason why authentication failed, if the server is an arbiter.
-    pub arbiter_auth_error: Option<String>,
+    pub arbiter_auth_error: Option<ClassifiedError>,
 }
 
 impl Connection {
     /// Connects to the first reachable host, and then to its primary unless `direct` is set.
-    pub async fn open(uri: &Uri, dialer: &Dialer, direct: bool, deadline: Instant) -> Result<Self, String> {
+    pub async fn open(
+        uri: &Uri,
+        dialer: &Dialer,
+        direct: bool,
+        deadline: Instant,
+    ) -> Result<Self, ClassifiedError> {
         let resolved;
         let uri = if uri.is_srv {
             resolved = super::srv::resolve_seed_list(uri).await?;
@@ -73,7 +79,7 @@ impl Connection {
                 Err(error) => failures.push(error),
             }
         }
-        Err(failures.join("; "))
+        Err(ClassifiedError::join(&failures))
     }
 
     async fn connect(
@@ -81,24 +87,24 @@ impl Connection {
         dialer: &Dialer,
         address: &Address,
         deadline: Instant,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, ClassifiedError> {
         let (connected, host) = match address {
             Address::Tcp(host, port) => (dialer.connect(host, *port, deadline).await, host.as_str()),
             Address::Unix(path) => (Dialer::connect_unix(path).await, "localhost"),
         };
-        let mut stream = connected.map_err(|error| error.to_string())?;
+        let mut stream = connected.map_err(net::classified)?;
         if uri.tls.is_some() {
             let tls_result = dialer.start_tls(stream, host, &[], deadline).await;
-            stream = tls_result.map_err(|error| error.to_string())?.0;
+            stream = tls_result.map_err(net::classified)?.0;
         }
         Ok(Self { stream, request_id: 0, response_bytes: 0, arbiter_auth_error: None })
     }
 
     /// Authenticates the connection. Users are not replicated to arbiters, so an arbiter remains usable after
     /// a failure. Authentication is still attempted, because an arbiter can have local users.
-    async fn log_in(mut self, uri: &Uri) -> Result<Self, String> {
+    async fn log_in(mut self, uri: &Uri) -> Result<Self, ClassifiedError> {
         if let Err(cause) = authenticate(&mut self, uri).await {
-            let error = format!("authentication failed: {cause}");
+            let error = cause.context("authentication failed");
             let hello = self.run("admin", doc([("isMaster", 1.into())])).await.unwrap_or_default();
             if hello.get("arbiterOnly") != Some(&Bson::Bool(true)) {
                 return Err(error);

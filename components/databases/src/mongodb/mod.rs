@@ -18,7 +18,7 @@ mod uri;
 use std::time::{Duration, Instant};
 
 use component::exporter::{Exporter, Families, Kind, Scrape};
-use component::{BuildError, Setup};
+use component::{BuildError, ClassifiedError, Setup};
 use net::Dialer;
 use syntax::{Block, Secret};
 
@@ -114,24 +114,24 @@ impl Exporter for MongoDb {
         (!self.uri.warnings.is_empty()).then(|| self.uri.warnings.join(". "))
     }
 
-    async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), String> {
+    async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), ClassifiedError> {
         let deadline = scrape.deadline.into();
         let mut metrics = Metrics::new(self.arguments.compatible_mode);
         let connect = async {
             let direct = self.arguments.direct_connect;
             let connection = Connection::open(&self.uri, &self.dialer, direct, deadline).await?;
-            Server::identify(connection).await.map_err(|error| error.to_string())
+            Server::identify(connection).await.map_err(net::classified)
         };
         let start = Instant::now();
         let connected = tokio::time::timeout_at(deadline, connect).await;
         add_duration(&mut metrics, "general", start);
-        let role = match connected.unwrap_or_else(|_| Err("timed out".to_owned())) {
+        let role = match connected.unwrap_or_else(|_| Err("timed out".into())) {
             Ok(mut server) => {
                 if let Some(error) = &server.connection.arbiter_auth_error {
-                    metrics.report_error(format!(
+                    metrics.report_error(error.kind.error(format!(
                         "{}: querying the arbiter without a user, so metrics may be missing: {error}",
                         self.uri.instance
-                    ));
+                    )));
                 }
                 let role = match server.role {
                     NodeRole::Mongod => "mongod",
@@ -148,7 +148,7 @@ impl Exporter for MongoDb {
                 Some(role)
             }
             Err(error) => {
-                metrics.report_error(format!("failed to query {}: {error}", self.uri.instance));
+                metrics.report_error(error.context(format_args!("failed to query {}", self.uri.instance)));
                 None
             }
         };

@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
+use component::ClassifiedError;
 use component::exporter::{Families, Kind, Metric, Points};
 
 use super::bson::{Bson, Document};
@@ -385,8 +386,8 @@ impl Metrics {
     }
 
     /// Reports that some metrics could not be collected.
-    pub fn report_error(&mut self, message: String) {
-        self.families.report_error(message);
+    pub fn report_error(&mut self, error: impl Into<ClassifiedError>) {
+        self.families.report_error(error);
     }
 
     /// Adds a metric. Labels with an empty value are omitted.

@@ -47,7 +47,9 @@ async fn open(
     let dialer = Dialer::new(&TlsConfig::default()).unwrap();
     let deadline = Instant::now() + Duration::from_secs(30);
     let connected = Connection::open(&uri, &dialer, true, deadline).await;
-    let result = connected.map(|connection| connection.arbiter_auth_error);
+    let result = connected
+        .map(|connection| connection.arbiter_auth_error.map(|error| error.message))
+        .map_err(|error| error.message);
     let commands = tokio::time::timeout_at(deadline, server).await.unwrap().unwrap();
     (result, commands)
 }

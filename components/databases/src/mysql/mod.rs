@@ -17,7 +17,7 @@ use std::time::Instant;
 pub use arguments::Arguments;
 use collectors::{COLLECTORS, Collector, Converter, ServerVersion};
 use component::exporter::{Exporter, Families, Kind, Scrape, build_info};
-use component::{BuildError, Setup};
+use component::{BuildError, ClassifiedError, Setup};
 use futures_util::FutureExt as _;
 use mysql_async::prelude::Queryable as _;
 use mysql_async::{Conn, DriverError, Error, Opts};
@@ -64,7 +64,7 @@ impl Exporter for Mysql {
             .then(|| format!("ignoring unknown collectors: {}", self.unknown_collectors.join(", ")))
     }
 
-    async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), String> {
+    async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), ClassifiedError> {
         let mut version = None;
         let outcome =
             tokio::time::timeout_at(scrape.deadline.into(), self.collect_metrics(&mut version, out)).await;
@@ -72,9 +72,9 @@ impl Exporter for Mysql {
         if let (Err(_), Some(version)) = (&outcome, version) {
             self.mark_unfinished_as_failed(version, out);
         }
-        if let Err(error) = outcome.unwrap_or_else(|_| Err("timed out".to_owned())) {
+        if let Err(error) = outcome.unwrap_or_else(|_| Err("timed out".into())) {
             let problem = if is_up { "returned incomplete results" } else { "cannot be queried" };
-            out.report_error(format!("{} {problem}: {error}", self.source.instance()));
+            out.report_error(error.context(format_args!("{} {problem}", self.source.instance())));
         }
         // A server that accepted the connection counts as up, even if a later query times out.
         out.gauge("mysql_up", "Whether the MySQL server is up.").add_unlabeled(f64::from(u8::from(is_up)));
@@ -114,7 +114,7 @@ impl Mysql {
         connected
     }
 
-    async fn connect(&self) -> Result<Conn, String> {
+    async fn connect(&self) -> Result<Conn, ClassifiedError> {
         let mut connected = self.try_connect().await;
         // The driver strips a trailing zero byte from the random ed25519 nonce, so 1 in 256 logins fails.
         // Retrying only after a success avoids doubling the failed logins of a wrong password.
@@ -128,8 +128,9 @@ impl Mysql {
             Error::Driver(DriverError::UnknownAuthPlugin { name }) => format!(
                 "the authentication plugin {name} is not supported; change the user's plugin with ALTER USER \
                  to caching_sha2_password, mysql_native_password or, on MariaDB, ed25519"
-            ),
-            other => other.to_string(),
+            )
+            .into(),
+            other => net::classified(other),
         })
     }
 
@@ -148,7 +149,7 @@ impl Mysql {
         &self,
         connected_version: &mut Option<f64>,
         out: &mut Families,
-    ) -> Result<(), String> {
+    ) -> Result<(), ClassifiedError> {
         let start = Instant::now();
         let mut connection = self.connect().await?;
         let version = query_rows(&mut connection, "SELECT @@version").await?;

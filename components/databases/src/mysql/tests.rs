@@ -80,7 +80,7 @@ async fn authentication_error(plugin: &str) -> String {
         Ok::<(), std::io::Error>(())
     });
     let exporter = exporter(&format!("data_source_name = \"root:hunter2@tcp({address})/\"")).unwrap();
-    exporter.connect().await.map(drop).unwrap_err()
+    exporter.connect().await.map(drop).unwrap_err().message
 }
 
 #[tokio::test]

@@ -19,8 +19,8 @@ use attribution::Account;
 use cluster::{Cluster, Leadership};
 use component::exporter::{self, Exporter, Families, Scrape};
 use component::{
-    BuildError, Component, ComponentHttp, Context, FailureLog, Fanout, HealthCell, HttpReply, HttpRequest,
-    NoExports, Receiver, RunError, Setup, Target, WorkOutcome,
+    BuildError, ClassifiedError, Component, ComponentHttp, Context, FailureLog, Fanout, HealthCell,
+    HttpReply, HttpRequest, NoExports, Receiver, RunError, Setup, Target, WorkOutcome,
 };
 use futures_util::future::{BoxFuture, join_all};
 use http::StatusCode;
@@ -94,7 +94,7 @@ pub trait Engine: Sized + Send + Sync + 'static {
     /// Returns the server's hostname, or the path of its socket.
     fn host(&self) -> &str;
     fn schedules(&self) -> Vec<Schedule>;
-    fn identify(&self) -> impl Future<Output = Result<Server, String>> + Send;
+    fn identify(&self) -> impl Future<Output = Result<Server, ClassifiedError>> + Send;
     /// Runs the collector `name` once. Lines in `out` are forwarded even if it fails.
     fn collect(
         &self,
@@ -102,7 +102,7 @@ pub trait Engine: Sized + Send + Sync + 'static {
         server: &Server,
         state: &mut Self::State,
         out: &mut Output,
-    ) -> impl Future<Output = Result<(), String>> + Send;
+    ) -> impl Future<Output = Result<(), ClassifiedError>> + Send;
     fn add_metrics(&self, out: &mut Families);
     /// Processes a line of the server's log.
     fn receive(&self, _line: &str) {}
@@ -128,7 +128,7 @@ struct Active<E> {
     is_leader: AtomicBool,
     /// The server's version while it is reachable.
     version: Mutex<Option<String>>,
-    errors: Mutex<(BTreeMap<&'static str, String>, FailureLog)>,
+    errors: Mutex<(BTreeMap<&'static str, ClassifiedError>, FailureLog)>,
     /// Triggers a connection check when a collector starts to fail.
     collector_failed: Notify,
 }
@@ -244,7 +244,7 @@ impl<E: Engine> Active<E> {
                 let _ = timeout(CONNECTION_CHECK_INTERVAL, self.collector_failed.notified()).await;
             }
             let result = timeout(COLLECT_TIMEOUT, self.engine.identify()).await;
-            match result.unwrap_or_else(|_| Err("timed out".to_owned())) {
+            match result.unwrap_or_else(|_| Err("timed out".into())) {
                 Ok(server) => {
                     failures = 0;
                     *self.version.lock() = Some(server.version.clone());
@@ -259,7 +259,10 @@ impl<E: Engine> Active<E> {
                         *self.version.lock() = None;
                     }
                     let remedy = "check data_source_name and that the server is running";
-                    self.report(CONNECTION, Some(format!("{}: {error}; {remedy}", self.instance)));
+                    self.report(
+                        CONNECTION,
+                        Some(error.kind.error(format!("{}: {error}; {remedy}", self.instance))),
+                    );
                 }
             }
         }
@@ -280,7 +283,8 @@ impl<E: Engine> Active<E> {
             let mut out = Output::new();
             let run = self.engine.collect(schedule.name, server, &mut state, &mut out);
             let result = timeout(COLLECT_TIMEOUT, run).await;
-            let error = result.unwrap_or_else(|_| Err("timed out".to_owned())).err().or(out.error.take());
+            let error =
+                result.unwrap_or_else(|_| Err("timed out".into())).err().or(out.error.take().map(Into::into));
             // A collector with a long interval must not keep a transient error for that long.
             let interval = if error.is_some() {
                 schedule.interval.min(CONNECTION_CHECK_INTERVAL)
@@ -294,7 +298,7 @@ impl<E: Engine> Active<E> {
     }
 
     /// Records or clears the error of a collector, and updates the health.
-    fn report(&self, source: &'static str, error: Option<String>) {
+    fn report(&self, source: &'static str, error: Option<ClassifiedError>) {
         let mut guard = self.errors.lock();
         let (errors, log) = &mut *guard;
         if error.is_some() && source != CONNECTION && !errors.contains_key(source) {
@@ -304,14 +308,15 @@ impl<E: Engine> Active<E> {
             Some(error) => errors.insert(source, error),
             None => errors.remove(source),
         };
-        let message = summarize(errors);
-        log.update(&self.id, &message);
+        let summary = summarize(errors);
+        log.update(&self.id, &summary.message);
         if errors.contains_key(CONNECTION) {
-            self.health.unhealthy(message);
+            self.health.unhealthy(summary);
         } else if errors.is_empty() {
             self.health.healthy("all collectors are healthy");
         } else {
-            self.health.degraded(format!("{message}; check the user's privileges, or disable the collector"));
+            let message = format!("{summary}; check the user's privileges, or disable the collector");
+            self.health.degraded(summary.kind.error(message));
         }
     }
 
@@ -363,12 +368,13 @@ impl<E: Engine> Active<E> {
 }
 
 /// Joins the errors. A connection failure is reported alone, because it causes the other errors.
-fn summarize(errors: &BTreeMap<&'static str, String>) -> String {
+fn summarize(errors: &BTreeMap<&'static str, ClassifiedError>) -> ClassifiedError {
     if let Some(error) = errors.get(CONNECTION) {
-        return format!("{CONNECTION}: {error}");
+        return error.clone().context(CONNECTION);
     }
-    let messages: Vec<String> = errors.iter().map(|(name, error)| format!("{name}: {error}")).collect();
-    messages.join("; ")
+
+    let errors: Vec<_> = errors.iter().map(|(name, error)| error.clone().context(name)).collect();
+    ClassifiedError::join(&errors)
 }
 
 fn is_local(host: &str) -> bool {
@@ -413,10 +419,10 @@ mod tests {
 
     #[test]
     fn connection_failure_hides_the_errors_of_collectors() {
-        let mut errors = BTreeMap::from([("locks", "denied".to_owned())]);
-        assert_eq!(summarize(&errors), "locks: denied");
-        errors.insert(CONNECTION, "timed out".to_owned());
-        assert_eq!(summarize(&errors), "connection: timed out");
+        let mut errors = BTreeMap::from([("locks", "denied".into())]);
+        assert_eq!(summarize(&errors).message, "locks: denied");
+        errors.insert(CONNECTION, "timed out".into());
+        assert_eq!(summarize(&errors).message, "connection: timed out");
     }
 
     #[test]

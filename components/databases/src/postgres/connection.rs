@@ -5,6 +5,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use component::{ClassifiedError, ErrorKind};
 use futures_util::StreamExt as _;
 use net::{BoxedStream, Dialer};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -68,7 +69,7 @@ impl Connection {
         source: &DataSource,
         dialer: &Arc<Dialer>,
         query_deadline: Instant,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, ClassifiedError> {
         let hosts = source.with_env_defaults().split_hosts();
         if let [only] = hosts.as_slice() {
             return Self::open_host(only, dialer, query_deadline).await;
@@ -82,17 +83,17 @@ impl Connection {
             let attempt = async {
                 let mut session = Self::open_host(host, dialer, query_deadline).await?;
                 let is_match = session.has_attributes(wanted).await?;
-                Ok::<_, String>((session, is_match))
+                Ok::<_, ClassifiedError>((session, is_match))
             };
             let outcome = tokio::time::timeout(share, attempt).await;
-            match outcome.unwrap_or_else(|_| Err("timed out".to_owned())) {
+            match outcome.unwrap_or_else(|_| Err("timed out".into())) {
                 Ok((session, true)) => return Ok(session),
                 Ok((session, false)) if wanted == "prefer-standby" => fallback = fallback.or(Some(session)),
-                Ok(_) => errors.push(format!("{}: the server is not {wanted}", host.address())),
-                Err(error) => errors.push(format!("{}: {error}", host.address())),
+                Ok(_) => errors.push(format!("{}: the server is not {wanted}", host.address()).into()),
+                Err(error) => errors.push(error.context(host.address())),
             }
         }
-        fallback.ok_or_else(|| errors.join("; "))
+        fallback.ok_or_else(|| ClassifiedError::join(&errors))
     }
 
     /// Returns whether the session matches a value of `target_session_attrs`.
@@ -113,7 +114,7 @@ impl Connection {
         source: &DataSource,
         dialer: &Arc<Dialer>,
         query_deadline: Instant,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, ClassifiedError> {
         let timeout = source.get("connect_timeout").and_then(|seconds| seconds.parse().ok());
         let timeout =
             timeout.filter(|seconds| *seconds > 0).map_or(DEFAULT_CONNECT_TIMEOUT, Duration::from_secs);
@@ -123,16 +124,16 @@ impl Connection {
             None => passfile::password(source).await,
         };
         // The server may not require a password, so an unusable file matters only if the login fails.
-        let (password, hint) = match password {
-            Ok(password) => (password, String::new()),
-            Err(error) => (None, format!("; {error}")),
+        let (password, hint, hint_kind) = match password {
+            Ok(password) => (password, String::new(), ErrorKind::Other),
+            Err(error) => (None, format!("; {error}"), error.kind),
         };
         let stream = open_stream(source, dialer, deadline).await?;
         let (client, connection) =
             tokio::time::timeout_at(deadline, config(source, password).connect_raw(stream, NoTls))
                 .await
                 .map_err(|_| format!("{}: failed to open a session within {timeout:?}", source.address()))?
-                .map_err(|error| format!("{}{hint}", format_error(&error)))?;
+                .map_err(|error| hint_kind.error(format!("{}{hint}", format_error(&error))))?;
         let driver = attribution::spawn(async move {
             // A connection error surfaces in the pending query.
             let _ = connection.await;
@@ -247,13 +248,17 @@ fn config(source: &DataSource, password: Option<String>) -> Config {
     config
 }
 
-async fn open_stream(source: &DataSource, dialer: &Dialer, deadline: Instant) -> Result<BoxedStream, String> {
+async fn open_stream(
+    source: &DataSource,
+    dialer: &Dialer,
+    deadline: Instant,
+) -> Result<BoxedStream, ClassifiedError> {
     let (host, port) = (source.host(), source.port());
     if host.starts_with('/') {
         let socket = PathBuf::from(host).join(format!(".s.PGSQL.{port}"));
-        return Dialer::connect_unix(&socket).await.map_err(|error| error.to_string());
+        return Dialer::connect_unix(&socket).await.map_err(net::classified);
     }
-    let mut stream = dialer.connect(host, port, deadline).await.map_err(|error| error.to_string())?;
+    let mut stream = dialer.connect(host, port, deadline).await.map_err(net::classified)?;
     let mode = source.ssl_mode()?;
     if mode == SslMode::Never {
         return Ok(stream);
@@ -264,15 +269,16 @@ async fn open_stream(source: &DataSource, dialer: &Dialer, deadline: Instant) ->
     };
     let ssl_response =
         tokio::time::timeout_at(deadline, ssl_response).await.map_err(|_| "timed out".to_owned())?;
-    match ssl_response.map_err(|error| error.to_string())? {
+    match ssl_response.map_err(net::classified)? {
         b'S' => {
             let tls_result = dialer.start_tls(stream, host, &[], deadline).await;
-            tls_result.map(|(stream, _)| stream).map_err(|error| error.to_string())
+            tls_result.map(|(stream, _)| stream).map_err(net::classified)
         }
         _ if mode == SslMode::Preferred => Ok(stream),
         _ => Err(format!(
             "{host}:{port} does not support TLS; add sslmode=disable to the data source to connect \
              without it"
-        )),
+        )
+        .into()),
     }
 }

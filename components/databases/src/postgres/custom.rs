@@ -79,11 +79,12 @@ impl CustomQueries {
 
     /// Reads and parses the file. On failure, reports the error and returns `None`.
     pub async fn load(&self, out: &mut Families) -> Option<LoadedQueries> {
-        let read = tokio::fs::read_to_string(&self.path).await.map_err(|error| error.to_string());
+        let read = tokio::fs::read_to_string(&self.path).await.map_err(net::classified);
         let hash = read.as_ref().map(|text| HEXLOWER.encode(&Sha256::digest(text))).unwrap_or_default();
         let parsed = read.and_then(|text| {
             let text = text.trim_start_matches('\u{feff}');
-            syntax::from_yaml_config::<BTreeMap<String, Query>>(text, &[]).map(Option::unwrap_or_default)
+            let queries = syntax::from_yaml_config::<BTreeMap<String, Query>>(text, &[])?;
+            Ok(queries.unwrap_or_default())
         });
         let failed = f64::from(u8::from(parsed.is_err()));
         let name = self.path.display().to_string();
@@ -95,7 +96,7 @@ impl CustomQueries {
         match parsed {
             Ok(queries) => Some(LoadedQueries(queries)),
             Err(error) => {
-                out.report_error(format!("failed to load custom queries from {name}: {error}"));
+                out.report_error(error.context(format_args!("failed to load custom queries from {name}")));
                 None
             }
         }

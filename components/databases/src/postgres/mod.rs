@@ -18,7 +18,7 @@ use std::time::Instant;
 pub use arguments::Arguments;
 use collectors::{COLLECTORS, Collector};
 use component::exporter::{Exporter, Families, Kind, Scrape, build_info};
-use component::{BuildError, Setup};
+use component::{BuildError, ClassifiedError, Setup};
 use connection::Connection;
 use custom::{CustomQueries, DatabaseKind};
 use net::Dialer;
@@ -39,7 +39,7 @@ struct Connector {
     source: DataSource,
     dialer: Arc<Dialer>,
     /// Why the source's `service` could not be resolved. It fails the scrapes, not the configuration.
-    service_error: Option<String>,
+    service_error: Option<ClassifiedError>,
 }
 
 /// The role and deadline of one data source within a scrape.
@@ -87,7 +87,7 @@ impl Exporter for Postgres {
         }
     }
 
-    async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), String> {
+    async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), ClassifiedError> {
         let start = Instant::now();
         let (mut connected_servers, mut has_failed) = (Vec::new(), false);
         for (index, connector) in self.sources.iter().enumerate() {
@@ -108,12 +108,12 @@ impl Exporter for Postgres {
                 self.collect_source(connector, context, &mut is_up, out),
             )
             .await;
-            match outcome.unwrap_or_else(|_| Err("timed out".to_owned())) {
+            match outcome.unwrap_or_else(|_| Err("timed out".into())) {
                 Ok(is_complete) => has_failed |= !is_complete,
                 Err(error) => {
                     has_failed = true;
                     let problem = if is_up { "returned incomplete results" } else { "cannot be queried" };
-                    out.report_error(format!("{address} {problem}: {error}"));
+                    out.report_error(error.context(format_args!("{address} {problem}")));
                 }
             }
             // A server that accepted the connection counts as up, even if a later query times out.
@@ -151,7 +151,7 @@ impl Postgres {
         context: SourceContext,
         is_up: &mut bool,
         out: &mut Families,
-    ) -> Result<bool, String> {
+    ) -> Result<bool, ClassifiedError> {
         let Connector { source, dialer, service_error } = connector;
         if let Some(error) = service_error {
             return Err(error.clone());
@@ -183,7 +183,7 @@ impl Postgres {
                         custom.run(&queries, &source, DatabaseKind::Discovered, &mut connection, out).await
                     }
                     Err(error) => {
-                        out.report_error(format!("database {database}: {error}"));
+                        out.report_error(error.context(format_args!("database {database}")));
                         false
                     }
                 };

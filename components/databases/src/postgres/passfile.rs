@@ -2,16 +2,20 @@
 
 use std::path::PathBuf;
 
+use component::ClassifiedError;
+
 use super::source::DataSource;
 
 /// Returns the stored password for a source with a single host. An error explains why the file is unusable.
-pub async fn password(source: &DataSource) -> Result<Option<String>, String> {
+pub async fn password(source: &DataSource) -> Result<Option<String>, ClassifiedError> {
     let path = match (source.get("passfile"), std::env::home_dir()) {
         (Some(path), _) => PathBuf::from(path),
         (None, Some(home)) => home.join(".pgpass"),
         (None, None) => return Ok(None),
     };
-    let describe = |error: std::io::Error| format!("failed to read {}: {error}", path.display());
+    let describe = |error: std::io::Error| {
+        net::classified(error).context(format_args!("failed to read {}", path.display()))
+    };
     let metadata = match tokio::fs::metadata(&path).await {
         Ok(metadata) => metadata,
         // The default file is optional.
@@ -22,7 +26,8 @@ pub async fn password(source: &DataSource) -> Result<Option<String>, String> {
         return Err(format!(
             "{} is ignored because other users have access; set its mode to 0600",
             path.display()
-        ));
+        )
+        .into());
     }
     let content = tokio::fs::read(&path).await.map_err(describe)?;
     Ok(find_password(&String::from_utf8_lossy(&content), source))
@@ -89,6 +94,6 @@ mod tests {
         }
         assert_eq!(source("user=me").settings().count(), 0);
         std::fs::set_permissions(&path, Permissions::from_mode(0o644)).unwrap();
-        assert!(password(&source("user=me")).await.unwrap_err().contains("0600"));
+        assert!(password(&source("user=me")).await.unwrap_err().message.contains("0600"));
     }
 }

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
+use component::ClassifiedError;
 use net::{TlsConfig, TlsVersion};
 use url::Url;
 
@@ -65,14 +66,15 @@ impl DataSource {
 
     /// Fills in missing parameters from the section that `service` names in the first file that has it
     /// (<https://www.postgresql.org/docs/current/libpq-pgservice.html>).
-    pub fn with_service(mut self, files: &[PathBuf]) -> Result<Self, String> {
+    pub fn with_service(mut self, files: &[PathBuf]) -> Result<Self, ClassifiedError> {
         let Some(service) = self.0.remove("service").filter(|name| !name.is_empty()) else { return Ok(self) };
         for path in files {
             let content = match std::fs::read(path) {
                 Ok(content) => content,
                 Err(error) if error.kind() == std::io::ErrorKind::NotFound => continue,
                 Err(error) => {
-                    return Err(format!("data_source_names: failed to read {}: {error}", path.display()));
+                    return Err(net::classified(error)
+                        .context(format_args!("data_source_names: failed to read {}", path.display())));
                 }
             };
             if let Some(mut parameters) = parse_service(&String::from_utf8_lossy(&content), &service) {
@@ -82,7 +84,7 @@ impl DataSource {
                 return Ok(source);
             }
         }
-        Err(format!("data_source_names: service {service:?} is not defined in {files:?}"))
+        Err(format!("data_source_names: service {service:?} is not defined in {files:?}").into())
     }
 
     /// Fills in missing parameters from the libpq environment variables

@@ -195,7 +195,7 @@ fn service_file_supplies_missing_parameters() {
     std::fs::write(&files[1], content).unwrap();
     let resolved = source("postgresql://?service=mon&user=you").with_service(&files);
     assert_eq!(resolved.unwrap(), source("host=db user=you"));
-    assert!(source("service=other").with_service(&files).unwrap_err().contains("is not defined"));
+    assert!(source("service=other").with_service(&files).unwrap_err().message.contains("is not defined"));
 }
 
 #[tokio::test]
@@ -211,6 +211,6 @@ async fn undefined_service_fails_only_the_scrape() {
     let context = SourceContext { is_first: true, is_new_server: true, deadline };
     let (mut is_up, mut out) = (false, Families::default());
     let outcome = exporter.collect_source(&exporter.sources[0], context, &mut is_up, &mut out).await;
-    assert!(outcome.unwrap_err().contains("not-defined"));
+    assert!(outcome.unwrap_err().message.contains("not-defined"));
     assert!(!is_up);
 }

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
-use component::Target;
+use component::{ClassifiedError, Target};
 use syntax::Block;
 
 use super::{Account, MAX_PAGES, ServiceClient};
@@ -87,7 +87,7 @@ impl Polled for Ec2 {
             // Instance discovery still works if the permission to list zones is missing.
             match self.zones().await {
                 Ok(zones) => self.zones = Some(zones),
-                Err(error) => tracing::debug!(error, "failed to list availability zone IDs"),
+                Err(error) => tracing::debug!(error = error.message, "failed to list availability zone IDs"),
             }
         }
         let (mut targets, mut token) = (Vec::new(), String::new());
@@ -129,7 +129,7 @@ impl Ec2 {
         page_parameters
     }
 
-    async fn zones(&mut self) -> Result<HashMap<String, String>, String> {
+    async fn zones(&mut self) -> Result<HashMap<String, String>, ClassifiedError> {
         let response = self.service.call_xml(("DescribeAvailabilityZones", VERSION), &[]).await?;
         let document = xml::parse(&response)?;
         let zones = xml::child(document.root_element(), "availabilityZoneInfo");

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use component::Target;
+use component::{ClassifiedError, Target};
 use http::HeaderName;
 use net::xml::{self, Node};
 use serde_json::{Value, json};
@@ -47,18 +47,23 @@ async fn call(
     action: &str,
     cluster: Option<&str>,
     mut parameters: Value,
-) -> Result<Value, String> {
+) -> Result<Value, ClassifiedError> {
     if let Some(cluster) = cluster {
         parameters["cluster"] = cluster.into();
     }
     let action = format!("AmazonEC2ContainerServiceV20141113.{action}");
     let action = [(HeaderName::from_static("x-amz-target"), &*action)];
     let response = ecs.post("application/x-amz-json-1.1", &action, parameters.to_string()).await?;
-    serde_json::from_slice(&response).map_err(|error| format!("the response is not valid JSON: {error}"))
+    serde_json::from_slice(&response)
+        .map_err(|error| format!("the response is not valid JSON: {error}").into())
 }
 
 /// Lists the ARNs of all resources of one kind.
-async fn list(ecs: &mut ServiceClient, kind: &str, cluster: Option<&str>) -> Result<Vec<String>, String> {
+async fn list(
+    ecs: &mut ServiceClient,
+    kind: &str,
+    cluster: Option<&str>,
+) -> Result<Vec<String>, ClassifiedError> {
     let (mut arns, mut parameters) = (Vec::new(), json!({ "maxResults": BATCH_SIZE }));
     for _ in 0..MAX_PAGES {
         let response = call(ecs, &format!("List{kind}s"), cluster, parameters.clone()).await?;
@@ -68,7 +73,7 @@ async fn list(ecs: &mut ServiceClient, kind: &str, cluster: Option<&str>) -> Res
         }
         parameters["nextToken"] = response["nextToken"].clone();
     }
-    Err(format!("List{kind}s has more than {MAX_PAGES} pages"))
+    Err(format!("List{kind}s has more than {MAX_PAGES} pages").into())
 }
 
 /// Describes the named resources. Resources that no longer exist are omitted.
@@ -77,7 +82,7 @@ async fn describe(
     kind: &str,
     cluster: Option<&str>,
     names: &[String],
-) -> Result<Vec<Value>, String> {
+) -> Result<Vec<Value>, ClassifiedError> {
     let (mut resources, field) = (Vec::new(), format!("{}{}s", kind[..1].to_lowercase(), &kind[1..]));
     for names in names.chunks(if kind == "Service" { BATCH_SIZE / 10 } else { BATCH_SIZE }) {
         let parameters = json!({ &field: names, "include": ["TAGS"] });
@@ -94,7 +99,7 @@ async fn for_each_ec2_resource(
     (action, filter, list): (&str, &str, &str),
     ids: &[String],
     visit: &mut (dyn FnMut(Node<'_>) + Send),
-) -> Result<(), String> {
+) -> Result<(), ClassifiedError> {
     for ids in ids.chunks(BATCH_SIZE) {
         let values = ids.iter().zip(1..).map(|(id, index)| (format!("Filter.1.Value.{index}"), id.clone()));
         let parameters: Vec<_> = values.chain([("Filter.1.Name".to_owned(), filter.to_owned())]).collect();
@@ -130,7 +135,7 @@ impl TaskResources {
         arn: &str,
         ecs: &mut ServiceClient,
         ec2: &mut ServiceClient,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, ClassifiedError> {
         let unique_values = |name: fn(&Value) -> String| -> Vec<String> {
             tasks
                 .iter()

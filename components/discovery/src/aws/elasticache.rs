@@ -2,7 +2,7 @@
 //! as Prometheus
 //! (<https://docs.aws.amazon.com/AmazonElastiCache/latest/APIReference/API_DescribeCacheClusters.html>).
 
-use component::Target;
+use component::{ClassifiedError, Target};
 use net::xml::{self, Node};
 
 use super::ServiceClient;
@@ -79,7 +79,7 @@ async fn fetch_tags(
     service: &mut ServiceClient,
     cache: Node<'_>,
     prefix: &str,
-) -> Result<TargetBuilder, String> {
+) -> Result<TargetBuilder, ClassifiedError> {
     let parameters = [("ResourceName".to_owned(), xml::text_at(cache, "ARN").to_owned())];
     let response = service.call_xml(("ListTagsForResource", VERSION), &parameters).await?;
     let response = xml::parse(&response)?;

@@ -14,6 +14,7 @@ mod retry;
 use std::time::Duration;
 
 use bytes::Bytes;
+use component::ClassifiedError;
 use component::discovery::check_interval;
 use http::header::CONTENT_TYPE;
 use http::{HeaderName, Request};
@@ -96,7 +97,7 @@ impl ServiceClient {
     }
 
     /// Returns the region, resolving it and creating the client on the first call.
-    async fn region(&mut self) -> Result<&str, String> {
+    async fn region(&mut self) -> Result<&str, ClassifiedError> {
         if self.resolved.is_none() {
             let region = net::aws_region(&self.account.sigv4_config(self.name, &self.account.region)).await?;
             let url = match &*self.account.endpoint {
@@ -117,7 +118,7 @@ impl ServiceClient {
         content_type: &str,
         headers: &[(HeaderName, &str)],
         body: String,
-    ) -> Result<Bytes, String> {
+    ) -> Result<Bytes, ClassifiedError> {
         self.region().await?;
         let (_, api) = self.resolved.as_ref().ok_or("the region is not resolved")?;
         let (body, timeout) = (Bytes::from(body), request_timeout(self.account.refresh_interval));
@@ -130,7 +131,7 @@ impl ServiceClient {
             let request = request.body(body.clone().into()).map_err(|error| error.to_string())?;
             let delay = match api.client.fetch(request, timeout).await {
                 Ok(response) => return Ok(response.body),
-                Err(error) => retry.backoff(&error).ok_or_else(|| error.to_string())?,
+                Err(error) => retry.backoff(&error).ok_or_else(|| net::classified(error))?,
             };
             tokio::time::sleep(delay).await;
         }
@@ -141,10 +142,12 @@ impl ServiceClient {
         &mut self,
         (action, version): (&str, &str),
         parameters: &[(String, String)],
-    ) -> Result<String, String> {
+    ) -> Result<String, ClassifiedError> {
         let parameters = parameters.iter().map(|(name, value)| (name.as_str(), value.as_str()));
         let body = query([("Action", action), ("Version", version)].into_iter().chain(parameters));
-        xml::text(&self.post("application/x-www-form-urlencoded; charset=utf-8", &[], body).await?)
+        let response = self.post("application/x-www-form-urlencoded; charset=utf-8", &[], body).await?;
+
+        Ok(xml::text(&response)?)
     }
 
     /// Fetches all pages of an XML action. `token` is the name of the pagination parameter.
@@ -153,7 +156,7 @@ impl ServiceClient {
         action: (&str, &str),
         parameters: &[(String, String)],
         token: &str,
-    ) -> Result<Vec<String>, String> {
+    ) -> Result<Vec<String>, ClassifiedError> {
         let (mut pages, mut next) = (Vec::new(), String::new());
         while pages.len() < MAX_PAGES {
             let page = self.call_xml(action, &[parameters, &[(token.to_owned(), next)]].concat()).await?;
@@ -161,7 +164,7 @@ impl ServiceClient {
                 let page = xml::parse(&page)?;
                 let root = page.root_element();
                 if root.tag_name().name() != format!("{}Response", action.0) {
-                    return Err(format!("unexpected response to {}", action.0));
+                    return Err(format!("unexpected response to {}", action.0).into());
                 }
                 // EC2 returns the pagination token in a different element than the other services.
                 [xml::text_at(root, "nextToken"), xml::text_at(root, &format!("{}Result/{token}", action.0))]
@@ -172,11 +175,11 @@ impl ServiceClient {
                 return Ok(pages);
             }
         }
-        Err(format!("{} has more than {MAX_PAGES} pages", action.0))
+        Err(format!("{} has more than {MAX_PAGES} pages", action.0).into())
     }
 
     /// Fetches all pages of the JSON resource at `path`.
-    async fn get_pages(&mut self, path: &[&str]) -> Result<Vec<Value>, String> {
+    async fn get_pages(&mut self, path: &[&str]) -> Result<Vec<Value>, ClassifiedError> {
         self.region().await?;
         let (_, api) = self.resolved.as_ref().ok_or("the region is not resolved")?;
         let timeout = request_timeout(self.account.refresh_interval);
@@ -187,8 +190,10 @@ impl ServiceClient {
                 (!next.is_empty()).then(|| api.url_for(path, &query([("nextToken", next)])))
             });
             let delay = match pages.await {
-                Err(ApiError::Request(error)) => retry.backoff(&error).ok_or_else(|| error.to_string())?,
-                result => return result.map_err(|error| error.to_string()),
+                Err(ApiError::Request(error)) => {
+                    retry.backoff(&error).ok_or_else(|| net::classified(error))?
+                }
+                result => return result.map_err(net::classified),
             };
             tokio::time::sleep(delay).await;
         }

@@ -162,7 +162,7 @@ impl FileDiscovery {
     /// Applies the result of a scan. An unreadable file keeps its previous targets, and a deleted file loses
     /// them.
     fn apply_scan(&mut self, scan_result: ScanResult, metrics: &Metrics) -> RefreshResult {
-        let mut failures: Vec<_> = scan_result.errors.into_iter().map(Into::into).collect();
+        let mut failures = scan_result.errors;
         let mut previous = std::mem::take(&mut self.last_targets);
         for (path, content) in scan_result.files {
             match content {
@@ -177,7 +177,7 @@ impl FileDiscovery {
                 }
                 Err(error) => {
                     metrics.read_errors.inc();
-                    failures.push(error.into());
+                    failures.push(error);
                     let last_good = previous.remove(&path).unwrap_or_default();
                     self.last_targets.insert(path, last_good);
                 }

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::io;
 use std::path::{Component, Path, PathBuf};
 
+use component::ClassifiedError;
 use go_compat::glob::{Dialect, Wildcard};
 
 /// A parsed path pattern.
@@ -97,10 +98,10 @@ impl Pattern {
 
     /// Returns the matching files in sorted order, without normalizing their paths. A missing directory is
     /// treated as empty.
-    pub(super) fn files(&self) -> Result<Vec<PathBuf>, String> {
+    pub(super) fn files(&self) -> Result<Vec<PathBuf>, ClassifiedError> {
         let mut matched = vec![self.base.clone()];
         for element in &self.elements {
-            let entries: Result<Vec<_>, String> =
+            let entries: Result<Vec<_>, ClassifiedError> =
                 matched.iter().map(|dir| element.matching_entries(dir)).collect();
             matched = entries?.into_iter().flatten().collect();
         }
@@ -111,7 +112,7 @@ impl Pattern {
 
 impl Element {
     /// Returns the matching entries of a directory.
-    fn matching_entries(&self, dir: &Path) -> Result<Vec<PathBuf>, String> {
+    fn matching_entries(&self, dir: &Path) -> Result<Vec<PathBuf>, ClassifiedError> {
         let matcher = match self {
             // Include dangling symlinks, so that reading them reports the error.
             Self::Literal(name) => {
@@ -127,7 +128,11 @@ impl Element {
             Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => {
                 return Ok(Vec::new());
             }
-            Err(error) => return Err(format!("cannot list {}: {error}", dir_path.display())),
+            Err(error) => {
+                return Err(
+                    net::classified(error).context(format_args!("cannot list {}", dir_path.display()))
+                );
+            }
         };
         let names = entries.filter_map(|entry| entry.ok()?.file_name().into_string().ok());
         Ok(names.filter(|name| matcher.is_match(name)).map(|name| dir.join(name)).collect())

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::SystemTime;
 
+use component::ClassifiedError;
 use target_groups::{Document, JsonParser, MAX_DOCUMENT_BYTES};
 
 use super::pattern::{Pattern, has_supported_extension};
@@ -19,9 +20,9 @@ const YAML_MEMORY_FACTOR: usize = 3;
 /// The result of a scan.
 pub(super) struct ScanResult {
     /// Each matching file, with its content or the read error.
-    pub(super) files: Vec<(PathBuf, Result<TargetFile, String>)>,
+    pub(super) files: Vec<(PathBuf, Result<TargetFile, ClassifiedError>)>,
     /// Errors from listing directories.
-    pub(super) errors: Vec<String>,
+    pub(super) errors: Vec<ClassifiedError>,
     /// Patterns that match nothing.
     pub(super) unmatched_patterns: Vec<String>,
 }
@@ -45,18 +46,18 @@ pub(super) fn scan(patterns: &[Pattern], previous: &BTreeMap<PathBuf, Arc<Docume
     }
     let files = paths.into_iter().map(|path| {
         let content = read(&path, previous.get(&path).cloned().unwrap_or_default());
-        let content = content.map_err(|error| format!("{}: {error}", path.display()));
+        let content = content.map_err(|error| error.context(path.display()));
         (path, content)
     });
     ScanResult { files: files.collect(), errors, unmatched_patterns }
 }
 
-fn read(path: &Path, previous: Arc<Document>) -> Result<TargetFile, String> {
+fn read(path: &Path, previous: Arc<Document>) -> Result<TargetFile, ClassifiedError> {
     let name = path.to_string_lossy();
     if !has_supported_extension(&name) {
-        return Err("the file name must end in .json, .yml or .yaml".to_owned());
+        return Err("the file name must end in .json, .yml or .yaml".into());
     }
-    let file = File::open(path).map_err(|error| error.to_string())?;
+    let file = File::open(path).map_err(net::classified)?;
     let modified = file.metadata().and_then(|metadata| metadata.modified()).ok();
     let path_label = ("__meta_filepath", &*name);
     let is_json = path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("json"));
@@ -79,7 +80,10 @@ fn read(path: &Path, previous: Arc<Document>) -> Result<TargetFile, String> {
 }
 
 /// Passes the content of a file to `consume` in parts.
-fn read_parts(mut file: File, mut consume: impl FnMut(&[u8]) -> Result<(), String>) -> Result<(), String> {
+fn read_parts(
+    mut file: File,
+    mut consume: impl FnMut(&[u8]) -> Result<(), String>,
+) -> Result<(), ClassifiedError> {
     let mut buffer = vec![0; READ_BYTES];
     let mut total = 0;
     loop {
@@ -87,13 +91,14 @@ fn read_parts(mut file: File, mut consume: impl FnMut(&[u8]) -> Result<(), Strin
             Ok(0) => return Ok(()),
             Ok(length) => length,
             Err(error) if error.kind() == ErrorKind::Interrupted => continue,
-            Err(error) => return Err(error.to_string()),
+            Err(error) => return Err(net::classified(error)),
         };
         total += length;
         if total > MAX_DOCUMENT_BYTES {
             return Err(format!(
                 "the file is larger than {MAX_DOCUMENT_BYTES} bytes; split it into several files"
-            ));
+            )
+            .into());
         }
         consume(&buffer[..length])?;
     }

@@ -89,7 +89,7 @@ impl Discovery for Kubernetes {
             // Read the watch status first, so that `changed` detects any later change.
             let statuses: Vec<WatchStatus> = finder.watches().into_iter().map(AnyView::take_status).collect();
             metrics.observe(&statuses);
-            let failures: Vec<_> = statuses.iter().filter_map(WatchStatus::failure).map(Into::into).collect();
+            let failures: Vec<_> = statuses.iter().filter_map(WatchStatus::failure).collect();
             let missing: Vec<String> = statuses.iter().filter_map(WatchStatus::missing).collect();
             let targets = finder.targets();
             if let Some(targets) = &targets {

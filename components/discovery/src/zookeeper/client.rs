@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use component::{ClassifiedError, ErrorKind};
 use net::{BoxedStream, Dialer, TlsConfig};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::{Instant, timeout_at};
@@ -60,28 +61,27 @@ impl ZooKeeper {
     }
 
     /// Reads all nodes at and below `paths`.
-    pub async fn read_tree(&mut self, paths: &[String]) -> Result<Vec<Node>, String> {
+    pub async fn read_tree(&mut self, paths: &[String]) -> Result<Vec<Node>, ClassifiedError> {
         let mut failures = Vec::new();
         // Allow one extra attempt, because the cached connection may have closed while it was idle.
         for _ in 0..=self.servers.len() {
             let (host, port) = self.servers[self.current_server].clone();
             match self.read(&host, port, paths).await {
                 Ok(nodes) => return Ok(nodes),
-                Err(error) => failures.push(format!("{host}:{port}: {error}")),
+                Err(error) => failures.push(error.context(format_args!("{host}:{port}"))),
             }
             self.current_server = (self.current_server + 1) % self.servers.len();
         }
         failures.dedup();
-        Err(failures.join("; "))
+        Err(ClassifiedError::join(&failures))
     }
 
-    async fn read(&mut self, host: &str, port: u16, paths: &[String]) -> Result<Vec<Node>, String> {
+    async fn read(&mut self, host: &str, port: u16, paths: &[String]) -> Result<Vec<Node>, ClassifiedError> {
         let mut stream = match self.stream.take() {
             Some(stream) => stream,
             None => {
                 let deadline = Instant::now() + self.timeout;
-                let mut stream =
-                    self.dialer.connect(host, port, deadline).await.map_err(|error| error.to_string())?;
+                let mut stream = self.dialer.connect(host, port, deadline).await.map_err(net::classified)?;
                 with_timeout(self.timeout, open_session(&mut stream)).await?;
                 stream
             }
@@ -98,7 +98,7 @@ impl ZooKeeper {
                 with_timeout(self.timeout, read).await?;
             }
             if nodes.len() + children.len() > MAX_NODES {
-                return Err(format!("more than {MAX_NODES} nodes"));
+                return Err(format!("more than {MAX_NODES} nodes").into());
             }
             level = children;
         }
@@ -110,9 +110,11 @@ impl ZooKeeper {
 async fn with_timeout<T>(
     limit: Duration,
     future: impl Future<Output = Result<T, String>>,
-) -> Result<T, String> {
-    let timed_out = || Err(format!("no response within {limit:?}"));
-    timeout_at(Instant::now() + limit, future).await.unwrap_or_else(|_| timed_out())
+) -> Result<T, ClassifiedError> {
+    let timed_out = || ErrorKind::Timeout.error(format!("no response within {limit:?}"));
+    let result = timeout_at(Instant::now() + limit, future).await.map_err(|_| timed_out())?;
+
+    Ok(result?)
 }
 
 /// Opens a session.

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use component::exporter::{Exporter, Families, Scrape};
-use component::{BuildError, Setup};
+use component::{BuildError, ClassifiedError, Setup};
 use futures_util::StreamExt as _;
 use futures_util::stream::SelectAll;
 use net::{AzureAdConfig, AzureSdk, ClientOptions, CloudAuthConfig};
@@ -79,7 +79,7 @@ impl Exporter for Azure {
         })
     }
 
-    async fn collect(&self, scrape: &Scrape, families: &mut Families) -> Result<(), String> {
+    async fn collect(&self, scrape: &Scrape, families: &mut Families) -> Result<(), ClassifiedError> {
         let arguments = self
             .arguments
             .with_overrides(&scrape.query)
@@ -137,7 +137,7 @@ impl Exporter for Azure {
         let (mut output, mut failures, mut first_error) = (SeriesSet::default(), 0_usize, None);
         while let Some(result) = responses.next().await {
             if let Err(error) =
-                result.and_then(|(scope, response)| converter.add(&scope, &response, &mut output))
+                result.and_then(|(scope, response)| Ok(converter.add(&scope, &response, &mut output)?))
             {
                 failures += 1;
                 first_error = first_error.or(Some(error));
@@ -145,9 +145,9 @@ impl Exporter for Azure {
             output.check()?;
         }
         if let Some(error) = first_error {
-            families.report_error(format!("{failures} of {total} metric queries failed: {error}"));
+            families.report_error(error.context(format_args!("{failures} of {total} metric queries failed")));
         }
-        output.write(families)
+        Ok(output.write(families)?)
     }
 }
 
@@ -159,7 +159,7 @@ impl Azure {
         query: &str,
         deadline: Instant,
         families: &mut Families,
-    ) -> Result<Arc<Rows>, String> {
+    ) -> Result<Arc<Rows>, ClassifiedError> {
         let key = format!("{} {query}", arguments.subscriptions.join(","));
         let cached = self.metadata.lock().iter().find(|entry| entry.key == key).cloned();
         if let Some(entry) = &cached
@@ -170,7 +170,7 @@ impl Azure {
         let rows = match (self.query_graph(arguments, query, deadline).await, cached) {
             (Ok(rows), _) => Arc::new(rows),
             (Err(error), Some(entry)) => {
-                families.report_error(format!("failed to refresh tags and subscription names: {error}"));
+                families.report_error(error.context("failed to refresh tags and subscription names"));
                 return Ok(entry.rows);
             }
             (Err(error), None) => return Err(error),
@@ -190,7 +190,7 @@ impl Azure {
         arguments: &Arguments,
         query: &str,
         deadline: Instant,
-    ) -> Result<Rows, String> {
+    ) -> Result<Rows, ClassifiedError> {
         let url =
             self.api.url("/providers/Microsoft.ResourceGraph/resources", &[("api-version", "2021-03-01")]);
         let options = json!({ "resultFormat": "objectArray", "$top": 1000 });
@@ -209,7 +209,8 @@ impl Azure {
                 token => body["options"]["$skipToken"] = token.into(),
             }
         }
-        Err(format!("the resource list has more than {MAX_PAGES} pages; set resource_graph_query_filter"))
+        Err(format!("the resource list has more than {MAX_PAGES} pages; set resource_graph_query_filter")
+            .into())
     }
 
     async fn query_metrics(
@@ -217,7 +218,7 @@ impl Azure {
         scope: &str,
         url: Url,
         deadline: Instant,
-    ) -> Result<(String, Value), String> {
+    ) -> Result<(String, Value), ClassifiedError> {
         Ok((scope.to_owned(), self.api.request(&url, None, deadline).await?))
     }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use component::Target;
+use component::{ClassifiedError, Target};
 use syntax::{Block, Secret};
 
 use super::config::Config;
@@ -63,14 +63,15 @@ impl Arguments {
         self.config.as_ref().map(Secret::expose)
     }
 
-    pub(super) fn load_modules(&self) -> Result<Config, String> {
+    pub(super) fn load_modules(&self) -> Result<Config, ClassifiedError> {
         if self.config_file.is_empty() {
-            return Config::parse(self.inline_config().unwrap_or_default());
+            return Ok(Config::parse(self.inline_config().unwrap_or_default())?);
         }
         let inline_config = std::fs::read_to_string(&self.config_file);
-        let inline_config =
-            inline_config.map_err(|error| format!("config_file {}: {error}", self.config_file))?;
-        Config::parse(&inline_config).map_err(|error| format!("{}: {error}", self.config_file))
+        let inline_config = inline_config.map_err(|error| {
+            net::classified(error).context(format_args!("config_file {}", self.config_file))
+        })?;
+        Config::parse(&inline_config).map_err(|error| format!("{}: {error}", self.config_file).into())
     }
 
     /// Builds one scrape target per endpoint. The exporter's base labels override the endpoint's labels.

@@ -25,7 +25,7 @@ pub use arguments::Arguments;
 #[doc(hidden)]
 pub use self::http::fuzz_cookie;
 use component::exporter::{Exporter, Families, Kind, Scrape};
-use component::{BuildError, Setup, Target};
+use component::{BuildError, ClassifiedError, Setup, Target};
 use config::{Config, Prober};
 use parking_lot::Mutex;
 
@@ -47,7 +47,7 @@ impl Exporter for Blackbox {
     type Arguments = Arguments;
 
     fn new(arguments: &Arguments, _: &Setup) -> Result<Self, BuildError> {
-        let config = arguments.load_modules().map_err(BuildError::new)?;
+        let config = arguments.load_modules()?;
         Ok(Self { arguments: arguments.clone(), config, last_errors: Mutex::default() })
     }
 
@@ -67,7 +67,7 @@ impl Exporter for Blackbox {
         })
     }
 
-    async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), String> {
+    async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), ClassifiedError> {
         let parameter =
             |name: &str| scrape.parameters.get(name).map(String::as_str).filter(|value| !value.is_empty());
         let name = parameter("module").unwrap_or(DEFAULT_MODULE);
@@ -76,7 +76,9 @@ impl Exporter for Blackbox {
             && let (Some(hostname), Some(host)) = (parameter("hostname"), module.http.host_header())
             && hostname != host
         {
-            return Err(format!("parameter `hostname` conflicts with the Host header of module {name}"));
+            return Err(
+                format!("parameter `hostname` conflicts with the Host header of module {name}").into()
+            );
         }
         let target = parameter("target").ok_or("missing parameter `target`")?;
         let start = Instant::now();

@@ -25,7 +25,7 @@ pub use arguments::Arguments;
 use arguments::MetricGroups;
 use cgroup::CgroupTree;
 use component::exporter::{Exporter, Families, Scrape};
-use component::{BuildError, Setup};
+use component::{BuildError, ClassifiedError, Setup};
 use disk_usage::DiskUsageCache;
 use machine::Machine;
 use runtimes::{ContainerInfo, Runtimes};
@@ -84,9 +84,9 @@ impl Exporter for Cadvisor {
         })
     }
 
-    async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), String> {
+    async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), ClassifiedError> {
         let tree = CgroupTree::open(&self.machine.paths.cgroups)?;
-        let names = tree.names().map_err(|error| format!("failed to list cgroups: {error}"))?;
+        let names = tree.names().map_err(|error| net::classified(error).context("failed to list cgroups"))?;
         let containers = self.runtimes.lookup(&names, scrape).await;
         let docker_version = self.runtimes.docker_version();
         let collection = Collection {

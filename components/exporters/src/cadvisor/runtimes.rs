@@ -164,7 +164,7 @@ impl Runtimes {
         {
             return Ok(Some(info));
         }
-        docker_result.map(|_| None)
+        docker_result.map(|_| None).map_err(|error| error.message)
     }
 
     fn docker_container_info(&self, details: ContainerDetails) -> ContainerInfo {

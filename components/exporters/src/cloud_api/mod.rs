@@ -6,11 +6,11 @@ pub(crate) mod slow_server;
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
-use std::fmt::Display;
 use std::time::{Duration, Instant, SystemTime};
 
 use bytes::Bytes;
 use component::exporter::{Families, Kind, Metric, Points};
+use component::{ClassifiedError, ErrorKind};
 use delivery::retry_after;
 use futures_util::{Stream, StreamExt as _, stream};
 use http::header::{CONTENT_TYPE, RETRY_AFTER};
@@ -47,14 +47,14 @@ pub(crate) fn run_queries<F: Future>(mut queries: Vec<F>, limit: usize) -> impl 
 
 /// A failed attempt of a request.
 struct Failure {
-    message: String,
+    error: ClassifiedError,
     is_retryable: bool,
     retry_after: Option<Duration>,
 }
 
 impl Failure {
-    fn new(message: &dyn Display, is_retryable: bool) -> Self {
-        Self { message: message.to_string(), is_retryable, retry_after: None }
+    fn new(error: impl Into<ClassifiedError>, is_retryable: bool) -> Self {
+        Self { error: error.into(), is_retryable, retry_after: None }
     }
 }
 
@@ -110,21 +110,21 @@ impl CloudApi {
         url: &Url,
         body: Option<&Value>,
         deadline: Instant,
-    ) -> Result<Value, String> {
+    ) -> Result<Value, ClassifiedError> {
         let mut backoff = Backoff::new(Duration::from_millis(500), Duration::from_secs(5), Jitter::Equal);
         let path = url.path();
         let mut retries = 0;
 
         loop {
             let failure = match self.attempt(url, body, deadline).await {
-                Ok(response) => return parse(&response).map_err(|error| format!("{path}: {error}")),
+                Ok(response) => return parse(&response).map_err(|error| format!("{path}: {error}").into()),
                 Err(failure) => failure,
             };
 
             let delay = backoff.requested_or_next_delay(failure.retry_after);
             let has_time = delay < deadline.saturating_duration_since(Instant::now());
             if !failure.is_retryable || retries == MAX_RETRIES || !has_time {
-                return Err(format!("{path}: {}", failure.message));
+                return Err(failure.error.context(path));
             }
             retries += 1;
             tokio::time::sleep(delay).await;
@@ -134,7 +134,7 @@ impl CloudApi {
     /// Sends a request once, within the limits on concurrency and time.
     async fn attempt(&self, url: &Url, body: Option<&Value>, deadline: Instant) -> Result<Bytes, Failure> {
         let timed_out =
-            || Failure::new(&"the request timed out; raise the timeout or select fewer metrics", false);
+            || Failure::new("the request timed out; raise the timeout or select fewer metrics", false);
 
         // The semaphore is never closed.
         let permit = tokio::time::timeout_at(deadline.into(), self.permits.acquire()).await;
@@ -155,24 +155,27 @@ impl CloudApi {
             .uri(url.as_str())
             .header(CONTENT_TYPE, "application/json")
             .body(Full::new(Bytes::from(body.map(Value::to_string).unwrap_or_default())))
-            .map_err(|error| Failure::new(&error, false))?;
+            .map_err(|error| Failure::new(error.to_string(), false))?;
 
         // All requests only read, so even a POST request can be repeated.
         let response = self.client.send(request).await.map_err(|error| {
-            Failure::new(&error, matches!(error.step, Step::Connect | Step::Tls | Step::Exchange))
+            let is_retryable = matches!(error.step, Step::Connect | Step::Tls | Step::Exchange);
+            Failure::new(error, is_retryable)
         })?;
 
         let status = response.status();
         let delay = response.headers().get(RETRY_AFTER).and_then(|value| value.to_str().ok());
         let delay = delay.and_then(|text| retry_after(text, SystemTime::now()));
         let body = read_body(response, MAX_RESPONSE_BYTES).await;
-        let body = body.map_err(|error| Failure::new(&error, matches!(error, BodyError::Interrupted(_))))?;
+        let body = body
+            .map_err(|error| Failure::new(error.to_string(), matches!(error, BodyError::Interrupted(_))))?;
         if status.is_success() {
             return Ok(body);
         }
 
         let is_retryable = status == StatusCode::TOO_MANY_REQUESTS || status.is_server_error();
-        Err(Failure { message: self.describe(status, &body), is_retryable, retry_after: delay })
+        let error = ErrorKind::of_status(status.as_u16()).error(self.describe(status, &body));
+        Err(Failure { error, is_retryable, retry_after: delay })
     }
 
     fn describe(&self, status: StatusCode, body: &[u8]) -> String {

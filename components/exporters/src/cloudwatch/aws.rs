@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use component::ClassifiedError;
 use component::exporter::{Families, Kind};
 use http::Request;
 use http::header::{ACCEPT, CONTENT_TYPE};
@@ -117,7 +118,7 @@ pub struct Aws {
     /// The number of duplicate series that scrapes have omitted.
     pub duplicates: AtomicU64,
     /// The errors of the collection in progress.
-    pub errors: Mutex<Vec<String>>,
+    pub errors: Mutex<Vec<ClassifiedError>>,
 }
 
 impl Aws {
@@ -237,7 +238,7 @@ impl Aws {
         scope: &RegionRole,
         action: &'static str,
         api_request: &ApiRequest,
-    ) -> Result<Bytes, String> {
+    ) -> Result<Bytes, ClassifiedError> {
         let client = self.client(api, scope)?;
         let host =
             if self.fips { format!("{}-fips", api.descriptor().0) } else { api.descriptor().0.to_owned() };
@@ -258,11 +259,11 @@ impl Aws {
                 response => {
                     return response
                         .map(|response| response.body)
-                        .map_err(|error| format!("{action}: {}", describe_error(&error)));
+                        .map_err(|error| error.kind().error(describe_error(&error)).context(action));
                 }
             }
         }
-        Err(format!("{action}: no response"))
+        Err(format!("{action}: no response").into())
     }
 
     /// Calls an action of an API with form-encoded requests and XML responses.
@@ -272,7 +273,7 @@ impl Aws {
         scope: &RegionRole,
         action: &'static str,
         token: &str,
-    ) -> Result<Bytes, String> {
+    ) -> Result<Bytes, ClassifiedError> {
         let fields = [("Action", action), ("Version", api.descriptor().1), ("NextToken", token)];
         let parameters = fields.into_iter().filter(|(_, value)| !value.is_empty());
         let body = Serializer::new(String::new()).extend_pairs(parameters).finish();
@@ -287,7 +288,7 @@ impl Aws {
         path: &'static str,
         query: &str,
         token: &str,
-    ) -> Result<Vec<Value>, String> {
+    ) -> Result<Vec<Value>, ClassifiedError> {
         let (mut pages, mut next) = (Vec::new(), String::new());
         while pages.len() < MAX_PAGES {
             let api_request = ApiRequest::Path(format!("{path}?{query}{next}"));
@@ -300,7 +301,7 @@ impl Aws {
                 return Ok(pages);
             }
         }
-        Err(format!("{path}: more than {MAX_PAGES} pages"))
+        Err(format!("{path}: more than {MAX_PAGES} pages").into())
     }
 
     /// Fetches all pages of a JSON action. `token` names the pagination field.
@@ -311,7 +312,7 @@ impl Aws {
         action: &'static str,
         mut api_request: Value,
         token: &str,
-    ) -> Result<Vec<Value>, String> {
+    ) -> Result<Vec<Value>, ClassifiedError> {
         let mut pages = Vec::new();
         while pages.len() < MAX_PAGES {
             let response = self.send(api, scope, action, &ApiRequest::Json(api_request.to_string())).await?;
@@ -323,11 +324,11 @@ impl Aws {
             }
             api_request[token] = next;
         }
-        Err(format!("{action}: more than {MAX_PAGES} pages"))
+        Err(format!("{action}: more than {MAX_PAGES} pages").into())
     }
 
     /// Looks up and caches the account of a role.
-    pub async fn account(&self, role: &Role) -> Result<Account, String> {
+    pub async fn account(&self, role: &Role) -> Result<Account, ClassifiedError> {
         let mut scope = RegionRole { region: self.sts_region.clone(), role: role.clone() };
         let id = self.account_id(&scope).await?;
         if !scope.region.starts_with("cn-") {
@@ -337,7 +338,7 @@ impl Aws {
         Ok(Account { id, alias })
     }
 
-    async fn account_id(&self, scope: &RegionRole) -> Result<String, String> {
+    async fn account_id(&self, scope: &RegionRole) -> Result<String, ClassifiedError> {
         if let Some(cached) = self.account_ids.lock().get(&scope.role) {
             return Ok(cached.clone());
         }
@@ -350,7 +351,11 @@ impl Aws {
 
     /// Returns the cached alias, or awaits `lookup`. A failed lookup results in an empty alias. It is retried
     /// with backoff, because the role may lack permission or IAM may be permanently unreachable.
-    async fn alias(&self, role: &Role, lookup: impl Future<Output = Result<Bytes, String>>) -> String {
+    async fn alias(
+        &self,
+        role: &Role,
+        lookup: impl Future<Output = Result<Bytes, ClassifiedError>>,
+    ) -> String {
         let cached = self.aliases.lock().get(role).cloned();
         let failures = match cached {
             Some(CachedAlias::Known(alias)) => return alias,
@@ -384,7 +389,7 @@ impl Aws {
         scope: &RegionRole,
         resource_types: &[String],
         tags: &[String],
-    ) -> Result<Vec<Resource>, String> {
+    ) -> Result<Vec<Resource>, ClassifiedError> {
         let tags: Value = tags.iter().map(|tag| json!({"Key": tag})).collect();
         let api_request =
             json!({"ResourceTypeFilters": resource_types, "ResourcesPerPage": 100, "TagFilters": tags});
@@ -514,7 +519,7 @@ mod tests {
         let (aws, role) = (aws(), Role::default());
         let success = || std::future::ready(Ok(Bytes::from_static(b"<R><member>shop</member></R>")));
         assert_eq!(aws.alias(&role, std::future::pending()).await, "");
-        assert_eq!(aws.alias(&role, std::future::ready(Err("denied".to_owned()))).await, "");
+        assert_eq!(aws.alias(&role, std::future::ready(Err("denied".into()))).await, "");
         assert_eq!(aws.alias(&role, success()).await, "");
         tokio::time::advance(ALIAS_BACKOFF.delay_after(0)).await;
         assert_eq!(aws.alias(&role, success()).await, "shop");

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use component::ClassifiedError;
 use futures_util::{StreamExt as _, stream};
 use regex::Regex;
 use serde_json::{Value, json};
@@ -82,7 +83,7 @@ struct SeriesQuery<'a> {
 }
 
 impl Job {
-    pub async fn run(&self, aws: &Aws, scope: &RegionRole) -> Result<Vec<Series>, String> {
+    pub async fn run(&self, aws: &Aws, scope: &RegionRole) -> Result<Vec<Series>, ClassifiedError> {
         let account = aws.account(&scope.role).await?;
         let mut common_labels: Vec<Label> =
             vec![("", "region".to_owned(), scope.region.clone()), ("", "account_id".to_owned(), account.id)];
@@ -136,14 +137,14 @@ impl Job {
     async fn run_requests<T>(
         &self,
         aws: &Aws,
-        requests: Vec<impl Future<Output = Result<Vec<T>, String>>>,
+        requests: Vec<impl Future<Output = Result<Vec<T>, ClassifiedError>>>,
     ) -> Vec<T> {
         let mut responses = stream::iter(requests).buffered(MAX_CONCURRENCY);
         let mut results = Vec::new();
         while let Some(response) = responses.next().await {
             match response {
                 Ok(items) => results.extend(items),
-                Err(error) => aws.errors.lock().push(format!("{}: {error}", self.namespace)),
+                Err(error) => aws.errors.lock().push(error.context(&self.namespace)),
             }
         }
         results
@@ -156,7 +157,7 @@ impl Job {
         scope: &RegionRole,
         service: &Service,
         search: &[(String, Regex)],
-    ) -> Result<Vec<Resource>, String> {
+    ) -> Result<Vec<Resource>, ClassifiedError> {
         let names: Vec<String> = search.iter().map(|(name, _)| name.clone()).collect();
         let mut resources = lookups::extra_resources(aws, scope, &service.namespace).await?;
         if !service.resource_types.is_empty() {
@@ -205,7 +206,7 @@ impl Job {
         aws: &Aws,
         scope: &RegionRole,
         metric: &'a Metric,
-    ) -> Result<Vec<(&'a Metric, Dimensions)>, String> {
+    ) -> Result<Vec<(&'a Metric, Dimensions)>, ClassifiedError> {
         let mut request = json!({"Namespace": self.namespace, "MetricName": metric.name});
         if self.recently_active_only {
             request["RecentlyActive"] = json!("PT3H");
@@ -229,7 +230,7 @@ impl Job {
         window: &Window,
         series_queries: &[SeriesQuery<'_>],
         common_labels: &[Label],
-    ) -> Result<Vec<Series>, String> {
+    ) -> Result<Vec<Series>, ClassifiedError> {
         let query = |(index, series): (usize, &SeriesQuery<'_>)| {
             let dimensions: Value =
                 series.dimensions.iter().map(|(name, value)| json!({"Name": name, "Value": value})).collect();

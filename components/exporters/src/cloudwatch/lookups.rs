@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use component::ClassifiedError;
 use net::xml::{self, Node};
 use serde_json::{Value, json};
 
@@ -14,7 +15,7 @@ const GLOBAL_REGION: &str = "us-east-1";
 const UNTAGGED_NAMESPACES: [&str; 4] =
     ["AWS/AutoScaling", "AWS/EC2Spot", "AWS/Prometheus", "AWS/DDoSProtection"];
 
-type ResourcesResult = Result<Vec<Resource>, String>;
+type ResourcesResult = Result<Vec<Resource>, ClassifiedError>;
 
 /// Whether a service's resources are found without the tagging API.
 pub fn has_custom_lookup(namespace: &str) -> bool {
@@ -85,7 +86,7 @@ async fn describe_resources(
             return Ok(resources);
         }
     }
-    Err(format!("{action}: more than {MAX_PAGES} pages"))
+    Err(format!("{action}: more than {MAX_PAGES} pages").into())
 }
 
 fn tags(item: Node<'_>) -> Vec<(String, String)> {

@@ -20,7 +20,7 @@ use std::time::Instant;
 
 use cluster::Cluster;
 use component::exporter::{Exporter, Families, Scrape};
-use component::{BuildError, Setup};
+use component::{BuildError, ClassifiedError, Setup};
 use futures_util::{FutureExt as _, StreamExt as _};
 
 pub use arguments::Arguments;
@@ -36,7 +36,7 @@ use crate::cloud_api::run_queries;
 const MAX_CONCURRENT_JOBS: usize = 200;
 
 /// The series and errors of one collection.
-type CollectionResult = (Vec<Series>, Vec<String>);
+type CollectionResult = (Vec<Series>, Vec<ClassifiedError>);
 
 /// The component's state.
 pub struct CloudWatch {
@@ -66,7 +66,7 @@ impl Exporter for CloudWatch {
         instance::label(&self.arguments)
     }
 
-    async fn run(&self) -> Result<(), String> {
+    async fn run(&self) -> Result<(), ClassifiedError> {
         let Some(decoupled) = &self.decoupled else { return std::future::pending().await };
         let query = || self.run_jobs(Instant::now() + self.arguments.decoupled_scraping.scrape_interval);
         let render = |result: &CollectionResult| {
@@ -78,7 +78,7 @@ impl Exporter for CloudWatch {
         Ok(())
     }
 
-    async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), String> {
+    async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), ClassifiedError> {
         let latest = match &self.decoupled {
             Some(decoupled) => decoupled.latest(scrape.deadline.into()).await,
             None => LatestResult::Own(Arc::new(self.run_jobs(scrape.deadline).await)),
@@ -88,8 +88,8 @@ impl Exporter for CloudWatch {
                 let (series, errors) = &*result;
                 let duplicates = names::write_metrics(series, self.arguments.labels_snake_case, out);
                 self.aws.duplicates.fetch_add(duplicates, Ordering::Relaxed);
-                for message in errors {
-                    out.report_error(message);
+                for error in errors {
+                    out.report_error(error.clone());
                 }
             }
             LatestResult::Copy(text) => out.set_text(text.to_string()),
@@ -111,10 +111,10 @@ impl CloudWatch {
         }
         let run = async |(job, scope): (&Job, RegionRole)| {
             let result = tokio::time::timeout_at(deadline.into(), job.run(&self.aws, &scope)).await;
-            let result = result.unwrap_or_else(|_| Err("job timed out".to_owned()));
+            let result = result.unwrap_or_else(|_| Err("job timed out".into()));
             result.unwrap_or_else(|error| {
-                let message = format!("{} in {}: {error}", job.namespace, scope.region);
-                self.aws.errors.lock().push(message);
+                let error = error.context(format_args!("{} in {}", job.namespace, scope.region));
+                self.aws.errors.lock().push(error);
                 Vec::new()
             })
         };

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use component::exporter::{Exporter, Families, Scrape};
-use component::{BuildError, Setup};
+use component::{BuildError, ClassifiedError, Setup};
 use net::{Api, ApiError, BasicAuth, Client, ClientOptions, HttpClientConfig, HttpUrl, TlsConfig};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
@@ -119,7 +119,7 @@ impl Exporter for Elasticsearch {
         crate::url_authority(&self.api.url)
     }
 
-    async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), String> {
+    async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), ClassifiedError> {
         let cluster = self.info(scrape, out).await;
         let cluster =
             cluster.as_ref().and_then(|info| info["cluster_name"].as_str()).unwrap_or("unknown_cluster");
@@ -146,9 +146,10 @@ impl Exporter for Elasticsearch {
             .add_unlabeled(parse_failures);
             match response {
                 Ok(response) => write_metrics(&response, cluster, out),
-                Err(error) => {
-                    out.report_error(format!("failed to fetch {collector} from Elasticsearch: {error}"))
-                }
+                Err(error) => out.report_error(
+                    net::classified(error)
+                        .context(format_args!("failed to fetch {collector} from Elasticsearch")),
+                ),
             }
         }
         component::exporter::build_info("elasticsearch_exporter", out);

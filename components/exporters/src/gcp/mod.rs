@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use component::exporter::{Exporter, Families, Kind, Points, Scrape};
-use component::{BuildError, Setup, StateLimit};
+use component::{BuildError, ClassifiedError, Setup, StateLimit};
 use futures_util::future::join_all;
 use futures_util::{Stream, StreamExt as _};
 use jiff::Timestamp;
@@ -98,7 +98,7 @@ struct Project {
 /// How the queries of one project ended.
 struct ProjectResult {
     /// The first error.
-    error: Option<String>,
+    error: Option<ClassifiedError>,
     duration: Duration,
 }
 
@@ -123,7 +123,7 @@ impl Exporter for Gcp {
         })
     }
 
-    async fn collect(&self, scrape: &Scrape, families: &mut Families) -> Result<(), String> {
+    async fn collect(&self, scrape: &Scrape, families: &mut Families) -> Result<(), ClassifiedError> {
         let output = Mutex::new(SeriesSet::default());
         let started = Instant::now();
 
@@ -142,7 +142,7 @@ impl Exporter for Gcp {
                 families.report_error(error);
             }
         }
-        output.into_inner().write(families)
+        Ok(output.into_inner().write(families)?)
     }
 }
 
@@ -180,7 +180,7 @@ impl Gcp {
         prefix: &str,
         deadline: Instant,
         descriptors: &Mutex<BTreeMap<String, Value>>,
-    ) -> Result<(), String> {
+    ) -> Result<(), ClassifiedError> {
         let filter = self.filter(project, &format!("metric.type = starts_with({prefix:?})"));
         let mut add = |descriptor: &Value| {
             descriptors.lock().insert(text(&descriptor["type"]).to_owned(), descriptor.clone());
@@ -194,7 +194,7 @@ impl Gcp {
         descriptor: &Value,
         deadline: Instant,
         output: &Mutex<SeriesSet>,
-    ) -> Result<(), String> {
+    ) -> Result<(), ClassifiedError> {
         output.lock().check()?;
 
         let arguments = &self.arguments;
@@ -270,7 +270,7 @@ impl Gcp {
         parameters: &[(&str, &str)],
         deadline: Instant,
         visit: &mut (dyn FnMut(&Value) + Send),
-    ) -> Result<(), String> {
+    ) -> Result<(), ClassifiedError> {
         let path = format!("/v3/projects/{}/{collection}", project.id);
         let mut token = String::new();
         for _ in 0..MAX_PAGES {
@@ -285,12 +285,12 @@ impl Gcp {
                 return Ok(());
             }
         }
-        Err(format!("{path}: the list has more than {MAX_PAGES} pages; narrow it with extra_filters"))
+        Err(format!("{path}: the list has more than {MAX_PAGES} pages; narrow it with extra_filters").into())
     }
 }
 
 /// Waits for all results, and returns the first error.
-async fn first_error(results: impl Stream<Item = Result<(), String>>) -> Option<String> {
+async fn first_error(results: impl Stream<Item = Result<(), ClassifiedError>>) -> Option<ClassifiedError> {
     results.collect::<Vec<_>>().await.into_iter().find_map(Result::err)
 }
 

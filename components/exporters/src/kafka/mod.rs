@@ -9,7 +9,7 @@ mod metrics;
 use std::sync::Arc;
 
 use component::exporter::{Exporter, Families, Scrape};
-use component::{BuildError, Setup};
+use component::{BuildError, ClassifiedError, Setup};
 use kafka::{Connection, Inspector, Sasl, Selection};
 use model::re2;
 use net::TlsConfig;
@@ -237,11 +237,13 @@ impl Exporter for Kafka {
         self.arguments.use_zookeeper_lag.then(|| message.to_owned())
     }
 
-    async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), String> {
+    async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), ClassifiedError> {
         let inspection = self.inspector.inspect(self.filters.clone(), scrape.deadline);
-        let cluster = inspection.await.map_err(|error| error.to_string())?;
+        let cluster = inspection.await?;
         for error in &cluster.errors {
-            out.report_error(format!("failed to collect some Kafka metrics: {error}"));
+            out.report_error(
+                ClassifiedError::from(error.clone()).context("failed to collect some Kafka metrics"),
+            );
         }
 
         let reported =

@@ -11,7 +11,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use component::exporter::{Exporter, Families, Scrape};
-use component::{BuildError, Setup};
+use component::{BuildError, ClassifiedError, Setup};
 use groups::ProcessTracker;
 use matcher::Matcher;
 use parking_lot::Mutex;
@@ -42,7 +42,7 @@ impl Exporter for Processes {
         let mut tracker =
             ProcessTracker::new(arguments.clone(), matchers, PathBuf::from(&arguments.procfs_path));
         // This first scan sets the baseline of the counters.
-        tracker.scan().map_err(|error| BuildError::new(format!("{}: {error}", arguments.procfs_path)))?;
+        tracker.scan().map_err(|error| net::classified(error).context(&arguments.procfs_path))?;
         Ok(Self(Arc::new(Mutex::new(tracker))))
     }
 
@@ -50,15 +50,15 @@ impl Exporter for Processes {
         component::exporter::hostname()
     }
 
-    async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), String> {
+    async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), ClassifiedError> {
         let (tracker, deadline) = (self.0.clone(), scrape.deadline);
         let task = attribution::spawn_blocking(move || {
             let mut tracker =
                 tracker.try_lock_until(deadline).ok_or("timed out waiting for a concurrent scrape")?;
-            tracker.scan().map_err(|error| error.to_string())?;
+            tracker.scan().map_err(net::classified)?;
             let mut out = Families::default();
             tracker.write_metrics(&mut out);
-            Ok::<_, String>(out)
+            Ok::<_, ClassifiedError>(out)
         });
         *out = task.await.map_err(|error| error.to_string())??;
         component::exporter::build_info("process_exporter", out);

@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, HashMap};
 use std::time::Instant;
 
+use component::ClassifiedError;
+
 use super::protocol::{CommandError, Connection, Reply};
 use super::writer::MetricWriter;
 use super::{Endpoint, Redis};
@@ -54,7 +56,11 @@ impl<'a> KeyInspector<'a> {
         Self { redis, connection, nodes: HashMap::new(), database }
     }
 
-    pub async fn write_all(&mut self, databases: usize, writer: &mut MetricWriter<'_>) -> Result<(), String> {
+    pub async fn write_all(
+        &mut self,
+        databases: usize,
+        writer: &mut MetricWriter<'_>,
+    ) -> Result<(), ClassifiedError> {
         let arguments = &self.redis.arguments;
         let keys = self.expand_patterns(&arguments.check_single_keys, &arguments.check_keys).await?;
         self.write_keys(&keys, writer).await?;
@@ -84,7 +90,7 @@ impl<'a> KeyInspector<'a> {
         &mut self,
         exact_keys: &[String],
         patterns: &[String],
-    ) -> Result<Vec<Key>, String> {
+    ) -> Result<Vec<Key>, ClassifiedError> {
         let mut keys = parse(exact_keys)?;
         for key in parse(patterns)? {
             if is_pattern(&key.name) {
@@ -103,14 +109,14 @@ impl<'a> KeyInspector<'a> {
         database: &str,
         pattern: &str,
         mut on_batch: impl FnMut(&[Reply]),
-    ) -> Result<(), String> {
+    ) -> Result<(), ClassifiedError> {
         self.select(database).await?;
         let batch = self.redis.arguments.check_key_groups_batch_size.to_string();
         let mut cursor = "0".to_owned();
         loop {
             let args = ["SCAN", &cursor, "MATCH", pattern, "COUNT", &batch];
-            let reply = self.connection.command(&args).await.map_err(CommandError::into_message)?;
-            let [next, matches] = reply.list() else { return Err("SCAN: unexpected reply".to_owned()) };
+            let reply = self.connection.command(&args).await.map_err(CommandError::into_error)?;
+            let [next, matches] = reply.list() else { return Err("SCAN: unexpected reply".into()) };
             on_batch(matches.list());
             cursor = next.text();
             if cursor == "0" {
@@ -121,16 +127,20 @@ impl<'a> KeyInspector<'a> {
 
     /// Selects a database. A cluster has only one. `SELECT` is sent only if the database changes, because
     /// some users are not allowed to run it.
-    async fn select(&mut self, database: &str) -> Result<(), String> {
+    async fn select(&mut self, database: &str) -> Result<(), ClassifiedError> {
         if self.redis.arguments.is_cluster || self.database == database {
             return Ok(());
         }
-        self.connection.command(&["SELECT", database]).await.map_err(CommandError::into_message)?;
+        self.connection.command(&["SELECT", database]).await.map_err(CommandError::into_error)?;
         database.clone_into(&mut self.database);
         Ok(())
     }
 
-    async fn write_keys(&mut self, keys: &[Key], writer: &mut MetricWriter<'_>) -> Result<(), String> {
+    async fn write_keys(
+        &mut self,
+        keys: &[Key],
+        writer: &mut MetricWriter<'_>,
+    ) -> Result<(), ClassifiedError> {
         let mut by_database: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
         for key in keys {
             by_database.entry(&key.database).or_default().push(&key.name);
@@ -159,7 +169,7 @@ impl<'a> KeyInspector<'a> {
         names: &[&str],
         types: &[String],
         writer: &mut MetricWriter<'_>,
-    ) -> Result<(), String> {
+    ) -> Result<(), ClassifiedError> {
         // As in `redis_exporter`, a missing key has the size 0, except in a cluster.
         for (name, kind) in names.iter().zip(types) {
             if kind == "none" && !self.redis.arguments.is_cluster {
@@ -208,9 +218,11 @@ impl<'a> KeyInspector<'a> {
     }
 
     /// Runs pipelined key commands, following `MOVED` redirects in a cluster.
-    async fn run_pipeline(&mut self, commands: Vec<Vec<&str>>) -> Result<Vec<Result<Reply, String>>, String> {
-        let mut replies =
-            self.connection.run_pipeline(&commands).await.map_err(CommandError::into_message)?;
+    async fn run_pipeline(
+        &mut self,
+        commands: Vec<Vec<&str>>,
+    ) -> Result<Vec<Result<Reply, String>>, ClassifiedError> {
+        let mut replies = self.connection.run_pipeline(&commands).await.map_err(CommandError::into_error)?;
         for (command, reply) in commands.iter().zip(&mut replies) {
             let Err(reason) = reply else { continue };
             // A redirect looks like `MOVED 3999 127.0.0.1:6381`
@@ -224,13 +236,13 @@ impl<'a> KeyInspector<'a> {
                     .await?
                     .command(command)
                     .await
-                    .map_err(CommandError::into_message);
+                    .map_err(|error| error.into_error().message);
             }
         }
         Ok(replies)
     }
 
-    async fn node_connection(&mut self, node: &str) -> Result<&mut Connection, String> {
+    async fn node_connection(&mut self, node: &str) -> Result<&mut Connection, ClassifiedError> {
         if !self.nodes.contains_key(node) {
             let (host, port) =
                 node.rsplit_once(':').ok_or_else(|| format!("invalid node address {node:?}"))?;
@@ -243,10 +255,14 @@ impl<'a> KeyInspector<'a> {
             let connection = self.redis.connect(&Endpoint::Tcp(host.to_owned(), port)).await?;
             self.nodes.insert(node.to_owned(), connection);
         }
-        self.nodes.get_mut(node).ok_or_else(|| "no connection".to_owned())
+        self.nodes.get_mut(node).ok_or_else(|| "no connection".into())
     }
 
-    async fn write_stream(&mut self, key: &Key, writer: &mut MetricWriter<'_>) -> Result<(), String> {
+    async fn write_stream(
+        &mut self,
+        key: &Key,
+        writer: &mut MetricWriter<'_>,
+    ) -> Result<(), ClassifiedError> {
         self.select(&key.database).await?;
         let (database, name) = (format!("db{}", key.database), &*key.name);
         let replies =
@@ -319,7 +335,11 @@ impl<'a> KeyInspector<'a> {
 
     /// Groups all keys of a database by the captures of the patterns. These are Lua patterns, so a script on
     /// the server evaluates them, one batch at a time.
-    async fn write_groups(&mut self, database: usize, writer: &mut MetricWriter<'_>) -> Result<(), String> {
+    async fn write_groups(
+        &mut self,
+        database: usize,
+        writer: &mut MetricWriter<'_>,
+    ) -> Result<(), ClassifiedError> {
         let arguments = &self.redis.arguments;
         self.select(&database.to_string()).await?;
         let batch = arguments.check_key_groups_batch_size.to_string();
@@ -329,9 +349,9 @@ impl<'a> KeyInspector<'a> {
             let mut args = vec!["EVAL", GROUPING_SCRIPT, "0", &cursor, &batch];
             args.extend(arguments.check_key_groups.iter().map(|pattern| pattern.trim()));
             let reply = self.connection.command(&args).await;
-            let reply = reply.map_err(|error| format!("check_key_groups: {}", error.into_message()))?;
+            let reply = reply.map_err(|error| error.into_error().context("check_key_groups"))?;
             let [next, matches] = reply.list() else {
-                return Err("check_key_groups: unexpected reply".to_owned());
+                return Err("check_key_groups: unexpected reply".into());
             };
             for group in matches.list() {
                 if let [name, count, bytes] = group.list() {

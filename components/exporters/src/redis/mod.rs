@@ -14,7 +14,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use component::exporter::{Exporter, Families, Kind, Metric, Points, Scrape};
-use component::{BuildError, Setup};
+use component::{BuildError, ClassifiedError, Setup};
 use net::{BoxedStream, Dialer, TlsConfig};
 use parking_lot::Mutex;
 use protocol::{CommandError, Connection};
@@ -232,22 +232,22 @@ impl Exporter for Redis {
         crate::strip_userinfo(&self.arguments.redis_addr)
     }
 
-    async fn collect(&self, scrape: &Scrape, families: &mut Families) -> Result<(), String> {
+    async fn collect(&self, scrape: &Scrape, families: &mut Families) -> Result<(), ClassifiedError> {
         let start = Instant::now();
         let mut writer = MetricWriter { families, namespace: &self.arguments.namespace };
         let mut is_up = false;
         let result =
             tokio::time::timeout_at(scrape.deadline.into(), self.scrape_server(&mut is_up, &mut writer))
                 .await;
-        let error = result.unwrap_or_else(|_| Err("request timed out".to_owned())).err();
+        let error = result.unwrap_or_else(|_| Err("request timed out".into())).err();
         if let Some(error) = &error {
             let server = crate::strip_userinfo(&self.arguments.redis_addr);
             let action = if is_up { "collect some metrics from" } else { "query" };
-            writer.families.report_error(format!("failed to {action} {server}: {error}"));
+            writer.families.report_error(error.kind.error(format!("failed to {action} {server}: {error}")));
         }
         writer.add_gauge(
             "exporter_last_scrape_error",
-            &[("err", error.as_deref().unwrap_or_default())],
+            &[("err", error.as_ref().map_or("", |error| &error.message))],
             error.is_some(),
         );
         writer.add_gauge("up", &[], is_up);
@@ -270,7 +270,11 @@ impl Exporter for Redis {
 }
 
 impl Redis {
-    async fn scrape_server(&self, is_up: &mut bool, writer: &mut MetricWriter<'_>) -> Result<(), String> {
+    async fn scrape_server(
+        &self,
+        is_up: &mut bool,
+        writer: &mut MetricWriter<'_>,
+    ) -> Result<(), ClassifiedError> {
         let arguments = &self.arguments;
         let start = Instant::now();
         let connection = self.connect(&self.address.endpoint).await;
@@ -286,7 +290,7 @@ impl Redis {
         let info_text = match connection.command(&["INFO", "ALL"]).await {
             Ok(reply) if !reply.text().is_empty() => reply.text(),
             Err(CommandError::Connection(reason)) => return Err(reason),
-            _ => connection.command(&["INFO"]).await.map_err(CommandError::into_message)?.text(),
+            _ => connection.command(&["INFO"]).await.map_err(CommandError::into_error)?.text(),
         };
         *is_up = true;
         let databases = server::collect_config(&arguments.config_command, &mut connection, writer).await?;
@@ -323,17 +327,16 @@ impl Redis {
     }
 
     /// Opens and authenticates a connection.
-    async fn connect(&self, endpoint: &Endpoint) -> Result<Connection, String> {
+    async fn connect(&self, endpoint: &Endpoint) -> Result<Connection, ClassifiedError> {
         let timeout = self.arguments.connection_timeout;
         let deadline = tokio::time::Instant::now() + timeout;
         let stream: BoxedStream = match endpoint {
-            Endpoint::Unix(path) => Dialer::connect_unix(path).await.map_err(|error| error.to_string())?,
+            Endpoint::Unix(path) => Dialer::connect_unix(path).await.map_err(net::classified)?,
             Endpoint::Tcp(host, port) => {
-                let stream =
-                    self.dialer.connect(host, *port, deadline).await.map_err(|error| error.to_string())?;
+                let stream = self.dialer.connect(host, *port, deadline).await.map_err(net::classified)?;
                 if self.address.is_tls {
                     let handshake = self.dialer.start_tls(stream, host, &[], deadline).await;
-                    handshake.map_err(|error| error.to_string())?.0
+                    handshake.map_err(net::classified)?.0
                 } else {
                     stream
                 }
@@ -346,7 +349,7 @@ impl Redis {
             connection
                 .command(&args)
                 .await
-                .map_err(|error| format!("authentication failed: {}", error.into_message()))?;
+                .map_err(|error| error.into_error().context("authentication failed"))?;
         }
         if self.arguments.set_client_name {
             // Old servers reject this command, which is harmless.
@@ -360,18 +363,19 @@ impl Redis {
             connection
                 .command(&["SELECT", &self.address.database])
                 .await
-                .map_err(CommandError::into_message)?;
+                .map_err(CommandError::into_error)?;
         }
         Ok(connection)
     }
 
     /// Returns the username and password. Credentials in the address take precedence over the arguments.
-    fn credentials(&self) -> Result<(String, String), String> {
+    fn credentials(&self) -> Result<(String, String), ClassifiedError> {
         let arguments = &self.arguments;
         if !self.address.password.is_empty() {
             return Ok((self.address.user.clone(), self.address.password.clone()));
         }
-        let read = |path: &str| std::fs::read_to_string(path).map_err(|error| format!("{path}: {error}"));
+        let read =
+            |path: &str| std::fs::read_to_string(path).map_err(|error| net::classified(error).context(path));
         let password = if !arguments.redis_password_file.is_empty() {
             net::secret_from_file(&arguments.redis_password_file)?.expose().to_owned()
         } else if !arguments.redis_password_map_file.is_empty() {

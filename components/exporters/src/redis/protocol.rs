@@ -3,6 +3,7 @@
 use std::fmt::Write as _;
 use std::time::Duration;
 
+use component::{ClassifiedError, ErrorKind};
 use futures_util::future::BoxFuture;
 use memory::Reservation;
 use net::BoxedStream;
@@ -31,13 +32,14 @@ pub enum CommandError {
     /// The server returned an error. The connection remains usable.
     Rejected(String),
     /// The connection is no longer usable.
-    Connection(String),
+    Connection(ClassifiedError),
 }
 
 impl CommandError {
-    pub fn into_message(self) -> String {
+    pub fn into_error(self) -> ClassifiedError {
         match self {
-            Self::Rejected(text) | Self::Connection(text) => text,
+            Self::Rejected(text) => text.into(),
+            Self::Connection(error) => error,
         }
     }
 }
@@ -133,13 +135,13 @@ impl Connection {
         }
         let sent = tokio::time::timeout(self.timeout, self.io.get_mut().write_all(text.as_bytes())).await;
         sent.unwrap_or_else(|_| Err(std::io::ErrorKind::TimedOut.into()))
-            .map_err(|error| CommandError::Connection(error.to_string()))
+            .map_err(|error| CommandError::Connection(error.into()))
     }
 
     async fn read_reply(&mut self, reservation: &mut Reservation) -> Result<Reply, CommandError> {
         let timeout = self.timeout;
         let read = tokio::time::timeout(timeout, read(&mut self.io, 0, reservation)).await;
-        match read.unwrap_or_else(|_| Err(format!("no reply within {timeout:?}"))) {
+        match read.unwrap_or_else(|_| Err(ErrorKind::Timeout.error(format!("no reply within {timeout:?}")))) {
             Ok(Ok(reply)) => Ok(reply),
             Ok(Err(rejection)) => Err(CommandError::Rejected(rejection)),
             Err(error) => Err(CommandError::Connection(error)),
@@ -152,10 +154,10 @@ fn read<'a>(
     io: &'a mut BufReader<BoxedStream>,
     depth: usize,
     reservation: &'a mut Reservation,
-) -> BoxFuture<'a, Result<Result<Reply, String>, String>> {
+) -> BoxFuture<'a, Result<Result<Reply, String>, ClassifiedError>> {
     Box::pin(async move {
         let mut line = Vec::new();
-        (&mut *io).take(MAX_LINE).read_until(b'\n', &mut line).await.map_err(|error| error.to_string())?;
+        (&mut *io).take(MAX_LINE).read_until(b'\n', &mut line).await.map_err(net::classified)?;
         let line = String::from_utf8_lossy(&line);
         let Some(line) = line.strip_suffix("\r\n") else {
             return Err(if line.is_empty() {
@@ -180,7 +182,7 @@ fn read<'a>(
                 let length = check_length(number()?, MAX_BULK_STRING_BYTES)?;
                 reserve(reservation, length)?;
                 let mut text = vec![0; length + 2];
-                io.read_exact(&mut text).await.map_err(|error| error.to_string())?;
+                io.read_exact(&mut text).await.map_err(net::classified)?;
                 text.truncate(length);
                 Reply::Text(
                     String::from_utf8(text)
@@ -195,7 +197,7 @@ fn read<'a>(
                 }
                 Reply::List(list)
             }
-            _ => return Err(protocol_error()),
+            _ => return Err(protocol_error().into()),
         }))
     })
 }
@@ -237,7 +239,7 @@ mod tests {
                 Ok(reply) => replies.push(Ok(reply)),
                 Err(CommandError::Rejected(reason)) => replies.push(Err(reason)),
                 Err(CommandError::Connection(reason)) => {
-                    replies.push(Err(reason));
+                    replies.push(Err(reason.message));
                     return replies;
                 }
             }
@@ -274,6 +276,6 @@ mod tests {
         static BUDGET: memory::Budget = memory::Budget::new(10_000);
         let stream: BoxedStream = Box::new(std::io::Cursor::new(b"$5000\r\n".to_vec()));
         let error = read(&mut BufReader::new(stream), 0, &mut BUDGET.empty_reservation()).await.unwrap_err();
-        assert!(error.contains("--memory.limit"), "{error}");
+        assert!(error.message.contains("--memory.limit"), "{error}");
     }
 }

@@ -2,6 +2,7 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use component::ClassifiedError;
 use component::exporter::{Kind, Metric, Points};
 
 use super::info::write_field;
@@ -9,7 +10,7 @@ use super::protocol::{CommandError, Connection, Reply};
 use super::writer::MetricWriter;
 
 /// Runs a command, and treats an error reply as an empty one.
-async fn optional_command(connection: &mut Connection, args: &[&str]) -> Result<Reply, String> {
+async fn optional_command(connection: &mut Connection, args: &[&str]) -> Result<Reply, ClassifiedError> {
     match connection.command(args).await {
         Ok(reply) => Ok(reply),
         Err(CommandError::Rejected(reason)) => {
@@ -26,7 +27,7 @@ pub async fn collect_config(
     command: &str,
     connection: &mut Connection,
     writer: &mut MetricWriter<'_>,
-) -> Result<usize, String> {
+) -> Result<usize, ClassifiedError> {
     let mut databases = 16;
     if command == "-" {
         return Ok(databases);
@@ -68,7 +69,7 @@ pub async fn collect_latencies(
     info: &str,
     connection: &mut Connection,
     writer: &mut MetricWriter<'_>,
-) -> Result<(), String> {
+) -> Result<(), ClassifiedError> {
     for event in optional_command(connection, &["LATENCY", "LATEST"]).await?.list() {
         if let [name, last, milliseconds, ..] = event.list() {
             let name = name.text();
@@ -104,7 +105,7 @@ fn total_command_micros(info: &str, command: &str) -> f64 {
 pub async fn collect_slow_log(
     connection: &mut Connection,
     writer: &mut MetricWriter<'_>,
-) -> Result<(), String> {
+) -> Result<(), ClassifiedError> {
     if let Some(length) = optional_command(connection, &["SLOWLOG", "LEN"]).await?.number() {
         writer.add_gauge("slowlog_length", &[], length);
     }
@@ -123,7 +124,7 @@ pub async fn collect_slow_log(
 pub async fn collect_sentinel(
     connection: &mut Connection,
     writer: &mut MetricWriter<'_>,
-) -> Result<(), String> {
+) -> Result<(), ClassifiedError> {
     let masters = optional_command(connection, &["SENTINEL", "MASTERS"]).await?;
     for master in masters.list() {
         let text = |name| master.get(name).map(Reply::text).unwrap_or_default();
@@ -166,7 +167,7 @@ pub async fn collect_clients(
     include_port: bool,
     connection: &mut Connection,
     writer: &mut MetricWriter<'_>,
-) -> Result<(), String> {
+) -> Result<(), ClassifiedError> {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs() as f64;
     for line in optional_command(connection, &["CLIENT", "LIST"]).await?.text().lines() {
         let field = |name: &str| line.split(' ').find_map(|part| part.strip_prefix(name)?.strip_prefix('='));
@@ -212,7 +213,7 @@ pub async fn collect_clients(
 pub async fn collect_tile38(
     connection: &mut Connection,
     writer: &mut MetricWriter<'_>,
-) -> Result<(), String> {
+) -> Result<(), ClassifiedError> {
     for (field, value) in optional_command(connection, &["SERVER", "EXT"]).await?.pairs() {
         let field = if field.starts_with("tile38_") { field } else { format!("tile38_{field}") };
         write_field(&field, &value.text(), writer);
@@ -225,21 +226,21 @@ pub async fn script(
     path: &str,
     connection: &mut Connection,
     writer: &mut MetricWriter<'_>,
-) -> Result<(), String> {
+) -> Result<(), ClassifiedError> {
     /// The values of `script_result`, as in `redis_exporter`.
     const FAILED: f64 = 0.0;
     const SUCCEEDED: f64 = 1.0;
     const EMPTY: f64 = 2.0;
     let labels = [("filename", path)];
     let script = tokio::fs::read_to_string(path).await;
-    let reply = match script.map_err(|error| CommandError::Rejected(error.to_string())) {
-        Ok(script) => connection.command(&["EVAL", &script, "0"]).await,
-        Err(error) => Err(error),
+    let reply = match script {
+        Ok(script) => connection.command(&["EVAL", &script, "0"]).await.map_err(CommandError::into_error),
+        Err(error) => Err(error.into()),
     };
-    let values = reply.map_err(CommandError::into_message).and_then(|reply| {
+    let values = reply.and_then(|reply| {
         let number = |(name, value): (String, &Reply)| match value.number() {
             Some(value) => Ok((name, value)),
-            None => Err(format!("{name} is not a number")),
+            None => Err(format!("{name} is not a number").into()),
         };
         reply.pairs().map(number).collect::<Result<Vec<_>, _>>()
     });
@@ -253,7 +254,7 @@ pub async fn script(
         }
         Err(error) => {
             writer.add_gauge("script_result", &labels, FAILED);
-            Err(format!("script {path}: {error}"))
+            Err(error.context(format_args!("script {path}")))
         }
     }
 }

@@ -1,5 +1,6 @@
 //! Writes metrics with a namespace prefix.
 
+use component::ClassifiedError;
 use component::exporter::{Families, Family, Kind};
 
 pub struct MetricWriter<'a> {
@@ -32,9 +33,9 @@ impl MetricWriter<'_> {
     }
 
     /// Reports that a group of metrics is missing if `result` is an error.
-    pub fn report_failure(&mut self, group: &str, result: Result<(), String>) {
+    pub fn report_failure(&mut self, group: &str, result: Result<(), ClassifiedError>) {
         if let Err(error) = result {
-            self.families.report_error(format!("{group}: {error}"));
+            self.families.report_error(error.context(group));
         }
     }
 

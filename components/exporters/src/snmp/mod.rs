@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use component::exporter::{Exporter, Families, Scrape};
-use component::{BuildError, Setup, Target};
+use component::{BuildError, ClassifiedError, Setup, Target};
 use config::{Config, Module, WalkParams};
 use futures_util::StreamExt as _;
 use session::{RequestStats, Session};
@@ -111,17 +111,18 @@ impl Arguments {
         Config::parse(text).map(drop)
     }
 
-    fn load_config(&self) -> Result<Arc<Config>, String> {
+    fn load_config(&self) -> Result<Arc<Config>, ClassifiedError> {
         let configured = if self.config_file.is_empty() {
             Config::parse(self.config.as_ref().map_or("", Secret::expose))?
         } else {
             let with_path =
                 |error: &dyn std::fmt::Display| format!("config_file {}: {error}", self.config_file);
-            let text = std::fs::read_to_string(&self.config_file).map_err(|error| with_path(&error))?;
+            let text = std::fs::read_to_string(&self.config_file)
+                .map_err(|error| net::classify(&error).error(with_path(&error)))?;
             Config::parse(&text).map_err(|error| with_path(&error))?
         };
         if configured.is_empty() {
-            return Config::builtin();
+            return Ok(Config::builtin()?);
         }
         if self.config_merge_strategy == "replace" {
             return Ok(Arc::new(configured));
@@ -164,7 +165,7 @@ impl Exporter for Snmp {
     type Arguments = Arguments;
 
     fn new(arguments: &Arguments, _: &Setup) -> Result<Self, BuildError> {
-        let config = arguments.load_config().map_err(BuildError::new)?;
+        let config = arguments.load_config()?;
         Ok(Self { arguments: arguments.clone(), config, devices: arguments.devices() })
     }
 
@@ -183,7 +184,7 @@ impl Exporter for Snmp {
         self.devices.iter().map(target).collect()
     }
 
-    async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), String> {
+    async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), ClassifiedError> {
         let parameter =
             |name: &str| scrape.parameters.get(name).map(String::as_str).filter(|value| !value.is_empty());
         let target = parameter("target").ok_or("missing parameter `target`")?;
@@ -206,7 +207,7 @@ impl Exporter for Snmp {
                     let start = Instant::now();
                     let mut session = Session::open(address, auth, &walk, scrape.deadline.into()).await?;
                     let values = session.fetch_module(module).await?;
-                    Ok::<_, String>((name, module, values, session.stats, start))
+                    Ok::<_, ClassifiedError>((name, module, values, session.stats, start))
                 }
             })
             .collect();

@@ -11,6 +11,7 @@ use async_snmp::{
     Auth, Client, ClientBuilder, DesSaltState, ErrorKind, ErrorStatus, Oid, PersistedDesSaltState,
     TcpTransport, Value, VarBind, Version,
 };
+use component::ClassifiedError;
 
 use super::Values;
 use super::config::{Filter, Module, WalkParams};
@@ -65,7 +66,7 @@ impl Session {
         auth: Auth,
         walk: &WalkParams,
         deadline: tokio::time::Instant,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, ClassifiedError> {
         let (transport, address) = address.split_once("://").unwrap_or(("udp", address));
         let (host, port) = crate::host_and_port(address, DEFAULT_PORT)?;
         let version = auth.version();
@@ -81,14 +82,16 @@ impl Session {
                 builder.build_with_transport(socket).map(Connection::Udp)
             }
             "tcp" | "tcp4" | "tcp6" => builder.target((host, port)).connect_tcp().await.map(Connection::Tcp),
-            other => return Err(format!("unsupported transport {other}://; expected udp:// or tcp://")),
+            other => {
+                return Err(format!("unsupported transport {other}://; expected udp:// or tcp://").into());
+            }
         };
-        let connection = connection.map_err(|error| error.to_string())?;
+        let connection = connection.map_err(net::classified)?;
         Ok(Self { connection, version, walk: walk.clone(), stats: RequestStats::default() })
     }
 
     /// Fetches all values that a module needs.
-    pub async fn fetch_module(&mut self, module: &Module) -> Result<Values, String> {
+    pub async fn fetch_module(&mut self, module: &Module) -> Result<Values, ClassifiedError> {
         let (mut get, mut walk) = (module.get.clone(), module.walk.clone());
         for filter in &module.filters {
             // If the filter query fails, all rows are requested.
@@ -116,7 +119,7 @@ impl Session {
     }
 
     /// Returns the indexes of the table rows whose value matches the filter.
-    async fn matching_rows(&mut self, filter: &Filter) -> Result<Vec<u32>, String> {
+    async fn matching_rows(&mut self, filter: &Filter) -> Result<Vec<u32>, ClassifiedError> {
         let mut values = Values::new();
         self.walk_subtree(&filter.oid.0, &mut values).await?;
         let is_match = |value: &Value| {
@@ -131,7 +134,7 @@ impl Session {
     }
 
     /// Walks the subtree at `root`. If it is empty, gets `root` as a single value.
-    async fn walk_subtree(&mut self, root: &[u32], values: &mut Values) -> Result<(), String> {
+    async fn walk_subtree(&mut self, root: &[u32], values: &mut Values) -> Result<(), ClassifiedError> {
         let mut last = Oid::from_slice(root);
         let (mut is_subtree_empty, mut seen) = (true, HashSet::new());
         // Stop at a repeated request, because the walk would loop forever.
@@ -148,7 +151,8 @@ impl Session {
                     return Err(format!(
                         "the device returned a non-increasing OID after {requested}; set \
                          allow_nonincreasing_oids"
-                    ));
+                    )
+                    .into());
                 }
                 is_subtree_empty = false;
                 values.insert(oid.arcs().to_vec(), value);
@@ -164,7 +168,7 @@ impl Session {
         Ok(())
     }
 
-    async fn send_with_retries(&mut self, request: SnmpRequest<'_>) -> Result<Vec<VarBind>, String> {
+    async fn send_with_retries(&mut self, request: SnmpRequest<'_>) -> Result<Vec<VarBind>, ClassifiedError> {
         let mut retries_left = self.walk.retries;
         loop {
             self.stats.sent += 1.0;
@@ -189,7 +193,7 @@ impl Session {
                     tracing::debug!(%error, "an error status ended an SNMP walk");
                     return Ok(Vec::new());
                 }
-                Err(error) => return Err(error.to_string()),
+                Err(error) => return Err(net::classified(error)),
             }
         }
     }
@@ -289,7 +293,10 @@ mod tests {
     }
 
     /// Fetches a module from a mock device and returns the column and row of each value.
-    async fn fetch(module: &str, second_column: Result<Vec<Row>, u8>) -> Result<Vec<(u32, u32)>, String> {
+    async fn fetch(
+        module: &str,
+        second_column: Result<Vec<Row>, u8>,
+    ) -> Result<Vec<(u32, u32)>, ClassifiedError> {
         let device = UdpSocket::bind("127.0.0.1:0").await.unwrap();
         let address = device.local_addr().unwrap().to_string();
         tokio::spawn(async move {
@@ -328,7 +335,7 @@ mod tests {
         let rows = vec![(2, 2, INTEGER), (2, 1, INTEGER), NEXT_SUBTREE];
         assert_eq!(fetch(THREE_WALKS, Ok(rows)).await, Ok(vec![(1, 1), (2, 1), (2, 2), (3, 1)]));
         let error = fetch(THREE_WALKS, Ok(vec![(2, 1, INTEGER)])).await.unwrap_err();
-        assert!(error.contains("non-increasing"), "{error}");
+        assert!(error.message.contains("non-increasing"), "{error}");
     }
 
     #[tokio::test]

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 
 use async_snmp::{Candidate, ReceiveLimits, RequestRegistration, Transport, UdpHandle, UdpTransport};
 use bytes::Bytes;
+use component::ClassifiedError;
 
 /// BER tags (RFC 2578, 7.1.5 and X.690, 8.1.2).
 const IP_ADDRESS: u8 = 0x40;
@@ -14,15 +15,15 @@ const CONSTRUCTED_FLAG: u8 = 0x20;
 pub struct LenientUdp(UdpHandle);
 
 impl LenientUdp {
-    pub async fn open(host: &str, port: u16) -> Result<Self, String> {
+    pub async fn open(host: &str, port: u16) -> Result<Self, ClassifiedError> {
         let device = net::lookup_host(host, port)
             .await
-            .map_err(|error| format!("failed to resolve {host}: {error}"))?
+            .map_err(|error| net::classified(error).context(format_args!("failed to resolve {host}")))?
             .next()
             .ok_or_else(|| format!("{host} has no address"))?;
         let local = if device.is_ipv4() { "0.0.0.0:0" } else { "[::]:0" };
-        let socket = UdpTransport::bind(local).await.map_err(|error| error.to_string())?;
-        socket.handle(device).map(Self).map_err(|error| error.to_string())
+        let socket = UdpTransport::bind(local).await.map_err(net::classified)?;
+        socket.handle(device).map(Self).map_err(net::classified)
     }
 }
 

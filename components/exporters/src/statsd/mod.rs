@@ -17,7 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use component::exporter::{Exporter, Families, Scrape};
-use component::{BuildError, Setup};
+use component::{BuildError, ClassifiedError, Setup};
 use line::Dialects;
 use mapping::Mappings;
 use parking_lot::Mutex;
@@ -151,7 +151,8 @@ impl Exporter for Statsd {
     fn new(arguments: &Arguments, setup: &Setup) -> Result<Self, BuildError> {
         let path = &arguments.mapping_config_path;
         let text = if path.is_empty() { Ok(String::new()) } else { std::fs::read_to_string(path) };
-        let text = text.map_err(|error| BuildError::new(format!("mapping_config_path: {path}: {error}")))?;
+        let text = text
+            .map_err(|error| net::classified(error).context(format_args!("mapping_config_path: {path}")))?;
         let mappings = Mappings::parse(&text, arguments.cache_size)
             .map_err(|error| BuildError::new(format!("mapping_config_path: {path}: {error}")))?;
         let state = State {
@@ -165,7 +166,7 @@ impl Exporter for Statsd {
         Ok(Self { arguments: arguments.clone(), state: Arc::new(Mutex::new(state)), relay })
     }
 
-    async fn run(&self) -> Result<(), String> {
+    async fn run(&self) -> Result<(), ClassifiedError> {
         let handle_input = |input: SocketInput<'_>| {
             let mut state = self.state.lock();
             match input {
@@ -190,7 +191,7 @@ impl Exporter for Statsd {
         }
     }
 
-    async fn collect(&self, _: &Scrape, out: &mut Families) -> Result<(), String> {
+    async fn collect(&self, _: &Scrape, out: &mut Families) -> Result<(), ClassifiedError> {
         let mut state = self.state.lock();
         let State { mappings, store, stats, .. } = &mut *state;
         store.write_metrics(out);

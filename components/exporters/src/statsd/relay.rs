@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use component::ClassifiedError;
 use parking_lot::Mutex;
 use tokio::net::UdpSocket;
 use tokio::sync::Notify;
@@ -54,15 +55,17 @@ impl Relay {
     }
 
     /// Sends the queued datagrams indefinitely. Returns an error message only if no socket can be opened.
-    pub async fn run(&self) -> String {
-        let to_message = |error: std::io::Error| format!("relay_addr {}: {error}", self.address);
+    pub async fn run(&self) -> ClassifiedError {
+        let bind_error = |error: std::io::Error| {
+            net::classified(error).context(format_args!("relay_addr {}", self.address))
+        };
         let socket = match UdpSocket::bind("[::]:0").await {
             Ok(socket) => Ok(socket),
             Err(_) => UdpSocket::bind("0.0.0.0:0").await, // IPv6 is unavailable.
         };
         let socket = match socket {
             Ok(socket) => socket,
-            Err(error) => return to_message(error),
+            Err(error) => return bind_error(error),
         };
         loop {
             let _ = tokio::time::timeout(FLUSH_INTERVAL, self.datagram_started.notified()).await;

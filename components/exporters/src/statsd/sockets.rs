@@ -3,6 +3,7 @@
 use std::io;
 use std::path::Path;
 
+use component::ClassifiedError;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use net::server::{Acceptor, AdmittedStream, Traffic, bind_udp, listen};
@@ -41,11 +42,11 @@ pub struct Sockets {
 }
 
 impl Sockets {
-    pub fn open(arguments: &Arguments) -> Result<Self, String> {
+    pub fn open(arguments: &Arguments) -> Result<Self, ClassifiedError> {
         let Arguments { listen_udp, listen_tcp, listen_unixgram, read_buffer, .. } = arguments;
         let buffer = if *read_buffer == 0 { DEFAULT_RECV_BUFFER } else { *read_buffer };
         let listen_error = |argument: &str, address: &str, error: io::Error| {
-            format!("{argument}: failed to listen on {address}: {error}")
+            net::classified(error).context(format_args!("{argument}: failed to listen on {address}"))
         };
         let is_enabled = |address: &String| !address.is_empty();
         let udp = Some(listen_udp).filter(|address| is_enabled(address)).map(|address| {

@@ -6,7 +6,7 @@
 mod parse;
 
 use component::exporter::{Exporter, Families, Family, Scrape};
-use component::{BuildError, Setup, Stability};
+use component::{BuildError, ClassifiedError, Setup, Stability};
 use syntax::Block;
 
 #[doc(hidden)]
@@ -47,7 +47,7 @@ impl Exporter for ExporterStatic {
         arguments.families().map(Self).map_err(BuildError::new)
     }
 
-    async fn collect(&self, _: &Scrape, families: &mut Families) -> Result<(), String> {
+    async fn collect(&self, _: &Scrape, families: &mut Families) -> Result<(), ClassifiedError> {
         families.clone_from(&self.0);
         Ok(())
     }

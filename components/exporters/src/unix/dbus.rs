@@ -5,6 +5,7 @@ use std::io::{self, BufReader, Read as _, Write as _};
 use std::os::unix::net::UnixStream;
 use std::time::Instant;
 
+use component::ErrorKind;
 use rustix::net::{AddressFamily, SocketAddrUnix, SocketFlags, SocketType};
 
 use super::host::invalid_data;
@@ -147,7 +148,7 @@ impl Connection {
         if remaining.is_zero() {
             return Err(io::Error::new(
                 io::ErrorKind::TimedOut,
-                "no response within half of the remaining scrape time",
+                ErrorKind::Timeout.error("no response within half of the remaining scrape time"),
             ));
         }
         self.stream.get_ref().set_read_timeout(Some(remaining))?;

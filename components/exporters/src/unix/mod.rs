@@ -23,7 +23,7 @@ use absence::AbsenceCache;
 use arguments::Arguments;
 use collectors::{COLLECTORS, CollectFn, UNIMPLEMENTED};
 use component::exporter::{Exporter, Families, Page, Scrape};
-use component::{BuildError, Setup};
+use component::{BuildError, ClassifiedError, Setup};
 use host::Host;
 use parking_lot::Mutex;
 
@@ -111,7 +111,7 @@ impl Exporter for Unix {
             .then(|| format!("{}; the other collectors are unaffected", problems.join("; ")))
     }
 
-    async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), String> {
+    async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), ClassifiedError> {
         let deadline = scrape.deadline;
         let machine = self.machine.clone();
         // The lock serialises concurrent scrapes.
@@ -122,7 +122,7 @@ impl Exporter for Unix {
         });
         let families = match tokio::time::timeout_at(deadline.into(), task).await {
             Ok(Ok(Some(families))) => families,
-            Ok(Err(error)) => return Err(error.to_string()),
+            Ok(Err(error)) => return Err(error.to_string().into()),
             Ok(Ok(None)) | Err(_) => {
                 let family = out.gauge(SUCCESS.0, SUCCESS.1);
                 self.names.iter().for_each(|name| family.add(&[("collector", name)], 0.0));
@@ -233,7 +233,7 @@ impl Collector {
     fn report_failure(&mut self, error: &io::Error, out: &mut Families) {
         if !self.is_default {
             // The collector was enabled explicitly, so report the failure.
-            out.report_error(format!("collector {} failed: {error}", self.name));
+            out.report_error(net::classify(error).error(format!("collector {} failed: {error}", self.name)));
         } else if error.kind() == io::ErrorKind::NotFound {
             // Most machines lack the files of some default collectors.
             tracing::debug!(collector = self.name, %error, "collector has no data");

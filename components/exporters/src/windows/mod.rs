@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use arguments::Arguments;
 use component::exporter::{Exporter, Families, Kind, Scrape};
-use component::{BuildError, Setup};
+use component::{BuildError, ClassifiedError, Setup};
 use futures_util::future::join_all;
 use tokio::sync::Mutex;
 use windows_host::{Collector, Host, MetricKind, Report};
@@ -86,7 +86,7 @@ impl Exporter for Windows {
         (!self.problems.is_empty()).then(|| self.problems.join("; "))
     }
 
-    async fn collect(&self, scrape: &Scrape, families: &mut Families) -> Result<(), String> {
+    async fn collect(&self, scrape: &Scrape, families: &mut Families) -> Result<(), ClassifiedError> {
         let collectors = self.collectors.as_ref().ok_or(OTHER_PLATFORM)?;
 
         let start = Instant::now();

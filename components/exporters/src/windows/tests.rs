@@ -20,7 +20,7 @@ async fn scrape(exporter: &Windows, timeout: Duration) -> (String, Vec<String>) 
     let mut families = Families::default();
     exporter.collect(&Scrape::with_timeout(timeout), &mut families).await.unwrap();
 
-    let errors = families.take_errors();
+    let errors = families.take_errors().into_iter().map(|error| error.message).collect();
     (families.into_text(), errors)
 }
 
@@ -154,8 +154,8 @@ async fn scrapes_fail_on_other_platforms() {
     let result = exporter.collect(&Scrape::with_timeout(Duration::ZERO), &mut Families::default()).await;
 
     // The health message merges equal texts, so it names the cause once.
-    assert_eq!(result, Err(OTHER_PLATFORM.to_owned()));
-    assert_eq!(exporter.degradation(), result.err());
+    assert_eq!(result, Err(OTHER_PLATFORM.into()));
+    assert_eq!(exporter.degradation().as_deref(), Some(OTHER_PLATFORM));
 }
 
 #[test]

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{fs, io};
 
+use component::ClassifiedError;
 use gix::ObjectId;
 use tokio::time::{Instant, timeout_at};
 
@@ -35,7 +36,7 @@ pub(super) struct Checkout<'a> {
 
 impl Checkout<'_> {
     /// Checks out a commit of the repository in `objects`, replacing any earlier checkout of it.
-    pub async fn run(&self, objects: PathBuf, commit: ObjectId) -> Result<(), String> {
+    pub async fn run(&self, objects: PathBuf, commit: ObjectId) -> Result<(), ClassifiedError> {
         let staging = self.workspace.unique_path();
         let tree = Tree::new(staging.clone(), self.workspace.scratch());
         let (tree, submodules) = add(tree, objects, commit, PathBuf::new()).await?;
@@ -44,7 +45,7 @@ impl Checkout<'_> {
         blocking(move || finish(tree, &root, &path, failure)).await?;
         // These renames are not in a blocking task, which could race with the removal of the workspace.
         let dir = self.cache.join(commit.to_string());
-        let with_path = |error: io::Error| format!("{}: {error}", dir.display());
+        let with_path = |error: io::Error| net::classified(error).context(dir.display());
         if dir.exists() {
             fs::rename(&dir, self.workspace.unique_path()).map_err(with_path)?;
         }
@@ -57,7 +58,7 @@ impl Checkout<'_> {
         &self,
         mut tree: Tree,
         submodules: Vec<Submodule>,
-    ) -> Result<(Tree, Option<String>), String> {
+    ) -> Result<(Tree, Option<ClassifiedError>), ClassifiedError> {
         // Each submodule is paired with its parent, unless that is the configured repository.
         let mut pending: Vec<(Option<Arc<Repository>>, Submodule)> =
             submodules.into_iter().map(|submodule| (None, submodule)).collect();
@@ -65,13 +66,14 @@ impl Checkout<'_> {
         while let Some((parent, submodule)) = pending.pop() {
             count += 1;
             if count > MAX_SUBMODULES {
-                let error = format!("the repository has more than {MAX_SUBMODULES} submodules");
+                let error: ClassifiedError =
+                    format!("the repository has more than {MAX_SUBMODULES} submodules").into();
                 tracing::warn!(%error, "skipping the remaining submodules");
                 return Ok((tree, failure.or(Some(error))));
             }
             let fetch = self.fetch_submodule(parent.as_deref().unwrap_or(self.repository), &submodule);
             let fetched = timeout_at(self.submodule_deadline, fetch).await;
-            match fetched.unwrap_or_else(|_| Err("fetch timed out".to_owned())) {
+            match fetched.unwrap_or_else(|_| Err("fetch timed out".into())) {
                 Ok((repository, objects)) => {
                     let (extended, nested) = add(tree, objects, submodule.commit, submodule.path).await?;
                     tree = extended;
@@ -79,7 +81,7 @@ impl Checkout<'_> {
                     pending.extend(nested.into_iter().map(|nested| (Some(Arc::clone(&repository)), nested)));
                 }
                 Err(error) => {
-                    let error = format!("submodule {}: {error}", submodule.path.display());
+                    let error = error.context(format_args!("submodule {}", submodule.path.display()));
                     tracing::warn!(%error, "skipping a submodule that cannot be fetched");
                     failure = failure.or(Some(error));
                 }
@@ -92,14 +94,14 @@ impl Checkout<'_> {
         &self,
         parent: &Repository,
         submodule: &Submodule,
-    ) -> Result<(Repository, PathBuf), String> {
+    ) -> Result<(Repository, PathBuf), ClassifiedError> {
         let mut repository = parent.submodule(&submodule.url, self.arguments, self.cache)?;
         let revision = repository.resolve(&submodule.commit.to_string()).await?;
         let objects = repository.fetch(&revision, self.workspace).await?;
         let commit = submodule.commit;
         let objects = blocking(move || {
             let exists = super::fetch::open(&objects)?.has_object(commit);
-            if exists { Ok(objects) } else { Err(format!("the repository has no commit {commit}")) }
+            if exists { Ok(objects) } else { Err(format!("the repository has no commit {commit}").into()) }
         });
         Ok((repository, objects.await?))
     }
@@ -110,7 +112,7 @@ async fn add(
     objects: PathBuf,
     commit: ObjectId,
     dir: PathBuf,
-) -> Result<(Tree, Vec<Submodule>), String> {
+) -> Result<(Tree, Vec<Submodule>), ClassifiedError> {
     blocking(move || {
         let submodules = tree.add(&objects, commit, &dir)?;
         Ok((tree, submodules))
@@ -119,8 +121,13 @@ async fn add(
 }
 
 /// Creates the links and the checksum. Fails if the module at `path` may need a submodule that was skipped.
-fn finish(tree: Tree, root: &Path, path: &str, submodule_failure: Option<String>) -> Result<(), String> {
-    let with_path = |error: io::Error| format!("{}: {error}", root.display());
+fn finish(
+    tree: Tree,
+    root: &Path,
+    path: &str,
+    submodule_failure: Option<ClassifiedError>,
+) -> Result<(), ClassifiedError> {
+    let with_path = |error: io::Error| net::classified(error).context(root.display());
     let omitted = tree.create_links().map_err(with_path)?;
     if let Some(first) = omitted.first() {
         let (count, first) = (omitted.len(), first.display());

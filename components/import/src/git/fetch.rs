@@ -8,6 +8,7 @@ use std::ops::ControlFlow;
 use std::path::Path;
 use std::rc::Rc;
 
+use component::ClassifiedError;
 use gix::ObjectId;
 use gix::protocol::fetch::{Arguments, Response};
 use gix::protocol::handshake::refs::from_v1_refs_received_as_part_of_handshake_and_capabilities as parse_refs;
@@ -51,7 +52,7 @@ impl Advertisement {
 }
 
 /// Parses the advertisement. This bypasses the handshake of `gix::protocol`, which calls credential helpers.
-pub(super) fn handshake(transport: &mut Transport) -> Result<Advertisement, String> {
+pub(super) fn handshake(transport: &mut Transport) -> Result<Advertisement, ClassifiedError> {
     let response = transport.handshake(Service::UploadPack, &[]).map_err(describe)?;
     let mut lines = response.refs.ok_or("the server supports only version 2 of the Git protocol")?;
     // Symbolic references are not needed, and gix panics if the capabilities name one that is not listed.
@@ -73,7 +74,7 @@ pub(super) fn fetch(
     is_shallow: bool,
     dir: &Path,
     scratch: &Scratch,
-) -> Result<(), String> {
+) -> Result<(), ClassifiedError> {
     let capabilities = handshake(&mut transport)?.capabilities;
     let supported = CAPABILITIES.into_iter().filter(|name| capabilities.contains(name));
     let mut features: Vec<(&'static str, Option<String>)> = supported.map(|name| (name, None)).collect();
@@ -88,12 +89,12 @@ pub(super) fn fetch(
     let mut reader = arguments.send(&mut transport, true).map_err(describe)?;
     let response = Response::from_line_reader(Protocol::V1, &mut reader, true, false).map_err(describe)?;
     if !response.has_pack() {
-        return Err("the server sent no packfile".to_owned());
+        return Err("the server sent no packfile".into());
     }
     if let Some(Ok(Ok(line))) = reader.peek_data_line()
         && let Some(message) = line.strip_prefix(b"ERR ")
     {
-        return Err(String::from_utf8_lossy(message).trim().to_owned());
+        return Err(String::from_utf8_lossy(message).trim().into());
     }
     let server_error = Rc::new(RefCell::new(None::<String>));
     if capabilities.contains("side-band-64k") {
@@ -111,9 +112,10 @@ pub(super) fn fetch(
     create(dir)?;
     let pack_path = dir.join("objects/pack/pack-fetched.pack");
     let received = File::create(&pack_path).and_then(|mut file| io::copy(&mut reader, &mut file));
-    received.map_err(|error| server_error.take().unwrap_or_else(|| describe(error)))?;
+    received.map_err(|error| server_error.take().map_or_else(|| describe(error), Into::into))?;
 
-    pack::write_index(&pack_path, scratch).map_err(|error| format!("failed to read the packfile: {error}"))
+    pack::write_index(&pack_path, scratch)
+        .map_err(|error| net::classified(error).context("failed to read the packfile"))
 }
 
 /// Returns options that ignore the environment and the system's and user's Git configuration.
@@ -122,8 +124,8 @@ fn isolated() -> gix::open::Options {
     gix::open::Options::isolated().config_overrides([limit])
 }
 
-fn create(dir: &Path) -> Result<(), String> {
-    let with_path = |error: io::Error| format!("{}: {error}", dir.display());
+fn create(dir: &Path) -> Result<(), ClassifiedError> {
+    let with_path = |error: io::Error| net::classified(error).context(dir.display());
     std::fs::create_dir_all(dir).map_err(with_path)?;
     let options = gix::create::Options::default();
     gix::ThreadSafeRepository::init_opts(dir, gix::create::Kind::Bare, options, isolated())
@@ -132,7 +134,7 @@ fn create(dir: &Path) -> Result<(), String> {
 }
 
 /// Opens a repository on disk.
-pub(super) fn open(dir: &Path) -> Result<gix::Repository, String> {
+pub(super) fn open(dir: &Path) -> Result<gix::Repository, ClassifiedError> {
     gix::open_opts(dir, isolated()).map_err(describe)
 }
 

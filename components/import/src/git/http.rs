@@ -3,6 +3,7 @@
 use std::io::Write;
 
 use bytes::Bytes;
+use component::{ClassifiedError, ErrorKind};
 use http::{Request, Response, StatusCode, header};
 use http_body_util::Full;
 use net::{BasicAuth, BodyError, Client, ClientOptions, HttpClientConfig, HttpUrl, ResponseBody};
@@ -66,13 +67,13 @@ impl Http {
     }
 
     /// Fetches the reference list, following redirects. Later requests go to the final location.
-    pub async fn references(&mut self, limit: usize) -> Result<Bytes, String> {
+    pub async fn references(&mut self, limit: usize) -> Result<Bytes, ClassifiedError> {
         // A redirect may be temporary, so each poll starts at the configured URL.
         self.redirected = None;
         for _ in 0..MAX_REDIRECTS {
             let current = self.current();
             let request = current.request("GET", REFERENCES, Bytes::new())?;
-            let response = current.client.send(request).await.map_err(|error| error.to_string())?;
+            let response = current.client.send(request).await.map_err(net::classified)?;
             if !response.status().is_redirection() {
                 check_status(&response)?;
                 let body = net::read_body(response, limit).await.map_err(|error| error.to_string())?;
@@ -91,11 +92,12 @@ impl Http {
                     "the server redirects to a page or an unencrypted URL at {}; set the repository's new \
                      URL, and basic_auth if the repository is private",
                     location.origin().ascii_serialization()
-                ));
+                )
+                .into());
             };
             self.redirected = Some(Box::new(current.related(&base)?));
         }
-        Err("too many redirects".to_owned())
+        Err("too many redirects".into())
     }
 
     /// Sends a request to `git-upload-pack`, and writes the response to `output`.
@@ -104,21 +106,26 @@ impl Http {
         body: String,
         limit: usize,
         output: &mut (dyn Write + Send),
-    ) -> Result<(), String> {
+    ) -> Result<(), ClassifiedError> {
         let current = self.current();
         let mut request = current.request("POST", "git-upload-pack", body.into())?;
         let content_type = header::HeaderValue::from_static("application/x-git-upload-pack-request");
         request.headers_mut().insert(header::CONTENT_TYPE, content_type);
 
-        let response = current.client.send(request).await.map_err(|error| error.to_string())?;
+        let response = current.client.send(request).await.map_err(net::classified)?;
         check_status(&response)?;
 
+        // The callback of `stream_body` can return only a message.
+        let mut kind = ErrorKind::Other;
         let streamed = net::stream_body(response, limit, |data| {
-            output
-                .write_all(data)
-                .map_err(|error| BodyError::Rejected(format!("failed to store the response: {error}")))
-        });
-        streamed.await.map_err(|error| error.to_string())
+            output.write_all(data).map_err(|error| {
+                kind = ErrorKind::of_io(&error);
+                BodyError::Rejected(format!("failed to store the response: {error}"))
+            })
+        })
+        .await;
+
+        streamed.map_err(|error| kind.error(error.to_string()))
     }
 
     fn current(&self) -> &Self {
@@ -136,14 +143,19 @@ fn is_downgrade(from: &Url, to: &Url) -> bool {
     from.scheme() == "https" && to.scheme() != "https"
 }
 
-fn check_status(response: &Response<ResponseBody>) -> Result<(), String> {
-    match response.status() {
+fn check_status(response: &Response<ResponseBody>) -> Result<(), ClassifiedError> {
+    let status = response.status();
+
+    match status {
         StatusCode::OK => Ok(()),
         StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN | StatusCode::NOT_FOUND => {
             // Servers return 404 for private repositories too.
-            Err(format!("{}; check the URL, and basic_auth if the repository is private", response.status()))
+            let message = format!("{status}; check the URL, and basic_auth if the repository is private");
+            Err(ErrorKind::of_status(status.as_u16()).error(message))
         }
-        status => Err(format!("unexpected status code {status}")),
+        status => {
+            Err(ErrorKind::of_status(status.as_u16()).error(format!("unexpected status code {status}")))
+        }
     }
 }
 

@@ -23,7 +23,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use component::remote::Remote;
-use component::{ClassifiedError, ModuleSource, Setup, SourceStatus};
+use component::{ClassifiedError, ErrorKind, ModuleSource, Setup, SourceStatus};
 use gix::ObjectId;
 use net::HttpUrl;
 use syntax::{Block, Secret};
@@ -186,13 +186,15 @@ impl Remote for Git {
 
     async fn read(&mut self) -> Result<Option<Exports>, ClassifiedError> {
         let read = tokio::time::timeout(FETCH_TIMEOUT, self.update()).await;
-        let read = read.unwrap_or_else(|_| Err(format!("fetch timed out after {FETCH_TIMEOUT:?}")));
-        read.map_err(|error| format!("{}: {error}", self.repository.redacted_url()).into())
+        let read = read.unwrap_or_else(|_| {
+            Err(ErrorKind::Timeout.error(format!("fetch timed out after {FETCH_TIMEOUT:?}")))
+        });
+        read.map_err(|error| error.context(self.repository.redacted_url()))
     }
 }
 
 impl Git {
-    async fn update(&mut self) -> Result<Option<Exports>, String> {
+    async fn update(&mut self) -> Result<Option<Exports>, ClassifiedError> {
         let submodule_deadline = Instant::now() + SUBMODULE_TIMEOUT;
         let revision = self.repository.resolve(&self.arguments.revision).await?;
         let workspace = Workspace::new(&self.dir);
@@ -210,7 +212,8 @@ impl Git {
         let dir = self.dir.join(&commit);
         let cached = dir.clone();
         blocking(move || {
-            checksum::remove_if_corrupt(&cached).map_err(|error| format!("{}: {error}", cached.display()))
+            checksum::remove_if_corrupt(&cached)
+                .map_err(|error| net::classified(error).context(cached.display()))
         })
         .await?;
         if !checkout::is_complete(&dir) {
@@ -224,7 +227,7 @@ impl Git {
                 keep.extend(self.last_exported.as_ref().map(|(exported, _)| exported.clone()));
                 blocking(move || {
                     checkout::remove_others(&cache, &keep)
-                        .map_err(|error| format!("{}: {error}", cache.display()))
+                        .map_err(|error| net::classified(error).context(cache.display()))
                 })
                 .await?;
             }
@@ -247,7 +250,7 @@ impl Git {
         &mut self,
         revision: &Revision,
         workspace: &Workspace,
-    ) -> Result<(Option<ObjectId>, Option<PathBuf>), String> {
+    ) -> Result<(Option<ObjectId>, Option<PathBuf>), ClassifiedError> {
         if revision.commit.is_some() {
             return Ok((revision.commit, None));
         }
@@ -269,13 +272,13 @@ impl Git {
 
 /// Runs a job on a blocking thread.
 async fn blocking<T: Send + 'static>(
-    job: impl FnOnce() -> Result<T, String> + Send + 'static,
-) -> Result<T, String> {
-    attribution::spawn_blocking(job).await.map_err(|error| error.to_string())?
+    job: impl FnOnce() -> Result<T, ClassifiedError> + Send + 'static,
+) -> Result<T, ClassifiedError> {
+    attribution::spawn_blocking(job).await.map_err(net::classified)?
 }
 
 /// Formats an error of gix with its causes.
-fn describe(error: impl std::error::Error) -> String {
+fn describe(error: impl std::error::Error + 'static) -> ClassifiedError {
     let mut message = error.to_string();
     let mut source = error.source();
     while let Some(cause) = source {
@@ -285,12 +288,13 @@ fn describe(error: impl std::error::Error) -> String {
         }
         source = cause.source();
     }
-    message
+
+    net::classify(&error).error(message)
 }
 
 /// Reads the file at `path`, or the `*.alloy` files in that directory. Returns their repository paths and
 /// contents.
-fn files(root: &Path, path: &str) -> Result<Vec<(String, String)>, String> {
+fn files(root: &Path, path: &str) -> Result<Vec<(String, String)>, ClassifiedError> {
     let relative = path.trim_matches('/');
     let full_path = root.join(relative);
     let contained_path = full_path
@@ -298,11 +302,13 @@ fn files(root: &Path, path: &str) -> Result<Vec<(String, String)>, String> {
         .ok()
         .filter(|full_path| root.canonicalize().is_ok_and(|root| full_path.starts_with(root)));
     let Some(full_path) = contained_path else {
-        return Err(format!("{path} is not in the repository, or is a symbolic link to a path outside it"));
+        return Err(
+            format!("{path} is not in the repository, or is a symbolic link to a path outside it").into()
+        );
     };
     let mut names = vec![relative.to_owned()];
     if full_path.is_dir() {
-        let entries = std::fs::read_dir(&full_path).map_err(|error| format!("{path}: {error}"))?;
+        let entries = std::fs::read_dir(&full_path).map_err(|error| net::classified(error).context(path))?;
         let entries = entries.flatten().filter(|entry| !entry.path().is_dir());
         let file_names = entries.map(|entry| entry.file_name().to_string_lossy().into_owned());
         names = file_names.filter(|name| name.ends_with(".alloy") && !name.starts_with('.')).collect();
@@ -311,11 +317,11 @@ fn files(root: &Path, path: &str) -> Result<Vec<(String, String)>, String> {
             *name = format!("{relative}/{name}").trim_start_matches("./").trim_start_matches('/').to_owned();
         }
         if names.is_empty() {
-            return Err(format!("the directory {path} contains no *.alloy files"));
+            return Err(format!("the directory {path} contains no *.alloy files").into());
         }
     }
     let read = |name: String| {
-        let bytes = std::fs::read(root.join(&name)).map_err(|error| format!("{name}: {error}"))?;
+        let bytes = std::fs::read(root.join(&name)).map_err(|error| net::classified(error).context(name))?;
         let text = syntax::source_from_bytes(&name, &bytes).map_err(|error| error.to_string())?.into_owned();
         Ok((name, text))
     };

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
+use component::ClassifiedError;
 use gix::ObjectId;
 use net::Environment;
 
@@ -93,7 +94,7 @@ impl Repository {
     }
 
     /// Resolves a revision as a tag, a branch, another reference or a commit, in this order.
-    pub async fn resolve(&mut self, revision: &str) -> Result<Revision, String> {
+    pub async fn resolve(&mut self, revision: &str) -> Result<Revision, ClassifiedError> {
         let revision = revision.to_owned();
         match self {
             Self::Local(path) => {
@@ -111,7 +112,11 @@ impl Repository {
     }
 
     /// Returns the directory of a repository that contains the revision, fetching it if necessary.
-    pub async fn fetch(&self, revision: &Revision, workspace: &Workspace) -> Result<PathBuf, String> {
+    pub async fn fetch(
+        &self,
+        revision: &Revision,
+        workspace: &Workspace,
+    ) -> Result<PathBuf, ClassifiedError> {
         let server = match self {
             Self::Local(path) => return Ok(path.clone()),
             Self::Remote(server) => server,
@@ -152,9 +157,11 @@ fn candidates(name: &str) -> Vec<String> {
     names
 }
 
-fn resolve_local(path: &Path, revision: &str) -> Result<Revision, String> {
+fn resolve_local(path: &Path, revision: &str) -> Result<Revision, ClassifiedError> {
     let repository = fetch::open(path).map_err(|error| {
-        format!("{error}; set the directory of a Git repository, or write https://HOST/PATH.git")
+        let message =
+            format!("{error}; set the directory of a Git repository, or write https://HOST/PATH.git");
+        error.kind.error(message)
     })?;
     let (name, suffix) = split(revision);
     let mut names = candidates(name);
@@ -165,7 +172,7 @@ fn resolve_local(path: &Path, revision: &str) -> Result<Revision, String> {
     Ok(Revision { commit: Some(commit.ok_or_else(|| unknown_revision(revision))?), ..Revision::default() })
 }
 
-fn resolve_remote(advertisement: &fetch::Advertisement, revision: &str) -> Result<Revision, String> {
+fn resolve_remote(advertisement: &fetch::Advertisement, revision: &str) -> Result<Revision, ClassifiedError> {
     let (name, suffix) = split(revision);
     let references = &advertisement.references;
     let reference = candidates(name)
@@ -183,7 +190,7 @@ fn resolve_remote(advertisement: &fetch::Advertisement, revision: &str) -> Resul
     let is_id =
         (MIN_ID_LENGTH..=40).contains(&name.len()) && name.bytes().all(|byte| byte.is_ascii_hexdigit());
     if !is_id || references.is_empty() {
-        return Err(unknown_revision(revision));
+        return Err(unknown_revision(revision).into());
     }
     let commit = ObjectId::from_hex(revision.as_bytes()).ok();
     let fetchable = commit.filter(|commit| advertisement.can_fetch(*commit));

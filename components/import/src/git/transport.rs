@@ -9,6 +9,7 @@ use std::io::{self, BufRead, BufReader, Cursor, Read, Seek as _, Write};
 use std::rc::Rc;
 
 use bytes::Bytes;
+use component::ClassifiedError;
 use gix_transport::Protocol;
 use gix_transport::client::blocking_io::http as gix_http;
 use tokio::sync::{mpsc, oneshot};
@@ -40,7 +41,7 @@ type Call = (String, oneshot::Sender<BufReader<ScratchFile>>);
 
 impl Server {
     /// Fetches the reference advertisement.
-    pub async fn advertisement(&mut self) -> Result<Bytes, String> {
+    pub async fn advertisement(&mut self) -> Result<Bytes, ClassifiedError> {
         match self {
             Self::Http(http) => http.references(MAX_REFERENCES).await,
             Self::Ssh(ssh) => {
@@ -57,8 +58,8 @@ impl Server {
         &self,
         advertisement: Bytes,
         scratch: Scratch,
-        job: impl FnOnce(Transport) -> Result<T, String> + Send + 'static,
-    ) -> Result<T, String> {
+        job: impl FnOnce(Transport) -> Result<T, ClassifiedError> + Send + 'static,
+    ) -> Result<T, ClassifiedError> {
         let (calls, mut receiver) = mpsc::channel::<Call>(1);
         let task = spawn(Bridge { advertisement, calls }, job);
 
@@ -67,12 +68,17 @@ impl Server {
             // If the job has ended, its result has the reason.
             let _ = reply.send(response);
         }
-        task.await.map_err(|error| error.to_string())?
+        task.await.map_err(net::classified)?
     }
 
     /// Sends a request to `git-upload-pack`. The response goes to a file, because it may not fit into memory.
-    async fn download(&self, request: String, scratch: &Scratch) -> Result<BufReader<ScratchFile>, String> {
-        let mut file = scratch.file().map_err(|error| format!("failed to store the response: {error}"))?;
+    async fn download(
+        &self,
+        request: String,
+        scratch: &Scratch,
+    ) -> Result<BufReader<ScratchFile>, ClassifiedError> {
+        let mut file =
+            scratch.file().map_err(|error| net::classified(error).context("failed to store the response"))?;
         match self {
             Self::Http(http) => http.upload_pack(request, MAX_PACK, &mut file).await?,
             Self::Ssh(ssh) => ssh.upload_pack(&request, MAX_PACK, &mut file).await?,
@@ -90,16 +96,16 @@ impl Server {
 /// Like [`Server::run`], for a job that only reads the advertisement.
 pub(super) async fn run_offline<T: Send + 'static>(
     advertisement: Bytes,
-    job: impl FnOnce(Transport) -> Result<T, String> + Send + 'static,
-) -> Result<T, String> {
+    job: impl FnOnce(Transport) -> Result<T, ClassifiedError> + Send + 'static,
+) -> Result<T, ClassifiedError> {
     let (calls, _) = mpsc::channel(1);
-    spawn(Bridge { advertisement, calls }, job).await.map_err(|error| error.to_string())?
+    spawn(Bridge { advertisement, calls }, job).await.map_err(net::classified)?
 }
 
 fn spawn<T: Send + 'static>(
     bridge: Bridge,
-    job: impl FnOnce(Transport) -> Result<T, String> + Send + 'static,
-) -> JoinHandle<Result<T, String>> {
+    job: impl FnOnce(Transport) -> Result<T, ClassifiedError> + Send + 'static,
+) -> JoinHandle<Result<T, ClassifiedError>> {
     attribution::spawn_blocking(move || {
         // The bridge ignores this URL. gix never receives the real one or its credentials.
         let url = gix::url::parse("http://repository.invalid/git").map_err(describe)?;

@@ -3,6 +3,7 @@
 use std::path::{Component, Path, PathBuf};
 use std::{fs, io};
 
+use component::ClassifiedError;
 use gix::ObjectId;
 use gix::config::file::Metadata;
 use platform::fs::symlink;
@@ -44,7 +45,12 @@ impl Tree {
     }
 
     /// Writes a commit of the repository in `objects` to the relative path `dir`. Returns its submodules.
-    pub fn add(&mut self, objects: &Path, commit: ObjectId, dir: &Path) -> Result<Vec<Submodule>, String> {
+    pub fn add(
+        &mut self,
+        objects: &Path,
+        commit: ObjectId,
+        dir: &Path,
+    ) -> Result<Vec<Submodule>, ClassifiedError> {
         let repository = fetch::open(objects)?;
         let found =
             repository.find_commit(commit).map_err(|_| format!("the repository has no commit {commit}"))?;
@@ -56,7 +62,7 @@ impl Tree {
         // As in Git, a submodule that `.gitmodules` does not list remains an empty directory.
         let text = fs::read(self.root.join(dir).join(".gitmodules")).unwrap_or_default();
         let config = gix::config::File::from_bytes_no_includes(&text, Metadata::api(), Default::default())
-            .map_err(|error| format!(".gitmodules: {}", describe(error)))?;
+            .map_err(|error| describe(error).context(".gitmodules"))?;
         let mut submodules = Vec::new();
         for section in config.sections_by_name("submodule").into_iter().flatten() {
             let (Some(path), Some(url)) = (section.value("path"), section.value("url")) else { continue };
@@ -75,9 +81,9 @@ impl Tree {
         id: ObjectId,
         dir: &Path,
         depth: usize,
-    ) -> Result<(), String> {
+    ) -> Result<(), ClassifiedError> {
         if depth > MAX_DEPTH {
-            return Err(format!("{} is nested more than {MAX_DEPTH} directories deep", dir.display()));
+            return Err(format!("{} is nested more than {MAX_DEPTH} directories deep", dir.display()).into());
         }
         fs::create_dir_all(self.root.join(dir)).map_err(|error| self.io_error(dir, &error))?;
         let tree = repository.find_tree(id).map_err(describe)?;
@@ -88,7 +94,7 @@ impl Tree {
             let name = path_from_bytes(entry.filename);
             let text = name.to_string_lossy().to_lowercase();
             if !is_safe_name(&text, cfg!(windows)) {
-                return Err(format!("the repository contains an unsafe file name: {text:?}"));
+                return Err(format!("the repository contains an unsafe file name: {text:?}").into());
             }
             let (path, id) = (dir.join(name), entry.oid.to_owned());
             if entry.mode.is_tree() {
@@ -107,7 +113,12 @@ impl Tree {
         Ok(())
     }
 
-    fn write_file(&mut self, repository: &gix::Repository, id: ObjectId, path: &Path) -> Result<(), String> {
+    fn write_file(
+        &mut self,
+        repository: &gix::Repository,
+        id: ObjectId,
+        path: &Path,
+    ) -> Result<(), ClassifiedError> {
         let full_path = self.root.join(path);
 
         // gix rejects an object if it, or one of its delta bases, is too large for the memory limit.
@@ -118,7 +129,7 @@ impl Tree {
 
         let header = repository.find_header(id).map_err(describe)?;
         if !header.kind().is_blob() {
-            return Err(format!("the object of {} is not a file", path.display()));
+            return Err(format!("the object of {} is not a file", path.display()).into());
         }
         self.reserve(usize::try_from(header.size()).unwrap_or(usize::MAX))?;
 
@@ -134,8 +145,9 @@ impl Tree {
         Ok(())
     }
 
-    fn io_error(&self, path: &Path, error: &io::Error) -> String {
-        format!("{}: {error}", self.root.join(path).display())
+    fn io_error(&self, path: &Path, error: &io::Error) -> ClassifiedError {
+        let message = format!("{}: {error}", self.root.join(path).display());
+        net::classify(error).error(message)
     }
 
     /// Creates the symbolic links whose targets exist in the checkout. Returns the paths of the others.

@@ -10,7 +10,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use component::{
-    BuildError, Component, Context, ModuleSourceData, NoExports, RunError, Setup, SourceStatus, WorkOutcome,
+    BuildError, ClassifiedError, Component, Context, ModuleSourceData, NoExports, RunError, Setup,
+    SourceStatus, WorkOutcome,
 };
 use net::HttpClientConfig;
 use proto::collector::{GetConfigResponse, RemoteConfigStatus, RemoteConfigStatuses as Status};
@@ -79,7 +80,7 @@ pub struct RemoteConfig {
     /// The remote configuration that is currently running.
     effective: Option<String>,
     /// The error of the last request, kept so that it is logged once.
-    failure: Option<String>,
+    failure: Option<ClassifiedError>,
 }
 
 impl Component for RemoteConfig {
@@ -145,7 +146,7 @@ impl RemoteConfig {
     }
 
     /// Registers if necessary, and requests the configuration. Returns `None` if it is unchanged.
-    async fn poll(&mut self) -> Result<Option<GetConfigResponse>, String> {
+    async fn poll(&mut self) -> Result<Option<GetConfigResponse>, ClassifiedError> {
         let Some(server) = &self.server else { return Ok(None) };
         if !self.is_registered {
             server.register().await?;
@@ -158,7 +159,7 @@ impl RemoteConfig {
 
     fn handle_response(
         &mut self,
-        response: Result<Option<GetConfigResponse>, String>,
+        response: Result<Option<GetConfigResponse>, ClassifiedError>,
         context: &mut Context<Self>,
     ) {
         self.metrics.attempts.inc();
@@ -184,15 +185,15 @@ impl RemoteConfig {
         }
     }
 
-    fn report_failure(&mut self, error: String, context: &Context<Self>) {
+    fn report_failure(&mut self, error: ClassifiedError, context: &Context<Self>) {
         if self.failure.as_ref() != Some(&error) {
             tracing::error!(
                 component_id = context.setup().id(),
-                error,
+                error = error.message,
                 "failed to fetch the remote configuration; keeping the current one"
             );
         }
-        context.health().unhealthy(format!("keeping the current configuration: {error}"));
+        context.health().unhealthy(error.kind.error(format!("keeping the current configuration: {error}")));
         self.metrics.failures.inc();
         self.failure = Some(error);
     }

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use std::time::Instant;
 
 use bytes::Bytes;
-use component::Setup;
+use component::{ClassifiedError, ErrorKind, Setup};
 use http::{Request, StatusCode, header};
 use http_body_util::Full;
 use net::{Client, ClientOptions, HttpUrl};
@@ -53,7 +53,7 @@ impl Server {
         Ok(Some(Self { client, url, id, name: arguments.name, attributes, reported: Mutex::default() }))
     }
 
-    pub async fn register(&self) -> Result<(), String> {
+    pub async fn register(&self) -> Result<(), ClassifiedError> {
         let request = RegisterCollectorRequest {
             id: self.id.clone(),
             name: self.name.clone(),
@@ -62,7 +62,7 @@ impl Server {
         self.call::<RegisterCollectorResponse>("RegisterCollector", &request).await.map(drop)
     }
 
-    pub async fn unregister(&self) -> Result<(), String> {
+    pub async fn unregister(&self) -> Result<(), ClassifiedError> {
         let request = UnregisterCollectorRequest { id: self.id.clone() };
         self.call::<UnregisterCollectorResponse>("UnregisterCollector", &request).await.map(drop)
     }
@@ -74,7 +74,7 @@ impl Server {
         status: &RemoteConfigStatus,
         effective: Option<&str>,
         metrics: &Metrics,
-    ) -> Result<GetConfigResponse, String> {
+    ) -> Result<GetConfigResponse, ClassifiedError> {
         let mut reported = self.reported.lock().await;
         let effective = effective.map(str::to_owned);
         let request = GetConfigRequest {
@@ -91,36 +91,46 @@ impl Server {
         Ok(response)
     }
 
-    async fn call<A: Message + Default>(&self, method: &str, request: &impl Message) -> Result<A, String> {
+    async fn call<A: Message + Default>(
+        &self,
+        method: &str,
+        request: &impl Message,
+    ) -> Result<A, ClassifiedError> {
         let result = timeout(CALL_TIMEOUT, self.send(method, request)).await;
-        let result = result.unwrap_or_else(|_| Err(format!("no response within {CALL_TIMEOUT:?}")));
-        result.map_err(|error| format!("{} {method}: {error}", self.url))
+        let result = result.unwrap_or_else(|_| {
+            Err(ErrorKind::Timeout.error(format!("no response within {CALL_TIMEOUT:?}")))
+        });
+        result.map_err(|error| error.context(format_args!("{} {method}", self.url)))
     }
 
-    async fn send<A: Message + Default>(&self, method: &str, request: &impl Message) -> Result<A, String> {
+    async fn send<A: Message + Default>(
+        &self,
+        method: &str,
+        request: &impl Message,
+    ) -> Result<A, ClassifiedError> {
         let base = self.url.as_written().trim_end_matches('/');
         let request = Request::post(format!("{base}/collector.v1.CollectorService/{method}"))
             .header(header::CONTENT_TYPE, "application/proto")
             .header("connect-protocol-version", "1")
             .body(Full::new(Bytes::from(request.encode_to_vec())))
             .map_err(|error| error.to_string())?;
-        let response = self.client.send(request).await.map_err(|error| error.to_string())?;
+        let response = self.client.send(request).await.map_err(net::classified)?;
         let status = response.status();
         let body = net::read_body(response, MAX_RESPONSE_BYTES).await.map_err(|error| error.to_string())?;
         if status != StatusCode::OK {
             return Err(format_error(status, &body));
         }
-        A::decode(body).map_err(|error| format!("failed to decode the response: {error}"))
+        A::decode(body).map_err(|error| format!("failed to decode the response: {error}").into())
     }
 }
 
 /// Formats a Connect error body such as `{"code": "unavailable", "message": "…"}`.
-fn format_error(status: StatusCode, body: &[u8]) -> String {
+fn format_error(status: StatusCode, body: &[u8]) -> ClassifiedError {
     let error: Value = serde_json::from_slice(body).unwrap_or_default();
     match (error["code"].as_str(), error["message"].as_str()) {
-        (Some(code), Some(message)) => format!("{code}: {message}"),
-        (Some(code), None) => code.to_owned(),
-        _ => format!("unexpected status code {status}"),
+        (Some(code), Some(message)) => format!("{code}: {message}").into(),
+        (Some(code), None) => code.into(),
+        _ => ErrorKind::of_status(status.as_u16()).error(format!("unexpected status code {status}")),
     }
 }
 

@@ -120,8 +120,8 @@ impl Transform for SecretFilter {
     type Exports = Exports;
 
     fn new(arguments: &Arguments, setup: &Setup) -> Result<Self, BuildError> {
-        let rules = rules::load(&arguments.gitleaks_config)
-            .map_err(|error| BuildError::new(format!("gitleaks_config: {error}")))?;
+        let rules =
+            rules::load(&arguments.gitleaks_config).map_err(|error| error.context("gitleaks_config"))?;
         if !arguments.processing_timeout.is_zero() {
             // Compilation on first use would count toward the timeout of a line.
             for rule in &rules {

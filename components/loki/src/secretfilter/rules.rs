@@ -6,6 +6,7 @@ use std::ops::Range;
 use std::path::Path;
 use std::sync::OnceLock;
 
+use component::ClassifiedError;
 use regex::Regex;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -105,7 +106,7 @@ enum Target {
 ///
 /// # Errors
 /// The file is unreadable or invalid.
-pub(super) fn load(path: &str) -> Result<Vec<Rule>, String> {
+pub(super) fn load(path: &str) -> Result<Vec<Rule>, ClassifiedError> {
     let file = if path.is_empty() { builtin()? } else { read(Path::new(path), 0)? };
     let global_allowlists: Vec<&AllowlistConfig> = file.allowlist.iter().chain(&file.allowlists).collect();
     let mut rules = Vec::new();
@@ -164,9 +165,9 @@ fn parse_table(table: &str) -> Result<Vec<RuleConfig>, String> {
     Ok(rules)
 }
 
-fn read(path: &Path, depth: usize) -> Result<GitleaksConfig, String> {
+fn read(path: &Path, depth: usize) -> Result<GitleaksConfig, ClassifiedError> {
     let with_context = |error: String| format!("{}: {error}", path.display());
-    let text = fs::read_to_string(path).map_err(|error| with_context(error.to_string()))?;
+    let text = fs::read_to_string(path).map_err(|error| net::classified(error).context(path.display()))?;
     let mut file: GitleaksConfig = parse(text.trim_start_matches('\u{feff}')).map_err(with_context)?;
     let base = match &file.extend {
         _ if depth >= MAX_DEPTH => None,

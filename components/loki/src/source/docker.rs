@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
-use component::{BuildError, ProbeEffect, RelabelRules, Setup, Target};
+use component::{BuildError, ClassifiedError, ProbeEffect, RelabelRules, Setup, Target};
 use docker::{Engine, LogChunk, LogStream, State};
 use model::Labels;
 use net::HttpClientConfig;
@@ -117,7 +117,7 @@ impl Remote for Docker {
     fn logs(
         &mut self,
         arguments: &Arguments,
-        _: &mut Vec<String>,
+        _: &mut Vec<ClassifiedError>,
     ) -> Result<Vec<LogTarget<ContainerLog>>, String> {
         let engine = Engine::new(&arguments.host, &arguments.http_client_config)?;
         // A container has one target per port. The one with the lowest fingerprint is used, as in Alloy.
@@ -176,13 +176,13 @@ impl RemoteLog for ContainerLog {
         self.probe
     }
 
-    async fn open(&mut self, from: &Cursor) -> Result<Option<OpenLog>, String> {
+    async fn open(&mut self, from: &Cursor) -> Result<Option<OpenLog>, ClassifiedError> {
         let Some(container) = self.engine.container(&self.id).await? else { return Ok(None) };
         (self.last_state, self.has_tty) = (container.state, container.config.tty);
         self.probe = ProbeEffect::Fails;
 
         let frames = match self.engine.logs(&self.id, container.config.tty, from.since()).await {
-            Err(error) if error.contains(LOGS_UNSUPPORTED) => {
+            Err(error) if error.message.contains(LOGS_UNSUPPORTED) => {
                 let name = container.name.trim_start_matches('/');
                 tracing::warn!(
                     container = name,
@@ -201,7 +201,7 @@ impl RemoteLog for ContainerLog {
         Ok(frames.map(|frames| OpenLog { frames, assembler }))
     }
 
-    async fn read(open: &mut OpenLog) -> Result<Option<Batch>, String> {
+    async fn read(open: &mut OpenLog) -> Result<Option<Batch>, ClassifiedError> {
         loop {
             let Some(next) = open.assembler.wait(open.frames.next()).await else {
                 return Ok(Some(open.assembler.expire().into()));
@@ -221,7 +221,7 @@ impl RemoteLog for ContainerLog {
         open.assembler.newest_time
     }
 
-    async fn fetch_newest_time(&mut self) -> Result<Option<i64>, String> {
+    async fn fetch_newest_time(&mut self) -> Result<Option<i64>, ClassifiedError> {
         let Some(frames) = self.engine.last_log_line(&self.id, self.has_tty).await? else {
             return Ok(None);
         };

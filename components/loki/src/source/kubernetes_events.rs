@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::fmt::Write as _;
 use std::sync::Arc;
 
-use component::{BuildError, Permission, PermissionScope, Setup};
+use component::{BuildError, ClassifiedError, Permission, PermissionScope, Setup};
 use kubernetes::object::Event;
 use kubernetes::{Api, ChangeBatch, Changes, ClientArguments, Query, Watches};
 use model::Labels;
@@ -98,7 +98,7 @@ impl Remote for Events {
     fn logs(
         &mut self,
         arguments: &Arguments,
-        _: &mut Vec<String>,
+        _: &mut Vec<ClassifiedError>,
     ) -> Result<Vec<LogTarget<EventLog>>, String> {
         let api = Watches::shared().api(&arguments.client.access());
         let all_namespaces = [String::new()];
@@ -156,16 +156,14 @@ pub struct EventWatch {
 impl RemoteLog for EventLog {
     type Open = EventWatch;
 
-    async fn open(&mut self, from: &Cursor) -> Result<Option<EventWatch>, String> {
-        let changes = Changes::open(self.api.clone(), self.query.clone(), &from.token).await;
-        let changes = changes.map_err(|error| error.to_string())?;
+    async fn open(&mut self, from: &Cursor) -> Result<Option<EventWatch>, ClassifiedError> {
+        let changes = Changes::open(self.api.clone(), self.query.clone(), &from.token).await?;
         let since = if from.token.is_empty() { from.since() } else { 0 };
         Ok(Some(EventWatch { changes, formatter: self.formatter.clone(), since }))
     }
 
-    async fn read(open: &mut EventWatch) -> Result<Option<Batch>, String> {
-        let ChangeBatch { objects, version, is_partial_list } =
-            open.changes.next().await.map_err(|error| error.to_string())?;
+    async fn read(open: &mut EventWatch) -> Result<Option<Batch>, ClassifiedError> {
+        let ChangeBatch { objects, version, is_partial_list } = open.changes.next().await?;
         let mut batch = Batch { token: version, ..Batch::default() };
         for event in &objects {
             let time = time(event);

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
-use component::{BuildError, Permission, PermissionScope, Setup};
+use component::{BuildError, ClassifiedError, Permission, PermissionScope, Setup};
 use kubernetes::object::{Meta, Namespace, Object, Pod, Resource, nullable};
 use kubernetes::operator::{LabelSelector, Relabeling, relabel_configs};
 use kubernetes::selector::Requirement;
@@ -206,7 +206,7 @@ impl Remote for PodLogsSource {
     fn logs(
         &mut self,
         arguments: &Arguments,
-        target_errors: &mut Vec<String>,
+        target_errors: &mut Vec<ClassifiedError>,
     ) -> Result<Vec<LogTarget<ContainerLog>>, String> {
         if *arguments != self.arguments {
             (self.views, self.arguments) = (Views::new(arguments), arguments.clone());
@@ -218,8 +218,9 @@ impl Remote for PodLogsSource {
             pods.take_status(),
             namespaces.take_status(),
         ];
-        target_errors
-            .extend(statuses.iter().flat_map(|status| status.failure().or_else(|| status.missing())));
+        target_errors.extend(
+            statuses.iter().flat_map(|status| status.failure().or_else(|| status.missing().map(Into::into))),
+        );
         let (selected_namespaces, pods, namespaces) =
             (selected_namespaces.objects(), pods.objects(), namespaces.objects());
         let api = Watches::shared().api(&arguments.client.access());
@@ -232,7 +233,7 @@ impl Remote for PodLogsSource {
             let rule = match PodLogsRule::new(&resource) {
                 Ok(rule) => rule,
                 Err(error) => {
-                    target_errors.push(format!("PodLogs {key}: {error}"));
+                    target_errors.push(format!("PodLogs {key}: {error}").into());
                     continue;
                 }
             };
@@ -251,7 +252,8 @@ impl Remote for PodLogsSource {
                 }
             }
         }
-        let failures: Vec<String> = statuses.iter().filter_map(kubernetes::WatchStatus::failure).collect();
+        let failures = statuses.iter().filter_map(kubernetes::WatchStatus::failure);
+        let failures: Vec<String> = failures.map(|failure| failure.message).collect();
         let is_complete = failures.is_empty()
             && statuses.iter().all(|status| status.is_complete || status.missing().is_some());
         match &self.discovery {

@@ -141,7 +141,7 @@ impl Writer for Write {
         let poster = Poster::new(poster_config, setup)?;
         let connection_check = poster.connection_check();
         let opened =
-            OpenedDelivery::new(&config(name, endpoint, dir), |_| counters).map_err(BuildError::new)?;
+            OpenedDelivery::new(&config(name, endpoint, dir), |_| counters).map_err(net::classified)?;
         let queue = opened.endpoint().clone();
         let scope = TransferScope::new(name, options.tenant.as_ref());
         let transfer = self.transfers.as_ref().map(|transfers| transfers.register(scope, &queue));

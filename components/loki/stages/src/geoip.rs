@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use component::BuildError;
-use maxminddb::Reader;
+use component::{BuildError, ErrorKind};
+use maxminddb::{MaxMindDbError, Reader};
 use serde_json::Value as Json;
 use syntax::Block;
 
@@ -91,8 +91,14 @@ impl GeoIp {
     }
 
     pub(super) fn build(&self, _: &BuildContext<'_>) -> Result<GeoIpStage, BuildError> {
-        let reader = Reader::open_readfile(&self.db)
-            .map_err(|error| BuildError::new(format!("failed to read db {}: {error}", self.db)))?;
+        let reader = Reader::open_readfile(&self.db).map_err(|error| {
+            let kind = match &error {
+                MaxMindDbError::Io(cause) => ErrorKind::of_io(cause),
+                _ => ErrorKind::Other,
+            };
+            kind.error(format!("failed to read db {}: {error}", self.db))
+        })?;
+
         Ok(GeoIpStage {
             reader,
             source: self.source.clone(),

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use component::ClassifiedError;
 use futures_util::future::select_all;
 use kubernetes::{Access, Data, DataKind, Tracker};
 use serde_json::Value;
@@ -61,7 +62,7 @@ impl ReferencedData {
         access: &Access,
         objects: &[Arc<AlertmanagerConfig>],
         trackers: &Trackers,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, ClassifiedError> {
         let mut references = Vec::new();
         for object in objects {
             collect_references(&object.spec["receivers"], &object.metadata.namespace, &mut references);
@@ -79,7 +80,7 @@ impl ReferencedData {
             if let Err(rejection) = &values
                 && rejection.is_transient()
             {
-                return Err(format!("the {kind} {namespace}/{name}: {rejection}"));
+                return Err(rejection.kind.error(format!("the {kind} {namespace}/{name}: {rejection}")));
             }
             data.0.insert((kind, namespace, name), values);
         }

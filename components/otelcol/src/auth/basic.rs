@@ -80,7 +80,7 @@ impl Authenticate for Basic {
     fn client(arguments: &Arguments) -> Result<Client, String> {
         let basic = match &arguments.client_auth {
             Some(client) if !client.username_file.is_empty() => {
-                let username = net::secret_from_file(&client.username_file)?;
+                let username = net::secret_from_file(&client.username_file).map_err(|error| error.message)?;
                 (username.expose().to_owned(), client.password.clone(), client.password_file.clone())
             }
             Some(client) => (client.username.clone(), client.password.clone(), client.password_file.clone()),
@@ -100,7 +100,7 @@ impl Authenticate for Basic {
         if let Some(htpasswd) = &arguments.htpasswd {
             users.add(htpasswd.inline.expose())?;
             if !htpasswd.file.is_empty() {
-                users.add(net::secret_from_file(&htpasswd.file)?.expose())?;
+                users.add(net::secret_from_file(&htpasswd.file).map_err(|error| error.message)?.expose())?;
             }
         }
         if !arguments.username.is_empty() {

@@ -71,8 +71,9 @@ fn open(path: &str) -> Result<Destination, BuildError> {
                 .create(true)
                 .append(true)
                 .open(path.strip_prefix("file://").unwrap_or(path));
-            let file = file
-                .map_err(|error| BuildError::new(format!("output_paths: cannot open {path:?}: {error}")))?;
+            let file = file.map_err(|error| {
+                net::classified(error).context(format_args!("output_paths: cannot open {path:?}"))
+            })?;
             Ok(Box::new(file))
         }
     }

@@ -236,7 +236,7 @@ impl<E: OtlpExporter> Writer for ExportWriter<E> {
             }
         };
         let memory = config.buffer.memory_bytes as u64;
-        let opened = OpenedDelivery::new(&config, |_| counters).map_err(BuildError::new)?;
+        let opened = OpenedDelivery::new(&config, |_| counters).map_err(net::classified)?;
         let queue = opened.endpoint().clone();
         let options = target.options(memory, host, content_type);
         exporter_metrics.update_queue_gauges(&queue.status(), options.capacity);

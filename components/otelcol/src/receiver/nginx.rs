@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use component::Stability;
+use component::{ClassifiedError, ErrorKind, Stability};
 use http::Request;
 use net::{Client, ClientOptions, HttpClientConfig, HttpUrl};
 use otlp::encode::{self, EncodedAttributes, TimeRange};
@@ -86,30 +86,33 @@ impl Poll for Nginx {
         &arguments.output
     }
 
-    async fn collect(&self, time_range: TimeRange) -> Result<Collection, String> {
+    async fn collect(&self, time_range: TimeRange) -> Result<Collection, ClassifiedError> {
         let result = tokio::time::timeout(TIMEOUT, self.read_status()).await;
-        let counts = result.unwrap_or_else(|_| Err(format!("no response within {TIMEOUT:?}")));
+        let counts = result
+            .unwrap_or_else(|_| Err(ErrorKind::Timeout.error(format!("no response within {TIMEOUT:?}"))));
         let counts = counts.map_err(|error| {
-            format!(
+            let message = format!(
                 "failed to read the NGINX status from {}: {error}; check that endpoint is a location with \
                  the stub_status directive",
                 self.url
-            )
+            );
+            error.kind.error(message)
         })?;
         Ok(to_metrics(counts, time_range))
     }
 }
 
 impl Nginx {
-    async fn read_status(&self) -> Result<[u64; 7], String> {
+    async fn read_status(&self) -> Result<[u64; 7], ClassifiedError> {
         let uri = self.url.to_uri().map_err(|error| error.to_string())?;
         let request = Request::get(uri).body(Default::default()).map_err(|error| error.to_string())?;
-        let response = self.client.send(request).await.map_err(|error| error.to_string())?;
+        let response = self.client.send(request).await.map_err(net::classified)?;
         if !response.status().is_success() {
-            return Err(format!("status {}", response.status()));
+            let status = response.status();
+            return Err(ErrorKind::of_status(status.as_u16()).error(format!("status {status}")));
         }
         let body = net::read_body(response, MAX_PAGE_BYTES).await.map_err(|error| error.to_string())?;
-        parse(&String::from_utf8_lossy(&body)).ok_or_else(|| "the response is not a status page".to_owned())
+        parse(&String::from_utf8_lossy(&body)).ok_or_else(|| "the response is not a status page".into())
     }
 }
 

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use cluster::{Cluster, Leadership};
 use component::{
-    BuildError, Component, Context, FailureLog, Fanout, NoExports, RunError, Setup, Stability, WorkOutcome,
+    BuildError, ClassifiedError, Component, Context, FailureLog, Fanout, NoExports, RunError, Setup,
+    Stability, WorkOutcome,
 };
 use otlp::encode::TimeRange;
 use otlp::{Kind, Otlp};
@@ -33,7 +34,7 @@ pub(crate) struct Collection {
     pub request: Vec<u8>,
     pub points: usize,
     /// The reason why some metrics are missing.
-    pub partial_error: Option<String>,
+    pub partial_error: Option<ClassifiedError>,
 }
 
 /// A source of metrics that is polled. Each set of arguments gets a new instance.
@@ -49,7 +50,10 @@ pub(crate) trait Poll: Sized + Send + Sync + 'static {
     fn output(arguments: &Self::Arguments) -> &Output;
 
     /// Collects the metrics. The future is dropped when the arguments change or the component stops.
-    fn collect(&self, time_range: TimeRange) -> impl Future<Output = Result<Collection, String>> + Send;
+    fn collect(
+        &self,
+        time_range: TimeRange,
+    ) -> impl Future<Output = Result<Collection, ClassifiedError>> + Send;
 }
 
 /// Validates the argument `collection_interval`.
@@ -152,24 +156,24 @@ impl<P: Poll> Polling<P> {
                 setup.health().healthy("collecting");
             }
             Ok(Some(warning)) => {
-                log.update(setup.id(), &warning);
+                log.update(setup.id(), &warning.message);
                 setup.health().degraded(warning);
             }
             Err(error) => {
-                log.update(setup.id(), &error);
+                log.update(setup.id(), &error.message);
                 setup.health().unhealthy(error);
             }
         }
     }
 
     /// Forwards the metrics. Returns the reason if some of them are missing or were dropped.
-    fn forward(&self, collection: Collection) -> Option<String> {
+    fn forward(&self, collection: Collection) -> Option<ClassifiedError> {
         let Collection { request, points, partial_error } = collection;
         if points > 0
             && let Err(capacity) = self.next.send(generated_telemetry(Kind::Metrics, request, points))
         {
             self.rejected.inc_by(points as u64);
-            return Some(format!("dropped a collection: {capacity}; check the downstream components"));
+            return Some(format!("dropped a collection: {capacity}; check the downstream components").into());
         }
         self.accepted.inc_by(points as u64);
         partial_error

@@ -26,8 +26,8 @@ use std::time::{Duration, SystemTime};
 
 use cluster::{Cluster, DiscoveryStatus};
 use component::{
-    BuildError, Component, Context, Event, FailureLog, NoExports, Permission, PermissionScope, RunError,
-    Services, Setup, Stop,
+    BuildError, ClassifiedError, Component, Context, Event, FailureLog, NoExports, Permission,
+    PermissionScope, RunError, Services, Setup, Stop,
 };
 use futures_util::future::join_all;
 use kubernetes::object::Object;
@@ -45,7 +45,7 @@ use job::{EndpointRole, Job, JobBuilder, JobSource};
 use monitors::Monitors;
 use running::RunningJob;
 pub use scrape_class::{ClassMetadata, ScrapeClass};
-use secrets::{LOADING, Secrets};
+use secrets::Secrets;
 pub use spec::{PodMonitor, Probe, ScrapeConfig, ServiceMonitor};
 use targets::MonitorTargets;
 
@@ -325,6 +325,7 @@ impl<K: MonitorKind> Operator<K> {
         let now = jiff::Timestamp::try_from(SystemTime::now()).unwrap_or_default().to_string();
         let mut stale_jobs = std::mem::take(&mut self.jobs);
         let mut infos = Vec::new();
+        let mut failed = Vec::new();
         for parsed in self.monitors.iter() {
             let (namespace, name) = parsed.monitor.namespaced_name();
             let mut info = MonitorInfo {
@@ -349,9 +350,12 @@ impl<K: MonitorKind> Operator<K> {
                 errors.extend(source_errors.map(|error| format!("{name}: {error}")));
             }
             info.reconcile_error = errors.join("; ");
+            if !errors.is_empty() && !parsed.awaits_secrets {
+                failed.push(info.clone());
+            }
             infos.push(info);
         }
-        self.log_errors(&infos, setup);
+        self.log_errors(&failed, setup);
         self.monitor_infos = infos;
         for job in stale_jobs.into_values() {
             self.stopping_jobs.spawn(attribution::inherit(job.stop(Stop::Removed)));
@@ -382,11 +386,9 @@ impl<K: MonitorKind> Operator<K> {
     }
 
     /// Logs each error once.
-    fn log_errors(&mut self, infos: &[MonitorInfo], setup: &Setup) {
+    fn log_errors(&mut self, failed: &[MonitorInfo], setup: &Setup) {
         let mut current = BTreeSet::new();
-        let is_error =
-            |info: &&MonitorInfo| !info.reconcile_error.is_empty() && !info.reconcile_error.contains(LOADING);
-        for MonitorInfo { namespace, name, reconcile_error: error, .. } in infos.iter().filter(is_error) {
+        for MonitorInfo { namespace, name, reconcile_error: error, .. } in failed {
             let entry = (namespace.clone(), name.clone(), error.clone());
             if !self.logged_errors.contains(&entry) {
                 let (component_id, kind) = (setup.id(), K::RESOURCE.plural);
@@ -398,7 +400,8 @@ impl<K: MonitorKind> Operator<K> {
     }
 
     fn report_health(&mut self, setup: &Setup, statuses: &[WatchStatus], monitors_synced: bool) {
-        let failures: Vec<String> = statuses.iter().filter_map(WatchStatus::failure).collect();
+        let errors: Vec<ClassifiedError> = statuses.iter().filter_map(WatchStatus::failure).collect();
+        let failures: Vec<String> = errors.iter().map(ToString::to_string).collect();
         let missing: Vec<String> = statuses.iter().filter_map(WatchStatus::missing).collect();
         self.failure_log.update(setup.id(), &failures.join("; "));
         let is_clustered = self.arguments.clustering.as_ref().is_some_and(|clustering| clustering.enabled);
@@ -409,7 +412,7 @@ impl<K: MonitorKind> Operator<K> {
             None => {}
         }
         if !failures.is_empty() {
-            return setup.health().unhealthy(failures.join("; "));
+            return setup.health().unhealthy(ClassifiedError::join(&errors));
         }
         if !monitors_synced {
             return setup.health().healthy(format!("loading {}", K::RESOURCE.plural));
@@ -421,8 +424,8 @@ impl<K: MonitorKind> Operator<K> {
             self.monitor_infos.iter().filter(|info| info.targets == 0 && info.reconcile_error.is_empty());
         let unhealthy_jobs =
             self.jobs.iter().filter(|(_, job)| job.health().state == component::HealthState::Unhealthy);
-        let unhealthy_jobs: Vec<(&String, String)> =
-            unhealthy_jobs.map(|(name, job)| (name, job.health().message)).collect();
+        let unhealthy_jobs: Vec<(&String, ClassifiedError)> =
+            unhealthy_jobs.map(|(name, job)| (name, job.health().error())).collect();
         let targets: usize = self.jobs.values().map(RunningJob::targets).sum();
         let mut parts =
             vec![format!("{} {} with {targets} targets", self.monitor_infos.len(), K::RESOURCE.plural)];
@@ -446,10 +449,10 @@ impl<K: MonitorKind> Operator<K> {
             parts.push(format!("{} jobs are unhealthy, for example {name}: {reason}", unhealthy_jobs.len()));
         }
         let parts = parts.join(", ");
-        if !unhealthy_jobs.is_empty()
+        if let Some((_, reason)) = unhealthy_jobs.first()
             && unhealthy_jobs.len() == self.jobs.values().filter(|job| job.targets() > 0).count()
         {
-            setup.health().unhealthy(parts);
+            setup.health().unhealthy(reason.kind.error(parts));
         } else {
             setup.health().healthy(parts);
         }

@@ -26,6 +26,8 @@ pub(super) struct ParsedMonitor<K> {
     pub jobs: BTreeMap<String, Arc<Job>>,
     /// The monitor's errors.
     pub errors: Vec<String>,
+    /// Whether a secret was still loading, so that the errors may be temporary.
+    pub awaits_secrets: bool,
     /// The Secrets and ConfigMaps that it refers to, and the generation at which they were read.
     references: Vec<ObjectRef>,
     generation: u64,
@@ -151,6 +153,7 @@ impl<K: MonitorKind> ParsedMonitor<K> {
         errors.extend(unread::warnings(monitor.spec(), K::FIELDS, builder.options));
 
         let references = builder.secrets.take_requested();
-        Self { monitor: monitor.clone(), jobs, errors, references, generation, job_count }
+        let awaits_secrets = builder.secrets.take_incomplete();
+        Self { monitor: monitor.clone(), jobs, errors, awaits_secrets, references, generation, job_count }
     }
 }

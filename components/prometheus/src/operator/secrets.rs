@@ -3,7 +3,7 @@
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 pub use kubernetes::DataKind;
 use kubernetes::{Access, Data, Tracker};
@@ -13,9 +13,6 @@ use tokio::sync::Notify;
 use tokio::task::JoinSet;
 
 use super::spec::KeySelector;
-
-/// The error text for a value whose first read is in progress.
-pub const LOADING: &str = "is still loading";
 
 /// Kind, namespace and name.
 pub type ObjectRef = (DataKind, String, String);
@@ -29,6 +26,8 @@ pub struct Secrets {
     generation: Arc<AtomicU64>,
     /// The references requested since they were last taken.
     requested: Mutex<Vec<ObjectRef>>,
+    /// Whether a value was requested before its object had loaded, since [`Secrets::take_incomplete`].
+    is_incomplete: AtomicBool,
 }
 
 struct TrackedObject {
@@ -48,6 +47,7 @@ impl Secrets {
             changed: Arc::default(),
             generation: Arc::default(),
             requested: Mutex::default(),
+            is_incomplete: AtomicBool::default(),
         }
     }
 
@@ -63,7 +63,10 @@ impl Secrets {
         let mut objects = self.tracked.lock();
         let tracked = objects.entry(reference).or_insert_with_key(|reference| self.track(reference));
         match &*tracked.values.lock() {
-            None => Err(format!("{kind} {namespace}/{name} {LOADING}")),
+            None => {
+                self.is_incomplete.store(true, Ordering::Relaxed);
+                Err(format!("{kind} {namespace}/{name} is still loading"))
+            }
             Some(Err(error)) => Err(format!("{kind} {namespace}/{name}: {error}")),
             Some(Ok(values)) => values
                 .get(key)
@@ -75,6 +78,11 @@ impl Secrets {
     /// Returns the references requested since the last call.
     pub fn take_requested(&self) -> Vec<ObjectRef> {
         std::mem::take(&mut self.requested.lock())
+    }
+
+    /// Returns whether a value that was requested since the last call was still loading.
+    pub fn take_incomplete(&self) -> bool {
+        self.is_incomplete.swap(false, Ordering::Relaxed)
     }
 
     /// Returns a counter that changes whenever a value is loaded or modified.

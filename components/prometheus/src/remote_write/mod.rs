@@ -160,7 +160,7 @@ impl Writer for RemoteWrite {
         config.retention = *retention;
         let (relabel, external) = (config.relabel.clone(), config.external_labels.clone());
         let delivery =
-            Delivery::start(config, poster, &self.metrics, &Handle::current()).map_err(BuildError::new)?;
+            Delivery::start(config, poster, &self.metrics, &Handle::current()).map_err(net::classified)?;
         let consumer = deduplication::wrap_with_deduplication(
             delivery.consumer(),
             &endpoint.write_relabel_config,

@@ -20,8 +20,8 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use component::{
-    BuildError, Component, Context, Event, Fanout, HealthCause, NoExports, RunError, Setup, Stop,
-    UnstableFeature,
+    BuildError, ClassifiedError, Component, Context, Event, Fanout, HealthCause, NoExports, RunError, Setup,
+    Stop, UnstableFeature,
 };
 use futures_util::future::join_all;
 use model::Batch;
@@ -59,7 +59,7 @@ pub struct Scrape {
     /// Removed replicas that are shutting down.
     stopping_replicas: JoinSet<()>,
     /// Why the latest arguments were rejected.
-    update_error: Option<String>,
+    update_error: Option<ClassifiedError>,
 }
 
 impl Component for Scrape {
@@ -149,7 +149,7 @@ impl Scrape {
         self.update_error = None;
         if let Err(error) = self.try_update(arguments, setup).await {
             setup.health().reject_update(error);
-            self.update_error = Some(setup.health().get().message);
+            self.update_error = Some(setup.health().get().error());
             // Target changes apply even if the other arguments were rejected.
             self.arguments.targets = targets;
             self.apply_targets(setup);
@@ -239,22 +239,22 @@ impl Scrape {
 }
 
 /// Returns why the component is unhealthy, if it is.
-fn failure(overview: &JobOverview) -> Option<(HealthCause, String)> {
+fn failure(overview: &JobOverview) -> Option<(HealthCause, ClassifiedError)> {
     if let Some(invalid) = overview.invalid.as_ref().filter(|invalid| invalid.count == invalid.discovered) {
-        return Some((HealthCause::Other, invalid.to_string()));
+        return Some((HealthCause::Other, invalid.to_string().into()));
     }
     if let Some(capacity) = overview.backpressure {
         let message = format!(
             "samples of {} of {} targets are being rejected: {capacity}",
             overview.backpressured, overview.owned
         );
-        return Some((HealthCause::Other, message));
+        return Some((HealthCause::Other, message.into()));
     }
     if overview.down > 0 && overview.up == 0 {
         let error = overview.error.as_deref().unwrap_or("unknown error");
         return Some((
             HealthCause::AllTargetsDown,
-            format!("all {} targets are down: {error}", overview.down),
+            overview.error_kind.error(format!("all {} targets are down: {error}", overview.down)),
         ));
     }
     None

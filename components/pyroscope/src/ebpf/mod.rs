@@ -142,7 +142,7 @@ impl Ebpf {
                 self.next = next;
                 self.arguments = Arc::new(arguments);
             }
-            Err(error) => setup.health().reject_update(error),
+            Err(error) => setup.health().reject_update(error.to_string()),
         }
     }
 
@@ -160,8 +160,8 @@ impl Ebpf {
 
     fn report_health(&mut self, profiler: &Profiler, setup: &Setup) {
         self.metrics.targets.set(self.arguments.targets.len() as i64);
-        self.failure_log.update(setup.id(), profiler.problem().unwrap_or_default());
-        match (profiler.problem(), profiler.sampled_processes()) {
+        self.failure_log.update(setup.id(), profiler.problem().map_or("", |problem| &problem.message));
+        match (profiler.problem().cloned(), profiler.sampled_processes()) {
             (Some(problem), 0) => setup.health().unhealthy(problem),
             (Some(problem), _) => setup.health().degraded(problem),
             (None, 0) => setup.health().healthy("no local process matches the targets"),

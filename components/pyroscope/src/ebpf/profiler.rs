@@ -5,6 +5,7 @@ use std::fs;
 use std::io;
 use std::time::{Duration, Instant};
 
+use component::ClassifiedError;
 use memory::Reservation;
 use model::Labels;
 use model::profiles::Profile;
@@ -69,7 +70,12 @@ struct EventCount {
 impl Process {
     /// Opens events for new threads and closes those of exited threads. Above half of the limit, only threads
     /// that use CPU time have events.
-    fn scan_threads(&mut self, pid: u32, period: Duration, count: &mut EventCount) -> Result<(), String> {
+    fn scan_threads(
+        &mut self,
+        pid: u32,
+        period: Duration,
+        count: &mut EventCount,
+    ) -> Result<(), ClassifiedError> {
         let ids: HashSet<u32> = numeric_entries(&format!("/proc/{pid}/task")).into_iter().collect();
         let (before, is_scarce) = (self.threads.len(), count.open > count.limit / 2);
         self.threads.retain(|id, thread| {
@@ -100,7 +106,8 @@ impl Process {
                     "only {} threads can be sampled; select fewer targets, or raise --memory.limit and the \
                      limit of open files",
                     count.limit
-                ));
+                )
+                .into());
                 continue;
             }
             let reservation = memory::budget().reserve(RING_BYTES).map_err(|error| error.to_string())?;
@@ -127,7 +134,7 @@ fn has_exited(error: &io::Error) -> bool {
     Errno::from_io_error(error) == Some(Errno::SRCH)
 }
 
-fn describe(pid: u32, error: &io::Error) -> String {
+fn describe(pid: u32, error: &io::Error) -> ClassifiedError {
     let remedy = match error.kind() {
         io::ErrorKind::PermissionDenied => {
             "run the collector as root in a privileged container, or grant it CAP_PERFMON, CAP_SYS_PTRACE, \
@@ -135,7 +142,8 @@ fn describe(pid: u32, error: &io::Error) -> String {
         }
         _ => "check that the kernel supports perf events and that no seccomp filter blocks perf_event_open",
     };
-    format!("cannot sample process {pid}: {error}; {remedy}")
+    let message = format!("cannot sample process {pid}: {error}; {remedy}");
+    net::classify(error).error(message)
 }
 
 /// Profiles the selected processes. All methods that take `&mut self` block.
@@ -150,13 +158,13 @@ pub(super) struct Profiler {
     scanned_at: Option<Instant>,
     /// The start of the collection interval, in milliseconds since the epoch.
     started_at: i64,
-    problem: Option<String>,
+    problem: Option<ClassifiedError>,
 }
 
 impl Profiler {
     /// Returns the reason why a selected thread is not sampled, if there is one.
-    pub fn problem(&self) -> Option<&str> {
-        self.problem.as_deref()
+    pub fn problem(&self) -> Option<&ClassifiedError> {
+        self.problem.as_ref()
     }
 
     pub fn sampled_processes(&self) -> usize {

@@ -35,8 +35,8 @@ fn profile(build: &str, settings: &str, part: &str) -> Option<Stacks> {
         profiler.poll(&arguments);
         program.close_input();
         if let Some(problem) = profiler.problem() {
-            assert!(problem.contains("CAP_PERFMON") && !is_privileged(), "{problem}");
-            missing_prerequisite(problem);
+            assert!(problem.message.contains("CAP_PERFMON") && !is_privileged(), "{problem}");
+            missing_prerequisite(&problem.message);
             return None;
         }
         for (profile, _) in profiler.collect() {

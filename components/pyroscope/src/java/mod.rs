@@ -13,7 +13,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use component::{BuildError, Component, Context, Event, FailureLog, Fanout, NoExports, RunError, Setup};
+use component::{
+    BuildError, ClassifiedError, Component, Context, Event, FailureLog, Fanout, NoExports, RunError, Setup,
+};
 use futures_util::future::join_all;
 use model::Labels;
 use model::flow::Downstream as _;
@@ -51,8 +53,15 @@ pub struct Java {
 /// The task that profiles one process. It finishes its recording and exits when `settings` is dropped.
 struct Worker {
     settings: watch::Sender<Settings>,
-    status: Arc<Mutex<ProfiledTarget>>,
+    status: Arc<Mutex<WorkerStatus>>,
     task: JoinHandle<()>,
+}
+
+#[derive(Default)]
+struct WorkerStatus {
+    total_bytes: u64,
+    /// Why the process cannot be profiled. Its message is empty if it can.
+    error: ClassifiedError,
 }
 
 #[derive(Clone)]
@@ -76,6 +85,14 @@ struct ProfiledTarget {
     error_msg: String,
 }
 
+impl From<(&u32, &Worker)> for ProfiledTarget {
+    fn from((&pid, worker): (&u32, &Worker)) -> Self {
+        let status = worker.status.lock();
+
+        Self { pid: pid.into(), total_bytes: status.total_bytes, error_msg: status.error.message.clone() }
+    }
+}
+
 impl Component for Java {
     const NAME: &'static str = "pyroscope.java";
     type Arguments = Arguments;
@@ -96,8 +113,8 @@ impl Component for Java {
                 event = context.next() => match event {
                     Event::Update(arguments) => self.update(arguments, context.setup()),
                     Event::Debug(reply) => {
-                        let statuses = self.workers.values().map(|worker| worker.status.lock().clone());
-                        reply.send(&DebugInfo { profiled_targets: statuses.collect() });
+                        let targets = self.workers.iter().map(ProfiledTarget::from);
+                        reply.send(&DebugInfo { profiled_targets: targets.collect() });
                     }
                     Event::Stop(_) => break,
                 },
@@ -120,7 +137,7 @@ impl Java {
                 self.arguments = Arc::new(arguments);
                 self.update_workers();
             }
-            Err(error) => setup.health().reject_update(error),
+            Err(error) => setup.health().reject_update(error.to_string()),
         }
     }
 
@@ -144,8 +161,7 @@ impl Java {
                 }
                 None => {
                     let (settings, receiver) = watch::channel(settings);
-                    let status = ProfiledTarget { pid: pid.into(), total_bytes: 0, error_msg: String::new() };
-                    let status = Arc::new(Mutex::new(status));
+                    let status = Arc::new(Mutex::new(WorkerStatus::default()));
                     let task = attribution::spawn(profile(pid, receiver, status.clone()));
                     Worker { settings, status, task }
                 }
@@ -160,23 +176,25 @@ impl Java {
             setup.health().unhealthy(problem);
             return;
         }
-        let errors = self.workers.values().map(|worker| worker.status.lock().error_msg.clone());
-        let errors: Vec<String> = errors.filter(|error| !error.is_empty()).collect();
+        let errors = self.workers.values().map(|worker| worker.status.lock().error.clone());
+        let errors: Vec<_> = errors.filter(|error| !error.message.is_empty()).collect();
         let (failed, total) = (errors.len(), self.workers.len());
         let (problem, is_down) = match (find_library(&self.arguments.dist), errors.first()) {
-            (Err(error), _) => (error, total > 0),
-            (Ok(_), Some(first)) => {
-                (format!("{failed} of {total} processes cannot be profiled: {first}"), failed == total)
-            }
-            (Ok(_), None) if total == 0 && !self.arguments.targets.is_empty() => {
-                (format!("no target has a valid {PID} label; use the targets of discovery.process"), false)
-            }
-            (Ok(_), None) => (String::new(), false),
+            (Err(error), _) => (error.into(), total > 0),
+            (Ok(_), Some(first)) => (
+                first.clone().context(format_args!("{failed} of {total} processes cannot be profiled")),
+                failed == total,
+            ),
+            (Ok(_), None) if total == 0 && !self.arguments.targets.is_empty() => (
+                format!("no target has a valid {PID} label; use the targets of discovery.process").into(),
+                false,
+            ),
+            (Ok(_), None) => (ClassifiedError::default(), false),
         };
-        self.failure_log.update(setup.id(), &problem);
+        self.failure_log.update(setup.id(), &problem.message);
         if is_down {
             setup.health().unhealthy(problem);
-        } else if problem.is_empty() {
+        } else if problem.message.is_empty() {
             setup.health().healthy("profiling");
         } else {
             setup.health().degraded(problem);
@@ -185,34 +203,34 @@ impl Java {
 }
 
 /// Records one interval after another. New arguments apply from the next recording.
-async fn profile(pid: u32, mut settings: watch::Receiver<Settings>, status: Arc<Mutex<ProfiledTarget>>) {
+async fn profile(pid: u32, mut settings: watch::Receiver<Settings>, status: Arc<Mutex<WorkerStatus>>) {
     let mut backoff = MIN_BACKOFF;
-    let mut finish_error = String::new();
+    let mut finish_error = ClassifiedError::default();
     while settings.has_changed().is_ok() {
         let arguments = settings.borrow().arguments.clone();
         let interval = arguments.profiling_config.interval;
         let started = attribution::spawn_blocking(move || Session::start(pid, &arguments)).await;
-        let session = match started.unwrap_or_else(|error| Err(error.to_string())) {
+        let session = match started.unwrap_or_else(|error| Err(error.to_string().into())) {
             Ok(Some(session)) => session,
             result => {
-                status.lock().error_msg = result.err().unwrap_or_default();
+                status.lock().error = result.err().unwrap_or_default();
                 wait(&mut settings, backoff).await;
                 backoff = (2 * backoff).min(interval);
                 continue;
             }
         };
         backoff = MIN_BACKOFF;
-        status.lock().error_msg = std::mem::take(&mut finish_error);
+        status.lock().error = std::mem::take(&mut finish_error);
         wait(&mut settings, interval).await;
 
         let Settings { target, next, .. } = settings.borrow().clone();
         let finished = attribution::spawn_blocking(move || session.finish(&target)).await;
-        match finished.unwrap_or_else(|error| Err(error.to_string())) {
+        match finished.unwrap_or_else(|error| Err(error.to_string().into())) {
             Ok(profiles) => {
                 for profile in profiles {
                     status.lock().total_bytes += profile.body.len() as u64;
                     if let Err(capacity) = next.send(profile) {
-                        finish_error = format!("a profile of process {pid} was dropped: {capacity}");
+                        finish_error = format!("a profile of process {pid} was dropped: {capacity}").into();
                     }
                 }
             }

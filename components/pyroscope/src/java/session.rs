@@ -4,6 +4,7 @@ use std::io::{self, Read as _};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
+use component::ClassifiedError;
 use model::Labels;
 use model::profiles::Profile;
 
@@ -54,11 +55,12 @@ pub(super) struct Session {
 
 impl Session {
     /// Starts a recording. Returns `None` if the process has exited.
-    pub fn start(pid: u32, arguments: &Arguments) -> Result<Option<Self>, String> {
+    pub fn start(pid: u32, arguments: &Arguments) -> Result<Option<Self>, ClassifiedError> {
         let path = find_library(&arguments.dist)?;
         let Some(jvm) = Jvm::open(pid).map_err(|error| describe(pid, &error))? else { return Ok(None) };
-        let library =
-            std::fs::read(&path).map_err(|error| format!("cannot read {}: {error}", path.display()))?;
+        let library = std::fs::read(&path).map_err(|error| {
+            net::classified(error).context(format_args!("cannot read {}", path.display()))
+        })?;
         let library = jvm.install(&arguments.tmp_dir, &library).map_err(|error| describe(pid, &error))?;
         let config = &arguments.profiling_config;
         let started = (crate::now(), Instant::now());
@@ -81,7 +83,7 @@ impl Session {
 
     /// Fails if another copy of async-profiler is recording. The copies do not detect each other, so a second
     /// recording would take over the signal handler and the timer of the first.
-    fn check_other_profilers(&self) -> Result<(), String> {
+    fn check_other_profilers(&self) -> Result<(), ClassifiedError> {
         let name = format!("{}.txt", self.stem);
         for library in self.jvm.profilers.iter().filter(|library| **library != self.library) {
             // A copy that does not report its status is assumed to be idle.
@@ -93,13 +95,14 @@ impl Session {
                     "process {} is already being profiled by {library:.200}; stop that profiler, or remove \
                      the process from the targets",
                     self.pid
-                ));
+                )
+                .into());
             }
         }
         Ok(())
     }
 
-    fn call(&self, command: &str) -> Result<(), String> {
+    fn call(&self, command: &str) -> Result<(), ClassifiedError> {
         let result = self.jvm.load_agent(&self.library, &format!("{command},log=/tmp/{}.log", self.stem));
         let log = self.jvm.take_file(&format!("{}.log", self.stem));
         result.map_err(|error| {
@@ -109,26 +112,26 @@ impl Session {
                     "async-profiler failed in process {}: {cause:.200}; check profiling_config, and that no \
                      other profiler is attached",
                     self.pid
-                ),
+                )
+                .into(),
                 None => describe(self.pid, &error),
             }
         })
     }
 
     /// Stops the recording and converts it to one profile per event type.
-    pub fn finish(self, target: &Labels) -> Result<Vec<Profile>, String> {
+    pub fn finish(self, target: &Labels) -> Result<Vec<Profile>, ClassifiedError> {
         let stopped = self.call("stop,jfr,quiet");
         let file = self.jvm.take_file(&format!("{}.jfr", self.stem));
         // A JVM that exits normally completes its recording.
         let has_exited = stopped.is_err() && matches!(Jvm::open(self.pid), Ok(None));
-        let profiles = file.map_err(|error| error.to_string()).and_then(|file| self.read(file, target));
+        let profiles = file.map_err(ClassifiedError::from).and_then(|file| Ok(self.read(file, target)?));
         match profiles {
             Ok(profiles) if !profiles.is_empty() => Ok(profiles),
             _ if has_exited => Ok(Vec::new()),
             Ok(profiles) => stopped.map(|()| profiles),
-            Err(error) => {
-                stopped.and(Err(format!("cannot read the recording of process {}: {error}", self.pid)))
-            }
+            Err(error) => stopped
+                .and(Err(error.context(format_args!("cannot read the recording of process {}", self.pid)))),
         }
     }
 
@@ -163,10 +166,11 @@ impl Session {
     }
 }
 
-fn describe(pid: u32, error: &io::Error) -> String {
+fn describe(pid: u32, error: &io::Error) -> ClassifiedError {
     let remedy = match error.kind() {
         io::ErrorKind::PermissionDenied => "; run the collector as root or as the user of the JVM",
         _ => "",
     };
-    format!("cannot attach to process {pid}: {error}{remedy}")
+    let message = format!("cannot attach to process {pid}: {error}{remedy}");
+    net::classify(error).error(message)
 }

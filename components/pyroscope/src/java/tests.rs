@@ -27,7 +27,7 @@ fn missing_library_and_other_programs_are_reported() {
     let mut program =
         Program::start(Command::new("sh").args(["-c", "echo ready; read line"]).stdin(Stdio::piped()));
     let arguments = decode_arguments(&program, directory.path());
-    let error = || Session::start(program.pid(), &arguments).err().unwrap_or_default();
+    let error = || Session::start(program.pid(), &arguments).err().unwrap_or_default().message;
     assert!(error().contains("extract a release of async-profiler"), "{}", error());
     std::fs::create_dir(directory.path().join("lib")).unwrap();
     std::fs::write(directory.path().join(LIBRARY), "").unwrap();
@@ -93,14 +93,14 @@ fn jvm_is_profiled_unless_it_has_another_profiler_or_disables_attaching() {
 
     let (jvm, other_copy) = (Jvm::open(program.pid()).unwrap().unwrap(), path.join(LIBRARY));
     jvm.load_agent(other_copy.to_str().unwrap(), "start,event=itimer").unwrap();
-    let error = Session::start(program.pid(), &arguments).err().unwrap_or_default();
+    let error = Session::start(program.pid(), &arguments).err().unwrap_or_default().message;
     assert!(error.contains("already being profiled"), "{error}");
     // A killed JVM does not delete its socket.
     std::fs::remove_file(format!("/tmp/.java_pid{}", program.pid())).unwrap();
     drop(program);
 
     let program = start_jvm(path, "-XX:+DisableAttachMechanism");
-    let error = Session::start(program.pid(), &arguments).err().unwrap_or_default();
+    let error = Session::start(program.pid(), &arguments).err().unwrap_or_default().message;
     assert!(error.contains("disabled; remove"), "{error}");
 }
 

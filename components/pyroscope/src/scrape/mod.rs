@@ -17,7 +17,8 @@ use cluster::ownership::{KeySpec, MAX_STATE_BYTES};
 use cluster::slots::SlotNumber;
 use cluster::{ClaimEvent, StartEvent, StopEvent};
 use component::{
-    BuildError, Component, Context, Event, FailureLog, Fanout, NoExports, RunError, Setup, Stop,
+    BuildError, ClassifiedError, Component, Context, ErrorKind, Event, FailureLog, Fanout, NoExports,
+    RunError, Setup, Stop,
 };
 use futures_util::future::join_all;
 use model::flow::Downstream as _;
@@ -54,7 +55,7 @@ pub struct Scrape {
     /// The errors of invalid targets.
     invalid: Vec<String>,
     /// The reason why the latest arguments were rejected.
-    update_error: Option<String>,
+    update_error: Option<ClassifiedError>,
     failure_log: FailureLog,
 }
 
@@ -143,7 +144,7 @@ impl Scrape {
             (Err(error), _) | (_, Err(error)) => {
                 self.arguments.targets = arguments.targets; // Targets are still updated.
                 setup.health().reject_update(error);
-                Some(setup.health().get().message)
+                Some(setup.health().get().error())
             }
         };
         self.claim();
@@ -279,16 +280,17 @@ impl Scrape {
     /// included in the health message, and logged when they change.
     fn report_health(&mut self, setup: &Setup) {
         let loops = self.running.values().flatten();
-        let attempted: Vec<(String, String)> = loops
+        let attempted: Vec<(String, ClassifiedError)> = loops
             .map(|running| (running.spec.redacted_url.clone(), running.status.lock().clone()))
             .filter(|(_, status)| status.started_at > 0)
             .map(|(url, status)| (url, status.error))
             .collect();
-        let down: Vec<&(String, String)> = attempted.iter().filter(|(_, error)| !error.is_empty()).collect();
-        let first = down
-            .iter()
-            .min()
-            .map(|(url, error)| format!("{url}: {}", error.trim_start_matches(&format!("{url}: "))));
+        let down: Vec<_> = attempted.iter().filter(|(_, error)| !error.message.is_empty()).collect();
+
+        let first = down.iter().min();
+        let kind = first.map_or(ErrorKind::Other, |(_, error)| error.kind);
+        let first = first
+            .map(|(url, error)| format!("{url}: {}", error.message.trim_start_matches(&format!("{url}: "))));
         let scrape_error = first.map(|first| {
             format!("{} of {} profiles cannot be scraped, for example {first}", down.len(), attempted.len())
         });
@@ -302,8 +304,10 @@ impl Scrape {
         let has_no_valid_target = !self.invalid.is_empty() && self.specs_by_target.is_empty();
         match &self.update_error {
             Some(update_error) => setup.health().unhealthy(update_error.clone()),
-            None if is_down || has_no_valid_target => setup.health().unhealthy(problems),
-            None if !problems.is_empty() => setup.health().degraded(format!("scraping, but {problems}")),
+            None if is_down || has_no_valid_target => setup.health().unhealthy(kind.error(problems)),
+            None if !problems.is_empty() => {
+                setup.health().degraded(kind.error(format!("scraping, but {problems}")))
+            }
             None => setup.health().healthy("scraping"),
         }
     }
@@ -361,7 +365,7 @@ struct TargetInfo {
 impl From<&ScrapeLoop> for TargetInfo {
     fn from(running: &ScrapeLoop) -> Self {
         let Status { error, started_at, duration } = running.status.lock().clone();
-        let health = match (started_at, error.is_empty()) {
+        let health = match (started_at, error.message.is_empty()) {
             (0, _) => "unknown",
             (_, true) => "up",
             (_, false) => "down",
@@ -371,7 +375,7 @@ impl From<&ScrapeLoop> for TargetInfo {
             url: running.spec.redacted_url.clone(),
             health: health.to_owned(),
             labels: labels.collect(),
-            last_error: error,
+            last_error: error.message,
             last_scrape: jiff::Timestamp::from_millisecond(started_at)
                 .map(|at| at.to_string())
                 .unwrap_or_default(),

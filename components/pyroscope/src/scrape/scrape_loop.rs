@@ -6,7 +6,7 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use bytes::Bytes;
 use cluster::slots::SlotNumber;
-use component::Fanout;
+use component::{ClassifiedError, ErrorKind, Fanout};
 use http::{Request, Response};
 use model::profiles::{Profile, Profiles};
 use net::{Client, ResponseBody, read_body};
@@ -38,7 +38,7 @@ pub(super) struct ScrapeContext {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Status {
     /// The error, or empty on success.
-    pub error: String,
+    pub error: ClassifiedError,
     /// The start time in milliseconds since the epoch, or 0 before the first scrape.
     pub started_at: i64,
     pub duration: Duration,
@@ -130,7 +130,9 @@ impl Scraper {
     async fn scrape(&self) {
         let (started_at, start) = (now(), Instant::now());
         let fetched = timeout(self.spec.timeout, self.fetch()).await;
-        let fetched = fetched.unwrap_or_else(|_| Err(format!("no response within {:?}", self.spec.timeout)));
+        let fetched = fetched.unwrap_or_else(|_| {
+            Err(ErrorKind::Timeout.error(format!("no response within {:?}", self.spec.timeout)))
+        });
         let sent = match fetched {
             Ok(body) => self.send(started_at, body).await,
             Err(error) => Err(error),
@@ -139,23 +141,24 @@ impl Scraper {
         *self.status.lock() = Status { error, started_at, duration: start.elapsed() };
     }
 
-    async fn fetch(&self) -> Result<Bytes, String> {
+    async fn fetch(&self) -> Result<Bytes, ClassifiedError> {
         let request = Request::get(self.spec.url.clone()).body(Bytes::new().into());
         let request = request.map_err(|error| error.to_string())?;
         let client = self.shared.client.load_full();
-        let response: Response<ResponseBody> =
-            client.send(request).await.map_err(|error| error.to_string())?;
+        let response: Response<ResponseBody> = client.send(request).await.map_err(net::classified)?;
         let status = response.status();
         let body = read_body(response, MAX_BYTES).await.map_err(|error| error.to_string())?;
         if !status.is_success() {
             let text = String::from_utf8_lossy(&body[..body.len().min(MAX_EXCERPT_BYTES)]);
-            return Err(format!("status {status}: {}", text.trim()));
+            return Err(
+                ErrorKind::of_status(status.as_u16()).error(format!("status {status}: {}", text.trim()))
+            );
         }
         check(&body)?;
         Ok(body)
     }
 
-    async fn send(&self, time: i64, body: Bytes) -> Result<(), String> {
+    async fn send(&self, time: i64, body: Bytes) -> Result<(), ClassifiedError> {
         let cumulative_types = self.spec.kind.cumulative_types;
         let body = if cumulative_types.is_empty() {
             body
@@ -168,6 +171,6 @@ impl Scraper {
         };
         let profile = Profile { time, labels: self.spec.labels.clone(), id: "".into(), body, upload: None };
         let sent = self.shared.next.load().send(profile).inspect_err(|_| self.shared.dropped.inc());
-        sent.map_err(|capacity| format!("the profile was dropped: {capacity}"))
+        sent.map_err(|capacity| format!("the profile was dropped: {capacity}").into())
     }
 }

@@ -127,7 +127,7 @@ impl Writer for Write {
         let poster = Poster::new(poster_config, setup)?;
         let connection_check = poster.connection_check();
         let opened =
-            OpenedDelivery::new(&config(name, endpoint, dir), |_| counters).map_err(BuildError::new)?;
+            OpenedDelivery::new(&config(name, endpoint, dir), |_| counters).map_err(net::classified)?;
         let queue = opened.endpoint().clone();
         let pyroscope =
             Arc::new(Pyroscope { poster, metrics: metrics.clone(), remote_timeout: endpoint.remote_timeout });

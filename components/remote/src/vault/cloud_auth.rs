@@ -9,6 +9,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
+use component::ClassifiedError;
 use http::Request;
 use http::request::Builder;
 use http_body_util::Full;
@@ -116,24 +117,24 @@ impl CloudProviders {
         request: Builder,
         body: String,
         cloud: &CloudAuthConfig,
-    ) -> Result<String, String> {
+    ) -> Result<String, ClassifiedError> {
         let environment = self.environment.clone();
         let options = ClientOptions { environment, google_scope: GOOGLE_SCOPE, ..ClientOptions::default() };
         let config = HttpClientConfig { follow_redirects: false, ..HttpClientConfig::default() };
         let client = Client::with_cloud_auth(&config, cloud, options).map_err(|error| error.to_string())?;
         let request = request.body(Full::new(Bytes::from(body))).map_err(|error| error.to_string())?;
-        let response = client.fetch(request, REQUEST_TIMEOUT).await.map_err(|error| error.to_string())?;
+        let response = client.fetch(request, REQUEST_TIMEOUT).await.map_err(net::classified)?;
         Ok(String::from_utf8_lossy(&response.body).into_owned())
     }
 
-    async fn fetch_metadata(&self, request: Builder) -> Result<String, String> {
+    async fn fetch_metadata(&self, request: Builder) -> Result<String, ClassifiedError> {
         let result = self.fetch_text(request, String::new(), &CloudAuthConfig::default()).await;
-        result.map_err(|error| format!("failed to query the instance metadata: {error}"))
+        result.map_err(|error| error.context("failed to query the instance metadata"))
     }
 
     /// Returns the instance's nonce. It is stored on disk, because Vault requires the nonce of the first
     /// login for every later one, even after a restart.
-    async fn nonce(&self) -> Result<String, String> {
+    async fn nonce(&self) -> Result<String, ClassifiedError> {
         let file = self.dir.join("nonce");
         if let Some(stored) = tokio::fs::read_to_string(&file).await.ok().filter(|stored| !stored.is_empty())
         {
@@ -147,7 +148,9 @@ impl CloudProviders {
             builder.recursive(true).create(&self.dir).await?;
             tokio::fs::write(&file, &nonce).await
         };
-        written.await.map_err(|error| format!("failed to write {}: {error}", file.display()))?;
+        written.await.map_err(|error| {
+            net::classified(error).context(format_args!("failed to write {}", file.display()))
+        })?;
         Ok(nonce)
     }
 }
@@ -167,7 +170,7 @@ impl AuthAws {
         }
     }
 
-    pub(super) async fn proof(&self, clouds: &CloudProviders) -> Result<Value, String> {
+    pub(super) async fn proof(&self, clouds: &CloudProviders) -> Result<Value, ClassifiedError> {
         let mut proof =
             if self.kind == "iam" { self.iam_proof(clouds).await? } else { self.ec2_proof(clouds).await? };
         if !self.role.is_empty() {
@@ -177,7 +180,7 @@ impl AuthAws {
     }
 
     /// Builds a signed STS request for Vault to send. Vault learns the identity but not the secret key.
-    async fn iam_proof(&self, clouds: &CloudProviders) -> Result<Value, String> {
+    async fn iam_proof(&self, clouds: &CloudProviders) -> Result<Value, ClassifiedError> {
         let region = if self.region.is_empty() { GLOBAL_REGION } else { &self.region };
         let url = match region {
             GLOBAL_REGION => "https://sts.amazonaws.com/".to_owned(),
@@ -217,7 +220,7 @@ impl AuthAws {
         }))
     }
 
-    async fn ec2_proof(&self, clouds: &CloudProviders) -> Result<Value, String> {
+    async fn ec2_proof(&self, clouds: &CloudProviders) -> Result<Value, ClassifiedError> {
         let base = clouds.metadata_base_url("AWS_EC2_METADATA_SERVICE_ENDPOINT");
         let token_request = Request::put(format!("{base}/latest/api/token"));
         // If no IMDSv2 token is available, query the metadata without one.
@@ -243,7 +246,7 @@ impl AuthAws {
 }
 
 impl AuthAzure {
-    pub(super) async fn proof(&self, clouds: &CloudProviders) -> Result<Value, String> {
+    pub(super) async fn proof(&self, clouds: &CloudProviders) -> Result<Value, ClassifiedError> {
         let base = clouds.metadata_base_url("AZURE_POD_IDENTITY_AUTHORITY_HOST");
         let fetch = |path: &str, extra_query: &str| {
             let url = format!("{base}/metadata/{path}?api-version={AZURE_VERSION}{extra_query}");
@@ -275,7 +278,11 @@ impl AuthGcp {
         }
     }
 
-    pub(super) async fn proof(&self, clouds: &CloudProviders, server: &str) -> Result<Value, String> {
+    pub(super) async fn proof(
+        &self,
+        clouds: &CloudProviders,
+        server: &str,
+    ) -> Result<Value, ClassifiedError> {
         let claim = if self.kind == "iam" {
             self.service_account_jwt(clouds).await?
         } else {
@@ -284,7 +291,7 @@ impl AuthGcp {
         Ok(json!({ "role": self.role, "jwt": claim.trim() }))
     }
 
-    async fn instance_jwt(&self, clouds: &CloudProviders, server: &str) -> Result<String, String> {
+    async fn instance_jwt(&self, clouds: &CloudProviders, server: &str) -> Result<String, ClassifiedError> {
         let audience = format!("{}/vault/{}", server.trim_end_matches('/'), self.role);
         let url = format!(
             "{}/computeMetadata/v1/instance/service-accounts/default/identity?audience={}&format=full",
@@ -294,7 +301,7 @@ impl AuthGcp {
         clouds.fetch_metadata(Request::get(url).header("metadata-flavor", "Google")).await
     }
 
-    async fn service_account_jwt(&self, clouds: &CloudProviders) -> Result<String, String> {
+    async fn service_account_jwt(&self, clouds: &CloudProviders) -> Result<String, ClassifiedError> {
         let account = &self.iam_service_account;
         let expires_at =
             (SystemTime::now() + JWT_LIFETIME).duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
@@ -306,7 +313,7 @@ impl AuthGcp {
         let response =
             clouds.fetch_text(request, json!({ "payload": claim.to_string() }).to_string(), &google).await?;
         let signed = parse_json(&response)["signedJwt"].as_str().map(str::to_owned);
-        signed.ok_or_else(|| format!("Google returned no signed JWT for {account}"))
+        signed.ok_or_else(|| format!("Google returned no signed JWT for {account}").into())
     }
 }
 

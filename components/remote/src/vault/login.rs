@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use component::ClassifiedError;
 use http::Method;
 use serde_json::{Value, json};
 use syntax::{Block, BlockEnum, Secret};
@@ -116,7 +117,7 @@ pub struct AuthCustom {
 
 impl AuthBlock {
     /// Logs in and returns the token and the server's response.
-    pub(super) async fn log_in(&self, vault: &Vault) -> Result<(Secret, Value), String> {
+    pub(super) async fn log_in(&self, vault: &Vault) -> Result<(Secret, Value), ClassifiedError> {
         let (path, body) = match self {
             Self::Token(AuthToken { token }) => {
                 // Look up the token's remaining lifetime.
@@ -167,12 +168,12 @@ impl AuthBlock {
 }
 
 impl AuthAppRole {
-    async fn secret_id(&self, vault: &Vault) -> Result<Secret, String> {
+    async fn secret_id(&self, vault: &Vault) -> Result<Secret, ClassifiedError> {
         if !self.wrapping_token {
             return Ok(self.secret.clone());
         }
         let response = vault.request(Method::POST, "sys/wrapping/unwrap", None, Some(&self.secret)).await?;
         let secret = response["data"]["secret_id"].as_str().map(Secret::new);
-        secret.ok_or_else(|| "the wrapping token contains no secret_id".to_owned())
+        secret.ok_or_else(|| "the wrapping token contains no secret_id".into())
     }
 }

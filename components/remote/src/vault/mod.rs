@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use component::remote::Remote;
-use component::{ClassifiedError, Setup};
+use component::{ClassifiedError, ErrorKind, Setup};
 use http::{Method, Request, StatusCode};
 use http_body_util::Full;
 use net::{Client, ClientOptions, HttpClientConfig, HttpUrl, TlsConfig};
@@ -185,7 +185,7 @@ impl Remote for Vault {
                 if error.status == Some(StatusCode::FORBIDDEN) {
                     self.token = None;
                 }
-                return Err(String::from(error).into());
+                return Err(error.into());
             }
         };
         self.reads.inc();
@@ -199,7 +199,7 @@ impl Remote for Vault {
 
 impl Vault {
     /// Returns the token, renewing it if that is due. Logs in if there is no token or the renewal fails.
-    async fn token(&mut self) -> Result<Secret, String> {
+    async fn token(&mut self) -> Result<Secret, ClassifiedError> {
         if let Some(Token { secret: text, renew_at }) = self.token.take() {
             if renew_at.is_none_or(|at| Instant::now() < at) {
                 self.token = Some(Token { secret: text.clone(), renew_at });
@@ -212,7 +212,7 @@ impl Vault {
             }
         }
         let [auth] = self.arguments.auth.as_slice() else {
-            return Err("no auth block is configured".to_owned());
+            return Err("no auth block is configured".into());
         };
         let auth = auth.clone();
         let (text, response) = auth.log_in(self).await?;
@@ -256,7 +256,9 @@ impl Vault {
                 timeout(request_timeout, self.request_once(namespace, &method, path, body.as_ref(), token))
                     .await;
             let result = result.unwrap_or_else(|_| {
-                Err(RequestError::transient(format!("no response within {request_timeout:?}")))
+                Err(RequestError::transient(
+                    ErrorKind::Timeout.error(format!("no response within {request_timeout:?}")),
+                ))
             });
             match result {
                 Ok(response) => return Ok(response),
@@ -265,8 +267,8 @@ impl Vault {
                     attempt += 1;
                 }
                 Err(error) => {
-                    let message = format!("{} {path}: {}", self.arguments.server, error.message);
-                    return Err(RequestError { message, ..error });
+                    let cause = error.cause.context(format_args!("{} {path}", self.arguments.server));
+                    return Err(RequestError { cause, ..error });
                 }
             }
         }
@@ -293,10 +295,13 @@ impl Vault {
             request = request.header("x-vault-namespace", namespace);
         }
         let body = body.map(|body| Bytes::from(body.to_string())).unwrap_or_default();
-        let request = request.body(Full::new(body)).map_err(RequestError::permanent)?;
+        let request =
+            request.body(Full::new(body)).map_err(|error| RequestError::permanent(error.to_string()))?;
         let response = self.client.send(request).await.map_err(RequestError::transient)?;
         let status = response.status();
-        let body = net::read_body(response, MAX_RESPONSE_BYTES).await.map_err(RequestError::permanent)?;
+        let body = net::read_body(response, MAX_RESPONSE_BYTES)
+            .await
+            .map_err(|error| RequestError::permanent(error.to_string()))?;
         let response: Value = serde_json::from_slice(&body).unwrap_or_default();
         if status.is_success() {
             return Ok(response);
@@ -307,7 +312,8 @@ impl Vault {
         let details = if details.is_empty() { String::new() } else { format!(": {}", details.trim()) };
         // 412 means that a replica has not caught up yet, and clients are expected to retry.
         let is_retryable = status.is_server_error() || status == StatusCode::PRECONDITION_FAILED;
-        Err(RequestError { status: Some(status), is_retryable, message: format!("{status}{details}") })
+        let cause = ErrorKind::of_status(status.as_u16()).error(format!("{status}{details}"));
+        Err(RequestError { status: Some(status), is_retryable, cause })
     }
 }
 
@@ -316,21 +322,21 @@ struct RequestError {
     /// The status of the response, if Vault rejected the request.
     status: Option<StatusCode>,
     is_retryable: bool,
-    message: String,
+    cause: ClassifiedError,
 }
 
 impl RequestError {
-    fn permanent(error: impl ToString) -> Self {
-        Self { status: None, is_retryable: false, message: error.to_string() }
+    fn permanent(error: impl Into<ClassifiedError>) -> Self {
+        Self { status: None, is_retryable: false, cause: error.into() }
     }
 
-    fn transient(error: impl ToString) -> Self {
+    fn transient(error: impl Into<ClassifiedError>) -> Self {
         Self { is_retryable: true, ..Self::permanent(error) }
     }
 }
 
-impl From<RequestError> for String {
+impl From<RequestError> for ClassifiedError {
     fn from(error: RequestError) -> Self {
-        error.message
+        error.cause
     }
 }

@@ -247,7 +247,7 @@ fn not_ready_reason(api: &Api) -> Option<String> {
     match (api.phase.state.load(Ordering::Relaxed), not_admitting) {
         (Phase::READY | Phase::REPORTED_READY, Some(cluster)) => {
             let waiting = api.phase.waiting_reason.lock().clone();
-            let reason = waiting.or_else(|| cluster.problem().map(|reason| (*reason).clone()));
+            let reason = waiting.or_else(|| cluster.problem().map(|reason| reason.message.clone()));
             Some(reason.unwrap_or_else(|| "it has not joined its cluster yet".to_owned()))
         }
         (Phase::READY, None) => {

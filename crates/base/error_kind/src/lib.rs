@@ -90,12 +90,14 @@ impl ErrorKind {
 
 /// An error message with its kind. Formatting it loses the kind, so use [`ClassifiedError::context`] to add a
 /// location. A plain string converts to an error of the kind [`ErrorKind::Other`].
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+///
+/// Errors are ordered by their messages.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ClassifiedError {
-    /// The cause, for programs.
-    pub kind: ErrorKind,
     /// The location and the cause, for users. It contains no secrets.
     pub message: String,
+    /// The cause, for programs.
+    pub kind: ErrorKind,
 }
 
 impl ClassifiedError {
@@ -157,6 +159,13 @@ mod tests {
         let error = ClassifiedError::from(cause).context("queue");
 
         assert_eq!(error, ErrorKind::DiskFull.error("queue: no space"));
+    }
+
+    #[test]
+    fn text_does_not_determine_the_kind() {
+        let error = ClassifiedError::from("status 404: no space left on device (os error 28)");
+
+        assert_eq!(error.kind, ErrorKind::Other);
     }
 
     #[test]

@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
+use error_kind::{ClassifiedError, ErrorKind};
+
 use crate::fix::Fix;
 use crate::position::{Position, Span};
 
@@ -46,13 +48,28 @@ pub struct Diagnostic {
     pub help: Option<String>,
     /// The edits that carry out `help`, if they are known.
     pub fix: Option<Fix>,
+    /// The kind of the run-time error that the message reports, such as a file that cannot be read.
+    pub error_kind: ErrorKind,
 }
 
 impl Diagnostic {
     /// An error.
     pub fn error(file: &Arc<str>, span: Span, message: impl Into<String>) -> Self {
         let message = message.into();
-        Self { severity: Severity::Error, file: file.clone(), span, message, help: None, fix: None }
+        Self {
+            severity: Severity::Error,
+            file: file.clone(),
+            span,
+            message,
+            help: None,
+            fix: None,
+            error_kind: ErrorKind::Other,
+        }
+    }
+
+    /// Creates an error that reports a run-time error and keeps its kind.
+    pub fn caused_by(file: &Arc<str>, span: Span, cause: ClassifiedError) -> Self {
+        Self { error_kind: cause.kind, ..Self::error(file, span, cause.message) }
     }
 
     /// A warning.
@@ -130,6 +147,12 @@ impl Diagnostics {
     /// Appends a diagnostic.
     pub fn push(&mut self, diagnostic: Diagnostic) {
         self.0.push(diagnostic);
+    }
+
+    /// Returns the combined kind of the run-time errors that the diagnostics report.
+    #[must_use]
+    pub fn error_kind(&self) -> ErrorKind {
+        ErrorKind::combine(self.0.iter().map(|diagnostic| diagnostic.error_kind))
     }
 
     /// Returns whether there are no diagnostics.

@@ -15,7 +15,9 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use http::{Request, Response, StatusCode};
 use http_body_util::Full;
-use net::{Client, ClientOptions, Http2Use, HttpClientConfig, ResponseBody, read_body};
+use net::{
+    ClassifiedError, Client, ClientOptions, ErrorKind, Http2Use, HttpClientConfig, ResponseBody, read_body,
+};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tokio::time::timeout;
@@ -75,7 +77,7 @@ impl Engine {
     pub fn containers<'a>(
         &'a self,
         filters: &BTreeMap<String, Vec<String>>,
-    ) -> BoxFuture<'a, Result<Vec<Container>, String>> {
+    ) -> BoxFuture<'a, Result<Vec<Container>, ClassifiedError>> {
         let filters = serde_json::to_string(filters).unwrap_or_default(); // strings always serialize
         Box::pin(async move {
             self.get(&["containers", "json"], &[("filters", &filters)]).await.and_then(require_found)
@@ -90,7 +92,7 @@ impl Engine {
         &'a self,
         list: &'a str,
         filters: &BTreeMap<String, Vec<String>>,
-    ) -> BoxFuture<'a, Result<Vec<Value>, String>> {
+    ) -> BoxFuture<'a, Result<Vec<Value>, ClassifiedError>> {
         let filters = serde_json::to_string(filters).unwrap_or_default(); // strings always serialize
         Box::pin(async move { self.get(&[list], &[("filters", &filters)]).await.and_then(require_found) })
     }
@@ -99,7 +101,7 @@ impl Engine {
     ///
     /// # Errors
     /// See [`Engine::containers`].
-    pub fn info(&self) -> BoxFuture<'_, Result<Info, String>> {
+    pub fn info(&self) -> BoxFuture<'_, Result<Info, ClassifiedError>> {
         Box::pin(async move { self.get(&["info"], &[]).await.and_then(require_found) })
     }
 
@@ -107,7 +109,7 @@ impl Engine {
     ///
     /// # Errors
     /// See [`Engine::containers`].
-    pub fn networks(&self) -> BoxFuture<'_, Result<Vec<Network>, String>> {
+    pub fn networks(&self) -> BoxFuture<'_, Result<Vec<Network>, ClassifiedError>> {
         Box::pin(async move { self.get(&["networks"], &[]).await.and_then(require_found) })
     }
 
@@ -115,7 +117,10 @@ impl Engine {
     ///
     /// # Errors
     /// See [`Engine::containers`].
-    pub fn container<'a>(&'a self, id: &'a str) -> BoxFuture<'a, Result<Option<ContainerDetails>, String>> {
+    pub fn container<'a>(
+        &'a self,
+        id: &'a str,
+    ) -> BoxFuture<'a, Result<Option<ContainerDetails>, ClassifiedError>> {
         Box::pin(async move { self.get(&["containers", id, "json"], &[]).await })
     }
 
@@ -129,7 +134,7 @@ impl Engine {
         id: &'a str,
         has_terminal: bool,
         since: i64,
-    ) -> BoxFuture<'a, Result<Option<LogStream>, String>> {
+    ) -> BoxFuture<'a, Result<Option<LogStream>, ClassifiedError>> {
         Box::pin(async move {
             let since = since.max(0).to_string();
             let parameters =
@@ -147,7 +152,7 @@ impl Engine {
         &'a self,
         id: &'a str,
         has_terminal: bool,
-    ) -> BoxFuture<'a, Result<Option<LogStream>, String>> {
+    ) -> BoxFuture<'a, Result<Option<LogStream>, ClassifiedError>> {
         Box::pin(async move {
             let parameters = [("stdout", "1"), ("stderr", "1"), ("timestamps", "1"), ("tail", "1")];
             let response = self.send(&["containers", id, "logs"], &parameters).await?;
@@ -159,15 +164,15 @@ impl Engine {
         &self,
         path: &[&str],
         parameters: &[(&str, &str)],
-    ) -> Result<Option<T>, String> {
+    ) -> Result<Option<T>, ClassifiedError> {
         let Some(response) = self.send(path, parameters).await? else { return Ok(None) };
         let body = timeout(TIMEOUT, read_body(response, MAX_RESPONSE_SIZE)).await;
         let body = body.map_err(|_| format!("{}: timed out reading the response", self.host))?;
         let body = body.map_err(|error| format!("{}: {error}", self.host))?;
         let parsed = serde_json::from_slice(&body);
-        parsed
-            .map(Some)
-            .map_err(|error| format!("{}: invalid response from {}: {error}", self.host, path.join("/")))
+        parsed.map(Some).map_err(|error| {
+            format!("{}: invalid response from {}: {error}", self.host, path.join("/")).into()
+        })
     }
 
     /// Sends a GET request. Returns `None` if the resource does not exist.
@@ -175,8 +180,8 @@ impl Engine {
         &self,
         path: &[&str],
         parameters: &[(&str, &str)],
-    ) -> Result<Option<Response<ResponseBody>>, String> {
-        let host_error = |error: &dyn ToString| format!("{}: {}", self.host, error.to_string());
+    ) -> Result<Option<Response<ResponseBody>>, ClassifiedError> {
+        let host_error = |error: ClassifiedError| error.context(&self.host);
         let mut url = self.url.clone();
         if let Ok(mut segments) = url.path_segments_mut() {
             segments.pop_if_empty().extend(path);
@@ -184,16 +189,18 @@ impl Engine {
         if !parameters.is_empty() {
             url.query_pairs_mut().extend_pairs(parameters);
         }
-        let request =
-            Request::get(url.as_str()).body(Full::<Bytes>::default()).map_err(|error| host_error(&error))?;
+        let request = Request::get(url.as_str())
+            .body(Full::<Bytes>::default())
+            .map_err(|error| host_error(net::classified(error)))?;
         let response = timeout(TIMEOUT, self.client.send(request)).await;
-        let response = response.map_err(|_| host_error(&format!("no response within {TIMEOUT:?}")))?;
+        let response = response
+            .map_err(|_| host_error(ErrorKind::Timeout.error(format!("no response within {TIMEOUT:?}"))))?;
         let response = response.map_err(|error| {
             let mut message = error.to_string();
-            if error.kind == net::ErrorKind::PermissionDenied {
+            if error.kind == ErrorKind::PermissionDenied {
                 message.push_str("; add the collector's user to the group of the socket, usually docker");
             }
-            host_error(&message)
+            host_error(error.kind.error(message))
         })?;
         match response.status() {
             StatusCode::OK => Ok(Some(response)),
@@ -203,14 +210,14 @@ impl Engine {
                 let body = body.ok().and_then(Result::ok).unwrap_or_default();
                 let body: String =
                     String::from_utf8_lossy(&body).trim().chars().take(MAX_ERROR_CHARS).collect();
-                Err(host_error(&format!("the Docker Engine returned {status}: {body}")))
+                let message = format!("the Docker Engine returned {status}: {body}");
+                Err(host_error(ErrorKind::of_status(status.as_u16()).error(message)))
             }
         }
     }
 }
 
-fn require_found<T>(value: Option<T>) -> Result<T, String> {
-    value.ok_or_else(|| {
-        "the Docker API endpoint was not found; check that the host is a Docker Engine".to_owned()
-    })
+fn require_found<T>(value: Option<T>) -> Result<T, ClassifiedError> {
+    value
+        .ok_or_else(|| "the Docker API endpoint was not found; check that the host is a Docker Engine".into())
 }

@@ -60,6 +60,8 @@ pub(crate) struct Context {
     runtime: Handle,
     /// Operations only time out, so their cause is taken from here.
     last_error: Mutex<Option<Error>>,
+    /// Why the last token could not be fetched. librdkafka reports only the text of that error.
+    token_failure: Mutex<Option<net::ErrorKind>>,
     events: Option<mpsc::Sender<Event>>,
     partitioner: Option<RoundRobin>,
 }
@@ -71,6 +73,7 @@ impl Context {
             sasl: connection.sasl.clone(),
             runtime: Handle::current(),
             last_error: Mutex::default(),
+            token_failure: Mutex::default(),
             events: None,
             partitioner: None,
         }
@@ -123,13 +126,21 @@ impl ClientContext for Context {
 
         // This summary follows the errors of the individual brokers, which name the cause.
         if code != Code::AllBrokersDown || last_error.is_none() {
-            *last_error = Some(Error::with_reason(code, reason));
+            let error = Error::with_reason(code, reason);
+            *last_error = Some(match *self.token_failure.lock() {
+                Some(cause) if code == Code::Authentication => error.with_cause(cause),
+                _ => error,
+            });
         }
     }
 
     fn generate_oauth_token(&self, _: Option<&str>) -> Result<OAuthToken, TokenError> {
         let sasl = self.sasl.as_ref().ok_or("SASL is not configured")?;
-        self.runtime.block_on(async { tokio::time::timeout(TOKEN_TIMEOUT, token::fetch(sasl)).await })?
+        let token =
+            self.runtime.block_on(async { tokio::time::timeout(TOKEN_TIMEOUT, token::fetch(sasl)).await })?;
+
+        *self.token_failure.lock() = token.as_ref().err().map(|error| net::classify(&**error));
+        token
     }
 }
 

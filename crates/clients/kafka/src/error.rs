@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use net::ClassifiedError;
 use rdkafka::error::{KafkaError, RDKafkaErrorCode as Code};
 
 /// librdkafka's properties that correspond to arguments.
@@ -29,6 +30,8 @@ pub struct Error {
     kind: ErrorKind,
     /// The cause and the remedy.
     message: String,
+    /// What selects the advice for the user, while `kind` determines how the client continues.
+    cause: net::ErrorKind,
 }
 
 /// The kinds of [`Error`].
@@ -52,7 +55,21 @@ impl Error {
     /// Creates an error from its cause and remedy.
     #[must_use]
     pub fn new(kind: ErrorKind, message: impl Into<String>) -> Self {
-        Self { kind, message: message.into() }
+        Self { kind, message: message.into(), cause: net::ErrorKind::Other }
+    }
+
+    /// Returns the error with the cause that selects its advice.
+    pub(crate) fn with_cause(self, cause: net::ErrorKind) -> Self {
+        Self { cause, ..self }
+    }
+
+    /// Creates an error from a message of librdkafka, which passes on OpenSSL's errors only as text.
+    fn from_library(kind: ErrorKind, reason: &str, remedy: &str) -> Self {
+        let reason = reword(reason);
+        let is_about_certificate = reason.to_lowercase().contains("certificate");
+        let cause = if is_about_certificate { net::ErrorKind::Certificate } else { net::ErrorKind::Other };
+
+        Self::new(kind, format!("{reason}{remedy}")).with_cause(cause)
     }
 
     /// Returns the kind of failure.
@@ -67,12 +84,18 @@ impl Error {
 
     /// Converts an error of librdkafka, and the text that accompanies it.
     pub(crate) fn with_reason(code: Code, reason: &str) -> Self {
-        Self::new(kind(code), format!("{}{}", reword(reason), remedy(code)))
+        Self::from_library(kind(code), reason, remedy(code))
     }
 
     /// Names the operation or the object that the error concerns.
     pub(crate) fn context(self, subject: impl fmt::Display) -> Self {
-        Self::new(self.kind, format!("{subject}: {}", self.message))
+        Self { message: format!("{subject}: {}", self.message), ..self }
+    }
+}
+
+impl From<Error> for ClassifiedError {
+    fn from(error: Error) -> Self {
+        error.cause.error(error.message)
     }
 }
 
@@ -93,7 +116,9 @@ impl From<KafkaError> for Error {
             (None, KafkaError::ClientConfig(..) | KafkaError::Nul(_)) => {
                 Self::unavailable("the Kafka client rejected an argument; check them for NUL characters")
             }
-            (None, KafkaError::ClientCreation(reason)) => Self::unavailable(reword(&reason)),
+            (None, KafkaError::ClientCreation(reason)) => {
+                Self::from_library(ErrorKind::Unavailable, &reason, "")
+            }
             (None, other) => Self::unavailable(other.to_string()),
         }
     }

@@ -58,7 +58,8 @@ fn read_pem(inline: &str, path: &str) -> Result<String, Error> {
         return Ok(inline.to_owned());
     }
 
-    let content = std::fs::read(path).map_err(|error| Error::unavailable(format!("{path}: {error}")))?;
+    let content = std::fs::read(path)
+        .map_err(|error| Error::unavailable(format!("{path}: {error}")).with_cause(net::classify(&error)))?;
     if content.trim_ascii().is_empty() {
         // An empty CA would select the system's roots.
         return Err(Error::unavailable(format!("{path} is empty; write the PEM data to it")));

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use net::{Environment, HttpClientConfig, HttpUrl};
+use net::{ClassifiedError, Environment, HttpClientConfig, HttpUrl};
 use url::Url;
 
 use crate::kubeconfig::{self, User};
@@ -93,9 +93,9 @@ pub(crate) struct Server {
 
 impl Access {
     /// Resolves the server's address and credentials, without contacting it.
-    pub(crate) fn server(&self, env: &HostEnvironment) -> Result<Server, String> {
+    pub(crate) fn server(&self, env: &HostEnvironment) -> Result<Server, ClassifiedError> {
         match self {
-            Self::Pod => env.server(),
+            Self::Pod => Ok(env.server()?),
             Self::Kubeconfig(path) => kubeconfig::read(std::slice::from_ref(path)),
             Self::Kubeconfigs(paths) => kubeconfig::read(paths),
             Self::Server { url, client } => {
@@ -109,7 +109,7 @@ impl Access {
     /// # Errors
     /// Describes the invalid or missing files or environment variables.
     pub fn check(&self, env: &HostEnvironment) -> Result<(), String> {
-        self.server(env).map(drop)
+        self.server(env).map(drop).map_err(|error| error.message)
     }
 
     /// Locates the server as kubectl does: through the existing files in `KUBECONFIG`, then `~/.kube/config`,

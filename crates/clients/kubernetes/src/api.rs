@@ -134,8 +134,8 @@ impl Api {
         let body = Full::new(Bytes::from(post_body.unwrap_or_default()));
         let request = request.header(header::ACCEPT, accept).body(body);
         let response = session.client.send(request.map_err(RequestError::new)?).await;
-        let response =
-            response.map_err(|error| RequestError { step: Some(error.step), ..RequestError::new(error) })?;
+        let response = response
+            .map_err(|error| RequestError { step: Some(error.step), ..RequestError::classified(error) })?;
         if response.status() == success {
             return Ok(response);
         }
@@ -167,10 +167,11 @@ impl Api {
         if let Some(cached) = usable {
             return Ok(cached.clone());
         }
-        let Server { url, mut client, user } = self.access.server(&self.env).map_err(RequestError::new)?;
+        let Server { url, mut client, user } =
+            self.access.server(&self.env).map_err(RequestError::classified)?;
         let mut expires = None;
         if let User::Plugin(plugin) = user {
-            let credentials = plugin.credentials().await.map_err(RequestError::new)?;
+            let credentials = plugin.credentials().await.map_err(RequestError::classified)?;
             client.bearer_token = credentials.token;
             client.tls_config.cert_pem = credentials.certificate;
             client.tls_config.key_pem = credentials.key;
@@ -182,7 +183,8 @@ impl Api {
             environment: self.env.environment.clone(),
             ..ClientOptions::default()
         };
-        let client = Client::new(&client, options).map_err(RequestError::new)?;
+        let client = Client::new(&client, options)
+            .map_err(|error| RequestError::classified(net::classified(error)))?;
         Ok(session.insert(Arc::new(Session { url, client, expires })).clone())
     }
 

@@ -4,7 +4,7 @@ use std::fmt;
 use std::time::Duration;
 
 use http::{Response, StatusCode, header};
-use net::{ResponseBody, Step};
+use net::{ClassifiedError, ErrorKind, ResponseBody, Step};
 use serde::Deserialize;
 
 use crate::api::read_json;
@@ -25,6 +25,8 @@ pub struct RequestError {
     pub step: Option<Step>,
     /// The API server's message, or the client error.
     pub message: String,
+    /// The kind of the cause.
+    pub kind: ErrorKind,
     /// The delay from `Retry-After`.
     pub retry_after: Option<Duration>,
 }
@@ -32,6 +34,13 @@ pub struct RequestError {
 impl RequestError {
     pub(crate) fn new(message: impl fmt::Display) -> Self {
         Self { message: message.to_string(), ..Self::default() }
+    }
+
+    /// Creates an error without a response, and keeps the kind of `cause`.
+    pub(crate) fn classified(cause: impl Into<ClassifiedError>) -> Self {
+        let ClassifiedError { kind, message } = cause.into();
+
+        Self { message, kind, ..Self::default() }
     }
 
     /// Returns whether a retry may succeed without changes to the object or the permissions.
@@ -50,6 +59,12 @@ impl RequestError {
             Some(504) => self.message.contains("Too large resource version"),
             _ => false,
         }
+    }
+}
+
+impl From<RequestError> for ClassifiedError {
+    fn from(error: RequestError) -> Self {
+        error.kind.error(error.message)
     }
 }
 
@@ -92,6 +107,6 @@ impl Status {
             StatusCode::from_u16(code).ok().and_then(|code| code.canonical_reason()).unwrap_or_default();
         let message = format!("the API server returned {code} {reason}");
         let message = if body.is_empty() { message } else { format!("{message}: {body}") };
-        RequestError { status: Some(code), ..RequestError::new(message) }
+        RequestError { status: Some(code), kind: ErrorKind::of_status(code), ..RequestError::new(message) }
     }
 }

@@ -6,6 +6,7 @@ use std::process::Stdio;
 use std::time::{Duration, SystemTime};
 
 use jiff::Timestamp;
+use net::ClassifiedError;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use syntax::Secret;
@@ -94,11 +95,12 @@ impl Plugin {
     }
 
     /// Runs the plugin and parses its output.
-    pub async fn credentials(&self) -> Result<Credentials, String> {
+    pub async fn credentials(&self) -> Result<Credentials, ClassifiedError> {
         let name = self.command.display();
         let output = tokio::time::timeout(TIMEOUT, self.run()).await;
-        let output = output.unwrap_or_else(|_| Err(format!("did not finish within {TIMEOUT:?}")));
-        let output = output.map_err(|error| format!("kubeconfig credential plugin {name}: {error}"))?;
+        let output = output.unwrap_or_else(|_| Err(format!("did not finish within {TIMEOUT:?}").into()));
+        let output =
+            output.map_err(|error| error.context(format_args!("kubeconfig credential plugin {name}")))?;
         // The output is secret, and a parse error could quote it.
         let credential: ExecCredential = serde_json::from_slice(&output)
             .map_err(|_| format!("kubeconfig credential plugin {name} did not return an ExecCredential"))?;
@@ -107,7 +109,8 @@ impl Plugin {
         if token.is_empty() && client_certificate_data.is_empty() {
             return Err(format!(
                 "kubeconfig credential plugin {name} returned neither a token nor a certificate"
-            ));
+            )
+            .into());
         }
         let expires = expiration_timestamp.and_then(|time| time.parse::<Timestamp>().ok());
         Ok(Credentials {
@@ -118,7 +121,7 @@ impl Plugin {
         })
     }
 
-    async fn run(&self) -> Result<Vec<u8>, String> {
+    async fn run(&self) -> Result<Vec<u8>, ClassifiedError> {
         let mut spec = json!({"interactive": false});
         if let Some(cluster) = &self.cluster {
             spec["cluster"] = cluster.clone();
@@ -129,18 +132,18 @@ impl Plugin {
         command.envs(self.env.iter().map(|Variable { name, value }| (name, value)));
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
         let mut child = command.spawn().map_err(|error| match self.install_hint.trim() {
-            "" => error.to_string(),
-            hint => format!("{error}; {hint}"),
+            "" => net::classified(error),
+            hint => net::classify(&error).error(format!("{error}; {hint}")),
         })?;
         let (output, stderr) = tokio::join!(read(child.stdout.take()), read(child.stderr.take()));
-        let status = child.wait().await.map_err(|error| error.to_string())?;
+        let status = child.wait().await.map_err(net::classified)?;
         if status.success() {
             return Ok(output);
         }
         let stderr = String::from_utf8_lossy(&stderr);
         let stderr: String =
             stderr.trim().chars().filter(|character| !character.is_control()).take(MAX_ERROR_CHARS).collect();
-        Err(if stderr.is_empty() { status.to_string() } else { format!("{status}: {stderr}") })
+        Err(if stderr.is_empty() { status.to_string() } else { format!("{status}: {stderr}") }.into())
     }
 }
 

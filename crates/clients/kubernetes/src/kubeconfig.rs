@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use net::{BasicAuth, HttpClientConfig};
+use net::{BasicAuth, ClassifiedError, HttpClientConfig};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
@@ -96,22 +96,23 @@ pub(crate) enum User {
 
 /// Returns the API server and client settings of the current context. With several files, the first current
 /// context and the first entry of each name take precedence (client-go's `clientcmd/loader.go`).
-pub(crate) fn read(paths: &[PathBuf]) -> Result<Server, String> {
-    let parse =
-        |path: &PathBuf| parse_file(path).map_err(|error| format!("kubeconfig {}: {error}", path.display()));
+pub(crate) fn read(paths: &[PathBuf]) -> Result<Server, ClassifiedError> {
+    let parse = |path: &PathBuf| {
+        parse_file(path).map_err(|error| error.context(format_args!("kubeconfig {}", path.display())))
+    };
     let files: Vec<Kubeconfig> = paths.iter().map(parse).collect::<Result<_, _>>()?;
     resolve_context(&files).map_err(|error| {
         let paths: Vec<String> = paths.iter().map(|path| path.display().to_string()).collect();
-        format!("kubeconfig {}: {error}", paths.join(":"))
+        format!("kubeconfig {}: {error}", paths.join(":")).into()
     })
 }
 
-fn parse_file(path: &Path) -> Result<Kubeconfig, String> {
-    let metadata = std::fs::metadata(path).map_err(|error| error.to_string())?;
+fn parse_file(path: &Path) -> Result<Kubeconfig, ClassifiedError> {
+    let metadata = std::fs::metadata(path).map_err(net::classified)?;
     if metadata.len() > MAX_FILE {
-        return Err(format!("the file is larger than {MAX_FILE} bytes; check the path"));
+        return Err(format!("the file is larger than {MAX_FILE} bytes; check the path").into());
     }
-    let content = std::fs::read(path).map_err(|error| error.to_string())?;
+    let content = std::fs::read(path).map_err(net::classified)?;
     let text = syntax::decode_text(&content).map_err(|error| format!("the file {error}"))?;
     if text.trim().is_empty() {
         return Ok(Kubeconfig::default());

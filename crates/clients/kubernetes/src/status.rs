@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use net::ClassifiedError;
 use tokio::time::Instant;
 
 use crate::error::{RequestError, permission_hint};
@@ -47,7 +48,7 @@ impl WatchStatus {
     /// Describes the failure and its remedy. Returns `None` if there is no failure, or if it may still
     /// resolve itself.
     #[must_use]
-    pub fn failure(&self) -> Option<String> {
+    pub fn failure(&self) -> Option<ClassifiedError> {
         let plural = self.resource.plural;
         let Some((since, error)) = self.last_error.as_ref() else {
             if self.is_complete {
@@ -60,6 +61,7 @@ impl WatchStatus {
                     "the initial list of {plural} has not completed after {seconds} s; check that the API \
                      server is responding"
                 )
+                .into()
             });
         };
         let scope = match &*self.namespace {
@@ -75,7 +77,7 @@ impl WatchStatus {
             _ if since.elapsed() < FAILURE_GRACE && self.is_complete => return None,
             _ => String::new(),
         };
-        Some(format!("cannot watch {plural} {scope}: {error}{remedy}"))
+        Some(error.kind.error(format!("cannot watch {plural} {scope}: {error}{remedy}")))
     }
 
     /// Reports a custom resource that is not installed, which may be intended.

@@ -8,6 +8,7 @@ use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
+use net::ErrorKind;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use crate::access::Access;
@@ -91,9 +92,9 @@ impl Tracker {
                 }
             }
         };
-        let data: Data = timeout(TIMEOUT, request)
-            .await
-            .unwrap_or_else(|_| Err(RequestError::new(format_args!("no response within {TIMEOUT:?}"))));
+        let data: Data = timeout(TIMEOUT, request).await.unwrap_or_else(|_| {
+            Err(RequestError::classified(ErrorKind::Timeout.error(format!("no response within {TIMEOUT:?}"))))
+        });
         self.read_at = Instant::now();
         if data.as_ref().is_err_and(RequestError::is_transient) {
             self.due = Some(self.read_at + RETRY_DELAY);

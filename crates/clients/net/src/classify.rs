@@ -6,7 +6,8 @@ use std::io;
 use error_kind::{ClassifiedError, ErrorKind};
 use rustls::{AlertDescription, InvalidMessage};
 
-use crate::{ApiError, Error, FetchError};
+use crate::server::ServeError;
+use crate::{ApiError, ConfigError, Error, FetchError};
 
 /// The alerts with which a server rejects the client's certificate.
 const CLIENT_CERTIFICATE_ALERTS: [AlertDescription; 10] = [
@@ -24,6 +25,17 @@ const CLIENT_CERTIFICATE_ALERTS: [AlertDescription; 10] = [
 
 /// The errors of hyper for a response that is not HTTP/1. It has no predicates for them.
 const NOT_HTTP1_MESSAGES: [&str; 2] = ["invalid HTTP version", "received unexpected message from connection"];
+
+/// The start of the standard library's message for a failed lookup on Unix. It has no `io::ErrorKind`.
+const LOOKUP_FAILED_MESSAGE: &str = "failed to lookup address";
+/// `WSAHOST_NOT_FOUND`, the error of a failed lookup on Windows.
+const HOST_NOT_FOUND: i32 = 11001;
+
+/// Converts an error to its message and the kind that [`classify`] finds.
+#[must_use]
+pub fn classified(error: impl StdError + 'static) -> ClassifiedError {
+    classify(&error).error(error.to_string())
+}
 
 /// Returns the kind of the first error in a chain of sources that has one.
 #[must_use]
@@ -45,6 +57,12 @@ fn classify_cause(error: &(dyn StdError + 'static)) -> ErrorKind {
         classify_io(error)
     } else if let Some(error) = error.downcast_ref::<hyper::Error>() {
         classify_hyper(error)
+    } else if let Some(error) = error.downcast_ref::<rustls::Error>() {
+        classify_tls(error)
+    } else if let Some(error) = error.downcast_ref::<ConfigError>() {
+        error.kind
+    } else if let Some(ServeError::Config(error)) = error.downcast_ref::<ServeError>() {
+        error.kind
     } else if let Some(error) = error.downcast_ref::<Error>() {
         error.kind
     } else if let Some(error) = error.downcast_ref::<FetchError>() {
@@ -81,13 +99,23 @@ fn classify_hyper(error: &hyper::Error) -> ErrorKind {
 }
 
 fn classify_io(error: &io::Error) -> ErrorKind {
+    if cfg!(windows) && error.raw_os_error() == Some(HOST_NOT_FOUND) {
+        return ErrorKind::Dns;
+    }
+
+    // `source` skips the error that an `io::Error` wraps.
     let Some(inner) = error.get_ref() else { return ErrorKind::of_io(error) };
-    if let Some(tls_error) = inner.downcast_ref::<rustls::Error>() {
-        return classify_tls(tls_error);
+    let kind = classify_cause(inner);
+    if kind != ErrorKind::Other {
+        return kind;
+    }
+
+    let message = inner.to_string();
+    if message.starts_with(LOOKUP_FAILED_MESSAGE) {
+        return ErrorKind::Dns;
     }
 
     // With TLS 1.3, the alert arrives after the handshake, and h2 keeps only the text of an I/O error.
-    let message = inner.to_string();
     let mut alerts = CLIENT_CERTIFICATE_ALERTS.into_iter().map(rustls::Error::AlertReceived);
     if alerts.any(|alert| alert.to_string() == message) {
         return ErrorKind::ClientCertificate;
@@ -158,6 +186,34 @@ mod tests {
         let url = format!("http://{}/", closed.local_addr().unwrap());
 
         assert_eq!(kind_of_request(url).await, ErrorKind::ConnectionRefused);
+    }
+
+    #[test]
+    fn wrapped_errors_keep_their_kinds() {
+        let unknown_issuer = rustls::Error::InvalidCertificate(rustls::CertificateError::UnknownIssuer);
+        assert_eq!(classify(&unknown_issuer), ErrorKind::Certificate);
+        assert_eq!(classify(&io::Error::other(unknown_issuer)), ErrorKind::Certificate);
+
+        let alert = rustls::Error::AlertReceived(AlertDescription::CertificateRequired);
+        assert_eq!(classify(&io::Error::other(alert)), ErrorKind::ClientCertificate);
+
+        let timeout = ErrorKind::Timeout.error("no response");
+        assert_eq!(classified(io::Error::other(timeout.clone())), timeout);
+
+        let listen =
+            ServeError::Listen { address: ":514".into(), source: io::ErrorKind::PermissionDenied.into() };
+        assert_eq!(classify(&listen), ErrorKind::PermissionDenied);
+    }
+
+    #[cfg(all(target_os = "linux", target_env = "gnu"))]
+    #[test]
+    fn failed_lookup_of_the_standard_library_has_its_kind() {
+        use std::net::ToSocketAddrs as _;
+
+        // glibc rejects an empty name without querying a name server.
+        let error = ("", 1).to_socket_addrs().unwrap_err();
+
+        assert_eq!(classify(&error), ErrorKind::Dns);
     }
 
     #[tokio::test]

@@ -121,6 +121,11 @@ impl StepError {
         Self::new(Step::Tls, &error).with_kind(error.kind)
     }
 
+    /// Returns the cause without the step, for a caller that has no URL to report.
+    pub(crate) fn into_cause(self) -> ClassifiedError {
+        self.kind.error(self.cause)
+    }
+
     pub(crate) fn with_kind(self, kind: ErrorKind) -> Self {
         Self { kind, ..self }
     }

@@ -39,7 +39,7 @@ pub use auth::azure::access_token as azure_access_token;
 pub use auth::credentials::{secret_from_env, secret_from_file, trim_if_newline_terminated};
 pub use auth::oauth2::JWT_BEARER;
 pub use auth::{jwt, scram};
-pub use classify::classify;
+pub use classify::{classified, classify};
 pub use client::api::{Api, ApiError, with_parameter};
 pub use client::body::{BodyError, read_body, stream_body};
 pub use client::connect::{is_host_allowed, restrict_to_loopback};

@@ -5,6 +5,8 @@ use std::cmp::Reverse;
 use std::io;
 use std::path::Path;
 
+use error_kind::ErrorKind;
+
 use crate::content::FileContent;
 use crate::generations::log_names;
 use crate::identity::{Checkpoint, ContentMatch, CurrentFile, MAX_HEADER, compare};
@@ -45,7 +47,7 @@ pub(crate) fn find_original(
             Ok(false) => {}
             Err(error) => {
                 let message = format!("the archive is corrupt or still being written: {error}");
-                let problem = ReadProblem { message, needs_action: false };
+                let problem = ReadProblem { message, needs_action: false, kind: ErrorKind::Other };
                 return Original::Pending(SkipReason::Incomplete(problem));
             }
         }

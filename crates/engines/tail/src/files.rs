@@ -7,6 +7,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
+use error_kind::{ClassifiedError, ErrorKind};
 use hashbrown::hash_table::Entry;
 use hashbrown::{DefaultHashBuilder, HashMap, HashSet, HashTable};
 use model::Labels;
@@ -364,7 +365,7 @@ impl TailedFiles {
     }
 
     /// Deletes the files whose content is read and acknowledged. Returns the errors, each with its path.
-    pub fn delete_acknowledged(&mut self) -> Vec<String> {
+    pub fn delete_acknowledged(&mut self) -> Vec<ClassifiedError> {
         let mut errors = Vec::new();
         for follower in &self.followers {
             let Some(acknowledged) = follower.acknowledged_file() else { continue };
@@ -373,7 +374,7 @@ impl TailedFiles {
             if platform::fs::stat(path).is_ok_and(|metadata| (metadata.ino(), metadata.len()) == acknowledged)
                 && let Err(error) = fs::remove_file(path)
             {
-                errors.push(format!("failed to delete {path}: {error}"));
+                errors.push(ErrorKind::of_io(&error).error(format!("failed to delete {path}: {error}")));
             }
         }
         errors

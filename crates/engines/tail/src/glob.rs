@@ -9,6 +9,7 @@ use std::io;
 use std::path::{Component, MAIN_SEPARATOR_STR, Path, PathBuf, PrefixComponent};
 use std::time::Duration;
 
+use error_kind::{ClassifiedError, ErrorKind};
 use go_compat::glob::{Dialect, Wildcard};
 
 /// The maximum number of patterns that braces may expand to.
@@ -88,16 +89,16 @@ impl FileSearch {
 
     /// Visits each matching file, possibly more than once. Returns the read errors, each with its path and
     /// cause.
-    pub fn for_each(&self, visit: &mut dyn FnMut(&Path)) -> Vec<String> {
+    pub fn for_each(&self, visit: &mut dyn FnMut(&Path)) -> Vec<ClassifiedError> {
         self.walk(self.max_age, visit)
     }
 
     /// Like [`FileSearch::for_each`], but also visits the files that exceed the maximum age.
-    pub fn for_each_of_any_age(&self, visit: &mut dyn FnMut(&Path)) -> Vec<String> {
+    pub fn for_each_of_any_age(&self, visit: &mut dyn FnMut(&Path)) -> Vec<ClassifiedError> {
         self.walk(Duration::ZERO, visit)
     }
 
-    fn walk(&self, max_age: Duration, visit: &mut dyn FnMut(&Path)) -> Vec<String> {
+    fn walk(&self, max_age: Duration, visit: &mut dyn FnMut(&Path)) -> Vec<ClassifiedError> {
         let mut walk = Walk { search: self, max_age, visit, match_count: 0, errors: Vec::new() };
         for parts in &self.pattern.0 {
             walk.walk(Path::new(MAIN_SEPARATOR_STR), parts, &mut Vec::new());
@@ -112,7 +113,7 @@ pub struct Matches {
     /// Regular files, and other entries after [`FileSearch::with_directories`].
     pub files: BTreeSet<PathBuf>,
     /// The read errors, each with its path and cause.
-    pub errors: Vec<String>,
+    pub errors: Vec<ClassifiedError>,
 }
 
 /// Where a leading `**` starts.
@@ -290,7 +291,7 @@ struct Walk<'a> {
     max_age: Duration,
     visit: &'a mut dyn FnMut(&Path),
     match_count: usize,
-    errors: Vec<String>,
+    errors: Vec<ClassifiedError>,
 }
 
 /// What a directory entry reveals about a path. Knowing that it is a file saves a `stat` call.
@@ -388,14 +389,15 @@ impl Walk<'_> {
             }
         }
         if non_utf8 > 0 && self.errors.len() < MAX_ERRORS {
-            self.errors.push(format!("{}: skipped {non_utf8} names that are not valid UTF-8", dir.display()));
+            self.errors
+                .push(format!("{}: skipped {non_utf8} names that are not valid UTF-8", dir.display()).into());
         }
     }
 
     fn record_error(&mut self, path: &Path, error: &io::Error) {
         let is_missing = matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory);
         if !is_missing && self.errors.len() < MAX_ERRORS {
-            self.errors.push(format!("{}: {error}", path.display()));
+            self.errors.push(ErrorKind::of_io(error).error(format!("{}: {error}", path.display())));
         }
     }
 }

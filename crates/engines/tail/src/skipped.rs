@@ -1,5 +1,7 @@
 //! Files that a path refers to but that are not being read, and the reasons for that.
 
+use error_kind::{ClassifiedError, ErrorKind};
+
 use crate::content::{Format, unsupported_format};
 use crate::position_index::PositionIndex;
 use crate::slots::Slot;
@@ -11,11 +13,15 @@ pub struct ReadProblem {
     pub message: String,
     /// Whether the user must act. Otherwise the condition may be intended.
     pub needs_action: bool,
+    /// The kind of the cause.
+    pub kind: ErrorKind,
 }
 
 impl ReadProblem {
-    pub(crate) fn fault(cause: impl ToString) -> Self {
-        Self { message: cause.to_string(), needs_action: true }
+    pub(crate) fn fault(cause: impl Into<ClassifiedError>) -> Self {
+        let ClassifiedError { kind, message } = cause.into();
+
+        Self { message, needs_action: true, kind }
     }
 
     /// Returns the problem of a file that starts with `head`, if it is compressed.
@@ -30,7 +36,7 @@ impl ReadProblem {
             )
         };
 
-        Some(Self { message, needs_action: false })
+        Some(Self { message, needs_action: false, kind: ErrorKind::Other })
     }
 }
 

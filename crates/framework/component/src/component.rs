@@ -3,6 +3,7 @@
 use std::fmt::Display;
 use std::future::Future;
 
+use error_kind::ClassifiedError;
 use syntax::{Block, Stability};
 
 use crate::context::{Context, Setup};
@@ -71,23 +72,47 @@ pub struct NoExports {}
 /// An error from building a component.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
-pub struct BuildError(String);
+pub struct BuildError(ClassifiedError);
 
 impl BuildError {
-    /// Creates an error with this message.
+    /// Creates an error with this message and no kind. An I/O error converts through [`ClassifiedError`].
     pub fn new(message: impl Display) -> Self {
-        Self(message.to_string())
+        Self(message.to_string().into())
+    }
+}
+
+impl From<ClassifiedError> for BuildError {
+    fn from(error: ClassifiedError) -> Self {
+        Self(error)
+    }
+}
+
+impl From<BuildError> for ClassifiedError {
+    fn from(error: BuildError) -> Self {
+        error.0
     }
 }
 
 /// An error that ended a component's run loop.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
-pub struct RunError(String);
+pub struct RunError(ClassifiedError);
 
 impl RunError {
-    /// Creates an error with this message.
+    /// Creates an error with this message and no kind.
     pub fn new(message: impl Display) -> Self {
-        Self(message.to_string())
+        Self(message.to_string().into())
+    }
+}
+
+impl From<ClassifiedError> for RunError {
+    fn from(error: ClassifiedError) -> Self {
+        Self(error)
+    }
+}
+
+impl From<RunError> for ClassifiedError {
+    fn from(error: RunError) -> Self {
+        error.0
     }
 }

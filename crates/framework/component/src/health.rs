@@ -115,9 +115,27 @@ impl Health {
         }
     }
 
+    /// Creates a health value that reports `error`, with the current time.
+    pub fn from_error(state: HealthState, error: impl Into<ClassifiedError>) -> Self {
+        let ClassifiedError { kind, message } = error.into();
+
+        Self { error_kind: kind, ..Self::now(state, message) }
+    }
+
+    /// Returns the message with its kind, for a caller that reports it again.
+    #[must_use]
+    pub fn error(&self) -> ClassifiedError {
+        self.error_kind.error(&self.message)
+    }
+
     /// Updates the state and message. Repeating the same report changes nothing.
     pub fn set(&mut self, state: HealthState, message: String) {
         self.apply(Self::now(state, message));
+    }
+
+    /// Like [`Health::set`], for the unhealthy state with `error` as its cause.
+    pub fn set_unhealthy(&mut self, error: ClassifiedError) {
+        self.apply(Self::from_error(HealthState::Unhealthy, error));
     }
 
     fn apply(&mut self, report: Self) {
@@ -165,10 +183,10 @@ impl HealthCell {
         self.reported.lock().set(HealthState::Healthy, message.into());
     }
 
-    /// Reports that the component is degraded as `message` describes. This is displayed as a problem but does
+    /// Reports that the component is degraded as `problem` describes. This is displayed as a problem but does
     /// not affect probes.
-    pub fn degraded(&self, message: impl Into<String>) {
-        let report = Health { is_degraded: true, ..Health::now(HealthState::Healthy, message) };
+    pub fn degraded(&self, problem: impl Into<ClassifiedError>) {
+        let report = Health { is_degraded: true, ..Health::from_error(HealthState::Healthy, problem) };
         self.reported.lock().apply(report);
     }
 
@@ -194,20 +212,21 @@ impl HealthCell {
     }
 
     /// Rejects new arguments in favor of the previous ones: [`HealthCell::update_failed`] with a log line.
-    pub fn reject_update(&self, error: impl std::fmt::Display) {
-        let message = format!("keeping the last valid arguments: {error}");
-        if self.get().message != syntax::redact_urls(&message) {
+    pub fn reject_update(&self, error: impl Into<ClassifiedError>) {
+        let error = error.into();
+        let rejection = error.clone().context("keeping the last valid arguments");
+
+        if self.get().message != syntax::redact_urls(&rejection.message) {
             tracing::warn!(%error, "invalid arguments; keeping the last valid ones");
         }
-        self.update_failed(message);
+        self.update_failed(rejection);
     }
 
     /// Reports that the arguments of the current [`Event::Update`](crate::Event::Update) are not in effect.
     /// The reload that brought them fails, and the component is unhealthy until its next update.
     pub fn update_failed(&self, error: impl Into<ClassifiedError>) {
         let error = error.into();
-        let failure =
-            Health { error_kind: error.kind, ..Health::now(HealthState::Unhealthy, &error.message) };
+        let failure = Health::from_error(HealthState::Unhealthy, error.clone());
 
         *self.update_failure.lock() = Some(failure);
         self.unhealthy(error);
@@ -296,6 +315,12 @@ mod tests {
 
         cell.healthy("ok");
         assert_eq!(cell.get().error_kind, ErrorKind::Other);
+
+        cell.degraded(ErrorKind::Timeout.error("no response"));
+        assert_eq!(cell.get().error(), ErrorKind::Timeout.error("no response"));
+
+        cell.reject_update(crate::BuildError::from(ErrorKind::DiskFull.error("no space")));
+        assert_eq!(cell.update_failure().unwrap().error_kind, ErrorKind::DiskFull);
     }
 
     #[test]

@@ -4,6 +4,7 @@ use std::any::Any;
 use std::sync::Arc;
 use std::time::Duration;
 
+use error_kind::ClassifiedError;
 use futures_util::future::BoxFuture;
 use syntax::{Statement, Value};
 use tokio::sync::{mpsc, oneshot, watch};
@@ -85,13 +86,13 @@ impl InstanceControl {
     ///
     /// # Errors
     /// The component rejected the last update, or failed before it had applied it.
-    pub async fn applied(&self) -> Result<(), String> {
+    pub async fn applied(&self) -> Result<(), ClassifiedError> {
         let failure = tokio::select! {
             biased;
             () = self.updates.processed() => self.setup.health.update_failure(),
             () = self.setup.supervisor.failed() => self.setup.supervisor.health(),
         };
-        failure.map_or(Ok(()), |failure| Err(failure.message))
+        failure.map_or(Ok(()), |failure| Err(failure.error()))
     }
 
     /// Whether the component rejected its last update.

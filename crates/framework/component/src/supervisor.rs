@@ -10,6 +10,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use error_kind::ClassifiedError;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
@@ -43,7 +44,7 @@ struct Inner {
 
 #[derive(Clone)]
 struct Failure {
-    reason: String,
+    reason: ClassifiedError,
     health: Health,
 }
 
@@ -72,9 +73,9 @@ impl WeakSupervisor {
 
 impl Supervisor {
     /// Marks the instance as failed, so that it rejects input and is restarted. Only the first call counts.
-    pub fn fail(&self, reason: impl Into<String>) {
+    pub fn fail(&self, reason: impl Into<ClassifiedError>) {
         let reason = reason.into();
-        let health = Health::now(HealthState::Unhealthy, format!("component failed: {reason}"));
+        let health = Health::from_error(HealthState::Unhealthy, reason.clone().context("component failed"));
         let is_first = self.0.failure.send_if_modified(|failure| {
             let is_first = failure.is_none();
             failure.get_or_insert_with(|| Failure { reason: reason.clone(), health });
@@ -180,14 +181,14 @@ impl Supervisor {
             biased;
             outcome = self.catch_async(run) => {
                 if let Some(Err(error)) = outcome {
-                    self.fail(error.to_string());
+                    self.fail(error);
                 }
             }
             () = flush_timeout => {}
         }
         self.suspend_inputs();
         let failure = self.0.failure.borrow().clone();
-        failure.map_or(Ok(()), |failure| Err(RunError::new(failure.reason)))
+        failure.map_or(Ok(()), |failure| Err(failure.reason.into()))
     }
 }
 

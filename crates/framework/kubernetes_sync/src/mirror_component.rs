@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use cluster::{Cluster, Leadership};
 use component::{
-    BuildError, Component, Context, FailureLog, NoExports, Permission, PermissionScope, RunError, Setup,
-    WorkOutcome,
+    BuildError, ClassifiedError, Component, Context, FailureLog, NoExports, Permission, PermissionScope,
+    RunError, Setup, WorkOutcome,
 };
 use kubernetes::object::{Namespace, Object, Resource};
 use pacing::{Backoff, Jitter};
@@ -79,10 +79,11 @@ impl<M: Mirror> Component for MirrorComponent<M> {
                 WorkOutcome::Done(result) => {
                     info = result.info;
                     let failures = result.failures.into_iter().take(MAX_REPORTED_FAILURES);
-                    let failures: Vec<String> = failures.map(|failure| failure.message).collect();
-                    let failures = failures.join("; ");
-                    failure_log.update(context.setup().id(), &failures);
-                    if failures.is_empty() {
+                    let errors: Vec<ClassifiedError> = failures.map(|failure| failure.error).collect();
+                    let failures = ClassifiedError::join(&errors);
+
+                    failure_log.update(context.setup().id(), &failures.message);
+                    if errors.is_empty() {
                         context.health().healthy(result.summary);
                     } else {
                         context.health().unhealthy(failures);

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use component::ClassifiedError;
 use kubernetes::object::{Namespace, Object};
 use kubernetes::{AnyView, Query, View, WatchStatus, Watches};
 
@@ -48,7 +49,7 @@ impl<O: Object> WatchedObjects<O> {
     }
 
     /// Returns the watch failures, and the resources that are not installed.
-    pub fn watch_problems(&mut self) -> (Vec<String>, Vec<String>) {
+    pub fn watch_problems(&mut self) -> (Vec<ClassifiedError>, Vec<String>) {
         let mut statuses = vec![self.objects.take_status()];
         statuses.extend(self.namespaces.as_mut().map(AnyView::take_status));
         (

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use component::{ClassifiedError, ErrorKind};
 use futures_util::future::BoxFuture;
 use http::{HeaderValue, Method, Request, StatusCode, header};
 use http_body_util::Full;
@@ -23,8 +24,8 @@ const BUCKETS: [f64; 14] = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 
 /// A failed operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Failure {
-    /// The cause and its location.
-    pub message: String,
+    /// The cause, with its location.
+    pub error: ClassifiedError,
     /// Whether a retry cannot succeed.
     pub is_permanent: bool,
 }
@@ -32,20 +33,20 @@ pub struct Failure {
 impl Failure {
     /// Creates a transient failure.
     #[must_use]
-    pub fn transient(message: String) -> Self {
-        Self { message, is_permanent: false }
+    pub fn transient(error: impl Into<ClassifiedError>) -> Self {
+        Self { error: error.into(), is_permanent: false }
     }
 
     /// Creates a permanent failure, which the user must fix.
     #[must_use]
-    pub fn permanent(message: String) -> Self {
-        Self { message, is_permanent: true }
+    pub fn permanent(error: impl Into<ClassifiedError>) -> Self {
+        Self { error: error.into(), is_permanent: true }
     }
 
     /// Prefixes the message with the affected item.
     #[must_use]
     pub fn context(self, subject: &str) -> Self {
-        Self { message: format!("{subject}: {}", self.message), ..self }
+        Self { error: self.error.context(subject), ..self }
     }
 }
 
@@ -117,8 +118,9 @@ impl Service {
     ) -> Result<Option<Bytes>, Failure> {
         let started_at = Instant::now();
         let result = timeout(REQUEST_TIMEOUT, self.exchange(method, path, path_segments, body)).await;
-        let result =
-            result.unwrap_or_else(|_| Err(format!("the request timed out after {REQUEST_TIMEOUT:?}")));
+        let result = result.unwrap_or_else(|_| {
+            Err(ErrorKind::Timeout.error(format!("the request timed out after {REQUEST_TIMEOUT:?}")))
+        });
         let code = match &result {
             Ok((status, _)) => status.as_str().to_owned(),
             Err(_) => "error".to_owned(),
@@ -126,8 +128,7 @@ impl Service {
         let names = ["/<namespace>", "/<group_name>"];
         let operation = format!("{path}{}", names[..path_segments.len().min(names.len())].concat());
         self.duration.with_label_values(&[&operation, &code]).observe(started_at.elapsed().as_secs_f64());
-        let (status, body) =
-            result.map_err(|error| Failure::transient(format!("{}: {error}", self.address)))?;
+        let (status, body) = result.map_err(|error| Failure::transient(error.context(&self.address)))?;
         match status {
             status if status.is_success() => Ok(Some(body)),
             StatusCode::NOT_FOUND => Ok(None),
@@ -150,8 +151,10 @@ impl Service {
             status if status.is_redirection() => "; set address to the redirect target",
             _ => "",
         };
+
+        let message = format!("{} returned {status}: {text}{remedy}", self.address);
         Failure {
-            message: format!("{} returned {status}: {text}{remedy}", self.address),
+            error: ErrorKind::of_status(status.as_u16()).error(message),
             is_permanent: status.is_client_error() && status != StatusCode::TOO_MANY_REQUESTS,
         }
     }
@@ -162,7 +165,7 @@ impl Service {
         path: &str,
         path_segments: &[&str],
         body: Bytes,
-    ) -> Result<(StatusCode, Bytes), String> {
+    ) -> Result<(StatusCode, Bytes), ClassifiedError> {
         let mut url = self.address.parsed().clone();
         if let Ok(mut segments) = url.path_segments_mut() {
             segments
@@ -179,7 +182,7 @@ impl Service {
             request = request.header("X-Scope-OrgID", tenant);
         }
         let request = request.body(Full::new(body)).map_err(|error| error.to_string())?;
-        let response = self.client.send(request).await.map_err(|error| error.to_string())?;
+        let response = self.client.send(request).await.map_err(net::classified)?;
         let status = response.status();
         let body = read_body(response, MAX_RESPONSE_BYTES).await.map_err(|error| error.to_string())?;
         Ok((status, body))

@@ -87,7 +87,8 @@ impl Sockets {
     }
 
     pub fn listen(&mut self, address: &str) -> Result<(), BuildError> {
-        let listen_error = |error: io::Error| BuildError::new(format!("cannot listen on {address}: {error}"));
+        let listen_error =
+            |error: io::Error| net::classified(error).context(format_args!("cannot listen on {address}"));
         let mut datagrams = DatagramSocket::listen(address).map_err(listen_error)?;
         let local = datagrams.address().map_err(listen_error)?;
         let (handler, listen_address) = (self.handler.clone(), address.to_owned());

@@ -51,7 +51,7 @@ impl Listeners {
     ) -> Result<Self, BuildError> {
         let mut listeners = Self { metrics, handler, running: Vec::new() };
         for (index, config) in configs.iter().enumerate() {
-            let server = listeners.listen(config, index).map_err(BuildError::new)?;
+            let server = listeners.listen(config, index).map_err(net::classified)?;
             listeners.running.push((config.clone(), server));
         }
         Ok(listeners)
@@ -100,7 +100,7 @@ impl Listeners {
     ) -> Result<(), BuildError> {
         for (index, config) in configs.iter().enumerate() {
             if let Some((old, server)) = retained.iter_mut().find(|(_, server)| server.listens_on(config)) {
-                server.reconfigure(config).map_err(BuildError::new)?;
+                server.reconfigure(config).map_err(net::classified)?;
                 *old = config.clone();
                 continue;
             }
@@ -114,10 +114,10 @@ impl Listeners {
                 server.close(timeout).await;
                 started = self.listen(config, index);
                 if started.is_err() {
-                    *server = self.listen(old, index).map_err(BuildError::new)?;
+                    *server = self.listen(old, index).map_err(net::classified)?;
                 }
             }
-            retained.push((config.clone(), started.map_err(BuildError::new)?));
+            retained.push((config.clone(), started.map_err(net::classified)?));
         }
         Ok(())
     }

@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use arc_swap::{ArcSwap, Guard};
 use component::{
-    BuildError, Component, Context, Event, Fanout, NoExports, Receiver, RunError, Setup, Supervisor,
-    UnstableFeature, detect_rejection,
+    BuildError, ClassifiedError, Component, Context, Event, Fanout, NoExports, Receiver, RunError, Setup,
+    Supervisor, UnstableFeature, detect_rejection,
 };
 use futures_util::future::BoxFuture;
 use http::Request;
@@ -46,9 +46,9 @@ pub enum PushHealth {
     /// The component works.
     Healthy(String),
     /// The component works in part, or with outdated data.
-    Degraded(String),
+    Degraded(ClassifiedError),
     /// The component does not work.
-    Unhealthy(String),
+    Unhealthy(ClassifiedError),
 }
 
 /// A component that receives pushed data.
@@ -314,10 +314,11 @@ impl<P: Push> Component for PushComponent<P> {
                 event = context.next() => match event {
                     Event::Update(arguments) => {
                         let updated = self.update(arguments, context.setup()).await;
-                        rejected = updated.err().map(|error| format!("keeping the last valid arguments: {error}"));
+                        let error = updated.err().map(ClassifiedError::from);
+                        rejected = error.map(|error| error.context("keeping the last valid arguments"));
                         if let Some(rejected) = &rejected {
                             tracing::warn!(component_id = context.setup().id(), error = %rejected, "failed to apply new arguments");
-                            context.health().update_failed(rejected);
+                            context.health().update_failed(rejected.clone());
                         }
                         self.report_health(context.setup(), rejected.as_ref());
                     }
@@ -374,7 +375,7 @@ impl<P: Push> PushComponent<P> {
     }
 
     /// Reports health. Rejected arguments and downstream backpressure both make the component unhealthy.
-    pub fn report_health(&self, setup: &Setup, rejected: Option<&String>) {
+    pub fn report_health(&self, setup: &Setup, rejected: Option<&ClassifiedError>) {
         let downstream = *self.state.backpressure.lock();
         match (rejected, downstream) {
             (Some(rejected), _) => setup.health().unhealthy(rejected.clone()),

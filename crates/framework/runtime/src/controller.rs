@@ -7,7 +7,7 @@ use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime};
 
-use component::{ComponentHttp, Health, Services, Tap};
+use component::{ComponentHttp, ErrorKind, Health, Services, Tap};
 use parking_lot::RwLock;
 use prometheus::proto::MetricFamily;
 use serde_json::Value as Json;
@@ -68,6 +68,8 @@ pub struct LoadStatus {
     pub running_hash: Option<String>,
     /// The error of the last load, if it failed.
     pub error: Option<String>,
+    /// The kind of `error`.
+    pub error_kind: ErrorKind,
 }
 
 /// The handle to a running graph. Clones share the graph, and dropping the last one stops all components.

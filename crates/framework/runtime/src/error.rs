@@ -1,5 +1,6 @@
 //! The results, errors and findings of loading a configuration.
 
+use component::ErrorKind;
 use syntax::{Diagnostic, Diagnostics, Severity, Sources};
 
 use crate::source::SourceError;
@@ -99,6 +100,15 @@ impl LoadError {
         match self {
             Self::Rejected(findings) | Self::Degraded(findings) => findings.render(color),
             other => format!("Error: {other}\n"),
+        }
+
+        /// Returns the kind of the run-time error that made the load fail, if one did.
+        pub(crate) fn kind(&self) -> ErrorKind {
+            match self {
+                Self::Source(error) => error.kind(),
+                Self::Rejected(findings) | Self::Degraded(findings) => findings.diagnostics.error_kind(),
+                Self::Emptied { .. } | Self::NothingLoaded | Self::Stopped => ErrorKind::Other,
+            }
         }
     }
 

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
 use attribution::Account;
-use component::{ErasedArguments, Host, Registration, Services, panic_message};
+use component::{ClassifiedError, ErasedArguments, Host, Registration, Services, panic_message};
 use parking_lot::Mutex;
 use syntax::{Diagnostic, Diagnostics, Severity, Stability, Value, Warnings};
 use tokio::sync::Notify;
@@ -140,12 +140,25 @@ impl From<Diagnostics> for EvaluationFailure {
 }
 
 /// Why an instance could not be built.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug)]
 enum BuildFailure {
-    #[error("building component: {0}")]
-    Error(#[from] component::BuildError),
-    #[error("panicked: {0}")]
+    Error(component::BuildError),
     Panic(String),
+}
+
+impl From<component::BuildError> for BuildFailure {
+    fn from(error: component::BuildError) -> Self {
+        Self::Error(error)
+    }
+}
+
+impl From<BuildFailure> for ClassifiedError {
+    fn from(failure: BuildFailure) -> Self {
+        match failure {
+            BuildFailure::Error(error) => Self::from(error).context("building component"),
+            BuildFailure::Panic(message) => format!("panicked: {message}").into(),
+        }
+    }
 }
 
 /// The outcome of evaluating a whole graph.
@@ -240,12 +253,12 @@ impl Evaluator {
         let outcome = catch_unwind(AssertUnwindSafe(evaluate));
         self.metrics.evaluated(&node.id, started_at.elapsed());
         let outcome = outcome.unwrap_or_else(|payload| {
-            Err(failure_at_block(node, &format!("panicked: {}", panic_message(&*payload))))
+            Err(failure_at_block(node, format!("panicked: {}", panic_message(&*payload)).into()))
         });
         let evaluated = outcome.unwrap_or_else(|failure| {
             let failure = failure.relocated(&node.module.source_map);
             span.record("error", &*failure.reason);
-            node.live.evaluation_failed(&failure.reason);
+            node.live.evaluation_failed(failure.findings.error_kind().error(&failure.reason));
             EvaluationOutcome::Failed(failure)
         });
         let is_restarted = node.live.is_restart_due() && self.restart(graph, node);
@@ -264,21 +277,25 @@ impl Evaluator {
         else {
             return false; // It was never built: the evaluation itself was the retry.
         };
-        let mut built = self.instantiate(graph, node, registration, &newest);
-        let rejection = built.as_ref().err().map(BuildFailure::to_string);
+        let instantiate = |arguments: &Arc<dyn ErasedArguments>| {
+            self.instantiate(graph, node, registration, arguments).map_err(ClassifiedError::from)
+        };
+
+        let mut built = instantiate(&newest);
+        let rejection = built.as_ref().err().cloned();
         if rejection.is_some()
             && let Some(accepted) = failed.accepted_arguments().filter(|accepted| !accepted.equals(&*newest))
         {
-            built = self.instantiate(graph, node, registration, &accepted);
+            built = instantiate(&accepted);
         }
         match built {
             Ok((serial, instance)) => {
-                node.live.restarted(serial, instance, rejection.as_deref());
+                node.live.restarted(serial, instance, rejection);
                 tracing::info!(component_id = &*node.id, "component restarted");
                 true
             }
             Err(failure) => {
-                node.live.build_failed(&node.id, &failure.to_string(), &self.restarts);
+                node.live.build_failed(&node.id, &failure, &self.restarts);
                 false
             }
         }
@@ -340,7 +357,7 @@ impl Evaluator {
         };
         node.live.replace_inputs(Some(inputs));
         if let Some(reason) = &node.rejection {
-            node.live.evaluation_failed(reason);
+            node.live.evaluation_failed(reason.into());
         }
         Ok(evaluated)
     }
@@ -395,13 +412,13 @@ impl Evaluator {
         arguments: Arc<dyn ErasedArguments>,
     ) -> Result<EvaluationOutcome, EvaluationFailure> {
         let (serial, built) = self.instantiate(graph, node, registration, &arguments).map_err(|failure| {
-            let reason = failure.to_string();
             // A component that was built before and has failed has its restart scheduled already.
             let is_retried = matches!(failure, BuildFailure::Panic(_)) || node.live.is_restart_due();
+            let reason = ClassifiedError::from(failure);
             if is_retried && node.live.control().is_none() {
                 node.live.build_failed(&node.id, &reason, &self.restarts);
             }
-            failure_at_block(node, &reason)
+            failure_at_block(node, reason)
         })?;
         node.live.built(serial, arguments, built);
         Ok(EvaluationOutcome::Built)
@@ -458,9 +475,9 @@ fn are_same_arguments(old: &dyn ErasedArguments, new: &dyn ErasedArguments) -> b
 }
 
 /// Reports an error without its own position at the block's header.
-fn failure_at_block(node: &Node, reason: &str) -> EvaluationFailure {
-    let message = format!("Failed to build component: {reason}");
-    Diagnostics::from(Diagnostic::error(node.block.file(), node.block.header_span(), message)).into()
+fn failure_at_block(node: &Node, reason: ClassifiedError) -> EvaluationFailure {
+    let cause = reason.context("Failed to build component");
+    Diagnostics::from(Diagnostic::caused_by(node.block.file(), node.block.header_span(), cause)).into()
 }
 
 /// Builds the failure for a node whose dependency was never built. That error is reported for the dependency,

@@ -4,7 +4,9 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use component::{ErasedArguments, Health, HealthState, InstanceControl, RunError, Stop, panic_message};
+use component::{
+    ClassifiedError, ErasedArguments, Health, HealthState, InstanceControl, RunError, Stop, panic_message,
+};
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use syntax::{Object, Value};
@@ -200,10 +202,10 @@ impl LiveState {
     }
 
     /// Records a failed evaluation. The arguments and exports stay unchanged.
-    pub fn evaluation_failed(&self, reason: &str) {
+    pub fn evaluation_failed(&self, reason: ClassifiedError) {
         let mut state = self.0.lock();
         state.waiting_for = None;
-        state.evaluation.set(HealthState::Unhealthy, format!("component evaluation failed: {reason}"));
+        state.evaluation.set_unhealthy(reason.context("component evaluation failed"));
     }
 
     /// Records that the evaluation is waiting for the first exports of another component.
@@ -239,21 +241,26 @@ impl LiveState {
 
     /// Replaces a failed instance. `rejection` is why it was not built with the newest arguments, if it was
     /// not.
-    pub fn restarted(&self, serial: u64, built: component::Instance, rejection: Option<&str>) {
+    pub fn restarted(&self, serial: u64, built: component::Instance, rejection: Option<ClassifiedError>) {
         let mut state = self.0.lock();
         state.install(serial, built);
         state.fallback = rejection.map(|error| {
-            Health::now(HealthState::Unhealthy, format!("keeping the last valid arguments: {error}"))
+            Health::from_error(HealthState::Unhealthy, error.context("keeping the last valid arguments"))
         });
     }
 
     /// Schedules another attempt after the component could not be built.
-    pub fn build_failed(&self, id: &Arc<str>, error: &str, restarts: &Restarts) {
+    pub fn build_failed(&self, id: &Arc<str>, error: &ClassifiedError, restarts: &Restarts) {
         let mut state = self.0.lock();
         let backoff = restarts.schedule(id, &mut state.restart);
-        state.run.set(HealthState::Unhealthy, format!("component could not be restarted: {error}"));
+        state.run.set_unhealthy(error.clone().context("component could not be restarted"));
         drop(state);
-        tracing::error!(component_id = &**id, error, ?backoff, "failed to start component; retrying");
+        tracing::error!(
+            component_id = &**id,
+            error = error.message,
+            ?backoff,
+            "failed to start component; retrying"
+        );
     }
 
     /// Whether the component has failed and its backoff has elapsed.
@@ -316,27 +323,32 @@ impl LiveState {
         let stopping = instance.stopping;
         let error = match outcome {
             Ok(Ok(())) => None,
-            Ok(Err(error)) => Some(error.to_string()),
-            Err(join_error) => Some(describe_join_error(join_error)),
+            Ok(Err(error)) => Some(ClassifiedError::from(error)),
+            Err(join_error) => Some(describe_join_error(join_error).into()),
         };
         if !stopping && let Some(error) = &error {
             let backoff = restarts.schedule(id, &mut state.restart);
-            state.run = Health::now(HealthState::Unhealthy, format!("component failed: {error}"));
+            state.run = Health::from_error(HealthState::Unhealthy, error.clone().context("component failed"));
             drop(state);
-            tracing::error!(component_id = &**id, error, ?backoff, "component failed; restarting");
+            tracing::error!(
+                component_id = &**id,
+                error = error.message,
+                ?backoff,
+                "component failed; restarting"
+            );
             return;
         }
         let id = &**id;
         let message = match &error {
-            None => "component shut down cleanly".to_owned(),
-            Some(error) => format!("component shut down with error: {error}"),
+            None => "component shut down cleanly".into(),
+            Some(error) => error.clone().context("component shut down with error"),
         };
-        state.run = Health::now(HealthState::Exited, message);
+        state.run = Health::from_error(HealthState::Exited, message);
         drop(state);
         match (error, stopping) {
             (None, true) => tracing::debug!(component_id = id, "component stopped"),
             (None, false) => tracing::warn!(component_id = id, "component exited unexpectedly"),
-            (Some(error), _) => tracing::error!(component_id = id, error, "component exited"),
+            (Some(error), _) => tracing::error!(component_id = id, error = error.message, "component exited"),
         }
     }
 

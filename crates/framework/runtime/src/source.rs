@@ -8,6 +8,7 @@ use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use component::ErrorKind;
 use sha2::{Digest as _, Sha256};
 use syntax::{Diagnostic, Diagnostics, MAX_SOURCE_BYTES, Sources, Span, source_from_bytes};
 
@@ -112,6 +113,15 @@ pub enum SourceError {
         /// The converter's error.
         reason: String,
     },
+}
+
+impl SourceError {
+    pub(crate) fn kind(&self) -> ErrorKind {
+        match self {
+            Self::Io { error, .. } => ErrorKind::of_io(error),
+            _ => ErrorKind::Other,
+        }
+    }
 }
 
 impl Source {

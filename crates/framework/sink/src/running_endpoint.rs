@@ -112,7 +112,7 @@ impl<W: Writer> RunningEndpoint<W> {
 
         // An impaired endpoint has no failing requests once its node has no targets.
         if let Some(cause) = self.delivery.impairment().and_then(|impairment| impairment.cause()) {
-            return Some(EndpointError { error: ClassifiedError::from(cause), probe: ProbeEffect::Fails });
+            return Some(EndpointError { error: cause, probe: ProbeEffect::Fails });
         }
 
         self.delivery.stall().or_else(|| {

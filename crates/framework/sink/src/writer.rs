@@ -328,11 +328,12 @@ impl<W: Writer> WriterComponent<W> {
         name: String,
         endpoint: W::Endpoint,
         setup: &Setup,
-    ) -> Result<RunningEndpoint<W>, BuildError> {
+    ) -> Result<RunningEndpoint<W>, ClassifiedError> {
         let dir = queue_dirs::endpoint_dir(setup.data_path(), &name);
         let started = self.writer.start(&name, &endpoint, &dir, setup);
-        let StartedEndpoint { delivery, consumer, connection_check } =
-            started.map_err(|error| BuildError::new(format!("endpoint {}: {error}", endpoint.url())))?;
+        let StartedEndpoint { delivery, consumer, connection_check } = started.map_err(|error| {
+            ClassifiedError::from(error).context(format_args!("endpoint {}", endpoint.url()))
+        })?;
         queue_dirs::record_receiver(&dir, endpoint.url());
 
         let sibling = self.endpoints.iter().find(|running| running.shares_receiver_with(&endpoint));
@@ -411,7 +412,7 @@ impl<W: Writer> WriterComponent<W> {
                 let restored =
                     predecessor.and_then(|(_, old, endpoint)| self.restore(&name, old, endpoint, setup));
                 let prefix = if restored.is_some() { "keeping the last valid arguments: " } else { "" };
-                errors.push(format!("{prefix}{error}"));
+                errors.push(error.kind.error(format!("{prefix}{error}")));
                 restored.ok_or(error)
             });
             match started {
@@ -429,7 +430,7 @@ impl<W: Writer> WriterComponent<W> {
         }
         match self.rejected.clone() {
             Some(failure) => setup.health().update_failed(failure),
-            None if !errors.is_empty() => setup.health().update_failed(errors.join("; ")),
+            None if !errors.is_empty() => setup.health().update_failed(ClassifiedError::join(&errors)),
             None => setup.health().clear_update_failure(),
         }
         self.update_routes();
@@ -568,15 +569,18 @@ impl<W: Writer> WriterComponent<W> {
 
         let failing: Vec<_> =
             self.endpoints.iter().filter_map(|endpoint| Some((&endpoint.name, endpoint.error()?))).collect();
-        let kind = ErrorKind::combine(failing.iter().map(|(_, failure)| failure.error.kind));
         let probe = failing.iter().map(|(_, failure)| failure.probe).fold(ProbeEffect::Passes, Ord::max);
         let failures: Vec<_> = failing
             .iter()
             .map(|(name, failure)| EndpointFailure::new(name, &failure.error.message))
             .collect();
 
+        let rejected = setup.health().update_failure();
+        let kinds = failing.iter().map(|(_, failure)| failure.error.kind);
+        let kind = ErrorKind::combine(kinds.chain(rejected.as_ref().map(|failure| failure.error_kind)));
+
         let errors = failures.iter().map(|failure| format!("endpoint {}: {}", failure.name, failure.error));
-        let rejected = setup.health().update_failure().map(|failure| failure.message);
+        let rejected = rejected.map(|failure| failure.message);
         let is_rejected = rejected.is_some();
         let errors: Vec<String> = rejected.into_iter().chain(errors).collect();
         let error = kind.error(errors.join("; "));

@@ -13,6 +13,7 @@ use ::kubernetes::{Access, Api, HostEnvironment, PAGE_SIZE, Page, Query, Request
 use anyhow::{Result, anyhow, bail};
 use async_trait::async_trait;
 use cluster::{DiscoveryError, PeerDiscovery};
+use component::ErrorKind;
 use net::Step;
 
 use super::pairs::Pairs;
@@ -83,18 +84,18 @@ impl Kubernetes {
         let page = tokio::time::timeout(REQUEST_TIMEOUT, self.pods.page(&self.api, continue_token)).await;
         match page {
             Ok(page) => page.map_err(|request_error| self.discovery_error(request_error)),
-            Err(_) => Err(new_discovery_error(
-                format!("listing pods timed out after {REQUEST_TIMEOUT:?}"),
-                RETRY_REMEDY,
-            )),
+            Err(_) => {
+                let cause = format!("listing pods timed out after {REQUEST_TIMEOUT:?}");
+                Err(DiscoveryError { kind: ErrorKind::Timeout, ..new_discovery_error(cause, RETRY_REMEDY) })
+            }
         }
     }
 
     /// Converts an API error. The message for an invalid selector is omitted, because it quotes the selector.
     fn discovery_error(&self, request_error: RequestError) -> DiscoveryError {
-        let RequestError { status, step, message, .. } = request_error;
+        let RequestError { status, step, message, kind, .. } = request_error;
         let status_message = format!("the API server responded with status {}", status.unwrap_or_default());
-        match status {
+        let error = match status {
             Some(401) => new_discovery_error(
                 status_message,
                 "give the pod a service account token (automountServiceAccountToken), or renew the kubeconfig's credentials",
@@ -116,7 +117,9 @@ impl Kubernetes {
             ),
             Some(_) => new_discovery_error(status_message, RETRY_REMEDY),
             None => new_discovery_error(message, step.map_or(INVALID_LIST_REMEDY, remedy)),
-        }
+        };
+
+        DiscoveryError { kind, ..error }
     }
 }
 
@@ -148,7 +151,7 @@ impl PeerDiscovery for Kubernetes {
 }
 
 fn new_discovery_error(cause: impl Into<String>, remedy: impl Into<Cow<'static, str>>) -> DiscoveryError {
-    DiscoveryError { cause: cause.into(), remedy: remedy.into() }
+    DiscoveryError { cause: cause.into(), remedy: remedy.into(), kind: ErrorKind::Other }
 }
 
 fn remedy(step: Step) -> &'static str {

@@ -12,7 +12,7 @@ use std::time::Instant;
 
 use arguments::{Arguments, Exports};
 use component::exporter::{Exporter as _, Families, Kind};
-use component::{BuildError, Receiver, Setup, Target};
+use component::{BuildError, ClassifiedError, Receiver, Setup, Target};
 use model::logs::Logs;
 use mysql_async::Conn;
 use parking_lot::Mutex;
@@ -109,7 +109,7 @@ impl Engine for MysqlObservability {
         self.arguments.schedules()
     }
 
-    async fn identify(&self) -> Result<Server, String> {
+    async fn identify(&self) -> Result<Server, ClassifiedError> {
         let mut connection = self.exporter.connect().await?;
         let rows = query_rows(&mut connection, SERVER).await;
         let _ = connection.disconnect().await;
@@ -124,7 +124,7 @@ impl Engine for MysqlObservability {
         server: &Server,
         state: &mut State,
         out: &mut Output,
-    ) -> Result<(), String> {
+    ) -> Result<(), ClassifiedError> {
         let mut session = self.exporter.connect().await?;
         let connection = &mut session;
         let result = match name {
@@ -143,7 +143,7 @@ impl Engine for MysqlObservability {
         };
         // Disconnect cleanly, so that the server does not count an aborted connection.
         let _ = session.disconnect().await;
-        result
+        Ok(result?)
     }
 
     fn add_metrics(&self, out: &mut Families) {

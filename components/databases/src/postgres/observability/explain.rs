@@ -1,5 +1,6 @@
 //! The `explain_plans` collector.
 
+use component::ClassifiedError;
 use serde_json::Value;
 
 use super::PostgresObservability;
@@ -19,7 +20,7 @@ impl PostgresObservability {
         server: &Server,
         queue: &mut PlanQueue,
         out: &mut Output,
-    ) -> Result<(), String> {
+    ) -> Result<(), ClassifiedError> {
         if queue.is_empty() {
             let query = format!(
                 "SELECT d.datname, s.queryid, min(s.query), sum(s.calls) {} AND s.query IS NOT NULL \
@@ -31,7 +32,7 @@ impl PostgresObservability {
         }
         let version = format!("{}.0", server.version);
         // The queue is sorted by database, so one session at a time is enough.
-        let mut session: Option<(String, Result<Connection, String>)> = None;
+        let mut session: Option<(String, Result<Connection, ClassifiedError>)> = None;
         for _ in 0..queue.batch_size(self.arguments.explain_plans.per_collect_ratio) {
             let Some(statement) = queue.pop() else { break };
             let query = if queue.is_denied(&statement) {
@@ -52,7 +53,7 @@ impl PostgresObservability {
             };
             let plan = match &mut connection {
                 Ok(connection) => explain(connection, &statement.schema, query).await,
-                Err(error) => Err(error.clone()),
+                Err(error) => Err(error.message.clone()),
             };
             session = Some((statement.schema.clone(), connection));
             match plan {

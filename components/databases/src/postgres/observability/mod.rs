@@ -12,7 +12,7 @@ use std::collections::HashMap;
 
 use arguments::{Arguments, Exports};
 use component::exporter::{Exporter as _, Families};
-use component::{BuildError, Receiver, Setup, Target};
+use component::{BuildError, ClassifiedError, Receiver, Setup, Target};
 use errors::ErrorCounts;
 use model::logs::Logs;
 use parking_lot::Mutex;
@@ -101,7 +101,7 @@ impl Engine for PostgresObservability {
         self.arguments.schedules()
     }
 
-    async fn identify(&self) -> Result<Server, String> {
+    async fn identify(&self) -> Result<Server, ClassifiedError> {
         let mut connection = self.connect(None).await?;
         let rows = connection.query(SERVER).await?;
         let row = rows.iter().next().ok_or("the server did not return its identity")?;
@@ -119,7 +119,7 @@ impl Engine for PostgresObservability {
         server: &Server,
         state: &mut State,
         out: &mut Output,
-    ) -> Result<(), String> {
+    ) -> Result<(), ClassifiedError> {
         match name {
             "explain_plans" => self.explain_plans(server, &mut state.plans, out).await,
             "health_check" => self.health_check(out).await,
@@ -130,7 +130,7 @@ impl Engine for PostgresObservability {
                 self.has_listed_tables.send_replace(true);
                 result
             }
-            other => Err(format!("unknown collector {other}")),
+            other => Err(format!("unknown collector {other}").into()),
         }
     }
 
@@ -145,7 +145,7 @@ impl Engine for PostgresObservability {
 
 impl PostgresObservability {
     /// Connects to `database`, or else to the database of the data source.
-    async fn connect(&self, database: Option<&str>) -> Result<Connection, String> {
+    async fn connect(&self, database: Option<&str>) -> Result<Connection, ClassifiedError> {
         let connector = self.exporter.sources.first().ok_or("no data source")?;
         if let Some(error) = &connector.service_error {
             return Err(error.clone());
@@ -185,7 +185,7 @@ impl PostgresObservability {
         )
     }
 
-    async fn query_details(&self, out: &mut Output) -> Result<(), String> {
+    async fn query_details(&self, out: &mut Output) -> Result<(), ClassifiedError> {
         // Without the list of tables, the first run would report every table as not validated.
         let mut listed = self.has_listed_tables.subscribe();
         let _ = tokio::time::timeout(COLLECT_TIMEOUT / 6, listed.wait_for(|is_listed| *is_listed)).await;
@@ -219,7 +219,7 @@ impl PostgresObservability {
         Ok(())
     }
 
-    async fn health_check(&self, out: &mut Output) -> Result<(), String> {
+    async fn health_check(&self, out: &mut Output) -> Result<(), ClassifiedError> {
         out.push_health("AlloyVersion", true, env!("CARGO_PKG_VERSION"));
         let mut connection = self.connect(None).await?;
         let settings = connection.query(SETTINGS).await?;
@@ -230,7 +230,7 @@ impl PostgresObservability {
             out.push_health("ComputeQueryIdEnabled", row.cell(2) != "off", row.cell(2));
         }
         if settings.first() != Some("t") {
-            return Err("run CREATE EXTENSION pg_stat_statements in the data source's database".to_owned());
+            return Err("run CREATE EXTENSION pg_stat_statements in the data source's database".into());
         }
         let privileges = connection.query(PRIVILEGES).await?;
         let row = privileges.iter().next().ok_or("the server did not return the user's privileges")?;
@@ -238,7 +238,7 @@ impl PostgresObservability {
         let query = format!("SELECT 1 {} LIMIT 1", self.statements());
         let rows = connection.query(&query).await?;
         out.push_health("PgStatStatementsHasRows", !rows.rows.is_empty(), "");
-        result
+        Ok(result?)
     }
 }
 

@@ -3,6 +3,8 @@
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
+use component::ClassifiedError;
+
 use super::PostgresObservability;
 use super::arguments::QuerySamples;
 use crate::observability::output::Output;
@@ -28,7 +30,11 @@ const ACTIVITY: &str = "SELECT d.datname, s.pid, s.leader_pid, s.usename AS \"us
     AND (s.backend_type <> 'client backend' OR trim(s.query) <> '' AND s.query_id <> 0)";
 
 impl PostgresObservability {
-    pub(super) async fn query_samples(&self, sampler: &mut Sampler, out: &mut Output) -> Result<(), String> {
+    pub(super) async fn query_samples(
+        &self,
+        sampler: &mut Sampler,
+        out: &mut Output,
+    ) -> Result<(), ClassifiedError> {
         let settings = &self.arguments.query_samples;
         let exclude_own = settings.exclude_current_user.unwrap_or(self.arguments.exclude_current_user);
         let query = format!("{ACTIVITY} AND {}", self.filter("s.usename", exclude_own));

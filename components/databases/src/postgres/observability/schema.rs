@@ -1,5 +1,7 @@
 //! The `schema_details` collector.
 
+use component::ClassifiedError;
+
 use super::PostgresObservability;
 use crate::observability::output::Output;
 use crate::observability::schema::{Reported, TableNames, table_spec};
@@ -16,7 +18,7 @@ impl PostgresObservability {
         &self,
         reported: &mut Reported,
         out: &mut Output,
-    ) -> Result<(), String> {
+    ) -> Result<(), ClassifiedError> {
         let query = format!(
             "SELECT d.datname FROM pg_database d WHERE d.datallowconn AND NOT d.datistemplate \
              AND has_database_privilege(d.oid, 'CONNECT') AND {}",
@@ -29,7 +31,7 @@ impl PostgresObservability {
         let mut result = Ok(());
         for database in &databases {
             if let Err(error) = self.describe_database(database, reported, out).await {
-                result = Err(format!("database {database}: {error}"));
+                result = Err(error.context(format_args!("database {database}")));
             }
         }
         result
@@ -40,7 +42,7 @@ impl PostgresObservability {
         database: &str,
         reported: &mut Reported,
         out: &mut Output,
-    ) -> Result<(), String> {
+    ) -> Result<(), ClassifiedError> {
         let mut connection = self.connect(Some(database)).await?;
         let rows = connection.query(TABLES).await?;
         let tables: Vec<Row<'_>> = rows.iter().collect();

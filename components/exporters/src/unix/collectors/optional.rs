@@ -142,7 +142,9 @@ pub fn cpu_vulnerabilities(host: &mut Host, out: &mut Page) -> io::Result<()> {
 pub fn sysctl(arguments: &Sysctl, host: &mut Host, out: &mut Page) -> io::Result<()> {
     let mut read = |name: &str| {
         let text = host.proc(&format!("sys/{}", name.replace('.', "/")));
-        text.map_err(|error| invalid_data(&format!("failed to read sysctl {name}: {error}")))
+        text.map_err(|error| {
+            io::Error::other(net::classified(error).context(format_args!("failed to read sysctl {name}")))
+        })
     };
     for setting in &arguments.include {
         let (setting, keys) =

@@ -99,7 +99,8 @@ impl Systemd {
         connection.and_then(|mut connection| self.query(&mut connection, out)).map_err(|error| {
             let is_missing = error.kind() == io::ErrorKind::NotFound;
             let hint = if is_missing { "; in a container, mount the host's socket at that path" } else { "" };
-            invalid_data(&format!("failed to query systemd at {address}: {error}{hint}"))
+            let message = format!("failed to query systemd at {address}: {error}{hint}");
+            io::Error::other(net::classify(&error).error(message))
         })
     }
 

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::str::FromStr;
 
+use component::ClassifiedError;
 use net::Environment;
 use percent_encoding::percent_decode_str;
 use platform::fs::{DirBuilderExt as _, OpenOptionsExt as _};
@@ -166,7 +167,7 @@ impl Ssh {
         request: &str,
         limit: usize,
         output: &mut (dyn Write + Send),
-    ) -> Result<(), String> {
+    ) -> Result<(), ClassifiedError> {
         let mut command = self.command();
         let _key = self.configure_auth(&mut command).await?;
         let Address { host, path, .. } = &self.address;
@@ -175,7 +176,7 @@ impl Ssh {
         command.args(["--", host, &format!("git-upload-pack '{path}'")]);
         match run(command, request, limit, output).await? {
             Ok(()) => Ok(()),
-            Err(error_output) => Err(self.explain_error(&error_output).await),
+            Err(error_output) => Err(self.explain_error(&error_output).await.into()),
         }
     }
 
@@ -221,7 +222,7 @@ impl Ssh {
 
     /// Passes the key to `ssh`. A key file is copied too, because `ssh` rejects files that others can read,
     /// which mounted secrets usually are.
-    async fn configure_auth(&self, command: &mut Command) -> Result<Option<ScratchDir>, String> {
+    async fn configure_auth(&self, command: &mut Command) -> Result<Option<ScratchDir>, ClassifiedError> {
         let key = self.key.as_ref().filter(|key| !key.key.is_empty() || !key.key_file.is_empty());
         let Some(SshKey { key, key_file, passphrase, .. }) = key else {
             command.args(["-o", "BatchMode=yes"]);
@@ -229,13 +230,13 @@ impl Ssh {
         };
         // The askpass script needs a POSIX shell.
         if cfg!(windows) && !passphrase.is_empty() {
-            return Err(
-                "ssh_key: passphrase is not available on Windows; load the key into ssh-agent".to_owned()
-            );
+            return Err("ssh_key: passphrase is not available on Windows; load the key into ssh-agent".into());
         }
         let key = if key.is_empty() {
             let read = tokio::fs::read_to_string(key_file).await;
-            read.map_err(|error| format!("failed to read key_file {key_file}: {error}"))?
+            read.map_err(|error| {
+                net::classified(error).context(format_args!("failed to read key_file {key_file}"))
+            })?
         } else {
             key.expose().to_owned()
         };
@@ -246,7 +247,9 @@ impl Ssh {
             scratch.write("askpass", 0o700, ASKPASS.as_bytes())?;
             Ok(scratch)
         };
-        let scratch = write().map_err(|error| format!("failed to write {}: {error}", self.dir.display()))?;
+        let scratch = write().map_err(|error| {
+            net::classified(error).context(format_args!("failed to write {}", self.dir.display()))
+        })?;
         command.current_dir(&scratch.0).args([
             "-i",
             "key",
@@ -309,20 +312,21 @@ async fn run(
     input: &str,
     limit: usize,
     output: &mut (dyn Write + Send),
-) -> Result<Result<(), String>, String> {
+) -> Result<Result<(), String>, ClassifiedError> {
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
     let mut child = command.spawn().map_err(|error| {
-        format!("failed to start ssh: {error}; install the OpenSSH client, or use https://")
+        let message = format!("failed to start ssh: {error}; install the OpenSSH client, or use https://");
+        net::classify(&error).error(message)
     })?;
     let (Some(mut stdin), Some(stdout), Some(stderr)) =
         (child.stdin.take(), child.stdout.take(), child.stderr.take())
     else {
-        return Err("failed to open the pipes of ssh".to_owned());
+        return Err("failed to open the pipes of ssh".into());
     };
     let write = async move {
         // If the program does not read its input, its standard error has the reason.
         let _ = stdin.write_all(input.as_bytes()).await;
-        Ok::<(), String>(())
+        Ok::<(), ClassifiedError>(())
     };
 
     let mut error_output = Vec::new();
@@ -336,7 +340,7 @@ async fn copy(
     input: impl AsyncRead + Unpin,
     limit: usize,
     output: &mut (dyn Write + Send),
-) -> Result<(), String> {
+) -> Result<(), ClassifiedError> {
     let mut input = BufReader::new(input);
     let mut remaining = limit;
 
@@ -349,7 +353,9 @@ async fn copy(
 
         remaining =
             remaining.checked_sub(length).ok_or_else(|| format!("the response exceeds {limit} bytes"))?;
-        output.write_all(data).map_err(|error| format!("failed to store the response: {error}"))?;
+        output
+            .write_all(data)
+            .map_err(|error| net::classified(error).context("failed to store the response"))?;
         input.consume(length);
     }
 }

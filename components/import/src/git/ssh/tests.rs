@@ -145,7 +145,7 @@ impl Server {
     }
 
     /// Fetches the latest commit and returns its file.
-    async fn read(&self, repository: &str, key: SshKey) -> Result<String, String> {
+    async fn read(&self, repository: &str, key: SshKey) -> Result<String, ClassifiedError> {
         let known_hosts = self.file("known hosts").display().to_string();
         let mut repository = Repository::Remote(transport::Server::Ssh(Ssh {
             address: format!("ssh://other@127.0.0.1:{}/~/{repository}", self.port).parse()?,
@@ -176,13 +176,13 @@ fn path(debian_root: &Path) -> String {
 async fn host_key_must_be_known_and_unchanged() {
     let server = Server::start().await;
     let read = || server.read(REPOSITORY, server.key("plain", ""));
-    let unknown = read().await.unwrap_err();
+    let unknown = read().await.unwrap_err().message;
     assert!(unknown.starts_with("the host key of 127.0.0.1 is unknown"), "{unknown}");
     assert!(!server.file("known hosts").exists());
     fs::write(server.file("known hosts"), format!("{}\n", unknown.rsplit(": ").next().unwrap())).unwrap();
     assert_eq!(read().await.unwrap(), "one\n");
     server.trust("other.pub");
-    let changed = read().await.unwrap_err();
+    let changed = read().await.unwrap_err().message;
     assert!(changed.contains("does not match the one in"), "{changed}");
 }
 
@@ -196,9 +196,9 @@ async fn inline_file_and_encrypted_keys_are_supported() {
     let mounted = SshKey { key: Secret::default(), key_file, ..server.key("plain", "") };
     assert_eq!(server.read(REPOSITORY, mounted).await.unwrap(), "one\n");
     for key in [server.key("locked", "hunter2"), server.key("locked", ""), server.key("other", "")] {
-        let rejected = server.read(REPOSITORY, key).await.unwrap_err();
+        let rejected = server.read(REPOSITORY, key).await.unwrap_err().message;
         assert!(rejected.contains("passphrase in ssh_key") && !rejected.contains("hunter2"), "{rejected}");
     }
-    let missing = server.read("nowhere", server.key("plain", "")).await.unwrap_err();
+    let missing = server.read("nowhere", server.key("plain", "")).await.unwrap_err().message;
     assert!(missing.contains("does not appear to be a git repository"), "{missing}");
 }

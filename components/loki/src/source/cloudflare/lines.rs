@@ -9,6 +9,7 @@ use std::io::{self, Read as _, Seek as _, SeekFrom, Write as _};
 use std::path::Path;
 use std::sync::Arc;
 
+use component::ClassifiedError;
 use memory::Reservation;
 use serde::Deserialize;
 use stages::Warning;
@@ -99,11 +100,12 @@ impl TextStore {
         Ok(String::from_utf8_lossy(&text).into_owned())
     }
 
-    fn describe(&self, error: &io::Error) -> String {
-        format!(
+    fn describe(&self, error: &io::Error) -> ClassifiedError {
+        let message = format!(
             "failed to buffer a response in {}: {error}; free space there, or lower pull_range",
             self.directory.display()
-        )
+        );
+        net::classify(error).error(message)
     }
 }
 
@@ -129,7 +131,7 @@ impl Download {
     }
 
     /// Adds the next part of the body.
-    pub fn append(&mut self, mut data: &[u8]) -> Result<(), String> {
+    pub fn append(&mut self, mut data: &[u8]) -> Result<(), ClassifiedError> {
         while let Some(newline) = memchr::memchr(b'\n', data) {
             self.extend_line(&data[..newline]);
             self.end_line()?;
@@ -141,7 +143,7 @@ impl Download {
     }
 
     /// Ends the body and sorts its lines.
-    pub fn finish(mut self) -> Result<SortedLines, String> {
+    pub fn finish(mut self) -> Result<SortedLines, ClassifiedError> {
         self.end_line()?;
         self.lines.index.sort_unstable_by_key(|entry| (entry.time, entry.hash, entry.length));
         Ok(self.lines)
@@ -160,7 +162,7 @@ impl Download {
         }
     }
 
-    fn end_line(&mut self) -> Result<(), String> {
+    fn end_line(&mut self) -> Result<(), ClassifiedError> {
         let line = self.partial_line.strip_suffix(b"\r").unwrap_or(&self.partial_line);
         if !line.is_empty() {
             self.lines.add(line)?;
@@ -192,7 +194,7 @@ impl SortedLines {
     }
 
     /// Returns one batch of lines, starting with the line at index `first`.
-    pub fn read_batch(&mut self, first: usize) -> Result<Vec<Line>, String> {
+    pub fn read_batch(&mut self, first: usize) -> Result<Vec<Line>, ClassifiedError> {
         let mut lines = Vec::new();
         let mut bytes = 0;
 
@@ -209,7 +211,7 @@ impl SortedLines {
         Ok(lines)
     }
 
-    fn add(&mut self, line: &[u8]) -> Result<(), String> {
+    fn add(&mut self, line: &[u8]) -> Result<(), ClassifiedError> {
         if self.index.len() == self.index.capacity() {
             self.grow_index()?;
         }

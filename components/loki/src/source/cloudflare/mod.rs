@@ -9,7 +9,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use component::{BuildError, Setup};
+use component::{BuildError, ClassifiedError, ErrorKind, Setup};
 use futures_util::StreamExt as _;
 use futures_util::future::join_all;
 use futures_util::stream::{self, BoxStream};
@@ -188,7 +188,7 @@ impl Remote for Cloudflare {
     fn logs(
         &mut self,
         arguments: &Arguments,
-        _: &mut Vec<String>,
+        _: &mut Vec<ClassifiedError>,
     ) -> Result<Vec<LogTarget<ZoneLog>>, String> {
         if arguments.api_token.expose().is_empty() {
             return Err("api_token must not be empty".to_owned());
@@ -260,9 +260,9 @@ impl RemoteLog for ZoneLog {
     const OPEN_REACHES_SERVER: bool = false;
 
     // The stream keeps the request in progress, which makes `read` cancel-safe.
-    type Open = BoxStream<'static, Result<Batch, String>>;
+    type Open = BoxStream<'static, Result<Batch, ClassifiedError>>;
 
-    async fn open(&mut self, from: &Cursor) -> Result<Option<Self::Open>, String> {
+    async fn open(&mut self, from: &Cursor) -> Result<Option<Self::Open>, ClassifiedError> {
         let throttled_until = *self.0.throttled_until.lock();
         sleep_until(throttled_until).await;
 
@@ -276,16 +276,16 @@ impl RemoteLog for ZoneLog {
             let batch = pull.next_batch().await;
             Some((batch, pull))
         });
-        Ok(Some(stream::iter(initial.map(Ok::<Batch, String>)).chain(batches).boxed()))
+        Ok(Some(stream::iter(initial.map(Ok::<Batch, ClassifiedError>)).chain(batches).boxed()))
     }
 
-    async fn read(open: &mut Self::Open) -> Result<Option<Batch>, String> {
+    async fn read(open: &mut Self::Open) -> Result<Option<Batch>, ClassifiedError> {
         open.next().await.transpose()
     }
 }
 
 /// A response body, or `None` if the logs of the range have expired.
-type RangeResponse = Result<Option<ResponseBody>, String>;
+type RangeResponse = Result<Option<ResponseBody>, ClassifiedError>;
 
 impl Zone {
     async fn request(&self, start: i64, end: i64) -> RangeResponse {
@@ -295,7 +295,7 @@ impl Zone {
             .body(Full::default())
             .map_err(|error| format!("{error}; check zone_id and additional_fields"))?;
         let response = timeout(TIMEOUT, self.client.send(request)).await.map_err(|_| timed_out())?;
-        let response = response.map_err(|error| error.to_string())?;
+        let response = response.map_err(net::classified)?;
         let status = response.status();
         if status.is_success() {
             return Ok(Some(response.into_body()));
@@ -318,7 +318,7 @@ impl Zone {
             429 => "; lower workers or raise pull_range to send fewer requests",
             _ => "",
         };
-        Err(format!("status {status}: {text}{remedy}"))
+        Err(ErrorKind::of_status(status.as_u16()).error(format!("status {status}: {text}{remedy}")))
     }
 }
 
@@ -328,9 +328,9 @@ fn timed_out() -> String {
 
 /// Runs work that may block on the disk.
 async fn run_blocking<T: Send + 'static>(
-    work: impl FnOnce() -> Result<T, String> + Send + 'static,
-) -> Result<T, String> {
-    attribution::spawn_blocking(work).await.map_err(|error| error.to_string())?
+    work: impl FnOnce() -> Result<T, ClassifiedError> + Send + 'static,
+) -> Result<T, ClassifiedError> {
+    attribution::spawn_blocking(work).await.map_err(net::classified)?
 }
 
 /// Reads consecutive time ranges. Requests run concurrently, but responses are read in order, so that every
@@ -345,7 +345,7 @@ struct Pull {
 }
 
 impl Pull {
-    async fn next_batch(&mut self) -> Result<Batch, String> {
+    async fn next_batch(&mut self) -> Result<Batch, ClassifiedError> {
         let (end, mut sorted) = match self.lines.take() {
             Some(received) => received,
             None => self.receive_next_range().await?,
@@ -369,7 +369,7 @@ impl Pull {
     }
 
     /// Receives the whole response for the range at the position. Returns the end of the range and its lines.
-    async fn receive_next_range(&mut self) -> Result<(i64, SortedLines), String> {
+    async fn receive_next_range(&mut self) -> Result<(i64, SortedLines), ClassifiedError> {
         let (end, response) = loop {
             match self.responses.pop_front() {
                 Some(response) => break response,
@@ -499,7 +499,7 @@ mod tests {
         let cursor = Cursor::from_token(&start.to_string());
 
         let mut open = log.open(&cursor).await.unwrap().unwrap();
-        assert!(ZoneLog::read(&mut open).await.unwrap_err().contains("lower workers"));
+        assert!(ZoneLog::read(&mut open).await.unwrap_err().message.contains("lower workers"));
         let mut open = log.open(&cursor).await.unwrap().unwrap();
         let (mut times, mut positions) = (Vec::new(), Vec::new());
         while positions.len() < 2 {

@@ -5,6 +5,7 @@ use std::collections::HashMap;
 use std::path::Path;
 use std::time::SystemTime;
 
+use component::ClassifiedError;
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -63,7 +64,7 @@ impl ImportedPositions {
     ///
     /// # Errors
     /// A file exists but cannot be read.
-    pub fn read(dir: &Path, legacy: &str) -> Result<Self, String> {
+    pub fn read(dir: &Path, legacy: &str) -> Result<Self, ClassifiedError> {
         log_if_missing(dir, legacy);
         let mut imported = Self::default();
         if let Some(PositionsFile::<Key> { positions, damage: corruption }) =
@@ -108,7 +109,10 @@ impl ImportedPositions {
 ///
 /// # Errors
 /// A file exists but cannot be read.
-pub(in crate::source) fn cursors(dir: &Path, legacy: &str) -> Result<HashMap<String, String>, String> {
+pub(in crate::source) fn cursors(
+    dir: &Path,
+    legacy: &str,
+) -> Result<HashMap<String, String>, ClassifiedError> {
     log_if_missing(dir, legacy);
     let mut cursors: HashMap<String, String> = HashMap::new();
     let mut add = |key: &str, labels: &str, value: &Value| {
@@ -146,10 +150,12 @@ fn parse_offset(value: &Value) -> Option<u64> {
 
 fn read<K: for<'a> Deserialize<'a> + std::hash::Hash + Eq>(
     path: &Path,
-) -> Result<Option<PositionsFile<K>>, String> {
+) -> Result<Option<PositionsFile<K>>, ClassifiedError> {
     let text = match std::fs::read(path) {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
-        Err(error) => return Err(format!("positions file {}: {error}", path.display())),
+        Err(error) => {
+            return Err(net::classified(error).context(format_args!("positions file {}", path.display())));
+        }
         Ok(text) => String::from_utf8_lossy(&text).into_owned(),
     };
     Ok(syntax::from_yaml(&text).unwrap_or_else(|_: String| {

@@ -11,7 +11,8 @@ use std::time::{Duration, Instant};
 
 use attribution::spawn_blocking;
 use component::{
-    BuildError, Component, Context, Event, FailureLog, Fanout, HealthCell, NoExports, RunError, Setup, Target,
+    BuildError, ClassifiedError, Component, Context, Event, FailureLog, Fanout, HealthCell, NoExports,
+    RunError, Setup, Target,
 };
 use model::Labels;
 use model::flow::Downstream as _;
@@ -52,7 +53,7 @@ struct Tailer {
     /// Files whose text cannot be decoded or split into lines, so that each is logged once.
     text_problems: HashMap<Arc<str>, TextProblem>,
     /// Errors in targets or patterns.
-    target_errors: BTreeSet<String>,
+    target_errors: BTreeSet<ClassifiedError>,
     /// The positions error found at startup, and until when health reports it.
     corruption: Option<(String, Instant)>,
     has_logged_split: bool,
@@ -121,14 +122,13 @@ impl Component for File {
 impl Tailer {
     fn new(arguments: Arguments, setup: &Setup) -> Result<Self, BuildError> {
         let dir = setup.data_path();
-        let imported =
-            ImportedPositions::read(dir, &arguments.legacy_positions_file).map_err(BuildError::new)?;
+        let imported = ImportedPositions::read(dir, &arguments.legacy_positions_file)?;
         let imported_corruption = imported.corruption.as_ref().map(|corruption| {
             format!("{}; on_positions_file_error determines where reading starts", corruption.message)
         });
         let options = options(&arguments, imported).map_err(BuildError::new)?;
         let files = TailedFiles::open(dir, options).map_err(|error| {
-            BuildError::new(format!("failed to read the positions in {}: {error}", dir.display()))
+            net::classified(error).context(format_args!("failed to read the positions in {}", dir.display()))
         })?;
         let corrupt_count = files.positions().corrupt_lines();
         let own_corruption = || {
@@ -261,19 +261,20 @@ impl Tailer {
             }
             read_problems.insert(file.path.into(), read_problem.clone());
             if read_problem.needs_action {
-                faults.push(text);
+                faults.push(read_problem.kind.error(text));
             }
         }
         (self.read_problems, self.text_problems) = (read_problems, text_problems);
         faults.extend(self.target_errors.iter().cloned());
         let save_error = self.files.save_error().map(|error| {
-            format!(
+            let message = format!(
                 "failed to save positions in {}: {error}; lines will be sent again after a restart; make \
                  sure the collector's user owns the directory",
                 self.dir.display()
-            )
+            );
+            net::classify(error).error(message)
         });
-        self.failure_log.update(&self.id, save_error.as_deref().unwrap_or_default());
+        self.failure_log.update(&self.id, save_error.as_ref().map_or("", |error| &error.message));
         faults.extend(save_error);
         self.metrics.active.set(active);
         self.count_split_lines();
@@ -293,7 +294,7 @@ impl Tailer {
             ([first, others @ ..], _) => {
                 let suffix =
                     if others.is_empty() { String::new() } else { format!(", and {} more", others.len()) };
-                self.health.unhealthy(format!("{first}{suffix}"));
+                self.health.unhealthy(first.kind.error(format!("{first}{suffix}")));
             }
         }
     }
@@ -338,10 +339,10 @@ fn resolve_target(
     arguments: &Arguments,
     max_age: Duration,
     add_file: &mut dyn FnMut(&str, &Labels),
-) -> Vec<String> {
+) -> Vec<ClassifiedError> {
     let path = target.get("__path__").unwrap_or_default();
     if path.is_empty() {
-        return vec![format!("target {target} has no __path__")];
+        return vec![format!("target {target} has no __path__").into()];
     }
     let mut labels = target.to_builder();
     labels.retain(|name, _| !name.starts_with("__"));
@@ -351,14 +352,14 @@ fn resolve_target(
         let is_pattern = path.contains('*') && !Path::new(path).exists();
         let hint =
             "looks like a glob pattern but is treated as a file name; set file_match { enabled = true }";
-        return if is_pattern { vec![format!("{path} {hint}")] } else { Vec::new() };
+        return if is_pattern { vec![format!("{path} {hint}").into()] } else { Vec::new() };
     }
     let exclude = target.get("__path_exclude__").unwrap_or_default();
     match FileSearch::new(path, exclude, max_age) {
         Ok(search) => {
             search.for_each(&mut |path| path.to_str().into_iter().for_each(|path| add_file(path, &labels)))
         }
-        Err(error) => vec![error],
+        Err(error) => vec![error.into()],
     }
 }
 

@@ -9,7 +9,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use component::{BuildError, RelabelRules, Setup};
+use component::{BuildError, ClassifiedError, RelabelRules, Setup};
 use futures_util::future::BoxFuture;
 use http::Request;
 use model::logs::Logs;
@@ -116,7 +116,7 @@ pub struct GcpLog {
     arguments: watch::Sender<Arc<Arguments>>,
     environment: Environment,
     /// The error of the latest pull cycle, if it failed.
-    pull_error: Mutex<Option<String>>,
+    pull_error: Mutex<Option<ClassifiedError>>,
     /// Each batch holds a read guard until Pub/Sub knows its outcome. A shutdown takes the write guard, which
     /// waits for these batches and admits no new ones.
     deliveries: RwLock<()>,
@@ -209,8 +209,8 @@ impl Push for GcpLog {
 
     fn health(&self) -> Option<PushHealth> {
         let name = pull::subscription_name(self.current().pull.as_ref()?);
-        Some(match self.pull_error.lock().as_deref() {
-            Some(error) => PushHealth::Unhealthy(format!("{name}: {error}")),
+        Some(match self.pull_error.lock().as_ref() {
+            Some(error) => PushHealth::Unhealthy(error.kind.error(format!("{name}: {error}"))),
             None => PushHealth::Healthy(format!("pulling from {name}")),
         })
     }

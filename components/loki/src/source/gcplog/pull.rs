@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use component::{ClassifiedError, ErrorKind};
 use futures_util::future::join_all;
 use http::Request;
 use http_body_util::{BodyExt as _, Full, Limited};
@@ -85,7 +86,7 @@ pub(super) async fn run(state: Arc<PushState<GcpLog>>, environment: Environment)
                         (0..workers).map(|_| subscriber.work(batch_size, updates.clone())).collect();
                     join_all(workers).await;
                 }
-                Err(error) => *state.push.pull_error.lock() = Some(error),
+                Err(error) => *state.push.pull_error.lock() = Some(error.into()),
             }
         }
         // `state` owns the sender, so this cannot fail.
@@ -169,7 +170,7 @@ impl<'a> Subscriber<'a> {
                 other => other.map(drop),
             };
             if let Err(error) = &result {
-                self.failed.add_with_detail(error);
+                self.failed.add_with_detail(&error.message);
                 delay = backoff.next_delay();
             } else {
                 backoff.reset();
@@ -180,7 +181,11 @@ impl<'a> Subscriber<'a> {
     }
 
     /// Waits for `delay` and for capacity, and then for messages.
-    async fn pull(&self, batch_size: usize, delay: Duration) -> Result<Vec<ReceivedMessage>, String> {
+    async fn pull(
+        &self,
+        batch_size: usize,
+        delay: Duration,
+    ) -> Result<Vec<ReceivedMessage>, ClassifiedError> {
         tokio::time::sleep(delay).await;
         while self.state.check_capacity(()).is_err() || !memory::budget().admits_input() {
             tokio::time::sleep(IDLE_DELAY).await;
@@ -195,7 +200,7 @@ impl<'a> Subscriber<'a> {
     }
 
     /// Forwards the messages, and acknowledges them if they are delivered. Otherwise releases them.
-    async fn deliver(&self, messages: Vec<ReceivedMessage>) -> Result<(), String> {
+    async fn deliver(&self, messages: Vec<ReceivedMessage>) -> Result<(), ClassifiedError> {
         let _delivery = self.state.push.deliveries.read().await;
 
         let ids: Vec<String> = messages.iter().map(|received| received.ack_id.clone()).collect();
@@ -211,7 +216,7 @@ impl<'a> Subscriber<'a> {
                     Ok(result) => break result.unwrap_or(false),
                     Err(_) => {
                         if let Err(error) = self.set_deadline(&ids, LEASE_SECONDS).await {
-                            self.failed.add_with_detail(&error);
+                            self.failed.add_with_detail(&error.message);
                         }
                     }
                 }
@@ -220,13 +225,13 @@ impl<'a> Subscriber<'a> {
             self.set_deadline(&ids, 0).await?;
             return Err("messages were not delivered, and Pub/Sub will resend them; check the memory limit \
                         and the components in forward_to"
-                .to_owned());
+                .into());
         }
         self.acknowledge(ids).await
     }
 
     /// Acknowledges delivered messages. Giving up causes duplicates, so it retries through a short outage.
-    async fn acknowledge(&self, ids: Vec<String>) -> Result<(), String> {
+    async fn acknowledge(&self, ids: Vec<String>) -> Result<(), ClassifiedError> {
         let request = AcknowledgeRequest { subscription: self.name.clone(), ack_ids: ids };
         let deadline = Instant::now() + ACKNOWLEDGE_RETRY_PERIOD;
         let mut backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(2), Jitter::Equal);
@@ -274,7 +279,7 @@ impl<'a> Subscriber<'a> {
         true
     }
 
-    async fn set_deadline(&self, ids: &[String], seconds: i32) -> Result<(), String> {
+    async fn set_deadline(&self, ids: &[String], seconds: i32) -> Result<(), ClassifiedError> {
         let request = ModifyAckDeadlineRequest {
             subscription: self.name.clone(),
             ack_deadline_seconds: seconds,
@@ -284,7 +289,12 @@ impl<'a> Subscriber<'a> {
     }
 
     /// Makes a unary call and returns the response message.
-    async fn call(&self, method: &str, message: Vec<u8>, timeout: Duration) -> Result<Bytes, String> {
+    async fn call(
+        &self,
+        method: &str,
+        message: Vec<u8>,
+        timeout: Duration,
+    ) -> Result<Bytes, ClassifiedError> {
         let request = Request::post(format!("{}/google.pubsub.v1.Subscriber/{method}", self.url))
             .header("content-type", "application/grpc")
             .header("te", "trailers")
@@ -294,13 +304,13 @@ impl<'a> Subscriber<'a> {
         // The margin lets the server's deadline expire first.
         let timeout = timeout + Duration::from_secs(5);
         match tokio::time::timeout(timeout, self.exchange(method, request)).await {
-            Ok(result) => result.map_err(|error| format!("{method}: {error}")),
-            Err(_) => Err(format!("{method}: no response within {timeout:?}")),
+            Ok(result) => result.map_err(|error| error.context(method)),
+            Err(_) => Err(ErrorKind::Timeout.error(format!("{method}: no response within {timeout:?}"))),
         }
     }
 
-    async fn exchange(&self, method: &str, request: Request<Full<Bytes>>) -> Result<Bytes, String> {
-        let response = self.client.send(request).await.map_err(|error| error.to_string())?;
+    async fn exchange(&self, method: &str, request: Request<Full<Bytes>>) -> Result<Bytes, ClassifiedError> {
+        let response = self.client.send(request).await.map_err(net::classified)?;
         let (parts, body) = response.into_parts();
         let body =
             Limited::new(body, MAX_RESPONSE_BYTES).collect().await.map_err(|error| error.to_string())?;
@@ -308,16 +318,19 @@ impl<'a> Subscriber<'a> {
         let remedy = match code {
             Some(0) => {
                 return grpc::uncompressed_message(&body.to_bytes())
-                    .ok_or_else(|| "the response has no message".to_owned());
+                    .ok_or_else(|| "the response has no message".into());
             }
             Some(DEADLINE_EXCEEDED) if method == "Pull" => return Ok(Bytes::new()),
             Some(3 | 5) => "the subscription was not found or is invalid; check project_id and subscription",
             Some(7 | 16) => "access was denied; grant roles/pubsub.subscriber to the credentials",
             Some(8) => "a Pub/Sub quota is exhausted; raise the quota if this persists",
             Some(_) => "the call failed and will be retried",
-            None => return Err(format!("the response has HTTP status {} and no gRPC status", parts.status)),
+            None => {
+                return Err(ErrorKind::of_status(parts.status.as_u16())
+                    .error(format!("the response has HTTP status {} and no gRPC status", parts.status)));
+            }
         };
-        Err(format!("gRPC status {}: {remedy}", code.unwrap_or_default()))
+        Err(format!("gRPC status {}: {remedy}", code.unwrap_or_default()).into())
     }
 }
 

@@ -7,7 +7,9 @@ use std::collections::HashMap;
 use std::io::Read;
 use std::time::{Duration, Instant};
 
-use component::{BuildError, Component, Context, Event, Fanout, NoExports, RelabelRules, RunError, Setup};
+use component::{
+    BuildError, ClassifiedError, Component, Context, Event, Fanout, NoExports, RelabelRules, RunError, Setup,
+};
 use flate2::read::{MultiGzDecoder, ZlibDecoder};
 use model::flow::{Capacity, Downstream as _};
 use model::logs::Logs;
@@ -79,7 +81,7 @@ impl Component for Gelf {
         };
         let gelf = Self {
             outputs: Fanout::new(arguments.forward_to.clone(), setup).map_err(BuildError::new)?,
-            socket: listen(&arguments.listen_address).map_err(BuildError::new)?,
+            socket: listen(&arguments.listen_address)?,
             arguments,
             is_rejected: false,
             assembler: ChunkAssembler::new(warning(
@@ -134,16 +136,17 @@ impl Component for Gelf {
     }
 }
 
-fn listen(address: &str) -> Result<DatagramSocket, String> {
+fn listen(address: &str) -> Result<DatagramSocket, ClassifiedError> {
     DatagramSocket::listen(address).map_err(|error| {
-        format!(
+        let message = format!(
             "failed to listen on {address}: {error}; set listen_address to a free address of this machine"
-        )
+        );
+        net::classify(&error).error(message)
     })
 }
 
 impl Gelf {
-    fn update(&mut self, arguments: Arguments, setup: &Setup) -> Result<(), String> {
+    fn update(&mut self, arguments: Arguments, setup: &Setup) -> Result<(), ClassifiedError> {
         let outputs = Fanout::new(arguments.forward_to.clone(), setup);
         let outputs = outputs.map_err(|error| error.to_string())?;
         if arguments.listen_address != self.arguments.listen_address {

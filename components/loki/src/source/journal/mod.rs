@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
-use component::{BuildError, RelabelRules, Setup};
+use component::{BuildError, ClassifiedError, RelabelRules, Setup};
 use parking_lot::Mutex;
 use prometheus::IntCounterVec;
 use syntax::Block;
@@ -110,7 +110,7 @@ impl Remote for Journal {
     fn logs(
         &mut self,
         arguments: &Arguments,
-        _: &mut Vec<String>,
+        _: &mut Vec<ClassifiedError>,
     ) -> Result<Vec<LogTarget<JournalLog>>, String> {
         let reader = Reader::new(arguments, self)?;
         let streams = vec![reader.labels().clone()];
@@ -138,7 +138,7 @@ pub struct JournalLog(Arc<Reader>);
 impl RemoteLog for JournalLog {
     type Open = mpsc::Receiver<Result<Batch, String>>;
 
-    async fn open(&mut self, from: &Cursor) -> Result<Option<Self::Open>, String> {
+    async fn open(&mut self, from: &Cursor) -> Result<Option<Self::Open>, ClassifiedError> {
         let (batches, open) = mpsc::channel(READ_AHEAD_BATCHES);
         let (reader, from) = (self.0.clone(), from.clone());
         // A dedicated thread, because it polls for new entries for the component's lifetime.
@@ -155,8 +155,10 @@ impl RemoteLog for JournalLog {
         Ok(Some(open))
     }
 
-    async fn read(open: &mut Self::Open) -> Result<Option<Batch>, String> {
-        open.recv().await.unwrap_or_else(|| Err("the journal reader thread exited".to_owned())).map(Some)
+    async fn read(open: &mut Self::Open) -> Result<Option<Batch>, ClassifiedError> {
+        let batch = open.recv().await.ok_or("the journal reader thread exited")?;
+
+        Ok(Some(batch?))
     }
 }
 

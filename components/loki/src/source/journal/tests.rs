@@ -107,7 +107,7 @@ async fn errors_include_a_remedy() {
     let dir = tempfile::tempdir().unwrap();
     let mut empty_log = log(dir.path(), "");
     let mut open = empty_log.open(&Cursor::default()).await.unwrap().unwrap();
-    let error = JournalLog::read(&mut open).await.unwrap_err();
+    let error = JournalLog::read(&mut open).await.unwrap_err().message;
     assert!(error.contains("no journal found") && error.contains("mounted"), "{error}");
     assert!(Matches::new("_PID").unwrap_err().contains("_SYSTEMD_UNIT=ssh.service"));
 }

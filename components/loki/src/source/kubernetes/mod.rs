@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use component::{BuildError, Permission, PermissionScope, Setup, Target};
+use component::{BuildError, ClassifiedError, Permission, PermissionScope, Setup, Target};
 use kubernetes::object::{Object as _, Pod};
 use kubernetes::{Api, ClientArguments, Lines, RequestError, Watches};
 use model::Labels;
@@ -97,7 +97,7 @@ impl Remote for Kubernetes {
     fn logs(
         &mut self,
         arguments: &Arguments,
-        target_errors: &mut Vec<String>,
+        target_errors: &mut Vec<ClassifiedError>,
     ) -> Result<Vec<LogTarget<ContainerLog>>, String> {
         let api = Watches::shared().api(&arguments.client.access());
         let mut targets: BTreeMap<String, LogTarget<ContainerLog>> = BTreeMap::new();
@@ -105,7 +105,7 @@ impl Remote for Kubernetes {
             let log = match ContainerLog::new(&api, labels, &self.split_lines) {
                 Ok(log) => log,
                 Err(error) => {
-                    target_errors.push(error);
+                    target_errors.push(error.into());
                     continue;
                 }
             };
@@ -207,7 +207,7 @@ impl ContainerLog {
     }
 
     /// Follows the current run of the container from the second `since`.
-    async fn follow(self, since: i64) -> Result<Option<RunStream>, String> {
+    async fn follow(self, since: i64) -> Result<Option<RunStream>, ClassifiedError> {
         match self.request_since(("follow", "true"), since).await {
             Ok(stream) => Ok(Some(stream)),
             // The pod has no node yet, or the container has not started.
@@ -217,33 +217,33 @@ impl ContainerLog {
                         .iter()
                         .any(|text| error.message.contains(text)) =>
             {
-                Err(String::new())
+                Err(ClassifiedError::default())
             }
             // A kubelet that has just started or does not know the pod yet also responds with 404. For an
             // evicted container, 400 is permanent (`getContainerLogs` in `pkg/kubelet/server/server.go`).
             Err(error) if matches!(error.status, Some(400 | 404)) => {
                 if self.is_alive().await? {
-                    Err(error.to_string())
+                    Err(error.into())
                 } else {
                     Ok(None)
                 }
             }
-            Err(error) => Err(error.to_string()),
+            Err(error) => Err(error.into()),
         }
     }
 
     /// Fetches the pod. Returns `None` if it was deleted or replaced.
-    async fn pod(&self) -> Result<Option<Pod>, String> {
+    async fn pod(&self) -> Result<Option<Pod>, ClassifiedError> {
         match self.api.object::<Pod>(&self.namespace, &self.pod).await {
             Ok(pod) => Ok(Some(pod).filter(|pod| *pod.meta().uid == *self.uid)),
             Err(error) if error.status == Some(404) => Ok(None),
-            Err(error) => Err(error.to_string()),
+            Err(error) => Err(error.into()),
         }
     }
 
     /// Whether the container runs, or will do so again
     /// (<https://kubernetes.io/docs/concepts/workloads/pods/pod-lifecycle/#restart-policy>).
-    async fn is_alive(&self) -> Result<bool, String> {
+    async fn is_alive(&self) -> Result<bool, ClassifiedError> {
         let Some(pod) = self.pod().await? else { return Ok(false) };
         if matches!(&*pod.status.phase, "Succeeded" | "Failed") {
             return Ok(false);
@@ -266,18 +266,18 @@ impl RemoteLog for ContainerLog {
 
     /// The kubelet serves each run of a container separately, and keeps the last two. The previous run comes
     /// first, because it may have ended before it was read.
-    async fn open(&mut self, from: &Cursor) -> Result<Option<ContainerRuns>, String> {
+    async fn open(&mut self, from: &Cursor) -> Result<Option<ContainerRuns>, ClassifiedError> {
         // Not requested before it is read: an unread response would hold the connection's HTTP/2 window.
         let current = Box::pin(self.clone().follow(from.since()));
         match self.request_since(("previous", "true"), from.since()).await {
             Ok(previous) => Ok(Some(ContainerRuns::new(previous, Some(current)))),
-            Err(error) if matches!(error.status, None | Some(429)) => Err(error.to_string()),
+            Err(error) if matches!(error.status, None | Some(429)) => Err(error.into()),
             // Usually 400: the container has not restarted.
             Err(_) => Ok(current.await?.map(|current| ContainerRuns::new(current, None))),
         }
     }
 
-    async fn read(open: &mut ContainerRuns) -> Result<Option<Batch>, String> {
+    async fn read(open: &mut ContainerRuns) -> Result<Option<Batch>, ClassifiedError> {
         open.next_batch().await
     }
 
@@ -289,12 +289,12 @@ impl RemoteLog for ContainerLog {
         open.newest_time()
     }
 
-    async fn fetch_newest_time(&mut self) -> Result<Option<i64>, String> {
+    async fn fetch_newest_time(&mut self) -> Result<Option<i64>, ClassifiedError> {
         let mut last = match self.request(&[("tailLines", "1")]).await {
             Ok(last) => last,
             // A rejection, such as a rate limit, is no reason to close a stream that may work.
             Err(error) if error.status.is_some() => return Ok(None),
-            Err(error) => return Err(error.to_string()),
+            Err(error) => return Err(error.into()),
         };
         while let Ok(Some(_)) = last.next_batch().await {}
         Ok(last.newest_time)
@@ -378,7 +378,7 @@ mod tests {
         let mut open = container_log(&api, "x").open(&Cursor::default()).await.unwrap().unwrap();
 
         assert_eq!(ContainerLog::read(&mut open).await.unwrap().unwrap().lines[0].text, "a");
-        assert!(ContainerLog::read(&mut open).await.unwrap_err().contains("fsnotify"));
+        assert!(ContainerLog::read(&mut open).await.unwrap_err().message.contains("fsnotify"));
     }
 
     #[tokio::test]
@@ -400,7 +400,7 @@ mod tests {
         let target = target.map(|name| (format!("__meta_kubernetes_{name}"), "x"));
         let target = target.iter().map(|(name, value)| (name.as_str(), *value)).collect();
         let mut log = ContainerLog::new(&api, &target, &IntCounter::new("a", "a").unwrap()).unwrap();
-        assert_eq!(log.open(&Cursor::default()).await.err(), Some(String::new()));
+        assert_eq!(log.open(&Cursor::default()).await.err(), Some(ClassifiedError::default()));
         let long = "a".repeat(5 * MAX_LINE / 2);
         server.log("x", "x", "x", &long);
         server.log("x", "x", "x", "b");
@@ -452,7 +452,7 @@ mod tests {
         let client = Box::default();
         let api = Watches::shared().api(&Access::Server { url: server.url("").parse().unwrap(), client });
         let open = async |pod: &str| container_log(&api, pod).open(&Cursor::default()).await;
-        assert!(open("new").await.is_err_and(|error| error.contains("404")));
+        assert!(open("new").await.is_err_and(|error| error.kind == component::ErrorKind::PathNotFound));
         assert!(matches!(open("gone").await, Ok(None)));
         assert!(matches!(open("evicted").await, Ok(None)));
         let mut old = open("old").await.unwrap().unwrap();

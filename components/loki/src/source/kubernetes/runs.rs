@@ -1,6 +1,7 @@
 //! Parses the kubelet's log streams, and joins the previous and the current run of a container.
 
 use bytes::BytesMut;
+use component::ClassifiedError;
 use futures_util::future::BoxFuture;
 use kubernetes::{Lines, StreamEnd};
 use prometheus::IntCounter;
@@ -13,14 +14,29 @@ const MAX_BATCH_LINES: usize = 1000;
 /// What a kubelet sends in place of the log of a container that it has removed (`GetContainerLogs` in
 /// `pkg/kubelet/kuberuntime/kuberuntime_container.go`).
 const CONTAINER_REMOVED_MESSAGE: &[u8] = b"unable to retrieve container logs";
-/// The error of a response that ended early.
-const CONNECTION_INTERRUPTED: &str = "the connection was interrupted";
+
+/// Why the log of one run cannot be read further.
+#[derive(Debug)]
+pub(super) enum RunError {
+    Interrupted,
+    /// A line has no timestamp. This is its beginning.
+    NoTimestamp(String),
+}
+
+impl From<RunError> for ClassifiedError {
+    fn from(error: RunError) -> Self {
+        match error {
+            RunError::Interrupted => "the connection was interrupted".into(),
+            RunError::NoTimestamp(line) => format!("expected a timestamped log line, got: {line}").into(),
+        }
+    }
+}
 
 /// The previous and the current run of a container, read as one log.
 pub struct ContainerRuns {
     stream: RunStream,
     /// The request for the current run, while `stream` is the previous run.
-    current: Option<BoxFuture<'static, Result<Option<RunStream>, String>>>,
+    current: Option<BoxFuture<'static, Result<Option<RunStream>, ClassifiedError>>>,
     /// Whether `stream` has ended and `current` is awaited.
     is_switching: bool,
     previous: Option<PreviousRun>,
@@ -40,7 +56,7 @@ struct PreviousRun {
 impl ContainerRuns {
     pub(super) fn new(
         stream: RunStream,
-        current: Option<BoxFuture<'static, Result<Option<RunStream>, String>>>,
+        current: Option<BoxFuture<'static, Result<Option<RunStream>, ClassifiedError>>>,
     ) -> Self {
         Self { stream, current, is_switching: false, previous: None }
     }
@@ -51,7 +67,7 @@ impl ContainerRuns {
     }
 
     /// Waits for lines; `None` at the end of the current run. Cancel-safe.
-    pub(super) async fn next_batch(&mut self) -> Result<Option<Batch>, String> {
+    pub(super) async fn next_batch(&mut self) -> Result<Option<Batch>, ClassifiedError> {
         if let Some(current) = &mut self.current {
             if !self.is_switching {
                 match self.stream.next_batch().await {
@@ -66,9 +82,9 @@ impl ContainerRuns {
                         });
                         return Ok(Some(next_batch));
                     }
-                    Err(error) if error == CONNECTION_INTERRUPTED => return Err(error),
+                    Err(error @ RunError::Interrupted) => return Err(error.into()),
                     // A previous run that the kubelet cannot read must not block the current one.
-                    Ok(None) | Err(_) => self.is_switching = true,
+                    Ok(None) | Err(RunError::NoTimestamp(_)) => self.is_switching = true,
                 }
             }
             let opened = current.await;
@@ -98,7 +114,7 @@ pub(super) struct RunStream {
     /// The time of the first line.
     first_time: Option<i64>,
     /// An error that follows the lines of the last batch.
-    pending_error: Option<String>,
+    pending_error: Option<RunError>,
     split_lines: IntCounter,
 }
 
@@ -115,7 +131,7 @@ impl RunStream {
     }
 
     /// Waits for lines; `None` at the end. Cancel-safe.
-    pub(super) async fn next_batch(&mut self) -> Result<Option<Batch>, String> {
+    pub(super) async fn next_batch(&mut self) -> Result<Option<Batch>, RunError> {
         if let Some(error) = self.pending_error.take() {
             return Err(error);
         }
@@ -124,7 +140,7 @@ impl RunStream {
             Ok(line) => line,
             Err(StreamEnd::Closed | StreamEnd::TimedOut) => return Ok(None),
             Err(StreamEnd::Disconnected | StreamEnd::TooLong) => {
-                return Err(CONNECTION_INTERRUPTED.to_owned());
+                return Err(RunError::Interrupted);
             }
         };
         if self.continued_at.is_none() && first_time.starts_with(CONTAINER_REMOVED_MESSAGE) {
@@ -148,7 +164,7 @@ impl RunStream {
 
     /// Parses a line. Text without a timestamp is a kubelet error, such as `failed to create fsnotify
     /// watcher`.
-    fn parse_line(&mut self, bytes: &BytesMut) -> Result<Line, String> {
+    fn parse_line(&mut self, bytes: &BytesMut) -> Result<Line, RunError> {
         let text = String::from_utf8_lossy(bytes);
         let (time, rest) = match self.continued_at {
             Some(time) => (Some(time + 1), &*text),
@@ -158,10 +174,7 @@ impl RunStream {
             }
         };
         let Some(time) = time else {
-            return Err(format!(
-                "expected a timestamped log line, got: {}",
-                text.chars().take(300).collect::<String>()
-            ));
+            return Err(RunError::NoTimestamp(text.chars().take(300).collect()));
         };
         if self.continued_at.is_none() && self.lines.is_split() {
             self.split_lines.inc();

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use component::ProbeEffect;
+use component::{ClassifiedError, ProbeEffect};
 use model::Labels;
 use model::flow::{Capacity, Downstream as _};
 use pacing::{Backoff, Jitter};
@@ -35,7 +35,7 @@ pub(super) struct Follower<L> {
     pub streams: Vec<Labels>,
     pub shared: Arc<FollowerContext>,
     pub ledger: Arc<Ledger<Cursor>>,
-    pub error: Arc<Mutex<String>>,
+    pub error: Arc<Mutex<ClassifiedError>>,
     /// Whether that error makes `/-/healthy` fail.
     pub probe: Arc<Mutex<ProbeEffect>>,
     /// Whether the log is no longer wanted. Every update, even to the same value, ends a retry backoff.
@@ -51,7 +51,7 @@ enum ReadEnd {
     /// The log has ended, at least for now.
     Finished,
     /// The connection broke, or lines were lost downstream.
-    Retry(String),
+    Retry(ClassifiedError),
     /// The log is no longer wanted.
     Removed,
 }
@@ -60,7 +60,11 @@ impl<L: RemoteLog> Follower<L> {
     /// Runs until the log is gone or no longer wanted, then clears its error.
     pub async fn run(mut self) {
         self.follow().await;
-        self.error.lock().clear();
+        self.clear_error();
+    }
+
+    fn clear_error(&self) {
+        *self.error.lock() = ClassifiedError::default();
     }
 
     async fn follow(&mut self) {
@@ -87,7 +91,7 @@ impl<L: RemoteLog> Follower<L> {
             match end {
                 ReadEnd::Removed => return,
                 ReadEnd::Finished => {
-                    self.error.lock().clear();
+                    self.clear_error();
                     let has_more = tokio::select! {
                         has_more = self.log.wait_for_more() => has_more,
                         () = wait_for_removal(&mut self.is_removed) => false,
@@ -126,7 +130,8 @@ impl<L: RemoteLog> Follower<L> {
             {
                 sleep(BACKPRESSURE_RETRY).await;
             }
-            let has_error = L::OPEN_REACHES_SERVER && !watchdog.is_failing() && !self.error.lock().is_empty();
+            let has_error =
+                L::OPEN_REACHES_SERVER && !watchdog.is_failing() && !self.error.lock().message.is_empty();
             let read_timeout =
                 if duplicates.is_buffering() || has_error { DUPLICATE_WAIT } else { watchdog.timeout() };
             let read = tokio::select! {
@@ -149,7 +154,7 @@ impl<L: RemoteLog> Follower<L> {
                     return ReadEnd::Retry(error);
                 }
                 Err(_) if !duplicates.is_buffering() => {
-                    self.error.lock().clear(); // the stream is healthy but idle
+                    self.clear_error(); // the stream is healthy but idle
                     continue;
                 }
                 Err(_) => (duplicates.finish().into(), false),
@@ -163,14 +168,14 @@ impl<L: RemoteLog> Follower<L> {
             if !batch.lines.is_empty() && !self.wait_for_permit().await {
                 return ReadEnd::Removed;
             }
-            self.error.lock().clear();
+            self.clear_error();
             self.forward(&batch, cursor);
             if is_finished {
                 return ReadEnd::Finished;
             }
             if let Some(acknowledged) = self.ledger.take_lost() {
                 *cursor = acknowledged;
-                return ReadEnd::Retry("lines were lost downstream".to_owned());
+                return ReadEnd::Retry("lines were lost downstream".into());
             }
         }
     }
@@ -234,11 +239,11 @@ mod tests {
     impl RemoteLog for CountingLog {
         type Open = i64;
 
-        async fn open(&mut self, from: &Cursor) -> Result<Option<i64>, String> {
+        async fn open(&mut self, from: &Cursor) -> Result<Option<i64>, ClassifiedError> {
             Ok(Some(from.since()))
         }
 
-        async fn read(next: &mut i64) -> Result<Option<Batch>, String> {
+        async fn read(next: &mut i64) -> Result<Option<Batch>, ClassifiedError> {
             sleep(Duration::from_secs(1)).await;
             *next += 1;
             Ok(Some(vec![line(*next - 1)].into()))

@@ -14,7 +14,7 @@ use std::future::{Future, pending, ready};
 use std::sync::Arc;
 
 use arc_swap::{ArcSwap, Guard};
-use component::{BuildError, Fanout, Permission, ProbeEffect, Setup, Stability};
+use component::{BuildError, ClassifiedError, Fanout, Permission, ProbeEffect, Setup, Stability};
 use model::flow::Consume as _;
 use model::logs::{Entry, Lines, Logs};
 use model::{Labels, Receipt};
@@ -95,10 +95,13 @@ pub trait RemoteLog: Clone + Send + Sync + Sized + 'static {
 
     /// Opens the log at the cursor, or at the start of its second. Returns `None` if the log is gone for
     /// good. An empty error means that the log has not started yet.
-    fn open(&mut self, from: &Cursor) -> impl Future<Output = Result<Option<Self::Open>, String>> + Send;
+    fn open(
+        &mut self,
+        from: &Cursor,
+    ) -> impl Future<Output = Result<Option<Self::Open>, ClassifiedError>> + Send;
 
     /// Waits for lines; `None` at the end. Cancel-safe.
-    fn read(open: &mut Self::Open) -> impl Future<Output = Result<Option<Batch>, String>> + Send;
+    fn read(open: &mut Self::Open) -> impl Future<Output = Result<Option<Batch>, ClassifiedError>> + Send;
 
     /// Changes when discovery sees that the log may have become available. That ends a retry backoff.
     fn revision(&self) -> &str {
@@ -112,7 +115,7 @@ pub trait RemoteLog: Clone + Send + Sync + Sized + 'static {
 
     /// Requests the time of the log's newest line, to detect a stalled stream. `None` if it is unknown; an
     /// error if the server is unreachable.
-    fn fetch_newest_time(&mut self) -> impl Future<Output = Result<Option<i64>, String>> + Send {
+    fn fetch_newest_time(&mut self) -> impl Future<Output = Result<Option<i64>, ClassifiedError>> + Send {
         ready(Ok(None))
     }
 
@@ -176,7 +179,7 @@ pub trait Remote: Sized + Send + 'static {
     fn logs(
         &mut self,
         arguments: &Self::Arguments,
-        target_errors: &mut Vec<String>,
+        target_errors: &mut Vec<ClassifiedError>,
     ) -> Result<Vec<LogTarget<Self::RemoteLog>>, String>;
 
     /// Whether running followers can continue with the new arguments. The set of logs and their labels are

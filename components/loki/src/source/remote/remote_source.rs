@@ -7,8 +7,8 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use cluster::{ClaimEvent, HANDOVER_TIMEOUT, StopEvent};
 use component::{
-    BuildError, Component, Context, Event, FailureLog, Fanout, HealthCause, NoExports, Permission,
-    ProbeEffect, RunError, Setup, Stability,
+    BuildError, ClassifiedError, Component, Context, Event, FailureLog, Fanout, HealthCause, NoExports,
+    Permission, ProbeEffect, RunError, Setup, Stability,
 };
 use model::Labels;
 use model::flow::Downstream as _;
@@ -55,7 +55,7 @@ pub struct RemoteSource<R: Remote> {
     /// Logs that are no longer wanted but have unread or in-flight lines.
     draining: HashMap<String, FollowedLog>,
     /// The errors of invalid targets.
-    target_errors: Vec<String>,
+    target_errors: Vec<ClassifiedError>,
     failure_log: FailureLog,
     last_cleanup: Instant,
 }
@@ -68,7 +68,7 @@ struct FollowedLog {
     streams: Vec<Labels>,
     /// See [`super::RemoteLog::revision`].
     revision: String,
-    error: Arc<Mutex<String>>,
+    error: Arc<Mutex<ClassifiedError>>,
     probe: Arc<Mutex<ProbeEffect>>,
     remove: watch::Sender<bool>,
 }
@@ -133,15 +133,12 @@ impl<R: Remote> Component for RemoteSource<R> {
             .metrics()
             .counter(R::LINES_METRIC, "Total number of successful entries sent via the component.");
         let positions = Positions::open(setup.data_path()).map_err(|error| {
-            BuildError::new(format!(
-                "failed to read the positions in {}: {error}",
-                setup.data_path().display()
-            ))
+            let context = format!("failed to read the positions in {}", setup.data_path().display());
+            net::classified(error).context(context)
         })?;
         let source = Self {
             remote,
-            imported: cursors(setup.data_path(), R::legacy_positions_file(&arguments))
-                .map_err(BuildError::new)?,
+            imported: cursors(setup.data_path(), R::legacy_positions_file(&arguments))?,
             arguments,
             shared: Arc::new(FollowerContext {
                 outputs: ArcSwap::from_pointee(next),
@@ -362,8 +359,8 @@ impl<R: Remote> RemoteSource<R> {
         let mut probe = if errors.is_empty() { ProbeEffect::Passes } else { ProbeEffect::Fails };
         for (key, running) in &self.running {
             let error = running.error.lock();
-            if !error.is_empty() {
-                errors.push(format!("{key}: {error}"));
+            if !error.message.is_empty() {
+                errors.push(error.kind.error(format!("{key}: {error}")));
                 probe = probe.max(*running.probe.lock());
             }
         }
@@ -371,23 +368,26 @@ impl<R: Remote> RemoteSource<R> {
 
         if let Err(error) = self.positions.save() {
             probe = ProbeEffect::Fails;
-            errors.push(format!(
+            errors.push(net::classify(&error).error(format!(
                 "failed to save positions in {}: {error}; lines will be sent again after a restart; make \
                  sure the collector's user owns the directory",
                 setup.data_path().display()
-            ));
+            )));
         }
-        let problems = self.remote.problems();
-        let summary = errors.iter().chain(&problems).take(3).cloned().collect::<Vec<_>>().join("; ");
-        self.failure_log.update(setup.id(), &summary);
-        if summary.is_empty() {
+        let problems = self.remote.problems().into_iter().map(ClassifiedError::from);
+        let problems: Vec<ClassifiedError> = problems.collect();
+        let listed: Vec<_> = errors.iter().chain(&problems).take(3).cloned().collect();
+        let summary = ClassifiedError::join(&listed);
+
+        self.failure_log.update(setup.id(), &summary.message);
+        if listed.is_empty() {
             setup.health().healthy(format!("following {} logs", self.running.len()));
         } else if errors.is_empty() {
-            setup.health().degraded(format!("{} files are skipped: {summary}", problems.len()));
+            setup.health().degraded(summary.context(format_args!("{} files are skipped", problems.len())));
         } else {
             let logs = self.running.len() + self.target_errors.len();
-            let message = format!("failed to read {} of {logs} logs: {summary}", errors.len());
-            setup.health().unhealthy_with(HealthCause::Other, probe, message);
+            let error = summary.context(format_args!("failed to read {} of {logs} logs", errors.len()));
+            setup.health().unhealthy_with(HealthCause::Other, probe, error);
         }
     }
 
@@ -407,7 +407,7 @@ impl<R: Remote> RemoteSource<R> {
             id: key.clone(),
             labels: running.streams.first().map(Labels::to_string).unwrap_or_default(),
             is_running: !running.is_finished(),
-            last_error: running.error.lock().clone(),
+            last_error: running.error.lock().message.clone(),
             read_offset: running.ledger.acknowledged().since().to_string(),
         };
         let mut targets_info: Vec<TargetInfo> = self.running.iter().map(info).collect();

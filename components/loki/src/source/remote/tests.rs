@@ -36,7 +36,7 @@ struct StallingLog(Arc<Mutex<MockServerState>>);
 impl RemoteLog for StallingLog {
     type Open = (Vec<Line>, Option<i64>);
 
-    async fn open(&mut self, from: &Cursor) -> Result<Option<Self::Open>, String> {
+    async fn open(&mut self, from: &Cursor) -> Result<Option<Self::Open>, ClassifiedError> {
         let mut server = self.0.lock();
         server.opened += 1;
         let lines =
@@ -44,7 +44,7 @@ impl RemoteLog for StallingLog {
         Ok(Some((lines.cloned().collect(), None)))
     }
 
-    async fn read((lines, received): &mut Self::Open) -> Result<Option<Batch>, String> {
+    async fn read((lines, received): &mut Self::Open) -> Result<Option<Batch>, ClassifiedError> {
         let Some(last) = lines.last() else { return pending().await };
         *received = Some(last.time);
         Ok(Some(std::mem::take(lines).into()))
@@ -54,7 +54,7 @@ impl RemoteLog for StallingLog {
         open.1
     }
 
-    async fn fetch_newest_time(&mut self) -> Result<Option<i64>, String> {
+    async fn fetch_newest_time(&mut self) -> Result<Option<i64>, ClassifiedError> {
         self.0.lock().checks += 1;
         if self.0.lock().is_hung {
             return pending().await;
@@ -85,7 +85,7 @@ fn follower<L>(log: L, lines: &CollectedLines, is_removed: &watch::Sender<bool>)
 struct Fixture {
     log: StallingLog,
     lines: CollectedLines,
-    error: Arc<Mutex<String>>,
+    error: Arc<Mutex<ClassifiedError>>,
     _is_removed: watch::Sender<bool>,
 }
 
@@ -126,7 +126,7 @@ async fn a_stalled_stream_is_reopened_without_loss_or_duplicates() {
         sleep(Duration::from_secs(60)).await;
     }
     assert_eq!((fixture.texts(), fixture.log.0.lock().opened), ("01234".to_owned(), 4));
-    assert_eq!(*fixture.error.lock(), "");
+    assert_eq!(fixture.error.lock().message, "");
 }
 
 #[tokio::test(start_paused = true)]
@@ -156,12 +156,15 @@ async fn a_stream_that_does_not_recover_is_reported_until_it_does() {
         sleep(Duration::from_secs(60)).await;
         for _ in 0..100 {
             sleep(Duration::from_secs(1)).await;
-            assert!(fixture.error.lock().contains(message), "{message}");
+            assert!(fixture.error.lock().message.contains(message), "{message}");
         }
         fixture.log.0.lock().is_silent = false;
         fixture.log.0.lock().is_hung = false;
         sleep(Duration::from_secs(60)).await;
-        assert_eq!((fixture.texts(), fixture.error.lock().clone()), ("012".to_owned(), String::new()));
+        assert_eq!(
+            (fixture.texts(), fixture.error.lock().message.clone()),
+            ("012".to_owned(), String::new())
+        );
     }
 }
 
@@ -172,12 +175,12 @@ struct WaitingLog(Arc<Mutex<bool>>);
 impl RemoteLog for WaitingLog {
     type Open = Option<Line>;
 
-    async fn open(&mut self, _: &Cursor) -> Result<Option<Self::Open>, String> {
+    async fn open(&mut self, _: &Cursor) -> Result<Option<Self::Open>, ClassifiedError> {
         let line = Line { time: SECOND, text: "started".to_owned(), stream: 0 };
-        if *self.0.lock() { Ok(Some(Some(line))) } else { Err(String::new()) }
+        if *self.0.lock() { Ok(Some(Some(line))) } else { Err(ClassifiedError::default()) }
     }
 
-    async fn read(line: &mut Self::Open) -> Result<Option<Batch>, String> {
+    async fn read(line: &mut Self::Open) -> Result<Option<Batch>, ClassifiedError> {
         let Some(line) = line.take() else { return pending().await };
         Ok(Some(vec![line].into()))
     }

@@ -6,6 +6,7 @@
 
 use std::time::Duration;
 
+use component::ClassifiedError;
 use tokio::time::timeout;
 
 use super::{Cursor, RemoteLog};
@@ -71,7 +72,11 @@ impl Watchdog {
     ///
     /// # Errors
     /// The stream must be reopened. The message is empty unless the component's health should show it.
-    pub async fn check<L: RemoteLog>(&mut self, log: &mut L, received: Option<i64>) -> Result<(), String> {
+    pub async fn check<L: RemoteLog>(
+        &mut self,
+        log: &mut L,
+        received: Option<i64>,
+    ) -> Result<(), ClassifiedError> {
         let since = self.since;
         let is_missing = |time: &i64| *time >= since && received.is_none_or(|received| received < *time);
         if let Some(expected) = self.expected.take() {
@@ -81,11 +86,12 @@ impl Watchdog {
             self.is_failing = self.reopened_for.replace(expected).is_some() && received.is_none();
             self.interval = MIN_INTERVAL;
             let message = "the log stream delivers no lines although the server has newer ones; reconnecting";
-            return Err(if self.is_failing { message.to_owned() } else { String::new() });
+            return Err(if self.is_failing { message.into() } else { ClassifiedError::default() });
         }
         // Boxed, so that the task of each followed log does not reserve memory for a request.
         let newest = timeout(TIMEOUT, Box::pin(log.fetch_newest_time())).await;
-        let newest = newest.unwrap_or_else(|_| Err(format!("the server did not respond within {TIMEOUT:?}")));
+        let newest =
+            newest.unwrap_or_else(|_| Err(format!("the server did not respond within {TIMEOUT:?}").into()));
         self.is_failing = newest.is_err() || (self.is_failing && received.is_none());
         // The last part of an unfinished or split line can be newer than every line that a stream yields.
         // Reopening does not change that, so it is tried only once.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
+use component::ClassifiedError;
 use futures_util::FutureExt as _;
 use model::Throttle;
 use net::server::{Acceptor, AdmittedStream, TlsSource, Traffic, canonical, listen};
@@ -48,12 +49,13 @@ impl Drop for RunningListener {
 }
 
 impl RunningListener {
-    pub fn start(listener: &Listener, processor: &Arc<MessageProcessor>) -> Result<Self, String> {
+    pub fn start(listener: &Listener, processor: &Arc<MessageProcessor>) -> Result<Self, ClassifiedError> {
         let listen_error = |error: std::io::Error| {
-            format!(
+            let message = format!(
                 "failed to listen on {}: {error}; set listener > address to a free address of this machine",
                 listener.address
-            )
+            );
+            net::classify(&error).error(message)
         };
         let is_stopping = watch::Sender::new(false);
         let shared = ListenerContext {
@@ -65,7 +67,7 @@ impl RunningListener {
         let (address, task) = match listener.protocol {
             Protocol::Tcp => {
                 let tls = listener.tls().as_ref().map(TlsSource::new).transpose();
-                let tls = tls.map_err(|error| error.to_string())?.map(Arc::new);
+                let tls = tls.map_err(net::classified)?.map(Arc::new);
                 let socket =
                     listen(&listener.address).and_then(TcpListener::from_std).map_err(listen_error)?;
                 (socket.local_addr(), component::spawn(accept(socket, tls, shared)))

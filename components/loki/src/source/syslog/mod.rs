@@ -7,7 +7,7 @@ mod processor;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
-use component::{BuildError, Component, Context, Event, Fanout, NoExports, RunError, Setup};
+use component::{BuildError, ClassifiedError, Component, Context, Event, Fanout, NoExports, RunError, Setup};
 use model::flow::Downstream as _;
 use net::dns::ReverseCache;
 use stages::Warning;
@@ -28,7 +28,7 @@ pub struct Syslog {
     processor: Arc<MessageProcessor>,
     listeners: Vec<RunningListener>,
     /// Why the last arguments were rejected.
-    update_error: Option<String>,
+    update_error: Option<ClassifiedError>,
 }
 
 /// The component's debug information.
@@ -107,7 +107,7 @@ impl Component for Syslog {
             incomplete_messages: component::StateLimit::new(setup, "incomplete_messages", 8)?,
             hostnames: ReverseCache::new(HOSTNAME_POLICY),
         });
-        let start = |listener| RunningListener::start(listener, &processor).map_err(BuildError::new);
+        let start = |listener| RunningListener::start(listener, &processor).map_err(BuildError::from);
         let listeners = arguments.listener.iter().map(start).collect::<Result<_, _>>()?;
         Ok((Self { arguments, processor, listeners, update_error: None }, NoExports {}))
     }
@@ -121,7 +121,7 @@ impl Component for Syslog {
                         let updated = self.update(arguments, context.setup()).await;
                         self.update_error = updated.err().map(|error| {
                             context.health().reject_update(error);
-                            context.health().get().message
+                            context.health().get().error()
                         });
                     }
                     Event::Debug(reply) => reply.send(&self.debug_info()),
@@ -140,7 +140,7 @@ impl Component for Syslog {
 
 impl Syslog {
     /// Applies new arguments. If a listener cannot start, the previous arguments stay in effect.
-    async fn update(&mut self, arguments: Arguments, setup: &Setup) -> Result<(), String> {
+    async fn update(&mut self, arguments: Arguments, setup: &Setup) -> Result<(), ClassifiedError> {
         let outputs = Fanout::new(arguments.forward_to.clone(), setup).map_err(|error| error.to_string())?;
         let outputs = self.processor.outputs.swap(Arc::new(outputs));
         let rules = self.processor.rules.swap(Arc::new(arguments.relabel_rules.clone()));
@@ -157,7 +157,7 @@ impl Syslog {
     }
 
     /// Starts and stops listeners. Unchanged listeners keep their connections.
-    async fn listen(&mut self, arguments: &Arguments) -> Result<(), String> {
+    async fn listen(&mut self, arguments: &Arguments) -> Result<(), ClassifiedError> {
         let (unchanged, removed): (Vec<_>, Vec<_>) = std::mem::take(&mut self.listeners)
             .into_iter()
             .partition(|listeners| arguments.listener.contains(&listeners.listener));

@@ -67,7 +67,7 @@ async fn messages_arrive_over_tcp_and_udp() {
     let with_third = format!("{TCP_AND_UDP}\nlistener {{\naddress = \"203.0.113.1:5\"\n}}");
     let error =
         fixture.syslog.update(arguments(&fixture.lines, &with_third), &fixture.setup).await.unwrap_err();
-    assert!(error.contains("failed to listen on 203.0.113.1:5"), "{error}");
+    assert!(error.message.contains("failed to listen on 203.0.113.1:5"), "{error}");
     stream.write_all(b"<13>1 - - - - - - four").await.unwrap();
     stream.shutdown().await.unwrap();
     assert_eq!(fixture.lines(1).await[0].text, "four");

@@ -152,7 +152,7 @@ impl Authenticate for OAuth2 {
         let file = &arguments.client_id_file;
         let client_id = match file.is_empty() {
             true => arguments.client_id.clone(),
-            false => net::secret_from_file(file)?.expose().to_owned(),
+            false => net::secret_from_file(file).map_err(|error| error.message)?.expose().to_owned(),
         };
         let (_, secret, file) = arguments.secret();
         let (http, mut client) = arguments.tls.http_client(None, &BTreeMap::new())?;

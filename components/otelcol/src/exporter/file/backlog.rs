@@ -7,6 +7,7 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{self, BufReader, Read as _, Seek as _, SeekFrom, Write as _};
 use std::path::{Path, PathBuf};
 
+use component::ClassifiedError;
 use otlp::{Kind, Telemetry};
 use platform::fs::OpenOptionsExt as _;
 use xxhash_rust::xxh3::xxh3_64;
@@ -123,14 +124,16 @@ impl Backlog {
     }
 
     /// Stores the telemetry of one file.
-    pub fn append(&mut self, file: FileId, telemetry: &Telemetry) -> Result<(), String> {
+    pub fn append(&mut self, file: FileId, telemetry: &Telemetry) -> Result<(), ClassifiedError> {
         let records: usize = self.segments.iter().map(|segment| segment.records.len()).sum();
         if self.bytes() >= MAX_BYTES || records >= MAX_RECORDS {
-            return Err(format!("{:?} has reached its size limit", self.directory));
+            return Err(format!("{:?} has reached its size limit", self.directory).into());
         }
 
         let appended = self.last_segment().and_then(|segment| segment.append(file, telemetry));
-        appended.map_err(|error| format!("cannot write to {:?}: {error}", self.directory))
+        appended.map_err(|error| {
+            net::classified(error).context(format_args!("cannot write to {:?}", self.directory))
+        })
     }
 
     /// Returns the segment to append to, and creates it if necessary.
@@ -150,7 +153,7 @@ impl Backlog {
     }
 
     /// Passes the records to `target` in order, and removes those that it has written.
-    pub fn replay(&mut self, target: &mut impl ReplayTarget) -> Result<Replay, String> {
+    pub fn replay(&mut self, target: &mut impl ReplayTarget) -> Result<Replay, ClassifiedError> {
         let mut written_bytes = 0;
         let mut outcome = Ok(Replay::Complete);
 
@@ -162,7 +165,8 @@ impl Backlog {
             match segment.replay(target) {
                 Ok(bytes) => written_bytes += bytes,
                 Err(error) => {
-                    outcome = Err(format!("cannot read {:?}: {error}; check its permissions", segment.path));
+                    outcome = Err(net::classify(&error)
+                        .error(format!("cannot read {:?}: {error}; check its permissions", segment.path)));
                     break;
                 }
             }

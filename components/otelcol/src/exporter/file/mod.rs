@@ -11,7 +11,9 @@ mod writer;
 use std::sync::Arc;
 use std::time::Duration;
 
-use component::{BuildError, Component, Context, Event, FailureLog, HealthCause, RunError, Setup, Stop};
+use component::{
+    BuildError, ClassifiedError, Component, Context, Event, FailureLog, HealthCause, RunError, Setup, Stop,
+};
 use otlp::Telemetry;
 use pacing::{Backoff, Jitter};
 use parking_lot::Mutex;
@@ -154,7 +156,7 @@ pub struct File {
     retry: Option<Retry>,
     failures: FailureLog,
     /// Why the last arguments were rejected.
-    update_error: Option<String>,
+    update_error: Option<ClassifiedError>,
 }
 
 impl Component for File {
@@ -169,7 +171,7 @@ impl Component for File {
 
         let marker = ResumeMarker::load(setup.data_path());
         let existing = marker.existing_content(&arguments.path);
-        let writer = FileWriter::new(arguments, existing).map_err(BuildError::new)?;
+        let writer = FileWriter::new(arguments, existing)?;
 
         // The first pass writes what earlier runs have left.
         let backlog = Backlog::open(setup.data_path());
@@ -230,7 +232,7 @@ impl File {
             }
             Err(error) => {
                 setup.health().reject_update(error);
-                self.update_error = Some(setup.health().get().message);
+                self.update_error = Some(setup.health().get().error());
             }
         }
     }
@@ -258,10 +260,10 @@ impl File {
             self.retry = Some(Retry { at, backoff });
         }
 
-        let problem = report.error.as_deref().or(report.warning.as_deref());
-        self.failures.update(setup.id(), problem.unwrap_or_default());
+        let problem = report.error.as_ref().or(report.warning.as_ref());
+        self.failures.update(setup.id(), problem.map_or("", |problem| &problem.message));
         match (&self.update_error, report.error, report.warning) {
-            (Some(error), ..) => setup.health().unhealthy(error),
+            (Some(error), ..) => setup.health().unhealthy(error.clone()),
             (None, Some(error), _) => setup.health().unhealthy_with(HealthCause::Other, report.probe, error),
             (None, None, Some(warning)) => setup.health().degraded(warning),
             (None, None, None) => setup.health().healthy("writing"),

@@ -2,7 +2,7 @@
 
 use std::collections::HashSet;
 
-use component::ProbeEffect;
+use component::{ClassifiedError, ProbeEffect};
 use model::flow::Signal as _;
 use otlp::{Kind, Otlp, Telemetry};
 
@@ -22,11 +22,11 @@ pub(super) struct Destination {
 #[derive(Default)]
 pub(super) struct WriteReport {
     /// Why data remains unwritten, or could not be written if there were any.
-    pub error: Option<String>,
+    pub error: Option<ClassifiedError>,
     /// Whether `/-/healthy` fails because of that error.
     pub probe: ProbeEffect,
     /// A problem that needs no retry.
-    pub warning: Option<String>,
+    pub warning: Option<ClassifiedError>,
     /// Whether the next pass can continue with the backlog at once.
     pub has_more: bool,
 }
@@ -78,8 +78,9 @@ impl Destination {
                     Otlp::acknowledge(telemetry);
                     continue;
                 };
-                let cause = report.error.take().map(|cause| cause + "; ").unwrap_or_default();
-                report.error = Some(format!("{cause}data waits in memory: {error}"));
+                let overflow = error.context("data waits in memory");
+                let errors: Vec<_> = report.error.take().into_iter().chain([overflow]).collect();
+                report.error = Some(ClassifiedError::join(&errors));
             }
             remaining.push(telemetry);
         }
@@ -147,7 +148,7 @@ impl Pass<'_> {
     fn count_ungrouped(&mut self, group: &Telemetry) {
         self.metrics.ungrouped.inc_by(group.resources().count() as u64);
         self.report.warning =
-            Some("dropped resources whose group_by attribute is missing or unusable".to_owned());
+            Some("dropped resources whose group_by attribute is missing or unusable".into());
     }
 }
 
@@ -170,6 +171,6 @@ impl ReplayTarget for Pass<'_> {
     fn count_lost(&mut self, kind: Kind, items: u32) {
         self.metrics.failed.add(kind, items as usize);
         self.report.warning =
-            Some("dropped unwritten telemetry that was damaged in the storage directory".to_owned());
+            Some("dropped unwritten telemetry that was damaged in the storage directory".into());
     }
 }

@@ -7,6 +7,8 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use component::ClassifiedError;
+
 use super::writer::ExistingContent;
 
 /// The name of the marker. Its content is the `path` argument.
@@ -31,16 +33,17 @@ impl ResumeMarker {
     }
 
     /// Makes later runs keep the files at `pattern`.
-    pub fn keep(&mut self, pattern: &str) -> Result<(), String> {
+    pub fn keep(&mut self, pattern: &str) -> Result<(), ClassifiedError> {
         if self.existing_content(pattern) == ExistingContent::Keep {
             return Ok(());
         }
 
         self.store(pattern).map_err(|error| {
-            format!(
+            let message = format!(
                 "cannot write to {:?}: {error}; set append = true to keep the file at a restart",
                 self.directory
-            )
+            );
+            net::classify(&error).error(message)
         })?;
         self.pattern = Some(pattern.to_owned());
         Ok(())

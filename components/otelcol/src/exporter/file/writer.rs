@@ -5,6 +5,7 @@ use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
+use component::ClassifiedError;
 use net::{BodyEncoding, Encoding};
 use otlp::{Kind, Resource, Telemetry, Value};
 use platform::fs::OpenOptionsExt as _;
@@ -30,7 +31,7 @@ pub(super) enum WriteError {
     /// The name of its group is not a usable file name, so no retry can succeed.
     UnusableGroup,
     /// The file cannot be written now.
-    Io(String),
+    Io(ClassifiedError),
 }
 
 /// The output files of the component.
@@ -44,7 +45,7 @@ pub(super) struct FileWriter {
 
 impl FileWriter {
     /// Opens the file, unless its path depends on the data.
-    pub fn new(arguments: Arguments, existing: ExistingContent) -> Result<Self, String> {
+    pub fn new(arguments: Arguments, existing: ExistingContent) -> Result<Self, ClassifiedError> {
         let stale_before = match existing {
             ExistingContent::Stale => SystemTime::now() - MTIME_RESOLUTION,
             ExistingContent::Keep => SystemTime::UNIX_EPOCH,
@@ -61,7 +62,7 @@ impl FileWriter {
     }
 
     /// Returns a writer with other arguments. It does not truncate the files of this one.
-    pub fn updated(&self, arguments: Arguments, existing: ExistingContent) -> Result<Self, String> {
+    pub fn updated(&self, arguments: Arguments, existing: ExistingContent) -> Result<Self, ClassifiedError> {
         if arguments.path != self.arguments.path {
             return Self::new(arguments, existing);
         }
@@ -74,7 +75,7 @@ impl FileWriter {
     }
 
     /// Verifies that the files of groups can be created, unless an open file proves it. Leaves no file.
-    pub fn check_directory(&self) -> Result<(), String> {
+    pub fn check_directory(&self) -> Result<(), ClassifiedError> {
         if self.open.is_some() || self.arguments.group_attribute().is_none() {
             return Ok(());
         }
@@ -216,8 +217,11 @@ fn truncate(file: &File, path: &Path, length: u64) -> io::Result<()> {
     }
 }
 
-fn describe(path: &Path, error: &io::Error) -> String {
-    format!("cannot write to {path:?}: {error}; check the directory, its permissions and the free disk space")
+fn describe(path: &Path, error: &io::Error) -> ClassifiedError {
+    let message = format!(
+        "cannot write to {path:?}: {error}; check the directory, its permissions and the free disk space"
+    );
+    net::classify(error).error(message)
 }
 
 /// Replaces the `*` of `pattern`. The group comes from the data, so it must not leave the directory.

@@ -3,7 +3,7 @@
 use std::future::poll_fn;
 use std::time::{Duration, Instant, SystemTime};
 
-use delivery::{ErrorKind, Failure, Status};
+use delivery::{ClassifiedError, Failure, Status};
 use futures_util::StreamExt as _;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
@@ -52,12 +52,12 @@ impl KafkaHistory {
     }
 
     /// Records that a partition is unavailable. If that lasts, another attempt fails within a few timeouts.
-    pub(super) fn record_outage(&self, message: &str, timeout: Duration) {
+    pub(super) fn record_outage(&self, error: ClassifiedError, timeout: Duration) {
         let mut outage = self.outage.lock();
         let at = outage.as_ref().map_or_else(SystemTime::now, |outage| outage.failure.at);
 
         *outage = Some(Outage {
-            failure: Failure { at, message: message.into(), kind: ErrorKind::Other },
+            failure: Failure { at, message: error.message.into(), kind: error.kind },
             expires_at: Instant::now() + 3 * timeout,
         });
     }
@@ -82,7 +82,7 @@ mod tests {
     #[test]
     fn outage_is_reported_until_the_queue_drains() {
         let history = KafkaHistory::default();
-        history.record_outage("timed out", Duration::from_secs(3600));
+        history.record_outage("timed out".into(), Duration::from_secs(3600));
 
         for (pending_samples, is_reported) in [(1, true), (0, false), (1, false)] {
             let mut status = Status { pending_samples, ..Status::default() };

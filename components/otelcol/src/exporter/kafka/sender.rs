@@ -57,7 +57,7 @@ impl KafkaSender {
         }
 
         if failure.error.kind() == ErrorKind::Unavailable {
-            self.history.record_outage(&failure.error.to_string(), self.target.producer.timeout);
+            self.history.record_outage(failure.error.clone().into(), self.target.producer.timeout);
         }
         classify(&failure.error)
     }
@@ -133,7 +133,7 @@ fn classify(error: &Error) -> Response {
         ErrorKind::TooLarge => Response::new(Outcome::TooLarge, 413, message),
         ErrorKind::Invalid => Response::new(Outcome::Rejected, 400, message),
         ErrorKind::Denied | ErrorKind::MissingTopic => topic_failure(message),
-        ErrorKind::IncompatibleGroup | ErrorKind::Unavailable => Response::transport_error(message),
+        ErrorKind::IncompatibleGroup | ErrorKind::Unavailable => Response::transport_error(error.clone()),
     }
 }
 

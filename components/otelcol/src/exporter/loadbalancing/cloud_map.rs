@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use component::ClassifiedError;
 use http::{Request, header};
 use net::{Client, ClientOptions, CloudAuthConfig, HttpClientConfig, ProxyConfig, SigV4Config};
 use serde_json::{Value, json};
@@ -72,7 +73,7 @@ async fn api() -> Result<(Client, String), String> {
 }
 
 /// Returns the addresses of the service's instances.
-pub(super) async fn discover(config: CloudMap, cached_api: Api) -> Result<Vec<String>, String> {
+pub(super) async fn discover(config: CloudMap, cached_api: Api) -> Result<Vec<String>, ClassifiedError> {
     let describe_error = |error: &dyn std::fmt::Display| {
         format!("Cloud Map: {}.{}: {error}", config.service_name, config.namespace)
     };
@@ -91,7 +92,10 @@ pub(super) async fn discover(config: CloudMap, cached_api: Api) -> Result<Vec<St
         .header("x-amz-target", "Route53AutoNaming_v20170314.DiscoverInstances")
         .body(query.to_string().into())
         .map_err(|error| describe_error(&error))?;
-    let response = client.fetch(request, config.timeout).await.map_err(|error| describe_error(&error))?;
+    let response = client
+        .fetch(request, config.timeout)
+        .await
+        .map_err(|error| error.kind().error(describe_error(&error)))?;
     let response: Value = serde_json::from_slice(&response.body).map_err(|error| describe_error(&error))?;
     let address = |instance: &Value| {
         let attribute = |name: &str| instance["Attributes"][name].as_str();

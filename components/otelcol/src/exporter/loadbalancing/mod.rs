@@ -11,8 +11,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use component::{
-    BuildError, Component, Context, Event, InstanceControl, Permission, PermissionScope, RunError, Setup,
-    Stop,
+    BuildError, ClassifiedError, Component, Context, Event, InstanceControl, Permission, PermissionScope,
+    RunError, Setup, Stop,
 };
 use kubernetes::object::{Endpoints, Object as _};
 use otlp::Kind;
@@ -308,7 +308,7 @@ impl LoadBalancing {
             initial_backends,
             setup.services().clone(),
         );
-        let instance = instance.map_err(RunError::new)?;
+        let instance = instance.map_err(ClassifiedError::from)?;
         instance.control.update(Arc::new(backends));
         let input = input(instance.exports.as_ref());
         self.receiver.fill(input.ok_or_else(|| RunError::new("the inner exporter has no `input` export"))?);
@@ -326,10 +326,10 @@ impl LoadBalancing {
             (Some(error), None) => setup.health().unhealthy(error),
             (_, None) => {}
             (_, Some(health)) if health.state == component::HealthState::Unhealthy => {
-                setup.health().unhealthy_with(component::HealthCause::Other, health.probe, health.message);
+                setup.health().unhealthy_with(component::HealthCause::Other, health.probe, health.error());
             }
             (Some(error), Some(_)) => {
-                setup.health().degraded(format!("keeping the last resolved backends: {error}"))
+                setup.health().degraded(error.context("keeping the last resolved backends"))
             }
             (None, Some(_)) => {
                 setup.health().healthy(format!("delivering to {} backends", self.resolver.addresses().len()));

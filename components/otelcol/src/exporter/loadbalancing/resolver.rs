@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use component::ClassifiedError;
 use kubernetes::object::Endpoints;
 use kubernetes::{Access, AnyView as _, HostEnvironment, Query, View, Watches};
 use prometheus::{GaugeVec, IntCounterVec};
@@ -115,7 +116,7 @@ impl ResolverConfig {
 pub(super) struct Resolver {
     kind: ResolverKind,
     addresses: Vec<String>,
-    last_error: Option<String>,
+    last_error: Option<ClassifiedError>,
     metrics: ResolverMetrics,
 }
 
@@ -165,7 +166,7 @@ impl Poller {
         }
         // The query runs in its own task because the caller drops this future to handle other events.
         let task = self.1.get_or_insert_with(|| attribution::spawn(query()));
-        let resolved = task.await.unwrap_or_else(|error| Err(error.to_string()));
+        let resolved = task.await.unwrap_or_else(|error| Err(error.to_string().into()));
         *self = Self(Some(Instant::now()), None);
         resolved
     }
@@ -178,7 +179,7 @@ fn or_default(duration: &mut Duration, seconds: u64) {
     }
 }
 
-type Resolution = Result<Vec<String>, String>;
+type Resolution = Result<Vec<String>, ClassifiedError>;
 
 enum ResolverKind {
     Static {
@@ -231,7 +232,7 @@ impl Resolver {
     }
 
     /// Returns the reason why the last resolution found no backends.
-    pub fn last_error(&self) -> Option<String> {
+    pub fn last_error(&self) -> Option<ClassifiedError> {
         self.last_error.clone()
     }
 
@@ -255,7 +256,7 @@ impl Resolver {
                     None => match watch(kubernetes) {
                         Ok(new_view) => endpoints(kubernetes, view.insert(new_view)),
                         Err(error) => {
-                            self.last_error = Some(error);
+                            self.last_error = Some(error.into());
                             std::future::pending().await
                         }
                     },
@@ -280,7 +281,7 @@ impl Resolver {
                         return;
                     }
                 }
-                Ok(_) => self.last_error = Some("no backends found".to_owned()),
+                Ok(_) => self.last_error = Some("no backends found".into()),
                 Err(error) => self.last_error = Some(error),
             }
         }
@@ -291,7 +292,7 @@ async fn lookup(dns: Dns) -> Resolution {
     let port = dns.port.parse().unwrap_or(4317_u16);
     let result = tokio::time::timeout(dns.timeout, net::lookup_host(&dns.hostname, port)).await;
     let response = result.map_err(|_| format!("{}: DNS lookup timed out", dns.hostname))?;
-    let addresses = response.map_err(|error| format!("{}: {error}", dns.hostname))?;
+    let addresses = response.map_err(|error| net::classified(error).context(&dns.hostname))?;
     Ok(addresses.map(|address| address.to_string()).collect())
 }
 
@@ -305,7 +306,7 @@ fn watch(kubernetes: &Kubernetes) -> Result<View<Endpoints>, String> {
     Ok(Watches::shared().view(&Access::Pod, query))
 }
 
-fn endpoints(kubernetes: &Kubernetes, view: &mut View<Endpoints>) -> Result<Vec<String>, String> {
+fn endpoints(kubernetes: &Kubernetes, view: &mut View<Endpoints>) -> Result<Vec<String>, ClassifiedError> {
     let updates = view.take_status();
     if let Some(failure) = updates.failure() {
         return Err(failure);

@@ -267,7 +267,7 @@ impl Writer for Syslog {
 
         let config = target.queue.config(Kind::Logs, target.url.as_written(), dir, &target.retry);
         let capacity = target.options(config.buffer.memory_bytes as u64, None, None).capacity;
-        let opened = OpenedDelivery::new(&config, |_| counters).map_err(BuildError::new)?;
+        let opened = OpenedDelivery::new(&config, |_| counters).map_err(net::classified)?;
         let queue = opened.endpoint().clone();
         metrics.update_queue_gauges(&queue.status(), capacity);
         let sender = Sender {

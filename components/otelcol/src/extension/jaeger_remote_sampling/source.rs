@@ -5,6 +5,7 @@ use std::io::Read as _;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use component::{ClassifiedError, ErrorKind};
 use http::{HeaderMap, HeaderValue, Request, header};
 use http_body_util::{BodyExt as _, Full};
 use net::{Client, ClientOptions, Http2Use, HttpClientConfig, ProxyConfig};
@@ -34,32 +35,32 @@ struct Cache {
     document: Option<Arc<Strategies>>,
     responses: HashMap<String, Strategy>,
     response_bytes: usize,
-    error: Option<String>,
+    error: Option<ClassifiedError>,
 }
 
 fn is_url(file: &str) -> bool {
     file.starts_with("http://") || file.starts_with("https://")
 }
 
-fn read_file(path: &str) -> Result<Strategies, String> {
+fn read_file(path: &str) -> Result<Strategies, ClassifiedError> {
     let mut json = Vec::new();
     let read =
         std::fs::File::open(path).and_then(|file| file.take(MAX_BYTES as u64 + 1).read_to_end(&mut json));
-    if read.map_err(|error| format!("cannot read {path}: {error}"))? > MAX_BYTES {
-        return Err(format!("{path} is larger than 4 MiB"));
+    if read.map_err(|error| net::classified(error).context(format_args!("cannot read {path}")))? > MAX_BYTES {
+        return Err(format!("{path} is larger than 4 MiB").into());
     }
-    Strategies::parse(&json).map_err(|error| format!("{path}: {error}"))
+    Strategies::parse(&json).map_err(|error| format!("{path}: {error}").into())
 }
 
-async fn download(url: &str) -> Result<Strategies, String> {
+async fn download(url: &str) -> Result<Strategies, ClassifiedError> {
     let config = HttpClientConfig { proxy: ProxyConfig::from_environment(), ..HttpClientConfig::default() };
     let client = Client::new(&config, ClientOptions::default()).map_err(|error| error.to_string())?;
     let request = Request::get(url).body(Full::default()).map_err(|error| error.to_string())?;
-    let response = client.fetch(request, TIMEOUT).await.map_err(|error| error.to_string())?;
+    let response = client.fetch(request, TIMEOUT).await.map_err(net::classified)?;
     if response.body.len() > MAX_BYTES {
-        return Err("the document is larger than 4 MiB".to_owned());
+        return Err("the document is larger than 4 MiB".into());
     }
-    Strategies::parse(&response.body)
+    Ok(Strategies::parse(&response.body)?)
 }
 
 impl Provider {
@@ -74,7 +75,7 @@ impl Provider {
         let remote = source.remote.as_ref().map(Remote::new);
         let provider = Self { source: source.clone(), remote, cache: Mutex::new(cache) };
         if !source.content.is_empty() {
-            provider.store(Strategies::parse(source.content.as_bytes()));
+            provider.store(Strategies::parse(source.content.as_bytes()).map_err(Into::into));
         } else if !source.file.is_empty() && !is_url(&source.file) {
             provider.store(read_file(&source.file));
         }
@@ -82,12 +83,16 @@ impl Provider {
     }
 
     /// Returns the error of the last load, if it failed.
-    pub fn problem(&self) -> Option<String> {
+    pub fn problem(&self) -> Option<ClassifiedError> {
         let error = self.cache.lock().error.clone()?;
-        Some(format!("failed to load the sampling strategies: {error}; check the source block"))
+        Some(
+            error
+                .kind
+                .error(format!("failed to load the sampling strategies: {error}; check the source block")),
+        )
     }
 
-    fn store(&self, loaded: Result<Strategies, String>) {
+    fn store(&self, loaded: Result<Strategies, ClassifiedError>) {
         let mut cache = self.cache.lock();
         cache.error = loaded.as_ref().err().cloned();
         if let Ok(document) = loaded {
@@ -114,7 +119,7 @@ impl Provider {
                 download(&file).await
             } else {
                 let read = attribution::spawn_blocking(move || read_file(&file)).await;
-                read.unwrap_or_else(|error| Err(error.to_string()))
+                read.unwrap_or_else(|error| Err(net::classified(error)))
             };
             self.store(loaded);
         }
@@ -138,8 +143,8 @@ impl Provider {
         let result = match remote {
             Ok(remote) => tokio::time::timeout(TIMEOUT, remote.request(service))
                 .await
-                .unwrap_or_else(|_| Err(format!("no response within {TIMEOUT:?}"))),
-            Err(error) => Err(error.clone()),
+                .unwrap_or_else(|_| Err(ErrorKind::Timeout.error(format!("no response within {TIMEOUT:?}")))),
+            Err(error) => Err(error.into()),
         };
         let mut cache = self.cache.lock();
         cache.error = result.as_ref().err().cloned();
@@ -172,32 +177,34 @@ impl Remote {
         Ok(Self { client, url: format!("{}{GRPC_METHOD}", arguments.server()?.as_written()), headers })
     }
 
-    async fn request(&self, service: &str) -> Result<Strategy, String> {
+    async fn request(&self, service: &str) -> Result<Strategy, ClassifiedError> {
         let body = net::grpc::frame(&Parameters { service: service.to_owned() }.encode_to_vec());
         let mut request =
             Request::post(self.url.as_str()).body(Full::new(body)).map_err(|error| error.to_string())?;
         request.headers_mut().extend(self.headers.clone());
-        let response = self.client.send(request).await.map_err(|error| error.to_string())?;
+        let response = self.client.send(request).await.map_err(net::classified)?;
         let (mut parts, mut body) = response.into_parts();
         let mut data = Vec::new();
         while let Some(frame) = body.frame().await {
             match frame.map_err(|error| error.to_string())?.into_data() {
                 Ok(chunk) if data.len() + chunk.len() <= MAX_BYTES => data.extend_from_slice(&chunk),
-                Ok(_) => return Err("the response is larger than 4 MiB".to_owned()),
+                Ok(_) => return Err("the response is larger than 4 MiB".into()),
                 Err(frame) => parts.headers.extend(frame.into_trailers().unwrap_or_default()),
             }
         }
         match net::grpc::status_code(&parts.headers) {
             Some(0) => {
                 let message = unframe(&parts.headers, &data.into(), MAX_BYTES)?;
-                Strategy::decode(message.as_slice()).map_err(|error| error.to_string())
+                Strategy::decode(message.as_slice()).map_err(net::classified)
             }
             Some(code) => {
                 let name = crate::rpc::CODES.get(usize::from(code)).copied().unwrap_or("UNKNOWN");
-                Err(format!("the remote server returned gRPC status {name}"))
+                Err(format!("the remote server returned gRPC status {name}").into())
             }
             None => {
-                Err(format!("the remote server returned HTTP status {} without a gRPC status", parts.status))
+                let message =
+                    format!("the remote server returned HTTP status {} without a gRPC status", parts.status);
+                Err(ErrorKind::of_status(parts.status.as_u16()).error(message))
             }
         }
     }

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwap;
-use component::{BuildError, Fanout, Flush, Permission, PermissionScope, Setup, Transform};
+use component::{BuildError, ClassifiedError, Fanout, Flush, Permission, PermissionScope, Setup, Transform};
 use kubernetes::object::{Object as _, Pod};
 use kubernetes::{Access, AnyView as _, View, WatchStatus, Watches};
 use model::flow::{Capacity, Consume as _};
@@ -180,9 +180,9 @@ impl K8sAttributes {
     }
 
     fn report_health(&self, updates: &[WatchStatus]) {
-        let failures: Vec<String> = updates.iter().filter_map(WatchStatus::failure).collect();
+        let failures: Vec<ClassifiedError> = updates.iter().filter_map(WatchStatus::failure).collect();
         if !failures.is_empty() {
-            self.health.unhealthy(failures.join("; "));
+            self.health.unhealthy(ClassifiedError::join(&failures));
         } else if updates.iter().all(|updates| updates.is_complete) {
             self.health.healthy(Self::ACTIVITY);
         } else if self.started.elapsed() > INITIAL_LIST_TIMEOUT {

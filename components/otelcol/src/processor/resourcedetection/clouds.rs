@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use component::{ClassifiedError, ErrorKind};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, StatusCode};
 use http_body_util::Full;
 use net::{Client, ClientOptions, HttpClientConfig, read_body};
@@ -39,16 +40,17 @@ impl MetadataClient {
         method: Method,
         path: &str,
         header: (&'static str, &str),
-    ) -> Result<String, String> {
+    ) -> Result<String, ClassifiedError> {
         let url = format!("{}{path}", self.base);
         let mut request = Request::new(Full::<Bytes>::default());
         *request.method_mut() = method;
         *request.uri_mut() = url.parse().map_err(|error| format!("{url}: {error}"))?;
         let value = HeaderValue::from_str(header.1).map_err(|error| error.to_string())?;
         *request.headers_mut() = HeaderMap::from_iter([(HeaderName::from_static(header.0), value)]);
-        let response = self.client.send(request).await.map_err(|error| error.to_string())?;
+        let response = self.client.send(request).await.map_err(net::classified)?;
         if response.status() != StatusCode::OK {
-            return Err(format!("{url}: status {}", response.status()));
+            return Err(ErrorKind::of_status(response.status().as_u16())
+                .error(format!("{url}: status {}", response.status())));
         }
         let body =
             read_body(response, MAX_RESPONSE_BYTES).await.map_err(|error| format!("{url}: {error}"))?;
@@ -56,7 +58,7 @@ impl MetadataClient {
     }
 
     /// <https://docs.aws.amazon.com/AWSEC2/latest/UserGuide/instance-identity-documents.html>
-    pub async fn ec2(&self, settings: &Ec2) -> Result<DetectedAttributes, String> {
+    pub async fn ec2(&self, settings: &Ec2) -> Result<DetectedAttributes, ClassifiedError> {
         let ttl = ("x-aws-ec2-metadata-token-ttl-seconds", "60");
         let token = self.fetch(Method::PUT, "/latest/api/token", ttl).await?;
         let token = ("x-aws-ec2-metadata-token", &*token);
@@ -87,7 +89,7 @@ impl MetadataClient {
     }
 
     /// <https://cloud.google.com/compute/docs/metadata/predefined-metadata-keys>
-    pub async fn gcp(&self, settings: &Gcp) -> Result<DetectedAttributes, String> {
+    pub async fn gcp(&self, settings: &Gcp) -> Result<DetectedAttributes, ClassifiedError> {
         let path = "/computeMetadata/v1/?recursive=true";
         let metadata = json(&self.fetch(Method::GET, path, ("metadata-flavor", "Google")).await?)?;
         let (instance, project) = (&metadata["instance"], &metadata["project"]);
@@ -125,13 +127,13 @@ impl MetadataClient {
     }
 
     /// <https://learn.microsoft.com/en-us/azure/virtual-machines/instance-metadata-service>
-    pub async fn azure_machine(&self) -> Result<Json, String> {
+    pub async fn azure_machine(&self) -> Result<Json, ClassifiedError> {
         let path = "/metadata/instance/compute?api-version=2020-09-01&format=json";
-        json(&self.fetch(Method::GET, path, ("metadata", "true")).await?)
+        Ok(json(&self.fetch(Method::GET, path, ("metadata", "true")).await?)?)
     }
 
     /// Detects the attributes of an Azure virtual machine.
-    pub async fn azure(&self, settings: &Azure) -> Result<DetectedAttributes, String> {
+    pub async fn azure(&self, settings: &Azure) -> Result<DetectedAttributes, ClassifiedError> {
         let machine = self.azure_machine().await?;
         // In a scale set, the VM name (`set_0`) differs from the hostname (`set000000`).
         let host = Some(text(&machine["osProfile"], "computerName")).filter(|host| !host.is_empty());

@@ -9,7 +9,7 @@ mod unsupported;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-use component::{BuildError, Fanout, Flush, HealthCell, Setup, Transform};
+use component::{BuildError, ClassifiedError, Fanout, Flush, HealthCell, Setup, Transform};
 use kubernetes::{Access, Api, HostEnvironment};
 use model::flow::{Capacity, Consume as _};
 use otlp::{Level, Otlp, Telemetry, Value};
@@ -121,7 +121,7 @@ async fn detect(
                 arguments.timeout,
                 run_detector(*detector, arguments, link_local, google),
             );
-            match detection.await.unwrap_or_else(|_| Err("timed out".to_owned())) {
+            match detection.await.unwrap_or_else(|_| Err("timed out".into())) {
                 Ok(attributes) => {
                     let added = attributes
                         .into_iter()
@@ -129,20 +129,23 @@ async fn detect(
                     let added: DetectedAttributes = added.collect();
                     detected.extend(added);
                 }
-                Err(error) => failures.push(format!("{detector}: {error}")),
+                Err(error) => failures.push(error.context(detector)),
             }
         }
         if failures.is_empty() {
             health.healthy(ResourceDetection::ACTIVITY);
             return detected;
         }
-        let message = format!("resource detection is incomplete: {}", failures.join("; "));
-        tracing::warn!(error = %failures.join("; "), "resource detection is incomplete");
+
+        let failures = ClassifiedError::join(&failures);
+        tracing::warn!(error = %failures, "resource detection is incomplete");
+
+        let error = failures.context("resource detection is incomplete");
         if !arguments.fail_on_missing_metadata && !arguments.ec2.fail_on_missing_metadata {
-            health.degraded(message);
+            health.degraded(error);
             return detected;
         }
-        health.unhealthy(message);
+        health.unhealthy(error);
         tokio::time::sleep(RETRY_DELAY).await;
     }
 }
@@ -152,16 +155,18 @@ async fn run_detector(
     arguments: &Arguments,
     link_local: &str,
     google: &str,
-) -> Result<DetectedAttributes, String> {
+) -> Result<DetectedAttributes, ClassifiedError> {
     let variable = |name: &str| std::env::var(name).unwrap_or_default();
     match detector {
-        Detector::Env => system::parse_env_attributes(&variable("OTEL_RESOURCE_ATTRIBUTES")),
+        Detector::Env => Ok(system::parse_env_attributes(&variable("OTEL_RESOURCE_ATTRIBUTES"))?),
         Detector::System => Ok(system::detect_system(&arguments.system)),
         Detector::KubernetesNode => {
             let settings = &arguments.kubernetes_node;
             let node = variable(&settings.node_from_env_var);
             if node.is_empty() {
-                return Err(format!("the environment variable {} is not set", settings.node_from_env_var));
+                return Err(
+                    format!("the environment variable {} is not set", settings.node_from_env_var).into()
+                );
             }
             let is_enabled = settings.resource_attributes.is_enabled("k8s.node.name");
             Ok(if is_enabled { vec![("k8s.node.name".to_owned(), node.into())] } else { Vec::new() })
@@ -188,7 +193,7 @@ async fn run_detector(
             platforms::eks(&api, link_local, &arguments.eks).await
         }
         Detector::Aks => platforms::aks(link_local, &arguments.aks).await,
-        _ => Err("this detector is not supported; set its attributes in OTEL_RESOURCE_ATTRIBUTES".to_owned()),
+        _ => Err("this detector is not supported; set its attributes in OTEL_RESOURCE_ATTRIBUTES".into()),
     }
 }
 

@@ -4,6 +4,7 @@
 
 use std::sync::Arc;
 
+use component::ClassifiedError;
 use docker::Engine;
 use http::Method;
 use kubernetes::Api;
@@ -33,14 +34,14 @@ impl Platform {
 const CLUSTER_DEFAULTS: [&str; 2] = ["cloud.provider", "cloud.platform"];
 
 /// Detects the attributes of the Docker host.
-pub(super) async fn docker(host: &str, settings: &Platform) -> Result<DetectedAttributes, String> {
+pub(super) async fn docker(host: &str, settings: &Platform) -> Result<DetectedAttributes, ClassifiedError> {
     let info = Engine::new(host, &HttpClientConfig::default())?.info().await?;
     let attributes = [("host.name", &*info.name), ("os.type", &*info.os_type)];
     Ok(enabled_attributes(&attributes, |name| settings.is_enabled(name, &["host.name", "os.type"])))
 }
 
 /// <https://docs.aws.amazon.com/AmazonECS/latest/developerguide/task-metadata-endpoint-v4-response.html>
-pub(super) async fn ecs(endpoint: &str, settings: &Platform) -> Result<DetectedAttributes, String> {
+pub(super) async fn ecs(endpoint: &str, settings: &Platform) -> Result<DetectedAttributes, ClassifiedError> {
     let metadata = MetadataClient::new(endpoint)?;
     let task = json(&metadata.fetch(Method::GET, "/task", ACCEPT).await?)?;
     let own_container = json(&metadata.fetch(Method::GET, "", ACCEPT).await?)?;
@@ -105,8 +106,8 @@ pub(super) async fn eks(
     api: &Arc<Api>,
     metadata_url: &str,
     settings: &Platform,
-) -> Result<DetectedAttributes, String> {
-    let response = api.get(&["version"], &[], ACCEPT.1).await.map_err(|rejection| rejection.to_string())?;
+) -> Result<DetectedAttributes, ClassifiedError> {
+    let response = api.get(&["version"], &[], ACCEPT.1).await?;
     let response = read_body(response, MAX_RESPONSE_BYTES).await.map_err(|error| error.to_string())?;
     if !text(&json(&String::from_utf8_lossy(&response))?, "gitVersion").contains(EKS) {
         return Ok(DetectedAttributes::new());
@@ -128,7 +129,7 @@ pub(super) async fn eks(
 }
 
 /// Detects an AKS cluster, that is, Kubernetes on an Azure virtual machine.
-pub(super) async fn aks(machine: &str, settings: &Platform) -> Result<DetectedAttributes, String> {
+pub(super) async fn aks(machine: &str, settings: &Platform) -> Result<DetectedAttributes, ClassifiedError> {
     let machine = MetadataClient::new(machine)?.azure_machine().await?;
     let attributes = [
         ("cloud.provider", "azure"),

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use component::Stability;
+use component::{ClassifiedError, ErrorKind, Stability};
 use otlp::encode::{self, EncodedAttributes, Number, TimeRange};
 use otlp::{MetricKind, Resource, Temporality, Value};
 use regex::Regex;
@@ -52,11 +52,11 @@ impl Poll for FileStats {
         &arguments.output
     }
 
-    async fn collect(&self, time_range: TimeRange) -> Result<Collection, String> {
+    async fn collect(&self, time_range: TimeRange) -> Result<Collection, ClassifiedError> {
         const REMEDY: &str = "check the file system, narrow include or increase timeout";
         // A scan cannot be canceled, so an unresponsive file system would otherwise use up all threads.
         if Arc::strong_count(&self.scanner) > 1 {
-            return Err(format!("the previous collection is still running; {REMEDY}"));
+            return Err(format!("the previous collection is still running; {REMEDY}").into());
         }
         let scanner = self.scanner.clone();
         let task = attribution::spawn_blocking(move || scanner.scan(time_range));
@@ -64,7 +64,10 @@ impl Poll for FileStats {
             task.await
         } else {
             let result = tokio::time::timeout(self.timeout, task).await;
-            result.map_err(|_| format!("the collection timed out after {:?}; {REMEDY}", self.timeout))?
+            result.map_err(|_| {
+                ErrorKind::Timeout
+                    .error(format!("the collection timed out after {:?}; {REMEDY}", self.timeout))
+            })?
         };
         result.map_err(|error| format!("the collection failed: {error}"))?
     }
@@ -109,7 +112,7 @@ impl Scanner {
         })
     }
 
-    fn scan(&self, time_range: TimeRange) -> Result<Collection, String> {
+    fn scan(&self, time_range: TimeRange) -> Result<Collection, ClassifiedError> {
         let matches = self.search.find();
         let file_count = matches.files.len();
         let reservation = memory::budget().reserve(file_count.min(MAX_FILES) * FILE_BYTES);
@@ -122,7 +125,7 @@ impl Scanner {
                 // The file was removed after the search.
                 Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
                 Err(error) => {
-                    first_error = first_error.or_else(|| Some(format!("{}: {error}", path.display())))
+                    first_error = first_error.or_else(|| Some(net::classified(error).context(path.display())))
                 }
             }
         }
@@ -142,9 +145,10 @@ impl Scanner {
             collection.points += 1;
         }
         collection.partial_error = if file_count > MAX_FILES {
-            Some(format!("only the first {MAX_FILES} matching files have metrics; narrow include"))
+            Some(format!("only the first {MAX_FILES} matching files have metrics; narrow include").into())
         } else {
-            first_error.map(|error| format!("failed to read {error}; check the permissions"))
+            first_error
+                .map(|error| error.kind.error(format!("failed to read {error}; check the permissions")))
         };
         Ok(collection)
     }

@@ -12,8 +12,8 @@ use std::time::{Duration, Instant, SystemTime};
 
 use attribution::spawn_blocking;
 use component::{
-    BuildError, Component, Context, Event, FailureLog, Fanout, HealthCell, NoExports, RunError, Setup,
-    Stability,
+    BuildError, ClassifiedError, Component, Context, Event, FailureLog, Fanout, HealthCell, NoExports,
+    RunError, Setup, Stability,
 };
 use model::flow::{Capacity, Consume, Downstream as _, QueueControl};
 use model::logs::{Lines, Logs};
@@ -124,7 +124,7 @@ impl Component for FileLog {
     type Exports = NoExports;
 
     fn build(arguments: Arguments, setup: &Setup) -> Result<(Self, NoExports), BuildError> {
-        Ok((Self::new(arguments, setup).map_err(BuildError::new)?, NoExports {}))
+        Ok((Self::new(arguments, setup)?, NoExports {}))
     }
 
     async fn run(self, mut context: Context<Self>) -> Result<(), RunError> {
@@ -162,7 +162,7 @@ impl Component for FileLog {
 }
 
 impl FileLog {
-    fn new(arguments: Arguments, setup: &Setup) -> Result<Self, String> {
+    fn new(arguments: Arguments, setup: &Setup) -> Result<Self, ClassifiedError> {
         let format = Format::new(&arguments)?;
         let options = options(&arguments, &format);
         let dir = positions_dir(&arguments, setup);
@@ -189,7 +189,7 @@ impl FileLog {
         })
     }
 
-    fn update(&mut self, arguments: Arguments, setup: &Setup) -> Result<(), String> {
+    fn update(&mut self, arguments: Arguments, setup: &Setup) -> Result<(), ClassifiedError> {
         let format = Format::new(&arguments)?;
         let search = Search::new(&arguments)?;
         let options = options(&arguments, &format);
@@ -255,7 +255,7 @@ impl FileLog {
     }
 
     /// Updates the set of files, and returns the errors.
-    fn follow_files(&mut self, now: Instant) -> Vec<String> {
+    fn follow_files(&mut self, now: Instant) -> Vec<ClassifiedError> {
         self.last_search = Some(now);
         let (mut paths, mut errors) = self.search.find();
 
@@ -275,7 +275,7 @@ impl FileLog {
     }
 
     /// Updates health and metrics, and logs changes of the first problem.
-    fn report(&mut self, mut faults: Vec<String>) {
+    fn report(&mut self, mut faults: Vec<ClassifiedError>) {
         let mut count = 0;
         let mut warnings = Vec::new();
         for file in self.files.states() {
@@ -284,27 +284,30 @@ impl FileLog {
                 // The `tail` crate names the arguments of `loki.source.file`.
                 let cause = problem.message.replace("`decompression`", "`compression`");
                 let message = format!("{}: {}", file.path, cause.replace("__path_exclude__", "exclude"));
-                if problem.needs_action { faults.push(message) } else { warnings.push(message) }
+                let error = problem.kind.error(message);
+                if problem.needs_action { faults.push(error) } else { warnings.push(error) }
             }
-            warnings
-                .extend(file.text_problem.map(|problem| format!("{}: {}", file.path, problem.description())));
+            warnings.extend(
+                file.text_problem.map(|problem| format!("{}: {}", file.path, problem.description()).into()),
+            );
         }
 
         faults.extend(self.files.save_error().map(|error| {
-            format!(
+            let message = format!(
                 "failed to save positions in {}: {error}; records will be sent again after a restart; make \
                  sure the collector's user owns the directory",
                 self.dir.display()
-            )
+            );
+            net::classify(error).error(message)
         }));
 
         self.forwarder.invalid.add(InvalidReason::TooLarge, self.files.take_split_lines());
         self.open_files.set(count);
         let (fault, warning) = (faults.iter().min(), warnings.iter().min());
-        self.failure_log.update(&self.id, fault.or(warning).map_or("", String::as_str));
+        self.failure_log.update(&self.id, fault.or(warning).map_or("", |error| &error.message));
         match (fault, warning) {
             (Some(fault), _) if faults.len() > 1 => {
-                self.health.unhealthy(format!("{fault}, and {} more", faults.len() - 1));
+                self.health.unhealthy(fault.kind.error(format!("{fault}, and {} more", faults.len() - 1)));
             }
             (Some(fault), _) => self.health.unhealthy(fault.clone()),
             (None, Some(warning)) => self.health.degraded(warning.clone()),
@@ -333,9 +336,10 @@ fn positions_dir(arguments: &Arguments, setup: &Setup) -> PathBuf {
     arguments.storage.as_ref().map_or_else(|| dir.to_owned(), |storage| storage.path_for(dir))
 }
 
-fn load_positions(dir: &Path) -> Result<Positions, String> {
-    let failed =
-        |error: std::io::Error| format!("failed to read the positions in {}: {error}", dir.display());
+fn load_positions(dir: &Path) -> Result<Positions, ClassifiedError> {
+    let failed = |error: std::io::Error| {
+        net::classified(error).context(format_args!("failed to read the positions in {}", dir.display()))
+    };
 
     let mut positions = Positions::open(dir).map_err(failed)?;
     positions.merge_from(&dir.join(ARCHIVE_POSITIONS_DIR)).map_err(failed)?;

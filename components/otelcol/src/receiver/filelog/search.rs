@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use component::ClassifiedError;
 use ottl::parsing::{Pattern, TimeParser};
 use tail::FileSearch;
 
@@ -38,8 +39,8 @@ impl Search {
     }
 
     /// Returns the paths of the files, and the errors of unreadable directories.
-    pub fn find(&self) -> (Vec<String>, Vec<String>) {
-        let (mut paths, mut errors) = (BTreeSet::<String>::new(), Vec::<String>::new());
+    pub fn find(&self) -> (Vec<String>, Vec<ClassifiedError>) {
+        let (mut paths, mut errors) = (BTreeSet::<String>::new(), Vec::<ClassifiedError>::new());
         for pattern in &self.patterns {
             errors.extend(pattern.for_each(&mut |path| paths.extend(path.to_str().map(str::to_owned))));
         }

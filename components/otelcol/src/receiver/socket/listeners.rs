@@ -54,7 +54,9 @@ pub fn check_address(name: &str, address: &str) -> Result<(), String> {
 impl Listeners {
     /// Returns the error for an address that cannot be bound.
     pub fn bind_error(address: &str, error: &io::Error) -> BuildError {
-        BuildError::new(format!("cannot listen on {address}: {error}; use a free address of this machine"))
+        let message = format!("cannot listen on {address}: {error}; use a free address of this machine");
+
+        net::classify(error).error(message).into()
     }
 
     /// Returns the bound addresses.
@@ -76,7 +78,7 @@ impl Listeners {
         serve: impl Fn(Connection) -> BoxFuture<'static, ()> + Send + Sync + 'static,
     ) -> Result<SocketAddr, BuildError> {
         let tls = tls.map(tls_config).transpose().map_err(BuildError::new)?;
-        let tls = tls.as_ref().map(TlsSource::new).transpose().map_err(BuildError::new)?.map(Arc::new);
+        let tls = tls.as_ref().map(TlsSource::new).transpose().map_err(net::classified)?.map(Arc::new);
         let bind_error = |error: io::Error| Self::bind_error(address, &error);
         let socket = net::server::listen(address).and_then(TcpListener::from_std).map_err(bind_error)?;
         let bound = socket.local_addr().map_err(bind_error)?;

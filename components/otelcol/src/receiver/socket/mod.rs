@@ -11,7 +11,8 @@ use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwap;
 use component::{
-    BuildError, Component, Context, Event, Fanout, NoExports, RunError, Setup, StateLimit, detect_rejection,
+    BuildError, ClassifiedError, Component, Context, Event, Fanout, NoExports, RunError, Setup, StateLimit,
+    detect_rejection,
 };
 use model::Receipt;
 use model::flow::{Capacity, Consume as _, Downstream as _};
@@ -209,7 +210,7 @@ impl<R: SocketReceiver> Component for SocketComponent<R> {
 
     async fn run(mut self, mut context: Context<Self>) -> Result<(), RunError> {
         let mut health_ticks = tokio::time::interval(HEALTH_INTERVAL);
-        let mut update_error: Option<String> = None;
+        let mut update_error: Option<ClassifiedError> = None;
         loop {
             tokio::select! {
                 event = context.next() => match event {
@@ -217,7 +218,7 @@ impl<R: SocketReceiver> Component for SocketComponent<R> {
                         let updated = self.update(arguments, context.setup()).await;
                         update_error = updated.err().map(|error| {
                             context.health().reject_update(error);
-                            context.health().get().message
+                            context.health().get().error()
                         });
                     }
                     Event::Debug(reply) => reply.send(&DebugInfo { listening_on: self.addresses() }),
@@ -225,7 +226,7 @@ impl<R: SocketReceiver> Component for SocketComponent<R> {
                 },
                 _ = health_ticks.tick() => {}
             }
-            self.report_health(context.setup(), update_error.as_deref());
+            self.report_health(context.setup(), update_error.clone());
         }
         self.listeners.stop().await;
         context.setup().release_resources();
@@ -258,7 +259,7 @@ impl<R: SocketReceiver> SocketComponent<R> {
         Ok(())
     }
 
-    fn report_health(&self, setup: &Setup, update_error: Option<&str>) {
+    fn report_health(&self, setup: &Setup, update_error: Option<ClassifiedError>) {
         match update_error {
             Some(error) => setup.health().unhealthy(error),
             None if self.pipeline.outputs.load().capacity(Kind::Logs) != Capacity::Available => {

@@ -158,7 +158,7 @@ async fn build_jobs<K: MonitorKind>(options: &Arguments, resource: Value) -> Vec
 
     loop {
         let jobs = resource.jobs(&builder).unwrap();
-        if !jobs.iter().any(|(_, job)| job.as_ref().is_err_and(|error| error.contains(LOADING))) {
+        if !jobs.iter().any(|(_, job)| job.as_ref().is_err_and(|error| error.contains("is still loading"))) {
             return jobs;
         }
         secrets.changed().await;

@@ -11,6 +11,7 @@ use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use cluster::{Cluster, State};
+use component::ClassifiedError;
 use http::HeaderMap;
 use parking_lot::Mutex;
 use rand::seq::SliceRandom as _;
@@ -132,9 +133,12 @@ impl Shared {
     }
 
     /// Returns why the direct way fails, if a relay could help.
-    async fn direct_failure(&self) -> Option<String> {
-        match self.route.probe().await.into() {
-            Reachability::Denied(cause) | Reachability::Unreachable(cause) => Some(cause),
+    async fn direct_failure(&self) -> Option<ClassifiedError> {
+        let response = self.route.probe().await;
+        let kind = response.error_kind;
+
+        match response.into() {
+            Reachability::Denied(cause) | Reachability::Unreachable(cause) => Some(kind.error(cause)),
             Reachability::Reached => None,
         }
     }
@@ -145,7 +149,7 @@ impl Shared {
     }
 
     /// Returns a peer that reaches the receiver, and why this node does not.
-    async fn find_relay(&self) -> Option<(PeerClient, String)> {
+    async fn find_relay(&self) -> Option<(PeerClient, ClassifiedError)> {
         let candidates = self.candidates();
         if candidates.is_empty() {
             return None;
@@ -182,17 +186,19 @@ impl Shared {
     }
 
     /// Relays until the direct way works, or the way through `peer` fails.
-    async fn send_through(&self, peer: PeerClient, cause: &str) {
+    async fn send_through(&self, peer: PeerClient, cause: &ClassifiedError) {
         let remote_name = &*self.queue.name;
         let node = peer.node.as_str();
-        warn!(remote_name, node, cause, "this node cannot reach the receiver; sending through another node");
+        warn!(
+            remote_name,
+            node,
+            cause = cause.message,
+            "this node cannot reach the receiver; sending through another node"
+        );
 
         let message = format!("sending through {node}, because this node cannot reach the receiver: {cause}");
-        *self.failure.lock() = Some(Failure {
-            at: SystemTime::now(),
-            message: message.into(),
-            kind: component::ErrorKind::Other,
-        });
+        *self.failure.lock() =
+            Some(Failure { at: SystemTime::now(), message: message.into(), kind: cause.kind });
         self.route.set_relay(Some(peer.clone()));
 
         loop {

@@ -1,7 +1,5 @@
 //! Remedies for common errors, which the UI and `/api/v1/problems` display next to the error.
 
-mod unclassified;
-
 use component::ErrorKind;
 use scrape::FailureKind;
 
@@ -47,15 +45,8 @@ pub(crate) const fn for_scrape(kind: FailureKind) -> Option<&'static str> {
     Some(advice)
 }
 
-/// Returns the advice for any other error. The message is used only if the error has no kind.
-pub(crate) fn for_error(kind: ErrorKind, message: &str) -> Option<&'static str> {
-    match kind {
-        ErrorKind::Other => for_kind(unclassified::infer_kind(message)),
-        kind => for_kind(kind),
-    }
-}
-
-const fn for_kind(kind: ErrorKind) -> Option<&'static str> {
+/// Returns the advice for any other error.
+pub(crate) const fn for_kind(kind: ErrorKind) -> Option<&'static str> {
     let advice = match kind {
         ErrorKind::ConnectionRefused => {
             "Connection refused. Check that the service is running on this address and port."
@@ -103,13 +94,6 @@ const fn for_kind(kind: ErrorKind) -> Option<&'static str> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn kind_takes_precedence_over_the_message() {
-        let advice = for_error(ErrorKind::Unauthorized, "status 401: no certificate was presented");
-
-        assert!(advice.unwrap().starts_with("The server rejected the credentials"));
-    }
 
     #[test]
     fn target_advice_falls_back_to_the_general_advice() {

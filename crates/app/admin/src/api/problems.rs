@@ -8,7 +8,7 @@ use axum::body::Bytes;
 use axum::extract::{Query, State};
 use axum::response::{IntoResponse, Response};
 use cluster::Cluster;
-use component::{ErrorKind, HealthCause, HealthState};
+use component::{HealthCause, HealthState};
 use runtime::ComponentInfo;
 use scrape::{Health, PoolTargets};
 use serde::{Deserialize, Serialize};
@@ -253,7 +253,7 @@ pub(crate) fn local_problems(api: &Api) -> Vec<Problem> {
         };
 
         let base = problem(api, state, Some(id.clone()), what, message.clone(), Some(health.since));
-        let advice = advice::for_error(health.error_kind, message).map(str::to_owned);
+        let advice = advice::for_kind(health.error_kind).map(str::to_owned);
         problems.push(Problem { advice, ..base });
     }
     problems.extend(config_problem(api));
@@ -349,7 +349,7 @@ fn cluster_problem(api: &Api) -> Option<Problem> {
     let what = "This node is not participating in its cluster and scrapes no clustered targets";
     let base = problem(api, Severity::Unhealthy, None, what, reason.to_string(), None);
 
-    let advice = advice::for_error(ErrorKind::Other, &base.error).map(str::to_owned);
+    let advice = advice::for_kind(reason.kind).map(str::to_owned);
     Some(Problem { advice, ..base })
 }
 
@@ -378,8 +378,8 @@ fn config_problem(api: &Api) -> Option<Problem> {
         None => (Severity::Unhealthy, "Nothing is running: the configuration was rejected"),
     };
 
-    let advice = advice::for_error(ErrorKind::Other, &error)
-        .unwrap_or("Fix the error. The file is reloaded when it changes.");
+    let advice =
+        advice::for_kind(status.error_kind).unwrap_or("Fix the error. The file is reloaded when it changes.");
     let base = problem(api, state, None, what, error, status.finished_at);
     Some(Problem { advice: Some(advice.to_owned()), ..base })
 }

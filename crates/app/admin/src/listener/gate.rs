@@ -6,7 +6,7 @@ use arc_swap::ArcSwap;
 use axum::http::{HeaderValue, Request, Response, StatusCode, header};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use component::{BuildError, Component, Context, Event, NoExports, RunError, Setup, Stop};
+use component::{BuildError, ClassifiedError, Component, Context, Event, NoExports, RunError, Setup, Stop};
 use net::server::{ClientAuth, ServerTlsConfig, TlsSource};
 use net::{TlsPolicy, TlsVersion};
 use percent_encoding::percent_decode_str;
@@ -273,9 +273,9 @@ impl Gate {
         Some(response)
     }
 
-    fn set(&self, arguments: &Arguments) -> Result<(), String> {
+    fn set(&self, arguments: &Arguments) -> Result<(), ClassifiedError> {
         let tls = arguments.tls.as_ref().map(|tls| TlsSource::new(&tls.config())).transpose();
-        let tls = tls.map_err(|error| error.to_string())?;
+        let tls = tls.map_err(net::classified)?;
         let credentials = arguments.auth.as_ref().and_then(BasicAuth::from_block);
         self.rules.store(Arc::new(Rules { is_open: true, credentials, tls }));
         Ok(())
@@ -298,7 +298,7 @@ impl Component for Http {
 
     fn build(arguments: Arguments, setup: &Setup) -> Result<(Self, NoExports), BuildError> {
         let gate = setup.services().get::<Gate>().map(|gate| (*gate).clone()).unwrap_or_default();
-        gate.set(&arguments).map_err(BuildError::new)?;
+        gate.set(&arguments)?;
         Ok((Self(gate), NoExports {}))
     }
 

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use net::ClassifiedError;
 use parking_lot::Mutex;
 
 /// The state of a consumer, ordered by severity.
@@ -14,7 +15,7 @@ pub enum Health {
     /// The consumer cannot fetch some of its partitions.
     Stalled(String),
     /// The consumer cannot list the topics, join its group or commit.
-    Unhealthy(String),
+    Unhealthy(ClassifiedError),
 }
 
 /// Reports the worst health among the consumers of a component.
@@ -65,9 +66,9 @@ mod tests {
         let report = Box::new(move |health: Health| *reported.lock() = Some(health));
         let [logs, traces] = &Reporter::for_consumers(2, report)[..] else { unreachable!() };
 
-        logs.set(Health::Unhealthy("down".to_owned()));
+        logs.set(Health::Unhealthy("down".into()));
         traces.set(Health::Healthy("up".to_owned()));
-        assert_eq!(*last.lock(), Some(Health::Unhealthy("down".to_owned())));
+        assert_eq!(*last.lock(), Some(Health::Unhealthy("down".into())));
         logs.set(Health::Healthy("up".to_owned()));
         assert_eq!(*last.lock(), Some(Health::Healthy("up".to_owned())));
     }

@@ -163,7 +163,7 @@ impl Consumer {
             drop(alive);
         });
         if let Err(error) = started {
-            consumer.report(Health::Unhealthy(format!("failed to start a thread: {error}")));
+            consumer.report(Health::Unhealthy(format!("failed to start a thread: {error}").into()));
         }
         exit
     }
@@ -183,7 +183,7 @@ impl Consumer {
             if error.kind() == ErrorKind::IncompatibleGroup {
                 strategies.rotate_left(1);
             }
-            self.report(Health::Unhealthy(error.to_string()));
+            self.report(Health::Unhealthy(error.into()));
 
             if started.elapsed() > 4 * MAX_BACKOFF {
                 backoff.reset();

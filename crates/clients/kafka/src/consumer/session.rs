@@ -322,7 +322,7 @@ impl<'a> Session<'a> {
     fn health(&self) -> Option<Health> {
         let config = &self.consumer.source.config;
         if let Some(error) = &self.listing_error {
-            return Some(Health::Unhealthy(error.to_string()));
+            return Some(Health::Unhealthy(error.clone().into()));
         }
 
         let topics = self.topics.as_ref()?;
@@ -333,12 +333,14 @@ impl<'a> Session<'a> {
         if let Some(since) = self.joining_since {
             let group = &config.group_id;
             if let Some(error) = self.client.native.context().last_error() {
-                return Some(Health::Unhealthy(format!("failed to join the group {group}: {error}")));
+                return Some(Health::Unhealthy(
+                    error.context(format!("failed to join the group {group}")).into(),
+                ));
             }
             if since.elapsed() > JOIN_TIMEOUT + config.session_timeout {
                 let message =
                     format!("failed to join the group {group}; check its coordinator and its members");
-                return Some(Health::Unhealthy(message));
+                return Some(Health::Unhealthy(message.into()));
             }
             if self.assignment.len() == 0 {
                 return None;

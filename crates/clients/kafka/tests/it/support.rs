@@ -151,7 +151,12 @@ impl TestConsumer {
 
     /// Waits until the debug format of the health contains `text`.
     pub async fn until_health(&self, text: &str) {
-        self.until(text, || format!("{:?}", self.recorder.health.lock()).contains(text)).await;
+        let describe = || match &*self.recorder.health.lock() {
+            Some(Health::Unhealthy(error)) => format!("Unhealthy({:?})", error.message),
+            other => format!("{other:?}"),
+        };
+
+        self.until(text, || describe().contains(text)).await;
     }
 
     pub async fn until_consuming(&self, partitions: usize) {

@@ -6,6 +6,7 @@ use std::path::Path;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
+use error_kind::ClassifiedError;
 use http::HeaderValue;
 use http::header::AUTHORIZATION;
 use http::request::Parts;
@@ -67,8 +68,8 @@ pub fn secret_from_env(variable: &str) -> Option<Secret> {
 ///
 /// # Errors
 /// The message names the file and the cause.
-pub fn secret_from_file(path: &str) -> Result<Secret, String> {
-    read_secret(Path::new(path)).map(|(_, secret)| secret).map_err(|error| error.message)
+pub fn secret_from_file(path: &str) -> Result<Secret, ClassifiedError> {
+    read_secret(Path::new(path)).map(|(_, secret)| secret)
 }
 
 /// The source of the `Authorization` header.

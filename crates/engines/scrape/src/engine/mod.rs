@@ -34,6 +34,7 @@ use bytes::Bytes;
 use key_map::KeyMap;
 use model::flow::{Capacity, Consume, Samples};
 use model::{Labels, LabelsList};
+use net::ErrorKind;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
@@ -150,6 +151,8 @@ pub struct JobOverview {
     pub down: usize,
     /// The error of one failed target.
     pub error: Option<Box<str>>,
+    /// The kind of `error`.
+    pub error_kind: ErrorKind,
     /// Owned targets whose last scrape found the downstream queues without capacity.
     pub backpressured: usize,
     /// The downstream state for one of those targets.
@@ -429,6 +432,8 @@ impl Engine {
             overview.down += usize::from(status.health == Health::Down);
             if status.health == Health::Down && overview.error.is_none() {
                 overview.error = Some(status.last_error.clone());
+                overview.error_kind =
+                    status.failure_kind.map_or(ErrorKind::Other, crate::FailureKind::error_kind);
                 overview.down_url = Some(target.url.clone());
             }
 

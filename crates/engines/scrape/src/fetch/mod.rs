@@ -115,6 +115,18 @@ pub enum FailureKind {
     Unparsable,
 }
 
+impl FailureKind {
+    /// Returns the general kind, for the health of a component that reports this failure.
+    pub(crate) const fn error_kind(self) -> ErrorKind {
+        match self {
+            Self::NoResponse | Self::SlowResponse => ErrorKind::Timeout,
+            Self::Transport(kind) => kind,
+            Self::Status(status) => ErrorKind::of_status(status),
+            Self::LimitExceeded | Self::Yielded | Self::Unparsable => ErrorKind::Other,
+        }
+    }
+}
+
 impl ScrapeError {
     /// Classifies the error, if it has a known remedy.
     pub(crate) const fn kind(&self) -> Option<FailureKind> {

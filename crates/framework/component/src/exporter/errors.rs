@@ -4,6 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
+use error_kind::ClassifiedError;
+
 use crate::failure_log::FailureLog;
 use crate::health::HealthCell;
 
@@ -16,16 +18,16 @@ const EXPIRE_AFTER: Duration = Duration::from_secs(600);
 #[derive(Default)]
 pub(super) struct ExporterErrors {
     /// The reason why the last arguments were rejected.
-    pub update_error: Option<String>,
+    pub update_error: Option<ClassifiedError>,
     /// The error that ended the background work.
-    pub background_error: Option<String>,
-    by_query: BTreeMap<String, (Vec<String>, Instant)>,
+    pub background_error: Option<ClassifiedError>,
+    by_query: BTreeMap<String, (Vec<ClassifiedError>, Instant)>,
     failure_log: FailureLog,
 }
 
 impl ExporterErrors {
     /// Records the errors of a scrape and returns whether they changed.
-    pub fn record(&mut self, query: &str, scrape_errors: Vec<String>) -> bool {
+    pub fn record(&mut self, query: &str, scrape_errors: Vec<ClassifiedError>) -> bool {
         let now = Instant::now();
         let previous = self.by_query.get_mut(query);
         if let Some((previous, last_seen)) = previous
@@ -60,16 +62,22 @@ impl ExporterErrors {
     /// unavailable with the current arguments.
     pub fn report_health(&mut self, id: &str, degradation: Option<String>, health: &HealthCell) {
         let scrape_errors = self.by_query.values().flat_map(|(scrape_errors, _)| scrape_errors).cloned();
-        let failures: Vec<String> = self.update_error.iter().chain(&self.background_error).cloned().collect();
-        let warnings: BTreeSet<String> = degradation.into_iter().chain(scrape_errors).collect();
-        let text = failures.iter().cloned().chain(warnings).collect::<Vec<_>>().join("; ");
-        self.failure_log.update(id, &text);
-        if text.is_empty() {
+        let degradation = degradation.map(ClassifiedError::from);
+        let warnings: BTreeSet<ClassifiedError> = degradation.into_iter().chain(scrape_errors).collect();
+
+        let mut errors: Vec<_> = self.update_error.iter().chain(&self.background_error).cloned().collect();
+        let has_failed = !errors.is_empty();
+        errors.extend(warnings);
+
+        let summary = ClassifiedError::join(&errors);
+        self.failure_log.update(id, &summary.message);
+
+        if summary.message.is_empty() {
             health.healthy("waiting for scrapes");
-        } else if failures.is_empty() {
-            health.degraded(text);
+        } else if has_failed {
+            health.unhealthy(summary);
         } else {
-            health.unhealthy(text);
+            health.degraded(summary);
         }
     }
 }
@@ -86,14 +94,14 @@ mod tests {
             (health.get().state.as_str(), health.get().message)
         };
         assert!(!errors.record("target=a", Vec::new()));
-        assert!(errors.record("target=a", vec!["a is down".to_owned()]));
-        assert!(!errors.record("target=a", vec!["a is down".to_owned()]));
+        assert!(errors.record("target=a", vec!["a is down".into()]));
+        assert!(!errors.record("target=a", vec!["a is down".into()]));
         assert!(!errors.record("target=b", Vec::new()));
         assert_eq!(
             report(&mut errors, Some("no module x")),
             ("healthy", "a is down; no module x".to_owned())
         );
-        errors.update_error = Some("keeping the last valid arguments".to_owned());
+        errors.update_error = Some("keeping the last valid arguments".into());
         assert!(errors.record("target=a", Vec::new()));
         assert_eq!(report(&mut errors, None), ("unhealthy", "keeping the last valid arguments".to_owned()));
         errors.clear();

@@ -3,12 +3,14 @@
 
 use std::borrow::Cow;
 
+use error_kind::ClassifiedError;
+
 /// A string that is usually static but is sometimes built at run time.
 pub type CowStr = Cow<'static, str>;
 
 /// The metric families of one scrape, in output order.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Families(pub Vec<Family>, pub(super) Vec<String>, pub(super) String);
+pub struct Families(pub Vec<Family>, pub(super) Vec<ClassifiedError>, pub(super) String);
 
 impl From<Vec<Family>> for Families {
     fn from(families: Vec<Family>) -> Self {
@@ -32,14 +34,14 @@ impl Families {
         self.family(name, help, Kind::Untyped)
     }
 
-    /// Reports what could not be collected and why. The message appears in the component's health and is
+    /// Reports what could not be collected and why. The error appears in the component's health and is
     /// logged when it is new.
-    pub fn report_error(&mut self, message: impl Into<String>) {
-        self.1.push(message.into());
+    pub fn report_error(&mut self, error: impl Into<ClassifiedError>) {
+        self.1.push(error.into());
     }
 
     /// Removes and returns the errors from [`Families::report_error`].
-    pub fn take_errors(&mut self) -> Vec<String> {
+    pub fn take_errors(&mut self) -> Vec<ClassifiedError> {
         std::mem::take(&mut self.1)
     }
 

@@ -19,6 +19,7 @@ use std::time::{Duration, Instant};
 use arc_swap::ArcSwap;
 use attribution::Account;
 use bytes::Bytes;
+use error_kind::ClassifiedError;
 use futures_util::future::BoxFuture;
 use http::{HeaderMap, HeaderValue, Response, StatusCode, header};
 use parking_lot::Mutex;
@@ -90,7 +91,7 @@ pub trait Exporter: Sized + Send + Sync + 'static {
     ///
     /// # Errors
     /// Fails if the work cannot continue. It is restarted after a delay.
-    fn run(&self) -> impl Future<Output = Result<(), String>> + Send {
+    fn run(&self) -> impl Future<Output = Result<(), ClassifiedError>> + Send {
         std::future::pending()
     }
 
@@ -102,7 +103,7 @@ pub trait Exporter: Sized + Send + Sync + 'static {
         &self,
         scrape: &Scrape,
         families: &mut Families,
-    ) -> impl Future<Output = Result<(), String>> + Send;
+    ) -> impl Future<Output = Result<(), ClassifiedError>> + Send;
 }
 
 /// The parameters of a scrape request.
@@ -196,10 +197,11 @@ impl<E: Exporter> Component for ExporterComponent<E> {
                             break;
                         }
                         Err(error) => {
-                            let message = format!("keeping the last valid arguments: {error}");
-                            self.0.errors.lock().update_error = Some(message.clone());
+                            let rejection =
+                                ClassifiedError::from(error).context("keeping the last valid arguments");
+                            self.0.errors.lock().update_error = Some(rejection.clone());
                             self.0.report_health();
-                            context.health().update_failed(message);
+                            context.health().update_failed(rejection);
                         }
                     },
                     Event::Debug(_) => {}
@@ -271,13 +273,13 @@ impl<E: Exporter> ComponentHttp for MetricsHandler<E> {
             let mut scrape_errors = std::mem::take(&mut families.1);
             scrape_errors.extend(collected.as_ref().err().cloned());
             if let Some(target) = scrape.parameters.get("target") {
-                scrape_errors.iter_mut().for_each(|error| *error = format!("{target}: {error}"));
+                scrape_errors = scrape_errors.into_iter().map(|error| error.context(target)).collect();
             }
             if active.errors.lock().record(request.uri().query().unwrap_or_default(), scrape_errors) {
                 active.report_health();
             }
             if let Err(error) = collected {
-                return reply(StatusCode::INTERNAL_SERVER_ERROR, TEXT, (error + "\n").into());
+                return reply(StatusCode::INTERNAL_SERVER_ERROR, TEXT, (error.message + "\n").into());
             }
             let use_open_metrics = families.2.is_empty() && accept::prefers_open_metrics(request.headers());
             let open_metrics_page = if use_open_metrics { open_metrics(&families.0) } else { None };

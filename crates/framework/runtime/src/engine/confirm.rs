@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use component::SourceStatus;
+use component::{ClassifiedError, SourceStatus};
 use syntax::{Diagnostic, Diagnostics};
 use tokio::time::{Instant, timeout_at};
 
@@ -39,11 +39,11 @@ impl Engine {
         let mut errors = Diagnostics::new();
         for (index, reason) in rejections {
             let node = &self.graph.nodes()[index];
-            let message = format!("Failed to update component {}: {reason}", node.id);
+            let cause = reason.context(format_args!("Failed to update component {}", node.id));
             if let Some(import) = node.module.origin.as_ref().and_then(|origin| self.graph.get(origin)) {
-                imports::report_status(import, SourceStatus::Rejected(message.clone()));
+                imports::report_status(import, SourceStatus::Rejected(cause.message.clone()));
             }
-            errors.push(Diagnostic::error(node.block.file(), node.block.header_span(), message));
+            errors.push(Diagnostic::caused_by(node.block.file(), node.block.header_span(), cause));
         }
         for findings in evaluations.into_values() {
             let (evaluation_errors, _warnings) = Diagnostics::split(findings);
@@ -53,7 +53,7 @@ impl Engine {
     }
 
     /// Waits for all pending updates. Returns the position of each node whose update failed, and the reason.
-    async fn rejections(&self, deadline: Instant) -> Vec<(usize, String)> {
+    async fn rejections(&self, deadline: Instant) -> Vec<(usize, ClassifiedError)> {
         let mut rejections = Vec::new();
         for (index, node) in self.graph.nodes().iter().enumerate() {
             let Some(control) = node.live.control() else { continue };
@@ -61,7 +61,8 @@ impl Engine {
                 Err(format!(
                     "the component is busy and has not applied its arguments within {CONFIRM_TIMEOUT:?}; \
                      reload again to check the result"
-                ))
+                )
+                .into())
             });
             if let Err(reason) = applied {
                 rejections.push((index, reason));

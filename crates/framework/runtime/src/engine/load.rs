@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use component::{ErasedArguments, SourceStatus, Stop};
+use component::{ErasedArguments, ErrorKind, SourceStatus, Stop};
 use futures_util::future::join_all;
 use syntax::Diagnostics;
 use tokio::sync::oneshot;
@@ -48,6 +48,7 @@ impl Engine {
             status.finished_at = Some(SystemTime::now());
             status.attempted_hash = None;
             status.error = Some(error.to_string());
+            status.error_kind = error.kind();
         });
     }
 
@@ -74,6 +75,7 @@ impl Engine {
             status.finished_at = Some(SystemTime::now());
             status.attempted_hash = Some(hash.clone());
             status.error = outcome.as_ref().err().map(ToString::to_string);
+            status.error_kind = outcome.as_ref().err().map_or(ErrorKind::Other, LoadError::kind);
             if is_applied {
                 status.running_hash = Some(hash);
             }
@@ -114,7 +116,7 @@ impl Engine {
                     return;
                 }
                 for node in changed.iter().filter_map(|id| self.graph.get(id)) {
-                    node.live.evaluation_failed(&reason);
+                    node.live.evaluation_failed(error.kind().error(&reason));
                     imports::report_status(node, SourceStatus::Rejected(reason.clone()));
                 }
             }

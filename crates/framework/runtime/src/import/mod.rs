@@ -133,7 +133,8 @@ pub(crate) fn read(
     let source = Source::read_imported(Path::new(filename)).map_err(|error| match error {
         SourceError::Encoding(findings) => ImportError { findings, texts: Sources::new() },
         error => {
-            let error = Diagnostic::error(block.file(), block.header_span(), error.to_string());
+            let cause = error.kind().error(error.to_string());
+            let error = Diagnostic::caused_by(block.file(), block.header_span(), cause);
             ImportError { findings: error.into(), texts: Sources::new() }
         }
     })?;

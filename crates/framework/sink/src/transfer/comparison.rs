@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cluster::{Peer, State};
-use delivery::{Activity, Payload, Status};
+use delivery::{Activity, ClassifiedError, Payload, Status};
 use futures_util::future::join_all;
 use rand::seq::SliceRandom as _;
 use tokio::time::sleep;
@@ -44,7 +44,7 @@ struct DataFailures {
 
 impl DataFailures {
     /// Returns the cause of the failures once they are confirmed.
-    fn check(&mut self, status: Status, peers: &WorkingPeers) -> Option<String> {
+    fn check(&mut self, status: Status, peers: &WorkingPeers) -> Option<ClassifiedError> {
         let has_recovered = self.attempts_at_last_check > Some(status.failed_attempts);
         if peers.best_state < PeerState::Delivers || has_recovered {
             *self = Self::default();
@@ -58,7 +58,7 @@ impl DataFailures {
 
         let required = if self.checks >= CHECKS_WITHOUT_DELIVERY { 1 } else { CHECKS_WITH_NEW_FAILURES };
         let is_confirmed = self.checks_with_new_failures >= required;
-        status.retrying.filter(|_| is_confirmed).map(|failure| failure.message.into())
+        status.retrying.filter(|_| is_confirmed).map(|failure| failure.kind.error(&*failure.message))
     }
 }
 
@@ -99,7 +99,7 @@ impl<P: Payload> Transfers<P> {
             };
             let lags_alone = is_lagging && peers.best_state == PeerState::DeliversPromptly;
             let data_failure = data_failures.check(queue.status(), &peers);
-            let data_failure = data_failure.or_else(|| lags_alone.then(|| lag_cause.to_owned()));
+            let data_failure = data_failure.or_else(|| lags_alone.then(|| lag_cause.into()));
 
             let is_worse_off = lags_alone || is_failing && !peers.names.is_empty();
             if !is_impaired && !is_worse_off {

@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use cluster::{Cluster, QueueId};
+use delivery::ClassifiedError;
 use pacing::{Backoff, Jitter};
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -30,7 +31,7 @@ struct Suspension {
 pub struct Impairment {
     cluster: Cluster,
     queue: QueueId,
-    cause: Mutex<Option<String>>,
+    cause: Mutex<Option<ClassifiedError>>,
     /// The nodes that receive the backlog.
     pub(super) recipients: Mutex<Vec<NodeName>>,
     /// The last probe of a working peer.
@@ -61,7 +62,7 @@ impl Impairment {
     }
 
     /// Returns why the endpoint fails, if it is impaired.
-    pub(crate) fn cause(&self) -> Option<String> {
+    pub(crate) fn cause(&self) -> Option<ClassifiedError> {
         self.cause.lock().clone()
     }
 
@@ -97,14 +98,14 @@ impl Impairment {
         *self.suspension.lock() = None;
     }
 
-    pub(super) fn begin(&self, component: &str, endpoint: &str, cause: &str) {
-        let cause = syntax::redact_urls(cause);
+    pub(super) fn begin(&self, component: &str, endpoint: &str, cause: &ClassifiedError) {
+        let cause = cause.kind.error(syntax::redact_urls(&cause.message));
         let problem = format!(
             "{component} cannot deliver (endpoint {endpoint}: {cause}), but the other nodes can and take its \
              targets; check this node's URL, credentials and network"
         );
 
-        self.set(cause.into_owned(), problem);
+        self.set(cause, problem);
     }
 
     pub(super) fn begin_without_endpoint(&self, component: &str) {
@@ -112,10 +113,10 @@ impl Impairment {
             "{component} has no endpoint, but the other nodes have one and take this node's targets; add an \
              `endpoint` block"
         );
-        self.set("no endpoint".to_owned(), problem);
+        self.set("no endpoint".into(), problem);
     }
 
-    fn set(&self, cause: String, problem: String) {
+    fn set(&self, cause: ClassifiedError, problem: String) {
         if self.cause.lock().replace(cause).is_none() {
             self.cluster.set_impairment(self.queue, Some(problem));
         }

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cluster::{Peer, RequestError};
-use delivery::{Activity, Outcome, Payload, Response};
+use delivery::{Activity, ClassifiedError, ErrorKind, Outcome, Payload, Response};
 use futures_util::future::BoxFuture;
 use tokio::time::timeout;
 
@@ -132,7 +132,7 @@ impl ProbeReply {
 /// A probe that did worse than its [`Reference`].
 pub(super) struct ProbeFailure {
     pub kind: FailureKind,
-    pub cause: String,
+    pub cause: ClassifiedError,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -171,10 +171,11 @@ impl<P: Payload> Registered<P> {
     async fn send_probe(&self, partition: &str) -> Option<ProbeFailure> {
         let request = (self.probe.get()?.send)(partition.to_owned());
         let response = timeout(PROBE_TIMEOUT, request).await.unwrap_or_else(|_| {
-            Response::transport_error(format!("no response within {} s", PROBE_TIMEOUT.as_secs()))
+            let message = format!("no response within {} s", PROBE_TIMEOUT.as_secs());
+            Response::transport_error(ErrorKind::Timeout.error(message))
         });
 
-        let cause = response.message.clone();
+        let cause = response.error_kind.error(&response.message);
         let kind = match (response.status, response.into()) {
             (429, _) => FailureKind::Throttled,
             (400.., Reachability::Reached) => FailureKind::Rejected,

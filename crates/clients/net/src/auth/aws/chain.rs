@@ -147,7 +147,9 @@ impl Chain {
     }
 
     fn profile(&self, name: &str) -> Result<Option<Profile>, StepError> {
-        self.profiles.read(name).map_err(|error| credentials_error(ERROR_PREFIX, error))
+        self.profiles
+            .read(name)
+            .map_err(|error| credentials_error(ERROR_PREFIX, &error).with_kind(error.kind))
     }
 
     /// Resolves the credentials of a profile. Only the default profile may be missing. The future is boxed
@@ -267,18 +269,22 @@ impl Chain {
             );
             let cause = error.cause.strip_prefix("sigv4: ").unwrap_or(&error.cause).to_owned();
             credentials_error(ERROR_PREFIX, format!("no credentials in {sources}; last error: {cause}"))
+                .with_kind(error.kind)
         })
     }
 
     async fn resolve_sso(&self, name: &str, profile: &Profile) -> Result<Lease<Keys>, StepError> {
-        let files =
-            self.profiles.sso_files(profile).map_err(|error| credentials_error(ERROR_PREFIX, error))?;
+        let files = self
+            .profiles
+            .sso_files(profile)
+            .map_err(|error| credentials_error(ERROR_PREFIX, &error).with_kind(error.kind))?;
         self.sdk.sso_credentials(name, files, &self.region()?).await
     }
 
     async fn assume_with_token_file(&self, path: &str, role: &Role<'_>) -> Result<Lease<Keys>, StepError> {
-        let (_, token) = file::read_secret(Path::new(path))
-            .map_err(|error| credentials_error(ERROR_PREFIX, format!("web identity token: {error}")))?;
+        let (_, token) = file::read_secret(Path::new(path)).map_err(|error| {
+            credentials_error(ERROR_PREFIX, format!("web identity token: {error}")).with_kind(error.kind)
+        })?;
         self.sdk.assume_role_with_web_identity(token.expose(), role, &self.region()?).await
     }
 }

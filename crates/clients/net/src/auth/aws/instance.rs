@@ -8,6 +8,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use bytes::Bytes;
+use error_kind::ErrorKind;
 use http::{HeaderName, HeaderValue, Method, Request, StatusCode, header};
 use http_body_util::Full;
 use jiff::Timestamp;
@@ -106,8 +107,9 @@ impl MetadataClient {
                 .get("AWS_CONTAINER_AUTHORIZATION_TOKEN")
                 .map(|token| Secret::new(token.trim())));
         };
-        let (_, token) = file::read_secret(Path::new(&path))
-            .map_err(|error| credentials_error(ERROR_PREFIX, format!("container token: {error}")))?;
+        let (_, token) = file::read_secret(Path::new(&path)).map_err(|error| {
+            credentials_error(ERROR_PREFIX, format!("container token: {error}")).with_kind(error.kind)
+        })?;
         Ok(Some(token))
     }
 
@@ -165,8 +167,8 @@ impl MetadataClient {
             Ok(response) if response.status == StatusCode::BAD_REQUEST => {
                 return Err(credentials_error(ERROR_PREFIX, "failed to get an instance metadata token: 400"));
             }
-            Ok(response) => response.status.to_string(),
-            Err(error) => error.cause,
+            Ok(response) => ErrorKind::of_status(response.status.as_u16()).error(response.status.to_string()),
+            Err(error) => error.into_cause(),
         };
         if self
             .environment
@@ -177,9 +179,10 @@ impl MetadataClient {
             return Err(credentials_error(
                 ERROR_PREFIX,
                 format!("failed to get an instance metadata token, and {reason}: {cause}; {HOP_LIMIT_HINT}"),
-            ));
+            )
+            .with_kind(cause.kind));
         }
-        tracing::debug!(cause, "querying instance metadata without a token");
+        tracing::debug!(cause = cause.message, "querying instance metadata without a token");
         Ok(None)
     }
 
@@ -220,7 +223,8 @@ fn require_ok(url: &str, response: TokenResponse) -> Result<TokenResponse, StepE
         StatusCode::OK => Ok(response),
         status => {
             let path = Url::parse(url).map(|url| url.path().to_owned()).unwrap_or_default();
-            Err(credentials_error(ERROR_PREFIX, format!("{path} returned {status}")))
+            Err(credentials_error(ERROR_PREFIX, format!("{path} returned {status}"))
+                .with_kind(ErrorKind::of_status(status.as_u16())))
         }
     }
 }

@@ -11,6 +11,7 @@ mod transport;
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
+use error_kind::ClassifiedError;
 use futures_util::future::BoxFuture;
 use http::Request;
 use http::request::Parts;
@@ -71,7 +72,7 @@ pub fn endpoint(service: &str, region: &str) -> String {
 ///
 /// # Errors
 /// Fails if none of them provides a region.
-pub fn region(config: &SigV4Config) -> BoxFuture<'_, Result<String, String>> {
+pub fn region(config: &SigV4Config) -> BoxFuture<'_, Result<String, ClassifiedError>> {
     Box::pin(async move {
         let chain = Chain::new(config, &ClientOptions::default()).map_err(|error| error.to_string())?;
         match chain.region() {
@@ -79,7 +80,7 @@ pub fn region(config: &SigV4Config) -> BoxFuture<'_, Result<String, String>> {
             Err(_) => chain
                 .instance_region()
                 .await
-                .map_err(|error| format!("no region is configured: {}", error.cause)),
+                .map_err(|error| error.into_cause().context("no region is configured")),
         }
     })
 }
@@ -93,11 +94,11 @@ pub fn sign_request<'a>(
     request: Request<Full<Bytes>>,
     config: &'a SigV4Config,
     options: &'a ClientOptions,
-) -> BoxFuture<'a, Result<Request<Full<Bytes>>, String>> {
+) -> BoxFuture<'a, Result<Request<Full<Bytes>>, ClassifiedError>> {
     Box::pin(async move {
         let signer = Signer::new(config, options).map_err(|error| error.to_string())?;
         let (mut parts, body) = request.into_parts();
-        signer.sign(&mut parts, &body).await.map_err(|error| error.cause)?;
+        signer.sign(&mut parts, &body).await.map_err(StepError::into_cause)?;
         Ok(Request::from_parts(parts, body))
     })
 }
@@ -109,7 +110,7 @@ pub type AccessKeys = (String, Secret, Option<Secret>);
 ///
 /// # Errors
 /// Fails if the credentials are missing or currently unavailable.
-pub fn credentials(region: &str) -> BoxFuture<'_, Result<AccessKeys, String>> {
+pub fn credentials(region: &str) -> BoxFuture<'_, Result<AccessKeys, ClassifiedError>> {
     Box::pin(async move {
         let config = SigV4Config {
             region: region.to_owned(),
@@ -122,7 +123,7 @@ pub fn credentials(region: &str) -> BoxFuture<'_, Result<AccessKeys, String>> {
             service_name: String::new(),
         };
         let signer = Signer::new(&config, &ClientOptions::default()).map_err(|error| error.to_string())?;
-        let keys = signer.keys.get(|_| true, || signer.chain.keys()).await.map_err(|error| error.cause)?;
+        let keys = signer.keys.get(|_| true, || signer.chain.keys()).await.map_err(StepError::into_cause)?;
         Ok((keys.id, keys.secret, keys.session_token))
     })
 }

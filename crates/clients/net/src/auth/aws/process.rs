@@ -13,7 +13,7 @@ use tokio::io::AsyncReadExt as _;
 use tokio::process::Command;
 
 use super::Keys;
-use super::sdk::{Fetched, lease};
+use super::sdk::lease;
 use crate::client::lease::Lease;
 use crate::error::StepError;
 
@@ -26,7 +26,7 @@ const MAX_OUTPUT_BYTES: usize = 1 << 20;
 pub(super) async fn process_credentials(profile: &str, command: &str) -> Result<Lease<Keys>, StepError> {
     let fetch = async move {
         let fetched = run(command).await.and_then(|output| parse(&output));
-        fetched.map_err(|cause| format!("{cause}; run the command manually to see its output"))
+        fetched.map_err(|cause| format!("{cause}; run the command manually to see its output").into())
     };
     lease(Box::pin(fetch), TIMEOUT, format!("credential_process of profile {profile:?} failed")).await
 }
@@ -93,7 +93,7 @@ impl Drop for ProcessGroupGuard {
 }
 
 /// Parses the output. Names are case-insensitive, as in the AWS SDKs. Errors never quote the output.
-fn parse(output: &[u8]) -> Fetched {
+fn parse(output: &[u8]) -> Result<(Keys, Option<Timestamp>), String> {
     let fields: Map<String, Value> =
         serde_json::from_slice(output).map_err(|_| "the output is not a JSON object".to_owned())?;
     let field =

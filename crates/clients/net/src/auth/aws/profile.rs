@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use aws_config::profile::Profile as Settings;
 use aws_runtime::env_config::file::{EnvConfigFileKind, EnvConfigFiles};
 use aws_types::os_shim_internal::{Env, Fs};
+use error_kind::ClassifiedError;
 use futures_util::FutureExt;
 use syntax::Secret;
 
@@ -72,7 +73,7 @@ impl Profiles {
     ///
     /// # Errors
     /// Fails if a file exists but cannot be read or parsed.
-    pub(super) fn read(&self, name: &str) -> Result<Option<Profile>, String> {
+    pub(super) fn read(&self, name: &str) -> Result<Option<Profile>, ClassifiedError> {
         let (files, fs, env) = (self.files("")?, Fs::default(), Env::from_slice(&[]));
         // The contents are in memory, so the future completes without waiting.
         let parsed = aws_config::profile::load(&fs, &env, &files, None).now_or_never();
@@ -87,7 +88,7 @@ impl Profiles {
     ///
     /// # Errors
     /// Fails if a file exists but cannot be read.
-    pub(super) fn sso_files(&self, profile: &Profile) -> Result<EnvConfigFiles, String> {
+    pub(super) fn sso_files(&self, profile: &Profile) -> Result<EnvConfigFiles, ClassifiedError> {
         let mut names = SSO_SETTINGS.to_vec();
         if profile.get("sso_session").is_none() {
             names.extend(["sso_region", "sso_start_url"]);
@@ -99,7 +100,7 @@ impl Profiles {
 
     /// Reads both files for the SDK, which would treat an unreadable file as empty. `extra_config` is
     /// appended to the config file.
-    fn files(&self, extra_config: &str) -> Result<EnvConfigFiles, String> {
+    fn files(&self, extra_config: &str) -> Result<EnvConfigFiles, ClassifiedError> {
         Ok(EnvConfigFiles::builder()
             .with_contents(EnvConfigFileKind::Config, read_settings(&self.config)? + extra_config)
             .with_contents(EnvConfigFileKind::Credentials, read_settings(&self.credentials)?)
@@ -114,11 +115,11 @@ impl Profiles {
 
 /// Returns the section headers and top-level settings of a file, which may be missing. Other lines become
 /// empty, because the SDK would reject them or append them to the preceding value.
-fn read_settings(path: &Path) -> Result<String, String> {
+fn read_settings(path: &Path) -> Result<String, ClassifiedError> {
     if !path.exists() {
         return Ok(String::new());
     }
-    let (_, text) = file::read(path).map_err(|error| error.message)?;
+    let (_, text) = file::read(path)?;
     let mut settings = String::new();
     let mut in_section = false;
     for line in text.lines() {

@@ -15,6 +15,7 @@ use aws_sdk_sts::config::{Credentials, ProvideCredentials};
 use aws_sdk_sts::error::{ProvideErrorMetadata, SdkError};
 use aws_sdk_sts::types::Credentials as RoleCredentials;
 use aws_types::os_shim_internal::Env;
+use error_kind::{ClassifiedError, ErrorKind};
 use futures_util::future::BoxFuture;
 use http::StatusCode;
 use jiff::Timestamp;
@@ -124,14 +125,14 @@ impl Sdk {
             // Only the default chain accepts an injected environment, which enables no other source here.
             let config = self.loader(region, files).profile_name(SSO_PROFILE).load().await;
             let Some(provider) = config.credentials_provider() else {
-                return Err("the AWS SDK has no credentials provider".to_owned());
+                return Err("the AWS SDK has no credentials provider".into());
             };
             match provider.provide_credentials().await {
                 Ok(credentials) => from_credentials(&credentials),
-                Err(error) => Err(format!(
-                    "{}; check the profile and run `aws sso login --profile {profile}`",
-                    format_chain(&error)
-                )),
+                Err(error) => {
+                    let remedy = format!("check the profile and run `aws sso login --profile {profile}`");
+                    Err(crate::classify(&error).error(format!("{}; {remedy}", format_chain(&error))))
+                }
             }
         });
         lease(fetch, TIMEOUT, format!("cannot get the SSO credentials of profile {profile:?}")).await
@@ -173,7 +174,7 @@ impl Sdk {
 }
 
 /// Keys and their expiration time, or the cause of a failure.
-pub(super) type Fetched = Result<(Keys, Option<Timestamp>), String>;
+pub(super) type Fetched = Result<(Keys, Option<Timestamp>), ClassifiedError>;
 
 /// Awaits `fetch`, including its retries, for at most `timeout`. `context` is the prefix of error messages.
 pub(super) async fn lease(
@@ -184,9 +185,9 @@ pub(super) async fn lease(
     let cause = match tokio::time::timeout(timeout, fetch).await {
         Ok(Ok((keys, expiry))) => return keys.into_lease(expiry),
         Ok(Err(cause)) => cause,
-        Err(_) => format!("no response within {timeout:?}"),
+        Err(_) => ErrorKind::Timeout.error(format!("no response within {timeout:?}")),
     };
-    Err(credentials_error(ERROR_PREFIX, format!("{context}: {cause}")))
+    Err(credentials_error(ERROR_PREFIX, format!("{context}: {cause}")).with_kind(cause.kind))
 }
 
 fn from_credentials(credentials: &Credentials) -> Fetched {
@@ -218,8 +219,10 @@ fn session_name(role: &Role<'_>) -> String {
     role.session.map_or_else(|| format!("collector-{}", Timestamp::now().as_millisecond()), str::to_owned)
 }
 
-fn describe_sts_error<E: ProvideErrorMetadata + Error + 'static>(error: &SdkError<E>) -> String {
-    let Some(response) = error.raw_response() else { return format_chain(error) };
+fn describe_sts_error<E: ProvideErrorMetadata + Error + 'static>(error: &SdkError<E>) -> ClassifiedError {
+    let Some(response) = error.raw_response() else {
+        return crate::classify(error).error(format_chain(error));
+    };
     let status = StatusCode::from_u16(response.status().as_u16()).unwrap_or_default();
     let code = error.code().unwrap_or("the response is not a valid STS response");
     // The messages of other errors can echo parts of the request, including the session token.
@@ -228,5 +231,6 @@ fn describe_sts_error<E: ProvideErrorMetadata + Error + 'static>(error: &SdkErro
         _ => code.to_owned(),
     };
     let cause: String = details.chars().take(MAX_ERROR_CHARS).collect();
-    format!("{status}: {cause}")
+    let message = format!("{status}: {cause}");
+    ErrorKind::of_status(status.as_u16()).error(message)
 }

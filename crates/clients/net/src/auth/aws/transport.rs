@@ -56,8 +56,8 @@ impl Transport {
     }
 }
 
-fn io_error(error: impl std::fmt::Display) -> ConnectorError {
-    ConnectorError::io(error.to_string().into())
+fn io_error(error: impl std::error::Error + 'static) -> ConnectorError {
+    ConnectorError::io(crate::classified(error).into())
 }
 
 impl HttpConnector for Transport {

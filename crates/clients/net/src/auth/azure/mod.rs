@@ -5,6 +5,7 @@ mod identity;
 use std::path::Path;
 use std::time::Duration;
 
+use error_kind::ClassifiedError;
 use futures_util::future::BoxFuture;
 use http::HeaderValue;
 use syntax::Secret;
@@ -132,7 +133,8 @@ impl AzureTokens {
             let cause = error.cause.strip_prefix("azuread: ").unwrap_or(&error.cause).to_owned();
             let context = "sdk: neither AZURE_CLIENT_SECRET nor AZURE_FEDERATED_TOKEN_FILE is set with a tenant ID \
                  and client ID";
-            credentials_error(ERROR_PREFIX, format!("{context}, and the managed identity failed: {cause}"))
+            let message = format!("{context}, and the managed identity failed: {cause}");
+            credentials_error(ERROR_PREFIX, message).with_kind(error.kind)
         })
     }
 
@@ -163,7 +165,7 @@ impl AzureTokens {
 ///
 /// # Errors
 /// Fails if no token can be obtained.
-pub fn access_token(scope: &str) -> BoxFuture<'_, Result<Secret, String>> {
+pub fn access_token(scope: &str) -> BoxFuture<'_, Result<Secret, ClassifiedError>> {
     Box::pin(async move {
         let config = AzureAdConfig {
             managed_identity: None,
@@ -175,16 +177,16 @@ pub fn access_token(scope: &str) -> BoxFuture<'_, Result<Secret, String>> {
         };
         let tokens =
             AzureTokens::new(&config, &ClientOptions::default()).map_err(|error| error.to_string())?;
-        let header = tokens.header().await.map_err(|error| error.cause)?;
+        let header = tokens.header().await.map_err(StepError::into_cause)?;
         let token = header.to_str().ok().and_then(|header| header.rsplit(' ').next());
-        token.map(Secret::from).ok_or_else(|| format!("{ERROR_PREFIX}: the access token is not ASCII"))
+        token.map(Secret::from).ok_or_else(|| format!("{ERROR_PREFIX}: the access token is not ASCII").into())
     })
 }
 
 fn read_federated_token(path: &str) -> Result<Secret, StepError> {
-    file::read_secret(Path::new(path))
-        .map(|(_, token)| token)
-        .map_err(|error| credentials_error(ERROR_PREFIX, format!("token_file_path: {error}")))
+    file::read_secret(Path::new(path)).map(|(_, token)| token).map_err(|error| {
+        credentials_error(ERROR_PREFIX, format!("token_file_path: {error}")).with_kind(error.kind)
+    })
 }
 
 /// Returns the token server of a cloud.

@@ -5,6 +5,7 @@
 use std::path::Path;
 
 use bytes::Bytes;
+use error_kind::ErrorKind;
 use http::header::AUTHORIZATION;
 use http::{Method, Request};
 use http_body_util::Full;
@@ -73,8 +74,8 @@ impl GoogleTokens {
             return Ok(self.aws_subject_token(source, audience).await?);
         }
         let text = if let Some(path) = field(source, "file") {
-            let (_, text) =
-                file::read(Path::new(path)).map_err(|error| format!("credential_source: {error}"))?;
+            let (_, text) = file::read(Path::new(path))
+                .map_err(|error| TokenError::File(error.context("credential_source")))?;
             text
         } else if let Some(url) = field(source, "url") {
             self.fetch_subject_token(url, &source["headers"]).await?
@@ -115,7 +116,8 @@ impl GoogleTokens {
             false => Err(credentials_error(
                 ERROR_PREFIX,
                 format!("the credential_source URL returned {}", response.status),
-            )),
+            )
+            .with_kind(ErrorKind::of_status(response.status.as_u16()))),
         }
     }
 
@@ -124,7 +126,7 @@ impl GoogleTokens {
     async fn aws_subject_token(&self, source: &Value, audience: &str) -> Result<Secret, StepError> {
         let (keys, region) = self.aws_credentials(source).await.map_err(|error| {
             let cause = error.cause.strip_prefix("sigv4: ").unwrap_or(&error.cause).to_owned();
-            credentials_error(ERROR_PREFIX, format!("credential_source: {cause}"))
+            credentials_error(ERROR_PREFIX, format!("credential_source: {cause}")).with_kind(error.kind)
         })?;
         let url =
             field(source, "regional_cred_verification_url").unwrap_or(AWS_URL).replace("{region}", &region);

@@ -6,6 +6,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
+use error_kind::ErrorKind;
 use http::header::{AUTHORIZATION, CONTENT_TYPE};
 use http::{Request, StatusCode};
 use http_body_util::Full;
@@ -26,7 +27,7 @@ impl GoogleTokens {
         }
         let Some(url) = field(file, "service_account_impersonation_url") else {
             let cause = "these credentials cannot issue ID tokens; use or impersonate a service account";
-            return Err(TokenError::File(cause.to_owned()));
+            return Err(TokenError::File(cause.into()));
         };
         let access = self.token_from_file(file, PLATFORM_SCOPE).await?;
         let body = json!({ "audience": audience, "includeEmail": true });
@@ -44,7 +45,7 @@ impl GoogleTokens {
 pub(super) fn parse(status: StatusCode, jwt: &str) -> Result<Token, StepError> {
     if !status.is_success() {
         let cause = format!("cannot fetch an ID token: {status}; check the service account's permissions");
-        return Err(credentials_error(ERROR_PREFIX, cause));
+        return Err(credentials_error(ERROR_PREFIX, cause).with_kind(ErrorKind::of_status(status.as_u16())));
     }
     let jwt = jwt.trim();
     let payload = jwt.split('.').nth(1).and_then(|payload| URL_SAFE_NO_PAD.decode(payload).ok());

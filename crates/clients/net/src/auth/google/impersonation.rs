@@ -3,6 +3,7 @@
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
+use error_kind::ErrorKind;
 use http::header::{AUTHORIZATION, CONTENT_TYPE};
 use http::{HeaderValue, Request};
 use http_body_util::Full;
@@ -24,7 +25,7 @@ impl GoogleTokens {
         let source =
             self.token_from_file(&file["source_credentials"], PLATFORM_SCOPE).await.map_err(|error| {
                 match error {
-                    TokenError::File(cause) => TokenError::File(format!("source_credentials: {cause}")),
+                    TokenError::File(cause) => TokenError::File(cause.context("source_credentials")),
                     step => step,
                 }
             })?;
@@ -64,7 +65,8 @@ impl GoogleTokens {
                     error("status"),
                     error("message")
                 ),
-            ));
+            )
+            .with_kind(ErrorKind::of_status(status.as_u16())));
         }
         let token = response["accessToken"].as_str().and_then(|token| sensitive(&format!("Bearer {token}")));
         let header = token.ok_or_else(|| {

@@ -11,6 +11,7 @@ use std::pin::Pin;
 use std::time::Duration;
 
 use bytes::Bytes;
+use error_kind::ClassifiedError;
 use http::header::AUTHORIZATION;
 use http::request::Parts;
 use http::{HeaderName, HeaderValue, Request};
@@ -122,8 +123,9 @@ impl GoogleTokens {
         let file_error = |cause: String| {
             credentials_error(ERROR_PREFIX, format!("{argument}: {}: {cause}", path.display()))
         };
-        let (_, content) = file::read(&path)
-            .map_err(|error| credentials_error(ERROR_PREFIX, format!("{argument}: {error}")))?;
+        let (_, content) = file::read(&path).map_err(|error| {
+            credentials_error(ERROR_PREFIX, format!("{argument}: {error}")).with_kind(error.kind)
+        })?;
         let content: Value =
             serde_json::from_str(&content).map_err(|error| file_error(format!("invalid JSON: {error}")))?;
         let token = if self.options.audience.is_empty() {
@@ -132,7 +134,7 @@ impl GoogleTokens {
             self.id_token_from_file(&content).await
         };
         let token = token.map_err(|failure| match failure {
-            TokenError::File(cause) => file_error(cause),
+            TokenError::File(cause) => file_error(cause.message).with_kind(cause.kind),
             TokenError::Step(error) => error,
         })?;
         Ok(self.lease(
@@ -199,9 +201,7 @@ impl GoogleTokens {
                 other => {
                     let supported = "use service_account, authorized_user, external_account or \
                          impersonated_service_account";
-                    Err(TokenError::File(format!(
-                        "credentials of type {other:?} are not supported; {supported}"
-                    )))
+                    Err(format!("credentials of type {other:?} are not supported; {supported}").into())
                 }
             }
         })
@@ -280,19 +280,20 @@ impl GoogleTokens {
                 ERROR_PREFIX,
                 format!("no credentials file is configured, and the metadata server request failed: {cause}"),
             )
+            .with_kind(error.kind)
         })
     }
 }
 
 /// An error in the credentials file or in a request based on it.
 enum TokenError {
-    File(String),
+    File(ClassifiedError),
     Step(StepError),
 }
 
 impl From<String> for TokenError {
     fn from(cause: String) -> Self {
-        Self::File(cause)
+        Self::File(cause.into())
     }
 }
 

@@ -151,7 +151,7 @@ async fn first_node_impairment(latencies: [Duration; 3]) -> Option<String> {
         sleep(SECOND).await;
     }
 
-    let cause = nodes[0].transfer.impairment().cause();
+    let cause = nodes[0].transfer.impairment().cause().map(|cause| cause.message);
     assert_eq!(nodes[0].is_participant(), cause.is_none());
     assert_eq!(nodes[0].transfer.impairment().is_transfer_due(), cause.is_some());
     assert!(
