@@ -4,6 +4,7 @@
 
 mod access_control;
 mod admission;
+mod advice;
 mod aggregate_restart;
 mod aggregation;
 mod authoring;
