@@ -321,7 +321,7 @@ fn files(root: &Path, path: &str) -> Result<Vec<(String, String)>, ClassifiedErr
         }
     }
     let read = |name: String| {
-        let bytes = std::fs::read(root.join(&name)).map_err(|error| net::classified(error).context(name))?;
+        let bytes = std::fs::read(root.join(&name)).map_err(|error| net::classified(error).context(&name))?;
         let text = syntax::source_from_bytes(&name, &bytes).map_err(|error| error.to_string())?.into_owned();
         Ok((name, text))
     };

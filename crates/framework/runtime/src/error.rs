@@ -101,14 +101,14 @@ impl LoadError {
             Self::Rejected(findings) | Self::Degraded(findings) => findings.render(color),
             other => format!("Error: {other}\n"),
         }
+    }
 
-        /// Returns the kind of the run-time error that made the load fail, if one did.
-        pub(crate) fn kind(&self) -> ErrorKind {
-            match self {
-                Self::Source(error) => error.kind(),
-                Self::Rejected(findings) | Self::Degraded(findings) => findings.diagnostics.error_kind(),
-                Self::Emptied { .. } | Self::NothingLoaded | Self::Stopped => ErrorKind::Other,
-            }
+    /// Returns the kind of the run-time error that made the load fail, if one did.
+    pub(crate) fn kind(&self) -> ErrorKind {
+        match self {
+            Self::Source(error) => error.kind(),
+            Self::Rejected(findings) | Self::Degraded(findings) => findings.diagnostics.error_kind(),
+            Self::Emptied { .. } | Self::NothingLoaded | Self::Stopped => ErrorKind::Other,
         }
     }
 

@@ -357,7 +357,7 @@ impl Evaluator {
         };
         node.live.replace_inputs(Some(inputs));
         if let Some(reason) = &node.rejection {
-            node.live.evaluation_failed(reason.into());
+            node.live.evaluation_failed(ClassifiedError::from(&**reason));
         }
         Ok(evaluated)
     }

@@ -167,8 +167,8 @@ impl Tailer {
     fn update(&mut self, arguments: Arguments, setup: &Setup) {
         let outputs = Fanout::new(arguments.forward_to.clone(), setup);
         let imported = ImportedPositions::read(setup.data_path(), &arguments.legacy_positions_file);
-        let options = imported.and_then(|imported| options(&arguments, imported));
-        match (outputs.map_err(|error| error.to_string()), options) {
+        let options = imported.and_then(|imported| Ok(options(&arguments, imported)?));
+        match (outputs.map_err(net::classified), options) {
             (Ok(outputs), Ok(options)) => {
                 self.outputs = outputs;
                 self.files.set_options(options, Instant::now());

@@ -181,9 +181,7 @@ impl Definition {
             (Ok(Some(value)), _) => value,
             (Ok(None), MetricKind::Gauge) => return Ok(None),
             // As in Alloy, a gauge skips items for which a pattern, such as a Grok pattern, has no match.
-            (Err(ottl::RunError::MissingKey(_)), MetricKind::Gauge) => {
-                return Ok(None);
-            }
+            (Err(RunError::MissingKey(_)), MetricKind::Gauge) => return Ok(None),
             (Ok(None), _) => return Err((text.as_str(), "expected a number, found nil".into())),
             (Err(error), _) => return Err((text.as_str(), error)),
         };
