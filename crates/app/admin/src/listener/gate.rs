@@ -371,7 +371,7 @@ mod tests {
         assert!(decode_error("tls {\ncert_file = \"c\"\n}").contains("key_pem or key_file"));
         let tls = "tls {\ncert_file = \"/nowhere/c\"\nkey_file = \"/nowhere/k\"\n}";
         let arguments = syntax::decode_str(tls, &syntax::Scope::new()).unwrap();
-        assert!(Gate::default().set(&arguments).unwrap_err().contains("/nowhere/c"));
+        assert!(Gate::default().set(&arguments).unwrap_err().message.contains("/nowhere/c"));
     }
 
     #[test]
