@@ -1,7 +1,9 @@
 //! The `prometheus.*` components. Each is a module with one entry in [`COMPONENTS`]. The `scrape` and
 //! `delivery` crates provide the engines.
 
+mod admissions;
 pub mod aggregate;
+mod atomic_file;
 mod downstream_state;
 pub mod echo;
 pub mod enrich;

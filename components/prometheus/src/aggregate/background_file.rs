@@ -1,10 +1,11 @@
 //! A small file that a running component keeps up to date without waiting for the disk.
 
-use std::fs::File;
-use std::io::{self, Write as _};
+use std::io;
 use std::path::{Path, PathBuf};
 
 use tokio::task::JoinHandle;
+
+use crate::atomic_file;
 
 /// A file with at most one change in progress. Failures are logged.
 pub(super) struct BackgroundFile {
@@ -24,7 +25,7 @@ impl BackgroundFile {
 
     /// Starts to replace the content with the result of `encode`.
     pub(super) fn replace(&mut self, encode: impl FnOnce() -> io::Result<Vec<u8>> + Send + 'static) {
-        self.start(|path| replace(path, &encode()?));
+        self.start(|path| atomic_file::replace(path, &encode()?));
     }
 
     /// Waits for the change that is in progress.
@@ -45,31 +46,4 @@ impl BackgroundFile {
             }
         }));
     }
-}
-
-/// Replaces a file atomically, because a truncated list would look complete.
-fn replace(path: &Path, content: &[u8]) -> io::Result<()> {
-    let (_, temporary) = write_temporary(path, content)?;
-    std::fs::rename(temporary, path)
-}
-
-/// Writes and syncs a file that can replace the one at `path`, and returns it with its own path.
-pub(super) fn write_temporary(path: &Path, content: &[u8]) -> io::Result<(File, PathBuf)> {
-    let mut temporary = path.as_os_str().to_owned();
-    temporary.push(".tmp");
-    let temporary = PathBuf::from(temporary);
-
-    let mut file = create_file(&temporary)?;
-    file.write_all(content)?;
-    file.sync_all()?;
-
-    Ok((file, temporary))
-}
-
-/// Creates an empty file, and its directory if necessary.
-pub(super) fn create_file(path: &Path) -> io::Result<File> {
-    if let Some(directory) = path.parent() {
-        std::fs::create_dir_all(directory)?;
-    }
-    File::create(path)
 }

@@ -1,8 +1,8 @@
 //! The file of a component's [`GaugeRecord`]: one line of JSON with the [`Destinations`], followed by the
 //! record.
 //!
-//! A new series is appended before its first sample is forwarded, so the file has it whenever the process is
-//! killed. A rewrite removes the series that have ended, and syncs the file to the disk.
+//! A new series is appended and synced before its first sample is forwarded, so the file has it after any
+//! crash or power loss. A rewrite removes the series that have ended.
 
 use std::fs::File;
 use std::io::{self, Write as _};
@@ -13,8 +13,9 @@ use aggregate::GaugeRecord;
 use component::{MetricsReceiver, Setup};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
+use tokio::runtime::{Handle, RuntimeFlavor};
 
-use super::background_file::{create_file, write_temporary};
+use crate::atomic_file;
 
 pub(super) const FILE_NAME: &str = "aggregate.gauges";
 
@@ -36,6 +37,8 @@ pub(super) struct Destinations {
 /// What has happened to the file apart from rewrites.
 #[derive(Default)]
 struct Appends {
+    /// The number of appends so far.
+    count: u64,
     /// Whether there were entries since the last rewrite began.
     has_grown: bool,
     /// Whether the file may end in a part of an entry, after which no other one could be read.
@@ -50,8 +53,10 @@ pub(super) struct GaugeJournal {
     component_id: String,
     final_receivers: Option<Arc<FinalReceivers>>,
     next: Mutex<Vec<String>>,
-    /// Locked while the file is appended to, replaced or removed, but never during a sync.
+    /// Locked while the file is appended to, replaced or removed.
     appends: Mutex<Appends>,
+    /// The number of appends that are on the disk. Locked during their sync, and before `appends`.
+    synced: Mutex<u64>,
 }
 
 impl GaugeJournal {
@@ -63,6 +68,7 @@ impl GaugeJournal {
             final_receivers: setup.services().get::<FinalReceivers>(),
             next: Mutex::default(),
             appends: Mutex::default(),
+            synced: Mutex::default(),
         };
         journal.set_receivers(forward_to);
 
@@ -85,32 +91,59 @@ impl GaugeJournal {
         previous != ids
     }
 
-    /// Appends the result of [`aggregate::Aggregator::take_unrecorded_gauges`]. It blocks for one write to
-    /// the page cache, unless there are no entries.
+    /// Appends the result of [`aggregate::Aggregator::take_unrecorded_gauges`]. It blocks until the entries
+    /// are on the disk, unless there are none.
     pub(super) fn append(&self, entries: &[u8]) {
         if entries.is_empty() {
             return;
         }
 
+        block_in_place(|| {
+            if let Err(error) = self.append_durably(entries) {
+                self.appends.lock().has_failed = true;
+                tracing::warn!(path = %self.path.display(), %error, "failed to store new aggregated gauges; a crash would leave them without staleness markers");
+            }
+        });
+    }
+
+    fn append_durably(&self, entries: &[u8]) -> io::Result<()> {
         let mut appends = self.appends.lock();
         appends.has_grown = true;
         if let Some(recent) = &mut appends.during_rewrite {
             recent.extend_from_slice(entries);
         }
 
-        if !appends.has_failed
-            && let Err(error) = self.write_entries(entries)
-        {
-            appends.has_failed = true;
-            tracing::warn!(path = %self.path.display(), %error, "failed to store new aggregated gauges; a crash would leave them without staleness markers");
+        if appends.has_failed {
+            return Ok(());
         }
+
+        self.write_entries(entries).inspect_err(|_| appends.has_failed = true)?;
+        appends.count += 1;
+        let own_count = appends.count;
+        drop(appends);
+
+        // The scrapes that have appended during one sync share the next.
+        let mut synced = self.synced.lock();
+        if *synced < own_count {
+            let count = self.appends.lock().count;
+            File::options().append(true).open(&self.path)?.sync_data()?;
+            *synced = count;
+        }
+        Ok(())
+    }
+
+    /// Returns whether all appended entries are on the disk.
+    #[cfg(test)]
+    pub(super) fn is_synced(&self) -> bool {
+        let synced = *self.synced.lock();
+        synced > 0 && synced == self.appends.lock().count
     }
 
     fn write_entries(&self, entries: &[u8]) -> io::Result<()> {
         match File::options().append(true).open(&self.path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 let empty = self.encode(&GaugeRecord::default())?;
-                create_file(&self.path)?.write_all(&[empty.as_slice(), entries].concat())
+                atomic_file::create(&self.path)?.write_all(&[empty.as_slice(), entries].concat())
             }
             file => file?.write_all(entries),
         }
@@ -132,16 +165,21 @@ impl GaugeJournal {
     /// Replaces the content with `record` and the entries since [`GaugeJournal::begin_rewrite`]. `None`
     /// removes the file. It blocks.
     pub(super) fn rewrite(&self, record: Option<&GaugeRecord>) -> io::Result<()> {
-        let temporary = record.map(|record| write_temporary(&self.path, &self.encode(record)?));
+        let temporary = record.map(|record| atomic_file::write_temporary(&self.path, &self.encode(record)?));
 
         let mut appends = self.appends.lock();
         let recent = appends.during_rewrite.take().unwrap_or_default();
 
         match temporary.transpose()? {
             Some((mut file, temporary_path)) => {
-                file.write_all(&recent)?;
+                if !recent.is_empty() {
+                    file.write_all(&recent)?;
+                    file.sync_data()?;
+                }
                 drop(file);
-                std::fs::rename(temporary_path, &self.path)?;
+
+                // The lock is held until the rename is durable, because undoing it would lose later entries.
+                atomic_file::rename(&temporary_path, &self.path)?;
             }
             None if recent.is_empty() => std::fs::remove_file(&self.path)?,
             // A reload has added a rule meanwhile.
@@ -149,10 +187,7 @@ impl GaugeJournal {
         }
 
         appends.has_failed = false;
-        drop(appends);
-
-        // A power loss could otherwise undo the rename.
-        self.path.parent().map_or(Ok(()), platform::fs::sync_directory)
+        Ok(())
     }
 
     fn encode(&self, record: &GaugeRecord) -> io::Result<Vec<u8>> {
@@ -160,6 +195,14 @@ impl GaugeJournal {
         let destinations = Destinations { next: self.next.lock().clone(), last: last.unwrap_or_default() };
 
         Ok([serde_json::to_vec(&destinations)?, record.encode()].join(&b'\n'))
+    }
+}
+
+/// Runs a function that waits for the disk, while other threads take over the tasks of this one.
+fn block_in_place(work: impl FnOnce()) {
+    match Handle::try_current().map(|runtime| runtime.runtime_flavor()) {
+        Ok(RuntimeFlavor::MultiThread) => tokio::task::block_in_place(work),
+        _ => work(),
     }
 }
 

@@ -12,6 +12,7 @@ use model::source_state::SourceId;
 
 use super::shared::Shared;
 use super::standing;
+use crate::admissions::{Fetcher, limits_behind};
 use crate::downstream_state;
 
 /// The slot length of a partition's key. Slots do not schedule writes, so it is independent of the rules.
@@ -25,6 +26,8 @@ pub(super) struct Partitions {
     claims: Option<Claims>,
     /// The held partitions. They have no leases without clustering.
     held: BTreeMap<usize, Option<Lease>>,
+    /// `None` without a cluster.
+    fetcher: Option<Fetcher>,
 }
 
 impl Partitions {
@@ -48,7 +51,9 @@ impl Partitions {
             shared.aggregator.lock().acquire_all(shared.now());
             held.extend((0..PARTITIONS).map(|index| (index, None)));
         }
-        Self { shared, keys, is_clustered, claims, held }
+
+        let fetcher = shared.cluster.clone().map(Fetcher::new);
+        Self { shared, keys, is_clustered, claims, held, fetcher }
     }
 
     pub(super) fn is_clustered(&self) -> bool {
@@ -98,6 +103,9 @@ impl Partitions {
         });
 
         self.import_downstream(key, state.as_deref().and_then(Aggregator::attachment));
+        if let Some(fetcher) = &self.fetcher {
+            fetcher.fetch(source_of(key), limits_behind(&**self.shared.next.load()));
+        }
 
         // Totals without state start from zero. A later sample of their previous owner would look like an
         // increase of the whole total, so they omit the windows that it may still write.
@@ -105,7 +113,7 @@ impl Partitions {
             self.shared.cluster.as_ref().map_or(Duration::ZERO, standing::time_until_lost_nodes_stop);
         let starts_at = self.shared.now() + overlap.as_millis() as i64;
         self.shared.aggregator.lock().acquire(index, state.as_deref(), starts_at);
-        self.shared.record_gauges(source_of(key));
+        self.shared.record_gauges([source_of(key)]);
     }
 
     fn stop(&mut self, stop: StopEvent) {
@@ -142,13 +150,23 @@ impl Partitions {
     /// Forwards the windows that are due. Handovers run in the same task, so the next owner starts after the
     /// last window that is written here.
     pub(super) fn write(&self, now: i64) {
+        let mut sources = Vec::new();
+        let mut batches = Vec::new();
+
         for (index, lease) in &self.held {
-            if lease.as_ref().is_none_or(Lease::is_held) {
-                let batches = self.shared.aggregator.lock().write(*index, now);
-                self.shared.record_gauges(source_of(self.keys[*index]));
-                self.shared.forward(batches);
+            let key = self.keys[*index];
+
+            // A limit would reject the results that it does not know yet.
+            let is_fetching = self.fetcher.as_ref().is_some_and(|fetcher| fetcher.pending(key).is_some());
+            if !is_fetching && lease.as_ref().is_none_or(Lease::is_held) {
+                batches.append(&mut self.shared.aggregator.lock().write(*index, now));
+                sources.push(source_of(key));
             }
         }
+
+        // The new gauges of all partitions share one sync.
+        self.shared.record_gauges(sources);
+        self.shared.forward(batches);
     }
 
     /// Offers all partitions to the nodes that still have the component.

@@ -52,9 +52,13 @@ impl Shared {
         }
     }
 
-    /// Stores the gauges that a target or partition has gained. This must precede their samples.
-    pub(super) fn record_gauges(&self, source: SourceId) {
-        let entries = self.aggregator.lock().take_unrecorded_gauges(source);
+    /// Stores the gauges that targets or partitions have gained. This must precede their samples.
+    pub(super) fn record_gauges(&self, sources: impl IntoIterator<Item = SourceId>) {
+        let mut entries = Vec::new();
+        for source in sources {
+            entries.append(&mut self.aggregator.lock().take_unrecorded_gauges(source));
+        }
+
         self.journal.append(&entries);
     }
 
@@ -115,7 +119,7 @@ impl SourceState for Shared {
 
     fn import(&self, source: SourceId, state: Option<&[u8]>) {
         self.aggregator.lock().import_source(source, state);
-        self.record_gauges(source);
+        self.record_gauges([source]);
     }
 }
 
@@ -142,7 +146,7 @@ impl Consume<Samples> for Input {
         drop(aggregator);
 
         if let Some(slot) = batch.slot.filter(|_| !outputs.is_empty() && !shared.is_test) {
-            shared.record_gauges(SourceId { key: batch.source, replica: slot.replica });
+            shared.record_gauges([SourceId { key: batch.source, replica: slot.replica }]);
         }
 
         // Once a limit has had samples of a target, it drops the markers of those that it does not know.

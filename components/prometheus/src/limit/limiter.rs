@@ -1,27 +1,26 @@
 //! The admitted series of all sources, and their handover to other nodes.
 //!
 //! The handover state is `1 │ label │ (value │ hashes)*`. Each field after the version starts with its length
-//! in bytes (u32), and `hashes` is a list of u64. Numbers are big-endian. The stored state is a list of
-//! `source │ handover state`, where the source is its key (u64) and replica (u32), or empty for pushes.
+//! in bytes (u32), and `hashes` is a list of u64. Numbers are big-endian. A [`Record`] has the same state.
 
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Instant;
 
-use bytes::BufMut as _;
+use arc_swap::ArcSwap;
 use component::{BuildError, Setup, StateLimit};
 use model::Batch;
 use model::source_state::{SourceId, SourceState};
 use parking_lot::Mutex;
 
 use super::accounts::{Account, AccountMetrics, Accounts, Summary};
-use super::source::{Rejection, Source};
+use super::peer_series::PeerSeries;
+use super::source::{Placement, Rejection, Source};
+use crate::admissions::{Origin, PIECE_BYTES, Record, put_field, split_field};
 
 const STATE_VERSION: u8 = 1;
 /// The admitted series may use the memory limit divided by this.
 const MEMORY_DIVISOR: usize = 8;
-/// The size at which a piece of a snapshot ends. A piece has at most twice this size, which fits a request.
-pub(super) const PIECE_BYTES: usize = 1 << 20;
 
 type SharedSource = Arc<Mutex<Source>>;
 
@@ -33,6 +32,7 @@ pub(super) struct Limiter {
     pub(super) state_limit: StateLimit,
     /// Series that are not scraped share the key `None`, because they can arrive on any connection.
     sources: Mutex<HashMap<Option<SourceId>, SharedSource>>,
+    pub(super) peer_series: ArcSwap<PeerSeries>,
     started: Instant,
 }
 
@@ -45,6 +45,7 @@ impl Limiter {
             accounts: Accounts::new(is_shared, metrics),
             state_limit: StateLimit::new(setup, "series", MEMORY_DIVISOR)?,
             sources: Mutex::default(),
+            peer_series: ArcSwap::default(),
             started: Instant::now(),
         })
     }
@@ -81,84 +82,88 @@ impl Limiter {
         !self.sources.lock().is_empty()
     }
 
-    /// Returns the admitted series of all sources, for the next start.
-    pub(super) fn snapshot(&self) -> Vec<u8> {
-        let mut snapshot = Vec::new();
-        for (id, source) in self.sources.lock().iter() {
-            self.put_source(&mut snapshot, *id, &source.lock());
-        }
-        snapshot
-    }
+    /// Returns the admitted series of the sources that `is_wanted` selects, in records that fit into a piece.
+    pub(super) fn records(&self, is_wanted: impl Fn(Option<SourceId>, Placement) -> bool) -> Vec<Record> {
+        let sources = self.sources.lock().clone();
+        let mut records = Vec::new();
 
-    /// Like [`Limiter::snapshot`] for some sources, in one or more pieces that can be restored separately.
-    pub(super) fn pieces(&self, ids: &[SourceId]) -> Vec<Vec<u8>> {
-        let mut pieces = Vec::new();
-        let mut piece = Vec::new();
-
-        for id in ids {
-            let Some(shared) = self.sources.lock().get(&Some(*id)).cloned() else { continue };
+        for (id, shared) in sources {
             let source = shared.lock();
+            if !is_wanted(id, source.placement) {
+                continue;
+            }
+
+            let origin = match (id, source.placement) {
+                (None, _) => Origin::Pushed,
+                (Some(id), Placement::Local) => Origin::Local(id),
+                (Some(id), Placement::Assigned | Placement::Waiting) => Origin::Assigned(id),
+            };
 
             for (account, hashes) in source.admitted() {
                 for part in hashes.chunks(PIECE_BYTES / size_of::<u64>()) {
-                    if piece.len() >= PIECE_BYTES {
-                        pieces.push(std::mem::take(&mut piece));
-                    }
-                    put_field(&mut piece, &Vec::from_iter(encode_id(*id)));
-                    put_field(&mut piece, &self.encode(&[(account, part.to_vec())]));
+                    records.push(Record { origin, state: self.encode(&[(account, part.to_vec())]).into() });
                 }
             }
         }
-
-        pieces.push(piece);
-        pieces
+        records
     }
 
-    /// Returns the sources that another node can take over, in ascending order. Pushed series have none.
-    pub(super) fn movable_sources(&self) -> Vec<SourceId> {
-        let mut ids: Vec<SourceId> = self.sources.lock().keys().flatten().copied().collect();
-        ids.sort_unstable();
-        ids
-    }
-
-    fn put_source(&self, out: &mut Vec<u8>, id: Option<SourceId>, source: &Source) {
-        put_field(out, &Vec::from_iter(id.into_iter().flat_map(encode_id)));
-        put_field(out, &self.encode(&source.admitted()));
-    }
-
-    /// Adds the series of a snapshot to those that are admitted. Returns `None` if it is malformed.
-    pub(super) fn restore(&self, mut snapshot: &[u8]) -> Option<()> {
-        while !snapshot.is_empty() {
-            let (id, after_id) = split_field(snapshot)?;
-            let (state, after_state) = split_field(after_id)?;
-            snapshot = after_state;
-
-            let source = self
-                .sources
-                .lock()
-                .entry(decode_ids(id).next())
-                .or_insert_with(|| {
-                    let mut source = self.new_source();
-                    source.is_stored = true;
-                    Arc::new(Mutex::new(source))
-                })
-                .clone();
-
-            // The series of another label do not apply.
-            let _ = self.decode_into(&mut source.lock(), state);
+    /// Adds the series of a record to those that are admitted.
+    pub(super) fn restore(&self, record: &Record) {
+        let mut created = self.new_source();
+        if matches!(record.origin, Origin::Local(_)) {
+            created.placement = Placement::Local;
         }
-        Some(())
+
+        let mut sources = self.sources.lock();
+        let source =
+            sources.entry(record.origin.source()).or_insert_with(|| Arc::new(Mutex::new(created))).clone();
+        drop(sources);
+
+        // The series of another label do not apply.
+        let _ = self.decode_into(&mut source.lock(), &record.state);
+    }
+
+    /// Returns the sources whose placement `is_wanted` selects.
+    pub(super) fn source_ids(&self, is_wanted: impl Fn(Placement) -> bool) -> Vec<SourceId> {
+        let sources = self.sources.lock();
+        sources
+            .iter()
+            .filter(|(_, source)| is_wanted(source.lock().placement))
+            .filter_map(|(id, _)| *id)
+            .collect()
     }
 
     /// Returns the sources whose series wait here for their next owner.
-    pub(super) fn stored_sources(&self) -> Vec<SourceId> {
-        let sources = self.sources.lock();
-        sources.iter().filter(|(_, source)| source.lock().is_stored).filter_map(|(id, _)| *id).collect()
+    pub(super) fn waiting_sources(&self) -> Vec<SourceId> {
+        self.source_ids(|placement| placement == Placement::Waiting)
     }
 
-    /// Returns whether a source sends its batches to this node.
-    pub(super) fn is_active(&self, id: SourceId) -> bool {
-        self.sources.lock().get(&Some(id)).is_some_and(|source| !source.lock().is_stored)
+    /// Returns whether this node has pushed series.
+    pub(super) fn has_pushes(&self) -> bool {
+        self.sources.lock().contains_key(&None)
+    }
+
+    /// Returns the hashes of the admitted pushed series that have a budget.
+    pub(super) fn pushed_hashes(&self) -> Vec<u64> {
+        let Some(shared) = self.sources.lock().get(&None).cloned() else { return Vec::new() };
+        let source = shared.lock();
+
+        let limited = source.admitted().into_iter().filter(|(account, _)| account.budget() > 0);
+        limited.flat_map(|(_, hashes)| hashes).collect()
+    }
+
+    /// Replaces the pushed series that other nodes have admitted.
+    pub(super) fn set_peer_series(&self, series: PeerSeries) {
+        if **self.peer_series.load() == series {
+            return;
+        }
+        self.peer_series.store(Arc::new(series));
+
+        let pushed = self.sources.lock().get(&None).cloned();
+        if let Some(source) = pushed {
+            source.lock().reconsider_rejections();
+        }
     }
 
     fn new_source(&self) -> Source {
@@ -215,8 +220,8 @@ impl SourceState for Limiter {
 
         let state = self.encode(&admitted);
         if state.len() > max_bytes {
-            // The series keep their budget here until the redistribution has sent them in pieces.
-            source.is_stored = true;
+            // The series keep their budget here until the new owner has received them separately.
+            source.placement = Placement::Waiting;
             drop(source);
             self.sources.lock().insert(Some(id), shared);
             return None;
@@ -232,14 +237,14 @@ impl SourceState for Limiter {
         let previous = self.sources.lock().remove(&Some(id));
 
         // After a restart of the whole cluster, the previous owner may not know what was admitted.
-        let stored = previous.filter(|source| source.lock().is_stored);
+        let stored = previous.filter(|source| source.lock().placement != Placement::Assigned);
         let Some(state) = state else {
             self.sources.lock().extend(stored.map(|source| (Some(id), source)));
             return;
         };
 
         let source = stored.unwrap_or_else(|| Arc::new(Mutex::new(self.new_source())));
-        source.lock().is_stored = false;
+        source.lock().placement = Placement::Assigned;
         if self.decode_into(&mut source.lock(), state).is_none() {
             tracing::warn!(
                 component_id = &*self.component_id,
@@ -250,29 +255,4 @@ impl SourceState for Limiter {
         }
         self.sources.lock().insert(Some(id), source);
     }
-}
-
-/// Encodes the key and the replica of a source.
-pub(super) fn encode_id(id: SourceId) -> impl Iterator<Item = u8> {
-    id.key.to_be_bytes().into_iter().chain(id.replica.to_be_bytes())
-}
-
-/// Decodes a concatenation of [`encode_id`].
-pub(super) fn decode_ids(bytes: &[u8]) -> impl Iterator<Item = SourceId> {
-    bytes.as_chunks::<12>().0.iter().map(|&[key @ .., a, b, c, d]| SourceId {
-        key: u64::from_be_bytes(key),
-        replica: u32::from_be_bytes([a, b, c, d]),
-    })
-}
-
-/// Appends a field with its length.
-pub(super) fn put_field(out: &mut Vec<u8>, field: &[u8]) {
-    out.put_u32(field.len() as u32);
-    out.put_slice(field);
-}
-
-/// Returns the first field of [`put_field`], and the rest.
-pub(super) fn split_field(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
-    let (len, rest) = bytes.split_first_chunk::<4>()?;
-    rest.split_at_checked(u32::from_be_bytes(*len) as usize)
 }

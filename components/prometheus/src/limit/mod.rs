@@ -1,16 +1,16 @@
 //! `prometheus.limit`: gives each value of a label a series budget, on one node or across a cluster.
 //!
 //! `source` decides which series pass, `accounts` tracks the budgets on this node, and `ledger` and `rounds`
-//! divide them between nodes (ADR 44). `redistribution` and `backup` restore the admitted series
-//! of a cluster.
+//! divide them between nodes (ADR 44). `admissions` and `pushed` keep the admitted series when their
+//! source changes its node.
 
 mod accounts;
+mod admissions;
 mod arguments;
-mod backup;
 mod ledger;
 mod limiter;
-mod process;
-mod redistribution;
+mod peer_series;
+mod pushed;
 mod rounds;
 mod source;
 #[cfg(test)]
@@ -19,7 +19,7 @@ mod tests;
 use std::collections::HashSet;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use cluster::Cluster;
@@ -33,17 +33,18 @@ use model::source_state::visit_with_state;
 use tokio::time::Instant;
 
 use accounts::{OVERFLOW, Summary};
+use admissions::LimitAdmissions;
 pub use arguments::{Arguments, Clustering, Exports};
 use limiter::Limiter;
+use rounds::Start;
 
+use crate::admissions::{Checkpoints, Recovery};
 use crate::state_file::StateFile;
 
 /// The file that keeps the admitted series across a restart.
 const STATE_FILE: &str = "limit.state";
 /// The interval at which idle series, metrics and health are updated.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
-/// The interval at which the admitted series are stored while a budget is exhausted, in case of a crash.
-const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(60);
 /// The time without a grant after which the component is degraded.
 const GRANT_TIMEOUT_MS: u64 = 30_000;
 /// The maximum number of label values in the health message.
@@ -59,9 +60,9 @@ pub struct Limit {
     rounds: Rounds,
     health: HealthCell,
     next_refresh: Instant,
-    state_file: StateFile,
-    /// When the stored checkpoint is replaced or deleted, or `None` if there is none.
-    next_checkpoint: Option<Instant>,
+    checkpoints: Checkpoints,
+    /// `None` outside a cluster.
+    _recovery: Option<Recovery>,
 }
 
 /// The limiter with the settings and outputs of one set of arguments.
@@ -95,21 +96,15 @@ impl Stage {
         })
     }
 
-    /// `stored_at` is the time of the state that the limiter has restored, if any.
-    fn join_rounds(&self, setup: &Setup, stored_at: Option<SystemTime>) -> Rounds {
-        let Some(cluster) = setup.services().get::<Cluster>() else {
+    fn join_rounds(&self, setup: &Setup, start: Start) -> Rounds {
+        let Some(cluster) = setup.services().get::<Cluster>().filter(|_| self.is_clustered) else {
             return Box::pin(std::future::pending::<()>());
         };
 
-        let redistribution = redistribution::join(&cluster, setup.id(), self.limiter.clone(), stored_at);
-        if !self.is_clustered {
-            return Box::pin(redistribution);
-        }
-
-        let rounds = rounds::join(&cluster, setup.id(), self.limiter.clone(), stored_at.is_some());
-        let backup = backup::join(&cluster, setup.id(), self.limiter.clone());
+        let rounds = rounds::join(&cluster, setup.id(), self.limiter.clone(), start);
+        let pushed = pushed::join(&cluster, setup, self.limiter.clone());
         Box::pin(async {
-            tokio::join!(rounds, redistribution, backup);
+            tokio::join!(rounds, pushed);
         })
     }
 
@@ -183,13 +178,22 @@ impl Component for Limit {
     type Exports = Exports;
 
     fn build(arguments: Arguments, setup: &Setup) -> Result<(Self, Exports), BuildError> {
-        let stage = Stage::new(&arguments, None, setup)?;
+        let stage = Arc::new(ArcSwap::from_pointee(Stage::new(&arguments, None, setup)?));
+        let admissions = Arc::new(LimitAdmissions::new(stage.clone(), setup));
+
         let state_file = StateFile::new(setup.data_path(), STATE_FILE);
         let stored_at = state_file.modified();
-        state_file.restore(|state| stage.limiter.restore(state));
+        let checkpoints = Checkpoints::restore(state_file, admissions.clone());
 
-        let rounds = stage.join_rounds(setup, stored_at);
-        let stage = Arc::new(ArcSwap::from_pointee(stage));
+        let start = match stored_at {
+            Some(time) => {
+                admissions.set_file_time(time);
+                Start::Restored
+            }
+            None => Start::Empty,
+        };
+        let rounds = stage.load().join_rounds(setup, start);
+
         let receiver: MetricsReceiver = setup.receiver();
         receiver.fill(Input(stage.clone()));
         let exports = Exports { receiver: receiver.clone() };
@@ -199,8 +203,8 @@ impl Component for Limit {
             rounds,
             health: setup.health().clone(),
             next_refresh: Instant::now() + REFRESH_INTERVAL,
-            state_file,
-            next_checkpoint: None,
+            checkpoints,
+            _recovery: Recovery::start(setup, setup.id(), admissions),
         };
         Ok((component, exports))
     }
@@ -212,7 +216,7 @@ impl Component for Limit {
                 biased;
                 event = context.next() => event,
                 _ = self.maintain() => {
-                    self.checkpoint().await;
+                    self.checkpoints.tick();
                     continue;
                 }
             };
@@ -229,8 +233,8 @@ impl Component for Limit {
 
         self.receiver.close();
         match stop {
-            Stop::Exit | Stop::Restart => self.save().await,
-            Stop::Removed => self.state_file.discard().await,
+            Stop::Exit | Stop::Restart => self.checkpoints.close().await,
+            Stop::Removed => self.checkpoints.discard().await,
         }
         Ok(())
     }
@@ -248,27 +252,6 @@ impl Limit {
         stage.refresh(&self.health, stage.limiter.now())
     }
 
-    /// Stores the admitted series if rejected ones would compete with them after a crash.
-    async fn checkpoint(&mut self) {
-        if self.next_checkpoint.is_some_and(|due| Instant::now() < due) {
-            return;
-        }
-
-        let is_contested = self.stage.load().limiter.accounts.is_contested();
-        if is_contested {
-            self.next_checkpoint = Some(Instant::now() + CHECKPOINT_INTERVAL);
-            self.save().await;
-        } else if self.next_checkpoint.take().is_some() {
-            // After a crash, an outdated checkpoint would fill the budget with series that have ended.
-            self.state_file.discard().await;
-        }
-    }
-
-    async fn save(&mut self) {
-        let snapshot = self.stage.load().limiter.snapshot();
-        self.state_file.save(snapshot).await;
-    }
-
     fn update(&mut self, arguments: &Arguments, setup: &Setup) -> Result<(), BuildError> {
         let previous = self.stage.load_full();
         let keeps_state =
@@ -277,7 +260,11 @@ impl Limit {
         if !keeps_state {
             // The previous claim of the leadership must end before the new one begins.
             drop(std::mem::replace(&mut self.rounds, Box::pin(std::future::pending::<()>())));
-            self.rounds = stage.join_rounds(setup, None);
+            self.rounds = stage.join_rounds(setup, Start::Empty);
+
+            if stage.limiter.label == previous.limiter.label {
+                previous.limiter.records(|_, _| true).iter().for_each(|record| stage.limiter.restore(record));
+            }
         }
         self.stage.store(Arc::new(stage));
         Ok(())

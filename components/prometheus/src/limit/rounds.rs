@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::ledger::{Grant, Report};
 use super::limiter::Limiter;
-use super::process::{ProcessId, running_processes};
+use crate::admissions::{ProcessId, running_processes};
 
 const ROUND_INTERVAL: Duration = Duration::from_secs(1);
 /// After a restart, the other nodes get this long to join. Their stored series would otherwise look like
@@ -19,6 +19,15 @@ const RESTART_DELAY: Duration = Duration::from_secs(5);
 /// After the loss of a node, the holder of its backup gets this long in addition to restore it.
 const LOSS_DELAY: Duration = Duration::from_secs(1);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// What a limiter has when it joins the rounds.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Start {
+    /// No file of a previous process.
+    Empty,
+    /// The admitted series of the previous process.
+    Restored,
+}
 
 /// A request from the leader, in JSON. Without a grant, the response is the node's report.
 #[derive(Serialize, Deserialize)]
@@ -41,7 +50,7 @@ pub(super) fn join(
     cluster: &Cluster,
     component_id: &str,
     limiter: Arc<Limiter>,
-    is_restart: bool,
+    start: Start,
 ) -> impl Future<Output = ()> + Send + use<> {
     let member =
         Arc::new(Member { cluster: cluster.clone(), kind: format!("limit.ledger {component_id}"), limiter });
@@ -49,7 +58,7 @@ pub(super) fn join(
     cluster.on_request(&member.kind, move |body: Bytes| std::future::ready(respond(&weak, &body)));
     let mut leadership = Leadership::new(Some(cluster), component_id);
     async move {
-        if is_restart {
+        if start == Start::Restored {
             tokio::time::sleep(RESTART_DELAY).await;
         }
 

@@ -123,6 +123,17 @@ pub(super) struct Rejection {
     pub(super) layout: Arc<Layout>,
 }
 
+/// How a source relates to this node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Placement {
+    /// Its series wait for its next owner, after a restart, a crash or an oversized move.
+    Waiting,
+    /// The cluster has assigned it to this node.
+    Assigned,
+    /// It sends to this node regardless of the cluster.
+    Local,
+}
+
 /// The admitted series of a target, or of all senders that push. Dropping it releases them.
 pub(super) struct Source {
     series: HashMap<u64, AdmittedSeries>,
@@ -132,8 +143,7 @@ pub(super) struct Source {
     generation: u64,
     /// The scrape interval, if the source is a target.
     interval: Option<u64>,
-    /// Whether the series wait for the source's next owner, after a restart, a crash or an oversized move.
-    pub(super) is_stored: bool,
+    pub(super) placement: Placement,
     /// Whether any series was admitted or rejected. Until then, a staleness marker can only end a series that
     /// was sent before this limit knew the source, such as by a process that has crashed.
     has_decided: bool,
@@ -149,7 +159,7 @@ impl Source {
             plans: HashMap::new(),
             generation: 0,
             interval: None,
-            is_stored: false,
+            placement: Placement::Waiting,
             has_decided: false,
             purge_at: MIN_PURGE_PLANS,
             last_sweep: now,
@@ -169,7 +179,9 @@ impl Source {
         is_enforced: bool,
         now: u64,
     ) -> Option<Rejection> {
-        self.is_stored = false;
+        let is_assigned = batch.slot.is_some_and(|slot| slot.is_assigned);
+        self.placement = if is_assigned { Placement::Assigned } else { Placement::Local };
+
         // The rules of an aggregation share a source, and can have different intervals.
         self.interval = self.interval.max(batch.slot.map(|slot| slot.interval.unsigned_abs()));
         let chunks = batch.layout.chunks();
@@ -223,6 +235,7 @@ impl Source {
         let mut accounts: HashMap<&str, Arc<Account>> = HashMap::new();
         let mut new_hashes: HashSet<u64> = HashSet::new();
         let mut previously_rejected: Vec<(usize, Vec<u16>)> = Vec::new();
+        let peer_series = batch.slot.is_none().then(|| limiter.peer_series.load_full());
         let mut rest: &[f64] = &batch.values;
         for (index, (chunk, plan)) in batch.layout.chunks().iter().zip(plans.iter_mut()).enumerate() {
             let start = batch.len() - rest.len();
@@ -239,7 +252,16 @@ impl Source {
                 if is_report_series(series.metric_name()) {
                     continue;
                 }
+
                 let hash = series.stable_hash();
+                if let Some(peer_series) = &peer_series
+                    && !self.series.contains_key(&hash)
+                    && peer_series.contains(hash)
+                {
+                    // Its sender has switched to this node.
+                    self.adopt(&limiter.accounts.get(value), [hash].into_iter(), now);
+                }
+
                 if let Some(admitted) = self.series.get_mut(&hash) {
                     (admitted.last_seen, admitted.is_stale) = (now, is_stale(values[row]));
                     plan.admitted.push(hash);
@@ -362,10 +384,13 @@ impl Source {
         }
 
         self.has_decided = true;
-
-        // Plans may have rejected these series.
-        self.generation += 1;
+        self.reconsider_rejections();
         self.charge.resize(SERIES_BYTES * self.series.len());
+    }
+
+    /// Invalidates the cached rejections, because those series may have been admitted elsewhere.
+    pub(super) fn reconsider_rejections(&mut self) {
+        self.generation += 1;
     }
 }
 

@@ -72,7 +72,10 @@ fn layout(text: &str) -> Arc<Layout> {
 fn scraped(text: &str) -> Batch {
     let layout = layout(text);
     let values: Vec<f64> = (0..layout.len()).map(|row| row as f64).collect();
-    Batch { slot: Some(Slot::default()), ..Batch::new(TARGET.key, layout, 1000, values) }
+    Batch {
+        slot: Some(Slot { is_assigned: true, ..Slot::default() }),
+        ..Batch::new(TARGET.key, layout, 1000, values)
+    }
 }
 
 #[tokio::test]
@@ -128,8 +131,10 @@ async fn histogram_across_chunks_is_admitted_as_a_whole() {
 async fn only_admitted_series_get_staleness_markers() {
     let harness = Harness::new("max_series = 2");
     harness.send(scraped("a/x"));
-    let markers =
-        Batch { slot: Some(Slot::default()), ..Batch::markers(TARGET.key, layout("a/x b/x"), 2000) };
+    let markers = Batch {
+        slot: Some(Slot { is_assigned: true, ..Slot::default() }),
+        ..Batch::markers(TARGET.key, layout("a/x b/x"), 2000)
+    };
     assert_eq!(harness.send(markers), "a");
     assert_eq!(harness.send(scraped("c/x d/x a/x")), "c a", "a failed scrape does not release its series");
 }
@@ -137,7 +142,10 @@ async fn only_admitted_series_get_staleness_markers() {
 #[tokio::test]
 async fn markers_pass_until_their_source_has_had_samples() {
     let harness = Harness::new("max_series = 1");
-    let markers = Batch { slot: Some(Slot::default()), ..Batch::markers(TARGET.key, layout("a/x b/x"), 500) };
+    let markers = Batch {
+        slot: Some(Slot { is_assigned: true, ..Slot::default() }),
+        ..Batch::markers(TARGET.key, layout("a/x b/x"), 500)
+    };
 
     assert_eq!(harness.send(markers.clone()), "a b");
     assert_eq!(harness.send(scraped("c/x b/x")), "c");
@@ -147,8 +155,10 @@ async fn markers_pass_until_their_source_has_had_samples() {
 #[tokio::test]
 async fn removed_target_releases_its_budget() {
     let limiter = Harness::new("max_series = 2").limiter();
-    let markers =
-        |text: &str| Batch { slot: Some(Slot::default()), ..Batch::markers(TARGET.key, layout(text), 2000) };
+    let markers = |text: &str| Batch {
+        slot: Some(Slot { is_assigned: true, ..Slot::default() }),
+        ..Batch::markers(TARGET.key, layout(text), 2000)
+    };
     let successor = Batch { source: 8, ..scraped("c/x") };
     // A second target with the same key recovers from a failed scrape, and keeps its series.
     let sibling = scraped("b/x");
@@ -271,7 +281,10 @@ fn page(metrics: &[(&str, usize)]) -> Batch {
 
     let layout = Arc::new(builder.finish());
     let values = vec![1.0; layout.len()];
-    Batch { slot: Some(Slot::default()), ..Batch::new(TARGET.key, layout, 1000, values) }
+    Batch {
+        slot: Some(Slot { is_assigned: true, ..Slot::default() }),
+        ..Batch::new(TARGET.key, layout, 1000, values)
+    }
 }
 
 #[tokio::test]
@@ -288,7 +301,10 @@ async fn admitted_series_survive_a_crash_while_others_are_rejected() {
     let mut crashed = Harness::storing_in(directory.path(), "max_series = 1");
     assert_eq!([scraped("a/x"), offender.clone()].map(|batch| crashed.send(batch)), ["a", ""]);
     crashed.limit.maintain().await;
-    crashed.limit.checkpoint().await;
+    crashed.limit.checkpoints.flush().await;
+
+    // The next process crashes before its first checkpoint.
+    drop(Harness::storing_in(directory.path(), "max_series = 1"));
 
     let restarted = Harness::storing_in(directory.path(), "max_series = 1");
     assert_eq!([offender, scraped("a/x")].map(|batch| restarted.send(batch)), ["", "a"]);
@@ -302,11 +318,12 @@ async fn large_source_is_restored_from_pieces_that_fit_a_request() {
     let names: Vec<String> = (0..SERIES).map(|number| format!("m{number}/x")).collect();
     old.limit.receiver.consume(scraped(&names.join(" ")));
 
-    let pieces = old.limiter().pieces(&[TARGET]);
-    assert!(pieces.len() > 1 && pieces.iter().all(|piece| piece.len() <= 2 * limiter::PIECE_BYTES));
+    let records = old.limiter().records(|_, _| true);
+    let pieces = crate::admissions::pieces(&records);
+    assert!(pieces.len() > 1 && pieces.iter().all(|piece| piece.len() <= 2 * crate::admissions::PIECE_BYTES));
 
     let new = Harness::new("max_series = 0");
-    pieces.iter().for_each(|piece| new.limiter().restore(piece).unwrap());
+    records.iter().for_each(|record| new.limiter().restore(record));
     assert_eq!(new.limiter().refresh(1000, 0).series, SERIES as u64);
 }
 
@@ -315,12 +332,36 @@ async fn series_of_a_past_shortage_take_no_budget_after_a_crash() {
     let directory = tempfile::tempdir().unwrap();
     let mut crashed = Harness::storing_in(directory.path(), "max_series = 1");
     assert_eq!(crashed.send(scraped("ended/x")), "ended");
-    crashed.limit.checkpoint().await;
+    crashed.limit.checkpoints.flush().await;
 
     crashed.limiter().import(TARGET, None);
-    crashed.limit.next_checkpoint = Some(Instant::now());
-    crashed.limit.checkpoint().await;
+    crashed.limit.checkpoints.flush().await;
 
     let restarted = Harness::storing_in(directory.path(), "max_series = 1");
     assert_eq!(restarted.send(scraped("current/x")), "current");
+}
+
+#[tokio::test]
+async fn enabling_clustering_keeps_the_admitted_series() {
+    let mut harness = Harness::new("max_series = 1");
+    assert_eq!(harness.send(scraped("a/x")), "a");
+
+    let clustered = decode("max_series = 1\nclustering {\nenabled = true\n}", &harness.to).unwrap();
+    harness.limit.update(&clustered, &harness.setup).unwrap();
+    assert_eq!(harness.send(scraped("b/x a/x")), "a");
+}
+
+#[tokio::test]
+async fn target_that_the_cluster_does_not_assign_is_not_offered_after_a_restart() {
+    let directory = tempfile::tempdir().unwrap();
+    let local = |text: &str| Batch { slot: Some(Slot::default()), ..scraped(text) };
+
+    let mut stopped = Harness::storing_in(directory.path(), "max_series = 2");
+    stopped.send(local("a/x"));
+    stopped.send(Batch { source: 8, ..scraped("b/x") });
+    stopped.limit.checkpoints.close().await;
+
+    let restarted = Harness::storing_in(directory.path(), "max_series = 2");
+    assert_eq!(restarted.limiter().waiting_sources(), [SourceId { key: 8, replica: 0 }]);
+    assert_eq!(restarted.send(local("c/x a/x")), "a");
 }

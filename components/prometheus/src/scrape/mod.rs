@@ -1,6 +1,7 @@
 //! `prometheus.scrape`: scrapes all targets or, in a cluster, those assigned to this node. The `scrape` crate
 //! does the scraping and the cluster assigns ownership. This module connects the two.
 
+mod admissions;
 mod allowance;
 mod arguments;
 mod checks;
@@ -13,7 +14,6 @@ mod local_exporters;
 mod operator_settings;
 mod ownership;
 mod replica;
-mod stored_limits;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -187,7 +187,7 @@ impl Scrape {
         if self.allowance.is_outdated(&self.arguments, setup) {
             self.apply_targets(setup);
         }
-        self.replicas.iter_mut().for_each(Replica::checkpoint_limits);
+        self.replicas.iter_mut().for_each(|replica| replica.checkpoints.tick());
         self.report_health(setup);
     }
 

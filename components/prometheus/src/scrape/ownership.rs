@@ -12,11 +12,12 @@ use model::Labels;
 use model::flow::{Consume, Downstream as _, Samples};
 use model::source_state::SourceId;
 use parking_lot::{Mutex, RwLock};
-use scrape::{EndedTarget, Engine, KeyAlias, KeyHint, SeriesQuery, Slots, Target};
+use scrape::{EndedTarget, Engine, KeyAlias, KeyHint, PendingAdmissions, SeriesQuery, Slots, Target};
 
 use super::Arguments;
 use super::continuation::{self, Continuations};
 use super::identity::{ReplicaClaims, ReplicaKeys};
+use crate::admissions::Fetcher;
 use crate::downstream_state;
 
 /// This node's share of the targets.
@@ -24,6 +25,8 @@ pub(super) struct TargetShare {
     cluster: Option<Cluster>,
     keys: Option<Arc<ReplicaKeys>>,
     continuations: Option<Continuations>,
+    /// `None` outside a cluster.
+    pub(super) fetcher: Option<Fetcher>,
     clock: Clock,
     leases: RwLock<HashMap<u64, Lease>>,
     /// Whether this node scrapes only targets with a lease, rather than all.
@@ -35,6 +38,7 @@ impl TargetShare {
     pub(super) fn new(cluster: Option<Cluster>) -> Self {
         let clock = cluster.as_ref().map_or_else(Clock::system, |cluster| cluster.clock().clone());
         Self {
+            fetcher: cluster.clone().map(Fetcher::new),
             cluster,
             keys: None,
             continuations: None,
@@ -120,6 +124,10 @@ impl Slots for TargetShare {
 
     fn query_series(&self, labels: &Labels, keys: BTreeSet<u64>) -> Option<SeriesQuery> {
         Some(Box::pin(continuation::query_series(self.cluster.clone()?, labels.clone(), keys)))
+    }
+
+    fn pending_admissions(&self, key: u64) -> Option<PendingAdmissions> {
+        Some(Box::pin(self.fetcher.as_ref()?.pending(key)?))
     }
 
     fn network_state(&self, start: tokio::time::Instant, end: tokio::time::Instant) -> scrape::NetworkState {

@@ -18,12 +18,13 @@ use scrape::{
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
+use super::admissions::{self, TargetAdmissions};
 use super::continuation::Continuations;
 use super::handover_order::HandoverOrder;
 use super::identity::{PoolRegistration, ReplicaClaims, ReplicaKeys};
 use super::ownership::{self, TargetShare};
-use super::stored_limits::LimitsFile;
 use super::{Arguments, Sink, job};
+use crate::admissions::{Checkpoints, Recovery, limits_behind};
 use crate::downstream_state;
 
 /// How long a removed component waits for the next event on its keys: 5 s for nodes that still have the
@@ -46,7 +47,9 @@ pub(super) struct Replica {
     registration: Option<Registration>,
     /// The target states that have been logged.
     journal: TargetJournal,
-    limits_file: LimitsFile,
+    pub(super) checkpoints: Checkpoints,
+    /// `None` outside a cluster.
+    _recovery: Option<Recovery>,
 }
 
 /// Returns the number of replicas to run: `replication_factor` if clustered, otherwise 1.
@@ -99,7 +102,10 @@ impl Replica {
             Engine::start(job::config(arguments, setup, assigned, rank)?, deps).map_err(BuildError::new)?;
         let engine = Arc::new(engine);
 
-        let limits_file = LimitsFile::restore(setup, &domain, &engine);
+        let admissions =
+            Arc::new(TargetAdmissions { store: engine.admissions(), share: share.clone(), rank });
+        let checkpoints = Checkpoints::restore(admissions::state_file(setup, &domain), admissions.clone());
+        let recovery = Recovery::start(setup, &domain, admissions);
 
         let source = Arc::new(ReplicaTargets {
             domain: domain.clone(),
@@ -120,7 +126,8 @@ impl Replica {
             handovers: JoinSet::new(),
             registration,
             journal: TargetJournal::default(),
-            limits_file,
+            checkpoints,
+            _recovery: recovery,
         })
     }
 
@@ -174,7 +181,11 @@ impl Replica {
                 // A rescheduled key stays on this node, and so does its state.
                 let state = match start.reason {
                     StartReason::Rescheduled => start.state,
-                    _ => downstream_state::import(&*self.sink, source, start.state),
+                    _ => {
+                        let state = downstream_state::import(&*self.sink, source, start.state);
+                        self.fetch_admissions(source);
+                        state
+                    }
                 };
                 self.engine.own(start.key, start.first_slot, state);
             }
@@ -204,6 +215,17 @@ impl Replica {
             // The node has left the cluster and holds no keys.
             None => self.release_all(),
         }
+    }
+
+    /// Requests the admitted series of an acquired key. Even a handover can lack them, if they did not fit.
+    fn fetch_admissions(&self, source: SourceId) {
+        let Some(fetcher) = &self.share.fetcher else { return };
+
+        let mut limits = limits_behind(&*self.sink);
+        if self.engine.limits_series(source.key) {
+            limits.push(self.domain.clone());
+        }
+        fetcher.fetch(source, limits);
     }
 
     /// Logs changes in the targets' state.
@@ -267,18 +289,16 @@ impl Replica {
         }
     }
 
-    /// Stores the admitted series in the background, if that is due.
-    pub(super) fn checkpoint_limits(&mut self) {
-        self.limits_file.tick(&self.engine);
-    }
-
     /// Stops scraping and cancels scrapes in progress.
     pub(super) async fn stop(mut self, reason: StopReason) {
         self.engine.stop(reason).await;
         // No scrapes are in progress, so the handovers finish without waiting.
         while self.handovers.join_next().await.is_some() {}
 
-        self.limits_file.close(&self.engine, reason).await;
+        match reason {
+            StopReason::Continued => self.checkpoints.close().await,
+            StopReason::Removed => self.checkpoints.discard().await,
+        }
     }
 
     /// Drops all claims and leases. Without clustering, the engine then scrapes all targets.

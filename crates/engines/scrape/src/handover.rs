@@ -7,6 +7,7 @@
 //! Releases that do not know this chunk read it as an empty one, so they still accept the rest of the state.
 //! A chunk of the same form with the symbols [`SAMPLES`] and a decimal number holds [`Handover::samples`].
 //! Another one holds [`Handover::limit`]: [`LIMIT`], then the hour, the count and the hashes in hexadecimal.
+//! The next one has [`LIMIT_HISTORY`], the time of the first admission and 1 if series are rejected.
 
 use std::sync::Arc;
 
@@ -28,6 +29,8 @@ const EXEMPLARS: &str = "exemplars";
 const SAMPLES: &str = "samples";
 /// The first symbol of the chunk that holds the state of the series limits.
 const LIMIT: &str = "limit";
+/// The first symbol of the chunk that holds the fields of that state which 1.0.0 does not have.
+const LIMIT_HISTORY: &str = "history";
 
 /// The state of a target that moves between nodes.
 #[derive(Debug, Clone)]
@@ -92,7 +95,9 @@ impl Handover {
                 out.truncate(start);
                 let mut without_series = Self { live: Arc::default(), ..target.clone() };
                 if let Some(limit) = &mut without_series.limit {
+                    // The next owner fetches the admitted series separately.
                     limit.admitted.clear();
+                    limit.since = None;
                 }
                 fits = without_series.encode_series(&[], &mut out, remaining + 1);
             }
@@ -127,8 +132,8 @@ impl Handover {
 
         let end_limit = out.len() + max;
         let samples = self.samples.filter(|samples| *samples != self.live.len());
-        let extra_chunks =
-            u64::from(!exemplars.is_empty()) + u64::from(samples.is_some()) + u64::from(self.limit.is_some());
+        let limit_chunks = self.limit.as_ref().map_or(0, |limit| 1 + u64::from(limit.since.is_some()));
+        let extra_chunks = u64::from(!exemplars.is_empty()) + u64::from(samples.is_some()) + limit_chunks;
         put_varint(out, self.live.chunks().len() as u64 + extra_chunks);
 
         if let Some(samples) = samples {
@@ -252,13 +257,21 @@ fn encode_limit(limit: &LimitState, out: &mut BytesMut) {
         put_str(out, &format!("{word:x}"));
     }
     put_varint(out, 0);
+
+    if let Some(since) = limit.since {
+        put_varint(out, 3);
+        put_str(out, LIMIT_HISTORY);
+        put_str(out, &since.to_string());
+        put_str(out, if limit.is_exceeded { "1" } else { "0" });
+        put_varint(out, 0);
+    }
 }
 
 fn decode_limit(words: &[&str]) -> Option<LimitState> {
     let mut words = words.iter().map(|word| u64::from_str_radix(word, 16).ok());
     let hour = words.next()??.cast_signed();
     let added = usize::try_from(words.next()??).ok()?;
-    Some(LimitState { hour, added, admitted: words.collect::<Option<_>>()? })
+    Some(LimitState { hour, added, admitted: words.collect::<Option<_>>()?, ..LimitState::default() })
 }
 
 fn decode_exemplar(text: &str) -> Result<SentExemplar, HandoverError> {
@@ -293,6 +306,10 @@ fn decode_chunk(
     }
     if let (0, [LIMIT, words @ ..]) = (series, &symbols[..]) {
         target.limit = Some(decode_limit(words).ok_or(HandoverError("malformed series limit state"))?);
+    }
+    if let (0, [LIMIT_HISTORY, since, is_exceeded], Some(limit)) = (series, &symbols[..], &mut target.limit) {
+        limit.since = Some(since.parse().map_err(|_| HandoverError("malformed series limit history"))?);
+        limit.is_exceeded = *is_exceeded == "1";
     }
 
     for _ in 0..series {
@@ -434,7 +451,13 @@ mod tests {
 
     #[test]
     fn limit_state_round_trips() {
-        let limit = Some(LimitState { hour: 490_000, added: 7, admitted: vec![0, u64::MAX] });
+        let limit = Some(LimitState {
+            hour: 490_000,
+            added: 7,
+            admitted: vec![0, u64::MAX],
+            since: Some(5),
+            is_exceeded: true,
+        });
         let targets = [Handover { limit: limit.clone(), ..handover(1, 3) }];
         let decoded = Handover::decode(&Handover::encode(&targets, 10_000).unwrap()).unwrap();
         assert_eq!(summarize(&decoded), summarize(&targets));

@@ -21,8 +21,6 @@ pub struct Inventory {
     exposed: Option<Arc<Layout>>,
     /// `up` and the other generated series.
     report: Option<Arc<Layout>>,
-    /// The series of the last successful scrape, if a series limit rejected others.
-    pub(crate) contested: Option<Arc<Layout>>,
     churn: Vec<Churn>,
 }
 

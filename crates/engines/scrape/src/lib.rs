@@ -82,8 +82,8 @@ pub use address::{redact_label, redact_labels, redact_value, redacted_url, url};
 pub use config::{Config, ConfigError, DEFAULT_MAX_BODY_SIZE, ScrapeLimits};
 pub use continuation::{EndedTarget, ScrapedSeries};
 pub use engine::{
-    Dependencies, DropReason, DroppedTarget, Engine, JobOverview, Ownership, ReleasedState, StopReason,
-    SyncResult,
+    AdmissionRecord, AdmissionStore, Dependencies, DropReason, DroppedTarget, Engine, JobOverview, Ownership,
+    ReleasedState, StopReason, SyncResult,
 };
 pub use fetch::FailureKind;
 pub use handover::{Handover, HandoverError};
@@ -93,5 +93,7 @@ pub use key::{KeyAlias, KeyHint, KeyLabels};
 pub use metrics::{Metrics, Summaries};
 pub use protocol::{ContentTypeError, Escaping, ScrapeProtocol, UnknownProtocol};
 pub use registry::{LocalTargets, PoolTargets, Registration, TargetRegistry, TargetSource};
-pub use slots::{Clock, NetworkState, SeriesQuery, SlotNumber, Slots, StandaloneSlots, SystemClock};
+pub use slots::{
+    Clock, NetworkState, PendingAdmissions, SeriesQuery, SlotNumber, Slots, StandaloneSlots, SystemClock,
+};
 pub use target::{Health, Target, TargetError, TargetStatus};

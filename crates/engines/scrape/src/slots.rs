@@ -73,7 +73,17 @@ pub trait Slots: Send + Sync {
         let _ = (labels, keys);
         None
     }
+
+    /// Returns a future that the first scrape of a key waits for, while its admitted series are being fetched
+    /// from other nodes.
+    fn pending_admissions(&self, key: u64) -> Option<PendingAdmissions> {
+        let _ = key;
+        None
+    }
 }
+
+/// The result of [`Slots::pending_admissions`].
+pub type PendingAdmissions = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 /// A running [`Slots::query_series`].
 pub type SeriesQuery = Pin<Box<dyn Future<Output = ScrapedSeries> + Send>>;

@@ -8,8 +8,6 @@ use model::{Batch, LayoutBuilder, Slot};
 
 use super::*;
 use crate::limit::Limit;
-use crate::scrape::stored_limits;
-use crate::state_file::StateFile;
 
 const TARGETS: usize = 8;
 /// Enough for two series of every target, and for a third series of half of them.
@@ -43,6 +41,12 @@ async fn changing_target(body: Arc<Mutex<&'static str>>) -> String {
 /// Runs both components on a node, and returns the queue behind them.
 fn start_pipeline(cluster: &Cluster, address: &str) -> MockQueue {
     let (input, queue) = start_limit(cluster, BUDGET);
+    start_scrape(cluster, address, &input);
+    queue
+}
+
+/// Runs `prometheus.scrape` with a limit of three series for each target.
+fn start_scrape(cluster: &Cluster, address: &str, to: &MetricsReceiver) {
     let make_target = |number: usize| {
         let id = number.to_string();
         let labels =
@@ -50,9 +54,8 @@ fn start_pipeline(cluster: &Cluster, address: &str) -> MockQueue {
         Target(labels.into_iter().collect())
     };
     let targets: Vec<Target> = (0..TARGETS).map(make_target).collect();
-    let arguments = with_long_interval(arguments_with(address, &input, "series_limit = 3"));
+    let arguments = with_long_interval(arguments_with(address, to, "series_limit = 3"));
     drop(spawn_component(cluster, Arguments { targets: targets.into(), ..arguments }, |_| {}));
-    queue
 }
 
 /// Returns the exposed series of which the queues have samples.
@@ -129,8 +132,47 @@ fn scrape_of(key: u64, ids: impl Iterator<Item = usize>) -> Batch {
     let values: Vec<f64> = vec![1.0; layout.len()];
 
     // Rejected series count as demand for two intervals. Without demand, a node never gets the whole budget.
-    let slot = Slot { interval: 15_000, ..Slot::default() };
+    let slot = Slot { interval: 15_000, is_assigned: true, ..Slot::default() };
     Batch { slot: Some(slot), ..Batch::new(key, layout, 1000, values) }
+}
+
+async fn three_nodes(network: &Network) -> [Cluster; 3] {
+    let nodes = [("a", 1), ("b", 2), ("c", 3)]
+        .map(|(name, octet)| cluster_node(network, name, octet, &["10.0.0.1:1"]));
+
+    wait_until(|| nodes.iter().all(|node| node.peers().len() == 3)).await;
+    nodes
+}
+
+/// Crashes one of [`three_nodes`]. Its tasks keep running, so it must not be able to connect either.
+fn crash(network: &Network, index: u8) {
+    let addr = |index: u8| format!("10.0.0.{}:1", index % 3 + 1).parse().unwrap();
+    (1..3).for_each(|offset| network.refuse(addr(index), addr(index + offset)));
+}
+
+/// Waits until `holder` has a backup of all targets of `owner`, for both limits.
+async fn wait_for_backups(owner: &Cluster, holder: &Cluster) {
+    let has_record = async |name: &str, key: u64| {
+        let id: Vec<u8> = key.to_be_bytes().into_iter().chain([0; 4]).collect();
+        let response = holder.request(holder.node_name(), &format!("limit.fetch {name}"), id.into()).await;
+        !response.unwrap().is_empty()
+    };
+
+    let waiting = async {
+        loop {
+            let mut is_complete = true;
+            for held in owner.owners().await.iter().filter(|key| key.since_ms.is_some()) {
+                is_complete &= has_record("prometheus.scrape.x", held.key).await;
+                is_complete &= has_record("prometheus.limit.x", held.key).await;
+            }
+
+            if is_complete {
+                return;
+            }
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(60), waiting).await.expect("timed out waiting for the backups");
 }
 
 /// How a target loses its owner.
@@ -147,9 +189,7 @@ async fn assert_admission_survives(event: Move) {
     const SOURCE: SourceId = SourceId { key: 1, replica: 0 };
 
     let network = Network::new();
-    let nodes = [("a", 1), ("b", 2), ("c", 3)]
-        .map(|(name, octet)| cluster_node(&network, name, octet, &["10.0.0.1:1"]));
-    wait_until(|| nodes.iter().all(|node| node.peers().len() == 3)).await;
+    let nodes = three_nodes(&network).await;
 
     let limits = nodes.each_ref().map(|node| start_limit(node, 10));
     let old_index = match event {
@@ -177,9 +217,7 @@ async fn assert_admission_survives(event: Move) {
 
     match event {
         Move::CrashOf(index) => {
-            // The node's tasks keep running, so it must not be able to connect either.
-            let addr = |index: u8| format!("10.0.0.{}:1", index % 3 + 1).parse().unwrap();
-            (1..3).for_each(|offset| network.refuse(addr(index), addr(index + offset)));
+            crash(&network, index);
             wait_until(|| nodes[(old_index + 2) % 3].peers().len() == 2).await;
         }
         Move::Oversized => assert!(source_state::export(old_input, SOURCE, 50, 0).is_empty()),
@@ -209,6 +247,94 @@ async fn oversized_handover_changes_no_admitted_series() {
 }
 
 #[tokio::test]
+async fn new_owners_of_a_crashed_nodes_targets_admit_the_same_series_in_their_first_scrape() {
+    let body = Arc::new(Mutex::new("m{id=\"a\"} 1\nm{id=\"b\"} 1\nm{id=\"c\"} 1\n"));
+    let address = changing_target(body.clone()).await;
+
+    let network = Network::new();
+    let nodes = three_nodes(&network).await;
+    let queues = nodes.each_ref().map(|node| {
+        let (input, queue) = start_limit(node, 3 * TARGETS);
+        start_scrape(node, &address, &input);
+        queue
+    });
+
+    wait_until(|| forwarded(&queues.each_ref()).len() == 3 * TARGETS).await;
+    let admitted = forwarded(&queues.each_ref());
+
+    // The placement can still change, so the node is chosen by the latest scrapes.
+    queues.iter().for_each(|queue| drop(queue.take()));
+    wait_until(|| forwarded(&queues.each_ref()) == admitted).await;
+    let index = (0..3).max_by_key(|index| forwarded(&[&queues[*index]]).len()).unwrap();
+
+    wait_for_backups(&nodes[index], &nodes[(index + 1) % 3]).await;
+
+    crash(&network, index as u8);
+    *body.lock() = "m{id=\"x\"} 1\nm{id=\"y\"} 1\nm{id=\"a\"} 1\nm{id=\"b\"} 1\nm{id=\"c\"} 1\n";
+
+    let survivors = [&queues[(index + 1) % 3], &queues[(index + 2) % 3]];
+    survivors.iter().for_each(|queue| drop(queue.take()));
+    wait_until(|| forwarded(&survivors).len() >= admitted.len()).await;
+    assert_eq!(forwarded(&survivors), admitted);
+
+    // All values are 1, so no successful scrape may have lost a sample.
+    let batches: Vec<Batch> = survivors.iter().flat_map(|queue| queue.batches()).collect();
+    let count = |name: &str| {
+        let samples = batches.iter().flat_map(Batch::iter);
+        samples.filter(|(series, _, value)| series.metric_name() == name && *value == 1.0).count()
+    };
+    assert_eq!(count("m"), 3 * count("up"));
+}
+
+/// Fills the budget with the pushed series of one sender, which then switches to another node.
+async fn assert_pushed_series_follow_their_sender(event: Option<Move>) {
+    let pushed = |batch: Batch| Batch { slot: None, ..batch };
+
+    let network = Network::new();
+    let nodes = three_nodes(&network).await;
+    let [(old_input, old_queue), _holder, (new_input, new_queue)] =
+        nodes.each_ref().map(|node| start_limit(node, 10));
+
+    let original = pushed(scrape_of(1, 0..10));
+    wait_until(|| {
+        old_input.consume(original.clone());
+        forwarded(&[&old_queue]).len() == 10
+    })
+    .await;
+
+    let offender = pushed(scrape_of(2, 100..120));
+    let run_offender = async |seconds: u64| {
+        for _ in 0..10 * seconds {
+            new_input.consume(offender.clone());
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+    };
+    run_offender(5).await;
+
+    if let Some(Move::CrashOf(index)) = event {
+        crash(&network, index);
+        wait_until(|| nodes[2].peers().len() == 2).await;
+
+        // The copy of the lost node expires in this time.
+        run_offender(60).await;
+    }
+
+    new_input.consume(pushed(scrape_of(1, (0..20).rev())));
+    run_offender(5).await;
+    assert_eq!(forwarded(&[&new_queue]), forwarded(&[&old_queue]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn pushed_series_pass_at_once_on_another_node() {
+    assert_pushed_series_follow_their_sender(None).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn pushed_series_of_a_crashed_node_keep_their_budget() {
+    assert_pushed_series_follow_their_sender(Some(Move::CrashOf(0))).await;
+}
+
+#[tokio::test]
 async fn series_limit_keeps_its_series_through_a_crash() {
     let body = Arc::new(Mutex::new("m{id=\"a\"} 1\n"));
     let address = changing_target(body.clone()).await;
@@ -217,43 +343,19 @@ async fn series_limit_keeps_its_series_through_a_crash() {
         let arguments = arguments_with(&address, &receiver(queue.clone()), "series_limit = 1");
         let setup = Setup::detached("prometheus.scrape.x", storage, Services::default());
         let (scrape, _) = Scrape::build(with_long_interval(arguments), &setup).unwrap();
-        (scrape, setup, queue)
+        (scrape, queue)
     };
 
     let storage = tempfile::tempdir().unwrap();
-    let (mut crashed, setup, before) = start(storage.path());
+    let (mut crashed, before) = start(storage.path());
     wait_until(|| !forwarded(&[&before]).is_empty()).await;
+    wait_until(|| !crashed.replicas[0].engine.admissions().is_empty()).await;
 
-    *body.lock() = "m{id=\"x\"} 1\nm{id=\"a\"} 1\n";
-    let is_stored = || {
-        let mut files = std::fs::read_dir(setup.data_path()).into_iter().flatten().flatten();
-        // The header, one hash and the checksum.
-        files.any(|file| file.metadata().unwrap().len() == 6 * 8)
-    };
-    wait_until(|| {
-        crashed.tick(&setup);
-        is_stored()
-    })
-    .await;
+    crashed.replicas[0].checkpoints.flush().await;
     drop(crashed);
+    *body.lock() = "m{id=\"x\"} 1\nm{id=\"a\"} 1\n";
 
-    let (_restarted, _, after) = start(storage.path());
+    let (_restarted, after) = start(storage.path());
     wait_until(|| !forwarded(&[&after]).is_empty()).await;
     assert_eq!(forwarded(&[&after]), forwarded(&[&before]));
-}
-
-#[tokio::test]
-async fn checkpoint_is_deleted_when_no_target_exceeds_a_limit() {
-    let address = changing_target(Arc::new(Mutex::new("m 1\n"))).await;
-    let arguments = arguments_with(&address, &receiver(MockQueue::default()), "series_limit = 1");
-    let storage = tempfile::tempdir().unwrap();
-    let setup = Setup::detached("prometheus.scrape.x", storage.path(), Services::default());
-    let (scrape, _) = Scrape::build(with_long_interval(arguments), &setup).unwrap();
-
-    let file = StateFile::new(storage.path(), "checkpoint");
-    file.save(b"series of a past shortage".to_vec()).await;
-    assert!(file.modified().is_some());
-
-    stored_limits::checkpoint(file.clone(), scrape.replicas[0].engine.clone()).await;
-    assert!(file.modified().is_none());
 }

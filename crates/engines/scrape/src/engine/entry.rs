@@ -13,12 +13,13 @@ use tokio::time::Instant;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::engine::Ownership;
+use crate::engine::admissions::Snapshot;
 use crate::engine::ids::{ClaimKey, Generation, TargetId};
 use crate::engine::job::Job;
 use crate::failure_reason::FailureSeries;
 use crate::fetch::{RequestParts, Transport};
 use crate::handover::Handover;
-use crate::series::{NEVER, ReportOptions, ReportSeries, Rules, TargetSeries, claim_size};
+use crate::series::{LimitState, NEVER, ReportOptions, ReportSeries, Rules, TargetSeries, claim_size};
 use crate::slots::{SlotNumber, Slots, Timetable};
 use crate::target::Target;
 
@@ -130,6 +131,11 @@ impl ScheduleEntry {
             return Vec::new();
         }
 
+        // The series stay admitted while the target yields.
+        if let Some(limit) = &mut handover.limit {
+            limit.admitted.extend(handover.live.iter().map(|series| series.stable_hash()));
+        }
+
         handover.last_timestamp = now.max(handover.last_timestamp.saturating_add(1));
         let mut markers = vec![Batch::markers(
             self.target.key,
@@ -140,16 +146,20 @@ impl ScheduleEntry {
         markers
     }
 
-    /// Returns the admitted series, if the target has a series limit.
-    pub(super) fn limit_state(&self) -> Option<crate::series::LimitState> {
-        let handover = match &self.scrape_state {
-            Some(state) if state.series.rules().limits_series() => &state.handover(),
-            _ => self.handover.as_deref()?,
-        };
+    /// Returns the admitted series, if the target has a series limit and has had a successful scrape.
+    pub(super) fn admissions(&self) -> Option<Snapshot> {
+        if let Some(scrape_state) = &self.scrape_state {
+            return scrape_state.admissions();
+        }
 
-        let mut state = handover.limit.clone()?;
-        state.admitted.extend(handover.live.iter().map(|series| series.stable_hash()));
-        Some(state)
+        let handover = self.handover.as_deref()?;
+        let state = handover.limit.clone().filter(|state| state.since.is_some())?;
+        Some(Snapshot {
+            key: ClaimKey::of(&self.target),
+            changed_at: handover.last_timestamp,
+            layout: handover.live.clone(),
+            state,
+        })
     }
 
     /// Returns whether the target has no local scrape state.
@@ -306,19 +316,7 @@ impl ScrapeState {
         if same_target && (same_job || self.job.config.preserves_series_state(&job.config)) {
             self.series.set_rules(rules(target, job));
         } else {
-            let mut chunks = self.series.live().chunks().to_vec();
-            let mut series = target_series(target, job);
-            let report = report(target, job);
-            chunks.extend(self.report.removed_in(&report));
-
-            series.inherit(Arc::new(Layout::new(chunks)), self.last_timestamp);
-            series.inherit_exemplars(self.series.sent_exemplars(), None);
-            if series.rules().limits_series() {
-                series.inherit_limit_state(self.series.limit_state());
-            }
-            series.claim = std::mem::take(&mut self.series.claim);
-            self.series = series;
-            self.report = report;
+            self.rebuild_series(target, job);
         }
 
         self.failure = None;
@@ -327,6 +325,50 @@ impl ScrapeState {
         self.interval_length = None;
         self.target = target.clone();
         self.job = job.clone();
+    }
+
+    /// Replaces the series state with one that has only inherited its series, as after a handover.
+    fn rebuild_series(&mut self, target: &Target, job: &Job) {
+        let mut chunks = self.series.live().chunks().to_vec();
+        let mut series = target_series(target, job);
+        let report = report(target, job);
+        chunks.extend(self.report.removed_in(&report));
+
+        series.inherit(Arc::new(Layout::new(chunks)), self.last_timestamp);
+        series.inherit_exemplars(self.series.sent_exemplars(), None);
+        if series.rules().limits_series() {
+            // Series that new rules have renamed must not wait for the places of their old names.
+            series.inherit_limit_state(LimitState { is_exceeded: false, ..self.series.limit_state() });
+        }
+
+        series.claim = std::mem::take(&mut self.series.claim);
+        self.series = series;
+        self.report = report;
+    }
+
+    /// Continues from stored admissions, unless the target's own ones are at least as old.
+    pub(super) fn restore_admissions(&mut self, state: LimitState) {
+        if !self.series.is_preceded_by(&state) {
+            return;
+        }
+
+        // The series of the layout always pass, but they may have taken the places of the stored ones.
+        if !self.series.layout().is_empty() {
+            self.rebuild_series(&self.target.clone(), &self.job.clone());
+        }
+        self.series.restore_limit_state(state);
+    }
+
+    /// See [`ScheduleEntry::admissions`].
+    pub(super) fn admissions(&self) -> Option<Snapshot> {
+        let state = self.series.limit_state_beyond_layout().filter(|state| state.since.is_some())?;
+
+        Some(Snapshot {
+            key: ClaimKey::of(&self.target),
+            changed_at: self.last_timestamp,
+            layout: self.series.layout().clone(),
+            state,
+        })
     }
 
     /// Forgets timestamps from `now` on, which were taken from a clock that has since been corrected.

@@ -4,6 +4,7 @@
 //! therefore costs only its state and a heap entry, and a target that another node scrapes costs only its
 //! labels.
 
+mod admissions;
 mod candidates;
 mod deferred;
 mod driver;
@@ -21,7 +22,6 @@ mod release;
 mod schedule;
 mod set;
 mod statuses;
-mod stored_limits;
 mod target_list;
 mod task;
 #[cfg(test)]
@@ -49,6 +49,7 @@ use crate::pool::BufferPool;
 use crate::slots::SlotNumber;
 use crate::slots::{Clock, Slots};
 use crate::target::{Health, Target, TargetError};
+pub use admissions::{AdmissionRecord, AdmissionStore};
 use deferred::DeferredFailures;
 use driver::Driver;
 use ids::ClaimKey;
@@ -177,7 +178,7 @@ struct Shared {
     pool: &'static BufferPool,
     inbox: Inbox,
     deferred: DeferredFailures,
-    stored_limits: stored_limits::StoredLimits,
+    admissions: Arc<AdmissionStore>,
     /// Cancels the running scrapes.
     cancel: CancellationToken,
     /// Locked after `current`.
@@ -228,7 +229,7 @@ impl Engine {
             deps,
             pool: BufferPool::shared(),
             inbox: Inbox::default(),
-            stored_limits: <_>::default(),
+            admissions: Arc::default(),
             deferred: DeferredFailures::default(),
             cancel: CancellationToken::new(),
             statuses: StatusCache::default(),
@@ -355,6 +356,21 @@ impl Engine {
     #[must_use]
     pub fn longest_timeout(&self) -> Duration {
         self.shared.current.lock().longest_timeout
+    }
+
+    /// Returns the admitted series. Restore those of a previous process before setting the targets.
+    #[must_use]
+    pub fn admissions(&self) -> Arc<AdmissionStore> {
+        self.shared.admissions.clone()
+    }
+
+    /// Returns whether a target of this key can have a series limit.
+    #[must_use]
+    pub fn limits_series(&self, key: u64) -> bool {
+        let current = self.shared.current.lock();
+        let has_own_limit = current.targets.of_key(key).iter().any(|target| target.series_limit > 0);
+
+        has_own_limit || current.job.rules.limits_series()
     }
 
     /// The targets in key order.

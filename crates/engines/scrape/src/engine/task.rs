@@ -69,6 +69,8 @@ impl ScrapeTask {
     /// Runs the scrape and returns the target's state. If the engine stops meanwhile, the scrape produces no
     /// output.
     pub(super) async fn run(mut self) -> Box<ScrapeState> {
+        self.restore_admissions().await;
+
         let start = Instant::now();
         let shared = self.shared.clone();
         let outcome = tokio::select! {
@@ -92,6 +94,22 @@ impl ScrapeTask {
         self.scrape_state.last_timestamp = self.timestamp;
         self.publish(outcome, start, previous_scrape).await;
         self.scrape_state
+    }
+
+    /// Continues from the series that another node or process has admitted. Without them, the limits of this
+    /// scrape and of later components would reject known series.
+    async fn restore_admissions(&mut self) {
+        if self.scrape_state.last_start.is_none()
+            && let Some(pending) = self.shared.deps.slots.pending_admissions(self.scrape_state.target.key)
+        {
+            self.shared.cancel.run_until_cancelled(pending).await;
+        }
+
+        if self.scrape_state.series.rules().limits_series()
+            && let Some(state) = self.shared.admissions.take(self.scrape_state.target.id)
+        {
+            self.scrape_state.restore_admissions(state);
+        }
     }
 
     async fn scrape(&mut self) -> FetchOutcome {
@@ -184,7 +202,7 @@ impl ScrapeTask {
         }
 
         // This comes first, so that one of two siblings that fail at once ends their shared series.
-        self.update_inventory(error.is_none(), &counts, churn);
+        self.update_inventory(error.is_none(), churn);
         let siblings = self.find_siblings(&batches, error.as_ref());
         if !siblings.is_empty() {
             batches =
@@ -280,7 +298,7 @@ impl ScrapeTask {
         report.batch(self.timestamp, &values)
     }
 
-    fn update_inventory(&mut self, is_up: bool, counts: &SampleCounts, mut churn: Vec<(Box<str>, u64)>) {
+    fn update_inventory(&mut self, is_up: bool, mut churn: Vec<(Box<str>, u64)>) {
         let is_new = is_up && std::mem::take(&mut self.scrape_state.is_new);
         let ScrapeState { target, series, report, .. } = &*self.scrape_state;
         if is_new {
@@ -293,10 +311,6 @@ impl ScrapeTask {
             let inventory = Arc::make_mut(status.inventory.get_or_insert_default());
             inventory.set_series(is_up.then(|| series.layout().clone()), Some(report.layout().clone()));
             inventory.record_churn(self.timestamp, churn);
-
-            if is_up {
-                inventory.contested = (counts.limited > 0).then(|| series.layout().clone());
-            }
         }
     }
 

@@ -307,6 +307,7 @@ impl Driver {
 
         self.shared.deps.metrics.owned.dec();
         self.owned.count -= 1;
+        self.shared.admissions.publish(id, None);
         entry.target.status.lock().disown();
         self.shared.statuses.invalidate(entry.target.key);
         if entry.has_no_series() {
@@ -387,8 +388,13 @@ impl Driver {
 
         let now = self.now();
         for id in targets.iter().map(|target| target.id) {
-            let markers = self.entries.get_mut(&id).map(|entry| entry.claim_inherited(now, &self.job));
-            if let Some(markers) = markers.filter(|markers| !markers.is_empty()) {
+            let Some(entry) = self.entries.get_mut(&id) else { continue };
+            if entry.is_fresh() {
+                self.shared.admissions.publish(id, entry.admissions());
+            }
+
+            let markers = entry.claim_inherited(now, &self.job);
+            if !markers.is_empty() {
                 forward_batches(&self.shared, markers);
             }
             self.start_scraping(id, Some(first_slot));
@@ -441,6 +447,7 @@ impl Driver {
     fn stop_scraping(&mut self, id: TargetId) -> bool {
         let Some(entry) = self.entries.get_mut(&id).filter(|entry| entry.owned) else { return false };
         entry.reset();
+        self.shared.admissions.park(id);
         entry.target.status.lock().disown();
         self.shared.statuses.invalidate(entry.target.key);
         self.shared.deps.metrics.owned.dec();
@@ -541,9 +548,6 @@ impl Driver {
         }
 
         let mut scrape_state = entry.take_scrape_state(&self.job);
-        if let Some(state) = self.shared.stored_limits.take(entry.target.id) {
-            scrape_state.series.restore_limit_state(state);
-        }
         scrape_state.is_new |= self.new_targets.take(id, now);
         let nominal = entry.timetable.slot_start_ms(slot);
         let tolerance = TOLERANCE_MS.min(entry.timetable.interval_ms() / TOLERANCE_DIVISOR);
@@ -583,6 +587,9 @@ impl Driver {
 
         if self.releases.contains(key) {
             self.shared.deferred.flush(&self.shared, key);
+            if let Some(admissions) = scrape_state.as_deref().and_then(ScrapeState::admissions) {
+                self.shared.admissions.add_waiting(id, admissions);
+            }
         } else if self.entries.get(&id).is_none_or(|entry| !entry.owned && entry.leaving.is_none()) {
             self.shared.deferred.discard(&self.shared, key);
         }
@@ -606,6 +613,10 @@ impl Driver {
         if let Some(scrape_state) = scrape_state {
             entry.store_scrape_state(scrape_state);
         }
+        if entry.owned {
+            self.shared.admissions.publish(id, entry.admissions());
+        }
+
         let delayed_slot = entry.delayed_slot.take();
         if entry.leaving.is_some_and(|pending_stale| pending_stale.due <= now) {
             // Its staleness markers became due during the scrape.
@@ -630,12 +641,6 @@ impl Driver {
     fn finish(mut self) {
         self.shared.inbox.close();
         self.shared.deferred.flush_all(&self.shared);
-
-        let stored = &self.shared.stored_limits;
-        let limits = self.entries.values().filter_map(|entry| {
-            Some((entry.target.id, entry.limit_state().or_else(|| stored.take(entry.target.id))?))
-        });
-        stored.replace(limits.collect());
 
         if self.stopping == Some(StopReason::Removed) {
             // No target of this job continues any series.

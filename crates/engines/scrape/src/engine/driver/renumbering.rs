@@ -64,6 +64,9 @@ impl Driver {
             self.schedule.add(entry.leaving.map_or(next_slot, |leaving| leaving.due), new, generation);
         }
 
+        // The next scrape publishes its admissions under the new ID.
+        self.shared.admissions.publish(old, None);
+
         self.leaving.renumber(ClaimKey::of(&entry.target), old, new);
         self.entries.insert(new, entry);
     }

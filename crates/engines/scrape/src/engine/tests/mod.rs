@@ -1,5 +1,6 @@
 //! Engine tests in virtual time with in-memory HTTP, and a few tests over real sockets.
 
+mod admissions;
 mod clock;
 mod equal_labels;
 mod failure_reason;

@@ -43,6 +43,11 @@ pub struct LimitState {
     pub(crate) added: usize,
     /// The hashes of admitted series that are not live, such as those with explicit timestamps.
     pub(crate) admitted: Vec<u64>,
+    /// When the target's first series were admitted, in milliseconds since the epoch. It is `None` if the
+    /// admitted series are unknown. If two nodes have admitted series independently, the earlier ones apply.
+    pub(crate) since: Option<i64>,
+    /// Whether the last scrape rejected series.
+    pub(crate) is_exceeded: bool,
 }
 
 /// The state of a target's series limits. The admitted series are those of its layout.
@@ -50,6 +55,8 @@ pub struct LimitState {
 pub(super) struct Limiter {
     hour: i64,
     added: usize,
+    /// See [`LimitState::since`].
+    since: Option<i64>,
     /// The hashes of the series that a predecessor admitted, until the first scrape with series.
     inherited: HashSet<u64>,
     /// Whether the target has its initial series, which are exempt from the hourly limit.
@@ -139,9 +146,14 @@ impl Appender<'_> {
         let rules = &*self.target.rules;
         let new_series = &self.columns.new_series;
         let hash_of = |number: &u32| new_series.series(*number).stable_hash();
-        let (mut continued, mut candidates): (Vec<u32>, Vec<u32>) = (0..is_excluded.len() as u32)
+        let (continued, candidates): (Vec<u32>, Vec<u32>) = (0..is_excluded.len() as u32)
             .filter(|number| !is_excluded[*number as usize])
             .partition(|number| limiter.was_admitted(hash_of(number)));
+
+        // If no inherited series continues, the rules have probably changed, and none will return.
+        if self.rows == 0 && !limiter.inherited.is_empty() && continued.is_empty() {
+            limiter.was_exceeded = false;
+        }
 
         limiter
             .absent
@@ -150,23 +162,26 @@ impl Appender<'_> {
             limiter.absent.remove(&hash_of(number));
         }
 
-        if rules.series_limit > 0 && self.seen + continued.len() > rules.series_limit {
-            // The limit was lowered or their places are taken, so they are admitted again.
-            candidates.append(&mut continued);
-            candidates.sort_unstable();
-        }
         limiter.is_initialized |= !continued.is_empty();
 
+        let places = remaining(rules.series_limit, self.seen);
         let reserved = limiter.reserved(self.rows - self.seen, self.timestamp);
         let capacity = limiter.capacity(rules, self.seen + continued.len() + reserved, self.timestamp);
-        let rejected = self.select_rejected(&candidates, capacity);
+
+        let mut rejected = self.select_rejected(&candidates, capacity);
+        let added = candidates.len() - rejected.len();
+
+        // The limit was lowered or their places are taken. No new series fits then.
+        if continued.len() > places {
+            rejected.extend(self.select_rejected(&continued, places));
+        }
 
         let Some(limiter) = self.target.limiter.as_deref_mut() else { return };
         for number in &rejected {
             is_excluded[*number as usize] = true;
             limiter.offender.count(self.columns.new_series.series(*number).metric_name());
         }
-        limiter.record_added(candidates.len() - rejected.len(), self.timestamp);
+        limiter.record_added(added, self.timestamp);
         self.counts.limited += rejected.len();
     }
 
@@ -235,6 +250,7 @@ impl Appender<'_> {
     pub(super) fn record_absent_series(&mut self) {
         let Some(limiter) = self.target.limiter.as_deref_mut() else { return };
         limiter.offender.lead = 0;
+        limiter.since.get_or_insert(self.timestamp);
         limiter.was_exceeded = self.counts.limited > 0;
         limiter.absent.retain(|_, since| self.timestamp - *since < HOUR_MS);
         if self.seen == self.rows {
@@ -270,27 +286,53 @@ impl TargetSeries {
     pub fn limit_state(&self) -> LimitState {
         let not_live =
             self.layout.iter().enumerate().filter(|(row, _)| !self.alive || !self.is_tracked(*row));
-        let mut admitted: Vec<u64> = not_live.map(|(_, series)| series.stable_hash()).collect();
-        let Some(limiter) = &self.limiter else { return LimitState { admitted, ..LimitState::default() } };
-        admitted.extend(limiter.inherited.iter().chain(limiter.absent.keys()));
-        LimitState { hour: limiter.hour, added: limiter.added, admitted }
+
+        let mut state = self.limit_state_beyond_layout().unwrap_or_default();
+        state.admitted.extend(not_live.map(|(_, series)| series.stable_hash()));
+        state
+    }
+
+    /// Returns the state that a successor needs in addition to [`TargetSeries::layout`], if there is a limit.
+    pub(crate) fn limit_state_beyond_layout(&self) -> Option<LimitState> {
+        let limiter = self.limiter.as_deref()?;
+
+        Some(LimitState {
+            hour: limiter.hour,
+            added: limiter.added,
+            admitted: limiter.inherited.iter().chain(limiter.absent.keys()).copied().collect(),
+            since: limiter.since,
+            is_exceeded: limiter.was_exceeded,
+        })
     }
 
     /// Continues from the [`TargetSeries::limit_state`] of a predecessor.
     pub fn inherit_limit_state(&mut self, state: LimitState) {
-        if let Some(limiter) = &mut self.limiter {
-            limiter.hour = state.hour;
-            limiter.added = state.added;
-            limiter.inherited.extend(state.admitted);
-        }
+        let Some(limiter) = &mut self.limiter else { return };
+
+        (limiter.hour, limiter.added) = (limiter.hour, limiter.added).max((state.hour, state.added));
+        limiter.since = state.since;
+        limiter.was_exceeded = state.is_exceeded;
+        limiter.inherited.extend(state.admitted);
     }
 
-    /// Continues from the state that a previous process has stored, unless a handover has provided series.
+    /// Returns whether the target has admitted its series, if any, without knowing those of `state`.
+    pub(crate) fn is_preceded_by(&self, state: &LimitState) -> bool {
+        let Some(limiter) = &self.limiter else { return false };
+
+        limiter.since.is_none_or(|own| state.since.is_some_and(|other| other < own))
+    }
+
+    /// Gives the series of a preceding state their places. The layout must be empty.
     pub(crate) fn restore_limit_state(&mut self, state: LimitState) {
-        // The handover is more recent, and both sets together can exceed the limit, which would void them.
-        if self.limiter.as_ref().is_some_and(|limiter| limiter.inherited.is_empty()) {
-            self.inherit_limit_state(state);
+        let Some(limiter) = &mut self.limiter else { return };
+
+        // The inherited series stay admitted only if they cannot displace any.
+        let restored: HashSet<u64> = state.admitted.iter().copied().collect();
+        if restored.union(&limiter.inherited).count() > remaining(self.rules.series_limit, 0) {
+            limiter.inherited.clear();
         }
+
+        self.inherit_limit_state(state);
     }
 }
 

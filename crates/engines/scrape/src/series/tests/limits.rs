@@ -156,22 +156,42 @@ fn lowered_limit_ends_the_series_of_the_large_metric() {
 }
 
 #[test]
-fn stored_series_apply_only_without_a_handover() {
-    let stored = || {
-        let mut crashed = limited(1, 0);
-        crashed.scrape("stored 1 1000\n");
-        crashed.series.limit_state()
-    };
-    let body = "new 1\nstored 1\nmoved 1\n";
+fn lowered_limit_gives_no_place_to_a_new_series() {
+    let mut previous = limited(3, 0);
+    previous.scrape("a 1\nb 1\nc 1\n");
 
-    let mut restarted = limited(1, 0);
-    restarted.series.restore_limit_state(stored());
-    assert_eq!(admitted(&mut restarted, body), "stored");
+    assert_eq!(admitted(&mut successor(&previous, 2, 0), "x 1\ny 1\na 1\nb 1\nc 1\n"), "a b");
+}
 
-    let mut previous_owner = limited(1, 0);
-    previous_owner.scrape("moved 1\n");
+#[test]
+fn series_that_are_absent_after_a_move_keep_their_places() {
+    let mut previous = limited(2, 0);
+    previous.scrape("a 1\nb 1\nx 1\n");
 
-    let mut next_owner = successor(&previous_owner, 1, 0);
-    next_owner.series.restore_limit_state(stored());
-    assert_eq!(admitted(&mut next_owner, body), "moved");
+    let mut next = successor(&previous, 2, 0);
+    assert_eq!(admitted(&mut next, "x 1\na 1\n"), "a");
+    assert_eq!(admitted(&mut next, "x 1\na 1\nb 1\n"), "a b");
+
+    // New relabeling rules can rename all series.
+    assert_eq!(admitted(&mut successor(&previous, 2, 0), "c 1\nd 1\ny 1\n"), "c d");
+}
+
+#[test]
+fn stored_series_apply_only_if_they_were_admitted_first() {
+    let mut crashed = limited(1, 0);
+    crashed.scrape("stored 1 1000\n");
+    let stored = crashed.series.limit_state();
+
+    assert!(limited(1, 0).series.is_preceded_by(&stored));
+    assert!(!successor(&crashed, 1, 0).series.is_preceded_by(&stored));
+
+    let mut unaware = limited(1, 0);
+    unaware.now = crashed.now;
+    unaware.scrape("moved 1\n");
+
+    let mut next_owner = successor(&unaware, 1, 0);
+    assert!(next_owner.series.is_preceded_by(&stored));
+
+    next_owner.series.restore_limit_state(stored);
+    assert_eq!(admitted(&mut next_owner, "new 1\nmoved 1\nstored 1\n"), "stored");
 }

@@ -6,12 +6,12 @@ use cluster::Cluster;
 
 /// One run of a node.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) struct ProcessId {
-    pub(super) name: String,
+pub(crate) struct ProcessId {
+    pub(crate) name: String,
     started: SystemTime,
 }
 
 /// Returns the current members, including this node.
-pub(super) fn running_processes(cluster: &Cluster) -> Vec<ProcessId> {
+pub(crate) fn running_processes(cluster: &Cluster) -> Vec<ProcessId> {
     cluster.peers().iter().map(|peer| ProcessId { name: peer.name.clone(), started: peer.started }).collect()
 }

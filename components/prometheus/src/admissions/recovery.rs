@@ -1,0 +1,206 @@
+//! Backs up a node's admitted series on one peer, and passes waiting ones to the owners of their sources.
+//!
+//! Sources get new owners without their admissions when a node crashes, when a whole cluster restarts, and
+//! when the admissions do not fit into a handover. A new owner fetches them before its first scrape. A node
+//! also offers its waiting ones, because it can be down or unreachable at that time.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use cluster::{Cluster, MAX_BODY_BYTES, RequestError};
+use component::Setup;
+use model::source_state::SourceId;
+use tokio::runtime::Handle;
+use tokio::task::JoinHandle;
+
+use super::copies::{Audience, Copies, CopySender};
+use super::record::{self, Record, decode_ids, encode_id};
+use super::{Admissions, Destination, restore_all};
+
+/// How often a node looks for lost peers. It must notice a loss before the leader divides the budgets again.
+const LOSS_CHECK_INTERVAL: Duration = Duration::from_millis(250);
+/// How often a node looks for the owners of its waiting sources.
+const OFFER_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The requests between the nodes that have one limit.
+#[derive(Clone, Copy)]
+pub(super) enum Request {
+    /// A piece of a backup.
+    Backup,
+    /// A list of sources. The response lists those that are active on the node.
+    Offer,
+    /// A list of sources. The response has their waiting records, and those in backups.
+    Fetch,
+    /// Records to restore.
+    Series,
+}
+
+impl Request {
+    /// Returns the kind of the request for the limit with this name.
+    pub(super) fn kind(self, name: &str) -> String {
+        let prefix = match self {
+            Self::Backup => "limit.backup",
+            Self::Offer => "limit.offer",
+            Self::Fetch => "limit.fetch",
+            Self::Series => "limit.series",
+        };
+        format!("{prefix} {name}")
+    }
+}
+
+/// A node's part in the recovery of one limit. It ends when this is dropped.
+pub(crate) struct Recovery(JoinHandle<()>);
+
+impl Recovery {
+    /// Returns `None` outside a cluster. `name` must be equal on all nodes.
+    pub(crate) fn start(setup: &Setup, name: &str, admissions: Arc<dyn Admissions>) -> Option<Self> {
+        let cluster = setup.services().get::<Cluster>()?;
+        let member = Arc::new(Member {
+            cluster: (*cluster).clone(),
+            name: name.to_owned(),
+            admissions,
+            backups: Copies::open(&cluster, setup, Request::Backup.kind(name)),
+        });
+
+        member.respond_to(Request::Offer, Member::select_active);
+        member.respond_to(Request::Fetch, Member::find_records);
+        member.respond_to(Request::Series, Member::accept_records);
+
+        Some(Self(attribution::spawn(async move {
+            tokio::join!(member.send_backups(), member.restore_lost_peers(), member.offer_waiting());
+        })))
+    }
+}
+
+impl Drop for Recovery {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
+}
+
+struct Member {
+    cluster: Cluster,
+    name: String,
+    admissions: Arc<dyn Admissions>,
+    backups: Arc<Copies>,
+}
+
+impl Member {
+    fn respond_to(self: &Arc<Self>, request: Request, respond: fn(&Self, &Bytes) -> Option<Bytes>) {
+        let weak = Arc::downgrade(self);
+
+        // The handler runs on the runtime that sends heartbeats, and a request can have millions of series.
+        let runtime = Handle::current();
+
+        self.cluster.on_request(&request.kind(&self.name), move |body: Bytes| {
+            let weak = weak.clone();
+            let response = runtime.spawn_blocking(move || respond(&*weak.upgrade()?, &body));
+
+            async move {
+                let error = || "the component was removed or the request is malformed".to_owned();
+                response.await.ok().flatten().ok_or_else(error)
+            }
+        });
+    }
+
+    fn select_active(&self, offered: &Bytes) -> Option<Bytes> {
+        let active = self.admissions.active_sources();
+        Some(decode_ids(offered).filter(|id| active.contains(id)).flat_map(encode_id).collect())
+    }
+
+    fn accept_records(&self, records: &Bytes) -> Option<Bytes> {
+        restore_all(&*self.admissions, records).map(|()| Bytes::new())
+    }
+
+    /// The records stay here until an offer has succeeded, because the response can be lost.
+    fn find_records(&self, requested: &Bytes) -> Option<Bytes> {
+        let sources: HashSet<SourceId> = decode_ids(requested).collect();
+
+        // The new owner can notice a loss before this node does. The backups are read first, because the
+        // records of a lost peer move from there to the waiting ones.
+        let mut records: Vec<Record> =
+            self.backups.pieces().iter().filter_map(record::decode).flatten().collect();
+        records.retain(|record| record.origin.source().is_some_and(|id| sources.contains(&id)));
+        records.extend(self.admissions.waiting_records(&sources));
+
+        let mut response = Vec::new();
+        for record in records {
+            let start = response.len();
+            record.encode(&mut response);
+
+            // An offer delivers the record later.
+            if response.len() > MAX_BODY_BYTES {
+                response.truncate(start);
+            }
+        }
+        Some(response.into())
+    }
+
+    async fn send_backups(&self) {
+        let mut sender = CopySender::new(&self.backups, Audience::Successor);
+
+        loop {
+            let interval = sender.replace(&self.backup().await).await;
+            tokio::time::sleep(interval).await;
+        }
+    }
+
+    async fn backup(&self) -> Vec<Bytes> {
+        if !self.admissions.need_protection() || self.cluster.peers().len() < 2 {
+            return Vec::new();
+        }
+
+        let admissions = self.admissions.clone();
+        let encode = move || record::pieces(&admissions.records(Destination::Peer));
+        attribution::spawn_blocking(encode).await.unwrap_or_default()
+    }
+
+    /// A peer that left gracefully is restored too, because its handovers can lack series.
+    async fn restore_lost_peers(&self) {
+        loop {
+            tokio::time::sleep(LOSS_CHECK_INTERVAL).await;
+            self.backups.expire();
+
+            for (process, pieces) in self.backups.pieces_of_lost_peers() {
+                for piece in &pieces {
+                    if restore_all(&*self.admissions, piece).is_none() {
+                        tracing::warn!(peer = %process.name, "ignoring a malformed backup of series");
+                    }
+                }
+                self.backups.remove(&process);
+            }
+        }
+    }
+
+    async fn offer_waiting(&self) {
+        loop {
+            if !self.admissions.waiting_sources().is_empty() {
+                for peer in self.cluster.peers().iter().filter(|peer| !peer.is_self) {
+                    if let Err(error) = self.offer(&peer.name).await {
+                        tracing::debug!(peer = %peer.name, %error, "failed to offer admitted series");
+                    }
+                }
+            }
+            tokio::time::sleep(OFFER_INTERVAL).await;
+        }
+    }
+
+    async fn offer(&self, peer: &str) -> Result<(), RequestError> {
+        let offered: Bytes = self.admissions.waiting_sources().into_iter().flat_map(encode_id).collect();
+        if offered.is_empty() {
+            return Ok(());
+        }
+
+        let response = self.cluster.request(peer, &Request::Offer.kind(&self.name), offered).await?;
+        let wanted: HashSet<SourceId> = decode_ids(&response).collect();
+
+        for piece in record::pieces(&self.admissions.waiting_records(&wanted)) {
+            self.cluster.request(peer, &Request::Series.kind(&self.name), piece).await?;
+        }
+
+        self.admissions.release(&wanted);
+        Ok(())
+    }
+}

@@ -1,0 +1,118 @@
+//! Connects the current limiter to the mechanism that keeps admitted series.
+//!
+//! Waiting series count on the node that has them, so that rejected series cannot take their budget.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use arc_swap::ArcSwap;
+use cluster::{Cluster, State};
+use component::Setup;
+use model::source_state::{SourceId, SourceState as _};
+use parking_lot::Mutex;
+
+use super::Stage;
+use super::limiter::Limiter;
+use super::source::Placement;
+use crate::admissions::{Admissions, Destination, Origin, Record};
+
+/// The sources that were restored from the file of the previous process.
+struct RestoredFile {
+    stored_at: SystemTime,
+    sources: HashSet<SourceId>,
+}
+
+/// The admitted series of the component.
+pub(super) struct LimitAdmissions {
+    stage: Arc<ArcSwap<Stage>>,
+    cluster: Option<Arc<Cluster>>,
+    restored_file: Mutex<Option<RestoredFile>>,
+}
+
+impl LimitAdmissions {
+    pub(super) fn new(stage: Arc<ArcSwap<Stage>>, setup: &Setup) -> Self {
+        Self { stage, cluster: setup.services().get::<Cluster>(), restored_file: Mutex::default() }
+    }
+
+    /// Records that the waiting sources come from a file of this time.
+    pub(super) fn set_file_time(&self, stored_at: SystemTime) {
+        let sources = self.limiter().waiting_sources().into_iter().collect();
+        *self.restored_file.lock() = Some(RestoredFile { stored_at, sources });
+    }
+
+    /// Returns the limiter, without the sources of a file that has turned out to be outdated.
+    fn limiter(&self) -> Arc<Limiter> {
+        let limiter = self.stage.load().limiter.clone();
+
+        // A node that kept running has taken over the sources, with a more recent backup of their series.
+        let mut restored_file = self.restored_file.lock();
+        if let Some(file) = restored_file.take_if(|file| self.has_peer_started_before(file.stored_at)) {
+            release_waiting(&limiter, &file.sources);
+        }
+        limiter
+    }
+
+    fn has_peer_started_before(&self, time: SystemTime) -> bool {
+        let Some(cluster) = &self.cluster else { return false };
+
+        let peers = cluster.peers();
+        peers.iter().any(|peer| !peer.is_self && peer.state == State::Participant && peer.started < time)
+    }
+}
+
+/// As in a handover, the series count here until the next rounds have passed.
+fn release_waiting(limiter: &Limiter, sources: &HashSet<SourceId>) {
+    for id in limiter.waiting_sources().into_iter().filter(|id| sources.contains(id)) {
+        limiter.export(id, usize::MAX);
+    }
+}
+
+impl Admissions for LimitAdmissions {
+    /// While the budgets have capacity, all series are admitted again. Restoring those that have ended with
+    /// their node would only keep their successors out.
+    fn need_protection(&self) -> bool {
+        self.limiter().accounts.is_contested()
+    }
+
+    fn records(&self, destination: Destination) -> Vec<Record> {
+        let mut records = self.limiter().records(|_, _| true);
+        if destination == Destination::Disk {
+            return records;
+        }
+
+        // Series that stay on this node take none of a peer's own budget.
+        if !self.stage.load().is_clustered {
+            records.retain(|record| matches!(record.origin, Origin::Assigned(_)));
+        }
+
+        // On the peer, they wait for the return of this node.
+        for record in &mut records {
+            record.origin = record.origin.source().map_or(Origin::Pushed, Origin::Assigned);
+        }
+        records
+    }
+
+    fn restore(&self, record: &Record) -> Option<()> {
+        self.limiter().restore(record);
+        Some(())
+    }
+
+    fn waiting_sources(&self) -> Vec<SourceId> {
+        self.limiter().waiting_sources()
+    }
+
+    fn waiting_records(&self, sources: &HashSet<SourceId>) -> Vec<Record> {
+        self.limiter().records(|id, placement| {
+            placement == Placement::Waiting && id.is_some_and(|id| sources.contains(&id))
+        })
+    }
+
+    fn active_sources(&self) -> HashSet<SourceId> {
+        self.limiter().source_ids(|placement| placement != Placement::Waiting).into_iter().collect()
+    }
+
+    fn release(&self, sources: &HashSet<SourceId>) {
+        release_waiting(&self.limiter(), sources);
+    }
+}

@@ -1,0 +1,120 @@
+//! The admitted series of targets whose next owner gets no handover, or an incomplete one.
+
+use super::ownership::slot;
+use super::*;
+
+/// A node whose target responds with the current `body`.
+struct Node {
+    harness: Harness,
+    body: Arc<Mutex<String>>,
+}
+
+impl Node {
+    fn new(series_limit: usize, new_series_per_hour_limit: usize) -> Self {
+        let mut config = Config { ownership: Ownership::Assigned, ..config() };
+        config.rules.series_limit = series_limit;
+        config.rules.new_series_per_hour_limit = new_series_per_hour_limit;
+
+        let body = Arc::new(Mutex::new(String::new()));
+        let served = body.clone();
+        let harness = Harness::new(config, move |_| respond(&served.lock()));
+        harness.engine.set_targets(vec![target("t")]);
+
+        Self { harness, body }
+    }
+
+    /// Acquires the target at this time since the epoch.
+    fn acquire(&self, seconds: i64, state: Option<Bytes>) {
+        self.harness.clock.offset.store(1000 * seconds, Ordering::Relaxed);
+        self.harness.engine.own(key("t"), slot(seconds), state);
+    }
+
+    fn restore(&self, records: Vec<AdmissionRecord>) {
+        for record in records {
+            self.harness.engine.admissions().restore(record.key, &record.state).unwrap();
+        }
+    }
+
+    fn records(&self) -> Vec<AdmissionRecord> {
+        self.harness.engine.admissions().records()
+    }
+
+    /// Scrapes these metrics once, and returns the sorted names of those that get a sample.
+    async fn scrape(&self, metrics: &str) -> String {
+        *self.body.lock() = metrics.split(' ').map(|name| format!("{name} 1\n")).collect();
+        tokio::time::sleep(Duration::from_secs(10)).await;
+
+        let samples = self.harness.take_samples();
+        let live = samples.iter().filter(|line| !line.ends_with("stale"));
+        let mut names: Vec<&str> = live.filter_map(|line| line.split(' ').next()).collect();
+        names.retain(|name| *name != "up");
+        names.sort_unstable();
+        names.join(" ")
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn records_keep_the_series_and_the_hourly_count() {
+    let crashed = Node::new(0, 2);
+    crashed.acquire(0, None);
+    assert_eq!(crashed.scrape("a").await, "a");
+    assert_eq!(crashed.scrape("a b").await, "a b");
+
+    let next = Node::new(0, 2);
+    next.restore(crashed.records());
+    next.acquire(20, None);
+    assert_eq!(next.scrape("x y z a b").await, "a b x");
+}
+
+#[tokio::test(start_paused = true)]
+async fn series_that_do_not_fit_into_the_handover_wait_for_the_next_owner() {
+    let names: Vec<String> = (10..60).map(|number| format!("m{number}")).collect();
+    let admitted = names.join(" ");
+
+    let previous = Node::new(50, 0);
+    previous.acquire(0, None);
+    previous.scrape(&admitted).await;
+
+    let state = previous.harness.engine.release(key("t"), 200).await.state;
+    let store = previous.harness.engine.admissions();
+    assert!(state.is_some());
+    assert_eq!(store.waiting_keys(), [key("t")]);
+
+    let next = Node::new(50, 0);
+    next.restore(store.waiting_records(|_| true));
+    next.acquire(10, state);
+    assert_eq!(next.scrape(&format!("x y {admitted}")).await, admitted);
+}
+
+#[tokio::test(start_paused = true)]
+async fn late_records_replace_only_the_series_that_were_admitted_without_them() {
+    let crashed = Node::new(2, 0);
+    crashed.acquire(0, None);
+    crashed.scrape("a b").await;
+    let records = crashed.records();
+
+    let next = Node::new(2, 0);
+    next.acquire(10, None);
+    assert_eq!(next.scrape("x y a b").await, "x y");
+
+    next.restore(records.clone());
+    assert_eq!(next.scrape("x y a b").await, "a b");
+
+    // The same records are outdated once the target has continued from them.
+    assert_eq!(next.scrape("a b").await, "a b");
+    assert_eq!(next.scrape("a c").await, "a c");
+    next.restore(records);
+    assert_eq!(next.scrape("b a c").await, "a c");
+}
+
+#[tokio::test(start_paused = true)]
+async fn removed_target_has_no_record() {
+    let node = Node::new(2, 0);
+    node.acquire(0, None);
+    node.scrape("a").await;
+    assert_eq!(node.records().len(), 1);
+
+    node.harness.engine.set_targets(Vec::new());
+    node.scrape("a").await;
+    assert!(node.harness.engine.admissions().is_empty());
+}
