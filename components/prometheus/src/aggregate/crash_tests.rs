@@ -1,4 +1,4 @@
-//! Tests of the gauges that the next process ends after a crash.
+//! Tests of the gauges that the next process ends after a crash, and of the windows that it omits.
 
 use std::io::Write as _;
 use std::path::Path;
@@ -10,6 +10,7 @@ use model::{Batch, Slot};
 use testkit::MockQueue;
 
 use super::gauge_journal::{self, FILE_NAME};
+use super::run_marker::RunMarker;
 use super::tests::{arguments, samples_of_target};
 use super::{Aggregate, shared};
 
@@ -67,6 +68,7 @@ async fn gauges_end_after_a_crash_that_directly_follows_their_first_samples() {
         let crashed = Process::start(storage.path(), "{}", grouping);
         crashed.aggregate(1, 1);
         crashed.aggregate(3, 2);
+        assert!(crashed.component.shared.journal.is_synced(), "a power loss would lose entries");
         drop(crashed);
 
         assert_eq!(ended_by_next_process(storage.path()), ["m0", "m1"], "{grouping}");
@@ -113,4 +115,38 @@ async fn new_receivers_are_stored_before_they_get_results() {
 
     let (destinations, _) = gauge_journal::read(crashed.component.shared.journal.path()).unwrap();
     assert_eq!(destinations.next, ["other"]);
+}
+
+/// Scrapes once at `time`, and returns whether its window of one hour is written.
+fn writes_first_window(process: &Process, time: i64) -> bool {
+    let slot = Some(Slot { start: time, interval: 1000, ..Slot::default() });
+    process.input.consume(Batch { slot, ..samples_of_target(1, time, 1.0, 1) });
+
+    let due = (time / 3_600_000 + 1) * 3_600_000 + 1000;
+    process.component.shared.aggregator.lock().tick(due);
+    process.component.partitions.write(due);
+
+    process.queue.batches().iter().flat_map(Batch::iter).any(|(.., value)| !is_stale(value))
+}
+
+#[tokio::test]
+async fn window_that_a_crash_has_interrupted_is_omitted() {
+    const HOURLY: &str = "without = [\"instance\"]\ninterval = \"1h\"";
+
+    let storage = tempfile::tempdir().unwrap();
+    let mut crashed = Process::start(storage.path(), "{}", HOURLY);
+    crashed.component.run_marker.set();
+
+    let directory = crashed.component.setup.data_path();
+    testkit::until("the marker exists", || RunMarker::open(directory).was_left_behind()).await;
+    assert!(writes_first_window(&crashed, shared::now_ms(&crashed.component.shared.clock)));
+
+    let before_restart = shared::now_ms(&crashed.component.shared.clock);
+    drop(crashed);
+
+    let mut restarted = Process::start(storage.path(), "{}", HOURLY);
+    assert!(!writes_first_window(&restarted, before_restart));
+
+    restarted.component.save().await;
+    assert!(!Process::start(storage.path(), "{}", HOURLY).component.run_marker.was_left_behind());
 }

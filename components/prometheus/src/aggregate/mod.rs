@@ -11,6 +11,7 @@ mod gauge_file;
 mod gauge_journal;
 mod orphans;
 mod partitions;
+mod run_marker;
 mod seed_check;
 mod shared;
 #[cfg(test)]
@@ -40,6 +41,7 @@ pub use gauge_journal::FinalReceivers;
 use gauge_journal::GaugeJournal;
 pub use orphans::end_orphaned_gauges;
 use partitions::Partitions;
+use run_marker::RunMarker;
 use seed_check::SeedCheck;
 use shared::{Input, Shared};
 use standing::{PeerReports, Standing};
@@ -81,6 +83,7 @@ pub struct Aggregate {
     /// `None` without a cluster.
     voter_file: Option<VoterFile>,
     gauge_file: GaugeFile,
+    run_marker: RunMarker,
     ticks: Interval,
     tick_count: u64,
 }
@@ -110,6 +113,11 @@ impl Component for Aggregate {
         let mut aggregator = Aggregator::new(setup.id(), rand::random(), rules, settings, now);
         if let Some(cluster) = &cluster {
             aggregator.set_node_name(cluster.node_name());
+        }
+
+        let run_marker = RunMarker::open(setup.data_path());
+        if run_marker.was_left_behind() {
+            aggregator.record_unstored_windows();
         }
 
         let (journal, record) = GaugeJournal::open(setup, &arguments.forward_to);
@@ -156,6 +164,7 @@ impl Component for Aggregate {
             seed_check: SeedCheck::default(),
             voter_file,
             gauge_file,
+            run_marker,
             ticks,
             tick_count: 0,
         };
@@ -164,6 +173,10 @@ impl Component for Aggregate {
     }
 
     async fn run(mut self, mut context: Context<Self>) -> Result<(), RunError> {
+        if !self.shared.is_test {
+            self.run_marker.set();
+        }
+
         let stop = loop {
             tokio::select! {
                 event = context.next() => match event {
@@ -348,6 +361,7 @@ impl Aggregate {
             Stop::Removed => {
                 self.setup.release_resources();
                 self.remove().await;
+                self.run_marker.clear().await;
             }
         }
         self.partitions.discard_all();
@@ -418,7 +432,9 @@ impl Aggregate {
         self.interrupt_gauges();
 
         let state = self.shared.aggregator.lock().snapshot(self.shared.now());
-        StateFile::new(self.setup.data_path(), STATE_FILE).save(state.unwrap_or_default()).await;
+        if StateFile::new(self.setup.data_path(), STATE_FILE).save(state.unwrap_or_default()).await {
+            self.run_marker.clear().await;
+        }
     }
 }
 

@@ -121,6 +121,8 @@ pub struct Aggregator {
     /// Set once requests announce that this node has delivered its last partials.
     departed_as: Option<ProcessId>,
     started_at: i64,
+    /// The previous process of this node has lost samples from before this time, unless it handed them over.
+    predecessor_lost_until: i64,
     /// The memory for the groups of all rules, in each stage.
     group_memory: usize,
     next_expiry: i64,
@@ -153,6 +155,7 @@ impl Aggregator {
             discarded_until: 0,
             departed_as: None,
             started_at: now,
+            predecessor_lost_until: 0,
             group_memory: usize::MAX,
             peers: BTreeMap::new(),
             announced_rules: BTreeMap::new(),
@@ -217,6 +220,12 @@ impl Aggregator {
     /// Records that a peer has failed at `time`, so that the windows that lack its samples are omitted.
     pub fn record_crash(&mut self, time: i64) {
         self.attendance.record_crash(time);
+    }
+
+    /// Records that the previous process has not stored its open windows. Partitions that are acquired
+    /// without state then omit them.
+    pub fn record_unstored_windows(&mut self) {
+        self.predecessor_lost_until = self.started_at;
     }
 
     /// Records that this node has discarded samples from before `until`.

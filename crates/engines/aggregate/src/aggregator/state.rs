@@ -108,6 +108,7 @@ impl Aggregator {
         self.held.insert(index);
         self.routes.remove(&index);
 
+        let lost_until = if state.is_none() { self.predecessor_lost_until } else { 0 };
         let parts = self.split_by_rule(state, |bytes, rule| match rule.kind {
             Kind::Window(interval) => Partition::decode(bytes, interval),
             _ => None,
@@ -115,6 +116,7 @@ impl Aggregator {
         for (inherited, state) in parts.into_iter().zip(&mut self.states) {
             let Kind::Window(interval) = state.rule.kind else { continue };
             let mut partition = inherited.unwrap_or_else(|| Partition::new(interval, now, self.settings));
+            partition.record_loss(lost_until);
 
             self.markers.extend(partition.reselect(&Emit {
                 rule: &state.rule,
