@@ -23,7 +23,9 @@ pub(crate) use checkpoints::Checkpoints;
 pub(crate) use copies::{Audience, Copies, CopySender};
 pub(crate) use fetcher::{Fetcher, limits_behind};
 pub(crate) use process::{ProcessId, running_processes};
-pub(crate) use record::{Origin, PIECE_BYTES, Record, pieces, put_field, split_field};
+#[cfg(test)]
+pub(crate) use record::pieces;
+pub(crate) use record::{Origin, PIECE_BYTES, Record, put_field, split_field};
 pub(crate) use recovery::Recovery;
 
 /// The average rate at which admissions are written to the disk or to one peer. A million series are then
