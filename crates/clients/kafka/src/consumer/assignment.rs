@@ -470,7 +470,7 @@ impl<'a> Assignment<'a> {
             partition.error.is_some() || partition.last_fetch.max(reading_since).elapsed() > timeout
         });
         let Some((id, partition)) = failing.next() else {
-            return self.commit_error.as_ref().map(|error| Health::Unhealthy(error.to_string()));
+            return self.commit_error.clone().map(|error| Health::Unhealthy(error.into()));
         };
 
         let cause = match (&partition.error, &partition.broker) {
@@ -480,8 +480,9 @@ impl<'a> Assignment<'a> {
         };
         let message =
             format!("failed to fetch {} of {} partitions; {id}: {cause}", failing.count() + 1, self.len());
+        let error = message.into();
 
-        Some(if self.commit_error.is_some() { Health::Unhealthy(message) } else { Health::Stalled(message) })
+        Some(if self.commit_error.is_some() { Health::Unhealthy(error) } else { Health::Stalled(error) })
     }
 }
 

@@ -13,7 +13,7 @@ pub enum Health {
     /// The consumer waits for a topic or for downstream capacity.
     Degraded(String),
     /// The consumer cannot fetch some of its partitions.
-    Stalled(String),
+    Stalled(ClassifiedError),
     /// The consumer cannot list the topics, join its group or commit.
     Unhealthy(ClassifiedError),
 }

@@ -153,6 +153,7 @@ impl TestConsumer {
     pub async fn until_health(&self, text: &str) {
         let describe = || match &*self.recorder.health.lock() {
             Some(Health::Unhealthy(error)) => format!("Unhealthy({:?})", error.message),
+            Some(Health::Stalled(error)) => format!("Stalled({:?})", error.message),
             other => format!("{other:?}"),
         };
 
