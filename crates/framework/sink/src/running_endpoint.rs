@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use component::{ClassifiedError, ProbeEffect, Stop};
+use component::{ProbeEffect, Stop};
 use delivery::{DrainResult, FINAL_RESPONSE_TIMEOUT, Payload as _, Status};
 use model::flow::Consume;
 
