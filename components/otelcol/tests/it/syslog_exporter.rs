@@ -98,7 +98,7 @@ async fn reset_repeats_only_the_batch_of_its_connection() {
     const READ_RECORDS: usize = 1009;
     const LINE_BYTES: usize = 1024;
 
-    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
 
     let width = LINE_BYTES - HEADER.len() - " \n".len();
     let records = (0..RECORDS).map(|number| record(&[("message", &format!("{number:0width$}"))]));

@@ -164,7 +164,7 @@ impl RunningAgent {
         command.arg("run").args(agent.flags).arg(format!("--server.http.listen-addr={address}"));
         if cluster {
             command.arg("--cluster.enabled").arg(format!("--cluster.advertise-address={address}"));
-            command.arg(format!("--cluster.node-name=node-{port}"));
+            command.arg(format!("--cluster.node-name=node-{}", port.number()));
             command.args(seed.map(|seed| format!("--cluster.join-addresses={}", seed.address)));
         }
         command.arg(format!("--storage.path={}", dir.join("data").display())).arg(file);
