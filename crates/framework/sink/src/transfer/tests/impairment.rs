@@ -187,7 +187,10 @@ async fn shrinking_backlog_is_transferred_only_if_it_delays_a_faster_node() {
         }
 
         let impairment = slow.transfer.impairment();
-        assert_eq!(impairment.cause().as_deref(), is_impaired.then_some(lag::TRICKLE_CAUSE));
+        assert_eq!(
+            impairment.cause().map(|cause| cause.message).as_deref(),
+            is_impaired.then_some(lag::TRICKLE_CAUSE)
+        );
         assert_eq!(impairment.is_transfer_due(), is_impaired);
     }
 }
