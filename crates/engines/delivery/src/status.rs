@@ -41,6 +41,8 @@ pub struct Status {
     pub slow_at: Option<Instant>,
     /// The last permanent rejection. A later success clears it, unless rejections keep recurring.
     pub rejected: Option<Failure>,
+    /// The last time error that dropped isolated data. It shows nothing about the delivery of new data.
+    pub outdated: Option<Failure>,
     /// Set while the disk is failing, with the start time and the latest error.
     pub disk: Option<Failure>,
     /// Set while samples are dropped for lack of capacity, with the start time, the count and the cause.

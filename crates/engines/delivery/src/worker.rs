@@ -106,6 +106,8 @@ impl<P: Payload> Worker<P> {
         }
 
         self.tasks.shutdown().await;
+        self.endpoint.log_suppressed_losses();
+
         drop(self.finish.take());
         let log = self.spool.join_next().await.and_then(Result::ok).flatten();
 

@@ -115,8 +115,11 @@ impl<W: Writer> RunningEndpoint<W> {
             return Some(EndpointError { error: cause, probe: ProbeEffect::Fails });
         }
 
+        // The search in an outdated backlog can last for an hour, in which new data arrives normally.
+        let outdated = status.outdated.as_ref().map(|failure| failure.kind.error(&*failure.message));
+
         self.delivery.stall().or_else(|| {
-            let error = self.idle_probe.failure()?;
+            let error = self.idle_probe.failure().or(outdated)?;
             Some(EndpointError { error, probe: ProbeEffect::Passes })
         })
     }

@@ -50,6 +50,7 @@ impl<P: Payload> Endpoint<P> {
             status.disk_samples += other.disk_samples;
             status.disk_bytes += other.disk_bytes;
             status.retrying = status.retrying.or(other.retrying);
+            status.outdated = status.outdated.or(other.rejected);
             status.disk = status.disk.or(other.disk);
             status.dropping = status.dropping.or(other.dropping);
             status.crashed = status.crashed.or(other.crashed);

@@ -55,11 +55,12 @@ async fn run_periodic_work<R: Protocol>(context: &ShardContext<R>) {
         log!(warn, *endpoint, sources = expired, "{event}");
     }
 
+    endpoint.log_suppressed_losses();
+
     if *role == QueueRole::Main
         && let Some(partitions) = partitions.upgrade()
     {
         protocol.tick();
-        endpoint.log_suppressed_losses();
         endpoint.expire_served(SERVED_WINDOW);
         partitions.remove_drained().await;
     }

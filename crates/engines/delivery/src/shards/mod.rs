@@ -257,7 +257,7 @@ impl<R: Protocol> Shard<R> {
             }
             Outcome::Interrupted(rows) => self.resolve(&first_rows(slices.clone(), rows), Resolution::Final),
             Outcome::Renegotiated => {}
-            Outcome::Rejected if self.split_rejected(request, &response, elapsed) => {}
+            Outcome::Rejected if self.split_rejected(request, &response, elapsed).await => {}
             Outcome::Failed | Outcome::Rejected => return AttemptResult::Failed(response),
             Outcome::TooLarge if self.splits.split(slices, SplitCause::Limit, now) => {
                 context.size_limit.lower(built.bytes, None, now);
@@ -306,7 +306,11 @@ impl<R: Protocol> Shard<R> {
 
         self.context.queue.clear_retrying();
         self.context.protocol.count_drop(&request.built.request, response);
-        self.context.main.report_loss(event, request.built.kept_rows, 0, &error);
+
+        // The main queue has already reported these rejections, and its status must recover with new data.
+        let reporter = if self.is_time_search(response) { &self.context.queue } else { &self.context.main };
+        reporter.report_loss(event, request.built.kept_rows, 0, &error);
+
         request.reject(response.status, &error.message);
         self.finish(request, Instant::now());
         AttemptResult::Finished

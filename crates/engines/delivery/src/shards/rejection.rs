@@ -7,11 +7,11 @@
 //!    all of them. Until then, rejected rows are kept in the isolation queue, where they delay nothing.
 //!
 //! No setting causes an error about a sample's time, so those rules do not apply to it. A search that
-//! exceeds its budget continues in the isolation queue, whose disk quota bounds it.
+//! exceeds its budget continues in the isolation queue. It is paced there while that queue is long.
 
 use std::time::Duration;
 
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::request::Request;
 use super::splits::SplitCause;
@@ -30,12 +30,21 @@ const MAX_TRAILING_ROWS: u64 = 10;
 /// Prometheus appends no sample in order that is this many milliseconds older than its newest one
 /// (`appendableMinValidTime` in `tsdb/head_append.go`).
 const APPENDABLE_MS: i64 = 3_600_000;
+/// A search for time errors is paced while more rows than this are isolated. It takes two requests per
+/// rejected row, so the outdated backlog of a crashed node would cause thousands per second for an hour.
+const MAX_UNPACED_ROWS: u64 = 20_000;
+/// The minimum time from a rejected request of such a search to the next one.
+const SEARCH_INTERVAL: Duration = Duration::from_millis(10);
+/// It is fruitless after this many rejections in a row, which have covered about 500 rows.
+const MAX_MISSES: u64 = 1000;
+/// The [`SEARCH_INTERVAL`] of a fruitless search.
+const FRUITLESS_INTERVAL: Duration = Duration::from_millis(200);
 /// A search with slower requests than this is spread over all shards, if the queue is behind.
 const SLOW_REJECTION: Duration = Duration::from_millis(100);
 
 impl<R: Protocol> Shard<R> {
     /// Splits a request that was rejected after `elapsed`. Returns false if the search cannot continue here.
-    pub(super) fn split_rejected(
+    pub(super) async fn split_rejected(
         &mut self,
         request: &Request<R>,
         rejection: &Response,
@@ -54,12 +63,26 @@ impl<R: Protocol> Shard<R> {
             needs_shards.notify_waiters();
         }
 
+        // An expired payload takes only one request, so it needs no pacing.
+        let has_expired = self.has_expired(request, rejection);
+        if !has_expired && self.is_time_search(rejection) && queue.backlog_rows() > MAX_UNPACED_ROWS {
+            self.splits.misses += 1;
+
+            let interval = if self.splits.misses < MAX_MISSES { SEARCH_INTERVAL } else { FRUITLESS_INTERVAL };
+            sleep(interval.saturating_sub(elapsed)).await;
+        }
+
         // A search in the isolation queue delays no other data, so it needs no budget. While its rows must be
         // kept, however, it would only cut them into small requests.
         let is_free =
             *role == QueueRole::Isolation && (rejection.is_about_time() || self.may_drop_rejected());
         let cause = if is_free { SplitCause::Limit } else { SplitCause::Rejection };
-        !self.has_expired(request, rejection) && self.splits.split(&request.slices, cause, now)
+        !has_expired && self.splits.split(&request.slices, cause, now)
+    }
+
+    /// Returns whether this is the isolation queue, and a rejection is about the time of its data.
+    pub(super) fn is_time_search(&self, rejection: &Response) -> bool {
+        self.context.role == QueueRole::Isolation && rejection.is_about_time()
     }
 
     /// Drops a rejected request that cannot be split, unless its data may not be the cause.
@@ -69,15 +92,13 @@ impl<R: Protocol> Shard<R> {
         rejection: Response,
         attempt: u32,
     ) -> AttemptResult {
-        // A sender that waits for the response still has the data.
-        if request.first().awaits_response() {
+        // A sender that waits for the response still has the data, and a time error needs no verification.
+        let covers_every_row = request.built.rows == 1 || self.has_expired(request, &rejection);
+        if request.first().awaits_response() || rejection.is_about_time() && covers_every_row {
             return self.discard(request, &rejection);
         }
 
         if rejection.is_about_time() {
-            if request.built.rows == 1 || self.has_expired(request, &rejection) {
-                return self.discard(request, &rejection);
-            }
             return self.keep_rejected(request, &rejection).await;
         }
 
@@ -144,14 +165,16 @@ impl<R: Protocol> Shard<R> {
         rows_at_stake <= 1 || is_working && (precedes_success || rows_at_stake <= MAX_TRAILING_ROWS)
     }
 
-    /// Returns whether a request is from one scrape whose timestamp the receiver accepts for no series. This
-    /// ends the search in an outdated backlog, which takes two requests per rejected row.
+    /// Returns whether a request is so old that the receiver accepts none of its rows. This ends the search
+    /// in an outdated backlog, which takes two requests per rejected row.
     fn has_expired(&self, request: &Request<R>, rejection: &Response) -> bool {
         // With an out-of-order window, a recent time is too old only for the series that have a newer sample.
         let oldest_appendable = self.context.main.evidence.lock().accepted_time - APPENDABLE_MS;
-        let is_too_old = rejection.mentions(TOO_OLD) && request.first().time() < oldest_appendable;
-
+        let is_outdated = request.first().time() < oldest_appendable;
+        let is_time_invalid = rejection.mentions(OUT_OF_BOUNDS) || is_outdated && rejection.mentions(TOO_OLD);
         let has_one_timestamp = request.slices.len() == 1 && request.first().expires_as_a_whole();
-        has_one_timestamp && (is_too_old || rejection.mentions(OUT_OF_BOUNDS))
+
+        // In other payloads, one row proves nothing, but a fruitless search of all rows could take weeks.
+        has_one_timestamp && is_time_invalid || is_outdated && self.splits.misses >= MAX_MISSES
     }
 }

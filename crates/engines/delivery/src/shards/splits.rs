@@ -41,11 +41,13 @@ pub(super) struct SplitStack {
     parts: Vec<Part>,
     /// When the budget is full again.
     refilled_at: Instant,
+    /// The rejected requests of a paced search since the last accepted request.
+    pub misses: u64,
 }
 
 impl SplitStack {
     pub const fn new(now: Instant) -> Self {
-        Self { parts: Vec::new(), refilled_at: now }
+        Self { parts: Vec::new(), refilled_at: now, misses: 0 }
     }
 
     /// Returns the part to send next, if a split is in progress.
@@ -60,6 +62,8 @@ impl SplitStack {
 
     /// Refunds a request because a part was accepted, so that a search for a few rows costs little.
     pub fn record_accepted(&mut self, elapsed: Duration, now: Instant) {
+        self.misses = 0;
+
         if !self.parts.is_empty() {
             self.refilled_at = now + (self.refilled_at - now).saturating_sub(cost(elapsed));
         }

@@ -10,6 +10,8 @@ use super::{HOUR, MINUTE, SECOND};
 use crate::{Activity, Outcome, QueueConfig, Response};
 
 const LATENCY: Duration = Duration::from_millis(300);
+/// The size of a backlog whose search is paced.
+const OUTDATED_ROWS: u32 = 50_000;
 
 /// Rejects each request that has an invalid row with `message`.
 fn rejecting(message: &'static str, is_invalid: fn(&u32) -> bool) -> impl FnMut(&Items) -> Response + Send {
@@ -143,4 +145,48 @@ async fn scrapes_that_are_too_old_for_every_series_are_not_searched() {
     assert_eq!(harness.stored().len(), usize::from(SERIES));
     assert_eq!(harness.dropped().len(), BACKLOG_ROWS as usize);
     assert!(harness.requests() < 2000, "{} requests", harness.requests());
+}
+
+/// Starts an endpoint whose receiver rejects every row of a large backlog of `payloads`.
+fn with_outdated_backlog(payloads: impl Iterator<Item = Items>) -> Harness {
+    let harness = Harness::start(|_| {}, rejecting("out of order sample", |id| *id < OUTDATED_ROWS));
+    harness.set_latency(Duration::from_millis(1));
+
+    harness.endpoint().adopt(payloads.collect()).unwrap();
+    harness
+}
+
+#[tokio::test(start_paused = true)]
+async fn search_in_a_large_outdated_backlog_is_paced_and_is_no_error_of_the_endpoint() {
+    let harness = with_outdated_backlog((0..OUTDATED_ROWS / 250).map(|scrape| Items::scrape(scrape, 250)));
+    sleep(MINUTE).await;
+
+    let earlier_requests = harness.requests();
+    sleep(MINUTE).await;
+    let requests = harness.requests() - earlier_requests;
+    assert!((1..=310).contains(&requests), "{requests} requests in a minute");
+
+    harness.send(Items::new("", OUTDATED_ROWS..OUTDATED_ROWS + 1));
+    sleep(SECOND).await;
+    assert_eq!(harness.stored(), [OUTDATED_ROWS]);
+
+    let status = harness.status();
+    assert_eq!(status.error().message, "");
+    assert_eq!(&*status.outdated.unwrap().message, "out of order sample");
+}
+
+#[tokio::test(start_paused = true)]
+async fn fruitless_search_in_rows_with_their_own_timestamps_ends_after_an_hour() {
+    const TWO_HOURS_MS: u32 = 7_200_000;
+
+    let pushes = (0..OUTDATED_ROWS / 250).map(|push| Items { series: 1, ..Items::scrape(push, 250) });
+    let harness = with_outdated_backlog(pushes);
+    sleep(MINUTE).await;
+    assert!(harness.dropped().len() < 5000, "recent rows must be searched");
+
+    harness.send(Items::new("", TWO_HOURS_MS..TWO_HOURS_MS + 1));
+    sleep(MINUTE).await;
+
+    assert_eq!(harness.dropped().len(), OUTDATED_ROWS as usize);
+    assert!(harness.requests() < 10_000, "{} requests", harness.requests());
 }
