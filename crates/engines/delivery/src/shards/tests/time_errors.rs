@@ -156,9 +156,22 @@ fn with_outdated_backlog(payloads: impl Iterator<Item = Items>) -> Harness {
     harness
 }
 
+fn outdated_pushes() -> impl Iterator<Item = Items> {
+    (0..OUTDATED_ROWS / 250).map(|push| Items { series: 1, ..Items::scrape(push, 250) })
+}
+
+#[tokio::test(start_paused = true)]
+async fn fruitless_search_in_the_scrapes_of_a_crashed_node_ends() {
+    let harness = with_outdated_backlog((0..OUTDATED_ROWS / 250).map(|scrape| Items::scrape(scrape, 250)));
+    sleep(5 * MINUTE).await;
+
+    assert_eq!(harness.dropped().len(), OUTDATED_ROWS as usize);
+    assert!(harness.requests() < 45_000, "{} requests", harness.requests());
+}
+
 #[tokio::test(start_paused = true)]
 async fn search_in_a_large_outdated_backlog_is_paced_and_is_no_error_of_the_endpoint() {
-    let harness = with_outdated_backlog((0..OUTDATED_ROWS / 250).map(|scrape| Items::scrape(scrape, 250)));
+    let harness = with_outdated_backlog(outdated_pushes());
     sleep(MINUTE).await;
 
     let earlier_requests = harness.requests();
@@ -179,8 +192,7 @@ async fn search_in_a_large_outdated_backlog_is_paced_and_is_no_error_of_the_endp
 async fn fruitless_search_in_rows_with_their_own_timestamps_ends_after_an_hour() {
     const TWO_HOURS_MS: u32 = 7_200_000;
 
-    let pushes = (0..OUTDATED_ROWS / 250).map(|push| Items { series: 1, ..Items::scrape(push, 250) });
-    let harness = with_outdated_backlog(pushes);
+    let harness = with_outdated_backlog(outdated_pushes());
     sleep(MINUTE).await;
     assert!(harness.dropped().len() < 5000, "recent rows must be searched");
 
