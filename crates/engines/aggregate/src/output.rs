@@ -66,6 +66,8 @@ pub(crate) struct Window {
     pub(crate) zero_at: Option<i64>,
     /// Whether samples are known to be missing. Only totals are written, because omitting one hides nothing.
     pub(crate) is_incomplete: bool,
+    /// Whether some counters may have had their first scrape after a loss, which only sets their baselines.
+    pub(crate) lacks_baselines: bool,
     /// Set if some targets may not have been scraped yet at the end of the window.
     pub(crate) start: Option<Start>,
 }
@@ -83,13 +85,14 @@ pub(crate) enum Start {
 
 impl Window {
     pub(crate) fn at(end: i64) -> Self {
-        Self { end, zero_at: None, is_incomplete: false, start: None }
+        Self { end, zero_at: None, is_incomplete: false, lacks_baselines: false, start: None }
     }
 
     /// Whether an output gets no sample. It gets no marker either, so queries return its last complete value.
     pub(crate) fn omits(&self, output: Output) -> bool {
         match output {
             Output::Total => self.start == Some(Start::Restored),
+            Output::Increase => self.is_incomplete || self.lacks_baselines,
             _ => self.is_incomplete || self.start.is_some() && output.needs_all_targets(),
         }
     }

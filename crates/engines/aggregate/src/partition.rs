@@ -215,6 +215,13 @@ impl Partition {
         }
     }
 
+    /// Like [`Partition::record_loss`], unless another node has handed the partition over.
+    pub(crate) fn record_own_loss(&mut self, until: i64) {
+        if self.start != Start::HandedOver {
+            self.record_loss(until);
+        }
+    }
+
     fn annotate(&mut self, encoded: &[u8]) {
         annotations::decode(encoded).for_each(|(hash, annotation)| self.output.annotate(hash, annotation));
     }
@@ -225,10 +232,12 @@ impl Partition {
     }
 
     /// Writes the windows that are due. Those within `complete` have the samples of all nodes.
+    /// `scrape_interval` is the longest one that is known.
     pub(crate) fn write(
         &mut self,
         emit: &Emit<'_>,
         complete: &Range<i64>,
+        scrape_interval: i64,
         now: i64,
         report: &mut RuleReport,
     ) -> Vec<Batch> {
@@ -257,7 +266,8 @@ impl Partition {
                 continue;
             }
 
-            let is_incomplete = start < complete.start.max(self.lost_until) || end > complete.end;
+            let lost_until = complete.start.max(self.lost_until);
+            let is_incomplete = start < lost_until || end > complete.end;
             if is_incomplete && emit.rule.outputs != [Output::Total] {
                 report.count(Problem::Incomplete, self.output.samples_in(end));
             }
@@ -267,6 +277,7 @@ impl Partition {
                 end,
                 zero_at,
                 is_incomplete,
+                lacks_baselines: start < lost_until + scrape_interval.min(self.interval),
                 start: self.starting.contains(&end).then_some(self.start),
             };
             if !is_incomplete && emit.rule.outputs.iter().any(|output| window.omits(*output)) {

@@ -23,7 +23,7 @@ const OLD_SAMPLE_AGE: i64 = 3_600_000;
 #[derive(Clone, Copy)]
 pub(super) struct FirstScrapes {
     time: i64,
-    longest_interval: i64,
+    pub(super) longest_interval: i64,
 }
 
 impl Aggregator {
@@ -73,8 +73,14 @@ impl Aggregator {
         let time = self.first_scrapes.map_or(slot.start, |first| first.time);
         self.first_scrapes = Some(FirstScrapes { time, longest_interval: slot.interval });
 
+        // Without peers that take over, the gap after a crash lasts until the targets are discovered again.
+        if self.predecessor_lost_until > 0 && self.peers.is_empty() {
+            self.predecessor_lost_until = self.predecessor_lost_until.max(time);
+        }
+
         for partition in self.states.iter_mut().flat_map(|state| state.partitions.values_mut()) {
             partition.record_first_scrape(time, slot.interval);
+            partition.record_own_loss(self.predecessor_lost_until);
         }
     }
 

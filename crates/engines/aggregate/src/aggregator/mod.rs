@@ -26,7 +26,7 @@ use crate::replacement::Replacement;
 use crate::rule::{Kind, Rule};
 use crate::rules::{Rules, Scope};
 use crate::stats::{Problem, RuleReport};
-use crate::{MIN_RETENTION, PARTITIONS, Settings, window_end};
+use crate::{LOOKBACK, MIN_RETENTION, PARTITIONS, Settings, window_end};
 use configure::PROPAGATION_TIME;
 use consume::FirstScrapes;
 use exchange::Peer;
@@ -338,12 +338,13 @@ impl Aggregator {
         }
 
         let complete = self.attendance.complete_period(index, self.settings.delay);
+        let scrape_interval = self.first_scrapes.map_or(LOOKBACK, |first| first.longest_interval);
         let mut outputs = Vec::new();
 
         for state in &mut self.states {
             if let Some(partition) = state.partitions.get_mut(&index) {
                 let emit = Emit { rule: &state.rule, source: self.keys[index], settings: self.settings };
-                let batches = partition.write(&emit, &complete, now, &mut state.report);
+                let batches = partition.write(&emit, &complete, scrape_interval, now, &mut state.report);
                 state.report.written += count_samples(&batches);
                 outputs.extend(batches);
             }

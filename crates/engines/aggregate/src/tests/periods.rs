@@ -120,6 +120,30 @@ fn changed_scrape_schedule_causes_no_spike() {
 }
 
 #[test]
+fn no_partial_increase_follows_a_crash() {
+    for (restart, discovery) in
+        (20..24).flat_map(|restart| (0..4).map(move |delay| (restart, restart + delay)))
+    {
+        let mut aggregator = new_aggregator(&[rule(&["increase"])], 2, time_of(restart) - 100);
+        aggregator.record_unstored_windows();
+        aggregator.acquire_all(time_of(restart) - 100);
+
+        let mut written = Vec::new();
+        for second in discovery..40 {
+            aggregator.consume(&counter(1, second, -1000), time_of(second));
+            written.extend(write_due(&mut aggregator, time_of(second)));
+        }
+
+        let windows = series(&written, "m:2s_without_instance_increase");
+        assert!(windows.len() >= 3, "{windows:?}");
+        assert!(
+            windows.iter().all(|(_, increase)| *increase == 2.0 * RATE),
+            "{restart}, {discovery}: {windows:?}"
+        );
+    }
+}
+
+#[test]
 fn pushed_increases_do_not_overlap_after_a_restart() {
     let increases = increases(|aggregator, second| {
         if second == 31 {
