@@ -180,6 +180,13 @@ impl Handover {
                 decode_chunk(&mut input, &mut builder, target, &mut budget)?;
             }
             target.live = Arc::new(builder.finish());
+
+            // 1.0.0 sends no time with its admitted series. No stored record may replace them as older.
+            if let Some(limit) = &mut target.limit
+                && !(target.live.is_empty() && limit.admitted.is_empty())
+            {
+                limit.since.get_or_insert(0);
+            }
         }
 
         if !input.0.is_empty() {
@@ -462,6 +469,18 @@ mod tests {
         let decoded = Handover::decode(&Handover::encode(&targets, 10_000).unwrap()).unwrap();
         assert_eq!(summarize(&decoded), summarize(&targets));
         assert_eq!(decoded[0].limit, limit);
+    }
+
+    #[test]
+    fn admitted_series_without_a_time_are_the_oldest() {
+        let since_of = |series: usize| {
+            let targets = [Handover { limit: Some(LimitState::default()), ..handover(1, series) }];
+            let decoded = Handover::decode(&Handover::encode(&targets, 10_000).unwrap()).unwrap();
+            decoded[0].limit.as_ref().unwrap().since
+        };
+
+        assert_eq!(since_of(3), Some(0));
+        assert_eq!(since_of(0), None);
     }
 
     #[test]

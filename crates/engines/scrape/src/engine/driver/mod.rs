@@ -585,6 +585,11 @@ impl Driver {
         let Some((id, key)) = self.tasks.remove(&task) else { return };
         let now = self.now();
 
+        // The scrape can have taken waiting admissions after its target was given up.
+        if self.entries.get(&id).is_none_or(|entry| !entry.owned) {
+            self.shared.admissions.park(id);
+        }
+
         if self.releases.contains(key) {
             self.shared.deferred.flush(&self.shared, key);
             if let Some(admissions) = scrape_state.as_deref().and_then(ScrapeState::admissions) {

@@ -108,6 +108,23 @@ async fn late_records_replace_only_the_series_that_were_admitted_without_them() 
 }
 
 #[tokio::test(start_paused = true)]
+async fn records_do_not_replace_series_that_have_been_admitted_for_an_hour() {
+    let returning = Node::new(2, 0);
+    returning.acquire(0, None);
+    returning.scrape("a b").await;
+
+    let owner = Node::new(2, 0);
+    owner.acquire(10, None);
+    assert_eq!(owner.scrape("x y").await, "x y");
+
+    tokio::time::sleep(Duration::from_secs(3600)).await;
+    owner.harness.take_samples();
+
+    owner.restore(returning.records());
+    assert_eq!(owner.scrape("a b x y").await, "x y");
+}
+
+#[tokio::test(start_paused = true)]
 async fn removed_target_has_no_record() {
     let node = Node::new(2, 0);
     node.acquire(0, None);
@@ -117,4 +134,25 @@ async fn removed_target_has_no_record() {
     node.harness.engine.set_targets(Vec::new());
     node.scrape("a").await;
     assert!(node.harness.engine.admissions().is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn target_that_moves_during_its_fetch_leaves_its_series_for_the_next_owner() {
+    let crashed = Node::new(2, 0);
+    crashed.acquire(0, None);
+    crashed.scrape("a").await;
+
+    let node = Node::new(2, 0);
+    *node.harness.slots.fetch_time.lock() = Some(Duration::from_secs(2));
+    node.restore(crashed.records());
+    node.acquire(10, None);
+
+    // The first scrape starts after 2.5 s.
+    node.harness.advance_to(3.0).await;
+    node.harness.engine.disown(key("t"));
+    node.harness.advance_to(9.0).await;
+
+    let store = node.harness.engine.admissions();
+    assert!(store.active_keys().is_empty());
+    assert_eq!(store.waiting_keys(), [key("t")]);
 }

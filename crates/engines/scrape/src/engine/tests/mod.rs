@@ -137,6 +137,8 @@ struct QuarterPhaseSlots {
     denied: AtomicBool,
     requested: Mutex<Vec<(u64, SlotNumber)>>,
     network: Mutex<NetworkState>,
+    /// How long a first scrape waits for admitted series.
+    fetch_time: Mutex<Option<Duration>>,
 }
 
 impl Slots for QuarterPhaseSlots {
@@ -151,6 +153,11 @@ impl Slots for QuarterPhaseSlots {
 
     fn network_state(&self, _start: Instant, _end: Instant) -> NetworkState {
         *self.network.lock()
+    }
+
+    fn pending_admissions(&self, _key: u64) -> Option<crate::PendingAdmissions> {
+        let fetch_time = (*self.fetch_time.lock())?;
+        Some(Box::pin(tokio::time::sleep(fetch_time)))
     }
 }
 

@@ -315,11 +315,14 @@ impl TargetSeries {
         limiter.inherited.extend(state.admitted);
     }
 
-    /// Returns whether the target has admitted its series, if any, without knowing those of `state`.
+    /// Returns whether the target has recently admitted its series, if any, without knowing those of `state`.
     pub(crate) fn is_preceded_by(&self, state: &LimitState) -> bool {
         let Some(limiter) = &self.limiter else { return false };
+        let Some(own) = limiter.since else { return true };
 
-        limiter.since.is_none_or(|own| state.since.is_some_and(|other| other < own))
+        // After an hour, the series that only `state` has count as new, and must not displace any.
+        let is_recent = self.last_time.saturating_sub(own) < HOUR_MS;
+        is_recent && state.since.is_some_and(|other| other < own)
     }
 
     /// Gives the series of a preceding state their places. The layout must be empty.
