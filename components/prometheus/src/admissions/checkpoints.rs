@@ -98,6 +98,11 @@ impl Checkpoints {
         self.wait().await;
     }
 
+    #[cfg(test)]
+    pub(crate) fn admissions(&self) -> &dyn Admissions {
+        &*self.admissions
+    }
+
     async fn wait(&mut self) {
         if let Some(running) = self.running.take() {
             self.finish(running.await.ok());

@@ -1,20 +1,25 @@
 //! Keeps copies of a node's admitted series on its peers, and replaces them periodically.
 //!
-//! A request is `node name │ index │ count │ validity │ piece`. The name starts with its length, the numbers
-//! are big-endian u32, and the validity is in seconds. A count of 0 deletes the copy.
+//! A request is `node name │ index │ count │ validity │ digest │ piece`. The name starts with its length, the
+//! digest is the piece's XXH3 hash (u64), and the other numbers are u32. All are big-endian, and the validity
+//! is in seconds. A count of 0 deletes the copy.
+//!
+//! Most pieces rarely change, so each is first announced without its content. That renews it if the peer has
+//! it. Otherwise, the response is [`MISSING`].
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use bytes::{BufMut as _, Bytes};
-use cluster::{Cluster, RequestError, State};
+use bytes::{Buf as _, BufMut as _, Bytes};
+use cluster::{Cluster, RequestError};
 use component::{Setup, StateCharge, StateLimit};
 use futures_util::future::join_all;
 use parking_lot::Mutex;
 use tokio::time::Instant;
+use xxhash_rust::xxh3::xxh3_64;
 
-use super::process::{ProcessId, running_processes};
+use super::process::{ProcessId, running_processes, successor};
 use super::record::{put_field, split_field};
 use super::time_between_copies;
 
@@ -24,10 +29,42 @@ const MIN_COPY_INTERVAL: Duration = Duration::from_secs(1);
 const GRACE_PERIOD: Duration = Duration::from_secs(30);
 /// The copies and the admitted series of a component may use the memory limit divided by this.
 const MEMORY_DIVISOR: usize = 8;
+/// The response of a peer that needs the content of a piece. Other responses are empty.
+const MISSING: Bytes = Bytes::from_static(&[1]);
+
+/// The fields of a request that describe its piece.
+#[derive(Clone, Copy, Default)]
+struct Header {
+    index: u32,
+    /// The number of pieces in the copy.
+    count: u32,
+    valid_seconds: u32,
+    digest: u64,
+}
+
+impl Header {
+    fn encode(self, out: &mut Vec<u8>) {
+        out.put_u32(self.index);
+        out.put_u32(self.count);
+        out.put_u32(self.valid_seconds);
+        out.put_u64(self.digest);
+    }
+
+    /// Removes a header from the start of `input`.
+    fn decode(input: &mut &[u8]) -> Option<Self> {
+        Some(Self {
+            index: input.try_get_u32().ok()?,
+            count: input.try_get_u32().ok()?,
+            valid_seconds: input.try_get_u32().ok()?,
+            digest: input.try_get_u64().ok()?,
+        })
+    }
+}
 
 /// A part of a copy. Each is valid alone, so a copy can be replaced piece by piece.
 struct Piece {
     content: Bytes,
+    digest: u64,
     expires_at: Instant,
     _charge: StateCharge,
 }
@@ -58,7 +95,7 @@ impl Copies {
         cluster.on_request(&copies.kind, move |body: Bytes| {
             let accepted = weak.upgrade().and_then(|copies| copies.accept(&body));
             let error = || "the component was removed, lacks memory or cannot use the request".to_owned();
-            std::future::ready(accepted.map(|()| Bytes::new()).ok_or_else(error))
+            std::future::ready(accepted.ok_or_else(error))
         });
         copies
     }
@@ -99,29 +136,39 @@ impl Copies {
         });
     }
 
-    /// Stores a piece. Returns `None` if it is malformed, is from an unknown node, or does not fit.
-    fn accept(&self, request: &[u8]) -> Option<()> {
-        let (name, rest) = split_field(request)?;
-        let (index, rest) = split_number(rest)?;
-        let (count, rest) = split_number(rest)?;
-        let (valid_seconds, content) = split_number(rest)?;
+    /// Stores or renews a piece, and returns the response. Returns `None` if the piece is malformed, is from
+    /// an unknown node, or does not fit.
+    fn accept(&self, request: &[u8]) -> Option<Bytes> {
+        let (name, mut content) = split_field(request)?;
+        let Header { index, count, valid_seconds, digest } = Header::decode(&mut content)?;
+        let expires_at = Instant::now() + Duration::from_secs(valid_seconds.into());
 
         let processes = running_processes(&self.cluster);
         let sender = processes.into_iter().find(|process| process.name.as_bytes() == name)?;
 
         let mut held = self.held.lock();
         let pieces = held.entry(sender).or_default();
-        pieces.retain(|other, _| *other < count && *other != index);
-
-        if index < count {
-            let charge = self.state_limit()?.admit(size_of::<Piece>() + content.len())?;
-            let expires_at = Instant::now() + Duration::from_secs(valid_seconds.into());
-
-            // A slice of the request would keep the receive buffer alive.
-            let content = Bytes::copy_from_slice(content);
-            pieces.insert(index, Piece { content, expires_at, _charge: charge });
+        pieces.retain(|other, _| *other < count);
+        if index >= count {
+            return Some(Bytes::new());
         }
-        Some(())
+
+        if let Some(piece) = pieces.get_mut(&index).filter(|piece| piece.digest == digest) {
+            piece.expires_at = expires_at;
+            return Some(Bytes::new());
+        }
+        if content.is_empty() {
+            return Some(MISSING);
+        }
+
+        // The new piece may need the memory of the previous one.
+        pieces.remove(&index);
+        let charge = self.state_limit()?.admit(size_of::<Piece>() + content.len())?;
+
+        // A slice of the request would keep the receive buffer alive.
+        let content = Bytes::copy_from_slice(content);
+        pieces.insert(index, Piece { content, digest, expires_at, _charge: charge });
+        Some(Bytes::new())
     }
 
     fn state_limit(&self) -> Option<&StateLimit> {
@@ -129,15 +176,10 @@ impl Copies {
     }
 }
 
-fn split_number(bytes: &[u8]) -> Option<(u32, &[u8])> {
-    let (number, rest) = bytes.split_first_chunk()?;
-    Some((u32::from_be_bytes(*number), rest))
-}
-
 /// The peers that hold a copy.
 #[derive(Clone, Copy)]
 pub(crate) enum Audience {
-    /// The participant that follows this node in the cyclic order of names.
+    /// The [`successor`] of this node.
     Successor,
     /// All other members.
     AllPeers,
@@ -179,44 +221,48 @@ impl CopySender {
     }
 
     fn recipients(&self) -> BTreeSet<String> {
-        let members = self.cluster.peers();
-        let peers = members.iter().filter(|peer| !peer.is_self);
-
         match self.audience {
-            Audience::AllPeers => peers.map(|peer| peer.name.clone()).collect(),
-            Audience::Successor => {
-                let own_name = self.cluster.node_name();
-                let participants = peers.filter(|peer| peer.state == State::Participant);
-
-                let successor = participants.min_by_key(|peer| (peer.name.as_str() < own_name, &peer.name));
-                successor.map(|peer| peer.name.clone()).into_iter().collect()
+            Audience::AllPeers => {
+                let members = self.cluster.peers();
+                members.iter().filter(|peer| !peer.is_self).map(|peer| peer.name.clone()).collect()
             }
+            Audience::Successor => successor(&self.cluster).map(|process| process.name).into_iter().collect(),
         }
     }
 
     async fn send_copy(&self, peer: &str, pieces: &[Bytes], validity: Duration) {
         let count = pieces.len() as u32;
+        let valid_seconds = validity.as_secs() as u32;
 
         for (index, piece) in (0..).zip(pieces) {
-            if let Err(error) = self.send(peer, [index, count, validity.as_secs() as u32], piece).await {
+            let header = Header { index, count, valid_seconds, digest: xxh3_64(piece) };
+
+            if let Err(error) = self.send_piece(peer, header, piece).await {
                 tracing::debug!(%peer, %error, "failed to copy admitted series to a peer");
                 return;
             }
         }
     }
 
+    async fn send_piece(&self, peer: &str, header: Header, piece: &[u8]) -> Result<(), RequestError> {
+        if self.send(peer, header, &[]).await? == MISSING {
+            self.send(peer, header, piece).await?;
+        }
+        Ok(())
+    }
+
     /// Returns the peer if it may still have the copy.
     async fn delete_copy(&self, peer: &str) -> Option<String> {
-        match self.send(peer, [0; 3], &[]).await {
+        match self.send(peer, Header::default(), &[]).await {
             Ok(_) | Err(RequestError::UnknownPeer(_) | RequestError::Failed(_)) => None,
             Err(_) => Some(peer.to_owned()),
         }
     }
 
-    async fn send(&self, peer: &str, numbers: [u32; 3], piece: &[u8]) -> Result<Bytes, RequestError> {
+    async fn send(&self, peer: &str, header: Header, piece: &[u8]) -> Result<Bytes, RequestError> {
         let mut request = Vec::new();
         put_field(&mut request, self.cluster.node_name().as_bytes());
-        numbers.into_iter().for_each(|number| request.put_u32(number));
+        header.encode(&mut request);
         request.put_slice(piece);
 
         self.cluster.request(peer, &self.kind, request.into()).await

@@ -12,7 +12,7 @@ mod process;
 mod record;
 mod recovery;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 
 use std::collections::HashSet;
 use std::time::Duration;
@@ -22,7 +22,7 @@ use model::source_state::SourceId;
 pub(crate) use checkpoints::Checkpoints;
 pub(crate) use copies::{Audience, Copies, CopySender};
 pub(crate) use fetcher::{Fetcher, limits_behind};
-pub(crate) use process::{ProcessId, running_processes};
+pub(crate) use process::{ProcessId, running_processes, successor};
 #[cfg(test)]
 pub(crate) use record::pieces;
 pub(crate) use record::{Origin, PIECE_BYTES, Record, put_field, split_field};

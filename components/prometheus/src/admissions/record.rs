@@ -1,8 +1,8 @@
 //! The encoding of admitted series in files and requests: any number of `origin │ state`.
 //!
 //! Each field starts with its length in bytes (u32). The origin is the key (u64) and the replica (u32) of a
-//! source, followed by a zero byte if the cluster does not assign it. It is empty for pushed series. Numbers
-//! are big-endian.
+//! source, followed by a zero byte if the cluster does not assign it. It is empty for pushed series, and the
+//! byte 1 for the holder of a backup. Numbers are big-endian.
 
 use bytes::{BufMut as _, Bytes};
 use model::source_state::SourceId;
@@ -21,6 +21,8 @@ pub(crate) enum Origin {
     Local(SourceId),
     /// All senders that push.
     Pushed,
+    /// No series. The state identifies the process that has the backup of a file's other records.
+    BackupHolder,
 }
 
 /// Admitted series of one origin, which can have several records.
@@ -36,7 +38,7 @@ impl Origin {
     pub(crate) fn source(self) -> Option<SourceId> {
         match self {
             Self::Assigned(id) | Self::Local(id) => Some(id),
-            Self::Pushed => None,
+            Self::Pushed | Self::BackupHolder => None,
         }
     }
 
@@ -45,6 +47,7 @@ impl Origin {
             Self::Assigned(id) => encode_id(id).collect(),
             Self::Local(id) => encode_id(id).chain([0]).collect(),
             Self::Pushed => Vec::new(),
+            Self::BackupHolder => vec![1],
         }
     }
 
@@ -52,6 +55,7 @@ impl Origin {
         match (decode_ids(bytes).next(), bytes.get(ID_BYTES..)) {
             (Some(id), Some([])) => Some(Self::Assigned(id)),
             (Some(id), Some([0])) => Some(Self::Local(id)),
+            _ if bytes == [1] => Some(Self::BackupHolder),
             _ => bytes.is_empty().then_some(Self::Pushed),
         }
     }

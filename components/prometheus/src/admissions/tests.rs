@@ -16,6 +16,25 @@ fn addr(number: u8) -> SocketAddr {
     SocketAddr::from(([10, 0, 0, number], 1))
 }
 
+/// Forms a cluster under paused time.
+pub(crate) async fn three_nodes(network: &Network) -> [Cluster; 3] {
+    let clock = Clock::virtual_from(Duration::from_secs(1_700_000_000));
+
+    let nodes = [1, 2, 3].map(|number| {
+        let config = Config::new(format!("node-{number}").as_str(), addr(number));
+        let config = config.joining(["10.0.0.1:1", "10.0.0.2:1", "10.0.0.3:1"]).unwrap();
+
+        let registry = prometheus::Registry::new();
+        let runtime = tokio::runtime::Handle::current();
+        let cluster = Cluster::start_in_memory(config, network, clock.clone(), &registry, &runtime).unwrap();
+        cluster.participate();
+        cluster
+    });
+
+    sleep(Duration::from_secs(30)).await;
+    nodes
+}
+
 /// The first of three nodes, and the copy that its successor holds of it.
 struct Fixture {
     network: Network,
@@ -27,22 +46,10 @@ struct Fixture {
 impl Fixture {
     async fn with_copy() -> Self {
         let network = Network::new();
-        let clock = Clock::virtual_from(Duration::from_secs(1_700_000_000));
-
-        let [own, held, third] = [1, 2, 3].map(|number| {
-            let config = Config::new(format!("node-{number}").as_str(), addr(number));
-            let config = config.joining(["10.0.0.1:1", "10.0.0.2:1", "10.0.0.3:1"]).unwrap();
-
-            let registry = prometheus::Registry::new();
-            let runtime = tokio::runtime::Handle::current();
-            let cluster =
-                Cluster::start_in_memory(config, &network, clock.clone(), &registry, &runtime).unwrap();
-            cluster.participate();
-
+        let [own, held, third] = three_nodes(&network).await.map(|cluster| {
             let setup = Setup::detached("prometheus.limit.x", Path::new("/nowhere"), Services::default());
             Copies::open(&cluster, &setup, "copies".to_owned())
         });
-        sleep(Duration::from_secs(30)).await;
 
         let mut sender = CopySender::new(&own, Audience::Successor);
         sender.replace(&[Bytes::from_static(b"series")]).await;
@@ -78,11 +85,27 @@ async fn copy_expires_unless_it_is_replaced() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn unchanged_piece_is_renewed_and_a_changed_one_is_replaced() {
+    let mut fixture = Fixture::with_copy().await;
+    let original = fixture.held.pieces().remove(0);
+
+    for _ in 0..3 {
+        sleep(Duration::from_secs(20)).await;
+        fixture.held.expire();
+        fixture.sender.replace(&[Bytes::from_static(b"series")]).await;
+    }
+    assert_eq!(fixture.held.pieces()[0].as_ptr(), original.as_ptr(), "the content was sent again");
+
+    fixture.sender.replace(&[Bytes::from_static(b"others")]).await;
+    assert_eq!(fixture.held.pieces(), [Bytes::from_static(b"others")]);
+}
+
 #[test]
 fn records_round_trip_and_truncated_ones_are_rejected() {
     let id = SourceId { key: u64::MAX, replica: 2 };
 
-    for origin in [Origin::Assigned(id), Origin::Local(id), Origin::Pushed] {
+    for origin in [Origin::Assigned(id), Origin::Local(id), Origin::Pushed, Origin::BackupHolder] {
         let records = vec![Record { origin, state: Bytes::from_static(b"state") }];
         let encoded = pieces(&records).remove(0);
 

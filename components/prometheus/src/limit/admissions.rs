@@ -3,10 +3,11 @@
 //! Waiting series count on the node that has them, so that rejected series cannot take their budget.
 
 use std::collections::HashSet;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::SystemTime;
 
 use arc_swap::ArcSwap;
+use bytes::Bytes;
 use cluster::{Cluster, State};
 use component::Setup;
 use model::source_state::{SourceId, SourceState as _};
@@ -15,7 +16,7 @@ use parking_lot::Mutex;
 use super::Stage;
 use super::limiter::Limiter;
 use super::source::Placement;
-use crate::admissions::{Admissions, Destination, Origin, Record};
+use crate::admissions::{Admissions, Destination, Origin, Record, running_processes, successor};
 
 /// The sources that were restored from the file of the previous process.
 struct RestoredFile {
@@ -28,11 +29,18 @@ pub(super) struct LimitAdmissions {
     stage: Arc<ArcSwap<Stage>>,
     cluster: Option<Arc<Cluster>>,
     restored_file: Mutex<Option<RestoredFile>>,
+    /// The encoded process that had the backup of that file, if there was one.
+    previous_holder: OnceLock<Bytes>,
 }
 
 impl LimitAdmissions {
     pub(super) fn new(stage: Arc<ArcSwap<Stage>>, setup: &Setup) -> Self {
-        Self { stage, cluster: setup.services().get::<Cluster>(), restored_file: Mutex::default() }
+        Self {
+            stage,
+            cluster: setup.services().get::<Cluster>(),
+            restored_file: Mutex::default(),
+            previous_holder: OnceLock::new(),
+        }
     }
 
     /// Records that the waiting sources come from a file of this time.
@@ -45,19 +53,31 @@ impl LimitAdmissions {
     fn limiter(&self) -> Arc<Limiter> {
         let limiter = self.stage.load().limiter.clone();
 
-        // A node that kept running has taken over the sources, with a more recent backup of their series.
         let mut restored_file = self.restored_file.lock();
-        if let Some(file) = restored_file.take_if(|file| self.has_peer_started_before(file.stored_at)) {
+        if let Some(file) = restored_file.take_if(|file| self.is_superseded(file)) {
             release_waiting(&limiter, &file.sources);
         }
         limiter
     }
 
-    fn has_peer_started_before(&self, time: SystemTime) -> bool {
+    /// Returns whether nodes that kept running have taken over the sources with their series.
+    fn is_superseded(&self, file: &RestoredFile) -> bool {
         let Some(cluster) = &self.cluster else { return false };
 
+        // If the holder was lost too, only the file has the series.
+        if let Some(holder) = self.previous_holder.get() {
+            return running_processes(cluster).iter().any(|process| process.encode() == *holder);
+        }
+
         let peers = cluster.peers();
-        peers.iter().any(|peer| !peer.is_self && peer.state == State::Participant && peer.started < time)
+        let mut participants = peers.iter().filter(|peer| !peer.is_self && peer.state == State::Participant);
+        participants.any(|peer| peer.started < file.stored_at)
+    }
+
+    /// Returns the record that names the holder of this node's backup.
+    fn holder_record(&self) -> Option<Record> {
+        let holder = successor(self.cluster.as_ref()?)?;
+        Some(Record { origin: Origin::BackupHolder, state: holder.encode() })
     }
 }
 
@@ -78,6 +98,9 @@ impl Admissions for LimitAdmissions {
     fn records(&self, destination: Destination) -> Vec<Record> {
         let mut records = self.limiter().records(|_, _| true);
         if destination == Destination::Disk {
+            if !records.is_empty() {
+                records.extend(self.holder_record());
+            }
             return records;
         }
 
@@ -94,7 +117,11 @@ impl Admissions for LimitAdmissions {
     }
 
     fn restore(&self, record: &Record) -> Option<()> {
-        self.limiter().restore(record);
+        if record.origin == Origin::BackupHolder {
+            self.previous_holder.get_or_init(|| record.state.clone());
+        } else {
+            self.limiter().restore(record);
+        }
         Some(())
     }
 

@@ -31,9 +31,13 @@ impl Harness {
     }
 
     fn storing_in(directory: &Path, body: &str) -> Self {
+        Self::with_services(directory, body, Services::default())
+    }
+
+    fn with_services(directory: &Path, body: &str, services: Services) -> Self {
         let (to, queue) = (MetricsReceiver::new("to"), MockQueue::default());
         to.fill(queue.clone());
-        let setup = Setup::detached("prometheus.limit.x", directory, Services::default());
+        let setup = Setup::detached("prometheus.limit.x", directory, services);
         let (limit, _) = Limit::build(decode(body, &to).unwrap(), &setup).unwrap();
         Self { limit, queue, to, setup }
     }
@@ -339,6 +343,32 @@ async fn series_of_a_past_shortage_take_no_budget_after_a_crash() {
 
     let restarted = Harness::storing_in(directory.path(), "max_series = 1");
     assert_eq!(restarted.send(scraped("current/x")), "current");
+}
+
+#[tokio::test(start_paused = true)]
+async fn stored_series_apply_only_if_the_holder_of_their_backup_was_lost_too() {
+    let network = cluster::memory::Network::new();
+    let [node, holder, _survivor] = crate::admissions::tests::three_nodes(&network).await;
+
+    let directory = tempfile::tempdir().unwrap();
+    let start = || {
+        let services = Services::default().with(node.clone());
+        Harness::with_services(directory.path(), "max_series = 1", services)
+    };
+    let restored_sources = || {
+        let restarted = start();
+        restarted.limit.checkpoints.admissions().waiting_sources()
+    };
+
+    let mut crashed = start();
+    assert_eq!(crashed.send(scraped("a/x")), "a");
+    crashed.limit.checkpoints.flush().await;
+    drop(crashed);
+    assert_eq!(restored_sources(), []);
+
+    holder.leave(Duration::from_secs(10)).await;
+    tokio::time::sleep(Duration::from_secs(30)).await;
+    assert_eq!(restored_sources(), [TARGET]);
 }
 
 #[tokio::test]
