@@ -18,6 +18,10 @@ const MAX_PATTERNS: usize = 10_000;
 const MAX_FILES: usize = 1_000_000;
 const MAX_ERRORS: usize = 10;
 
+/// The target label with the size that a file had while a search ignored it for its age. The content after
+/// that offset is new.
+pub const IGNORED_BYTES_LABEL: &str = "__ignored_bytes__";
+
 /// A pattern for paths.
 #[derive(Debug)]
 struct Glob(Vec<Vec<PathSegment>>);
@@ -82,24 +86,34 @@ impl FileSearch {
     /// Returns the matching files.
     #[must_use]
     pub fn find(&self) -> Matches {
+        self.find_with_ignored(&mut |_, _| {})
+    }
+
+    /// Like [`FileSearch::find`], and passes the path and the size of each file that is too old to `ignore`.
+    pub fn find_with_ignored(&self, ignore: &mut dyn FnMut(&Path, u64)) -> Matches {
         let mut files = BTreeSet::new();
-        let errors = self.for_each(&mut |path| _ = files.insert(path.to_owned()));
+        let errors = self.walk(self.max_age, &mut |path| _ = files.insert(path.to_owned()), ignore);
         Matches { files, errors }
     }
 
     /// Visits each matching file, possibly more than once. Returns the read errors, each with its path and
     /// cause.
     pub fn for_each(&self, visit: &mut dyn FnMut(&Path)) -> Vec<ClassifiedError> {
-        self.walk(self.max_age, visit)
+        self.walk(self.max_age, visit, &mut |_, _| {})
     }
 
     /// Like [`FileSearch::for_each`], but also visits the files that exceed the maximum age.
     pub fn for_each_of_any_age(&self, visit: &mut dyn FnMut(&Path)) -> Vec<ClassifiedError> {
-        self.walk(Duration::ZERO, visit)
+        self.walk(Duration::ZERO, visit, &mut |_, _| {})
     }
 
-    fn walk(&self, max_age: Duration, visit: &mut dyn FnMut(&Path)) -> Vec<ClassifiedError> {
-        let mut walk = Walk { search: self, max_age, visit, match_count: 0, errors: Vec::new() };
+    fn walk(
+        &self,
+        max_age: Duration,
+        visit: &mut dyn FnMut(&Path),
+        ignore: &mut dyn FnMut(&Path, u64),
+    ) -> Vec<ClassifiedError> {
+        let mut walk = Walk { search: self, max_age, visit, ignore, match_count: 0, errors: Vec::new() };
         for parts in &self.pattern.0 {
             walk.walk(Path::new(MAIN_SEPARATOR_STR), parts, &mut Vec::new());
         }
@@ -290,6 +304,8 @@ struct Walk<'a> {
     search: &'a FileSearch,
     max_age: Duration,
     visit: &'a mut dyn FnMut(&Path),
+    /// Receives the path and the size of each file that exceeds `max_age`.
+    ignore: &'a mut dyn FnMut(&Path, u64),
     match_count: usize,
     errors: Vec<ClassifiedError>,
 }
@@ -361,10 +377,11 @@ impl Walk<'_> {
             // A file without a modification time counts as new.
             let age = |metadata: &fs::Metadata| metadata.modified().ok()?.elapsed().ok();
             match fs::metadata(path) {
-                Ok(metadata)
-                    if (metadata.is_file() || *includes_directories)
-                        && (max_age.is_zero() || age(&metadata) <= Some(max_age)) => {}
-                Ok(_) => return,
+                Ok(metadata) if !metadata.is_file() && !includes_directories => return,
+                Ok(metadata) if !max_age.is_zero() && age(&metadata) > Some(max_age) => {
+                    return (self.ignore)(path, metadata.len());
+                }
+                Ok(_) => {}
                 Err(error) => return self.record_error(path, &error),
             }
         }

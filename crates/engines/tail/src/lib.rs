@@ -33,7 +33,7 @@ pub use code_page::CodePage;
 pub use content::Format;
 pub use encoding_rs::Encoding;
 pub use files::{FileState, Observer, TailedFiles, Target};
-pub use glob::{FileSearch, Matches};
+pub use glob::{FileSearch, IGNORED_BYTES_LABEL, Matches};
 pub use ledger::Ledger;
 pub use lines::TextProblem;
 pub use options::{DEFAULT_MAX_LINE_BYTES, LegacyPositions, Options, StartPosition, max_open_files};

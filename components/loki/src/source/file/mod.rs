@@ -18,7 +18,7 @@ use model::Labels;
 use model::flow::Downstream as _;
 use model::logs::Logs;
 use syntax::Block;
-use tail::{FileSearch, Options, ReadProblem, TailedFiles, TextProblem};
+use tail::{FileSearch, IGNORED_BYTES_LABEL, Options, ReadProblem, TailedFiles, TextProblem};
 
 pub use arguments::Arguments;
 use arguments::PositionError;
@@ -371,6 +371,8 @@ fn options(arguments: &Arguments, imported: ImportedPositions) -> Result<Options
         PositionError::Skip => tail::StartPosition::Skip,
     };
     let decompression = arguments.decompression.as_ref();
+    let earlier_ends = earlier_ends(arguments);
+
     Ok(Options {
         format_key: |labels| crate::labels::text(labels.iter()),
         encoding: arguments.encoding()?,
@@ -384,11 +386,27 @@ fn options(arguments: &Arguments, imported: ImportedPositions) -> Result<Options
             .min(arguments.file_watch.max_poll_frequency),
         max_poll_interval: arguments.file_watch.max_poll_frequency,
         max_files: tail::max_open_files(),
-        legacy_positions: Arc::new(move |path, labels| {
-            Some(imported.get(path, labels)?.map_or(fallback, tail::StartPosition::At))
+        legacy_positions: Arc::new(move |path, labels| match imported.get(path, labels) {
+            Some(offset) => Some(offset.map_or(fallback, tail::StartPosition::At)),
+            None => earlier_ends.get(path).copied().map(tail::StartPosition::At),
         }),
         ..Options::default()
     })
+}
+
+/// Returns where `tail_from_end` starts in the files that `local.file_match` has hidden until a write, by
+/// path. Their current end is after the lines of that write.
+fn earlier_ends(arguments: &Arguments) -> HashMap<String, u64> {
+    // Archives are always read from their start.
+    if !arguments.tail_from_end || arguments.format().is_some() {
+        return HashMap::new();
+    }
+
+    let earlier_end = |Target(labels): &Target| {
+        let size = labels.get(IGNORED_BYTES_LABEL)?.parse().ok()?;
+        Some((labels.get("__path__")?.to_owned(), size))
+    };
+    arguments.targets.iter().filter_map(earlier_end).collect()
 }
 
 /// Formats the health suffix for missing files. They are not errors, because they may appear later.
@@ -433,5 +451,27 @@ mod tests {
         tailer.files.poll_round(Instant::now(), &sink, &mut tailer.metrics);
         let lines: Vec<String> = sink.take().into_iter().map(|line| line.text).collect();
         assert_eq!(lines, ["new"]);
+    }
+
+    #[test]
+    fn only_tail_from_end_starts_at_the_size_that_a_file_had_while_it_was_ignored() {
+        for (tail_from_end, expected) in [(true, &["new"][..]), (false, &["old", "new"])] {
+            let dir = tempfile::tempdir().unwrap();
+            let path = dir.path().join("a.log");
+            std::fs::write(&path, "old\nnew\n").unwrap();
+
+            let source = format!(
+                "targets = [{{__path__ = {path:?}, __ignored_bytes__ = \"4\"}}]
+                forward_to = []\ntail_from_end = {tail_from_end}"
+            );
+            let arguments = syntax::decode_str(&source, &syntax::Scope::new()).unwrap();
+            let setup = Setup::detached("x", &dir.path().join("data"), Services::default());
+            let mut tailer = Tailer::new(arguments, &setup).unwrap();
+
+            let sink = testkit::CollectedLines::default();
+            tailer.files.poll_round(Instant::now(), &sink, &mut tailer.metrics);
+            let lines: Vec<String> = sink.take().into_iter().map(|line| line.text).collect();
+            assert_eq!(lines, expected);
+        }
     }
 }

@@ -1,13 +1,18 @@
 //! `local.file_match`: discovers files by glob patterns and exports them as targets.
 
-use std::time::Duration;
+mod ignored;
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use attribution::spawn_blocking;
 use component::Target;
 use component::discovery::{DiscoveredTargets, Discovery, RefreshResult};
 use prometheus::Registry;
 use syntax::Block;
-use tail::FileSearch;
+use tail::{FileSearch, IGNORED_BYTES_LABEL};
+
+use ignored::IgnoredFiles;
 
 /// Discovers files that match glob patterns, and exports one target per file. Patterns support `*`, `?`,
 /// `[a-z]`, `{a,b}`, and `**` for any number of directories.
@@ -37,10 +42,11 @@ pub struct FileMatch(Arguments);
 impl Discovery for FileMatch {
     const NAME: &'static str = "local.file_match";
     type Arguments = Arguments;
-    type Metrics = ();
+    // Only this value survives argument updates, which are frequent if another discovery feeds this one.
+    type Metrics = Arc<IgnoredFiles>;
 
-    fn metrics(_: &Registry) -> Result<(), prometheus::Error> {
-        Ok(())
+    fn metrics(_: &Registry) -> Result<Arc<IgnoredFiles>, prometheus::Error> {
+        Ok(Arc::default())
     }
 
     fn new(arguments: Arguments) -> Result<Self, String> {
@@ -56,16 +62,18 @@ impl Discovery for FileMatch {
         paths.collect::<Vec<_>>().join(", ")
     }
 
-    async fn refresh(&mut self, (): &()) -> RefreshResult {
+    async fn refresh(&mut self, ignored: &Arc<IgnoredFiles>) -> RefreshResult {
         let arguments = self.0.clone();
+        let ignored = ignored.clone();
+
         // Directories may be on a network file system, so the search can block.
-        spawn_blocking(move || find(&arguments))
+        spawn_blocking(move || find(&arguments, &ignored, Instant::now()))
             .await
             .unwrap_or_else(|error| RefreshResult::failed(error.to_string()))
     }
 }
 
-fn find(arguments: &Arguments) -> RefreshResult {
+fn find(arguments: &Arguments, ignored: &IgnoredFiles, now: Instant) -> RefreshResult {
     let (mut targets, mut failures, mut unmatched_patterns) = (Vec::new(), Vec::new(), Vec::new());
     for Target(labels) in &arguments.path_targets {
         let label = |name| labels.get(name).unwrap_or_default();
@@ -80,17 +88,26 @@ fn find(arguments: &Arguments) -> RefreshResult {
                 continue;
             }
         };
-        let result = search.find();
+
+        let result = search.find_with_ignored(&mut |path, size| ignored.record(path, size, now));
         if result.files.is_empty() && result.errors.is_empty() {
             unmatched_patterns.push(label("__path__"));
         }
         failures.extend(result.errors);
+
         for path in result.files.iter().filter_map(|path| path.to_str()) {
             let mut labels = labels.to_builder();
             labels.set("__path__", path);
+            if let Some(size) = ignored.size(path.as_ref()) {
+                labels.set(IGNORED_BYTES_LABEL, &size.to_string());
+            }
             targets.push(Target(labels.build()));
         }
     }
+
+    // This follows the search, so that a size is exported even if `sync_period` exceeds its retention.
+    ignored.remove_expired(now);
+
     let warning = match &unmatched_patterns[..] {
         [] => String::new(),
         [pattern] => format!("no files match {pattern}"),
@@ -101,7 +118,37 @@ fn find(arguments: &Arguments) -> RefreshResult {
 
 #[cfg(test)]
 mod tests {
+    use std::io::Write as _;
+    use std::time::SystemTime;
+
     use super::*;
+
+    #[test]
+    fn file_that_was_too_old_is_exported_with_its_earlier_size_for_a_while() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("a.log");
+        let mut file = std::fs::File::create(&path).unwrap();
+        file.write_all(b"old\n").unwrap();
+        file.set_modified(SystemTime::now() - Duration::from_secs(7200)).unwrap();
+
+        let arguments = Arguments {
+            path_targets: vec![Target([("__path__", path.to_str().unwrap())].into_iter().collect())],
+            sync_period: Duration::from_secs(600),
+            ignore_older_than: Duration::from_secs(3600),
+        };
+        let ignored = IgnoredFiles::default();
+        let start = Instant::now();
+        let exported_sizes = |round: u32| -> Vec<Option<String>> {
+            let targets = find(&arguments, &ignored, start + arguments.sync_period * round).targets.unwrap();
+            let size = |Target(labels): &Target| labels.get(IGNORED_BYTES_LABEL).map(str::to_owned);
+            targets.to_vec().iter().map(size).collect()
+        };
+        assert!(exported_sizes(0).is_empty());
+
+        file.write_all(b"new\n").unwrap();
+        assert_eq!(exported_sizes(1), [Some("4".to_owned())]);
+        assert_eq!(exported_sizes(2), [None]);
+    }
 
     #[test]
     fn invalid_pattern_does_not_affect_other_patterns() {
@@ -119,7 +166,7 @@ mod tests {
             sync_period: Duration::from_secs(1),
             ignore_older_than: Duration::ZERO,
         };
-        let result = find(&arguments);
+        let result = find(&arguments, &IgnoredFiles::default(), Instant::now());
         assert_eq!(
             (result.failures.len(), result.warning),
             (1, format!("no files match {unmatched_patterns}"))
