@@ -8,7 +8,7 @@ use super::literal::parse_number;
 use super::operator::BinaryOp;
 use super::predicates::{Function, PREDICATE_FUNCTIONS, PredicateCall};
 use super::scope::Slot;
-use super::time::{self, TIME_FUNCTIONS, TimeExpression};
+use super::time::{self, TIME_FUNCTIONS, TimeExpression, TimeQuery};
 use super::{Expression, Pointer};
 use crate::entry::{Value, expect_text, text_value};
 use crate::field::Root;
@@ -386,6 +386,13 @@ impl<'a> Parser<'a> {
         if !(min..=max).contains(&arguments.len()) {
             return Err(format!("{name}() with {} arguments is not supported", arguments.len()));
         }
+
+        // A function would get the text of a time, so its result would differ from Expr's.
+        if name != "string" && arguments.iter().any(|argument| matches!(argument, Expression::Time(_))) {
+            return Err(format!(
+                "{name}() does not accept a time or a duration; convert it with Format(), Unix() or Seconds()"
+            ));
+        }
         Ok(Expression::Call(name, arguments))
     }
 
@@ -418,7 +425,10 @@ impl<'a> Parser<'a> {
             return Err(format!("{name}() with {count} arguments is not supported"));
         };
 
-        let predicate = arguments.next().unwrap_or(Expression::Pointer(Pointer::Element));
+        let predicate = match (function, arguments.next()) {
+            (Function::SortBy, Some(Expression::Time(key))) => TimeQuery::SortKey(*key).into(),
+            (_, predicate) => predicate.unwrap_or(Expression::Pointer(Pointer::Element)),
+        };
         let call = PredicateCall { function, list, predicate, option: arguments.next() };
         Ok(Expression::Predicate(call.into()))
     }

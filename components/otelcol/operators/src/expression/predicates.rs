@@ -290,6 +290,8 @@ mod tests {
             ("reduce(body.tags, #acc + # + string(#index), '-')", r#""-a0bb1ccc2""#),
             ("map(sortBy(body.items, .size), .size)", "[1,2,3]"),
             ("sortBy(body.tags, #, 'desc')", r#"["ccc","bb","a"]"#),
+            ("sortBy(['10s', '-1h', '9s'], duration(#))", r#"["-1h","9s","10s"]"#),
+            ("sortBy(['09 +00', '10 +02'], date(#, '15 -07'))", r#"["10 +02","09 +00"]"#),
             ("map(groupBy(body.items, .name).x, .size)", "[3,2]"),
             ("map([[1, 2], [3]], sum(map(#, # * 2)) + len(#))", "[8,7]"),
         ] {

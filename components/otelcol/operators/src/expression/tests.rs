@@ -74,6 +74,7 @@ fn invalid_expressions_name_their_cause() {
         ("now().In(timezone('Mars'))", "unknown time zone"),
         ("let t = now(); t", "cannot hold a time"),
         ("date(body)", "does not match"),
+        ("max(duration('9s'), duration('10s'))", "max() does not accept a time"),
     ] {
         let error = evaluate(text).unwrap_err();
         assert!(error.contains(expected), "{text}: {error}");

@@ -61,6 +61,7 @@ pub(crate) enum TimeQuery {
     Compare { left: TimeExpression, right: TimeExpression, is_true: fn(Ordering) -> bool },
     Format { time: TimeExpression, layout: Expression },
     Access(TimeExpression, Accessor),
+    SortKey(TimeExpression),
 }
 
 /// A method that returns a number.
@@ -211,6 +212,7 @@ impl TimeQuery {
             Self::Access(duration, Accessor::OfDuration(read)) => {
                 read(duration.evaluate(scope)?.into_duration()?)
             }
+            Self::SortKey(time) => Value::from(time.evaluate(scope)?.sort_key()),
         })
     }
 }
@@ -251,6 +253,17 @@ impl TimeValue {
                 self.add(Self::Duration(SignedDuration::ZERO.saturating_sub(duration)))
             }
         }
+    }
+
+    /// Returns text that sorts chronologically, which Go's text does not.
+    fn sort_key(&self) -> String {
+        let nanos = match self {
+            Self::Time(time, _) => time.instant.as_nanosecond(),
+            Self::Duration(duration) => duration.as_nanos(),
+        };
+
+        // An integer value is too small for the year 0, which a layout without a year yields.
+        format!("{:032x}", nanos.abs_diff(i128::MIN))
     }
 
     fn compare(&self, other: &Self) -> Result<Ordering, String> {
