@@ -1,6 +1,7 @@
 //! Sends one batch, watches its progress, and determines whether it has arrived.
 
 use std::io;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -12,6 +13,9 @@ use crate::socket::{Backlog, Transport};
 
 /// How often the progress of a batch is checked.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
+/// How long a probe keeps its connection open. A proxy without a backend resets the connection in this time,
+/// whereas a working server waits for its end.
+const PROBE_OPEN_TIME: Duration = Duration::from_millis(500);
 /// The size of one write, and of one TLS record. It bounds the data that the TLS layer holds back.
 const CHUNK_BYTES: usize = 16 << 10;
 /// A host that acknowledges nothing for this long has vanished. The kernel would take 15 minutes to give up.
@@ -25,7 +29,7 @@ pub(crate) const ABANDON_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 pub enum Receipt {
     /// The server has read all of it.
     Confirmed,
-    /// The server has not closed the connection, so it may not have read the batch.
+    /// The server has not closed the connection in order, so it may not have read the batch.
     Unconfirmed,
 }
 
@@ -46,6 +50,9 @@ pub struct BrokenBatch {
     pub error: io::Error,
     /// The length of the prefix that may have reached the server.
     pub sent_bytes: usize,
+    /// Whether the server has reset the connection soon after the whole batch was sent. The batch need not be
+    /// sent again if a probe then shows that the server [resets every one](StreamSender::resets_connections).
+    pub is_reset_at_end: bool,
 }
 
 /// How far a batch has been written.
@@ -83,19 +90,31 @@ impl StreamSender {
         if self.server.leaves_connections_open() { usize::MAX } else { transport.part_bytes() }
     }
 
-    /// Ends a new connection without data.
+    /// Returns whether a probe has shown that a reset is the server's normal way to end a connection.
+    #[must_use]
+    pub fn resets_connections(&self) -> bool {
+        self.server.resets_connections()
+    }
+
+    /// Ends a new connection without data, and records how the server responds.
     ///
     /// # Errors
     /// Fails if the server rejects the connection.
     pub async fn probe(
         &self,
-        stream: impl AsyncRead + AsyncWrite + Unpin,
+        mut stream: impl AsyncRead + AsyncWrite + Unpin,
         transport: Transport,
     ) -> io::Result<()> {
+        let early_end = timeout(PROBE_OPEN_TIME, read_until_closed(&mut stream)).await.ok();
+        let has_stayed_open = early_end.transpose()?.is_none();
+
         let written = Mutex::default();
-        if let Ok(result) = timeout(SHORT_CLOSE_TIMEOUT, transfer(stream, &transport, &[], &written)).await {
-            result?;
-            self.server.record_closed();
+        match timeout(SHORT_CLOSE_TIMEOUT, transfer(stream, &transport, &[], &written)).await {
+            Ok(Ok(())) => self.server.record_closed(),
+            // Unread data cannot be the cause of this reset.
+            Ok(Err(error)) if has_stayed_open && is_reset(&error) => self.server.record_reset_of_probe(),
+            Ok(Err(error)) => return Err(error),
+            Err(_) => {}
         }
 
         transport.close_normally();
@@ -117,17 +136,31 @@ impl StreamSender {
         remainder: Remainder,
     ) -> Result<Receipt, BrokenBatch> {
         let written = Mutex::default();
+        let is_stalled = AtomicBool::new(false);
 
         let result = tokio::select! {
             biased;
             result = transfer(stream, &transport, batch, &written) => result.map(|()| Receipt::Confirmed),
-            result = self.watch(&transport, &written, remainder) => {
+            result = self.watch(&transport, &written, remainder, &is_stalled) => {
                 result.map(|()| Receipt::Unconfirmed)
             }
         };
-        let receipt = result.map_err(|error| describe_failure(error, &transport, *written.lock()))?;
+
+        let receipt = match result {
+            Ok(receipt) => receipt,
+            Err(error) => {
+                let mut broken = describe_failure(error, &transport, *written.lock());
+                // After a stall, a reset is more likely to come from the kill of a frozen server.
+                broken.is_reset_at_end &= !is_stalled.into_inner();
+
+                let is_normal_end = broken.is_reset_at_end && self.resets_connections();
+                return if is_normal_end { Ok(Receipt::Unconfirmed) } else { Err(broken) };
+            }
+        };
 
         match receipt {
+            // The close notification of TLS can arrive before the reset.
+            Receipt::Confirmed if self.resets_connections() => {}
             Receipt::Confirmed => self.server.record_closed(),
             Receipt::Unconfirmed => {
                 let acknowledged_bytes = transport.backlog().map_or(0, |_| batch.len());
@@ -145,6 +178,7 @@ impl StreamSender {
         transport: &Transport,
         written: &Mutex<Written>,
         remainder: Remainder,
+        stall_flag: &AtomicBool,
     ) -> io::Result<()> {
         let mut progress = (Written::default(), None);
         let mut progressed_at = Instant::now();
@@ -170,6 +204,7 @@ impl StreamSender {
             let is_all_written = written.is_complete && remainder == Remainder::None;
             let stall = if is_all_written { Stall::Unconfirmed } else { Stall::Blocked };
             _stall_guard = is_stalled.then(|| self.server.record_stall(stall));
+            stall_flag.store(is_stalled, Ordering::Relaxed);
 
             let is_unreachable = backlog.is_some_and(Backlog::has_data_in_flight);
             if is_stalled && is_unreachable && idle >= ACKNOWLEDGMENT_TIMEOUT {
@@ -204,11 +239,7 @@ async fn transfer(
     stream.shutdown().await?;
     written.lock().is_complete = true;
 
-    match tokio::io::copy(&mut stream, &mut tokio::io::sink()).await {
-        // Many servers close a TLS connection without a notification.
-        Err(error) if error.kind() != io::ErrorKind::UnexpectedEof => return Err(error),
-        _ => {}
-    }
+    read_until_closed(&mut stream).await?;
 
     // A server can close before the data arrives, as a proxy without a backend does. The reset follows later.
     loop {
@@ -220,9 +251,24 @@ async fn transfer(
     }
 }
 
+/// Discards the server's data until it closes the connection.
+async fn read_until_closed(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<()> {
+    match tokio::io::copy(stream, &mut tokio::io::sink()).await {
+        // Many servers close a TLS connection without a notification.
+        Err(error) if error.kind() != io::ErrorKind::UnexpectedEof => Err(error),
+        _ => Ok(()),
+    }
+}
+
+fn is_reset(error: &io::Error) -> bool {
+    error.kind() == io::ErrorKind::ConnectionReset
+}
+
 fn describe_failure(error: io::Error, transport: &Transport, written: Written) -> BrokenBatch {
     let unsent = transport.backlog().map_or(0, |backlog| backlog.unsent);
-    BrokenBatch { error, sent_bytes: written.accepted.saturating_sub(unsent) }
+    let is_reset_at_end = is_reset(&error) && written.is_complete && unsent == 0;
+
+    BrokenBatch { error, sent_bytes: written.accepted.saturating_sub(unsent), is_reset_at_end }
 }
 
 fn timed_out(cause: &str) -> io::Error {

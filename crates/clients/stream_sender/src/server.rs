@@ -32,6 +32,8 @@ enum CloseBehavior {
     PossiblyFrozen,
     /// It closes a connection when it has read it.
     Closes,
+    /// It resets a connection when it has read it, as Fluentd does by default.
+    Resets,
     /// It reads, but leaves its connections open.
     LeavesOpen,
 }
@@ -51,7 +53,7 @@ impl ServerState {
         match *self.close_behavior.lock() {
             CloseBehavior::Unknown | CloseBehavior::PossiblyFrozen => Some(FIRST_CLOSE_TIMEOUT),
             CloseBehavior::LeavesOpen => Some(SHORT_CLOSE_TIMEOUT),
-            CloseBehavior::Closes => None,
+            CloseBehavior::Closes | CloseBehavior::Resets => None,
         }
     }
 
@@ -60,8 +62,18 @@ impl ServerState {
         matches!(*self.close_behavior.lock(), CloseBehavior::PossiblyFrozen | CloseBehavior::LeavesOpen)
     }
 
+    /// Returns whether a reset is the server's normal way to end a connection.
+    pub fn resets_connections(&self) -> bool {
+        *self.close_behavior.lock() == CloseBehavior::Resets
+    }
+
     pub fn record_closed(&self) {
         *self.close_behavior.lock() = CloseBehavior::Closes;
+    }
+
+    /// Records that the server has responded to the end of a connection without data with a reset.
+    pub fn record_reset_of_probe(&self) {
+        *self.close_behavior.lock() = CloseBehavior::Resets;
     }
 
     /// Records that a connection has stayed open after the server's host acknowledged `bytes`.

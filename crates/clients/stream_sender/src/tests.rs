@@ -3,6 +3,7 @@
 use std::pin::pin;
 use std::time::Duration;
 
+use socket2::SockRef;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, duplex};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::{sleep, timeout};
@@ -162,4 +163,59 @@ async fn close_before_the_data_confirms_nothing() {
     assert_eq!(client.peek(&mut [0]).await.unwrap(), 0);
 
     sender.send(client, transport, &[0; 100], Remainder::None).await.unwrap_err();
+}
+
+/// Reads a connection to its end and resets it, as Fluentd does.
+#[cfg(target_os = "linux")]
+async fn read_and_reset(mut server: TcpStream) {
+    server.read_to_end(&mut Vec::new()).await.unwrap();
+    SockRef::from(&server).set_linger(Some(Duration::ZERO)).unwrap();
+}
+
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn reset_ends_a_batch_once_the_server_has_also_reset_a_probe() {
+    let sender = StreamSender::new(ABANDON_TIMEOUT);
+    let batch = vec![0; 1 << 20];
+
+    let (client, transport, server) = connect().await;
+    let (result, ()) =
+        tokio::join!(sender.send(client, transport, &batch, Remainder::None), read_and_reset(server));
+    assert!(result.unwrap_err().is_reset_at_end);
+
+    // A probe that times out on a busy machine shows nothing about the server.
+    for _ in 0..10 {
+        let (client, transport, server) = connect().await;
+        let (result, ()) = tokio::join!(sender.probe(client, transport), read_and_reset(server));
+        result.unwrap();
+
+        if sender.resets_connections() {
+            break;
+        }
+    }
+    assert!(sender.resets_connections());
+
+    let (client, transport, server) = connect().await;
+    let (result, ()) =
+        tokio::join!(sender.send(client, transport, &batch, Remainder::None), read_and_reset(server));
+    assert_eq!(result.unwrap(), Receipt::Unconfirmed);
+
+    // A reset in the middle of a batch is still a failure.
+    let (client, transport, server) = connect().await;
+    let fail = async move { server.peek(&mut [0]).await.unwrap() };
+    let (result, _) = tokio::join!(sender.send(client, transport, &batch, Remainder::None), fail);
+    assert!(!result.unwrap_err().is_reset_at_end);
+}
+
+#[tokio::test]
+async fn reset_before_the_end_of_a_probe_is_a_failure() {
+    let sender = StreamSender::new(STALL_TIMEOUT);
+    let (client, transport, server) = connect().await;
+
+    SockRef::from(&server).set_linger(Some(Duration::ZERO)).unwrap();
+    drop(server);
+    client.readable().await.unwrap();
+
+    sender.probe(client, transport).await.unwrap_err();
+    assert!(!sender.resets_connections());
 }

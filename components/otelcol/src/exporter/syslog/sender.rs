@@ -174,8 +174,7 @@ impl Sender {
     /// Sends a request in as many connections as it needs.
     async fn send_stream(&self, messages: &[String]) -> Result<(), SendFailure> {
         if messages.is_empty() {
-            let (stream, transport) = self.connect().await?;
-            return self.streams.probe(stream, transport).await.map_err(|error| self.describe(error).into());
+            return Ok(self.probe_stream().await?);
         }
 
         let mut arrived = 0;
@@ -195,17 +194,30 @@ impl Sender {
         let batch = &messages[..count];
         let remainder = if count < messages.len() { Remainder::Waiting } else { Remainder::None };
 
-        match self.streams.send(stream, transport, batch.concat().as_bytes(), remainder).await {
+        let mut result = self.streams.send(stream, transport, batch.concat().as_bytes(), remainder).await;
+
+        let is_reset_at_end = result.as_ref().is_err_and(|broken| broken.is_reset_at_end);
+        if is_reset_at_end && self.probe_stream().await.is_ok() && self.streams.resets_connections() {
+            result = Ok(Receipt::Unconfirmed);
+        }
+
+        match result {
             Ok(Receipt::Confirmed) => Ok(count),
             Ok(Receipt::Unconfirmed) => {
                 self.counters.unconfirmed.inc_by(count as u64);
                 Ok(count)
             }
-            Err(BrokenBatch { error, sent_bytes }) => {
+            Err(BrokenBatch { error, sent_bytes, .. }) => {
                 self.counters.repeated.inc_by(count_complete(batch, sent_bytes) as u64);
                 Err(self.describe(error))
             }
         }
+    }
+
+    /// Opens a connection and ends it without a message.
+    async fn probe_stream(&self) -> Result<(), ClassifiedError> {
+        let (stream, transport) = self.connect().await?;
+        self.streams.probe(stream, transport).await.map_err(|error| self.describe(error))
     }
 
     async fn connect(&self) -> Result<(BoxedStream, Transport), ClassifiedError> {
