@@ -5,7 +5,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 
 use tokio::net::TcpSocket;
 
-/// A loopback TCP port for a child process. Keep the reservation for as long as the process may bind the port,
+/// A loopback TCP port for a child process. Keep the reservation for as long as the process may bind it,
 /// including after a restart. Connections are refused while no process listens.
 ///
 /// Linux never assigns a port that a socket is bound to. If that socket does not listen, a server that sets

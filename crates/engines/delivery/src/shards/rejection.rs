@@ -165,7 +165,7 @@ impl<R: Protocol> Shard<R> {
         rows_at_stake <= 1 || is_working && (precedes_success || rows_at_stake <= MAX_TRAILING_ROWS)
     }
 
-    /// Returns whether a request is outdated, so that the receiver accepts none of its rows. This ends the search
+    /// Returns whether a request is so outdated that the receiver accepts no row of it. This ends the search
     /// in an outdated backlog, which takes two requests per rejected row.
     fn has_expired(&self, request: &Request<R>, rejection: &Response) -> bool {
         // With an out-of-order window, a recent time is too old only for the series that have a newer sample.
@@ -174,7 +174,7 @@ impl<R: Protocol> Shard<R> {
         let is_time_invalid = rejection.mentions(OUT_OF_BOUNDS) || is_outdated && rejection.mentions(TOO_OLD);
         let has_one_timestamp = request.slices.len() == 1 && request.first().expires_as_a_whole();
 
-        // A fruitless search of scrapes shows that another node has continued their series. In other payloads,
+        // A fruitless search of scrapes shows that another node continues their series. In other payloads,
         // the rows are independent, so only their age ends a search that could take weeks.
         let is_fruitless = self.splits.misses >= MAX_MISSES && rejection.is_about_time();
         let is_overtaken = is_fruitless && self.context.queue.backlog_rows() > MAX_UNPACED_ROWS;

@@ -246,7 +246,7 @@ async fn deleted_file_is_reported_and_the_old_graph_stays() {
 
 #[tokio::test]
 async fn renamed_component_takes_over_its_port() {
-    // This socket does not listen. It keeps other tests from getting the port, but lets one component bind it.
+    // A socket that does not listen keeps other tests from getting the port, but lets a component bind it.
     let reservation = tokio::net::TcpSocket::new_v4().unwrap();
     reservation.set_reuseaddr(true).unwrap();
     reservation.bind("127.0.0.1:0".parse().unwrap()).unwrap();
