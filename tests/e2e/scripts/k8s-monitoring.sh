@@ -17,6 +17,7 @@ operator=$4
 
 scripts=$(realpath "$(dirname "$0")")
 fixtures=$scripts/../fixtures
+values=$scripts/../../../deploy/k8s-monitoring/values.yaml
 work=$dir/k8s-monitoring
 
 cluster() { "$scripts/cluster.sh" "$1" "$dir" "${@:2}"; }
@@ -30,7 +31,10 @@ stop() {
 }
 
 start_cluster() {
-	"$scripts/image.sh" collector registry.example/collector:1.0.0 "$binary" "$work/collector.tar"
+	local tag
+	tag=$(sed -n 's/^ *tag: //p' "$values")
+
+	"$scripts/image.sh" collector "registry.example/collector:$tag" "$binary" "$work/collector.tar"
 	NODES=1 cluster up
 	trap stop EXIT
 
@@ -49,7 +53,7 @@ install_charts() {
 	kubectl apply --filename "$operator/config/crd/bases"
 
 	helm install k8s "$monitoring_chart" --set alloy-operator.deploy=false --no-hooks \
-		--values "$scripts/../../../deploy/k8s-monitoring/values.yaml" --values "$fixtures/k8s-monitoring.yaml"
+		--values "$values" --values "$fixtures/k8s-monitoring.yaml"
 
 	for name in $(kubectl get alloys --output 'jsonpath={.items[*].metadata.name}'); do
 		kubectl get alloy "$name" --output 'jsonpath={.spec}' >"$work/$name.json"

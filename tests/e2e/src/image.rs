@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use crate::cluster::{output, script};
 
 /// The image name that the installation guide uses. The image is imported, never pulled.
-const COLLECTOR_IMAGE: &str = "registry.example/collector:1.0.0";
+const COLLECTOR_IMAGE: &str = concat!("registry.example/collector:", env!("CARGO_PKG_VERSION"));
 const MOCK_IMAGE: &str = "localhost/e2e-mock:1";
 
 /// The form in which the collector is provided.
@@ -80,6 +80,23 @@ fn rename_and_extract(source: &Path, archive: &Path, directory: &Path) -> Result
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// A pod that names another version cannot start, because the cluster has only the imported image.
+    #[test]
+    fn installations_use_the_current_version() {
+        let version = env!("CARGO_PKG_VERSION");
+
+        for (file, expected) in [
+            ("deploy/helm/collector/Chart.yaml", format!("appVersion: \"{version}\"")),
+            ("deploy/k8s-monitoring/values.yaml", format!("tag: {version}")),
+            ("deploy/kubernetes/cluster.yaml", format!("image: \"collector:{version}\"")),
+            ("docs/migrate/alloy-kubernetes.md", format!("tag: {version}")),
+            ("tests/e2e/fixtures/alloy-chart/templates/alloy.yaml", format!("image: {COLLECTOR_IMAGE}")),
+        ] {
+            let text = fs::read_to_string(crate::repository(file)).unwrap();
+            assert!(text.lines().any(|line| line.trim() == expected), "{file} has no line `{expected}`");
+        }
+    }
 
     #[test]
     fn release_image_is_reproducible_and_yields_its_binary() {
