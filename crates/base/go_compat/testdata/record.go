@@ -1,4 +1,4 @@
-// Records the tables in this directory from Go's standard library: go run record.go [-rows N]
+// Records the tables in this directory from Go: go run . [-rows N]
 // Each line of a table is a JSON array of strings. An empty result means that Go returned an error.
 package main
 
@@ -18,6 +18,12 @@ import (
 var random = rand.New(rand.NewSource(1))
 var rows = flag.Int("rows", 150, "random rows per table")
 
+var randomText = from("a ' \" \\ \x00 \a \b \t \n \v \f \r \x1b \x7f < > & \u0085 \u00a0 \u00ad é " +
+	"\u0301 \u2028 \u2029 \u3000 世 \ufeff \ufffd \ue000 😀 \U0010ffff")
+
+// globNames are the names that each glob is matched against.
+const globNames = "a b é ! ] * aa ab ba aé {a} abb bab aaba"
+
 func main() {
 	flag.Parse()
 	record("floats", floatRow, randomFloat, `0 -0 1 .0001 .00009999 999999.9 1e6 -1234567 1e-6 9e-7 1e-9 1e-10
@@ -28,8 +34,7 @@ func main() {
 		0x1p1023 0x1p1024 0x1p-1074 0x1p-1075 0x1.1p-1075 0x3p-1075 0x0p99999999999 0x1p-99999999999
 		0x1.00000000000008p0 0x1.00000000000018p0 0x1.00000000000008000000000000000000000001p0
 		0x1.fffffffffffff8p1023 0x1.fffffffffffff7p1023 0xffffffffffffffffp-1138`)
-	record("quote", quoteRow, from("a ' \" \\ \x00 \a \b \t \n \v \f \r \x1b \x7f < > & \u0085 \u00a0 \u00ad é "+
-		"\u0301 \u2028 \u2029 \u3000 世 \ufeff \ufffd \ue000 😀 \U0010ffff"), "a")
+	record("quote", quoteRow, randomText, "a")
 	record("unescape", unescapeRow, from(`a é 0 7 f \\ \" \n \x4 \xf \u00e \10 \3 \a \v`),
 		`\' \d \ \8 \377 \400 \x+1 \+12 \ud800 \U0001f600 \U00110000 \Uffffffff \xc3\xa9 \xé`)
 	record("durations", durationRow, randomDuration, `0 -0 +0 00 - 5 .s 1.s 1d 1s1 1h-1m 1µs 1μs 1e3s 60m
@@ -42,6 +47,7 @@ func main() {
 		2006MST|Europe/Berlin|2024PST MST|UTC|WITA MST|UTC|ABCD MST|UTC|ChST Z07:00|UTC|+25:00 -07|UTC|Z
 		Monitor_2006|UTC|Monitor_2010 15:04|Europe/Berlin|12:00`)
 	record("globs", globRow, from(`a a b é * * ? [a-b] [^a] [!a] [à-ü] [\]] \* {a}`), `[a [] []a] a\ [^] a**b`)
+	recordLibraries()
 }
 
 // record writes a row for each edge case and for random inputs.
@@ -168,7 +174,7 @@ func timeRow(input string) []string {
 // globRow lists the names that the pattern matches.
 func globRow(pattern string) []string {
 	var matches []string
-	for _, name := range strings.Fields("a b é ! ] * aa ab ba aé {a} abb bab aaba") {
+	for _, name := range strings.Fields(globNames) {
 		isMatch, err := filepath.Match(pattern, name)
 		if err != nil {
 			return []string{pattern, ""}

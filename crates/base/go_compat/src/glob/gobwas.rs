@@ -7,6 +7,9 @@ use regex::Regex;
 
 /// Compiles a glob with `*`, `?`, `[a-z]`, `[!a]` and `{this,that}` into an anchored regular expression.
 /// Returns `None` if the glob is invalid.
+///
+/// Unlike in `gobwas/glob`, the text before and after a `*` cannot overlap, so `ab*b` does not match `ab`,
+/// and `?` and classes always match a whole character.
 #[must_use]
 pub fn gobwas_regex(glob: &str) -> Option<Regex> {
     let mut source = String::from(r"\A(?s:");

@@ -29,6 +29,13 @@ fn shortest_formats_match_go() {
 }
 
 #[test]
+fn iterator_floats_match_go() {
+    for [input, expected] in table("iterator_floats") {
+        assert_eq!(Encoder::Iterator.float(input.parse().unwrap()), expected);
+    }
+}
+
+#[test]
 fn ties_keep_their_released_digits() {
     assert_eq!(float::general(1.5 + 2_f64.powi(-17)), "1.5000076293945313");
 }

@@ -4,13 +4,57 @@ use go_compat::glob::{Dialect, Wildcard, gobwas_regex};
 
 use crate::table;
 
+/// The names that `record.go` matches against each pattern.
+const NAMES: &str = "a b é ! ] * aa ab ba aé {a} abb bab aaba";
+
+/// The recorded patterns that `gobwas/glob` matches incorrectly, with the correct matches. It lets the text
+/// before and after a `*` overlap, and in some patterns it counts bytes instead of characters.
+const GOBWAS_CORRECTIONS: [(&str, &str); 5] =
+    [("ba*a", "[]"), ("ab*b", "[abb]"), ("?é", "[aé]"), ("*a[à-ü]", "[aé]"), ("*a[!a]", "[ab aé {a} bab]")];
+
+/// Lists the matching names in the format of the tables.
+fn matching_names(is_match: impl Fn(&str) -> bool) -> String {
+    let names: Vec<&str> = NAMES.split(' ').filter(|name| is_match(name)).collect();
+    format!("[{}]", names.join(" "))
+}
+
+fn assert_matches(dialect: Dialect, pattern: &str, expected: &str) {
+    let wildcard = Wildcard::new(pattern, dialect);
+    let matches = wildcard.map(|wildcard| matching_names(|name| wildcard.is_match(name)));
+
+    assert_eq!(matches.unwrap_or_default(), expected, "{dialect:?}: {pattern}");
+}
+
 #[test]
 fn filepath_dialect_matches_go() {
     for [pattern, expected] in table("globs") {
-        let matches = Wildcard::new(&pattern, Dialect::Filepath).map(|wildcard| {
-            let names = "a b é ! ] * aa ab ba aé {a} abb bab aaba".split(' ');
-            format!("[{}]", names.filter(|name| wildcard.is_match(name)).collect::<Vec<_>>().join(" "))
-        });
+        assert_matches(Dialect::Filepath, &pattern, &expected);
+    }
+}
+
+#[test]
+fn simple_dialect_matches_go_without_classes_and_escapes() {
+    for [pattern, expected] in table("globs") {
+        if !pattern.contains(['[', '\\']) {
+            assert_matches(Dialect::Simple, &pattern, &expected);
+        }
+    }
+}
+
+#[test]
+fn doublestar_dialect_matches_go() {
+    for [pattern, expected] in table("doublestar") {
+        assert_matches(Dialect::Doublestar, &pattern, &expected);
+    }
+}
+
+#[test]
+fn gobwas_dialect_matches_go() {
+    for [pattern, recorded] in table("gobwas") {
+        let correction = GOBWAS_CORRECTIONS.iter().find(|(corrected, _)| *corrected == pattern);
+        let expected = correction.map_or(recorded.as_str(), |(_, matches)| *matches);
+
+        let matches = gobwas_regex(&pattern).map(|regex| matching_names(|name| regex.is_match(name)));
         assert_eq!(matches.unwrap_or_default(), expected, "{pattern}");
     }
 }

@@ -1,6 +1,6 @@
 //! String literals in Go and JSON.
 
-use go_compat::json::Encoder;
+use go_compat::json::{Encoder, escape_html, escape_separators};
 use go_compat::string::{self, Charset, UnquoteError};
 
 use crate::table;
@@ -20,6 +20,26 @@ fn quoting_matches_go() {
             encoder.write_string(&input, &mut encoded);
             assert_eq!(encoded, expected);
         }
+    }
+}
+
+#[test]
+fn iterator_strings_match_go() {
+    for [input, expected] in table("iterator_strings") {
+        let mut encoded = String::new();
+        Encoder::Iterator.write_string(&input, &mut encoded);
+
+        assert_eq!(encoded, expected);
+    }
+}
+
+#[test]
+fn escaping_encoded_json_matches_go() {
+    for [input, .., json, plain_json] in table::<6>("quote") {
+        let encoded = serde_json::to_string(&input).unwrap();
+
+        assert_eq!(escape_separators(&encoded), plain_json);
+        assert_eq!(escape_html(&plain_json), json);
     }
 }
 
