@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use go_compat::float::Decimal;
 use model::stale::STALE_NAN;
 use model::{Counts, Exemplar, Histogram, Labels, LabelsBuilder, Metadata, MetricType};
 use otlp::encode::Number;
@@ -60,18 +61,9 @@ impl Row<'_> {
             labels.set(name, value);
         }
         if let Some((name, value)) = self.extra_label {
-            labels.set(name, &bound(value));
+            labels.set(name, &Decimal(value).to_string());
         }
         labels.build()
-    }
-}
-
-/// Formats a bucket bound or quantile as Prometheus does.
-fn bound(value: f64) -> String {
-    match value {
-        f64::INFINITY => "+Inf".to_owned(),
-        f64::NEG_INFINITY => "-Inf".to_owned(),
-        _ => value.to_string(),
     }
 }
 
