@@ -37,6 +37,7 @@ use http::uri::Authority;
 use http::{HeaderMap, HeaderValue, Request, Response, Uri};
 use http_body::Body as _;
 use http_body_util::Full;
+use pacing::{Backoff, Jitter};
 
 use crate::auth::credentials::{Credentials, basic_auth_header};
 use crate::config::{CloudAuthConfig, HttpClientConfig};
@@ -73,6 +74,7 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The maximum number of retries of a request that the server did not process. As in Go's HTTP/2 client, the
 /// first is immediate and the others follow after 1, 2, 4 … seconds.
 const MAX_UNPROCESSED_RETRIES: u32 = 6;
+const UNPROCESSED_BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::MAX, Jitter::None);
 
 /// When a client uses HTTP/2.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -323,7 +325,7 @@ impl Inner {
         body: &Full<Bytes>,
         is_trusted: bool,
     ) -> Result<Response<ResponseBody>, StepError> {
-        let mut retries = 0;
+        let mut retries: u32 = 0;
         loop {
             match self.exchange(parts.clone(), body.clone(), is_trusted).await {
                 Ok(response) => return Ok(response),
@@ -331,7 +333,11 @@ impl Inner {
                 // stale.
                 Err(failure) if failure.is_stale => {}
                 Err(failure) if failure.is_unprocessed && retries < MAX_UNPROCESSED_RETRIES => {
-                    tokio::time::sleep(Duration::from_secs((1 << retries) / 2)).await;
+                    let delay = match retries {
+                        0 => Duration::ZERO,
+                        _ => UNPROCESSED_BACKOFF.delay_after(retries - 1),
+                    };
+                    tokio::time::sleep(delay).await;
                     retries += 1;
                 }
                 Err(failure) => return Err(failure.error),
