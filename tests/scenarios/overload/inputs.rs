@@ -5,12 +5,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::join_all;
+use otlp::{RequestWriter, ScopeGroupWriter};
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
 use super::rig::{Rig, Setup};
-use super::traffic::{field, post, random_lines};
+use super::traffic::{post, random_lines};
 use crate::support::{TIMEOUT, free_port, wait_until};
 
 const RAW_PATH: &str = "/loki/api/v1/raw";
@@ -195,9 +196,16 @@ pub async fn traces(limit_mib: usize) {
     );
     let rig = Rig::start(limit_mib, &config).await;
     let send = async |round: usize| {
-        let span = |number: usize| field(2, &field(1, &[round.to_be_bytes(), number.to_be_bytes()].concat()));
-        let spans: Vec<Vec<u8>> = (1..=40 * limit_mib).map(span).collect();
-        post(port, "/v1/traces", "application/x-protobuf", field(1, &field(2, &spans.concat()))).await;
+        let spans = |scope: &mut ScopeGroupWriter<'_>| {
+            for number in 1..=40 * limit_mib {
+                let trace_id = [round.to_be_bytes(), number.to_be_bytes()].concat();
+                scope.span(|span| span.trace_id(&trace_id));
+            }
+        };
+
+        let mut request = Vec::new();
+        RequestWriter::new(&mut request).resource_group(|group| group.scope_group(spans));
+        post(port, "/v1/traces", "application/x-protobuf", request).await;
     };
 
     rig.run(async {

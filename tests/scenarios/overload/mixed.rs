@@ -7,6 +7,7 @@ use loadtest::clock::now_ms;
 use loadtest::local_cluster::metric_sum;
 use loadtest::process::{Process, Signal};
 use loadtest::stats::ProcessStats;
+use otlp::{RequestWriter, ScopeGroupWriter};
 use prost::Message as _;
 use proto::prometheus::WriteRequest;
 use testkit::server::{Server, build_response};
@@ -14,7 +15,7 @@ use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
 
 use super::cgroup::{Cgroup, limited_collector};
-use super::traffic::{field, post, text_target};
+use super::traffic::{post, text_target};
 use crate::rollouts::{counting_target, scrape_numbers};
 use crate::support::deadlines::{expect_on_time, with_deadlines};
 use crate::support::{TIMEOUT, free_port, get, wait_until};
@@ -28,16 +29,25 @@ const INTERVAL_MS: i64 = 2000;
 /// Sends spans that all belong to one trace and have distinct long names.
 async fn send_spans(port: u16) {
     let padding = "x".repeat(20_000);
-    let service = [field(1, b"service.name"), field(2, &field(1, b"test"))].concat();
+
     for round in 0..u64::MAX {
-        let span = |number: u64| {
-            let name = format!("{number}{padding}");
-            let fields = [field(1, &[1; 16]), field(2, &number.to_be_bytes()), field(5, name.as_bytes())];
-            field(2, &fields.concat())
+        let spans = |scope: &mut ScopeGroupWriter<'_>| {
+            for number in round * 200 + 1..=round * 200 + 200 {
+                scope.span(|span| {
+                    span.trace_id(&[1; 16]);
+                    span.span_id(&number.to_be_bytes());
+                    span.name(&format!("{number}{padding}"));
+                });
+            }
         };
-        let spans: Vec<Vec<u8>> = (1..=200).map(|number| span(round * 200 + number)).collect();
-        let resource_spans = [field(1, &field(1, &service)), field(2, &spans.concat())].concat();
-        post(port, "/v1/traces", "application/x-protobuf", field(1, &resource_spans)).await;
+
+        let mut request = Vec::new();
+        RequestWriter::new(&mut request).resource_group(|group| {
+            group.resource(|resource| resource.attribute("service.name", &"test".into()));
+            group.scope_group(spans);
+        });
+
+        post(port, "/v1/traces", "application/x-protobuf", request).await;
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }

@@ -14,15 +14,6 @@ pub async fn post(port: u16, path: &str, content_type: &str, body: impl Into<Byt
     Some(response.status().as_u16())
 }
 
-/// Encodes a length-delimited protobuf field.
-pub fn field(number: u32, content: &[u8]) -> Vec<u8> {
-    let mut bytes = Vec::new();
-    prost::encoding::encode_varint(u64::from((number << 3) | 2), &mut bytes);
-    prost::encoding::encode_varint(content.len() as u64, &mut bytes);
-    bytes.extend_from_slice(content);
-    bytes
-}
-
 pub fn text_response(body: Bytes) -> Response<Bytes> {
     let mut response = build_response(200, body);
     response.headers_mut().insert("content-type", http::HeaderValue::from_static("text/plain"));
