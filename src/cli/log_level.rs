@@ -7,6 +7,7 @@ use anyhow::{Context as _, Result, anyhow, bail};
 use bytes::Bytes;
 use clap::{Args, ValueEnum};
 use net::{Client, ClientOptions, HttpClientConfig, read_body};
+use serde::Deserialize;
 use serde_json::Value;
 
 use super::flags::go_duration;
@@ -44,11 +45,11 @@ enum Level {
 impl LogLevel {
     pub fn execute(self) -> Result<ExitCode> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        let current = runtime.block_on(self.send_request())?;
-        println!(
-            "{}",
-            describe(&current["data"]).context("--server is not a collector: unexpected response")?
-        );
+        let response = runtime.block_on(self.send_request())?;
+        let response = LevelResponse::deserialize(&response).ok();
+        let response = response.context("--server is not a collector: unexpected response")?;
+
+        println!("{}", describe(&response.data));
         Ok(ExitCode::SUCCESS)
     }
 
@@ -100,18 +101,34 @@ fn url(server: &str, query: &str) -> String {
     format!("{base}/-/log-level{query}")
 }
 
-fn describe(current: &Value) -> Option<String> {
-    let (level, configured) = (current["level"].as_str()?, current["configured"].as_str()?);
-    Some(match current["secondsLeft"].as_u64() {
-        Some(seconds_left) => {
-            format!(
-                "{level} for {}, then {configured}",
-                syntax::format_duration(Duration::from_secs(seconds_left))
-            )
+/// A successful response of `/-/log-level`.
+#[derive(Deserialize)]
+struct LevelResponse {
+    data: CurrentLevel,
+}
+
+/// The log level of a running collector.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct CurrentLevel {
+    level: String,
+    /// The level from the `logging` block.
+    configured: String,
+    /// The time until the configured level applies again, if the override expires.
+    seconds_left: Option<u64>,
+}
+
+fn describe(current: &CurrentLevel) -> String {
+    let CurrentLevel { level, configured, seconds_left } = current;
+
+    match seconds_left {
+        Some(seconds) => {
+            let remaining = syntax::format_duration(Duration::from_secs(*seconds));
+            format!("{level} for {remaining}, then {configured}")
         }
-        None if level == configured => level.to_owned(),
+        None if level == configured => level.clone(),
         None => format!("{level} until the next restart, then {configured}"),
-    })
+    }
 }
 
 #[cfg(test)]

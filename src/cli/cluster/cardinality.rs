@@ -4,10 +4,11 @@ use std::process::ExitCode;
 
 use anyhow::Result;
 use clap::Args;
+use serde::Deserialize;
 use serde_json::Value;
 
 use super::client::ClientArgs;
-use super::table::{printable, table};
+use super::table::{optional_number, printable, table};
 
 /// The width of the longest bar, in characters.
 const BAR_WIDTH: u64 = 20;
@@ -46,8 +47,8 @@ pub struct Cardinality {
 impl Cardinality {
     pub fn execute(self) -> Result<ExitCode> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        let report = runtime.block_on(self.client.get_data(&self.path()))?;
-        print!("{}", self.client.format_output(&report, render)?);
+        let report: Value = runtime.block_on(self.client.get_data(&self.path()))?;
+        print!("{}", self.client.format_data(&report, render)?);
         Ok(ExitCode::SUCCESS)
     }
 
@@ -74,101 +75,182 @@ impl Cardinality {
     }
 }
 
-fn items(list: &Value) -> &[Value] {
-    list.as_array().map_or(&[][..], Vec::as_slice)
+/// The displayed fields of `/api/v1/cluster/cardinality`.
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+struct Report {
+    /// The number of nodes whose series are counted.
+    nodes: u64,
+    /// Whether the series are those that are sent, instead of those that are scraped.
+    sent: bool,
+    pushes_observed_seconds: Option<u64>,
+    /// All series, selected or not.
+    total_series: u64,
+    /// The selected series.
+    series: u64,
+    /// The series that appeared in the last hour. If it is `None`, that of each row is unknown too.
+    new_series: Option<u64>,
+    jobs: Vec<SeriesRow>,
+    targets: Vec<SeriesRow>,
+    metrics: Vec<SeriesRow>,
+    /// The values of the selected label.
+    values: Vec<SeriesRow>,
+    labels: Vec<LabelRow>,
+    drop: Option<Saving>,
+    aggregate: Option<Saving>,
 }
 
-/// Formats a string or a number. Unknown values are shown as a dash.
-fn cell(value: &Value) -> String {
-    match value {
-        Value::Null => "-".to_owned(),
-        Value::String(text) => text.clone(),
-        other => other.to_string(),
+/// The series of a job, a target, a metric or a label value.
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+struct SeriesRow {
+    name: String,
+    /// The job of a target.
+    job: Option<String>,
+    series: u64,
+    new_series: Option<u64>,
+}
+
+/// The series that have a label.
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+struct LabelRow {
+    name: String,
+    /// The number of distinct values.
+    values: u64,
+    series: u64,
+    /// The series saved by aggregating this label away, if that is meaningful.
+    saved_series: Option<u64>,
+}
+
+/// A rule and its effect.
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+struct Saving {
+    saved_series: u64,
+    remaining_series: u64,
+    /// Whether the numbers are estimates.
+    estimated: bool,
+    /// The labels that an aggregation removes.
+    without: Vec<String>,
+    /// A component in configuration syntax.
+    rule: String,
+}
+
+fn render(report: &Report) -> String {
+    let mut text = render_totals(report);
+
+    let lists = [
+        ("JOB", &report.jobs),
+        ("TARGET", &report.targets),
+        ("METRIC", &report.metrics),
+        ("VALUE", &report.values),
+    ];
+    for (heading, rows) in lists {
+        if !rows.is_empty() {
+            text.push('\n');
+            text.push_str(&series_table(report, heading, rows));
+        }
     }
+
+    if !report.labels.is_empty() {
+        text.push('\n');
+        text.push_str(&label_table(&report.labels));
+    }
+
+    text + &render_rules(report)
 }
 
-/// Draws the `field` of a row, relative to the largest one in `list`.
-fn bar(row: &Value, list: &Value, field: &str) -> String {
-    let size = |row: &Value| row[field].as_u64().unwrap_or_default();
-    let max = items(list).iter().map(size).max().unwrap_or_default().max(1);
-    "█".repeat(size(row).saturating_mul(BAR_WIDTH).div_ceil(max) as usize)
-}
+fn render_totals(report: &Report) -> String {
+    let Report { series, total_series, nodes, .. } = report;
 
-fn render(report: &Value) -> String {
-    let (series, total, nodes) = (&report["series"], &report["totalSeries"], &report["nodes"]);
-    let selected = if series == total { series.to_string() } else { format!("{series} of {total}") };
-    let plural = if nodes.as_u64() == Some(1) { "" } else { "s" };
-    let stage = if report["sent"] == true { "after" } else { "before" };
+    let selected =
+        if series == total_series { series.to_string() } else { format!("{series} of {total_series}") };
+    let plural = if *nodes == 1 { "" } else { "s" };
+    let stage = if report.sent { "after" } else { "before" };
     let mut text = format!("{selected} series on {nodes} node{plural}, {stage} relabeling and aggregation\n");
-    if let Some(seconds) = report["pushesObservedSeconds"].as_u64() {
+
+    if let Some(seconds) = report.pushes_observed_seconds {
         text.push_str(&format!(
             "Pushed series are those of the last {seconds} s; a later request includes more\n"
         ));
     }
-    let has_churn = !report["newSeries"].is_null();
-    if has_churn {
-        text.push_str(&format!("{} appeared in the last hour\n", report["newSeries"]));
+    if let Some(new_series) = report.new_series {
+        text.push_str(&format!("{new_series} appeared in the last hour\n"));
     }
-    for (field, heading) in
-        [("jobs", "JOB"), ("targets", "TARGET"), ("metrics", "METRIC"), ("values", "VALUE")]
-    {
-        let list = &report[field];
-        let row = |row: &Value| {
-            let job = row["job"].as_str().map(|job| format!(" ({job})")).unwrap_or_default();
-            let churn = if has_churn { cell(&row["newSeries"]) } else { "-".to_owned() };
-            [cell(&row["name"]) + &job, cell(&row["series"]), churn, bar(row, list, "series")]
-        };
-        if !items(list).is_empty() {
-            text.push('\n');
-            text.push_str(&table(
-                [heading, "SERIES", "NEW IN 1H", ""],
-                items(list).iter().map(row).collect(),
-            ));
-        }
-    }
-    let labels = &report["labels"];
-    if !items(labels).is_empty() {
-        let row = |row: &Value| {
-            let [name, values, series, saved] =
-                ["name", "values", "series", "savedSeries"].map(|field| cell(&row[field]));
-            [name, values, series, saved, bar(row, labels, "values")]
-        };
-        let headings = ["LABEL", "VALUES", "SERIES", "SAVED WITHOUT", ""];
-        text.push('\n');
-        text.push_str(&table(headings, items(labels).iter().map(row).collect()));
-    }
-    text + &render_rules(&report["drop"], &report["aggregate"])
+    text
 }
 
-fn render_rules(dropped: &Value, aggregated: &Value) -> String {
-    // Tabs and line breaks are part of the rule. Other control characters could control the terminal.
-    let escape = |rule: &str| rule.replace(|c: char| c.is_control() && !matches!(c, '\t' | '\n'), " ");
+/// Formats one of the lists of `report`.
+fn series_table(report: &Report, heading: &str, rows: &[SeriesRow]) -> String {
+    let largest = rows.iter().map(|row| row.series).max().unwrap_or_default();
+
+    let cells = rows.iter().map(|row| {
+        let name = match &row.job {
+            Some(job) => format!("{} ({job})", row.name),
+            None => row.name.clone(),
+        };
+        let new_series = report.new_series.and(row.new_series);
+
+        [name, row.series.to_string(), optional_number(new_series), bar(row.series, largest)]
+    });
+    table([heading, "SERIES", "NEW IN 1H", ""], cells.collect())
+}
+
+fn label_table(rows: &[LabelRow]) -> String {
+    let largest = rows.iter().map(|row| row.values).max().unwrap_or_default();
+
+    let cells = rows.iter().map(|row| {
+        [
+            row.name.clone(),
+            row.values.to_string(),
+            row.series.to_string(),
+            optional_number(row.saved_series),
+            bar(row.values, largest),
+        ]
+    });
+    table(["LABEL", "VALUES", "SERIES", "SAVED WITHOUT", ""], cells.collect())
+}
+
+/// Draws `size` relative to the largest size in its list.
+fn bar(size: u64, largest: u64) -> String {
+    "█".repeat(size.saturating_mul(BAR_WIDTH).div_ceil(largest.max(1)) as usize)
+}
+
+fn render_rules(report: &Report) -> String {
     let mut text = String::new();
-    if let Some(rule) = dropped["rule"].as_str() {
+
+    if let Some(saving) = &report.drop {
         text.push_str(&format!(
             "\nDropping these series saves {}:\n\n{}",
-            dropped["savedSeries"],
-            escape(rule)
+            saving.saved_series,
+            printable_rule(&saving.rule)
         ));
     }
-    if let Some(rule) = aggregated["rule"].as_str() {
-        let without: Vec<String> = items(&aggregated["without"]).iter().map(cell).collect();
+
+    if let Some(saving) = &report.aggregate {
         text.push_str(&format!(
             "\nAggregating without {} saves {}{} series and leaves {}:\n\n{}",
-            printable(&without.join(", ")),
-            if aggregated["estimated"] == true { "about " } else { "" },
-            aggregated["savedSeries"],
-            aggregated["remainingSeries"],
-            escape(rule),
+            printable(&saving.without.join(", ")),
+            if saving.estimated { "about " } else { "" },
+            saving.saved_series,
+            saving.remaining_series,
+            printable_rule(&saving.rule),
         ));
     }
     text
+}
+
+/// Replaces control characters, which could control the terminal. Tabs and line breaks are part of the rule.
+fn printable_rule(rule: &str) -> String {
+    rule.replace(|c: char| c.is_control() && !matches!(c, '\t' | '\n'), " ")
 }
 
 #[cfg(test)]
 mod tests {
     use serde_json::json;
 
+    use super::super::client::decode;
     use super::*;
 
     #[test]
@@ -199,6 +281,6 @@ Aggregating without instance saves 36 series and leaves 4:
 
 rule
 ";
-        assert_eq!(render(&report), expected);
+        assert_eq!(render(&decode(&report).unwrap()), expected);
     }
 }

@@ -7,8 +7,8 @@ use anyhow::{Context as _, Result, anyhow, bail};
 use bytes::Bytes;
 use clap::{Args, ValueEnum};
 use net::{Client, ClientOptions, HttpClientConfig, read_body};
-use serde::Serialize;
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, IgnoredAny};
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 /// The default port, as in Alloy.
@@ -38,6 +38,21 @@ pub(super) enum Output {
     Json,
 }
 
+/// A successful response in the format of the Prometheus API.
+#[derive(Deserialize)]
+struct ApiResponse<T> {
+    #[serde(default)]
+    data: T,
+    #[serde(default)]
+    warnings: Vec<String>,
+}
+
+/// An error response in the format of the Prometheus API.
+#[derive(Deserialize)]
+struct ApiError {
+    error: String,
+}
+
 impl ClientArgs {
     /// Formats a response as a table or as JSON, according to `--output`.
     pub(in crate::cli) fn format_output<T: Serialize + ?Sized>(
@@ -47,17 +62,31 @@ impl ClientArgs {
     ) -> Result<String> {
         match self.output {
             Output::Table => Ok(table(response)),
-            Output::Json => Ok(serde_json::to_string_pretty(response)? + "\n"),
+            Output::Json => format_json(response),
+        }
+    }
+
+    /// Like [`Self::format_output`], but decodes the response for the table. JSON output is the response
+    /// itself, so that it includes the fields that this version does not know.
+    pub(super) fn format_data<T: DeserializeOwned>(
+        &self,
+        data: &Value,
+        table: impl FnOnce(&T) -> String,
+    ) -> Result<String> {
+        match self.output {
+            Output::Table => Ok(table(&decode(data)?)),
+            Output::Json => format_json(data),
         }
     }
 
     /// Fetches the `data` of a Prometheus-style API response, and prints its warnings to standard error.
-    pub(super) async fn get_data(&self, path: &str) -> Result<Value> {
-        let mut response: Value = self.get(path).await?;
-        for warning in response["warnings"].as_array().into_iter().flatten().filter_map(Value::as_str) {
+    pub(super) async fn get_data<T: DeserializeOwned + Default>(&self, path: &str) -> Result<T> {
+        let response: ApiResponse<T> = self.get(path).await?;
+
+        for warning in &response.warnings {
             eprintln!("Warning: {warning}");
         }
-        Ok(response["data"].take())
+        Ok(response.data)
     }
 
     /// Fetches JSON from `path`. Errors omit the given address, because a URL may contain a password.
@@ -95,8 +124,8 @@ impl ClientArgs {
         if status.is_success() {
             return serde_json::from_slice(&body).map_err(|_| not_a_collector(path));
         }
-        let error_body = serde_json::from_slice::<Value>(&body).unwrap_or_default();
-        let message = error_body["error"].as_str();
+
+        let message = serde_json::from_slice::<ApiError>(&body).ok().map(|response| response.error);
         match message {
             Some(message) => bail!("{message}"),
             None if status == http::StatusCode::NOT_FOUND => Err(not_a_collector(path)),
@@ -107,8 +136,18 @@ impl ClientArgs {
     /// Checks that the server is a collector. Other programs also serve `/api/v1/targets`, and would look
     /// like an empty cluster.
     pub(super) async fn ensure_collector(&self) -> Result<()> {
-        self.get::<Vec<Value>>("/api/v0/web/peers").await.map(|_| ())
+        self.get::<Vec<IgnoredAny>>("/api/v0/web/peers").await.map(|_| ())
     }
+}
+
+/// Converts a part of a response to its type.
+pub(super) fn decode<T: DeserializeOwned>(data: &Value) -> Result<T> {
+    T::deserialize(data).context("--server sent an unexpected response")
+}
+
+/// Formats a response for `--output json`.
+pub(super) fn format_json<T: Serialize + ?Sized>(response: &T) -> Result<String> {
+    Ok(serde_json::to_string_pretty(response)? + "\n")
 }
 
 fn not_a_collector(path: &str) -> anyhow::Error {

@@ -2,6 +2,7 @@
 
 use anyhow::Result;
 use clap::Args;
+use serde::Deserialize;
 use serde_json::Value;
 
 use super::client::ClientArgs;
@@ -23,30 +24,68 @@ impl Delivery {
     }
 
     async fn query_once(&self) -> Result<String> {
-        let data = self.asked.get_data("/api/v1/cluster/delivery").await?;
-        self.asked.format_output(&data["endpoints"], render)
+        let data: DeliveryData = self.asked.get_data("/api/v1/cluster/delivery").await?;
+        self.asked.format_data(&data.endpoints, |endpoints: &Vec<Endpoint>| render(endpoints))
     }
 }
 
-fn render(endpoints: &Value) -> String {
-    let endpoints = endpoints.as_array().map_or(&[][..], Vec::as_slice);
-    let row = |endpoint: &Value| {
-        let text = |field: &str| endpoint[field].as_str().unwrap_or_default().to_owned();
-        let count = |field: &str| endpoint[field].as_u64().unwrap_or_default();
-        let lag = endpoint["behindSeconds"]
-            .as_u64()
-            .map_or_else(|| "-".to_owned(), |seconds| format!("{seconds} s"));
-        let problem = match (endpoint["healthy"] == true, count("heldSamples")) {
-            (false, _) => text("message"),
-            (true, 0) => String::new(),
-            (true, held) => format!("{held} samples held until another node sends earlier ones"),
-        };
-        let disk = format!("{:.1} MiB", count("diskBytes") as f64 / f64::from(1 << 20));
-        let [pending, lost] = ["waitingSamples", "lostSamples"].map(|field| count(field).to_string());
-        [text("node"), text("component"), text("url"), pending, lag, disk, lost, problem]
-    };
-    let mut rows: Vec<_> = endpoints.iter().map(row).collect();
+/// The response of `/api/v1/cluster/delivery`.
+#[derive(Default, Deserialize)]
+struct DeliveryData {
+    /// A list of [`Endpoint`], with all fields for JSON output.
+    endpoints: Value,
+}
+
+/// The displayed fields of an endpoint on one node.
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+struct Endpoint {
+    node: String,
+    component: String,
+    url: String,
+    waiting_samples: u64,
+    held_samples: u64,
+    lost_samples: u64,
+    disk_bytes: u64,
+    /// The delivery lag, if the writer reports timestamps.
+    behind_seconds: Option<u64>,
+    healthy: bool,
+    message: String,
+}
+
+impl Endpoint {
+    fn row(&self) -> [String; 8] {
+        let lag = self.behind_seconds.map_or_else(|| "-".to_owned(), |seconds| format!("{seconds} s"));
+        let disk = format!("{:.1} MiB", self.disk_bytes as f64 / f64::from(1 << 20));
+
+        [
+            self.node.clone(),
+            self.component.clone(),
+            self.url.clone(),
+            self.waiting_samples.to_string(),
+            lag,
+            disk,
+            self.lost_samples.to_string(),
+            self.problem(),
+        ]
+    }
+
+    fn problem(&self) -> String {
+        if !self.healthy {
+            return self.message.clone();
+        }
+
+        match self.held_samples {
+            0 => String::new(),
+            held => format!("{held} samples held until another node sends earlier ones"),
+        }
+    }
+}
+
+fn render(endpoints: &[Endpoint]) -> String {
+    let mut rows: Vec<_> = endpoints.iter().map(Endpoint::row).collect();
     rows.sort();
+
     table(["NODE", "COMPONENT", "ENDPOINT", "PENDING", "LAG", "ON DISK", "LOST", "PROBLEM"], rows)
 }
 
@@ -54,6 +93,7 @@ fn render(endpoints: &Value) -> String {
 mod tests {
     use serde_json::json;
 
+    use super::super::client::decode;
     use super::*;
 
     #[test]
@@ -68,9 +108,7 @@ n1    w          http://r  12       -    3.0 MiB  0
 n2    w          http://r  12       -    3.0 MiB  0     refused
 n3    w          http://r  12       -    3.0 MiB  0     7 samples held until another node sends earlier ones
 ";
-        assert_eq!(
-            render(&json!([endpoint("n2", false, 7), endpoint("n1", true, 0), endpoint("n3", true, 7)])),
-            expected
-        );
+        let data = json!([endpoint("n2", false, 7), endpoint("n1", true, 0), endpoint("n3", true, 7)]);
+        assert_eq!(render(&decode::<Vec<Endpoint>>(&data).unwrap()), expected);
     }
 }

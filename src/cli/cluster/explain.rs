@@ -1,5 +1,6 @@
 //! `collector cluster explain TARGET`: everything that the cluster knows about a target.
 
+use std::collections::BTreeMap;
 use std::fmt::{self, Write as _};
 
 use anyhow::Result;
@@ -8,7 +9,9 @@ use serde_json::Value;
 use url::form_urlencoded::byte_serialize;
 
 use super::client::ClientArgs;
+use super::explanation::{Basis, Candidate, ExplainedTarget, Explanation, Phase, View};
 use super::table::printable;
+use super::target_list::Health;
 
 /// Show everything about a target
 #[derive(Args)]
@@ -22,176 +25,165 @@ pub(super) struct Explain {
 impl Explain {
     pub(super) async fn run(&self) -> Result<String> {
         let target: String = byte_serialize(self.target.as_bytes()).collect();
-        let data = self.asked.get_data(&format!("/api/v1/cluster/explain?target={target}")).await?;
-        self.asked.format_output(&data, |data| render(data).unwrap_or_default())
+        let data: Value = self.asked.get_data(&format!("/api/v1/cluster/explain?target={target}")).await?;
+        self.asked.format_data(&data, |explanation: &Explanation| render(explanation).unwrap_or_default())
     }
 }
 
-fn render(data: &Value) -> Result<String, fmt::Error> {
+fn render(explanation: &Explanation) -> Result<String, fmt::Error> {
     let mut text = String::new();
-    let targets = data["targets"].as_array().map_or(&[][..], Vec::as_slice);
-    for (index, target) in targets.iter().enumerate() {
+
+    for (index, target) in explanation.targets.iter().enumerate() {
         if index > 0 {
             text.push('\n');
         }
         write_target(&mut text, target)?;
     }
-    let omitted = data["found"].as_u64().unwrap_or_default().saturating_sub(targets.len() as u64);
+
+    let omitted = explanation.found.saturating_sub(explanation.targets.len());
     if omitted > 0 {
         writeln!(text, "\n{omitted} more targets match; use a more specific query")?;
     }
-    for (index, dropped) in data["dropped"].as_array().into_iter().flatten().enumerate() {
-        writeln!(text, "{}{}", if index == 0 { "\n" } else { "" }, printable(as_str_or_empty(dropped)))?;
+
+    if !explanation.dropped.is_empty() {
+        text.push('\n');
+    }
+    for dropped in &explanation.dropped {
+        writeln!(text, "{}", printable(dropped))?;
     }
     Ok(text)
 }
 
-fn write_target(text: &mut String, target: &Value) -> fmt::Result {
-    writeln!(
-        text,
-        "{}  ({})",
-        as_str_or_empty(&target["scrapeUrl"]),
-        as_str_or_empty(&target["scrapePool"])
-    )?;
+fn write_target(text: &mut String, target: &ExplainedTarget) -> fmt::Result {
+    writeln!(text, "{}  ({})", target.scrape_url, target.scrape_pool)?;
     write_health(text, target)?;
-    let views = target["views"].as_array().map_or(&[][..], Vec::as_slice);
-    write_owner(text, views)?;
-    let zones = admin::describe_zones(target);
-    if let Some(zones) = &zones {
-        write_line(text, "zone", printable(zones))?;
-    }
-    let candidates = target["candidates"].as_array().map_or(&[][..], Vec::as_slice);
-    if let Some(first) = candidates.first() {
-        write_line(text, "reason", placement_reason(first, zones.is_some()))?;
-        let next: Vec<&str> =
-            candidates[1..].iter().map(|candidate| as_str_or_empty(&candidate["node"])).collect();
-        write_line(
-            text,
-            "next",
-            if next.is_empty() { "none: there is no other node".to_owned() } else { next.join(", ") },
-        )?;
-        for unknown_node in candidates.iter().filter(|candidate| candidate["knowsTarget"] == false) {
-            write_line(
-                text,
-                "",
-                format!("{} has not discovered it", as_str_or_empty(&unknown_node["node"])),
-            )?;
-        }
-    }
-    let (interval, phase) = (
-        target["slots"]["intervalMs"].as_u64().unwrap_or(0),
-        target["slots"]["phaseMs"].as_u64().unwrap_or(0),
-    );
-    write_line(
-        text,
-        "scraped",
-        format!("every {} at offset {}, on any node", format_seconds(interval), format_seconds(phase)),
-    )?;
-    write_line(text, "key", as_str_or_empty(&target["key"]))?;
+    write_owner(text, &target.views)?;
+    write_placement(text, target)?;
+
+    let interval = format_seconds(target.schedule.interval_ms);
+    let phase = format_seconds(target.schedule.phase_ms);
+    write_line(text, "scraped", format!("every {interval} at offset {phase}, on any node"))?;
+
+    write_line(text, "key", &target.key)?;
     write_path(text, target)?;
-    write_line(text, "labels", format_labels(&target["labels"]))?;
-    let preferred_node = candidates.first().map_or(&Value::Null, |first| &first["node"]);
-    for view in views.iter().filter(|view| view["proposes"] != *preferred_node) {
-        write_line(
-            text,
-            "differs",
-            format!("{} proposes {}", as_str_or_empty(&view["node"]), as_str_or_empty(&view["proposes"])),
-        )?;
+    write_line(text, "labels", format_labels(&target.labels))?;
+
+    let preferred_node = target.candidates.first().map(|first| first.node.as_str());
+    for view in target.views.iter().filter(|view| view.proposes.as_deref() != preferred_node) {
+        let proposed_node = view.proposes.as_deref().unwrap_or_default();
+        write_line(text, "differs", format!("{} proposes {proposed_node}", view.node))?;
     }
     Ok(())
 }
 
 /// Writes the target's health, which matters most when data is missing.
-fn write_health(text: &mut String, target: &Value) -> fmt::Result {
-    let health = match as_str_or_empty(&target["health"]) {
+fn write_health(text: &mut String, target: &ExplainedTarget) -> fmt::Result {
+    let health = match &target.health {
         // There is no owner, or its version does not report health.
-        "" | "unknown" => {
+        None | Some(Health::Unknown) => {
             return write_line(
                 text,
                 "health",
                 "unknown: not scraped yet, or its owner does not report health",
             );
         }
-        health => health,
+        Some(health) => health.as_str(),
     };
-    let duration = target["lastScrapeDuration"].as_f64().unwrap_or_default();
-    let samples = target["samples"].as_u64().unwrap_or_default();
+
+    let time = target.last_scrape.as_deref().unwrap_or_default();
+    let duration = target.last_scrape_duration.unwrap_or_default();
+    let samples = target.samples.unwrap_or_default();
     write_line(
         text,
         "health",
-        format!(
-            "{health}; last scraped {} in {duration:.3} s, {samples} samples",
-            as_str_or_empty(&target["lastScrape"])
-        ),
+        format!("{health}; last scraped {time} in {duration:.3} s, {samples} samples"),
     )?;
-    match as_str_or_empty(&target["lastError"]) {
-        "" => Ok(()),
-        error => write_line(text, "error", printable(error)),
+
+    match target.last_error.as_deref() {
+        None | Some("") => Ok(()),
+        Some(error) => write_line(text, "error", printable(error)),
     }
 }
 
 /// Writes which node owns the target, since when, and why.
-fn write_owner(text: &mut String, views: &[Value]) -> fmt::Result {
-    let mut owners = views.iter().filter(|view| view["stands"] == "held").peekable();
+fn write_owner(text: &mut String, views: &[View]) -> fmt::Result {
+    let mut owners = views.iter().filter(|view| view.phase == Phase::Held).peekable();
     if owners.peek().is_none() {
         let no_owner =
             if views.is_empty() { "this node (clustering is disabled)" } else { "currently unassigned" };
         write_line(text, "node", no_owner)?;
     }
+
     for owner in owners {
-        let since = owner["since"].as_str().map(|since| format!(", since {since}")).unwrap_or_default();
-        write_line(
-            text,
-            "node",
-            format!("{}{since}: {}", as_str_or_empty(&owner["node"]), as_str_or_empty(&owner["reason"])),
-        )?;
+        let since = owner.since.as_ref().map(|since| format!(", since {since}")).unwrap_or_default();
+        write_line(text, "node", format!("{}{since}: {}", owner.node, owner.reason))?;
     }
-    for view in
-        views.iter().filter(|view| !["held", "left to others"].contains(&as_str_or_empty(&view["stands"])))
-    {
-        write_line(
-            text,
-            "",
-            format!("{}: {}", as_str_or_empty(&view["node"]), as_str_or_empty(&view["stands"])),
-        )?;
+
+    for view in views {
+        if let Phase::Other(transition) = &view.phase {
+            write_line(text, "", format!("{}: {transition}", view.node))?;
+        }
     }
     Ok(())
 }
 
+/// Writes the zones, the reason for the assignment, and the next candidates.
+fn write_placement(text: &mut String, target: &ExplainedTarget) -> fmt::Result {
+    if let Some((target_zone, owner_zone)) = zones(target) {
+        write_line(text, "zone", printable(&admin::compare_zones(target_zone, owner_zone)))?;
+    }
+
+    let Some((first, others)) = target.candidates.split_first() else { return Ok(()) };
+    write_line(text, "reason", placement_reason(target, first))?;
+
+    if others.is_empty() {
+        write_line(text, "next", "none: there is no other node")?;
+    } else {
+        let names: Vec<&str> = others.iter().map(|candidate| candidate.node.as_str()).collect();
+        write_line(text, "next", names.join(", "))?;
+    }
+
+    for candidate in target.candidates.iter().filter(|candidate| candidate.knows_target == Some(false)) {
+        write_line(text, "", format!("{} has not discovered it", candidate.node))?;
+    }
+    Ok(())
+}
+
+/// Returns the zones of the target and of its owner, if both have one.
+fn zones(target: &ExplainedTarget) -> Option<(&str, &str)> {
+    target.zone.as_deref().zip(target.owner_zone.as_deref())
+}
+
 /// Explains why a candidate ranks first.
-fn placement_reason(candidate: &Value, has_zone: bool) -> String {
-    let node = as_str_or_empty(&candidate["node"]);
-    match as_str_or_empty(&candidate["because"]) {
-        "ring" => format!("the hash ring selects {node}"),
-        "table" if has_zone => format!("the placement table assigns {node}, by load and zone"),
-        "table" => format!("the placement table assigns {node} to balance load"),
-        "backup" => format!("the placement table assigns {node} as the backup for an unavailable node"),
-        other => format!("{node}: {other}"),
+fn placement_reason(target: &ExplainedTarget, candidate: &Candidate) -> String {
+    let node = &candidate.node;
+    let has_zones = zones(target).is_some();
+
+    match &candidate.basis {
+        Basis::Ring => format!("the hash ring selects {node}"),
+        Basis::Table if has_zones => format!("the placement table assigns {node}, by load and zone"),
+        Basis::Table => format!("the placement table assigns {node} to balance load"),
+        Basis::Backup => format!("the placement table assigns {node} as the backup for an unavailable node"),
+        Basis::Other(rule) => format!("{node}: {rule}"),
     }
 }
 
 /// Writes the components that the target passed through, and the changes that their rules made.
-fn write_path(text: &mut String, target: &Value) -> fmt::Result {
-    let hops = target["way"].as_array().map_or(&[][..], Vec::as_slice);
-    let names = hops
-        .iter()
-        .map(|hop| as_str_or_empty(&hop["component"]))
-        .chain([as_str_or_empty(&target["scrapePool"])]);
-    write_line(text, "from", names.collect::<Vec<_>>().join(" > "))?;
-    for hop in hops {
-        for step in hop["steps"].as_array().into_iter().flatten() {
-            for change in step["changes"].as_array().into_iter().flatten() {
-                let rule = &step["rule"];
-                let action = as_str_or_empty(&step["action"]);
-                let description = match &change["after"] {
-                    Value::String(after) => format!("{}={after:?}", as_str_or_empty(&change["label"])),
-                    _ => format!("{} removed", as_str_or_empty(&change["label"])),
+fn write_path(text: &mut String, target: &ExplainedTarget) -> fmt::Result {
+    let mut names: Vec<&str> = target.path.iter().map(|hop| hop.component.as_str()).collect();
+    names.push(&target.scrape_pool);
+    write_line(text, "from", names.join(" > "))?;
+
+    for hop in &target.path {
+        for step in &hop.steps {
+            let rule = format!("{} rule {} ({})", hop.component, step.rule, step.action);
+
+            for change in &step.changes {
+                let description = match &change.after {
+                    Some(after) => format!("{}={after:?}", change.label),
+                    None => format!("{} removed", change.label),
                 };
-                write_line(
-                    text,
-                    "",
-                    format!("{} rule {rule} ({action}): {description}", as_str_or_empty(&hop["component"])),
-                )?;
+                write_line(text, "", format!("{rule}: {description}"))?;
             }
         }
     }
@@ -202,14 +194,8 @@ fn write_line(text: &mut String, heading: &str, value: impl fmt::Display) -> fmt
     writeln!(text, "  {heading:<8}  {value}")
 }
 
-fn as_str_or_empty(value: &Value) -> &str {
-    value.as_str().unwrap_or_default()
-}
-
-fn format_labels(labels: &Value) -> String {
-    let pairs = labels.as_object().into_iter().flatten();
-    let pairs: Vec<String> =
-        pairs.map(|(name, value)| format!("{name}={:?}", as_str_or_empty(value))).collect();
+fn format_labels(labels: &BTreeMap<String, String>) -> String {
+    let pairs: Vec<String> = labels.iter().map(|(name, value)| format!("{name}={value:?}")).collect();
     format!("{{{}}}", pairs.join(", "))
 }
 
@@ -221,6 +207,7 @@ fn format_seconds(ms: u64) -> String {
 mod tests {
     use serde_json::json;
 
+    use super::super::client::decode;
     use super::*;
 
     #[test]
@@ -275,9 +262,19 @@ http://a:1/metrics  (prometheus.scrape.pods)
 discovery.relabel.c drops a:1: rule 1
 ";
         let dropped = ["discovery.relabel.c drops a:1: rule 1"];
-        assert_eq!(
-            render(&json!({ "targets": [target], "found": 5, "dropped": dropped })).unwrap(),
-            expected
-        );
+        let data = json!({ "targets": [target], "found": 5, "dropped": dropped });
+        assert_eq!(render(&decode(&data).unwrap()).unwrap(), expected);
+    }
+
+    #[test]
+    fn owner_that_reports_no_status_has_unknown_health() {
+        let data = json!({ "targets": [{
+            "health": null, "lastError": null, "lastScrape": null, "lastScrapeDuration": null, "samples": null,
+            "owner": null, "zone": null, "ownerZone": null,
+        }] });
+
+        let text = render(&decode(&data).unwrap()).unwrap();
+
+        assert!(text.contains("health    unknown: not scraped yet"), "{text}");
     }
 }

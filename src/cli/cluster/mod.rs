@@ -4,10 +4,12 @@ mod cardinality;
 pub(super) mod client;
 mod delivery;
 mod explain;
+mod explanation;
 mod nodes;
 mod reason;
 mod simulate;
 pub(super) mod table;
+mod target_list;
 mod targets;
 mod watch;
 

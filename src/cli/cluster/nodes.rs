@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use anyhow::Result;
 use clap::Args;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
 use super::client::ClientArgs;
 use super::reason;
 use super::table::table;
+use super::target_list::{Target, TargetList};
 use super::watch::Watch;
 
 /// List the nodes and how many targets each scrapes
@@ -30,11 +30,11 @@ impl Nodes {
         let peers: Vec<Peer> = self.asked.get("/api/v0/web/peers").await?;
         let is_standalone = matches!(&peers[..], [peer] if !peer.clustered);
         let lost: Vec<LostNode> = peers.iter().flat_map(|peer| &peer.lost_nodes).cloned().collect();
-        let mut data = self.asked.get_data("/api/v1/targets?scope=cluster&state=active").await?;
-        let targets = match data["activeTargets"].take() {
-            Value::Array(targets) => targets,
-            _ => Vec::new(),
-        };
+
+        let list: TargetList<Target> =
+            self.asked.get_data("/api/v1/targets?scope=cluster&state=active").await?;
+        let targets = list.active_targets;
+
         let mut nodes = nodes(peers, &targets);
         if !is_standalone {
             reason::annotate(&mut nodes, &targets);
@@ -56,7 +56,7 @@ impl Nodes {
 struct Peer {
     name: String,
     addr: String,
-    state: String,
+    state: NodeState,
     #[serde(default)]
     target_keys: Option<u64>,
     #[serde(default)]
@@ -80,6 +80,34 @@ struct Peer {
     lost_nodes: Vec<LostNode>,
 }
 
+/// The state of a row's node.
+#[derive(Debug, Default, Deserialize, PartialEq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum NodeState {
+    Viewer,
+    Participant,
+    Terminating,
+    /// The row counts targets whose owner is not a member, or that have no owner.
+    #[default]
+    #[serde(rename = "")]
+    NotMember,
+    /// A state from another release.
+    #[serde(untagged)]
+    Other(String),
+}
+
+impl NodeState {
+    fn as_str(&self) -> &str {
+        match self {
+            Self::Viewer => "viewer",
+            Self::Participant => "participant",
+            Self::Terminating => "terminating",
+            Self::NotMember => "",
+            Self::Other(name) => name,
+        }
+    }
+}
+
 /// A node that disappeared without leaving the cluster.
 #[derive(Clone, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -98,7 +126,7 @@ fn default_true() -> bool {
 pub(super) struct NodeRow {
     pub(super) name: String,
     pub(super) address: String,
-    pub(super) state: String,
+    pub(super) state: NodeState,
     /// The number of targets that it scrapes.
     pub(super) targets: u64,
     /// The number of samples in their last scrapes.
@@ -121,13 +149,12 @@ pub(super) struct NodeRow {
     pub(super) reason: Option<String>,
 }
 
-fn nodes(peers: Vec<Peer>, targets: &[Value]) -> Vec<NodeRow> {
+fn nodes(peers: Vec<Peer>, targets: &[Target]) -> Vec<NodeRow> {
     let mut shares: BTreeMap<&str, (u64, u64)> = BTreeMap::new();
     for target in targets {
-        let owner = target["owner"].as_str().unwrap_or_default();
-        let (target_count, sample_count) = shares.entry(owner).or_default();
+        let (target_count, sample_count) = shares.entry(target.owner.as_str()).or_default();
         *target_count += 1;
-        *sample_count += target["samples"].as_u64().unwrap_or_default();
+        *sample_count += target.samples;
     }
     let mut nodes: Vec<NodeRow> = peers
         .into_iter()
@@ -186,11 +213,11 @@ fn row(node: &NodeRow) -> [String; 12] {
     [
         node.name.clone(),
         node.address.clone(),
-        node.state.clone(),
+        node.state.as_str().to_owned(),
         node.targets.to_string(),
         node.samples.to_string(),
         // Rows that are not nodes have no load.
-        if node.state.is_empty() { String::new() } else { format!("{:.1}", node.load) },
+        if node.state == NodeState::NotMember { String::new() } else { format!("{:.1}", node.load) },
         mark_if_differs(&discovered, node.differs),
         mark_if_differs(&node.config, node.config_differs),
         node.zone.clone(),
@@ -217,7 +244,7 @@ mod tests {
     use super::*;
 
     fn peer(name: &str, target_keys: u64) -> Peer {
-        let state = "participant".to_owned();
+        let state = NodeState::Participant;
         let clock_skew_seconds = (target_keys < 3).then_some(-0.25);
         Peer {
             name: name.to_owned(),
@@ -237,8 +264,20 @@ mod tests {
     }
 
     #[test]
+    fn states_keep_their_names_in_json_and_in_the_table() {
+        for name in ["viewer", "participant", "terminating", "", "added later"] {
+            let state: NodeState = serde_json::from_value(json!(name)).unwrap();
+
+            assert_eq!(matches!(state, NodeState::Other(_)), name == "added later");
+            assert_eq!(state.as_str(), name);
+            assert_eq!(json!(state), json!(name));
+        }
+    }
+
+    #[test]
     fn table_lists_node_shares_and_unowned_targets() {
-        let target = |owner: &str, samples: u64| json!({ "owner": owner, "samples": samples });
+        let target =
+            |owner: &str, samples: u64| Target { owner: owner.to_owned(), samples, ..Target::default() };
         let targets = [target("n1", 5), target("n1", 6), target("", 0)];
         let expected = "\
 NODE       ADDRESS  STATE          TARGETS  SAMPLES  LOAD/S  DISCOVERED   CONFIG            ZONE  CLOCK SKEW  VERSION  REASON

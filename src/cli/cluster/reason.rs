@@ -1,8 +1,7 @@
 //! Explains an unusual share: a node has no targets, or a few targets dominate its load.
 
-use serde_json::Value;
-
-use super::nodes::NodeRow;
+use super::nodes::{NodeRow, NodeState};
+use super::target_list::Target;
 
 /// A target is heavy if its load is at least an even share divided by this.
 const HEAVY_DIVISOR: u64 = 4;
@@ -10,16 +9,18 @@ const HEAVY_DIVISOR: u64 = 4;
 const OVERLOAD_PERCENT: u64 = 115;
 
 /// Gives a reason to each node that needs one.
-pub(super) fn annotate(nodes: &mut [NodeRow], targets: &[Value]) {
-    let load = |target: &Value| target["load"].as_u64().unwrap_or_default();
-    let total: u64 = targets.iter().map(load).sum();
-    let participants = nodes.iter().filter(|node| node.state == "participant").count();
+pub(super) fn annotate(nodes: &mut [NodeRow], targets: &[Target]) {
+    let total: u64 = targets.iter().filter_map(|target| target.load).sum();
+    let participants = nodes.iter().filter(|node| node.state == NodeState::Participant).count();
     let even_share = total.checked_div(participants as u64).unwrap_or_default();
-    for node in nodes.iter_mut().filter(|node| !node.state.is_empty()) {
-        let node_loads = targets.iter().filter(|target| target["owner"] == *node.name).map(load);
+
+    for node in nodes.iter_mut().filter(|node| node.state != NodeState::NotMember) {
+        let node_loads =
+            targets.iter().filter(|target| target.owner == node.name).filter_map(|target| target.load);
         let heavy_loads: Vec<u64> =
             node_loads.filter(|load| *load > 0 && *load >= even_share / HEAVY_DIVISOR).collect();
         let heavy_load: u64 = heavy_loads.iter().sum();
+
         node.reason = match node.targets {
             0 => Some(reason_for_no_targets(node, targets.len(), participants, total)),
             _ if heavy_load * 100 > even_share * OVERLOAD_PERCENT => Some(format!(
@@ -37,42 +38,49 @@ fn count_phrase(targets: usize) -> String {
 }
 
 fn reason_for_no_targets(node: &NodeRow, targets: usize, participants: usize, total: u64) -> String {
-    match (&*node.state, node.known) {
-        ("terminating", _) => "leaving; its targets have been handed over".to_owned(),
-        ("participant", Some(0)) => "discovered no targets in clustered components".to_owned(),
-        ("participant", _) if node.differs => "discovered different targets than the other nodes".to_owned(),
-        ("participant", _) if targets < participants => {
+    match (&node.state, node.known) {
+        (NodeState::Terminating, _) => "leaving; its targets have been handed over".to_owned(),
+        (NodeState::Participant, Some(0)) => "discovered no targets in clustered components".to_owned(),
+        (NodeState::Participant, _) if node.differs => {
+            "discovered different targets than the other nodes".to_owned()
+        }
+        (NodeState::Participant, _) if targets < participants => {
             format!("there are fewer targets ({targets}) than nodes ({participants})")
         }
-        ("participant", _) if total == 0 => {
+        (NodeState::Participant, _) if total == 0 => {
             "no target has been scraped yet, so target costs are unknown".to_owned()
         }
-        ("participant", _) => "receives its share within a minute of joining".to_owned(),
+        (NodeState::Participant, _) => "receives its share within a minute of joining".to_owned(),
         _ => "not a participant yet; see its log for the reason".to_owned(),
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
 
     fn node(name: &str, targets: u64) -> NodeRow {
         NodeRow {
             name: name.to_owned(),
-            state: "participant".to_owned(),
+            state: NodeState::Participant,
             known: Some(40),
             targets,
             ..NodeRow::default()
         }
     }
 
-    fn targets(loads: &[(&str, u64)]) -> Vec<Value> {
-        loads.iter().map(|(owner, load)| json!({ "owner": owner, "load": load })).collect()
+    fn targets(loads: &[(&str, u64)]) -> Vec<Target> {
+        loads
+            .iter()
+            .map(|(owner, load)| Target {
+                owner: (*owner).to_owned(),
+                load: Some(*load),
+                ..Target::default()
+            })
+            .collect()
     }
 
-    fn reasons(mut nodes: Vec<NodeRow>, targets: &[Value]) -> Vec<Option<String>> {
+    fn reasons(mut nodes: Vec<NodeRow>, targets: &[Target]) -> Vec<Option<String>> {
         annotate(&mut nodes, targets);
         nodes.into_iter().map(|node| node.reason).collect()
     }
@@ -106,8 +114,8 @@ mod tests {
         assert!(reason(|_| {}).contains("within a minute"));
         assert!(reason(|node| node.known = Some(0)).contains("discovered no targets"));
         assert!(reason(|node| node.differs = true).contains("different targets"));
-        assert!(reason(|node| node.state = "terminating".to_owned()).contains("leaving"));
-        assert!(reason(|node| node.state = "viewer".to_owned()).contains("not a participant yet"));
+        assert!(reason(|node| node.state = NodeState::Terminating).contains("leaving"));
+        assert!(reason(|node| node.state = NodeState::Viewer).contains("not a participant yet"));
         let with_few_targets = reasons(vec![node("a", 1), node("b", 0)], &targets(&[("a", 5)]));
         assert_eq!(with_few_targets[1].as_deref(), Some("there are fewer targets (1) than nodes (2)"));
     }

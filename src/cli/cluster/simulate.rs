@@ -2,11 +2,12 @@
 
 use anyhow::{Result, bail};
 use clap::Args;
+use serde::Deserialize;
 use serde_json::Value;
 use url::form_urlencoded::byte_serialize;
 
 use super::client::ClientArgs;
-use super::table::table;
+use super::table::{optional_number, table};
 
 /// The maximum number of moves in the table. JSON output has all of them.
 const MAX_LISTED: usize = 20;
@@ -26,8 +27,8 @@ pub(super) struct Simulate {
 
 impl Simulate {
     pub(super) async fn run(&self) -> Result<String> {
-        let data = self.asked.get_data(&format!("/api/v1/cluster/simulate?{}", self.query()?)).await?;
-        self.asked.format_output(&data, render)
+        let data: Value = self.asked.get_data(&format!("/api/v1/cluster/simulate?{}", self.query()?)).await?;
+        self.asked.format_data(&data, render)
     }
 
     fn query(&self) -> Result<String> {
@@ -45,41 +46,58 @@ impl Simulate {
     }
 }
 
-fn render(data: &Value) -> String {
-    let list = |name: &str| data[name].as_array().map_or(&[][..], Vec::as_slice);
-    let nodes = list("nodes").iter().map(|node| {
-        let [before, after] = ["before", "after"].map(|side| &node[side]);
-        [
-            to_string_or_empty(&node["name"]),
-            number(&before["targets"]),
-            number(&after["targets"]),
-            load(&before["load"]),
-            load(&after["load"]),
-        ]
-    });
-    let mut text = table(["NODE", "TARGETS NOW", "AFTER", "LOAD/S NOW", "AFTER"], nodes.collect());
-    let moves = list("moves");
-    let total: u64 = list("nodes").iter().filter_map(|node| node["before"]["load"].as_u64()).sum();
-    let moved = data["movedLoad"].as_u64().unwrap_or_default();
-    let percent = (moved * 100).checked_div(total).unwrap_or_default();
+/// The displayed fields of `/api/v1/cluster/simulate`. Loads are in samples per minute.
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+struct Forecast {
+    nodes: Vec<NodeForecast>,
+    moves: Vec<TargetMove>,
+    moved_load: u64,
+}
+
+/// A node's share before and after the change. `None` while it is not a member.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct NodeForecast {
+    name: String,
+    before: Option<Share>,
+    after: Option<Share>,
+}
+
+/// The targets of a node.
+#[derive(Clone, Copy, Deserialize)]
+struct Share {
+    targets: u64,
+    load: u64,
+}
+
+/// A target that would change its owner.
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+struct TargetMove {
+    key: String,
+    /// The API sends an empty URL if the queried node has not discovered the target.
+    scrape_url: String,
+    from: String,
+    to: String,
+    load: Option<u64>,
+}
+
+fn render(forecast: &Forecast) -> String {
+    let Forecast { nodes, moves, moved_load } = forecast;
+
+    let headings = ["NODE", "TARGETS NOW", "AFTER", "LOAD/S NOW", "AFTER"];
+    let mut text = table(headings, nodes.iter().map(node_row).collect());
+
+    let total_load: u64 = nodes.iter().filter_map(|node| node.before).map(|share| share.load).sum();
+    let percent = (moved_load * 100).checked_div(total_load).unwrap_or_default();
     let targets = if moves.len() == 1 { "target" } else { "targets" };
     text.push_str(&format!("\n{} {targets} with {percent}% of the load would move\n", moves.len()));
+
     if !moves.is_empty() {
-        let rows = moves.iter().take(MAX_LISTED).map(|target_move| {
-            let target = if to_string_or_empty(&target_move["scrapeUrl"]).is_empty() {
-                &target_move["key"]
-            } else {
-                &target_move["scrapeUrl"]
-            };
-            [
-                to_string_or_empty(target),
-                to_string_or_empty(&target_move["from"]),
-                to_string_or_empty(&target_move["to"]),
-                load(&target_move["load"]),
-            ]
-        });
+        let rows = moves.iter().take(MAX_LISTED).map(move_row).collect();
         text.push('\n');
-        text.push_str(&table(["TARGET", "FROM", "TO", "LOAD/S"], rows.collect()));
+        text.push_str(&table(["TARGET", "FROM", "TO", "LOAD/S"], rows));
     }
     if moves.len() > MAX_LISTED {
         text.push_str(&format!("… and {} more; use --output json to list all\n", moves.len() - MAX_LISTED));
@@ -87,17 +105,26 @@ fn render(data: &Value) -> String {
     text
 }
 
-fn to_string_or_empty(value: &Value) -> String {
-    value.as_str().unwrap_or_default().to_owned()
+fn node_row(node: &NodeForecast) -> [String; 5] {
+    [
+        node.name.clone(),
+        optional_number(node.before.map(|share| share.targets)),
+        optional_number(node.after.map(|share| share.targets)),
+        format_load(node.before.map(|share| share.load)),
+        format_load(node.after.map(|share| share.load)),
+    ]
 }
 
-fn number(value: &Value) -> String {
-    value.as_u64().map_or_else(|| "-".to_owned(), |number| number.to_string())
+fn move_row(target_move: &TargetMove) -> [String; 4] {
+    let TargetMove { key, scrape_url, from, to, load } = target_move;
+    let target = if scrape_url.is_empty() { key } else { scrape_url };
+
+    [target.clone(), from.clone(), to.clone(), format_load(*load)]
 }
 
 /// Formats a per-minute load as samples per second.
-fn load(value: &Value) -> String {
-    value.as_u64().map_or_else(|| "-".to_owned(), |per_minute| format!("{:.1}", per_minute as f64 / 60.0))
+fn format_load(load: Option<u64>) -> String {
+    load.map_or_else(|| "-".to_owned(), |per_minute| format!("{:.1}", per_minute as f64 / 60.0))
 }
 
 #[cfg(test)]
@@ -105,6 +132,7 @@ mod tests {
     use clap::Parser;
     use serde_json::json;
 
+    use super::super::client::decode;
     use super::*;
 
     #[test]
@@ -143,6 +171,6 @@ n1    -            1      -           40.0
 TARGET    FROM  TO  LOAD/S
 http://a  n0    n1  40.0
 ";
-        assert_eq!(render(&data), expected);
+        assert_eq!(render(&decode(&data).unwrap()), expected);
     }
 }

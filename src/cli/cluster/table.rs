@@ -23,6 +23,11 @@ pub fn table<const COLUMNS: usize>(headings: [&str; COLUMNS], rows: Vec<[String;
     text
 }
 
+/// Formats a number for a cell, or a dash if it is unknown.
+pub(super) fn optional_number(number: Option<u64>) -> String {
+    number.map_or_else(|| "-".to_owned(), |number| number.to_string())
+}
+
 /// Escapes control characters, so that untrusted labels and errors cannot control the terminal or add lines.
 pub fn printable(text: &str) -> String {
     text.chars()

@@ -7,8 +7,9 @@ use anyhow::Result;
 use clap::Args;
 use serde_json::Value;
 
-use super::client::{ClientArgs, Output};
+use super::client::{ClientArgs, Output, decode, format_json};
 use super::table::table;
+use super::target_list::{DroppedTarget, Health, Target, TargetList};
 use super::watch::Watch;
 
 /// The maximum number of dropped targets listed below the table. `/api/v1/targets` has all of them.
@@ -44,43 +45,47 @@ impl Targets {
 
     async fn query_once(&self) -> Result<String> {
         self.asked.ensure_collector().await?;
-        let mut data = self.asked.get_data("/api/v1/targets?scope=cluster").await?;
-        let mut list = |name: &str| match data[name].take() {
-            Value::Array(list) => list,
-            _ => Vec::new(),
-        };
-        let (mut targets, dropped) = (list("activeTargets"), list("droppedTargets"));
-        let total = targets.len();
+        let list: TargetList<Value> = self.asked.get_data("/api/v1/targets?scope=cluster").await?;
+        let mut targets = list.active_targets.iter().map(decode).collect::<Result<Vec<Target>>>()?;
         let hints = self.hints(&targets);
-        targets.retain(|target| self.matches_filters(target));
+
         if self.asked.output == Output::Json {
             hints.iter().for_each(|hint| eprintln!("Hint: {hint}"));
-            return self.asked.format_output(&targets, |_| String::new());
+
+            // JSON output has all fields of the response, not only those of `Target`.
+            let matching: Vec<&Value> = std::iter::zip(&list.active_targets, &targets)
+                .filter(|(_, target)| self.matches_filters(target))
+                .map(|(json, _)| json)
+                .collect();
+            return format_json(&matching);
         }
+
+        let total = targets.len();
+        targets.retain(|target| self.matches_filters(target));
+
         let mut text = rows(&targets);
         if targets.len() < total {
             text.push_str(&format!("{} of {total} targets\n", targets.len()));
         }
         text.extend(hints.iter().map(|hint| format!("Hint: {hint}\n")));
-        text.push_str(&render_dropped(&dropped));
+        text.push_str(&render_dropped(&list.dropped_targets));
         Ok(text)
     }
 
-    fn matches_filters(&self, target: &Value) -> bool {
+    fn matches_filters(&self, target: &Target) -> bool {
         (!self.down || is_down(target))
-            && (self.node.is_empty() || self.node.iter().any(|node| target["owner"] == *node))
+            && (self.node.is_empty() || self.node.contains(&target.owner))
             && (self.job.is_empty() || self.job.iter().any(|job| jobs(target).any(|name| name == job)))
             && self.word.as_deref().is_none_or(|word| contains(target, word))
     }
 
     /// Explains each filter that matches none of `all_targets` targets, or else why the result is empty.
-    fn hints(&self, all_targets: &[Value]) -> Vec<String> {
+    fn hints(&self, all_targets: &[Target]) -> Vec<String> {
         if all_targets.is_empty() {
             return vec!["there are no targets; check the discovery components in the UI".to_owned()];
         }
         let mut hints = Vec::new();
-        let owners: BTreeSet<&str> =
-            all_targets.iter().filter_map(|target| target["owner"].as_str()).collect();
+        let owners: BTreeSet<&str> = all_targets.iter().map(|target| target.owner.as_str()).collect();
         for node in self.node.iter().filter(|node| !owners.contains(node.as_str())) {
             hints.push(format!(
                 "no node named {node:?} has targets; nodes with targets: {}",
@@ -116,19 +121,18 @@ impl Targets {
     }
 }
 
-fn is_down(target: &Value) -> bool {
-    target["health"] == "down"
+fn is_down(target: &Target) -> bool {
+    target.health == Health::Down
 }
 
 /// The names by which `--job` selects a target.
-fn jobs(target: &Value) -> impl Iterator<Item = &str> {
-    [&target["labels"]["job"], &target["scrapePool"]].into_iter().filter_map(Value::as_str)
+fn jobs(target: &Target) -> impl Iterator<Item = &str> {
+    target.labels.get("job").into_iter().chain([&target.scrape_pool]).map(String::as_str)
 }
 
-fn contains(target: &Value, word: &str) -> bool {
-    let texts = [&target["scrapeUrl"], &target["scrapePool"], &target["owner"], &target["lastError"]];
-    let labels = target["labels"].as_object().into_iter().flat_map(|labels| labels.values());
-    texts.into_iter().chain(labels).any(|value| value.as_str().is_some_and(|text| text.contains(word)))
+fn contains(target: &Target, word: &str) -> bool {
+    let texts = [&target.scrape_url, &target.scrape_pool, &target.owner, &target.last_error];
+    texts.into_iter().chain(target.labels.values()).any(|text| text.contains(word))
 }
 
 fn format_names(display_names: &BTreeSet<&str>) -> String {
@@ -140,39 +144,36 @@ fn format_names(display_names: &BTreeSet<&str>) -> String {
     }
 }
 
-fn rows(targets: &[Value]) -> String {
-    let text = |target: &Value, field: &str| target[field].as_str().unwrap_or_default().to_owned();
+fn rows(targets: &[Target]) -> String {
     let mut rows: Vec<[String; 6]> = targets
         .iter()
         .zip(display_names(targets))
         .map(|(target, name)| {
-            let owner = match text(target, "owner") {
-                unowned if unowned.is_empty() => "(unowned)".to_owned(),
-                owner => owner,
-            };
-            let [pool, health, error] =
-                ["scrapePool", "health", "lastError"].map(|field| text(target, field));
-            [name, pool, owner, health, target["samples"].as_u64().unwrap_or_default().to_string(), error]
+            let owner = if target.owner.is_empty() { "(unowned)" } else { target.owner.as_str() };
+            [
+                name,
+                target.scrape_pool.clone(),
+                owner.to_owned(),
+                target.health.as_str().to_owned(),
+                target.samples.to_string(),
+                target.last_error.clone(),
+            ]
         })
         .collect();
+
     rows.sort_by(|left, right| natural_cmp(&left[0], &right[0]).then_with(|| left.cmp(right)));
     table(["TARGET", "JOB", "NODE", "HEALTH", "SAMPLES", "ERROR"], rows)
 }
 
 /// Lists the targets that cannot be scraped, with the reason.
-fn render_dropped(dropped: &[Value]) -> String {
+fn render_dropped(dropped: &[DroppedTarget]) -> String {
     if dropped.is_empty() {
         return String::new();
     }
     let mut text = format!("\n{} more cannot be scraped:\n", dropped.len());
     for target in dropped.iter().take(MAX_DROPPED) {
-        let text_field = |field: &str| target[field].as_str().unwrap_or_default();
-        text.push_str(&format!(
-            "{}: {}: {}\n",
-            text_field("scrapePool"),
-            text_field("reason"),
-            target["discoveredLabels"]
-        ));
+        let DroppedTarget { scrape_pool, reason, discovered_labels } = target;
+        text.push_str(&format!("{scrape_pool}: {reason}: {discovered_labels}\n"));
     }
     if dropped.len() > MAX_DROPPED {
         text.push_str(&format!(
@@ -213,22 +214,30 @@ fn natural_cmp(left_text: &str, right_text: &str) -> Ordering {
 }
 
 /// Names each target by its URL, and adds its labels if several targets of a job share the URL.
-fn display_names(targets: &[Value]) -> impl Iterator<Item = String> {
-    let identity = |target: &Value| (target["scrapePool"].to_string(), target["scrapeUrl"].to_string());
-    let mut counts: BTreeMap<_, usize> = BTreeMap::new();
+fn display_names(targets: &[Target]) -> impl Iterator<Item = String> {
+    let mut counts: BTreeMap<(&str, &str), usize> = BTreeMap::new();
     for target in targets {
-        *counts.entry(identity(target)).or_default() += 1;
+        *counts.entry(pool_and_url(target)).or_default() += 1;
     }
+
     targets.iter().map(move |target| {
-        let url = target["scrapeUrl"].as_str().unwrap_or_default();
-        let is_ambiguous = counts.get(&identity(target)).is_some_and(|count| *count > 1);
-        let labels = match target["labels"].as_object() {
-            Some(labels) if is_ambiguous => labels,
-            _ => return url.to_owned(),
-        };
-        let labels: Vec<String> = labels.iter().map(|(name, value)| format!("{name}={value}")).collect();
-        format!("{url} {{{}}}", labels.join(", "))
+        let is_ambiguous = counts.get(&pool_and_url(target)).is_some_and(|count| *count > 1);
+        if !is_ambiguous {
+            return target.scrape_url.clone();
+        }
+
+        // The values are quoted as in JSON.
+        let labels: Vec<String> = target
+            .labels
+            .iter()
+            .map(|(name, value)| format!("{name}={}", Value::from(value.as_str())))
+            .collect();
+        format!("{} {{{}}}", target.scrape_url, labels.join(", "))
     })
+}
+
+fn pool_and_url(target: &Target) -> (&str, &str) {
+    (&target.scrape_pool, &target.scrape_url)
 }
 
 #[cfg(test)]
@@ -244,15 +253,16 @@ mod tests {
         targets: Targets,
     }
 
-    fn target(url: &str, owner: &str, samples: u64) -> Value {
-        json!({ "scrapeUrl": url, "scrapePool": "node", "owner": owner, "health": "up", "samples": samples, "lastError": "" })
+    fn target(url: &str, owner: &str, samples: u64) -> Target {
+        let target = json!({ "scrapeUrl": url, "scrapePool": "node", "owner": owner, "health": "up", "samples": samples, "lastError": "" });
+        decode(&target).unwrap()
     }
 
     #[test]
     fn targets_with_the_same_url_show_their_labels() {
         let with_shard = |shard: &str| {
             let mut target = target("http://a", "n1", 5);
-            target["labels"] = json!({ "shard": shard, "job": "j" });
+            target.labels = decode(&json!({ "shard": shard, "job": "j" })).unwrap();
             target
         };
         let expected = "TARGET                         JOB   NODE  HEALTH  SAMPLES  ERROR\n\
@@ -278,8 +288,9 @@ http://t/10  node  (unowned)  up      0
     #[test]
     fn filters_are_combined() {
         let mut down = target("http://a:1/metrics", "n1", 0);
-        (down["health"], down["lastError"], down["labels"]) =
-            ("down".into(), "connection refused".into(), json!({ "job": "db" }));
+        down.health = Health::Down;
+        down.last_error = "connection refused".to_owned();
+        down.labels.insert("job".to_owned(), "db".to_owned());
         let up = target("http://b:1/metrics", "n2", 3);
         let matches = |args: &[&str]| {
             let line = TestCli::parse_from([&["targets"], args].concat());
@@ -299,7 +310,7 @@ http://t/10  node  (unowned)  up      0
     #[test]
     fn an_empty_result_is_explained() {
         let all = [target("http://t3/metrics", "n1", 1), target("http://t4/metrics", "n2", 1)];
-        let hints = |args: &[&str], all: &[Value]| {
+        let hints = |args: &[&str], all: &[Target]| {
             TestCli::parse_from([&["targets"], args].concat()).targets.hints(all).join("\n")
         };
         for (args, expected) in [
@@ -320,7 +331,8 @@ http://t/10  node  (unowned)  up      0
     #[test]
     fn dropped_targets_are_listed_with_reasons() {
         let dropped = json!({ "discoveredLabels": { "address": "a:1" }, "scrapePool": "prometheus.scrape.x", "reason": "no __address__" });
-        let text = render_dropped(&vec![dropped; 12]);
+        let dropped: Vec<DroppedTarget> = decode(&Value::Array(vec![dropped; 12])).unwrap();
+        let text = render_dropped(&dropped);
         assert!(
             text.starts_with(
                 "\n12 more cannot be scraped:\nprometheus.scrape.x: no __address__: {\"address\":\"a:1\"}\n"

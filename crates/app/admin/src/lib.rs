@@ -29,7 +29,7 @@ pub use api::components::call_component;
 pub use api::configuration::{Flag, FlagSource};
 pub use api::flows::Flows;
 pub use api::metrics::{Metrics, encode_metrics};
-pub use api::ownership::describe_zones;
+pub use api::ownership::compare_zones;
 pub use api::peer_query::PEER_QUERY_TIMEOUT;
 pub use api::rates::Rates;
 use api::support::bundle;

@@ -76,12 +76,6 @@ pub fn candidate(info: &CandidateInfo) -> Candidate {
     Candidate { node: info.name.to_string(), because: basis(info.basis), knows_target: info.discovered }
 }
 
-/// Describes whether a target in an API response is scraped from its own zone. `None` unless both it and its
-/// owner have a zone.
-pub fn describe_zones(target: &Value) -> Option<String> {
-    Some(compare_zones(target["zone"].as_str()?, target["ownerZone"].as_str()?))
-}
-
 /// Describes whether a target is scraped from its own zone.
 pub fn compare_zones(target_zone: &str, owner_zone: &str) -> String {
     match target_zone == owner_zone {
