@@ -3,7 +3,7 @@
 
 use ::regex::Regex;
 use memchr::memmem::Finder;
-use model::re2;
+use model::{MatchOperator, re2};
 
 use super::regex::compile;
 use super::row::Row;
@@ -52,18 +52,18 @@ impl Selector {
                 return Err(syntax_error(rest, "a label name"));
             }
             let after = skip_space(after);
-            let operator = ["=~", "!~", "!=", "="].into_iter().find(|operator| after.starts_with(operator));
-            let operator = operator.ok_or_else(|| syntax_error(after, "=, !=, =~ or !~"))?;
-            let value = skip_space(&after[operator.len()..]);
+            let (operator, after_operator) =
+                MatchOperator::split(after).ok_or_else(|| syntax_error(after, "=, !=, =~ or !~"))?;
+            let value = skip_space(after_operator);
             let (value, after) =
                 parse_quoted(value, operator).ok_or_else(|| syntax_error(value, "a quoted string"))?;
-            let kind = if operator.ends_with('~') {
+            let kind = if operator.is_regex() {
                 let regex = re2::translate_anchored(&value).and_then(|translation| translation.compile());
                 MatchKind::Matches(regex.map_err(|error| format!("selector {text:?}: {error}"))?)
             } else {
                 MatchKind::Equals(value)
             };
-            labels.push((name.to_owned(), Matcher { kind, is_negated: operator.starts_with('!') }));
+            labels.push((name.to_owned(), Matcher { kind, is_negated: operator.is_negated() }));
             rest = skip_space(after);
             if let Some(after) = rest.strip_prefix('}') {
                 rest = skip_space(after);
@@ -73,17 +73,17 @@ impl Selector {
         }
         let mut line_filters = Vec::new();
         while !rest.is_empty() {
-            let operator = ["|=", "|~", "!=", "!~"].into_iter().find(|operator| rest.starts_with(operator));
-            let operator = operator.ok_or_else(|| syntax_error(rest, "|=, |~, !=, !~ or the end"))?;
-            let value = skip_space(&rest[operator.len()..]);
+            let (operator, after_operator) =
+                split_filter_operator(rest).ok_or_else(|| syntax_error(rest, "|=, |~, !=, !~ or the end"))?;
+            let value = skip_space(after_operator);
             let (value, after) =
                 parse_quoted(value, operator).ok_or_else(|| syntax_error(value, "a quoted string"))?;
-            let kind = if operator.ends_with('~') {
+            let kind = if operator.is_regex() {
                 MatchKind::Matches(compile(&value).map_err(|error| format!("selector {text:?}: {error}"))?)
             } else {
                 MatchKind::Contains(Box::new(Finder::new(&value).into_owned()))
             };
-            line_filters.push(Matcher { kind, is_negated: operator.starts_with('!') });
+            line_filters.push(Matcher { kind, is_negated: operator.is_negated() });
             rest = skip_space(after);
         }
         Ok(Self { labels, line_filters })
@@ -93,6 +93,20 @@ impl Selector {
         self.labels.iter().all(|(name, matcher)| matcher.matches(&row.labels.get(name).unwrap_or_default()))
             && self.line_filters.iter().all(|matcher| matcher.matches(&row.line))
     }
+}
+
+/// Like [`MatchOperator::split`], for a line filter. Its equality operators test for a substring.
+fn split_filter_operator(text: &str) -> Option<(MatchOperator, &str)> {
+    let (symbol, rest) = text.split_at_checked(2)?;
+
+    let operator = match symbol {
+        "|=" => MatchOperator::Equal,
+        "!=" => MatchOperator::NotEqual,
+        "|~" => MatchOperator::Regex,
+        "!~" => MatchOperator::NotRegex,
+        _ => return None,
+    };
+    Some((operator, rest))
 }
 
 /// Skips whitespace and comments, which have Go's syntax.
@@ -112,13 +126,13 @@ fn skip_space(text: &str) -> &str {
 }
 
 /// Parses the operand of `operator`, in double quotes or backquotes, and returns it with the remaining input.
-fn parse_quoted<'t>(text: &'t str, operator: &str) -> Option<(String, &'t str)> {
+fn parse_quoted(text: &str, operator: MatchOperator) -> Option<(String, &str)> {
     if text.starts_with('\'') {
         return None;
     }
 
     let (literal, rest) = go_compat::string::split_literal(text)?;
-    let bytes = if literal.starts_with('"') && operator.ends_with('~') {
+    let bytes = if literal.starts_with('"') && operator.is_regex() {
         syntax::string_value(&preserve_regex_escapes(literal))
     } else {
         syntax::string_value(literal)

@@ -1,7 +1,7 @@
 //! Series selectors in PromQL syntax, such as `http_requests_total{code=~"5..", job!="test"}`.
 
 use model::labels::METRIC_NAME;
-use model::re2;
+use model::{MatchOperator, re2};
 use regex::Regex;
 
 /// A parsed selector. A missing label matches like an empty value.
@@ -11,7 +11,7 @@ pub(crate) struct Selector(Vec<Matcher>);
 #[derive(Clone)]
 struct Matcher {
     label: String,
-    operator: &'static str,
+    operator: MatchOperator,
     value: String,
     regex: Option<Regex>,
 }
@@ -23,7 +23,7 @@ impl Selector {
         let mut matchers = Vec::new();
         let (name, mut rest) = split_name(text.trim_start());
         if !name.is_empty() {
-            matchers.push(Matcher::new(METRIC_NAME, "=", name.to_owned())?);
+            matchers.push(Matcher::new(METRIC_NAME, MatchOperator::Equal, name.to_owned())?);
             if rest.is_empty() {
                 return Ok(Self(matchers));
             }
@@ -39,13 +39,12 @@ impl Selector {
             }
             let after_value = if rest.starts_with(['"', '\'', '`']) && after_label.starts_with([',', '}']) {
                 // A quoted string without an operator is a metric name, as in `{"http.requests"}`.
-                matchers.push(Matcher::new(METRIC_NAME, "=", label)?);
+                matchers.push(Matcher::new(METRIC_NAME, MatchOperator::Equal, label)?);
                 after_label
             } else {
-                let operator =
-                    ["=~", "!~", "!=", "="].into_iter().find(|text| after_label.starts_with(*text));
-                let operator = operator.ok_or_else(|| expected(after_label, "=, !=, =~ or !~"))?;
-                let quoted = after_label[operator.len()..].trim_start();
+                let (operator, after_operator) = MatchOperator::split(after_label)
+                    .ok_or_else(|| expected(after_label, "=, !=, =~ or !~"))?;
+                let quoted = after_operator.trim_start();
                 let (value, after_value) = split_quoted(quoted).ok_or_else(|| {
                     expected(quoted, r"a quoted string, in which a backslash is written as \\,")
                 })?;
@@ -77,13 +76,14 @@ impl Selector {
                 Some(regex) => regex.is_match(value),
                 None => matcher.value == value,
             };
-            is_match != matcher.operator.starts_with('!')
+            is_match != matcher.operator.is_negated()
         })
     }
 
     /// Returns a text that does not depend on spacing, quoting or the order of the matchers.
     pub(crate) fn normalized(&self) -> String {
-        let describe = |matcher: &Matcher| format!("{}{}{}", matcher.label, matcher.operator, matcher.value);
+        let describe =
+            |matcher: &Matcher| format!("{}{}{}", matcher.label, matcher.operator.as_str(), matcher.value);
         let mut matchers: Vec<String> = self.0.iter().map(describe).collect();
         matchers.sort();
         matchers.join("\0")
@@ -91,8 +91,8 @@ impl Selector {
 }
 
 impl Matcher {
-    fn new(label: &str, operator: &'static str, value: String) -> Result<Self, String> {
-        let regex = if operator.ends_with('~') {
+    fn new(label: &str, operator: MatchOperator, value: String) -> Result<Self, String> {
+        let regex = if operator.is_regex() {
             let regex = re2::translate_anchored(&value).and_then(|translation| translation.compile());
             Some(regex.map_err(|error| error.to_string())?)
         } else {
