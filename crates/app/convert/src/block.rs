@@ -10,7 +10,7 @@ use syntax::{
 };
 
 use super::Report;
-use super::conventions::{self, Arguments, KEEP_IF_SET};
+use super::conventions::{self, Argument, Arguments, Location};
 use super::expression::{expression, to_label};
 use super::untyped;
 use super::yaml::{Node, Section, Value};
@@ -197,35 +197,52 @@ impl Body {
         })
     }
 
-    /// Adds arguments that the source omits: to this body if `block` is empty, else to all blocks of that
-    /// name. Skips those that have no effect according to `schema`, because loading would report them.
-    fn add_implicit_arguments(&mut self, block: &str, arguments: Arguments, schema: Option<&Schema>) {
+    /// Adds arguments that the source omits. Skips those that have no effect according to `schema`, because
+    /// loading would report them.
+    fn add_implicit_arguments(&mut self, location: Location, arguments: Arguments, schema: Option<&Schema>) {
         let is_skipped = |name: &str| {
             let field = schema.and_then(|schema| schema.field(name));
             field.is_some_and(|field| !field.required && !matches!(field.effect, Effect::Applied))
         };
-        if block.is_empty() {
-            for (name, rendered) in arguments.iter().filter(|(name, _)| !is_skipped(name)) {
-                let existing = self.parts.iter_mut().find(|part| part.name == *name);
-                if let Some(BodyItem { value: ItemValue::Expression(current, _), always_emit, .. }) = existing
-                {
-                    *always_emit |= current == rendered || *rendered == KEEP_IF_SET;
-                } else if *rendered != KEEP_IF_SET {
-                    self.set(name, *rendered);
+
+        let name = match location {
+            Location::Body => {
+                for argument in arguments.iter().filter(|argument| !is_skipped(argument.name())) {
+                    self.add_implicit_argument(*argument);
                 }
+                return;
             }
-            return;
-        }
-        let name = block.trim_start_matches('+');
-        if name != block && !is_skipped(name) && self.parts.iter().all(|part| part.name != name) {
-            self.add(name, Self::default());
-        }
+            Location::Existing(name) => name,
+            Location::Required(name) => {
+                if !is_skipped(name) && self.parts.iter().all(|part| part.name != name) {
+                    self.add(name, Self::default());
+                }
+                name
+            }
+        };
+
         for part in self.parts.iter_mut().filter(|part| !is_skipped(&part.name)) {
             if let ItemValue::Block(inner) = &mut part.value {
-                part.always_emit |= part.name == name;
+                let is_match = part.name == name;
+                part.always_emit |= is_match;
+
+                let inner_location = if is_match { Location::Body } else { Location::Existing(name) };
                 let nested = schema.and_then(|schema| Some(schema.field(&part.name)?.nested?()));
-                inner.add_implicit_arguments(if part.name == name { "" } else { name }, arguments, nested);
+                inner.add_implicit_arguments(inner_location, arguments, nested);
             }
+        }
+    }
+
+    fn add_implicit_argument(&mut self, argument: Argument) {
+        let existing = self.parts.iter_mut().find(|part| part.name == argument.name());
+
+        if let Some(BodyItem { value: ItemValue::Expression(current, _), always_emit, .. }) = existing {
+            *always_emit |= match argument {
+                Argument::Set(_, expression) => current.as_str() == expression,
+                Argument::KeepIfSet(_) => true,
+            };
+        } else if let Argument::Set(name, expression) = argument {
+            self.set(name, expression);
         }
     }
 
@@ -406,7 +423,7 @@ pub fn component(name: &str, label: &str, body: &Body, report: &mut Report) -> O
     let mut body = body.clone();
     let effects = schema.filter(|_| report.omits_ineffective_defaults);
     conventions::implicit_arguments(name)
-        .for_each(|(block, arguments)| body.add_implicit_arguments(block, arguments, effects));
+        .for_each(|(location, arguments)| body.add_implicit_arguments(location, arguments, effects));
 
     let full_text = body.render(name, schema, None).into_block(name, Some(label), body.line, report);
     match decode(registration, &full_text) {
