@@ -199,7 +199,7 @@ impl Arguments {
             }
             let namespace = service.namespace.clone();
             let source = Source::Tagged { service, search, tags };
-            let job = block.place.job(namespace, source, block.add_cloudwatch_timestamp)?;
+            let job = block.place.job(namespace, source, Some(block.add_cloudwatch_timestamp))?;
             Ok(Job {
                 dimensions: block.dimension_name_requirements.clone(),
                 recently_active_only: block.recently_active_only,
@@ -210,11 +210,15 @@ impl Arguments {
             let namespace =
                 Service::find(&block.namespace).map_or(block.namespace.clone(), |known| known.namespace);
             let dimensions = block.dimensions.clone().into_iter().collect();
-            block.place.job(namespace, Source::Static { name: block.name.clone(), dimensions }, false)
+            let source = Source::Static { name: block.name.clone(), dimensions };
+
+            // A `static` block has no `add_cloudwatch_timestamp`; only its metrics do.
+            block.place.job(namespace, source, None)
         });
         let custom = self.custom_namespace.iter().map(|block| {
             let source = Source::Namespace(block.name.clone());
-            let job = block.place.job(block.namespace.clone(), source, block.add_cloudwatch_timestamp)?;
+            let job =
+                block.place.job(block.namespace.clone(), source, Some(block.add_cloudwatch_timestamp))?;
             Ok(Job {
                 dimensions: block.dimension_name_requirements.clone(),
                 recently_active_only: block.recently_active_only,
@@ -226,7 +230,8 @@ impl Arguments {
 }
 
 impl JobOptions {
-    fn job(&self, namespace: String, source: Source, add_timestamp: bool) -> Result<Job, String> {
+    /// Builds a job. `add_timestamp` is the block's `add_cloudwatch_timestamp`, if it has that argument.
+    fn job(&self, namespace: String, source: Source, add_timestamp: Option<bool>) -> Result<Job, String> {
         if self.regions.is_empty() || self.metric.is_empty() {
             return Err(format!("{namespace}: at least one region and one metric are required"));
         }
@@ -246,7 +251,7 @@ impl JobOptions {
                 length,
                 delay: self.delay,
                 nil_to_zero: metric.nil_to_zero.or(self.nil_to_zero).unwrap_or(true),
-                add_timestamp: metric.add_cloudwatch_timestamp.unwrap_or(add_timestamp),
+                add_timestamp: metric.add_cloudwatch_timestamp.or(add_timestamp).unwrap_or(false),
             })
         };
         let metrics = self.metric.iter().map(metric).collect::<Result<_, _>>()?;

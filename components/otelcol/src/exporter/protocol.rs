@@ -258,7 +258,11 @@ impl Sender {
             .compress(&uncompressed, *level, &mut body)
             .map_err(|error| format!("compression failed: {error}"))?;
         if *wire_format == WireFormat::Grpc {
-            let header = grpc::frame_header(encoding.header().is_some(), body.len() - header_len);
+            let payload = match encoding.header() {
+                Some(_) => grpc::Payload::Compressed,
+                None => grpc::Payload::Uncompressed,
+            };
+            let header = grpc::frame_header(payload, body.len() - header_len);
             body[..header_len].copy_from_slice(&header);
         }
         Ok(body.into())

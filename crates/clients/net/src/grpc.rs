@@ -12,16 +12,25 @@ use crate::{BodyEncoding, Encoding};
 /// The size of the frame header: the compression flag and the message length.
 pub const HEADER_SIZE: usize = 5;
 
+/// The compression flag of a frame, with its value on the wire.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Payload {
+    /// The message is sent as it is.
+    Uncompressed = 0,
+    /// The message has the compression that the `grpc-encoding` header names.
+    Compressed = 1,
+}
+
 /// Returns the frame header for a message of `length` bytes.
-pub fn frame_header(is_compressed: bool, length: usize) -> [u8; HEADER_SIZE] {
-    let mut header = [u8::from(is_compressed); HEADER_SIZE];
+pub fn frame_header(payload: Payload, length: usize) -> [u8; HEADER_SIZE] {
+    let mut header = [payload as u8; HEADER_SIZE];
     header[1..].copy_from_slice(&(length as u32).to_be_bytes());
     header
 }
 
 /// Returns the body for an uncompressed message.
 pub fn frame(message: &[u8]) -> Bytes {
-    [&frame_header(false, message.len()), message].concat().into()
+    [&frame_header(Payload::Uncompressed, message.len()), message].concat().into()
 }
 
 /// Returns the gRPC status code in these headers or trailers, if present. 0 means success.
@@ -89,7 +98,7 @@ mod tests {
     #[test]
     fn frames_have_flag_and_length() {
         assert_eq!(frame(&[7]), [0, 0, 0, 0, 1, 7][..]);
-        assert_eq!(frame_header(true, 258), [1, 0, 0, 1, 2]);
+        assert_eq!(frame_header(Payload::Compressed, 258), [1, 0, 0, 1, 2]);
         assert_eq!(uncompressed_message(&frame(&[7])).unwrap(), [7][..]);
     }
 

@@ -88,16 +88,16 @@ impl PredicateCall {
         let index_value = |index: Option<usize>| index.map_or(Value::Empty, |index| Value::Int(index as i64));
 
         Ok(match self.function {
-            Function::All => Value::Bool(elements.position(indices, false)?.is_none()),
-            Function::Any => Value::Bool(elements.position(indices, true)?.is_some()),
-            Function::None => Value::Bool(elements.position(indices, true)?.is_none()),
+            Function::All => Value::Bool(elements.first_mismatch(indices)?.is_none()),
+            Function::Any => Value::Bool(elements.first_match(indices)?.is_some()),
+            Function::None => Value::Bool(elements.first_match(indices)?.is_none()),
             Function::One => Value::Bool(elements.matching()?.len() == 1),
             Function::Count => Value::Int(elements.matching()?.len() as i64),
             Function::Filter => Value::List(elements.matching()?.into_iter().cloned().collect()),
-            Function::Find => value_at(elements.position(indices, true)?),
-            Function::FindIndex => index_value(elements.position(indices, true)?),
-            Function::FindLast => value_at(elements.position(indices.rev(), true)?),
-            Function::FindLastIndex => index_value(elements.position(indices.rev(), true)?),
+            Function::Find => value_at(elements.first_match(indices)?),
+            Function::FindIndex => index_value(elements.first_match(indices)?),
+            Function::FindLast => value_at(elements.first_match(indices.rev())?),
+            Function::FindLastIndex => index_value(elements.first_match(indices.rev())?),
             Function::Map => Value::List(elements.results()?),
             Function::Sum => elements.sum()?,
             Function::GroupBy => elements.group()?,
@@ -124,10 +124,20 @@ impl<'a> Elements<'a, '_> {
         self.predicate.evaluate_in(scope)
     }
 
-    /// Returns the first of `indices` for which the predicate is `wanted`. Later ones are not evaluated.
-    fn position(&self, indices: impl Iterator<Item = usize>, wanted: bool) -> Result<Option<usize>, String> {
+    /// Returns the first of `indices` for which the predicate is true. Later ones are not evaluated.
+    fn first_match(&self, indices: impl Iterator<Item = usize>) -> Result<Option<usize>, String> {
         for index in indices {
-            if expect_bool(&*self.apply(index, None)?)? == wanted {
+            if expect_bool(&*self.apply(index, None)?)? {
+                return Ok(Some(index));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Returns the first of `indices` for which the predicate is false. Later ones are not evaluated.
+    fn first_mismatch(&self, indices: impl Iterator<Item = usize>) -> Result<Option<usize>, String> {
+        for index in indices {
+            if !expect_bool(&*self.apply(index, None)?)? {
                 return Ok(Some(index));
             }
         }

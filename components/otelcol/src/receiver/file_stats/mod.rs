@@ -80,11 +80,11 @@ struct AttributeFilter {
 }
 
 impl AttributeFilter {
-    /// Returns `None` if the attribute is disabled.
-    fn new(attribute: &ResourceAttribute, is_default: bool) -> Result<Option<Self>, String> {
-        let compile = |filters: &[Filter]| filters.iter().map(Filter::compile).collect::<Result<Vec<_>, _>>();
-        let (include, exclude) = (compile(&attribute.metrics_include)?, compile(&attribute.metrics_exclude)?);
-        Ok(attribute.enabled.unwrap_or(is_default).then_some(Self { include, exclude }))
+    fn new(attribute: &ResourceAttribute) -> Result<Self, String> {
+        let include = attribute.metrics_include.iter().map(Filter::compile).collect::<Result<_, _>>()?;
+        let exclude = attribute.metrics_exclude.iter().map(Filter::compile).collect::<Result<_, _>>()?;
+
+        Ok(Self { include, exclude })
     }
 
     fn accepts(&self, value: &str) -> bool {
@@ -104,11 +104,18 @@ struct Scanner {
 impl Scanner {
     fn new(arguments: &Arguments) -> Result<Self, String> {
         let search = FileSearch::new(&arguments.include, "", Duration::ZERO);
+        let search = search.map_err(|error| format!("include: {error}"))?.with_directories();
+
+        // The filters of a disabled attribute are validated too.
+        let attributes = &arguments.resource_attributes;
+        let name = AttributeFilter::new(&attributes.file_name)?;
+        let path = AttributeFilter::new(&attributes.file_path)?;
+
         Ok(Self {
-            search: search.map_err(|error| format!("include: {error}"))?.with_directories(),
+            search,
             metrics: arguments.metrics.clone(),
-            name: AttributeFilter::new(&arguments.resource_attributes.file_name, true)?,
-            path: AttributeFilter::new(&arguments.resource_attributes.file_path, false)?,
+            name: attributes.file_name.enabled.unwrap_or(true).then_some(name),
+            path: attributes.file_path.enabled.unwrap_or(false).then_some(path),
         })
     }
 

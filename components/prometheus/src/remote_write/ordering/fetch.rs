@@ -71,7 +71,9 @@ async fn fetch_backlog(peers: &PeerClient, peer: &Peer, sources: Vec<u64>, witne
 
     if !response.is_from_earlier_release() {
         witness.lock().record_list(peer, response.backlog_sources.filter(is_within_limit), requested_at);
-    } else if names_targets || response.shows_backlog() {
-        witness.lock().record_earlier_release(peer, response.shows_backlog(), requested_at);
+    } else if response.shows_backlog() {
+        witness.lock().record_earlier_release_behind(peer, requested_at);
+    } else if names_targets {
+        witness.lock().record_earlier_release(peer, requested_at);
     }
 }

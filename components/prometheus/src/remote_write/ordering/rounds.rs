@@ -319,7 +319,7 @@ impl OrderingTask {
 
         // A round queries specific targets, so it can reveal a backlog that a fetch does not.
         if response.is_from_earlier_release() && response.shows_backlog() {
-            witness.record_earlier_release(peer, true, Instant::now());
+            witness.record_earlier_release_behind(peer, Instant::now());
         }
     }
 

@@ -147,12 +147,17 @@ impl Witness {
         }
     }
 
-    /// Records a response of a node of 1.0.0, which returns no list. Its list is empty unless it was behind.
-    pub(super) fn record_earlier_release(&mut self, peer: &Peer, is_behind: bool, at: Instant) {
-        let Some(member) = self.member_mut(peer) else { return };
-        if is_behind {
+    /// Like [`Self::record_earlier_release`], for a response that shows a backlog.
+    pub(super) fn record_earlier_release_behind(&mut self, peer: &Peer, at: Instant) {
+        if let Some(member) = self.member_mut(peer) {
             member.behind_at = Some(at);
         }
+        self.record_earlier_release(peer, at);
+    }
+
+    /// Records a response of a node of 1.0.0, which returns no list. Its list is empty unless it was behind.
+    pub(super) fn record_earlier_release(&mut self, peer: &Peer, at: Instant) {
+        let Some(member) = self.member_mut(peer) else { return };
 
         let keeps_up = member.behind_at.is_none_or(|behind_at| behind_at + ASSUMED_REPLAY_TIME < at);
         self.record_list(peer, keeps_up.then(Vec::new), at);

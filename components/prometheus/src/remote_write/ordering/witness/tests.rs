@@ -98,8 +98,12 @@ fn node_of_the_earlier_release_is_awaited_only_if_it_has_shown_a_backlog() {
     for (was_behind, expected) in [(false, Some(Vec::new())), (true, None)] {
         let now = Instant::now();
         let mut witness = witness(now);
-        witness.record_earlier_release(&peer("a"), was_behind, now);
-        witness.record_earlier_release(&peer("a"), false, now + SECOND);
+        if was_behind {
+            witness.record_earlier_release_behind(&peer("a"), now);
+        } else {
+            witness.record_earlier_release(&peer("a"), now);
+        }
+        witness.record_earlier_release(&peer("a"), now + SECOND);
 
         assert_eq!(lose(&mut witness, &[peer("b")], now + SECOND), expected);
     }
