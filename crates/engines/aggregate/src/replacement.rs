@@ -20,8 +20,8 @@ const SENDERS: SourceId = SourceId { key: 0, replica: u32::MAX };
 
 /// A source whose scrapes pass through the aggregator.
 struct KnownSource {
-    /// The start of its latest slot.
-    slot: i64,
+    /// The start of its latest slot, or `None` before its first batch.
+    slot: Option<i64>,
     /// Whether that slot has had more than the report of a failed scrape.
     has_body: bool,
     /// What was removed in that slot, and in the one before. `None` if that may have bypassed the aggregator.
@@ -32,7 +32,7 @@ struct KnownSource {
 
 impl KnownSource {
     fn new(latest: Option<Arc<Coverage>>, now: i64) -> Self {
-        Self { slot: i64::MIN, has_body: false, latest, previous: None, expires_at: now + retention(0) }
+        Self { slot: None, has_body: false, latest, previous: None, expires_at: now + retention(0) }
     }
 }
 
@@ -148,7 +148,7 @@ impl Replacement {
             KnownSource::new(is_covered.then(|| rules.coverage.clone()), slot.start)
         });
 
-        if std::mem::replace(&mut source.slot, slot.start) != slot.start {
+        if source.slot.replace(slot.start) != Some(slot.start) {
             source.previous = source.latest.replace(rules.coverage.clone());
             source.has_body = false;
             source.expires_at = slot.start + retention(slot.interval);

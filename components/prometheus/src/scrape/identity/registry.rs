@@ -58,6 +58,24 @@ struct Binding {
     sequence: u64,
 }
 
+/// Determines which competing bindings a claim must yield to.
+#[derive(Clone, Copy)]
+enum Priority {
+    /// The claim is not bound yet, so it yields to all of them.
+    Unbound,
+    /// The claim is bound with this sequence number, and yields only to older bindings.
+    Bound(u64),
+}
+
+impl Priority {
+    fn yields_to(self, binding: &Binding) -> bool {
+        match self {
+            Self::Unbound => true,
+            Self::Bound(sequence) => binding.sequence < sequence,
+        }
+    }
+}
+
 /// Maps natural claims to the claims that the cluster uses.
 #[derive(Default)]
 pub(super) struct ClaimRegistry {
@@ -79,8 +97,10 @@ impl ClaimRegistry {
     pub(super) fn lookup(&self, query: &ClaimQuery) -> Option<Claim> {
         let valid = self.bindings.get(&query.natural).filter(|binding| {
             // With other series it is a new target at an old URL, which has no priority.
-            let sequence = if binding.series == query.series { binding.sequence } else { u64::MAX };
-            !self.has_conflict(query, &binding.claim, sequence)
+            let is_same_target = binding.series == query.series;
+            let priority = if is_same_target { Priority::Bound(binding.sequence) } else { Priority::Unbound };
+
+            !self.has_conflict(query, &binding.claim, priority)
         });
         valid.map(|binding| binding.claim.clone()).or_else(|| self.inherit(query))
     }
@@ -137,11 +157,11 @@ impl ClaimRegistry {
         };
     }
 
-    /// Whether a competing binding that is older than `sequence` conflicts with `claim`.
-    fn has_conflict(&self, query: &ClaimQuery, claim: &Claim, sequence: u64) -> bool {
+    /// Whether a competing binding that outranks `priority` conflicts with `claim`.
+    fn has_conflict(&self, query: &ClaimQuery, claim: &Claim, priority: Priority) -> bool {
         query.competing_claims.iter().any(|competitor| {
             self.bindings.get(competitor).is_some_and(|binding| {
-                binding.sequence < sequence && conflict((&query.natural, claim), (competitor, &binding.claim))
+                priority.yields_to(binding) && conflict((&query.natural, claim), (competitor, &binding.claim))
             })
         })
     }
@@ -164,8 +184,8 @@ impl ClaimRegistry {
                     binding.path == query.path,
                     natural.domain == query.natural.domain,
                 ];
-                let is_eligible =
-                    similarity.contains(&true) && !self.has_conflict(query, &binding.claim, u64::MAX);
+                let is_eligible = similarity.contains(&true)
+                    && !self.has_conflict(query, &binding.claim, Priority::Unbound);
                 is_eligible.then_some((similarity, &binding.claim))
             })
             .collect();
@@ -177,11 +197,11 @@ impl ClaimRegistry {
     /// Returns a claim without conflicts: preferably the one in use, then the natural one.
     fn unused_claim(&self, query: &ClaimQuery) -> Claim {
         let mut claim = query.current.clone();
-        if self.has_conflict(query, &claim, u64::MAX) {
+        if self.has_conflict(query, &claim, Priority::Unbound) {
             claim = query.natural.clone();
         }
         let mut seed = 0;
-        while self.has_conflict(query, &claim, u64::MAX) {
+        while self.has_conflict(query, &claim, Priority::Unbound) {
             seed += 1;
             claim.key = xxh3_64_with_seed(&query.natural.key.to_le_bytes(), seed);
         }
