@@ -90,8 +90,8 @@ struct Tarjan<'a> {
 
 #[derive(Clone, Copy, Default)]
 struct NodeState {
-    /// The one-based visit index, or 0 if the node has not been visited.
-    visit_index: usize,
+    /// The position in the visit order, or `None` if the node has not been visited.
+    visit_index: Option<usize>,
     /// The lowest visit index of a reachable open node.
     low_link: usize,
     is_on_stack: bool,
@@ -107,7 +107,7 @@ impl<'a> Tarjan<'a> {
             visit_count: 0,
         };
         for root in roots {
-            if search.state[*root].visit_index == 0 {
+            if search.state[*root].visit_index.is_none() {
                 search.visit(*root);
             }
         }
@@ -123,14 +123,14 @@ impl<'a> Tarjan<'a> {
             let next = self.edges[node].get(*followed).copied();
             *followed += 1;
             match next {
-                Some(to) if self.state[to].visit_index == 0 => {
-                    self.enter(to);
-                    path.push((to, 0));
-                }
-                Some(to) if self.state[to].is_on_stack => {
-                    self.update_low_link(node, self.state[to].visit_index)
-                }
-                Some(_) => {}
+                Some(to) => match self.state[to].visit_index {
+                    None => {
+                        self.enter(to);
+                        path.push((to, 0));
+                    }
+                    Some(entered) if self.state[to].is_on_stack => self.update_low_link(node, entered),
+                    Some(_) => {}
+                },
                 None => {
                     path.pop();
                     if let Some((parent, _)) = path.last() {
@@ -145,7 +145,7 @@ impl<'a> Tarjan<'a> {
     fn enter(&mut self, node: usize) {
         self.visit_count += 1;
         self.state[node] =
-            NodeState { visit_index: self.visit_count, low_link: self.visit_count, is_on_stack: true };
+            NodeState { visit_index: Some(self.visit_count), low_link: self.visit_count, is_on_stack: true };
         self.stack.push(node);
     }
 
@@ -154,7 +154,7 @@ impl<'a> Tarjan<'a> {
     }
 
     fn leave(&mut self, node: usize) {
-        if self.state[node].low_link != self.state[node].visit_index {
+        if Some(self.state[node].low_link) != self.state[node].visit_index {
             return;
         }
         let begin = self.stack.iter().rposition(|open| *open == node).unwrap_or_default();
