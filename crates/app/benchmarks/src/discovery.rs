@@ -142,6 +142,16 @@ fn configuration(source: DiscoverySource, load: &DiscoveryLoad, url: &str) -> St
     format!("{component} \"pods\" {{\n{body}\n}}\n{jobs}")
 }
 
+/// Whether an agent is a member of a cluster.
+#[derive(Clone, Copy)]
+enum Membership<'a> {
+    Standalone,
+    /// It joins through `seed`, or starts the cluster if there is none.
+    Clustered {
+        seed: Option<&'a RunningAgent>,
+    },
+}
+
 /// A running agent.
 struct RunningAgent {
     process: Process,
@@ -153,8 +163,7 @@ impl RunningAgent {
         agent: &DiscoveryAgent,
         dir: &Path,
         configuration: &str,
-        cluster: bool,
-        seed: Option<&Self>,
+        membership: Membership<'_>,
     ) -> Result<Self, String> {
         let port = PortReservation::reserve().map_err(|error| error.to_string())?;
         let (address, file) = (port.address().to_string(), dir.join("config.alloy"));
@@ -162,7 +171,7 @@ impl RunningAgent {
         std::fs::write(&file, configuration).map_err(|error| error.to_string())?;
         let mut command = Command::new(&agent.binary);
         command.arg("run").args(agent.flags).arg(format!("--server.http.listen-addr={address}"));
-        if cluster {
+        if let Membership::Clustered { seed } = membership {
             command.arg("--cluster.enabled").arg(format!("--cluster.advertise-address={address}"));
             command.arg(format!("--cluster.node-name=node-{}", port.number()));
             command.args(seed.map(|seed| format!("--cluster.join-addresses={}", seed.address)));
@@ -223,9 +232,14 @@ pub async fn measure_discovery(
     let mut peers = Vec::new();
     for number in 1..load.nodes {
         let dir = dir.path().join(number.to_string());
-        peers.push(RunningAgent::start(agent, &dir, &configuration, true, peers.first()).await?);
+        let membership = Membership::Clustered { seed: peers.first() };
+        let peer = RunningAgent::start(agent, &dir, &configuration, membership).await?;
+        peers.push(peer);
     }
-    let running = RunningAgent::start(agent, dir.path(), &configuration, load.cluster, peers.first()).await?;
+
+    let membership =
+        if load.cluster { Membership::Clustered { seed: peers.first() } } else { Membership::Standalone };
+    let running = RunningAgent::start(agent, dir.path(), &configuration, membership).await?;
 
     // Consistent hashing gives a node only about its share.
     let share = if peers.is_empty() { 1.0 } else { 0.85 / load.nodes as f64 };

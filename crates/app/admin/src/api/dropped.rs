@@ -1,6 +1,7 @@
 //! `/api/v1/dropped`: discovered targets that are not scraped, and the rule that dropped each.
 
 use std::collections::{HashMap, HashSet};
+use std::num::NonZeroU32;
 
 use axum::Json;
 use axum::extract::{Query, State};
@@ -198,8 +199,8 @@ impl DroppedTarget {
 struct ComponentResults {
     id: String,
     targets: LabelsList,
-    /// For each target, the 1-based number of the rule that drops it, or 0 if it is kept.
-    dropping_rules: Vec<u32>,
+    /// For each target, the 1-based number of the rule that drops it, or `None` if it is kept.
+    dropping_rules: Vec<Option<NonZeroU32>>,
     /// The description of each rule.
     reasons: Vec<String>,
 }
@@ -242,7 +243,7 @@ impl RelabelResults {
         for target in targets.iter() {
             let mut labels = target.to_builder();
             let rule_index = rules.iter().position(|rule| !rule.apply(&mut labels));
-            dropping_rules.push(rule_index.map_or(0, |index| index as u32 + 1));
+            dropping_rules.push(rule_index.and_then(|index| NonZeroU32::new(index as u32 + 1)));
             if rule_index.is_none() {
                 self.inputs_by_output.entry(labels.build()).or_default().push(target.clone());
             }
@@ -270,8 +271,10 @@ impl RelabelResults {
         let suffix = if is_scraped { "; it is scraped through another component" } else { "" };
         for component in &self.components {
             for (target, rule) in component.targets.iter().zip(&component.dropping_rules) {
-                let rule = *rule as usize;
-                if rule > 0 && self.scraped.contains(target) == is_scraped {
+                let Some(rule) = rule else { continue };
+                let rule = rule.get() as usize;
+
+                if self.scraped.contains(target) == is_scraped {
                     visit(&|| DroppedTarget {
                         component: component.id.clone(),
                         rule: Some(rule),

@@ -61,8 +61,24 @@ pub(crate) struct LatestSample {
     pub(crate) target: u32,
     pub(crate) last_ms: i64,
     pub(crate) last_bits: u64,
-    /// The timestamp of the latest sample that is not a marker, or `i64::MIN` if there is none.
-    pub(crate) last_non_stale_ms: i64,
+    /// The timestamp of the latest sample that is not a marker.
+    last_non_stale_ms: OptionalTimestamp,
+}
+
+/// An `Option<i64>` in half the space, because the verifier holds one for each of millions of series.
+#[derive(Clone, Copy, Debug)]
+struct OptionalTimestamp(i64);
+
+impl OptionalTimestamp {
+    const NONE: Self = Self(i64::MIN);
+
+    fn some(ts_ms: i64) -> Self {
+        Self(ts_ms)
+    }
+
+    fn get(self) -> Option<i64> {
+        (self.0 != Self::NONE.0).then_some(self.0)
+    }
 }
 
 /// Describes how a sample relates to the latest sample of its series.
@@ -84,8 +100,8 @@ pub(crate) struct Anomalies {
     pub(crate) gaps: u64,
     pub(crate) duplicate: bool,
     pub(crate) false_stale: bool,
-    /// The timestamp of the marker that precedes this sample, or 0 if there is none.
-    pub(crate) marker_ms: i64,
+    /// The timestamp of the marker that precedes this sample.
+    pub(crate) marker_ms: Option<i64>,
     pub(crate) late_stale: bool,
 }
 
@@ -125,7 +141,8 @@ impl LatestSamples {
             if self.entries.len() >= self.max_series {
                 return None;
             }
-            let last_non_stale_ms = if stale { i64::MIN } else { ts_ms };
+            let last_non_stale_ms =
+                if stale { OptionalTimestamp::NONE } else { OptionalTimestamp::some(ts_ms) };
             self.entries.insert(
                 identity,
                 LatestSample { target, last_ms: ts_ms, last_bits: bits, last_non_stale_ms },
@@ -136,7 +153,7 @@ impl LatestSamples {
         entry.last_ms = ts_ms;
         entry.last_bits = bits;
         if !stale {
-            entry.last_non_stale_ms = ts_ms;
+            entry.last_non_stale_ms = OptionalTimestamp::some(ts_ms);
         }
         Some(anomalies)
     }
@@ -149,10 +166,9 @@ impl LatestSamples {
 }
 
 fn compare(entry: &LatestSample, ts_ms: i64, stale: bool, interval_ms: i64) -> Anomalies {
-    if entry.last_non_stale_ms == i64::MIN {
-        return Anomalies::default();
-    }
-    let elapsed_ms = ts_ms - entry.last_non_stale_ms;
+    let Some(last_non_stale_ms) = entry.last_non_stale_ms.get() else { return Anomalies::default() };
+
+    let elapsed_ms = ts_ms - last_non_stale_ms;
     if stale {
         return Anomalies {
             late_stale: entry.last_bits != STALE_NAN_BITS && 2 * elapsed_ms > 5 * interval_ms,
@@ -162,7 +178,7 @@ fn compare(entry: &LatestSample, ts_ms: i64, stale: bool, interval_ms: i64) -> A
     if entry.last_bits == STALE_NAN_BITS {
         return Anomalies {
             false_stale: ts_ms - entry.last_ms <= 2 * interval_ms,
-            marker_ms: entry.last_ms,
+            marker_ms: Some(entry.last_ms),
             ..Anomalies::default()
         };
     }

@@ -325,7 +325,8 @@ impl State {
         };
         target.insert(pending_sample.role, sample);
         // A failed scrape legitimately marks all series of the target stale.
-        anomalies.false_stale &= !target.scrape_failed(anomalies.marker_ms);
+        anomalies.false_stale &=
+            !anomalies.marker_ms.is_some_and(|marker_ms| target.scrape_failed(marker_ms));
         if pending_sample.role == SeriesRole::Probe {
             target.live.gaps += anomalies.gaps;
             target.live.duplicates += u64::from(anomalies.duplicate);
