@@ -180,22 +180,22 @@ pub use config::{
 pub use discovery::{DiscoveryError, PeerDiscovery, ServiceEndpoints};
 pub use membership::{Backlogs, MAX_NAME_BYTES, QueueId, State};
 pub use node::{
-    Cluster, Connectivity, DiscoveryStatus, ForecastError, IncompleteDiscovery, JoinEvent, JoinScope,
-    Leadership, LeaveReport, LostNode, Majority, MoveEntry, MoveLog, MovedWay, NextOwner, Obstacle, Peer,
-    StartError, StatusReader,
+    Cluster, Connectivity, DiscoveryStatus, ForecastError, IncompleteCause, IncompleteDiscovery, JoinEvent,
+    JoinScope, Leadership, LeaveReport, LostNode, Majority, MoveEntry, MoveLog, MovedWay, NextOwner,
+    Obstacle, Peer, StartError, StatusReader,
 };
 pub use placement::{
     Basis, Forecast, MAX_RANKS, Move as PlannedMove, Version as PlacementVersion, domain_of_rank,
     domain_without_rank,
 };
 pub use quorum::PartitionPolicy;
-pub use sharding::{ownership, ring, slots};
+pub use sharding::{ClaimKey, ownership, ring, slots};
 pub use transport::{
     Channel, PeerTls, STREAM_PATH, Step, StreamBody,
     frame::MAX_BODY_BYTES,
     is_cluster_path, memory,
     protocol::Protocols,
-    rpc::{REQUEST_TIMEOUT, RequestError},
+    rpc::{NOT_CLUSTERED, REQUEST_TIMEOUT, RejectionKind, RequestError},
 };
 
 #[doc(hidden)]

@@ -8,7 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use cluster::{Cluster, IncompleteDiscovery, Obstacle, Peer, RequestError, State};
+use cluster::{Cluster, IncompleteCause, IncompleteDiscovery, Obstacle, Peer, RejectionKind, State};
 use component::HealthState;
 use futures_util::future::join_all;
 use runtime::Controller;
@@ -40,8 +40,6 @@ const STALENESS_INTERVAL: Duration = Duration::from_millis(500);
 const STALENESS_COMPARE_INTERVAL: Duration = Duration::from_secs(5);
 /// The number of components that `/-/ready` names.
 const MAX_REASONS: usize = 3;
-/// The cause while a first refresh is running.
-const NO_RESULT: &str = "no result yet";
 
 /// The state of a node's discoveries, as its peers receive it.
 #[derive(Debug, Default, Deserialize, Serialize)]
@@ -112,7 +110,7 @@ impl Admission {
         while self.cluster.peers().iter().any(|peer| peer.is_self && peer.state != State::Terminating) {
             let mut failed = self.incomplete();
             failed.retain(|discovery| {
-                discovery.obstacle == Obstacle::Discovery && discovery.cause != NO_RESULT
+                discovery.obstacle == Obstacle::Discovery && discovery.cause.is_failure()
             });
 
             let is_stale = !failed.is_empty() && self.is_behind(&self.working_peers(), &failed).await;
@@ -152,7 +150,7 @@ impl Admission {
             let is_complete = self.incomplete().is_empty();
             let is_converged = is_complete && self.controller.is_converged().await;
             let incomplete = self.incomplete();
-            let failed = incomplete.iter().find(|discovery| discovery.cause != NO_RESULT);
+            let failed = incomplete.iter().find(|discovery| discovery.cause.is_failure());
             let Some(IncompleteDiscovery { component, cause, obstacle, .. }) = failed.or(incomplete.first())
             else {
                 if is_converged
@@ -166,6 +164,8 @@ impl Admission {
                 sleep(POLL_INTERVAL / 10).await;
                 continue;
             };
+            let cause = cause.as_str();
+
             propagating_since = None;
             if !self.timeout.is_zero() && started.elapsed() >= self.timeout {
                 tracing::warn!(
@@ -213,8 +213,8 @@ impl Admission {
     /// Everything that keeps the clustered components from knowing all their targets.
     fn incomplete(&self) -> Vec<IncompleteDiscovery> {
         let cause = |health: component::Health| match health.state {
-            HealthState::Unhealthy | HealthState::Exited => health.message,
-            HealthState::Unknown | HealthState::Healthy => NO_RESULT.to_owned(),
+            HealthState::Unhealthy | HealthState::Exited => IncompleteCause::Failed(health.message),
+            HealthState::Unknown | HealthState::Healthy => IncompleteCause::Pending,
         };
         // A module or a secret that has not loaded yet can hide discovery components.
         let blocker = self.controller.readiness_blocker().map(|(id, health)| (id, health, 0));
@@ -228,9 +228,7 @@ impl Admission {
             targets,
             obstacle: Obstacle::Discovery,
         });
-        let reported = self.cluster.incomplete_discoveries().into_iter().map(|discovery| {
-            IncompleteDiscovery { cause: syntax::redact_urls(&discovery.cause).into_owned(), ..discovery }
-        });
+        let reported = self.cluster.incomplete_discoveries().into_iter().map(with_redacted_urls);
         components.chain(reported).collect()
     }
 
@@ -250,16 +248,32 @@ impl Admission {
         peers.iter().zip(responses).any(|(peer, response)| match response {
             Ok(body) => serde_json::from_slice::<DiscoveryStatus>(&body)
                 .map_or(true, |report| report.is_ahead_of(own)),
-            // Earlier releases reject the request by name, but publish the number of their keys.
-            Err(RequestError::Failed(reason)) if reason.contains(REQUEST_KIND) => peer.keys > own_keys,
+            // Earlier releases have no handler for the request, but publish the number of their keys.
+            Err(error)
+                if matches!(
+                    error.rejection_kind(),
+                    Some(RejectionKind::NoHandler | RejectionKind::LegacyNoHandler)
+                ) =>
+            {
+                peer.keys > own_keys
+            }
             Err(_) => true,
         })
     }
 }
 
+/// Hides the credentials of URLs in the cause, which is logged and exposed by `/-/ready`.
+fn with_redacted_urls(mut discovery: IncompleteDiscovery) -> IncompleteDiscovery {
+    if let IncompleteCause::Failed(message) = &mut discovery.cause {
+        *message = syntax::redact_urls(message).into_owned();
+    }
+
+    discovery
+}
+
 /// Returns the reasons that `/-/ready` reports: one for each failed component, or else the first pending one.
 fn waiting_reasons(incomplete: &[IncompleteDiscovery]) -> String {
-    let mut reported: Vec<_> = incomplete.iter().filter(|discovery| discovery.cause != NO_RESULT).collect();
+    let mut reported: Vec<_> = incomplete.iter().filter(|discovery| discovery.cause.is_failure()).collect();
     reported.dedup_by_key(|discovery| &discovery.component);
     reported.truncate(MAX_REASONS);
     if reported.is_empty() {
@@ -272,17 +286,19 @@ fn waiting_reasons(incomplete: &[IncompleteDiscovery]) -> String {
     reasons.collect::<Vec<_>>().join("; ")
 }
 
-fn waiting_reason(obstacle: Obstacle, component: &str, cause: &str) -> String {
+fn waiting_reason(obstacle: Obstacle, component: &str, cause: &IncompleteCause) -> String {
+    let text = cause.as_str();
+
     match obstacle {
         Obstacle::Discovery => format!(
-            "{component} has not discovered its targets ({cause}); the other nodes keep collecting them, and \
+            "{component} has not discovered its targets ({text}); the other nodes keep collecting them, and \
              this node takes none until its discovery succeeds"
         ),
-        Obstacle::Delivery if cause == NO_RESULT => {
+        Obstacle::Delivery if *cause == IncompleteCause::Pending => {
             format!("{component} is testing whether it reaches its receiver")
         }
         Obstacle::Delivery => format!(
-            "{component} cannot deliver ({cause}), but the other nodes can; check this node's URL, credentials \
+            "{component} cannot deliver ({text}), but the other nodes can; check this node's URL, credentials \
              and network"
         ),
     }
@@ -296,7 +312,7 @@ mod tests {
     fn peer_is_ahead_unless_idle_or_failing_identically() {
         let own = [IncompleteDiscovery {
             component: "a".into(),
-            cause: "403".into(),
+            cause: IncompleteCause::Failed("403".into()),
             targets: 1,
             obstacle: Obstacle::Discovery,
         }];

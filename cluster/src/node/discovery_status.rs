@@ -11,11 +11,37 @@ pub struct IncompleteDiscovery {
     /// The ID of the component.
     pub component: String,
     /// Why the result is incomplete.
-    pub cause: String,
+    pub cause: IncompleteCause,
     /// The number of targets that the component has nevertheless.
     pub targets: usize,
     /// What the component lacks.
     pub obstacle: Obstacle,
+}
+
+/// Why a discovery, or the test of a receiver, is incomplete.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum IncompleteCause {
+    /// The first attempt is still running.
+    Pending,
+    /// An attempt failed with this message.
+    Failed(String),
+}
+
+impl IncompleteCause {
+    /// Returns whether an attempt has failed.
+    #[must_use]
+    pub const fn is_failure(&self) -> bool {
+        matches!(self, Self::Failed(_))
+    }
+
+    /// Returns the text for logs and `/-/ready`.
+    #[must_use]
+    pub fn as_str(&self) -> &str {
+        match self {
+            Self::Pending => "no result yet",
+            Self::Failed(message) => message,
+        }
+    }
 }
 
 /// What keeps a starting node from taking targets.
@@ -26,8 +52,6 @@ pub enum Obstacle {
     /// It could not deliver their data.
     Delivery,
 }
-
-const NO_RESULT: &str = "no result yet";
 
 type Slot = Mutex<Option<IncompleteDiscovery>>;
 
@@ -64,21 +88,25 @@ impl DiscoveryStatus {
 
     /// Reports that the component has only `targets` targets so far. `errors` is empty while it is loading.
     pub fn incomplete(&self, errors: &[String], targets: usize) {
-        let cause = if errors.is_empty() { NO_RESULT.to_owned() } else { errors.join("; ") };
+        let cause = if errors.is_empty() {
+            IncompleteCause::Pending
+        } else {
+            IncompleteCause::Failed(errors.join("; "))
+        };
         self.report(Obstacle::Discovery, cause, targets);
     }
 
     /// Reports that the component has yet to test whether it reaches its receiver.
     pub fn probing(&self) {
-        self.report(Obstacle::Delivery, NO_RESULT.to_owned(), 0);
+        self.report(Obstacle::Delivery, IncompleteCause::Pending, 0);
     }
 
     /// Reports that the component cannot reach a receiver that other nodes reach.
     pub fn cannot_deliver(&self, cause: String) {
-        self.report(Obstacle::Delivery, cause, 0);
+        self.report(Obstacle::Delivery, IncompleteCause::Failed(cause), 0);
     }
 
-    fn report(&self, obstacle: Obstacle, cause: String, targets: usize) {
+    fn report(&self, obstacle: Obstacle, cause: IncompleteCause, targets: usize) {
         let component = self.component.clone();
         *self.slot.lock() = Some(IncompleteDiscovery { component, cause, targets, obstacle });
     }
@@ -92,13 +120,13 @@ mod tests {
     fn status_is_listed_until_complete_or_dropped() {
         let statuses = DiscoveryStatuses::default();
         let status = statuses.register("a");
-        assert_eq!(statuses.incomplete()[0].cause, "no result yet");
+        assert_eq!(statuses.incomplete()[0].cause, IncompleteCause::Pending);
         status.complete();
         assert_eq!(statuses.incomplete(), []);
         status.incomplete(&["forbidden".to_owned()], 2);
         let listed = IncompleteDiscovery {
             component: "a".into(),
-            cause: "forbidden".into(),
+            cause: IncompleteCause::Failed("forbidden".into()),
             targets: 2,
             obstacle: Obstacle::Discovery,
         };

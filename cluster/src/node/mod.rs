@@ -39,7 +39,7 @@ mod view;
 
 pub use cluster::{Cluster, StartError};
 pub use connectivity::Connectivity;
-pub use discovery_status::{DiscoveryStatus, IncompleteDiscovery, Obstacle};
+pub use discovery_status::{DiscoveryStatus, IncompleteCause, IncompleteDiscovery, Obstacle};
 pub use io::ForecastError;
 pub use join_event::JoinEvent;
 pub use keys::{MoveEntry, MoveLog, MovedWay, NextOwner};

@@ -28,6 +28,15 @@ pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// The maximum number of this node's outstanding requests.
 const MAX_PENDING: usize = 4096;
 
+/// The error that a handler returns if its component does not use clustering. It is part of the protocol.
+pub const NOT_CLUSTERED: &str = "clustering is disabled";
+
+/// The start of the error for a request of an unknown kind. It is part of the protocol.
+const NO_HANDLER: &str = "this node has no handler for requests";
+
+/// The start of the same error from a release before 1.0.0.
+const LEGACY_NO_HANDLER: &str = "this node answers no questions";
+
 /// The reason that a request failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RequestError {
@@ -52,6 +61,40 @@ pub enum RequestError {
     /// The node has shut down.
     #[error("the cluster node has shut down")]
     Stopped,
+}
+
+/// Why a peer returned an error instead of a response.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RejectionKind {
+    /// The peer has never had a handler for the request.
+    NoHandler,
+    /// Like `NoHandler`, from a release before 1.0.0.
+    LegacyNoHandler,
+    /// The peer's component does not use clustering.
+    NotClustered,
+    /// Only the message describes the error.
+    Other,
+}
+
+impl RequestError {
+    /// Classifies the error that the peer returned. Returns `None` if the peer did not return one.
+    #[must_use]
+    pub fn rejection_kind(&self) -> Option<RejectionKind> {
+        let Self::Failed(message) = self else { return None };
+
+        // A response has no error code, and released peers send only these texts.
+        let kind = if message.starts_with(NO_HANDLER) {
+            RejectionKind::NoHandler
+        } else if message.starts_with(LEGACY_NO_HANDLER) {
+            RejectionKind::LegacyNoHandler
+        } else if message == NOT_CLUSTERED {
+            RejectionKind::NotClustered
+        } else {
+            RejectionKind::Other
+        };
+
+        Some(kind)
+    }
 }
 
 type RequestResult = Result<Bytes, RequestError>;
@@ -155,8 +198,7 @@ impl Handlers {
     /// Handles a request.
     pub(crate) async fn handle(&self, kind: &str, body: Bytes) -> Result<Bytes, String> {
         let handler = self.table.load().get(kind).cloned();
-        let handler = handler
-            .ok_or_else(|| format!("this node has no handler for requests of kind \"{}\"", sanitize(kind)))?;
+        let handler = handler.ok_or_else(|| format!("{NO_HANDLER} of kind \"{}\"", sanitize(kind)))?;
         let result = timeout(REQUEST_TIMEOUT, handler(body))
             .await
             .map_err(|_| RequestError::TimedOut.to_string())??;
@@ -226,5 +268,19 @@ mod tests {
             let error = handlers.handle(kind, Bytes::new()).await.unwrap_err();
             assert!(error.contains(part), "{error}");
         }
+    }
+
+    #[test]
+    fn errors_of_released_peers_are_classified() {
+        for (message, expected) in [
+            ("this node has no handler for requests of kind \"discovery-status\"", RejectionKind::NoHandler),
+            ("this node answers no questions of kind \"discovery-status\"", RejectionKind::LegacyNoHandler),
+            ("clustering is disabled", RejectionKind::NotClustered),
+            ("the component was removed", RejectionKind::Other),
+        ] {
+            assert_eq!(RequestError::Failed(message.into()).rejection_kind(), Some(expected), "{message}");
+        }
+
+        assert_eq!(RequestError::TimedOut.rejection_kind(), None);
     }
 }

@@ -4,18 +4,13 @@ use std::collections::HashSet;
 use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
-use cluster::{Cluster, Peer, RequestError, State};
+use cluster::{Cluster, NOT_CLUSTERED, Peer, RejectionKind, RequestError, State};
 use futures_util::StreamExt as _;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use tokio::runtime::Handle;
 
 use super::shared::{Shared, process_of};
-
-/// The error of a node that has never had the component.
-const NO_HANDLER: &str = "no handler for requests";
-/// The error of a node whose component has no clustering.
-const NOT_CLUSTERED: &str = "clustering is disabled";
 
 /// The result of a request.
 pub(super) enum Outcome {
@@ -110,15 +105,8 @@ impl Exchange {
 async fn send_to(cluster: Cluster, peer: Peer, kind: String, request: Vec<u8>) -> PeerResponse {
     let outcome = match cluster.request(&peer.name, &kind, request.into()).await {
         Ok(response) => Outcome::Response(response),
-        Err(RequestError::Failed(error))
-            if (error.contains(NO_HANDLER) || error == NOT_CLUSTERED)
-                && has_been_working(&cluster, &peer) =>
-        {
-            if peer.target_keys == Some(0) {
-                Outcome::Idle
-            } else {
-                Outcome::Absent
-            }
+        Err(error) if lacks_clustered_component(&error) && has_been_working(&cluster, &peer) => {
+            if peer.target_keys == Some(0) { Outcome::Idle } else { Outcome::Absent }
         }
         Err(error) => {
             tracing::debug!(peer = %peer.name, %error, "failed to send partial aggregates");
@@ -126,6 +114,11 @@ async fn send_to(cluster: Cluster, peer: Peer, kind: String, request: Vec<u8>) -
         }
     };
     (peer.name, outcome)
+}
+
+/// Returns whether the peer has never had the component, or runs it without clustering.
+fn lacks_clustered_component(error: &RequestError) -> bool {
+    matches!(error.rejection_kind(), Some(RejectionKind::NoHandler | RejectionKind::NotClustered))
 }
 
 /// Returns whether the same process has participated since `before`. A starting node has no handlers yet.

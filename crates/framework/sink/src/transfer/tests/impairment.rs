@@ -126,7 +126,11 @@ impl Node {
 
     /// Returns the causes for which the application would not admit the node.
     fn obstacles(&self) -> Vec<String> {
-        self.cluster.incomplete_discoveries().into_iter().map(|obstacle| obstacle.cause).collect()
+        self.cluster
+            .incomplete_discoveries()
+            .iter()
+            .map(|obstacle| obstacle.cause.as_str().to_owned())
+            .collect()
     }
 
     fn is_participant(&self) -> bool {
