@@ -4,17 +4,17 @@
 
 use std::borrow::Cow;
 use std::fmt;
-use std::marker::PhantomData;
 
 use otlp::Value;
 use push_source::{Rejection, WorkingMemory};
-use serde::de::{Deserialize, Deserializer as _, MapAccess, SeqAccess, Visitor};
+use serde::de::{Deserialize, Deserializer as _, SeqAccess, Visitor};
 use serde_json::value::RawValue;
 
 use super::StringTags;
+use super::bounded::{BoundedList, Tags};
 use super::span::{self, Endpoint};
 use crate::receiver::partial::Decoded;
-use crate::receiver::spans::{Event, MAX_PER_SPAN, Span, SpanCollector, SpanError, TOO_MANY_FIELDS, nanos};
+use crate::receiver::spans::{Event, Span, SpanCollector, SpanError, nanos};
 
 #[derive(serde::Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -93,11 +93,8 @@ fn read_list(
 
 /// Parses one element of the list.
 pub(super) fn parse_span<'de, T: Deserialize<'de>>(text: &'de [u8]) -> Result<T, SpanError> {
-    // The errors of a deserializer can carry only text.
-    serde_json::from_slice(text).map_err(|error| match error.to_string() {
-        error if error.starts_with(TOO_MANY_FIELDS) => SpanError::TooManyFields,
-        error => SpanError::Invalid(format!("an element is not a Zipkin span: {error}")),
-    })
+    serde_json::from_slice(text)
+        .map_err(|error| SpanError::Invalid(format!("an element is not a Zipkin span: {error}")))
 }
 
 struct SpanListVisitor<'f>(&'f mut dyn FnMut(&[u8]) -> Result<(), Rejection>);
@@ -124,11 +121,13 @@ impl<'de> Visitor<'de> for SpanListVisitor<'_> {
 }
 
 fn add(spans: &mut SpanCollector, json_span: JsonSpan<'_>, string_tags: StringTags) -> Result<(), SpanError> {
+    let events = BoundedList::into_items(json_span.annotations)?;
+    let attributes = Tags::into_attributes(json_span.tags)?;
+
     let id = |text: &str, digits: usize| {
         span::parse_id(text, digits).ok_or_else(|| format!("{text:?} is not a valid ID"))
     };
     let micros = |time: Option<i64>| nanos(time.unwrap_or(0));
-    let events = json_span.annotations.map(|items| items.0).unwrap_or_default();
     let event =
         |Annotation { timestamp, value }| -> Event<'_> { span::event(micros(Some(timestamp)), value) };
     // Some clients send an all-zero ID for a span without a parent.
@@ -147,7 +146,7 @@ fn add(spans: &mut SpanCollector, json_span: JsonSpan<'_>, string_tags: StringTa
         },
         start: micros(json_span.timestamp),
         events: events.into_iter().map(event).collect(),
-        attributes: json_span.tags.map(|tags| tags.0).unwrap_or_default(),
+        attributes,
         ..Span::default()
     };
     if span.id == 0 {
@@ -161,64 +160,3 @@ fn add(spans: &mut SpanCollector, json_span: JsonSpan<'_>, string_tags: StringTa
     let added = span::add(spans, span, micros(json_span.duration), [&local, &remote], string_tags);
     added.map_err(SpanError::Limit)
 }
-
-/// A list of bounded length.
-pub(super) struct BoundedList<T>(pub Vec<T>);
-
-impl<'de, T: Deserialize<'de>> Deserialize<'de> for BoundedList<T> {
-    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        struct List<T>(PhantomData<T>);
-        impl<'de, T: Deserialize<'de>> Visitor<'de> for List<T> {
-            type Value = BoundedList<T>;
-
-            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                write!(f, "a list of up to {MAX_PER_SPAN} elements")
-            }
-
-            fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<BoundedList<T>, A::Error> {
-                let mut items = Vec::new();
-                while let Some(item) = list.next_element()? {
-                    if items.len() == MAX_PER_SPAN {
-                        return Err(serde::de::Error::custom(TOO_MANY_FIELDS));
-                    }
-                    items.push(item);
-                }
-                Ok(BoundedList(items))
-            }
-        }
-        deserializer.deserialize_seq(List(PhantomData))
-    }
-}
-
-/// Tags in their original order.
-struct Tags<'a>(Vec<(Cow<'a, str>, Value<'a>)>);
-
-impl<'de: 'a, 'a> Deserialize<'de> for Tags<'a> {
-    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        struct Map;
-        impl<'de> Visitor<'de> for Map {
-            type Value = Tags<'de>;
-
-            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                write!(f, "up to {MAX_PER_SPAN} tags with string values")
-            }
-
-            fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Tags<'de>, A::Error> {
-                let mut tags = Vec::new();
-                while let Some((Text(name), value)) = map.next_entry::<Text<'de>, Option<Text<'de>>>()? {
-                    if tags.len() == MAX_PER_SPAN {
-                        return Err(serde::de::Error::custom(TOO_MANY_FIELDS));
-                    }
-                    tags.push((name, Value::Text(value.map(|text| text.0).unwrap_or_default())));
-                }
-                Ok(Tags(tags))
-            }
-        }
-        deserializer.deserialize_map(Map)
-    }
-}
-
-/// A string that is borrowed if it has no escape sequences.
-#[derive(serde::Deserialize)]
-#[serde(transparent)]
-struct Text<'a>(#[serde(borrow)] Cow<'a, str>);

@@ -1,5 +1,6 @@
 //! `otelcol.receiver.zipkin`: receives spans from Zipkin clients, as JSON, protobuf or Thrift.
 
+mod bounded;
 pub(super) mod json;
 pub(super) mod protobuf;
 mod span;

@@ -8,7 +8,8 @@ use super::{Annotation, Endpoint, V1Span};
 use crate::receiver::partial::Decoded;
 use crate::receiver::spans::{Span, SpanCollector, SpanError};
 use crate::receiver::zipkin::StringTags;
-use crate::receiver::zipkin::json::{BoundedList, decode_list, parse_span};
+use crate::receiver::zipkin::bounded::BoundedList;
+use crate::receiver::zipkin::json::{decode_list, parse_span};
 use crate::receiver::zipkin::span::{START_TIME_ABSENT, parse_id, parse_tag_value};
 
 #[derive(serde::Deserialize)]
@@ -97,6 +98,9 @@ pub(in crate::receiver::zipkin) fn valid_spans(
 }
 
 fn add(spans: &mut SpanCollector, json: JsonSpan, string_tags: StringTags) -> Result<(), SpanError> {
+    let annotations = BoundedList::into_items(json.annotations)?;
+    let tags = BoundedList::into_items(json.binary_annotations)?;
+
     let id = |text: &str, max_digits: usize| {
         let id = parse_id(text, max_digits).filter(|id| *id != 0 && [16, max_digits].contains(&text.len()));
         id.ok_or_else(|| format!("{text:?} is not a valid ID"))
@@ -115,14 +119,14 @@ fn add(spans: &mut SpanCollector, json: JsonSpan, string_tags: StringTags) -> Re
         duration: json.duration.unwrap_or(0),
         ..V1Span::default()
     };
-    for annotation in json.annotations.into_iter().flat_map(|list| list.0).flatten() {
+    for annotation in annotations.into_iter().flatten() {
         decoded.annotations.push(Annotation {
             timestamp: annotation.timestamp.unwrap_or(0),
             value: annotation.value.unwrap_or_default().into(),
             endpoint: endpoint(annotation.endpoint),
         });
     }
-    for tag in json.binary_annotations.into_iter().flat_map(|list| list.0).flatten() {
+    for tag in tags.into_iter().flatten() {
         let (text, mut value) = match tag.value.unwrap_or(Scalar::Text(String::new())) {
             Scalar::Text(text) => (text.clone(), Value::Text(text.into())),
             Scalar::Bool(flag) => (String::new(), Value::Bool(flag)),
