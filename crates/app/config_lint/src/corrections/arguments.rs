@@ -3,14 +3,15 @@
 use syntax::ast::Attribute;
 use syntax::{Diagnostic, expression_text, quoted};
 
-use super::{Correction, string_items};
+use super::{Correction, Mistake, string_items};
 
 /// Returns the correction of an error at an attribute of the block `parent`.
 pub(super) fn correct(parent: &str, attribute: &Attribute, error: &Diagnostic) -> Option<Correction> {
     let name = &*attribute.name.name;
     let value = &attribute.value;
+    let mistake = Mistake::of_message(&error.message);
 
-    if error.message.contains("must be a block") {
+    if mistake == Some(Mistake::BlockAsAttribute) {
         return as_block(attribute);
     }
     if error.span != value.span {
@@ -21,7 +22,7 @@ pub(super) fn correct(parent: &str, attribute: &Attribute, error: &Diagnostic) -
     let text = match name {
         "regex" => quoted(&string_items(value)?.join("|")),
         "relabel_rules" => format!("{}.rules", value.dotted_name()?.strip_suffix(".receiver")?),
-        _ if is_label_map && error.message.contains("object, got array") => as_object(&string_items(value)?),
+        _ if is_label_map && mistake == Some(Mistake::ArrayForObject) => as_object(&string_items(value)?),
         _ => return None,
     };
     Some(Correction::replace(value.span, &text))
