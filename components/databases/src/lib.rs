@@ -6,6 +6,7 @@ pub mod mongodb;
 pub mod mysql;
 mod observability;
 pub mod postgres;
+mod query_error;
 mod table;
 
 use component::Registration;

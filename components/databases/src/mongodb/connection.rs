@@ -30,7 +30,7 @@ pub enum CommandError {
     },
     /// The connection is no longer usable.
     #[error("{0}")]
-    ConnectionLost(String),
+    ConnectionLost(#[source] ClassifiedError),
 }
 
 /// A connection to one server.
@@ -67,7 +67,7 @@ impl Connection {
                 Ok(connection) if direct => return connection.log_in(uri).await,
                 Ok(mut connection) => {
                     let hello = connection.run("admin", doc([("isMaster", 1.into())])).await;
-                    let hello = hello.map_err(|error| error.to_string())?;
+                    let hello = hello.map_err(net::classified)?;
                     let (current, primary) = (hello.text(&["me"]), hello.text(&["primary"]));
                     if current != primary
                         && let Some(address) = Address::parse_tcp(primary)
@@ -120,7 +120,7 @@ impl Connection {
         // This preference lets a secondary execute the command too.
         let preference = doc([("mode", "primaryPreferred".into())]);
         command.0.push(("$readPreference".to_owned(), preference.into()));
-        let connection_lost = |error: std::io::Error| CommandError::ConnectionLost(error.to_string());
+        let connection_lost = |error: std::io::Error| CommandError::ConnectionLost(net::classified(error));
         let body = command.encode();
         self.request_id += 1;
         let mut message = Vec::with_capacity(body.len() + 21);
@@ -134,19 +134,19 @@ impl Connection {
         let length = self.stream.read_u32_le().await.map_err(connection_lost)? as usize;
         if !(25..=MAX_MESSAGE).contains(&length) {
             return Err(CommandError::ConnectionLost(
-                "the peer is not a MongoDB server, or its response is too large".to_owned(),
+                "the peer is not a MongoDB server, or its response is too large".into(),
             ));
         }
         self.response_bytes = length * DECODING_FACTOR;
         // The connection is unusable after a failure, because the response remains unread.
         let _reservation = memory::budget()
             .reserve(self.response_bytes)
-            .map_err(|error| CommandError::ConnectionLost(error.to_string()))?;
+            .map_err(|error| CommandError::ConnectionLost(error.to_string().into()))?;
         let mut response = vec![0; length - 4];
         self.stream.read_exact(&mut response).await.map_err(connection_lost)?;
         // Skip the three remaining header fields, the flags and the section kind.
-        let response = Document::decode(&response[17..])
-            .map_err(|error| CommandError::ConnectionLost(error.to_owned()))?;
+        let response =
+            Document::decode(&response[17..]).map_err(|error| CommandError::ConnectionLost(error.into()))?;
         if response.number(&["ok"]) == Some(1.0) {
             return Ok(response);
         }
@@ -165,7 +165,9 @@ impl Connection {
         let mut reservation = memory::budget().empty_reservation();
         for batch in std::iter::once("firstBatch").chain(std::iter::repeat("nextBatch")) {
             let total = reservation.bytes().saturating_add(self.response_bytes);
-            reservation.resize(total).map_err(|error| CommandError::ConnectionLost(error.to_string()))?;
+            reservation
+                .resize(total)
+                .map_err(|error| CommandError::ConnectionLost(error.to_string().into()))?;
             documents
                 .extend(response.get_path(&["cursor", batch]).into_iter().flat_map(Bson::documents).cloned());
             let cursor = response.get_path(&["cursor", "id"]).cloned().unwrap_or(Bson::Long(0));

@@ -102,7 +102,7 @@ impl Exporter for MongoDb {
 
     fn new(arguments: &Arguments, _: &Setup) -> Result<Self, BuildError> {
         let uri = Uri::parse(arguments.mongodb_uri.expose()).map_err(BuildError::new)?;
-        let dialer = Dialer::new(&uri.tls.clone().unwrap_or_default()).map_err(BuildError::new)?;
+        let dialer = Dialer::new(&uri.tls.clone().unwrap_or_default()).map_err(net::classified)?;
         Ok(Self { arguments: arguments.clone(), uri, dialer })
     }
 
@@ -172,11 +172,11 @@ macro_rules! collect {
         let result: Result<(), CommandError> = $run.await;
         add_duration($out, $name, start);
         match result {
-            Err(error @ CommandError::ConnectionLost(_)) => {
-                $out.report_error(format!(
-                    "collector {} failed, and the remaining collectors were skipped: {error}",
+            Err(CommandError::ConnectionLost(error)) => {
+                $out.report_error(error.context(format_args!(
+                    "collector {} failed, and the remaining collectors were skipped",
                     $name
-                ));
+                )));
                 return;
             }
             Err(error) => $out.report_error(format!("collector {} failed: {error}", $name)),

@@ -23,6 +23,7 @@ use mysql_async::prelude::Queryable as _;
 use mysql_async::{Conn, DriverError, Error, Opts};
 use source::DataSource;
 
+use crate::query_error::MysqlError;
 use crate::table::{Rows, reserve_row};
 
 /// The `prometheus.exporter.mysql` component.
@@ -166,7 +167,7 @@ impl Mysql {
             let result = self.run_collector(collector, &server, &mut connection, out).await;
             if let Err(error) = &result {
                 out.0.truncate(family_count);
-                out.report_error(format!("collector {} failed: {error}", collector.name));
+                out.report_error(error.clone().context(format_args!("collector {} failed", collector.name)));
             }
             let label = format!("collect.{}", collector.name);
             record_duration(&label, start, out);
@@ -185,7 +186,7 @@ impl Mysql {
         server: &ServerVersion,
         connection: &mut Conn,
         out: &mut Families,
-    ) -> Result<(), String> {
+    ) -> Result<(), ClassifiedError> {
         if !collector.precondition.is_empty() {
             // A feature that is missing or disabled on the server is not a failure.
             let result = query_rows(connection, collector.precondition).await.unwrap_or_default();
@@ -195,7 +196,7 @@ impl Mysql {
             }
         }
         for part in collector.parts {
-            let mut result = Err(String::new());
+            let mut result = Err(MysqlError::from(String::new()));
             for query in (part.queries)(&self.arguments, server) {
                 result = query_rows(connection, &query).await;
                 if result.is_ok() {
@@ -212,8 +213,8 @@ impl Mysql {
     }
 }
 
-async fn query_rows(connection: &mut Conn, query: &str) -> Result<Rows, String> {
-    let mut result = connection.query_iter(query).await.map_err(|error| error.to_string())?;
+async fn query_rows(connection: &mut Conn, query: &str) -> Result<Rows, MysqlError> {
+    let mut result = connection.query_iter(query).await?;
     let columns = result.columns_ref().iter().map(|column| column.name_str().into_owned()).collect();
     let cell = |value: mysql_async::Value| match value {
         mysql_async::Value::NULL => None,
@@ -222,7 +223,7 @@ async fn query_rows(connection: &mut Conn, query: &str) -> Result<Rows, String> 
     };
     let mut rows = Vec::new();
     let mut reservation = memory::budget().empty_reservation();
-    while let Some(row) = result.next().await.map_err(|error| error.to_string())? {
+    while let Some(row) = result.next().await? {
         let cells: Vec<Option<String>> = row.unwrap().into_iter().map(cell).collect();
         reserve_row(&mut reservation, &cells)?;
         rows.push(cells);

@@ -1,5 +1,6 @@
 //! The collectors, which run against the first data source only.
 
+use component::ClassifiedError;
 use component::exporter::{Families, Kind, Metric};
 
 use super::Arguments;
@@ -28,7 +29,7 @@ impl Collector {
         arguments: &Arguments,
         connection: &mut Connection,
         out: &mut Families,
-    ) -> Result<(), String> {
+    ) -> Result<(), ClassifiedError> {
         if connection.version < self.min_version {
             return Ok(());
         }
@@ -42,7 +43,14 @@ impl Collector {
 }
 
 macro_rules! table {
-    ($name:expr, $is_default:expr, $min_version:expr, $query:expr, [$($label:expr),*], [$($value:expr),* $(,)?]) => {
+    (
+        $name:expr,
+        is_default: $is_default:expr,
+        min_version: $min_version:expr,
+        $query:expr,
+        [$($label:expr),*],
+        [$($value:expr),* $(,)?]
+    ) => {
         Collector {
             name: $name,
             is_default: $is_default,
@@ -75,8 +83,8 @@ pub const COLLECTORS: &[Collector] = &[
     },
     table!(
         "locks",
-        true,
-        0,
+        is_default: true,
+        min_version: 0,
         "SELECT d.datname, m.mode, COUNT(l.mode) FROM pg_database d CROSS JOIN (VALUES ('accesssharelock'), \
          ('rowsharelock'), ('rowexclusivelock'), ('shareupdateexclusivelock'), ('sharelock'), \
          ('sharerowexclusivelock'), ('exclusivelock'), ('accessexclusivelock'), ('sireadlock')) AS m(mode) \
@@ -86,8 +94,8 @@ pub const COLLECTORS: &[Collector] = &[
     ),
     table!(
         "replication",
-        true,
-        0,
+        is_default: true,
+        min_version: 0,
         "SELECT CASE WHEN NOT pg_is_in_recovery() OR pg_last_wal_receive_lsn() = pg_last_wal_replay_lsn() THEN 0 \
          ELSE GREATEST(0, EXTRACT(EPOCH FROM now() - pg_last_xact_replay_timestamp())) END, pg_is_in_recovery(), \
          GREATEST(0, EXTRACT(EPOCH FROM now() - pg_last_xact_replay_timestamp()))",
@@ -111,8 +119,8 @@ pub const COLLECTORS: &[Collector] = &[
     },
     table!(
         "roles",
-        true,
-        0,
+        is_default: true,
+        min_version: 0,
         "SELECT rolname, rolconnlimit FROM pg_roles",
         ["rolname"],
         [gauge("connection_limit")]
@@ -203,8 +211,8 @@ pub const COLLECTORS: &[Collector] = &[
     },
     table!(
         "stat_user_tables",
-        true,
-        0,
+        is_default: true,
+        min_version: 0,
         "SELECT current_database(), schemaname, relname, seq_scan, seq_tup_read, COALESCE(idx_scan, 0), \
          COALESCE(idx_tup_fetch, 0), n_tup_ins, n_tup_upd, n_tup_del, n_tup_hot_upd, n_live_tup, n_dead_tup, \
          n_mod_since_analyze, COALESCE(FLOOR(EXTRACT(EPOCH FROM last_vacuum)), 0), \
@@ -239,8 +247,8 @@ pub const COLLECTORS: &[Collector] = &[
     ),
     table!(
         "statio_user_tables",
-        true,
-        0,
+        is_default: true,
+        min_version: 0,
         "SELECT current_database(), schemaname, relname, heap_blks_read, heap_blks_hit, COALESCE(idx_blks_read, 0), \
          COALESCE(idx_blks_hit, 0), COALESCE(toast_blks_read, 0), COALESCE(toast_blks_hit, 0), \
          COALESCE(tidx_blks_read, 0), COALESCE(tidx_blks_hit, 0) FROM pg_statio_user_tables",
@@ -258,16 +266,16 @@ pub const COLLECTORS: &[Collector] = &[
     ),
     table!(
         "wal",
-        true,
-        0,
+        is_default: true,
+        min_version: 0,
         "SELECT COUNT(*), COALESCE(SUM(size), 0) FROM pg_ls_waldir() WHERE name ~ '^[0-9A-F]{24}$'",
         [],
         [gauge("segments"), gauge("size_bytes")]
     ),
     table!(
         "buffercache_summary",
-        false,
-        160_000,
+        is_default: false,
+        min_version: 160_000,
         "SELECT buffers_used, buffers_unused, buffers_dirty, buffers_pinned, COALESCE(usagecount_avg, 0) \
          FROM pg_buffercache_summary()",
         [],
@@ -281,8 +289,8 @@ pub const COLLECTORS: &[Collector] = &[
     ),
     table!(
         "database_wraparound",
-        false,
-        0,
+        is_default: false,
+        min_version: 0,
         "SELECT datname, age(datfrozenxid), mxid_age(datminmxid) FROM pg_database WHERE datallowconn",
         ["datname"],
         [gauge("age_datfrozenxid_seconds"), gauge("age_datminmxid_seconds")]
@@ -307,8 +315,8 @@ pub const COLLECTORS: &[Collector] = &[
     },
     table!(
         "postmaster",
-        false,
-        0,
+        is_default: false,
+        min_version: 0,
         "SELECT EXTRACT(EPOCH FROM pg_postmaster_start_time())",
         [],
         [gauge("start_time_seconds")]
@@ -331,8 +339,8 @@ pub const COLLECTORS: &[Collector] = &[
     },
     table!(
         "stat_activity_autovacuum",
-        false,
-        0,
+        is_default: false,
+        min_version: 0,
         "SELECT SPLIT_PART(query, '.', 2), EXTRACT(EPOCH FROM xact_start) FROM pg_stat_activity \
          WHERE query LIKE 'autovacuum:%'",
         ["relname"],
@@ -340,8 +348,8 @@ pub const COLLECTORS: &[Collector] = &[
     ),
     table!(
         "stat_checkpointer",
-        false,
-        170_000,
+        is_default: false,
+        min_version: 170_000,
         "SELECT num_timed, num_requested, restartpoints_timed, restartpoints_req, restartpoints_done, write_time, \
          sync_time, buffers_written, COALESCE(FLOOR(EXTRACT(EPOCH FROM stats_reset)), 0) FROM pg_stat_checkpointer",
         [],
@@ -395,14 +403,14 @@ pub const COLLECTORS: &[Collector] = &[
     },
     table!(
         "statio_user_indexes",
-        false,
-        0,
+        is_default: false,
+        min_version: 0,
         "SELECT schemaname, relname, indexrelname, idx_blks_read, idx_blks_hit FROM pg_statio_user_indexes",
         ["schemaname", "relname", "indexrelname"],
         [counter("idx_blks_read_total"), counter("idx_blks_hit_total")]
     ),
     // This collector applies only to versions before 10, so it is accepted but never runs.
-    table!("xlog_location", false, u32::MAX, "SELECT NULL", [], []),
+    table!("xlog_location", is_default: false, min_version: u32::MAX, "SELECT NULL", [], []),
 ];
 
 /// Quotes names for an SQL `IN` list. An empty string is always included, because the list must not be empty.

@@ -5,7 +5,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use component::{ClassifiedError, ErrorKind};
+use component::ClassifiedError;
 use futures_util::StreamExt as _;
 use net::{BoxedStream, Dialer};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -18,6 +18,7 @@ use tokio_postgres::{Client, Config, NoTls, SimpleQueryMessage};
 
 use super::passfile;
 use super::source::{DataSource, SslMode};
+use crate::query_error::PostgresError;
 use crate::table::{Rows, reserve_row};
 
 /// The connection timeout if the data source does not set `connect_timeout`.
@@ -69,7 +70,7 @@ impl Connection {
         source: &DataSource,
         dialer: &Arc<Dialer>,
         query_deadline: Instant,
-    ) -> Result<Self, ClassifiedError> {
+    ) -> Result<Self, PostgresError> {
         let hosts = source.with_env_defaults().split_hosts();
         if let [only] = hosts.as_slice() {
             return Self::open_host(only, dialer, query_deadline).await;
@@ -83,28 +84,28 @@ impl Connection {
             let attempt = async {
                 let mut session = Self::open_host(host, dialer, query_deadline).await?;
                 let is_match = session.has_attributes(wanted).await?;
-                Ok::<_, ClassifiedError>((session, is_match))
+                Ok::<_, PostgresError>((session, is_match))
             };
             let outcome = tokio::time::timeout(share, attempt).await;
-            match outcome.unwrap_or_else(|_| Err("timed out".into())) {
+            match outcome.unwrap_or_else(|_| Err("timed out".to_owned().into())) {
                 Ok((session, true)) => return Ok(session),
                 Ok((session, false)) if wanted == "prefer-standby" => fallback = fallback.or(Some(session)),
                 Ok(_) => errors.push(format!("{}: the server is not {wanted}", host.address()).into()),
                 Err(error) => errors.push(error.context(host.address())),
             }
         }
-        fallback.ok_or_else(|| ClassifiedError::join(&errors))
+        fallback.ok_or_else(|| PostgresError::join(errors))
     }
 
     /// Returns whether the session matches a value of `target_session_attrs`.
-    async fn has_attributes(&mut self, wanted: &str) -> Result<bool, String> {
+    async fn has_attributes(&mut self, wanted: &str) -> Result<bool, PostgresError> {
         let (query, expected) = match wanted {
             "any" => return Ok(true),
             "read-write" => ("SHOW transaction_read_only", "off"),
             "read-only" => ("SHOW transaction_read_only", "on"),
             "primary" => ("SELECT pg_is_in_recovery()", "f"),
             "standby" | "prefer-standby" => ("SELECT pg_is_in_recovery()", "t"),
-            _ => return Err(format!("unknown target_session_attrs {wanted:?}")),
+            _ => return Err(format!("unknown target_session_attrs {wanted:?}").into()),
         };
         let rows = self.query(query).await?;
         Ok(rows.first() == Some(expected))
@@ -114,7 +115,7 @@ impl Connection {
         source: &DataSource,
         dialer: &Arc<Dialer>,
         query_deadline: Instant,
-    ) -> Result<Self, ClassifiedError> {
+    ) -> Result<Self, PostgresError> {
         let timeout = source.get("connect_timeout").and_then(|seconds| seconds.parse().ok());
         let timeout =
             timeout.filter(|seconds| *seconds > 0).map_or(DEFAULT_CONNECT_TIMEOUT, Duration::from_secs);
@@ -124,16 +125,16 @@ impl Connection {
             None => passfile::password(source).await,
         };
         // The server may not require a password, so an unusable file matters only if the login fails.
-        let (password, hint, hint_kind) = match password {
-            Ok(password) => (password, String::new(), ErrorKind::Other),
-            Err(error) => (None, format!("; {error}"), error.kind),
+        let (password, password_error) = match password {
+            Ok(password) => (password, None),
+            Err(error) => (None, Some(error)),
         };
         let stream = open_stream(source, dialer, deadline).await?;
         let (client, connection) =
             tokio::time::timeout_at(deadline, config(source, password).connect_raw(stream, NoTls))
                 .await
                 .map_err(|_| format!("{}: failed to open a session within {timeout:?}", source.address()))?
-                .map_err(|error| hint_kind.error(format!("{}{hint}", format_error(&error))))?;
+                .map_err(|error| login_error(error, password_error))?;
         let driver = attribution::spawn(async move {
             // A connection error surfaces in the pending query.
             let _ = connection.await;
@@ -151,16 +152,15 @@ impl Connection {
     }
 
     /// Runs a query. It may use three quarters of the remaining time, so that later queries can still run.
-    pub async fn query(&mut self, query: &str) -> Result<Rows, String> {
+    pub async fn query(&mut self, query: &str) -> Result<Rows, PostgresError> {
         let timeout = self.query_deadline.saturating_duration_since(Instant::now()) * 3 / 4;
         let mut response = pin!(self.cancel_if_dropped(read_rows(&self.client, query)));
         match tokio::time::timeout(timeout, &mut response).await {
             Ok(result) => result,
             Err(_) => {
                 self.cancel();
-                let timed_out =
-                    |_| "the query timed out; check for locks, or increase scrape_timeout".to_owned();
-                response.await.map_err(timed_out)
+                let message = "the query timed out; check for locks, or increase scrape_timeout";
+                response.await.map_err(|_| message.to_owned().into())
             }
         }
     }
@@ -198,13 +198,13 @@ impl Connection {
 }
 
 /// Runs a query and reads its result within the memory budget.
-async fn read_rows(client: &Client, query: &str) -> Result<Rows, String> {
-    let messages = client.simple_query_raw(query).await.map_err(|error| format_error(&error))?;
+async fn read_rows(client: &Client, query: &str) -> Result<Rows, PostgresError> {
+    let messages = client.simple_query_raw(query).await?;
     let mut messages = pin!(messages);
     let mut rows = Rows::default();
     let mut reservation = memory::budget().empty_reservation();
     while let Some(message) = messages.next().await {
-        match message.map_err(|error| format_error(&error))? {
+        match message? {
             SimpleQueryMessage::RowDescription(columns) => {
                 rows.columns = columns.iter().map(|column| column.name().to_owned()).collect();
             }
@@ -221,12 +221,12 @@ async fn read_rows(client: &Client, query: &str) -> Result<Rows, String> {
     Ok(rows)
 }
 
-/// Formats an error, using the server's message and code if there is one.
-fn format_error(error: &tokio_postgres::Error) -> String {
-    match error.as_db_error() {
-        Some(db_error) => format!("{} ({})", db_error.message(), db_error.code().code()),
-        None => error.to_string(),
-    }
+/// Converts the error of a login, and appends the reason why the password file was not used.
+fn login_error(error: tokio_postgres::Error, password_error: Option<ClassifiedError>) -> PostgresError {
+    let error = PostgresError::from(error);
+    let Some(password_error) = password_error else { return error };
+
+    PostgresError { codes: error.codes, cause: ClassifiedError::join(&[error.cause, password_error]) }
 }
 
 fn config(source: &DataSource, password: Option<String>) -> Config {

@@ -12,6 +12,7 @@ use std::collections::{BTreeMap, HashSet};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
+use component::ClassifiedError;
 use component::exporter::{Families, Kind, Metric, Points};
 use data_encoding::HEXLOWER;
 use parking_lot::Mutex;
@@ -119,7 +120,7 @@ impl CustomQueries {
                 Ok(families) => merge(families, &server, out),
                 Err(error) => {
                     is_complete = false;
-                    out.report_error(format!("{server}: query {name} failed: {error}"));
+                    out.report_error(error.context(format_args!("{server}: query {name} failed")));
                 }
             }
         }
@@ -132,7 +133,7 @@ impl CustomQueries {
         query: &Query,
         database_key: String,
         connection: &mut Connection,
-    ) -> Result<Families, String> {
+    ) -> Result<Families, ClassifiedError> {
         let key = (name.to_owned(), database_key);
         let ttl = Duration::from_secs(query.cache_seconds);
         if let Some((cached_at, families)) = self.cache.lock().get(&key)

@@ -62,7 +62,7 @@ impl Exporter for Postgres {
                 Ok(resolved) => (resolved, None),
                 Err(error) => (source, Some(error)),
             };
-            let mut dialer = Dialer::new(&source.with_env_defaults().tls()).map_err(BuildError::new)?;
+            let mut dialer = Dialer::new(&source.with_env_defaults().tls()).map_err(net::classified)?;
             if !source.with_env_defaults().verifies_hostname() {
                 dialer = dialer.without_name_check();
             }
@@ -193,7 +193,7 @@ impl Postgres {
     }
 
     /// Lists the server's other databases that pass the allowlist and denylist.
-    async fn databases(&self, connection: &mut Connection) -> Result<Vec<String>, String> {
+    async fn databases(&self, connection: &mut Connection) -> Result<Vec<String>, ClassifiedError> {
         let rows = connection
             .query(
                 "SELECT datname FROM pg_database \
@@ -215,7 +215,7 @@ impl Postgres {
             let result = collector.run(&self.arguments, connection, out).await;
             if let Err(error) = &result {
                 out.0.truncate(family_count);
-                out.report_error(format!("collector {} failed: {error}", collector.name));
+                out.report_error(error.clone().context(format_args!("collector {} failed", collector.name)));
             }
             runs.push((collector.name, start.elapsed().as_secs_f64(), result.is_ok()));
         }

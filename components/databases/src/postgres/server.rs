@@ -104,7 +104,7 @@ pub async fn collect(
             Ok(rows) => table.add_metrics(prefix, &rows, &mut families),
             Err(error) => {
                 is_complete = false;
-                out.report_error(format!("{server}: failed to query {prefix}: {error}"));
+                out.report_error(error.context(format_args!("{server}: failed to query {prefix}")));
             }
         }
     }
@@ -114,7 +114,7 @@ pub async fn collect(
             Ok(rows) => add_settings(&rows, &mut families),
             Err(error) => {
                 is_complete = false;
-                out.report_error(format!("{server}: failed to query settings: {error}"));
+                out.report_error(error.context(format_args!("{server}: failed to query settings")));
             }
         }
     }

@@ -1,5 +1,6 @@
 //! The `explain_plans` collector.
 
+use component::ClassifiedError;
 use mysql_async::Conn;
 use serde_json::Value;
 
@@ -9,6 +10,7 @@ use crate::observability::Server;
 use crate::observability::output::Output;
 use crate::observability::plans::{Details, Node, PlanQueue, Statement, cost, items, push_plan};
 use crate::observability::sql::{self, Dialect};
+use crate::query_error::MysqlError;
 
 /// The optimizer evaluates constant subqueries and functions, also those in views, even for `EXPLAIN`.
 const RESTRICT_SESSION: &str = "SET SESSION transaction_read_only = ON, max_execution_time = 1000, \
@@ -18,6 +20,10 @@ const SELECT_FORMAT: &str = "SET SESSION explain_json_format_version = 1";
 /// Lists every stored function that the user can execute.
 const FUNCTIONS: &str =
     "SELECT routine_name FROM information_schema.routines WHERE routine_type = 'FUNCTION'";
+
+/// The errors that recur for a statement: the schema is not accessible (`ER_DBACCESS_DENIED_ERROR`), or the
+/// statement needs write access (`ER_CANT_EXECUTE_IN_READ_ONLY_TRANSACTION`) or is slow (`ER_QUERY_TIMEOUT`).
+const PERMANENT_ERRORS: [u16; 3] = [1044, 1792, 3024];
 
 /// MySQL joins at most 61 tables. A longer list stays flat, because each table adds a level to the tree,
 /// which is serialized and dropped recursively.
@@ -30,7 +36,7 @@ impl MysqlObservability {
         server: &Server,
         queue: &mut PlanQueue,
         out: &mut Output,
-    ) -> Result<(), String> {
+    ) -> Result<(), ClassifiedError> {
         let settings = &self.arguments.explain_plans;
         if queue.is_empty() {
             let query = format!(
@@ -63,10 +69,9 @@ impl MysqlObservability {
                 Ok(Ok(Some(plan))) => push_plan(out, "MySQL", &server.version, &statement, Ok(plan)),
                 Ok(Err(reason)) => push_plan(out, "MySQL", &server.version, &statement, Err(reason)),
                 Err(error) => {
-                    // The schema is not accessible, the statement needs write access, or it timed out.
-                    let is_permanent =
-                        ["ERROR 1044", "ERROR 1792", "ERROR 3024"].iter().any(|code| error.contains(*code));
-                    queue.record_failure(statement, &error, is_permanent);
+                    let is_permanent = error.has_any_code(&PERMANENT_ERRORS);
+                    queue.record_failure(statement, &error.cause.message, is_permanent);
+
                     // Keep the rest of the queue if the connection is lost.
                     query_rows(connection, "DO 0").await?;
                 }
@@ -77,7 +82,11 @@ impl MysqlObservability {
 }
 
 /// Returns `None` if the sample's values match no row, because that plan does not represent the digest.
-async fn explain(connection: &mut Conn, statement: &Statement, query: &str) -> Result<Option<Node>, String> {
+async fn explain(
+    connection: &mut Conn,
+    statement: &Statement,
+    query: &str,
+) -> Result<Option<Node>, MysqlError> {
     let select_schema = format!("USE {}", sql::identifier(&statement.schema, Dialect::Mysql));
     query_rows(connection, &select_schema).await?;
     let explain = format!("EXPLAIN FORMAT=JSON {query}");
@@ -87,6 +96,8 @@ async fn explain(connection: &mut Conn, statement: &Statement, query: &str) -> R
     let plan: Value =
         serde_json::from_str(rows?.first().unwrap_or_default()).map_err(|error| error.to_string())?;
     let block = &plan["query_block"];
+
+    // The plan reports this case only as text.
     let message = block["message"].as_str().unwrap_or_default();
     Ok((!message.contains("no matching row in const table")).then(|| block_node(block)))
 }
@@ -136,21 +147,41 @@ fn table_node(table: &Value) -> Node {
     Node { details, ..Node::new("Table Scan", children) }
 }
 
+/// How the server joins two tables.
+#[derive(Clone, Copy)]
+enum JoinAlgorithm {
+    Hash,
+    NestedLoop,
+}
+
+impl JoinAlgorithm {
+    /// Returns the plan node that joins `children`.
+    fn node(self, children: Vec<Node>) -> Node {
+        let (operation, name) = match self {
+            Self::Hash => ("Hash Join", "hash"),
+            Self::NestedLoop => ("Nested Loop Join", "nested_loop"),
+        };
+
+        let mut node = Node::new(operation, children);
+        node.details.join_algorithm = Some(name);
+        node
+    }
+}
+
 /// Converts the flat list of joined tables to a left-deep tree.
 fn join_node(tables: &[Value]) -> Node {
-    let join = |is_hash: bool, children: Vec<Node>| {
-        let mut node = Node::new(if is_hash { "Hash Join" } else { "Nested Loop Join" }, children);
-        node.details.join_algorithm = Some(if is_hash { "hash" } else { "nested_loop" });
-        node
-    };
     let mut nodes: Vec<Node> = tables.iter().filter_map(|item| item.get("table")).map(table_node).collect();
     if !(2..=MAX_JOINED_TABLES).contains(&nodes.len()) {
-        return join(false, nodes);
+        return JoinAlgorithm::NestedLoop.node(nodes);
     }
+
     let first = nodes.remove(0);
     nodes.into_iter().fold(first, |left, mut right| {
+        // MySQL reports a hash join on its right table.
         let is_hash = right.details.join_algorithm.take().is_some();
-        join(is_hash, vec![left, right])
+        let algorithm = if is_hash { JoinAlgorithm::Hash } else { JoinAlgorithm::NestedLoop };
+
+        algorithm.node(vec![left, right])
     })
 }
 

@@ -113,7 +113,8 @@ impl Engine for MysqlObservability {
         let mut connection = self.exporter.connect().await?;
         let rows = query_rows(&mut connection, SERVER).await;
         let _ = connection.disconnect().await;
-        let rows = rows.map_err(|error| format!("{error}; MySQL 8.0 or later is required"))?;
+        let rows =
+            rows.map_err(|error| error.cause.kind.error(format!("{error}; MySQL 8.0 or later is required")))?;
         let row = rows.iter().next().ok_or("the server did not return its identity")?;
         Ok(Server::new(&[row.cell(0), row.cell(1)], row.cell(2)))
     }
@@ -128,7 +129,9 @@ impl Engine for MysqlObservability {
         let mut session = self.exporter.connect().await?;
         let connection = &mut session;
         let result = match name {
-            "auto_enable_setup_consumers" => query_rows(connection, ENABLE_CONSUMERS).await.map(drop),
+            "auto_enable_setup_consumers" => {
+                query_rows(connection, ENABLE_CONSUMERS).await.map(drop).map_err(Into::into)
+            }
             "explain_plans" => self.explain_plans(connection, server, &mut state.plans, out).await,
             "health_check" => self.health_check(connection, out).await,
             "locks" => self.locks(connection, out).await,
@@ -136,14 +139,15 @@ impl Engine for MysqlObservability {
             "query_samples" => self.query_samples(connection, server, &mut state.sampled, out).await,
             "schema_details" => self.schema_details(connection, &mut state.reported, out).await,
             "setup_actors" => self.setup_actors(connection).await,
-            "setup_consumers" => {
-                query_rows(connection, CONSUMERS).await.map(|rows| *self.consumers.lock() = rows)
-            }
-            other => Err(format!("unknown collector {other}")),
+            "setup_consumers" => query_rows(connection, CONSUMERS)
+                .await
+                .map(|rows| *self.consumers.lock() = rows)
+                .map_err(Into::into),
+            other => Err(format!("unknown collector {other}").into()),
         };
         // Disconnect cleanly, so that the server does not count an aborted connection.
         let _ = session.disconnect().await;
-        Ok(result?)
+        result
     }
 
     fn add_metrics(&self, out: &mut Families) {
@@ -163,7 +167,7 @@ impl Engine for MysqlObservability {
 }
 
 impl MysqlObservability {
-    async fn query_details(&self, connection: &mut Conn, out: &mut Output) -> Result<(), String> {
+    async fn query_details(&self, connection: &mut Conn, out: &mut Output) -> Result<(), ClassifiedError> {
         let query = format!(
             "SELECT schema_name, digest, digest_text, query_sample_text \
              FROM performance_schema.events_statements_summary_by_digest \
@@ -184,7 +188,7 @@ impl MysqlObservability {
         Ok(())
     }
 
-    async fn locks(&self, connection: &mut Conn, out: &mut Output) -> Result<(), String> {
+    async fn locks(&self, connection: &mut Conn, out: &mut Output) -> Result<(), ClassifiedError> {
         let threshold = self.arguments.locks.threshold.as_nanos() * 1000;
         let query = format!("{LOCK_WAITS} WHERE w.lock_time > {threshold}");
         let rows = query_rows(connection, &query).await?;
@@ -205,7 +209,7 @@ impl MysqlObservability {
         Ok(())
     }
 
-    async fn setup_actors(&self, connection: &mut Conn) -> Result<(), String> {
+    async fn setup_actors(&self, connection: &mut Conn) -> Result<(), ClassifiedError> {
         let rows = query_rows(connection, OWN_ACTORS).await?;
         let is_recorded = rows.iter().any(|row| row.cell(0) != "NO" || row.cell(1) != "NO");
         if !is_recorded && !rows.rows.is_empty() {
@@ -216,7 +220,8 @@ impl MysqlObservability {
             && arguments.setup_actors.auto_update_setup_actors
         {
             let statement = if is_recorded { UPDATE_ACTORS } else { INSERT_ACTOR };
-            return query_rows(connection, statement).await.map(drop);
+            query_rows(connection, statement).await?;
+            return Ok(());
         }
         tracing::info!(
             "performance_schema records the monitoring queries; disable the user in setup_actors, or set \
@@ -225,7 +230,7 @@ impl MysqlObservability {
         Ok(())
     }
 
-    async fn health_check(&self, connection: &mut Conn, out: &mut Output) -> Result<(), String> {
+    async fn health_check(&self, connection: &mut Conn, out: &mut Output) -> Result<(), ClassifiedError> {
         out.push_health("AlloyVersion", true, env!("CARGO_PKG_VERSION"));
         let missing = missing_grants(&query_rows(connection, "SHOW GRANTS").await?);
         let value = if missing.is_empty() { String::new() } else { format!("missing grants: {missing}") };

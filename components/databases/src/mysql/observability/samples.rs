@@ -1,5 +1,6 @@
 //! The `query_samples` collector.
 
+use component::ClassifiedError;
 use mysql_async::Conn;
 
 use super::{MysqlObservability, milliseconds};
@@ -65,7 +66,7 @@ impl MysqlObservability {
         server: &Server,
         sampled: &mut Option<Position>,
         out: &mut Output,
-    ) -> Result<(), String> {
+    ) -> Result<(), ClassifiedError> {
         let clock = query_rows(connection, CLOCK).await?;
         let clock = clock
             .iter()

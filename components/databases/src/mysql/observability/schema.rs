@@ -2,6 +2,7 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use component::ClassifiedError;
 use mysql_async::Conn;
 
 use super::MysqlObservability;
@@ -26,7 +27,7 @@ impl MysqlObservability {
         connection: &mut Conn,
         reported: &mut Reported,
         out: &mut Output,
-    ) -> Result<(), String> {
+    ) -> Result<(), ClassifiedError> {
         let query = format!(
             "SELECT table_schema, table_name FROM information_schema.tables \
              WHERE table_schema NOT IN ({}) ORDER BY 1, 2",
@@ -46,7 +47,7 @@ impl MysqlObservability {
             if reported.is_due(&name) {
                 match definition(connection, schema, table, &name, out).await {
                     Ok(()) => reported.insert(name),
-                    Err(error) => result = Err(format!("table {name}: {error}")),
+                    Err(error) => result = Err(error.context(format_args!("table {name}"))),
                 }
             }
         }
@@ -60,7 +61,7 @@ async fn definition(
     table: &str,
     quoted_name: &str,
     out: &mut Output,
-) -> Result<(), String> {
+) -> Result<(), ClassifiedError> {
     let filter = format!(
         "WHERE table_schema = {} AND table_name = {}",
         literal(schema, Dialect::Mysql),

@@ -2,6 +2,7 @@
 
 use component::ClassifiedError;
 use serde_json::Value;
+use tokio_postgres::error::SqlState;
 
 use super::PostgresObservability;
 use crate::observability::Server;
@@ -9,10 +10,15 @@ use crate::observability::output::Output;
 use crate::observability::plans::{Details, Node, PlanQueue, cost, items, push_plan};
 use crate::observability::sql::{self, Dialect};
 use crate::postgres::connection::Connection;
+use crate::query_error::PostgresError;
 
 /// The planner evaluates immutable functions and takes locks, so the transaction is read-only and short.
 const BEGIN: &str = "BEGIN READ ONLY; SET LOCAL statement_timeout = '5s'; SET LOCAL lock_timeout = '1s'; \
     SET LOCAL plan_cache_mode = force_generic_plan";
+
+/// The errors that recur for a statement. The last one is a rejection by `pg_hba.conf`.
+const PERMANENT_ERRORS: [SqlState; 3] =
+    [SqlState::INSUFFICIENT_PRIVILEGE, SqlState::SYNTAX_ERROR, SqlState::INVALID_AUTHORIZATION_SPECIFICATION];
 
 impl PostgresObservability {
     pub(super) async fn explain_plans(
@@ -32,7 +38,7 @@ impl PostgresObservability {
         }
         let version = format!("{}.0", server.version);
         // The queue is sorted by database, so one session at a time is enough.
-        let mut session: Option<(String, Result<Connection, ClassifiedError>)> = None;
+        let mut session: Option<(String, Result<Connection, PostgresError>)> = None;
         for _ in 0..queue.batch_size(self.arguments.explain_plans.per_collect_ratio) {
             let Some(statement) = queue.pop() else { break };
             let query = if queue.is_denied(&statement) {
@@ -53,16 +59,14 @@ impl PostgresObservability {
             };
             let plan = match &mut connection {
                 Ok(connection) => explain(connection, &statement.schema, query).await,
-                Err(error) => Err(error.message.clone()),
+                Err(error) => Err(error.clone()),
             };
             session = Some((statement.schema.clone(), connection));
             match plan {
                 Ok(plan) => push_plan(out, "PostgreSQL", &version, &statement, Ok(plan)),
                 Err(error) => {
-                    // Insufficient privilege, a syntax error, or a rejection by `pg_hba.conf`.
-                    let is_permanent =
-                        ["(42501)", "(42601)", "(28000)"].iter().any(|code| error.contains(*code));
-                    queue.record_failure(statement, &error, is_permanent);
+                    let is_permanent = error.has_any_code(&PERMANENT_ERRORS);
+                    queue.record_failure(statement, &error.cause.message, is_permanent);
                 }
             }
         }
@@ -70,7 +74,7 @@ impl PostgresObservability {
     }
 }
 
-async fn explain(connection: &mut Connection, database: &str, query: &str) -> Result<Node, String> {
+async fn explain(connection: &mut Connection, database: &str, query: &str) -> Result<Node, PostgresError> {
     let nulls = vec!["NULL"; sql::parameter_count(query)].join(", ");
     let parameters = if nulls.is_empty() { nulls } else { format!("({nulls})") };
     let search_path = sql::identifier(database, Dialect::Postgres);

@@ -28,6 +28,7 @@ use crate::observability::plans::PlanQueue;
 use crate::observability::schema::{Reported, TableNames, is_true};
 use crate::observability::sql::{self, Dialect};
 use crate::observability::{COLLECT_TIMEOUT, Engine, Schedule, Server};
+use crate::query_error::PostgresError;
 
 const SERVER: &str = "SELECT (pg_control_system()).system_identifier, inet_server_addr(), inet_server_port(), \
     current_setting('server_version'), current_user, current_setting('log_timezone')";
@@ -145,10 +146,11 @@ impl Engine for PostgresObservability {
 
 impl PostgresObservability {
     /// Connects to `database`, or else to the database of the data source.
-    async fn connect(&self, database: Option<&str>) -> Result<Connection, ClassifiedError> {
-        let connector = self.exporter.sources.first().ok_or("no data source")?;
+    async fn connect(&self, database: Option<&str>) -> Result<Connection, PostgresError> {
+        let connector =
+            self.exporter.sources.first().ok_or_else(|| ClassifiedError::from("no data source"))?;
         if let Some(error) = &connector.service_error {
-            return Err(error.clone());
+            return Err(error.clone().into());
         }
         let source =
             database.map_or_else(|| connector.source.clone(), |name| connector.source.with_database(name));

@@ -72,7 +72,7 @@ impl PostgresObservability {
     }
 }
 
-async fn definition(connection: &mut Connection, oid: u32) -> Result<String, String> {
+async fn definition(connection: &mut Connection, oid: u32) -> Result<String, ClassifiedError> {
     let columns = format!(
         "SELECT a.attname, a.atttypid::regtype, a.attnotnull, \
          a.attidentity <> '' OR pg_get_expr(d.adbin, d.adrelid) ILIKE '%nextval(%', \
