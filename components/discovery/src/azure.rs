@@ -7,8 +7,8 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
-use component::Target;
 use component::discovery::check_interval;
+use component::{ClassifiedError, Target};
 use http::StatusCode;
 use net::{
     Api, ApiError, AzureAdConfig, AzureCloud, AzureOAuth, AzureSdk, ClientOptions, CloudAuthConfig,
@@ -133,7 +133,7 @@ impl Polled for Azure {
     const FAILURES: Option<&'static str> = Some("prometheus_sd_azure_failures_total");
     type Arguments = Arguments;
 
-    fn new(arguments: Arguments) -> Result<Self, String> {
+    fn new(arguments: Arguments) -> Result<Self, ClassifiedError> {
         let (_, url) = arguments.cloud()?;
         let credentials = arguments.credentials()?;
         Ok(Self {

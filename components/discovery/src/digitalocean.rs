@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use component::Target;
 use component::discovery::check_interval;
+use component::{ClassifiedError, Target};
 use net::{Api, HttpClientConfig};
 use serde_json::Value;
 use syntax::Block;
@@ -42,7 +42,7 @@ impl Polled for DigitalOcean {
     const NAME: &'static str = "discovery.digitalocean";
     type Arguments = Arguments;
 
-    fn new(arguments: Arguments) -> Result<Self, String> {
+    fn new(arguments: Arguments) -> Result<Self, ClassifiedError> {
         let api = api(&arguments.client, "https://api.digitalocean.com")?;
         Ok(Self { arguments, api })
     }

@@ -55,9 +55,10 @@ pub struct Filter {
 }
 
 impl Arguments {
-    fn validate(&self) -> Result<(), String> {
+    fn validate(&self) -> Result<(), ClassifiedError> {
         Engine::new(&self.host, &self.client)?;
-        check_interval(self.refresh_interval)
+        check_interval(self.refresh_interval)?;
+        Ok(())
     }
 }
 
@@ -77,7 +78,7 @@ impl Discovery for Docker {
         Ok(())
     }
 
-    fn new(arguments: Arguments) -> Result<Self, String> {
+    fn new(arguments: Arguments) -> Result<Self, ClassifiedError> {
         let engine = Engine::new(&arguments.host, &arguments.client)?;
         let filters = filters(&arguments.filter);
         Ok(Self { arguments, engine, filters })

@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
-use component::Target;
 use component::discovery::check_interval;
+use component::{ClassifiedError, Target};
 use docker::{Engine, Network};
 use net::HttpClientConfig;
 use serde_json::Value;
@@ -52,9 +52,10 @@ pub struct Arguments {
 }
 
 impl Arguments {
-    fn validate(&self) -> Result<(), String> {
+    fn validate(&self) -> Result<(), ClassifiedError> {
         Engine::new(&self.host, &self.client)?;
-        check_interval(self.refresh_interval)
+        check_interval(self.refresh_interval)?;
+        Ok(())
     }
 }
 
@@ -69,7 +70,7 @@ impl Polled for DockerSwarm {
     const NAME: &'static str = "discovery.dockerswarm";
     type Arguments = Arguments;
 
-    fn new(arguments: Arguments) -> Result<Self, String> {
+    fn new(arguments: Arguments) -> Result<Self, ClassifiedError> {
         let engine = Engine::new(&arguments.host, &arguments.client)?;
         let filters = crate::docker::filters(&arguments.filter);
         Ok(Self { arguments, engine, filters })

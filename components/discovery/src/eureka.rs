@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use component::Target;
 use component::discovery::check_interval;
+use component::{ClassifiedError, Target};
 use http::Request;
 use http::header::ACCEPT;
 use model::labels::sanitized;
@@ -46,7 +46,7 @@ impl Polled for Eureka {
     const NAME: &'static str = "discovery.eureka";
     type Arguments = Arguments;
 
-    fn new(arguments: Arguments) -> Result<Self, String> {
+    fn new(arguments: Arguments) -> Result<Self, ClassifiedError> {
         Ok(Self { api: api(&arguments.client, arguments.server.as_written())?, arguments })
     }
 

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use component::Target;
 use component::discovery::check_interval;
+use component::{ClassifiedError, Target};
 use net::{Api, ClientOptions, CloudAuthConfig, GoogleIamConfig, HttpClientConfig, with_parameter};
 use serde_json::Value;
 use syntax::Block;
@@ -55,7 +55,7 @@ impl Polled for Gce {
     const NAME: &'static str = "discovery.gce";
     type Arguments = Arguments;
 
-    fn new(arguments: Arguments) -> Result<Self, String> {
+    fn new(arguments: Arguments) -> Result<Self, ClassifiedError> {
         let cloud =
             CloudAuthConfig { google_iam: Some(GoogleIamConfig::default()), ..CloudAuthConfig::default() };
         let options = ClientOptions { google_scope: SCOPE, ..ClientOptions::default() };

@@ -3,8 +3,8 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
-use component::Target;
 use component::discovery::check_interval;
+use component::{ClassifiedError, Target};
 use net::{Api, HttpClientConfig, with_parameter};
 use serde_json::Value;
 use syntax::Block;
@@ -60,7 +60,7 @@ impl Polled for Hetzner {
     const NAME: &'static str = "discovery.hetzner";
     type Arguments = Arguments;
 
-    fn new(arguments: Arguments) -> Result<Self, String> {
+    fn new(arguments: Arguments) -> Result<Self, ClassifiedError> {
         let url = match arguments.role {
             Role::Cloud => "https://api.hetzner.cloud/v1",
             Role::Robot => "https://robot-ws.your-server.de",

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use component::ClassifiedError;
 use component::discovery::{DiscoveredTargets, Discovery, RefreshResult, check_interval, counter};
 use net::{HttpClientConfig, HttpUrl};
 use prometheus::{IntCounter, Registry};
@@ -48,7 +49,7 @@ impl Discovery for Http {
         )
     }
 
-    fn new(arguments: Arguments) -> Result<Self, String> {
+    fn new(arguments: Arguments) -> Result<Self, ClassifiedError> {
         let list = HttpList::new(arguments.url.clone(), arguments.refresh_interval, &arguments.client)?;
         Ok(Self { arguments, list })
     }

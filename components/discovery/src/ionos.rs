@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use component::Target;
 use component::discovery::check_interval;
+use component::{ClassifiedError, Target};
 use net::{Api, HttpClientConfig, with_parameter};
 use serde_json::Value;
 use syntax::Block;
@@ -51,7 +51,7 @@ impl Polled for Ionos {
     const NAME: &'static str = "discovery.ionos";
     type Arguments = Arguments;
 
-    fn new(arguments: Arguments) -> Result<Self, String> {
+    fn new(arguments: Arguments) -> Result<Self, ClassifiedError> {
         Ok(Self { api: api(&arguments.client, "https://api.ionos.com/cloudapi/v6")?, arguments })
     }
 

@@ -67,9 +67,9 @@ impl Discovery for Kubelet {
         vec![Permission { verbs: &["get"], note, ..pods }]
     }
 
-    fn new(arguments: Arguments) -> Result<Self, String> {
+    fn new(arguments: Arguments) -> Result<Self, ClassifiedError> {
         let options = ClientOptions { timeout: Some(TIMEOUT), ..ClientOptions::default() };
-        let client = Client::new(&arguments.client, options).map_err(|error| error.to_string())?;
+        let client = Client::new(&arguments.client, options).map_err(net::classified)?;
         Ok(Self { arguments, client })
     }
 
@@ -124,7 +124,7 @@ impl Kubelet {
             }
             status => return Err(kind.error(format!("the kubelet returned {status}"))),
         }
-        let body = net::read_body(response, MAX_RESPONSE_SIZE).await.map_err(|error| error.to_string())?;
+        let body = net::read_body(response, MAX_RESPONSE_SIZE).await.map_err(net::classified)?;
         kubernetes::object::list(&body)
             .map_err(|error| format!("the response is not a list of pods: {error}").into())
     }

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use component::Target;
 use component::discovery::check_interval;
+use component::{ClassifiedError, Target};
 use http::header::{ACCEPT, CONTENT_TYPE};
 use http::{Request, StatusCode};
 use net::{Api, FetchError, HttpClientConfig, HttpUrl};
@@ -60,7 +60,7 @@ impl Polled for Kuma {
     const FAILURES: Option<&'static str> = Some("prometheus_sd_kuma_fetch_failures_total");
     type Arguments = Arguments;
 
-    fn new(arguments: Arguments) -> Result<Self, String> {
+    fn new(arguments: Arguments) -> Result<Self, ClassifiedError> {
         let api = api(&arguments.client, arguments.server.as_written())?;
         Ok(Self { arguments, api, version: String::new(), nonce: String::new(), last_targets: Vec::new() })
     }

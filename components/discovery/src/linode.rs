@@ -3,8 +3,8 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
-use component::Target;
 use component::discovery::check_interval;
+use component::{ClassifiedError, Target};
 use http::HeaderName;
 use net::{Api, HttpClientConfig, with_parameter};
 use serde_json::{Value, json};
@@ -52,7 +52,7 @@ impl Polled for Linode {
     const FAILURES: Option<&'static str> = Some("prometheus_sd_linode_failures_total");
     type Arguments = Arguments;
 
-    fn new(arguments: Arguments) -> Result<Self, String> {
+    fn new(arguments: Arguments) -> Result<Self, ClassifiedError> {
         let mut api = api(&arguments.client, "https://api.linode.com/v4")?;
         if !arguments.region.is_empty() {
             let filter = json!({"region": arguments.region}).to_string();

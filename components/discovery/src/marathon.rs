@@ -63,7 +63,7 @@ impl Polled for Marathon {
     const NAME: &'static str = "discovery.marathon";
     type Arguments = Arguments;
 
-    fn new(arguments: Arguments) -> Result<Self, String> {
+    fn new(arguments: Arguments) -> Result<Self, ClassifiedError> {
         Ok(Self {
             api: api(&arguments.client, arguments.servers[0].as_written())?,
             arguments,

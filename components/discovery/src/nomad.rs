@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use component::Target;
 use component::discovery::check_interval;
+use component::{ClassifiedError, Target};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use net::{Api, HttpClientConfig, HttpUrl};
 use serde_json::Value;
@@ -59,7 +59,7 @@ impl Polled for Nomad {
     const FAILURES: Option<&'static str> = Some("prometheus_sd_nomad_failures_total");
     type Arguments = Arguments;
 
-    fn new(arguments: Arguments) -> Result<Self, String> {
+    fn new(arguments: Arguments) -> Result<Self, ClassifiedError> {
         Ok(Self { api: api(&arguments.client, arguments.server.as_written())?, arguments })
     }
 

@@ -165,7 +165,7 @@ impl Polled for OpenStack {
     const NAME: &'static str = "discovery.openstack";
     type Arguments = Arguments;
 
-    fn new(arguments: Arguments) -> Result<Self, String> {
+    fn new(arguments: Arguments) -> Result<Self, ClassifiedError> {
         let arguments = arguments.with_environment_fallback()?;
         let tls_config = arguments.tls_config.clone();
         let client = HttpClientConfig { tls_config, ..HttpClientConfig::default() };

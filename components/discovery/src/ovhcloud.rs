@@ -4,8 +4,8 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
-use component::Target;
 use component::discovery::check_interval;
+use component::{ClassifiedError, Target};
 use futures_util::{StreamExt as _, stream};
 use http::Request;
 use net::{Api, ApiError, FetchError, HttpClientConfig};
@@ -92,7 +92,7 @@ impl Polled for OvhCloud {
     const NAME: &'static str = "discovery.ovhcloud";
     type Arguments = Arguments;
 
-    fn new(arguments: Arguments) -> Result<Self, String> {
+    fn new(arguments: Arguments) -> Result<Self, ClassifiedError> {
         Ok(Self { api: api(&HttpClientConfig::default(), arguments.url()?)?, arguments })
     }
 

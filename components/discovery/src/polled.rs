@@ -6,8 +6,8 @@
 use std::error::Error;
 use std::time::Duration;
 
-use component::Target;
 use component::discovery::{DiscoveredTargets, Discovery, RefreshResult, counter};
+use component::{ClassifiedError, Target};
 use net::{Api, Client, ClientOptions, CloudAuthConfig, HttpClientConfig, HttpUrl};
 use prometheus::{IntCounter, Registry};
 use serde_json::Value;
@@ -34,7 +34,7 @@ pub trait Polled: Sized + Send + 'static {
     ///
     /// # Errors
     /// Fails if the arguments are unusable.
-    fn new(arguments: Self::Arguments) -> Result<Self, String>;
+    fn new(arguments: Self::Arguments) -> Result<Self, ClassifiedError>;
 
     /// Returns the polling interval.
     fn interval(&self) -> Duration;
@@ -59,7 +59,7 @@ impl<P: Polled> Discovery for PollingDiscovery<P> {
         P::FAILURES.map(|name| counter(registry, name, help)).transpose()
     }
 
-    fn new(arguments: P::Arguments) -> Result<Self, String> {
+    fn new(arguments: P::Arguments) -> Result<Self, ClassifiedError> {
         P::new(arguments).map(Self)
     }
 
@@ -93,7 +93,7 @@ pub fn request_timeout(interval: Duration) -> Duration {
 }
 
 /// Creates a client for the API at `url`.
-pub fn api(client: &HttpClientConfig, url: &str) -> Result<Api, String> {
+pub fn api(client: &HttpClientConfig, url: &str) -> Result<Api, ClassifiedError> {
     cloud_api(client, &CloudAuthConfig::default(), ClientOptions::default(), url)
 }
 
@@ -103,9 +103,9 @@ pub fn cloud_api(
     cloud: &CloudAuthConfig,
     options: ClientOptions,
     url: &str,
-) -> Result<Api, String> {
+) -> Result<Api, ClassifiedError> {
     let url = url.parse().map_err(|error| format!("{url}: {error}"))?;
-    let client = Client::with_cloud_auth(client, cloud, options).map_err(|error| error.to_string())?;
+    let client = Client::with_cloud_auth(client, cloud, options).map_err(net::classified)?;
     Ok(Api { client, url, headers: Vec::new() })
 }
 

@@ -6,8 +6,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use component::Target;
 use component::discovery::{DiscoveredTargets, Discovery, RefreshResult, check_interval};
+use component::{ClassifiedError, Target};
 use model::{Labels, LabelsBuilder};
 use prometheus::Registry;
 use syntax::Block;
@@ -79,7 +79,7 @@ impl Discovery for Processes {
         Ok(())
     }
 
-    fn new(arguments: Arguments) -> Result<Self, String> {
+    fn new(arguments: Arguments) -> Result<Self, ClassifiedError> {
         Ok(Self { arguments, proc: "/proc".into() })
     }
 

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use component::Target;
 use component::discovery::check_interval;
+use component::{ClassifiedError, Target};
 use http::Request;
 use http::header::{ACCEPT, CONTENT_TYPE};
 use model::labels::sanitized;
@@ -58,7 +58,7 @@ impl Polled for PuppetDb {
     const NAME: &'static str = "discovery.puppetdb";
     type Arguments = Arguments;
 
-    fn new(arguments: Arguments) -> Result<Self, String> {
+    fn new(arguments: Arguments) -> Result<Self, ClassifiedError> {
         Ok(Self { api: api(&arguments.client, arguments.url.as_written())?, arguments })
     }
 

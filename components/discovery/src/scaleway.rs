@@ -84,7 +84,7 @@ impl Polled for Scaleway {
     const NAME: &'static str = "discovery.scaleway";
     type Arguments = Arguments;
 
-    fn new(arguments: Arguments) -> Result<Self, String> {
+    fn new(arguments: Arguments) -> Result<Self, ClassifiedError> {
         Ok(Self { api: api(&arguments.client, arguments.api_url.as_written())?, arguments })
     }
 

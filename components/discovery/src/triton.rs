@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use component::Target;
 use component::discovery::check_interval;
+use component::{ClassifiedError, Target};
 use net::{Api, HttpClientConfig, TlsConfig};
 use serde_json::Value;
 use syntax::Block;
@@ -71,7 +71,7 @@ impl Polled for Triton {
     const NAME: &'static str = "discovery.triton";
     type Arguments = Arguments;
 
-    fn new(arguments: Arguments) -> Result<Self, String> {
+    fn new(arguments: Arguments) -> Result<Self, ClassifiedError> {
         let url = format!("https://{}:{}/v{}", arguments.endpoint, arguments.port, arguments.version);
         let client =
             HttpClientConfig { tls_config: arguments.tls_config.clone(), ..HttpClientConfig::default() };

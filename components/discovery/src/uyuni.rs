@@ -64,7 +64,7 @@ impl Polled for Uyuni {
     const NAME: &'static str = "discovery.uyuni";
     type Arguments = Arguments;
 
-    fn new(arguments: Arguments) -> Result<Self, String> {
+    fn new(arguments: Arguments) -> Result<Self, ClassifiedError> {
         Ok(Self { api: api(&arguments.client, arguments.server.as_written())?, arguments, session: None })
     }
 

@@ -51,7 +51,7 @@ impl Exporter for Apache {
     fn new(arguments: &Arguments, _: &Setup) -> Result<Self, BuildError> {
         let tls_config = TlsConfig { insecure_skip_verify: arguments.insecure, ..TlsConfig::default() };
         let config = HttpClientConfig { tls_config, ..HttpClientConfig::default() };
-        let client = Client::new(&config, ClientOptions::default()).map_err(BuildError::new)?;
+        let client = Client::new(&config, ClientOptions::default()).map_err(net::classified)?;
         let url = arguments.url().map_err(BuildError::new)?;
         Ok(Self { arguments: arguments.clone(), url, client, failures: Mutex::default() })
     }

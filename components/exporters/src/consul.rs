@@ -99,7 +99,7 @@ impl Exporter for Consul {
             ..TlsConfig::default()
         };
         let config = HttpClientConfig { tls_config, ..HttpClientConfig::default() };
-        let client = Client::new(&config, ClientOptions::default()).map_err(BuildError::new)?;
+        let client = Client::new(&config, ClientOptions::default()).map_err(net::classified)?;
         let token = net::secret_from_env("CONSUL_HTTP_TOKEN");
         let token = token.map(|token| (HeaderName::from_static("x-consul-token"), token.expose().to_owned()));
         let headers = token.into_iter().collect();

@@ -90,7 +90,7 @@ impl Exporter for Github {
     fn new(arguments: &Arguments, _: &Setup) -> Result<Self, BuildError> {
         let mut config = HttpClientConfig::default();
         config.proxy.proxy_from_environment = true;
-        let client = Client::new(&config, ClientOptions::default()).map_err(BuildError::new)?;
+        let client = Client::new(&config, ClientOptions::default()).map_err(net::classified)?;
         let url = arguments.url().map_err(BuildError::new)?;
         Ok(Self { arguments: arguments.clone(), client, url, token: Mutex::default() })
     }

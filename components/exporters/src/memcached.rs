@@ -42,7 +42,7 @@ impl Exporter for Memcached {
 
     fn new(arguments: &Arguments, _: &Setup) -> Result<Self, BuildError> {
         let tls = arguments.tls_config.clone().unwrap_or_default();
-        Ok(Self { arguments: arguments.clone(), dialer: Dialer::new(&tls).map_err(BuildError::new)? })
+        Ok(Self { arguments: arguments.clone(), dialer: Dialer::new(&tls).map_err(net::classified)? })
     }
 
     fn instance(&self, _: &Setup) -> String {
@@ -84,7 +84,7 @@ impl Memcached {
             ["stats", "stats settings", "stats items", "stats slabs"].iter().zip(&mut responses)
         {
             let sent = io.get_mut().write_all(format!("{command}\r\n").as_bytes()).await;
-            sent.map_err(|error| error.to_string())?;
+            sent.map_err(net::classified)?;
             *response = read_stats(&mut io).await?;
         }
         Ok(responses)
@@ -109,13 +109,13 @@ impl Memcached {
 }
 
 /// Reads lines such as `STAT pid 1234` until `END`.
-async fn read_stats(io: &mut BufReader<BoxedStream>) -> Result<Stats, String> {
+async fn read_stats(io: &mut BufReader<BoxedStream>) -> Result<Stats, ClassifiedError> {
     /// The response size limit. It allows hundreds of thousands of lines; servers send a few hundred.
     const MAX_BYTES: u64 = 16 << 20;
     let (mut stats, mut line, mut io) = (Stats::new(), String::new(), io.take(MAX_BYTES));
     loop {
         line.clear();
-        io.read_line(&mut line).await.map_err(|error| error.to_string())?;
+        io.read_line(&mut line).await.map_err(net::classified)?;
         let text = line.trim_end();
         if text == "END" {
             return Ok(stats);
@@ -123,9 +123,9 @@ async fn read_stats(io: &mut BufReader<BoxedStream>) -> Result<Stats, String> {
         let Some((name, value)) = text.strip_prefix("STAT ").and_then(|rest| rest.split_once(' ')) else {
             let excerpt: String = text.chars().take(80).collect();
             return Err(if excerpt.is_empty() {
-                "the server closed the connection".to_owned()
+                "the server closed the connection".into()
             } else {
-                excerpt
+                excerpt.into()
             });
         };
         stats.insert(name.to_owned(), value.to_owned());

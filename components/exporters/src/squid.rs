@@ -51,7 +51,7 @@ impl Exporter for Squid {
             ..BasicAuth::default()
         });
         let config = HttpClientConfig { basic_auth, ..HttpClientConfig::default() };
-        let client = Client::new(&config, ClientOptions::default()).map_err(BuildError::new)?;
+        let client = Client::new(&config, ClientOptions::default()).map_err(net::classified)?;
         Ok(Self { arguments: arguments.clone(), client })
     }
 

@@ -26,7 +26,7 @@ impl Remote for Http {
     type Arguments = Arguments;
     type Exports = Exports;
 
-    fn new(arguments: Arguments, _: &Setup) -> Result<Self, String> {
+    fn new(arguments: Arguments, _: &Setup) -> Result<Self, ClassifiedError> {
         UrlPoller::new(arguments.page).map(Self)
     }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use component::ClassifiedError;
 use net::{HttpClientConfig, TlsConfig, TlsPolicy, TlsVersion};
 use syntax::{Block, Secret};
 
@@ -168,7 +169,12 @@ impl ClientTls {
         auth: Option<&Handler>,
         headers: &BTreeMap<String, Secret>,
     ) -> Result<(HttpClientConfig, Client), String> {
-        let mut client = auth.map(Handler::client).transpose()?.cloned().unwrap_or_default();
+        let mut client = auth
+            .map(Handler::client)
+            .transpose()
+            .map_err(|error| error.message)?
+            .cloned()
+            .unwrap_or_default();
         if client.actions.is_empty() {
             client.headers.extend(headers.clone());
         } else {
@@ -179,5 +185,22 @@ impl ClientTls {
         http.further.include_system_roots = self.include_system_ca_certs_pool;
         http.further.tls_policy = self.policy()?;
         Ok((http, client))
+    }
+
+    /// Checks that an exporter can build its client, and keeps the kind of the error.
+    ///
+    /// # Errors
+    ///
+    /// Fails like [`Self::http_client`], or if inline PEM data is invalid.
+    pub fn validate_client(
+        &self,
+        auth: Option<&Handler>,
+        headers: &BTreeMap<String, Secret>,
+    ) -> Result<(), ClassifiedError> {
+        // `http_client` would return only the message of a credential file that cannot be read.
+        auth.map(Handler::client).transpose()?;
+
+        let (http, _) = self.http_client(auth, headers)?;
+        http.validate_tls()
     }
 }

@@ -37,7 +37,7 @@ impl Remote for Http {
     type Arguments = Arguments;
     type Exports = Exports;
 
-    fn new(Arguments { page: poller, is_secret }: Arguments, _: &Setup) -> Result<Self, String> {
+    fn new(Arguments { page: poller, is_secret }: Arguments, _: &Setup) -> Result<Self, ClassifiedError> {
         Ok(Self { poller: UrlPoller::new(poller)?, is_secret })
     }
 

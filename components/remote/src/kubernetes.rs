@@ -103,7 +103,7 @@ impl<H: DataObject> Remote for ObjectReader<H> {
         vec![Permission { verbs: &["get"], names, ..Permission::watch("", resource, scope) }]
     }
 
-    fn new(arguments: Arguments, _: &Setup) -> Result<Self, String> {
+    fn new(arguments: Arguments, _: &Setup) -> Result<Self, ClassifiedError> {
         let api = Watches::shared().api(&arguments.client.access());
         Ok(Self { arguments, api, kind: PhantomData })
     }

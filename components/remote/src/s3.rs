@@ -119,7 +119,7 @@ impl Remote for S3 {
     type Arguments = Arguments;
     type Exports = Exports;
 
-    fn new(arguments: Arguments, setup: &Setup) -> Result<Self, String> {
+    fn new(arguments: Arguments, setup: &Setup) -> Result<Self, ClassifiedError> {
         let S3Client { key, secret, region, signing_region, disable_ssl, .. } = &arguments.client;
         let sigv4 = SigV4Config {
             region: if signing_region.is_empty() { region } else { signing_region }.clone(),
@@ -177,7 +177,7 @@ impl S3 {
         let request = Request::get(uri).body(Full::default()).map_err(|error| error.to_string())?;
         let response = self.client.send(request).await?;
         let status = response.status();
-        let body = net::read_body(response, MAX_OBJECT_BYTES).await.map_err(|error| error.to_string())?;
+        let body = net::read_body(response, MAX_OBJECT_BYTES).await.map_err(net::classified)?;
         let body = String::from_utf8_lossy(&body).into_owned();
         match status {
             StatusCode::OK => Ok(body),

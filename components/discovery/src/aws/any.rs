@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use component::ClassifiedError;
 use syntax::Block;
 
 use super::ec2::{self, Ec2, Filter};
@@ -81,7 +82,7 @@ impl Polled for Aws {
     const NAME: &'static str = "discovery.aws";
     type Arguments = Arguments;
 
-    fn new(arguments: Arguments) -> Result<Self, String> {
+    fn new(arguments: Arguments) -> Result<Self, ClassifiedError> {
         let Arguments { role, clusters: cluster_arns, filter, account, .. } = arguments;
         let name = match &*role {
             "ec2" => {

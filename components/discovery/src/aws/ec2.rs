@@ -66,7 +66,7 @@ impl Polled for Ec2 {
     const NAME: &'static str = "discovery.ec2";
     type Arguments = Arguments;
 
-    fn new(arguments: Arguments) -> Result<Self, String> {
+    fn new(arguments: Arguments) -> Result<Self, ClassifiedError> {
         Ok(Self {
             filters: arguments.filter,
             service: ServiceClient::new(arguments.account, "ec2"),

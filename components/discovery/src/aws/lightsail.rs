@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use component::Target;
+use component::{ClassifiedError, Target};
 use http::HeaderName;
 use serde_json::{Value, json};
 use syntax::Block;
@@ -35,7 +35,7 @@ impl Polled for Lightsail {
     const NAME: &'static str = "discovery.lightsail";
     type Arguments = Arguments;
 
-    fn new(arguments: Arguments) -> Result<Self, String> {
+    fn new(arguments: Arguments) -> Result<Self, ClassifiedError> {
         Ok(Self { service: ServiceClient::new(arguments.account, "lightsail") })
     }
 

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use component::Target;
+use component::{ClassifiedError, Target};
 use net::{Api, HttpClientConfig, TlsConfig};
 use serde_json::Value;
 use syntax::Block;
@@ -48,7 +48,7 @@ impl Polled for ConsulAgent {
     const FAILURES: Option<&'static str> = Some("discovery_consulagent_rpc_failures_total");
     type Arguments = Arguments;
 
-    fn new(arguments: Arguments) -> Result<Self, String> {
+    fn new(arguments: Arguments) -> Result<Self, ClassifiedError> {
         let tls_config = arguments.tls_config.clone();
         let client = HttpClientConfig { tls_config, ..HttpClientConfig::default() };
         Ok(Self { api: arguments.common.api(&client)?, arguments })

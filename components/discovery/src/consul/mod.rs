@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use component::Target;
 use component::discovery::check_interval;
+use component::{ClassifiedError, Target};
 use futures_util::{StreamExt as _, stream};
 use http::HeaderName;
 use net::{Api, ApiError, BasicAuth, ClientOptions, CloudAuthConfig, HttpClientConfig};
@@ -105,7 +105,7 @@ impl CommonArguments {
         if self.server.starts_with("unix://") { self.server.clone() } else { api.url.to_string() }
     }
 
-    fn api(&self, client: &HttpClientConfig) -> Result<Api, String> {
+    fn api(&self, client: &HttpClientConfig) -> Result<Api, ClassifiedError> {
         let mut client = client.clone();
         if !self.username.is_empty() || !self.password.is_empty() {
             let (username, password) = (self.username.clone(), self.password.clone());
@@ -161,7 +161,7 @@ impl Polled for Consul {
     const FAILURES: Option<&'static str> = Some("prometheus_sd_consul_rpc_failures_total");
     type Arguments = Arguments;
 
-    fn new(arguments: Arguments) -> Result<Self, String> {
+    fn new(arguments: Arguments) -> Result<Self, ClassifiedError> {
         Ok(Self { api: arguments.common.api(&arguments.client)?, arguments, services: Vec::new() })
     }
 

@@ -5,7 +5,7 @@ mod lookup;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use component::Target;
+use component::{ClassifiedError, Target};
 use futures_util::future::join_all;
 use prometheus::{IntCounter, Registry};
 use syntax::Block;
@@ -81,7 +81,7 @@ impl Discovery for Dns {
         })
     }
 
-    fn new(arguments: Arguments) -> Result<Self, String> {
+    fn new(arguments: Arguments) -> Result<Self, ClassifiedError> {
         let kind = arguments
             .kind()
             .ok_or_else(|| format!("invalid DNS-SD records type {}", arguments.record_type))?;

@@ -9,6 +9,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
+use component::ClassifiedError;
 use fs_watch::Watcher;
 use prometheus::{GaugeVec, IntCounter, Opts, Registry};
 use syntax::Block;
@@ -102,7 +103,7 @@ impl Discovery for FileDiscovery {
         })
     }
 
-    fn new(arguments: Arguments) -> Result<Self, String> {
+    fn new(arguments: Arguments) -> Result<Self, ClassifiedError> {
         let patterns = arguments.patterns()?;
         Ok(Self {
             interval: arguments.refresh_interval,

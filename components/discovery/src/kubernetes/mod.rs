@@ -4,8 +4,8 @@ mod arguments;
 
 use std::time::Duration;
 
-use component::Permission;
 use component::discovery::{DiscoveredTargets, Discovery, RefreshResult};
+use component::{ClassifiedError, Permission};
 use kubernetes::object::{EndpointSlice, Endpoints, Ingress, Node, Pod, Service};
 use kubernetes::target::{FindTargets, Finder, wait_for_change};
 use kubernetes::{AnyView, WatchStatus};
@@ -53,7 +53,7 @@ impl Discovery for Kubernetes {
         arguments::permissions(arguments)
     }
 
-    fn new(arguments: Arguments) -> Result<Self, String> {
+    fn new(arguments: Arguments) -> Result<Self, ClassifiedError> {
         Ok(Self { arguments, finder: None, targets: 0 })
     }
 

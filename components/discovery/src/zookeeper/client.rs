@@ -109,16 +109,15 @@ impl ZooKeeper {
 
 async fn with_timeout<T>(
     limit: Duration,
-    future: impl Future<Output = Result<T, String>>,
+    future: impl Future<Output = Result<T, ClassifiedError>>,
 ) -> Result<T, ClassifiedError> {
     let timed_out = || ErrorKind::Timeout.error(format!("no response within {limit:?}"));
-    let result = timeout_at(Instant::now() + limit, future).await.map_err(|_| timed_out())?;
 
-    Ok(result?)
+    timeout_at(Instant::now() + limit, future).await.map_err(|_| timed_out())?
 }
 
 /// Opens a session.
-async fn open_session(stream: &mut BoxedStream) -> Result<(), String> {
+async fn open_session(stream: &mut BoxedStream) -> Result<(), ClassifiedError> {
     let mut request = Vec::new();
     request.extend(0_i32.to_be_bytes()); // protocol version
     request.extend(0_i64.to_be_bytes()); // last transaction ID seen
@@ -130,7 +129,7 @@ async fn open_session(stream: &mut BoxedStream) -> Result<(), String> {
     send(stream, &request).await?;
     let response = receive(stream).await?;
     let session_timeout = Reader(&response[4.min(response.len())..]).int()?;
-    if session_timeout > 0 { Ok(()) } else { Err("the server did not grant a session".to_owned()) }
+    if session_timeout > 0 { Ok(()) } else { Err("the server did not grant a session".into()) }
 }
 
 /// Requests the data and children of each node. Responses arrive in request order. `size` is the total
@@ -141,7 +140,7 @@ async fn read_nodes(
     nodes: &mut Vec<Node>,
     children: &mut Vec<String>,
     size: &mut usize,
-) -> Result<(), String> {
+) -> Result<(), ClassifiedError> {
     for path in paths {
         for kind in [GET_DATA, GET_CHILDREN] {
             let mut request = Vec::new();
@@ -164,10 +163,10 @@ async fn read_nodes(
             // Each child copies the path of its parent, so check the limits before allocating.
             let count = usize::try_from(names.int()?).unwrap_or_default();
             if children.len() + count > MAX_NODES {
-                return Err(format!("more than {MAX_NODES} nodes"));
+                return Err(format!("more than {MAX_NODES} nodes").into());
             }
             if count.saturating_mul(parent.len()) > MAX_RESPONSE_SIZE {
-                return Err(format!("the child paths of a node exceed {MAX_RESPONSE_SIZE} bytes"));
+                return Err(format!("the child paths of a node exceed {MAX_RESPONSE_SIZE} bytes").into());
             }
             for _ in 0..count {
                 let child = format!("{parent}/{}", String::from_utf8_lossy(names.buffer()?));
@@ -176,37 +175,39 @@ async fn read_nodes(
             }
         }
         if *size > MAX_TREE_SIZE {
-            return Err(format!("the nodes exceed {} MiB; use more specific paths", MAX_TREE_SIZE >> 20));
+            return Err(
+                format!("the nodes exceed {} MiB; use more specific paths", MAX_TREE_SIZE >> 20).into()
+            );
         }
     }
     Ok(())
 }
 
 /// Reads the payload of the next response. Returns `None` if the node does not exist.
-async fn read_payload(stream: &mut BoxedStream) -> Result<Option<Vec<u8>>, String> {
+async fn read_payload(stream: &mut BoxedStream) -> Result<Option<Vec<u8>>, ClassifiedError> {
     let response = receive(stream).await?;
     // The header contains the request ID, the last transaction ID and the error code.
     let error = Reader(response.get(12..).unwrap_or_default()).int()?;
     match error {
         0 => Ok(Some(response[16..].to_vec())),
         NO_NODE => Ok(None),
-        -102 => Err("no permission to read a node".to_owned()),
-        other => Err(format!("the server returned error code {other}")),
+        -102 => Err("no permission to read a node".into()),
+        other => Err(format!("the server returned error code {other}").into()),
     }
 }
 
-async fn send(stream: &mut BoxedStream, message: &[u8]) -> Result<(), String> {
+async fn send(stream: &mut BoxedStream, message: &[u8]) -> Result<(), ClassifiedError> {
     let mut framed = (message.len() as i32).to_be_bytes().to_vec();
     framed.extend(message);
-    stream.write_all(&framed).await.map_err(|error| error.to_string())
+    stream.write_all(&framed).await.map_err(net::classified)
 }
 
-async fn receive(stream: &mut BoxedStream) -> Result<Vec<u8>, String> {
-    let length = stream.read_i32().await.map_err(|error| error.to_string())?;
+async fn receive(stream: &mut BoxedStream) -> Result<Vec<u8>, ClassifiedError> {
+    let length = stream.read_i32().await.map_err(net::classified)?;
     let length = usize::try_from(length).ok().filter(|length| *length <= MAX_RESPONSE_SIZE);
     let length = length.ok_or("the peer is not a ZooKeeper server, or its response is too large")?;
     let mut message = vec![0; length];
-    stream.read_exact(&mut message).await.map_err(|error| error.to_string())?;
+    stream.read_exact(&mut message).await.map_err(net::classified)?;
     Ok(message)
 }
 
@@ -274,7 +275,7 @@ mod tests {
         send(&mut server, &names).await.unwrap();
         let result =
             read_nodes(&mut client, &["/a".repeat(5000)], &mut Vec::new(), &mut Vec::new(), &mut 0).await;
-        assert!(result.unwrap_err().contains("child paths"));
+        assert!(result.unwrap_err().message.contains("child paths"));
     }
 
     #[tokio::test]
@@ -284,6 +285,6 @@ mod tests {
         let (mut stream, mut size) = (replay(&response.repeat(2)), MAX_TREE_SIZE);
         let paths = ["/a".to_owned()];
         let result = read_nodes(&mut stream, &paths, &mut Vec::new(), &mut Vec::new(), &mut size).await;
-        assert!(result.unwrap_err().contains("256 MiB"));
+        assert!(result.unwrap_err().message.contains("256 MiB"));
     }
 }

@@ -5,7 +5,7 @@ mod client;
 
 use std::time::Duration;
 
-use component::Target;
+use component::{ClassifiedError, Target};
 use serde_json::Value;
 use syntax::Block;
 
@@ -69,7 +69,7 @@ impl<F: MemberFormat> Polled for ZooKeeperDiscovery<F> {
     const NAME: &'static str = F::NAME;
     type Arguments = Arguments;
 
-    fn new(arguments: Arguments) -> Result<Self, String> {
+    fn new(arguments: Arguments) -> Result<Self, ClassifiedError> {
         let zookeeper = ZooKeeper::new(&arguments.servers, arguments.timeout)?;
         Ok(Self { arguments, zookeeper, format: std::marker::PhantomData })
     }

@@ -53,8 +53,14 @@ struct Failure {
 }
 
 impl Failure {
-    fn new(error: impl Into<ClassifiedError>, is_retryable: bool) -> Self {
-        Self { error: error.into(), is_retryable, retry_after: None }
+    /// A failure that another attempt would repeat.
+    fn permanent(error: impl Into<ClassifiedError>) -> Self {
+        Self { error: error.into(), is_retryable: false, retry_after: None }
+    }
+
+    /// A failure that another attempt may avoid.
+    fn transient(error: impl Into<ClassifiedError>) -> Self {
+        Self { error: error.into(), is_retryable: true, retry_after: None }
     }
 }
 
@@ -134,7 +140,7 @@ impl CloudApi {
     /// Sends a request once, within the limits on concurrency and time.
     async fn attempt(&self, url: &Url, body: Option<&Value>, deadline: Instant) -> Result<Bytes, Failure> {
         let timed_out =
-            || Failure::new("the request timed out; raise the timeout or select fewer metrics", false);
+            || Failure::permanent("the request timed out; raise the timeout or select fewer metrics");
 
         // The semaphore is never closed.
         let permit = tokio::time::timeout_at(deadline.into(), self.permits.acquire()).await;
@@ -155,20 +161,23 @@ impl CloudApi {
             .uri(url.as_str())
             .header(CONTENT_TYPE, "application/json")
             .body(Full::new(Bytes::from(body.map(Value::to_string).unwrap_or_default())))
-            .map_err(|error| Failure::new(error.to_string(), false))?;
+            .map_err(|error| Failure::permanent(error.to_string()))?;
 
         // All requests only read, so even a POST request can be repeated.
         let response = self.client.send(request).await.map_err(|error| {
             let is_retryable = matches!(error.step, Step::Connect | Step::Tls | Step::Exchange);
-            Failure::new(error, is_retryable)
+            if is_retryable { Failure::transient(error) } else { Failure::permanent(error) }
         })?;
 
         let status = response.status();
         let delay = response.headers().get(RETRY_AFTER).and_then(|value| value.to_str().ok());
         let delay = delay.and_then(|text| retry_after(text, SystemTime::now()));
         let body = read_body(response, MAX_RESPONSE_BYTES).await;
-        let body = body
-            .map_err(|error| Failure::new(error.to_string(), matches!(error, BodyError::Interrupted(_))))?;
+        let body = body.map_err(|error| {
+            let is_retryable = matches!(error, BodyError::Interrupted(_));
+            let error = net::classified(error);
+            if is_retryable { Failure::transient(error) } else { Failure::permanent(error) }
+        })?;
         if status.is_success() {
             return Ok(body);
         }

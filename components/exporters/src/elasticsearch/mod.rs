@@ -109,7 +109,7 @@ impl Exporter for Elasticsearch {
         let basic_auth = arguments.basic_auth.clone();
         let mut config = HttpClientConfig { tls_config, basic_auth, ..HttpClientConfig::default() };
         config.proxy.proxy_from_environment = true;
-        let client = Client::new(&config, ClientOptions::default()).map_err(BuildError::new)?;
+        let client = Client::new(&config, ClientOptions::default()).map_err(net::classified)?;
         let url = arguments.url().map_err(BuildError::new)?;
         let api = Api { client, url, headers: Vec::new() };
         Ok(Self { arguments: arguments.clone(), api, state: Mutex::default() })

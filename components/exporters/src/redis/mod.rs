@@ -222,7 +222,7 @@ impl Exporter for Redis {
     fn new(arguments: &Arguments, _: &Setup) -> Result<Self, BuildError> {
         Ok(Self {
             address: Address::parse(&arguments.redis_addr).map_err(BuildError::new)?,
-            dialer: Dialer::new(&arguments.tls()).map_err(BuildError::new)?,
+            dialer: Dialer::new(&arguments.tls()).map_err(net::classified)?,
             arguments: arguments.clone(),
             stats: Mutex::default(),
         })

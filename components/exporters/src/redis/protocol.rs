@@ -135,7 +135,7 @@ impl Connection {
         }
         let sent = tokio::time::timeout(self.timeout, self.io.get_mut().write_all(text.as_bytes())).await;
         sent.unwrap_or_else(|_| Err(std::io::ErrorKind::TimedOut.into()))
-            .map_err(|error| CommandError::Connection(error.into()))
+            .map_err(|error| CommandError::Connection(net::classified(error)))
     }
 
     async fn read_reply(&mut self, reservation: &mut Reservation) -> Result<Reply, CommandError> {

@@ -76,7 +76,7 @@ impl Http {
             let response = current.client.send(request).await.map_err(net::classified)?;
             if !response.status().is_redirection() {
                 check_status(&response)?;
-                let body = net::read_body(response, limit).await.map_err(|error| error.to_string())?;
+                let body = net::read_body(response, limit).await.map_err(net::classified)?;
                 check_references(&body)?;
                 return Ok(body);
             }
@@ -125,7 +125,7 @@ impl Http {
         })
         .await;
 
-        streamed.map_err(|error| kind.error(error.to_string()))
+        streamed.map_err(|error| ErrorKind::combine([kind, error.kind()]).error(error.to_string()))
     }
 
     fn current(&self) -> &Self {

@@ -174,7 +174,7 @@ impl Remote for Git {
     type Arguments = Arguments;
     type Exports = Exports;
 
-    fn new(arguments: Arguments, setup: &Setup) -> Result<Self, String> {
+    fn new(arguments: Arguments, setup: &Setup) -> Result<Self, ClassifiedError> {
         let dir = setup.data_path().to_owned();
         let repository = Repository::new(&arguments, &dir)?;
         Ok(Self { arguments, repository, dir, last_exported: None, running: None, last_search: None })

@@ -116,7 +116,7 @@ impl Server {
             .map_err(|error| error.to_string())?;
         let response = self.client.send(request).await.map_err(net::classified)?;
         let status = response.status();
-        let body = net::read_body(response, MAX_RESPONSE_BYTES).await.map_err(|error| error.to_string())?;
+        let body = net::read_body(response, MAX_RESPONSE_BYTES).await.map_err(net::classified)?;
         if status != StatusCode::OK {
             return Err(format_error(status, &body));
         }

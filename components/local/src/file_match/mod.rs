@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use attribution::spawn_blocking;
-use component::Target;
 use component::discovery::{DiscoveredTargets, Discovery, RefreshResult};
+use component::{ClassifiedError, Target};
 use prometheus::Registry;
 use syntax::Block;
 use tail::{FileSearch, IGNORED_BYTES_LABEL};
@@ -49,7 +49,7 @@ impl Discovery for FileMatch {
         Ok(Arc::default())
     }
 
-    fn new(arguments: Arguments) -> Result<Self, String> {
+    fn new(arguments: Arguments) -> Result<Self, ClassifiedError> {
         Ok(Self(arguments))
     }
 

@@ -55,7 +55,7 @@ pub struct Arguments {
 }
 
 impl Arguments {
-    fn check(&self) -> Result<(), String> {
+    fn check(&self) -> Result<(), ClassifiedError> {
         Engine::new(&self.host, &self.http_client_config).map(drop)
     }
 
@@ -119,7 +119,8 @@ impl Remote for Docker {
         arguments: &Arguments,
         _: &mut Vec<ClassifiedError>,
     ) -> Result<Vec<LogTarget<ContainerLog>>, String> {
-        let engine = Engine::new(&arguments.host, &arguments.http_client_config)?;
+        let engine =
+            Engine::new(&arguments.host, &arguments.http_client_config).map_err(|error| error.message)?;
         // A container has one target per port. The one with the lowest fingerprint is used, as in Alloy.
         let mut containers: BTreeMap<&str, &Labels> = BTreeMap::new();
         for Target(labels) in &arguments.targets {

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use component::{Permission, PermissionScope};
+use component::{ClassifiedError, Permission, PermissionScope};
 use http::Method;
 use kubernetes::object::{Meta, Object, Resource, nullable};
 use kubernetes::{ClientArguments, Selector};
@@ -173,7 +173,7 @@ impl Mirror for Alerts {
     type Arguments = Arguments;
     type Debug = DebugInfo;
 
-    fn new(arguments: &Arguments, metrics: &Metrics) -> Result<Self, String> {
+    fn new(arguments: &Arguments, metrics: &Metrics) -> Result<Self, ClassifiedError> {
         let duration_metric = "mimir_alerts_mimir_client_request_duration_seconds";
         let service = Service::new(&arguments.address, &arguments.http_client, "", metrics, duration_metric)?;
         Ok(Self { service, trackers: Trackers::default() })

@@ -2,6 +2,7 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use component::ClassifiedError;
 use http::{HeaderMap, header};
 use net::{BasicAuth, HttpClientConfig};
 use otlp::NameValuePairs;
@@ -77,10 +78,10 @@ impl Authenticate for Basic {
     const NAME: &'static str = "otelcol.auth.basic";
     type Arguments = Arguments;
 
-    fn client(arguments: &Arguments) -> Result<Client, String> {
+    fn client(arguments: &Arguments) -> Result<Client, ClassifiedError> {
         let basic = match &arguments.client_auth {
             Some(client) if !client.username_file.is_empty() => {
-                let username = net::secret_from_file(&client.username_file).map_err(|error| error.message)?;
+                let username = net::secret_from_file(&client.username_file)?;
                 (username.expose().to_owned(), client.password.clone(), client.password_file.clone())
             }
             Some(client) => (client.username.clone(), client.password.clone(), client.password_file.clone()),
@@ -178,7 +179,13 @@ fn verify_password(expected: &str, provided: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
+    use component::ErrorKind;
+
     use super::*;
+    use crate::auth::Handler;
+    use crate::client::ClientTls;
 
     fn arguments(source: &str) -> Arguments {
         syntax::decode_str(source, &syntax::Scope::new()).unwrap()
@@ -242,5 +249,29 @@ mod tests {
                 "{content:x?}"
             );
         }
+    }
+
+    #[test]
+    fn unreadable_credential_file_keeps_its_kind_up_to_the_exporter() {
+        /// Stands for a file without read permission, which root could still read.
+        struct Unreadable;
+
+        impl Authenticate for Unreadable {
+            const NAME: &'static str = "test";
+            type Arguments = Arguments;
+
+            fn client(_: &Arguments) -> Result<Client, ClassifiedError> {
+                Err(ErrorKind::PermissionDenied.error("cannot read user"))
+            }
+
+            fn server(arguments: &Arguments) -> Result<Box<dyn RequestAuthenticator>, String> {
+                Basic::server(arguments)
+            }
+        }
+
+        let handler = Handler::new::<Unreadable>("a", &arguments("client_auth { username = \"c\" }"));
+        let error = ClientTls::default().validate_client(Some(&handler), &BTreeMap::new()).unwrap_err();
+
+        assert_eq!(error, ErrorKind::PermissionDenied.error("auth: a: cannot read user"));
     }
 }

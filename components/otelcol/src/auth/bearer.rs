@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use component::ClassifiedError;
 use http::HeaderMap;
 use net::Authorization;
 use otlp::NameValuePairs;
@@ -36,7 +37,7 @@ impl Authenticate for Bearer {
     const NAME: &'static str = "otelcol.auth.bearer";
     type Arguments = Arguments;
 
-    fn client(arguments: &Arguments) -> Result<Client, String> {
+    fn client(arguments: &Arguments) -> Result<Client, ClassifiedError> {
         let Arguments { scheme, token, header, .. } = arguments;
         let mut client = Client::default();
         if header.eq_ignore_ascii_case("authorization") && !scheme.is_empty() {

@@ -1,5 +1,6 @@
 //! `otelcol.auth.google`: Google Cloud access tokens and ID tokens.
 
+use component::ClassifiedError;
 use http::HeaderValue;
 use net::{GoogleIamConfig, GoogleTokenOptions};
 use syntax::{Block, Stability};
@@ -61,7 +62,7 @@ impl Authenticate for Google {
     const STABILITY: Stability = Stability::PublicPreview;
     type Arguments = Arguments;
 
-    fn client(arguments: &Arguments) -> Result<Client, String> {
+    fn client(arguments: &Arguments) -> Result<Client, ClassifiedError> {
         let is_id_token = arguments.token_type == "id_token";
         let mut client = Client::default();
         client.cloud.google_iam = Some(GoogleIamConfig::default());

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use component::ClassifiedError;
 use otlp::Origin;
 use syntax::{Block, OptionalSecret, Secret};
 
@@ -210,7 +211,7 @@ impl Authenticate for Headers {
     const NAME: &'static str = "otelcol.auth.headers";
     type Arguments = Arguments;
 
-    fn client(arguments: &Arguments) -> Result<Client, String> {
+    fn client(arguments: &Arguments) -> Result<Client, ClassifiedError> {
         let (headers, from_origin) = resolve(&arguments.header, &BTreeMap::new());
         Ok(Client { headers, from_origin, actions: arguments.header.clone(), ..Client::default() })
     }

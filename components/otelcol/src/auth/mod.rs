@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
-use component::{BuildError, Component, Context, Event, RunError, Setup};
+use component::{BuildError, ClassifiedError, Component, Context, Event, RunError, Setup};
 use http::HeaderMap;
 use net::{CloudAuthConfig, HttpClientConfig};
 use otlp::{NameValuePairs, Origin};
@@ -32,7 +32,7 @@ type ArgumentsEq = Box<dyn Fn(&dyn Any) -> bool + Send + Sync>;
 struct Auth {
     /// The ID of the component that exports the handler.
     owner: String,
-    client: Result<Client, String>,
+    client: Result<Client, ClassifiedError>,
     server: Result<Box<dyn RequestAuthenticator>, String>,
     arguments: Box<dyn Any + Send + Sync>,
     /// Returns whether the given arguments equal `arguments`.
@@ -78,7 +78,7 @@ pub trait Authenticate: Send + 'static {
     /// # Errors
     ///
     /// Fails if the component, with these arguments, cannot be used by exporters.
-    fn client(arguments: &Self::Arguments) -> Result<Client, String>;
+    fn client(arguments: &Self::Arguments) -> Result<Client, ClassifiedError>;
 
     /// Builds the server side.
     ///
@@ -106,8 +106,8 @@ impl Handler {
     /// # Errors
     ///
     /// Fails if the handler cannot be used by exporters.
-    pub fn client(&self) -> Result<&Client, String> {
-        self.0.client.as_ref().map_err(|error| format!("auth: {}: {error}", self.0.owner))
+    pub fn client(&self) -> Result<&Client, ClassifiedError> {
+        self.0.client.as_ref().map_err(|error| error.clone().context(format_args!("auth: {}", self.0.owner)))
     }
 
     /// Returns the server side.

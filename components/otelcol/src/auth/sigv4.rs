@@ -1,5 +1,6 @@
 //! `otelcol.auth.sigv4`: AWS Signature Version 4 request signing.
 
+use component::ClassifiedError;
 use net::{CloudAuthConfig, HttpUrl, RoleSession, SigV4Config};
 use syntax::Block;
 
@@ -41,7 +42,7 @@ impl Authenticate for SigV4 {
     const NAME: &'static str = "otelcol.auth.sigv4";
     type Arguments = Arguments;
 
-    fn client(arguments: &Arguments) -> Result<Client, String> {
+    fn client(arguments: &Arguments) -> Result<Client, ClassifiedError> {
         let Arguments { region, service, assume_role, .. } = arguments;
         let signing = <SigV4Config as Block>::defaults().map(|defaults| SigV4Config {
             region: region.clone(),

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use component::ClassifiedError;
 use http::uri::Authority;
 use net::{HttpUrl, Liveness};
 use otlp::Kind;
@@ -150,17 +151,17 @@ impl Client {
 }
 
 impl Arguments {
-    fn validate(&self) -> Result<(), String> {
+    fn validate(&self) -> Result<(), ClassifiedError> {
         self.client.validate()
     }
 }
 
 impl Client {
-    pub(crate) fn validate(&self) -> Result<(), String> {
+    pub(crate) fn validate(&self) -> Result<(), ClassifiedError> {
         self.server()?;
         check_authority(&self.authority)?;
         self.compression.check_grpc()?;
-        self.tls.http_client(self.auth.as_ref(), &self.headers)?.0.check_tls()
+        self.tls.validate_client(self.auth.as_ref(), &self.headers)
     }
 
     /// Builds the HTTP client configuration and the authentication for gRPC calls.

@@ -5,6 +5,7 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
+use component::ClassifiedError;
 use net::{HttpUrl, Liveness, OptionalUrl, ProxyConfig};
 use otlp::Kind;
 use sink::ProbeStart;
@@ -182,15 +183,15 @@ pub struct Cookies {
 }
 
 impl Arguments {
-    fn validate(&self) -> Result<(), String> {
+    fn validate(&self) -> Result<(), ClassifiedError> {
         if self.url(Kind::Traces).or(self.url(Kind::Metrics)).or(self.url(Kind::Logs)).is_none() {
             return Err(match &self.client.endpoint.0 {
-                Ok(_) => "at least one endpoint must be specified".to_owned(),
-                Err(error) => format!("client: endpoint {error}"),
+                Ok(_) => "at least one endpoint must be specified".into(),
+                Err(error) => format!("client: endpoint {error}").into(),
             });
         }
         self.client.level()?;
-        self.client.tls.http_client(self.client.auth.as_ref(), &self.client.headers)?.0.check_tls()
+        self.client.tls.validate_client(self.client.auth.as_ref(), &self.client.headers)
     }
 
     /// Returns the signal's own endpoint, if it has one.

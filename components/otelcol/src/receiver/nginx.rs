@@ -111,7 +111,7 @@ impl Nginx {
             let status = response.status();
             return Err(ErrorKind::of_status(status.as_u16()).error(format!("status {status}")));
         }
-        let body = net::read_body(response, MAX_PAGE_BYTES).await.map_err(|error| error.to_string())?;
+        let body = net::read_body(response, MAX_PAGE_BYTES).await.map_err(net::classified)?;
         parse(&String::from_utf8_lossy(&body)).ok_or_else(|| "the response is not a status page".into())
     }
 }

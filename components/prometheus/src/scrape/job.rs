@@ -17,7 +17,7 @@ pub(super) fn transport(arguments: &Arguments, setup: &Setup) -> Result<Arc<dyn 
         internal: setup.services().get::<InternalAddress>().map(|address| (*address).clone()),
         ..ClientOptions::default()
     };
-    Ok(Arc::new(HttpTransport::new(&arguments.http_client, options).map_err(BuildError::new)?))
+    Ok(Arc::new(HttpTransport::new(&arguments.http_client, options).map_err(net::classified)?))
 }
 
 /// Builds the engine configuration of a replica. If `assigned` is set, it scrapes only the targets that the

@@ -119,8 +119,9 @@ impl Component for Scrape {
 
 fn client(arguments: &Arguments, setup: &Setup) -> Result<Client, BuildError> {
     let internal = setup.services().get::<InternalAddress>().map(|address| (*address).clone());
-    Client::new(&arguments.http_client, ClientOptions { internal, ..ClientOptions::default() })
-        .map_err(BuildError::new)
+    let options = ClientOptions { internal, ..ClientOptions::default() };
+
+    Ok(Client::new(&arguments.http_client, options).map_err(net::classified)?)
 }
 
 fn key_spec(scrape_spec: &ScrapeSpec) -> KeySpec {

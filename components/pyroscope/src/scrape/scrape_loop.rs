@@ -147,7 +147,7 @@ impl Scraper {
         let client = self.shared.client.load_full();
         let response: Response<ResponseBody> = client.send(request).await.map_err(net::classified)?;
         let status = response.status();
-        let body = read_body(response, MAX_BYTES).await.map_err(|error| error.to_string())?;
+        let body = read_body(response, MAX_BYTES).await.map_err(net::classified)?;
         if !status.is_success() {
             let text = String::from_utf8_lossy(&body[..body.len().min(MAX_EXCERPT_BYTES)]);
             return Err(

@@ -129,7 +129,7 @@ impl Remote for Vault {
     type Arguments = Arguments;
     type Exports = Exports;
 
-    fn new(mut arguments: Arguments, setup: &Setup) -> Result<Self, String> {
+    fn new(mut arguments: Arguments, setup: &Setup) -> Result<Self, ClassifiedError> {
         let counter = |name, help| setup.metrics().counter(name, help).map_err(|error| error.to_string());
         // These are the environment variables that Vault's own clients use.
         let env_var = |name| std::env::var(name).unwrap_or_default();
@@ -301,7 +301,7 @@ impl Vault {
         let status = response.status();
         let body = net::read_body(response, MAX_RESPONSE_BYTES)
             .await
-            .map_err(|error| RequestError::permanent(error.to_string()))?;
+            .map_err(|error| RequestError::permanent(net::classified(error)))?;
         let response: Value = serde_json::from_slice(&body).unwrap_or_default();
         if status.is_success() {
             return Ok(response);

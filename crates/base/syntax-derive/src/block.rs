@@ -282,7 +282,7 @@ fn decode(container: &Container, specs: &[FieldSpec<'_>], parts: &[FieldCode]) -
     let builds = parts.iter().map(|part| &part.build);
     let validated = container.validate.as_ref().map(|path| {
         quote! {
-            let result: ::core::result::Result<(), ::std::string::String> = #path(&value);
+            let result = #path(&value);
             let value = decoder.validated(value, result)?;
         }
     });

@@ -76,7 +76,8 @@
 //! block or a squash covers all its fields.
 //!
 //! `#[syntax(validate = "path::to::fn")]` on the struct names a `fn(&Self) -> Result<(), String>` that runs
-//! after all fields have been decoded. `#[syntax(warnings = "path::to::fn")]` names a
+//! after all fields have been decoded. It may return a `ClassifiedError` instead, whose kind the diagnostic
+//! keeps. `#[syntax(warnings = "path::to::fn")]` names a
 //! `fn(&Self) -> Vec<(&'static str, String)>` that returns warnings about valid values, each with the name of
 //! its attribute. They are recorded in the scope's [`Warnings`].
 //!

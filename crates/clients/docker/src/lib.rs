@@ -53,7 +53,7 @@ impl Engine {
     ///
     /// # Errors
     /// Returns an error if the host or the client configuration is invalid.
-    pub fn new(host: &str, config: &HttpClientConfig) -> Result<Self, String> {
+    pub fn new(host: &str, config: &HttpClientConfig) -> Result<Self, ClassifiedError> {
         let invalid_host =
             || format!("invalid host {host:?}: use unix:///var/run/docker.sock or tcp://host:2375");
         let mut options = ClientOptions { http2: Http2Use::Never, ..ClientOptions::default() };
@@ -64,9 +64,9 @@ impl Engine {
             }
             ("tcp", address) => format!("http://{address}"),
             ("http" | "https", _) => host.to_owned(),
-            _ => return Err(invalid_host()),
+            _ => return Err(invalid_host().into()),
         };
-        let client = Client::new(config, options).map_err(|error| error.to_string())?;
+        let client = Client::new(config, options).map_err(net::classified)?;
         Ok(Self { client, host: host.into(), url: Url::parse(&url).map_err(|_| invalid_host())? })
     }
 
@@ -168,7 +168,7 @@ impl Engine {
         let Some(response) = self.send(path, parameters).await? else { return Ok(None) };
         let body = timeout(TIMEOUT, read_body(response, MAX_RESPONSE_SIZE)).await;
         let body = body.map_err(|_| format!("{}: timed out reading the response", self.host))?;
-        let body = body.map_err(|error| format!("{}: {error}", self.host))?;
+        let body = body.map_err(|error| net::classified(error).context(&self.host))?;
         let parsed = serde_json::from_slice(&body);
         parsed.map(Some).map_err(|error| {
             format!("{}: invalid response from {}: {error}", self.host, path.join("/")).into()

@@ -200,7 +200,7 @@ where
     B::Error: std::error::Error + 'static,
 {
     match timeout(BODY_TIMEOUT, read_body(response, limit)).await {
-        Ok(read) => read.map_err(RequestError::new),
+        Ok(read) => read.map_err(|error| RequestError::classified(net::classified(error))),
         Err(_) => {
             Err(RequestError::new(format_args!("timed out reading the response after {BODY_TIMEOUT:?}")))
         }

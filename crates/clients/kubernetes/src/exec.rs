@@ -80,10 +80,10 @@ impl Plugin {
     pub fn resolve(
         mut self,
         dir: &Path,
-        cluster: impl FnOnce() -> Result<Value, String>,
-    ) -> Result<Self, String> {
+        cluster: impl FnOnce() -> Result<Value, ClassifiedError>,
+    ) -> Result<Self, ClassifiedError> {
         if self.command.as_os_str().is_empty() {
-            return Err("the user's exec entry has no command".to_owned());
+            return Err("the user's exec entry has no command".into());
         }
         if self.command.components().count() > 1 {
             self.command = dir.join(&self.command);

@@ -103,7 +103,7 @@ pub(crate) fn read(paths: &[PathBuf]) -> Result<Server, ClassifiedError> {
     let files: Vec<Kubeconfig> = paths.iter().map(parse).collect::<Result<_, _>>()?;
     resolve_context(&files).map_err(|error| {
         let paths: Vec<String> = paths.iter().map(|path| path.display().to_string()).collect();
-        format!("kubeconfig {}: {error}", paths.join(":")).into()
+        error.context(format_args!("kubeconfig {}", paths.join(":")))
     })
 }
 
@@ -124,7 +124,7 @@ fn parse_file(path: &Path) -> Result<Kubeconfig, ClassifiedError> {
     Ok(Kubeconfig { folder: path.parent().unwrap_or(Path::new("")).to_owned(), ..file })
 }
 
-fn resolve_context(files: &[Kubeconfig]) -> Result<Server, String> {
+fn resolve_context(files: &[Kubeconfig]) -> Result<Server, ClassifiedError> {
     let current = files.iter().map(|file| file.current_context.as_str()).find(|name| !name.is_empty());
     let (context, _) = find_named(files, |file| file.contexts.as_deref(), current.unwrap_or_default())
         .ok_or("the context named by current-context was not found")?;
@@ -140,18 +140,18 @@ fn resolve_context(files: &[Kubeconfig]) -> Result<Server, String> {
         return Err(
             "the user has an auth-provider, which Kubernetes no longer supports; regenerate the user with \
              the cloud provider's tool so that it uses exec"
-                .to_owned(),
+                .into(),
         );
     }
     if identity.as_user_extra.is_some() {
         return Err(
             "the user has as-user-extra, which is not supported; remove it, or use a dedicated account"
-                .to_owned(),
+                .into(),
         );
     }
     let url = Url::parse(&cluster.server).map_err(|error| format!("invalid cluster server: {error}"))?;
     if !matches!(url.scheme(), "https" | "http") || url.host_str().is_none() {
-        return Err("the cluster server must be an http or https URL".to_owned());
+        return Err("the cluster server must be an http or https URL".into());
     }
     // client-go runs no plugin for a user with static credentials (`UpdateTransportConfig` in `auth/exec`).
     let Identity { token, token_file, username, client_certificate, client_certificate_data, .. } = identity;
@@ -168,13 +168,12 @@ fn resolve_context(files: &[Kubeconfig]) -> Result<Server, String> {
 
 impl Cluster {
     /// Returns the cluster information for a credential plugin, in the format of its protocol.
-    fn exec_info(&self, dir: &Path) -> Result<Value, String> {
+    fn exec_info(&self, dir: &Path) -> Result<Value, ClassifiedError> {
         let authority = match (&*self.certificate_authority_data, &*self.certificate_authority) {
             ("", "") => String::new(),
-            ("", file) => STANDARD.encode(
-                std::fs::read(dir.join(file))
-                    .map_err(|error| format!("cannot read the cluster's certificate-authority: {error}"))?,
-            ),
+            ("", file) => STANDARD.encode(std::fs::read(dir.join(file)).map_err(|error| {
+                net::classified(error).context("cannot read the cluster's certificate-authority")
+            })?),
             (data, _) => data.to_owned(),
         };
         let extension =

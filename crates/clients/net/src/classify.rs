@@ -7,7 +7,7 @@ use error_kind::{ClassifiedError, ErrorKind};
 use rustls::{AlertDescription, InvalidMessage};
 
 use crate::server::ServeError;
-use crate::{ApiError, ConfigError, Error, FetchError};
+use crate::{ApiError, BodyError, ConfigError, Error, FetchError};
 
 /// The alerts with which a server rejects the client's certificate.
 const CLIENT_CERTIFICATE_ALERTS: [AlertDescription; 10] = [
@@ -66,6 +66,8 @@ fn classify_cause(error: &(dyn StdError + 'static)) -> ErrorKind {
     } else if let Some(error) = error.downcast_ref::<Error>() {
         error.kind
     } else if let Some(error) = error.downcast_ref::<FetchError>() {
+        error.kind()
+    } else if let Some(error) = error.downcast_ref::<BodyError>() {
         error.kind()
     } else if let Some(ApiError::Request(error)) = error.downcast_ref::<ApiError>() {
         error.kind()

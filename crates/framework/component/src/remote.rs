@@ -40,7 +40,7 @@ pub trait Remote: Sized + Send + 'static {
     ///
     /// # Errors
     /// Fails if the arguments are unusable. The message names the argument.
-    fn new(arguments: Self::Arguments, setup: &Setup) -> Result<Self, String>;
+    fn new(arguments: Self::Arguments, setup: &Setup) -> Result<Self, ClassifiedError>;
 
     /// Returns the polling interval, or `None` if the value is read only once.
     fn interval(&self) -> Option<Duration>;
@@ -60,7 +60,7 @@ pub struct RemoteComponent<R: Remote> {
     /// The error of the last read, kept so that it is logged only once.
     failure: Option<ClassifiedError>,
     /// The reason why the newest arguments were rejected.
-    update_error: Option<String>,
+    update_error: Option<ClassifiedError>,
 }
 
 impl<R: Remote> Component for RemoteComponent<R> {
@@ -75,7 +75,7 @@ impl<R: Remote> Component for RemoteComponent<R> {
 
     fn build(arguments: R::Arguments, setup: &Setup) -> Result<(Self, R::Exports), BuildError> {
         setup.defer_exports();
-        let remote = R::new(arguments, setup).map_err(BuildError::new)?;
+        let remote = R::new(arguments, setup)?;
         Ok((Self { remote, has_value: false, failure: None, update_error: None }, R::Exports::default()))
     }
 
@@ -124,8 +124,12 @@ impl<R: Remote> RemoteComponent<R> {
             Ok(remote) => (self.remote, self.update_error) = (remote, None),
             Err(error) => {
                 let id = context.setup().id();
-                tracing::error!(component_id = id, error, "invalid arguments; keeping the last valid ones");
-                context.health().update_failed(format!("keeping the last valid arguments: {error}"));
+                tracing::error!(
+                    component_id = id,
+                    error = error.message,
+                    "invalid arguments; keeping the last valid ones"
+                );
+                context.health().update_failed(error.clone().context("keeping the last valid arguments"));
                 self.update_error = Some(error);
             }
         }
@@ -144,7 +148,7 @@ impl<R: Remote> RemoteComponent<R> {
                 match &self.update_error {
                     None => context.health().healthy(format!("retrieved {}", R::VALUE_DESCRIPTION)),
                     Some(error) => {
-                        context.health().unhealthy(format!("keeping the last valid arguments: {error}"))
+                        context.health().unhealthy(error.clone().context("keeping the last valid arguments"))
                     }
                 }
                 if self.failure.take().is_some() {

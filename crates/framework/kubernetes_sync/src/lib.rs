@@ -11,7 +11,7 @@ use std::future::{Future, pending};
 use std::sync::Arc;
 use std::time::Duration;
 
-use component::Permission;
+use component::{ClassifiedError, Permission};
 use kubernetes::object::Object;
 use kubernetes::{Access, ClientArguments, HostEnvironment, Selector};
 use self_metrics::Metrics;
@@ -39,7 +39,7 @@ pub trait Mirror: Sized + Send + Sync + 'static {
     ///
     /// # Errors
     /// Fails if the arguments are invalid. The message names the argument.
-    fn new(arguments: &Self::Arguments, metrics: &Metrics) -> Result<Self, String>;
+    fn new(arguments: &Self::Arguments, metrics: &Metrics) -> Result<Self, ClassifiedError>;
 
     /// Returns the selection of objects to sync.
     fn source(arguments: &Self::Arguments) -> Source<'_>;

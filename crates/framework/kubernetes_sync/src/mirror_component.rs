@@ -59,7 +59,7 @@ impl<M: Mirror> Component for MirrorComponent<M> {
         let metrics = setup.metrics().clone();
         let cluster = setup.services().get::<Cluster>();
         let component = Self {
-            mirror: M::new(&arguments, &metrics).map_err(BuildError::new)?,
+            mirror: M::new(&arguments, &metrics)?,
             leadership: Leadership::new(cluster.as_deref(), setup.id()),
             arguments,
             metrics,

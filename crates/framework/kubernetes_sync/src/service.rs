@@ -78,7 +78,7 @@ impl Service {
         tenant: &str,
         metrics: &Metrics,
         metric: &str,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, ClassifiedError> {
         // Redirects must keep the body. Otherwise a change that became a GET would appear to succeed.
         let options =
             ClientOptions { timeout: Some(REQUEST_TIMEOUT), keeps_body: true, ..ClientOptions::default() };
@@ -86,7 +86,7 @@ impl Service {
         let duration = metrics.histograms(metric, help, &["operation", "status_code"], &BUCKETS);
         let tenant = (!tenant.is_empty()).then(|| HeaderValue::from_str(tenant)).transpose();
         Ok(Self {
-            client: Client::new(client, options).map_err(|error| error.to_string())?,
+            client: Client::new(client, options).map_err(net::classified)?,
             address: address(address_text)?,
             tenant: tenant.map_err(|_| "tenant_id is not a valid header value".to_owned())?,
             duration: duration.map_err(|error| error.to_string())?,
@@ -184,7 +184,7 @@ impl Service {
         let request = request.body(Full::new(body)).map_err(|error| error.to_string())?;
         let response = self.client.send(request).await.map_err(net::classified)?;
         let status = response.status();
-        let body = read_body(response, MAX_RESPONSE_BYTES).await.map_err(|error| error.to_string())?;
+        let body = read_body(response, MAX_RESPONSE_BYTES).await.map_err(net::classified)?;
         Ok((status, body))
     }
 }

@@ -130,7 +130,7 @@ impl Poster {
             ..ClientOptions::default()
         };
         let client = Client::with_cloud_auth(config.http_client, config.cloud_auth, options)
-            .map_err(BuildError::new)?;
+            .map_err(net::classified)?;
         let url = config.url.to_uri().map_err(|error| BuildError::new(format!("url: {error}")))?;
         let mut headers = config.headers;
         for name in TRANSPORT_HEADERS.iter().chain(config.reserved_headers) {

@@ -27,8 +27,8 @@ impl HttpList {
     ///
     /// # Errors
     /// Returns an error if the client configuration is invalid.
-    pub fn new(url: HttpUrl, interval: Duration, client: &HttpClientConfig) -> Result<Self, String> {
-        let client = Client::new(client, ClientOptions::default()).map_err(|error| error.to_string())?;
+    pub fn new(url: HttpUrl, interval: Duration, client: &HttpClientConfig) -> Result<Self, ClassifiedError> {
+        let client = Client::new(client, ClientOptions::default()).map_err(net::classified)?;
         Ok(Self { url, interval, client, previous: Mutex::default() })
     }
 
@@ -68,7 +68,7 @@ impl HttpList {
             parser.write(data).map_err(BodyError::Rejected)
         })
         .await
-        .map_err(|error| with_url(&error))?;
+        .map_err(|error| net::classified(error).context(&url))?;
         let document = parser.finish().map_err(|error| with_url(&error))?;
         let targets = document.targets().to_vec();
         *self.previous.lock() = Arc::new(document);

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use component::ClassifiedError;
 use net::jwt::Algorithm;
 use net::{Assertion, GrantOptions, JWT_BEARER, OAuth2Config, OptionalUrl};
 use serde_json::{Map, Value as Json};
@@ -148,11 +149,11 @@ impl Authenticate for OAuth2 {
     const NAME: &'static str = "otelcol.auth.oauth2";
     type Arguments = Arguments;
 
-    fn client(arguments: &Arguments) -> Result<Client, String> {
+    fn client(arguments: &Arguments) -> Result<Client, ClassifiedError> {
         let file = &arguments.client_id_file;
         let client_id = match file.is_empty() {
             true => arguments.client_id.clone(),
-            false => net::secret_from_file(file).map_err(|error| error.message)?.expose().to_owned(),
+            false => net::secret_from_file(file)?.expose().to_owned(),
         };
         let (_, secret, file) = arguments.secret();
         let (http, mut client) = arguments.tls.http_client(None, &BTreeMap::new())?;

@@ -52,8 +52,9 @@ impl MetadataClient {
             return Err(ErrorKind::of_status(response.status().as_u16())
                 .error(format!("{url}: status {}", response.status())));
         }
-        let body =
-            read_body(response, MAX_RESPONSE_BYTES).await.map_err(|error| format!("{url}: {error}"))?;
+        let body = read_body(response, MAX_RESPONSE_BYTES)
+            .await
+            .map_err(|error| net::classified(error).context(&url))?;
         Ok(String::from_utf8_lossy(&body).into_owned())
     }
 

@@ -108,7 +108,7 @@ pub(super) async fn eks(
     settings: &Platform,
 ) -> Result<DetectedAttributes, ClassifiedError> {
     let response = api.get(&["version"], &[], ACCEPT.1).await?;
-    let response = read_body(response, MAX_RESPONSE_BYTES).await.map_err(|error| error.to_string())?;
+    let response = read_body(response, MAX_RESPONSE_BYTES).await.map_err(net::classified)?;
     if !text(&json(&String::from_utf8_lossy(&response))?, "gitVersion").contains(EKS) {
         return Ok(DetectedAttributes::new());
     }

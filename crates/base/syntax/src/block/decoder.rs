@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use error_kind::ClassifiedError;
+
 use super::check::literal_error;
 use super::structure::{Structure, label_error, missing_field_error};
 use super::{Block, BlockEnum, Field, Presence, Schema, correction, pending, unset};
@@ -304,25 +306,27 @@ impl<'a> Decoder<'a> {
         }
     }
 
-    /// Records the result of a validation hook.
-    pub fn validated<T>(&mut self, value: T, result: Result<(), String>) -> Option<T> {
+    /// Records the result of a validation hook. A hook returns a `String`, or a [`ClassifiedError`] if its
+    /// error can have advice.
+    pub fn validated<T>(&mut self, value: T, result: Result<(), impl Into<ClassifiedError>>) -> Option<T> {
         match result {
             Ok(()) => Some(value),
-            Err(message) => {
-                let unset = unset::variables_mentioned_in(&message, self.body, self.scope);
-                match unset.is_empty() {
-                    true => {
-                        let error = Diagnostic::error(self.file, self.header, message);
-                        self.deferred_errors.push(correction::explain_rejection(
-                            error,
-                            self.schema,
-                            self.body,
-                        ));
-                    }
-                    false => self.deferred_errors.extend(unset),
-                }
+            Err(cause) => {
+                self.reject(cause.into());
                 None
             }
         }
+    }
+
+    /// Reports the error of a validation hook, or else the unset variables that explain it.
+    fn reject(&mut self, cause: ClassifiedError) {
+        let unset = unset::variables_mentioned_in(&cause.message, self.body, self.scope);
+        if !unset.is_empty() {
+            self.deferred_errors.extend(unset);
+            return;
+        }
+
+        let error = Diagnostic::caused_by(self.file, self.header, cause);
+        self.deferred_errors.push(correction::explain_rejection(error, self.schema, self.body));
     }
 }

@@ -95,7 +95,8 @@ impl TokenSource {
             round_robin_dns: false,
             ..options.clone()
         };
-        let client = Client::new(&http, options).map_err(|error| ConfigError::new("oauth2", error))?;
+        let client = Client::new(&http, options)
+            .map_err(|error| ConfigError { kind: error.kind, ..ConfigError::new("oauth2", &error) })?;
         Ok(Self {
             client,
             token_url: url.parsed().as_str().to_owned(),

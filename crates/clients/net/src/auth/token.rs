@@ -94,8 +94,9 @@ impl TokenResponse {
         let is_form = ["application/x-www-form-urlencoded", "text/plain"]
             .iter()
             .any(|form_type| media_type.eq_ignore_ascii_case(form_type));
-        let body =
-            read_body(response, MAX_RESPONSE_SIZE).await.map_err(|error| credentials_error(prefix, error))?;
+        let body = read_body(response, MAX_RESPONSE_SIZE)
+            .await
+            .map_err(|error| credentials_error(prefix, &error).with_kind(error.kind()))?;
         Ok(Self { prefix, status, is_form, body })
     }
 

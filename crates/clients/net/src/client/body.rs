@@ -4,6 +4,7 @@
 use std::error::Error as StdError;
 
 use bytes::Bytes;
+use error_kind::{ClassifiedError, ErrorKind};
 use http::header::CONTENT_LENGTH;
 use http::{HeaderMap, Response};
 use http_body::Body;
@@ -30,10 +31,34 @@ pub enum BodyError {
     Decode(#[from] DecodeError),
     /// The connection failed before the end of the body.
     #[error("failed to read the body: {0}")]
-    Interrupted(String),
+    Interrupted(ClassifiedError),
     /// The memory budget or the consumer rejected the data.
     #[error("{0}")]
     Rejected(String),
+}
+
+impl BodyError {
+    /// Creates the error for a connection that failed in the middle of a response body.
+    fn interrupted(error: &(dyn StdError + 'static)) -> Self {
+        let kind = match crate::classify(error) {
+            // The advice for these kinds assumes that the server sent no response, but the head has arrived.
+            ErrorKind::ConnectionClosed | ErrorKind::WrongProtocol | ErrorKind::NotTls => ErrorKind::Other,
+            kind => kind,
+        };
+
+        Self::Interrupted(kind.error(format_chain(error)))
+    }
+
+    /// Returns the kind of the cause.
+    #[must_use]
+    pub const fn kind(&self) -> ErrorKind {
+        match self {
+            Self::Interrupted(cause) => cause.kind,
+            Self::TooLarge { .. } | Self::Encoding(_) | Self::Decode(_) | Self::Rejected(_) => {
+                ErrorKind::Other
+            }
+        }
+    }
 }
 
 /// How far an encoded body may exceed the limit, to allow for headers, checksums and incompressible data.
@@ -113,7 +138,7 @@ where
     B::Error: StdError + 'static,
 {
     while let Some(frame) = body.frame().await {
-        if let Ok(data) = frame.map_err(|error| BodyError::Interrupted(format_chain(&error)))?.into_data() {
+        if let Ok(data) = frame.map_err(|error| BodyError::interrupted(&error))?.into_data() {
             return Ok(Some(data));
         }
     }
@@ -180,5 +205,27 @@ impl LimitedBuffer {
         }
         self.data.extend_from_slice(data);
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io;
+
+    use super::*;
+
+    #[test]
+    fn interrupted_body_keeps_the_kind_of_its_cause() {
+        let cause = io::Error::new(io::ErrorKind::HostUnreachable, "no route");
+        let error = crate::classified(BodyError::interrupted(&cause));
+
+        assert_eq!(error, ErrorKind::HostUnreachable.error("failed to read the body: no route"));
+    }
+
+    #[test]
+    fn interrupted_body_is_not_a_missing_response() {
+        let cause = ErrorKind::ConnectionClosed.error("connection reset");
+
+        assert_eq!(BodyError::interrupted(&cause).kind(), ErrorKind::Other);
     }
 }

@@ -72,7 +72,8 @@ impl Client {
                 if status.is_success() {
                     return Ok(BufferedResponse {
                         headers,
-                        body: body.map_err(|error| FetchError::Failed(format!("{url}: {error}").into()))?,
+                        body: body
+                            .map_err(|error| FetchError::Failed(crate::classified(error).context(&url)))?,
                     });
                 }
                 let body_excerpt = excerpt(&body.unwrap_or_default());

@@ -76,9 +76,8 @@ impl UrlPoller {
     ///
     /// # Errors
     /// Fails if the client arguments are unusable.
-    pub fn new(config: UrlPollerConfig) -> Result<Self, String> {
-        let client =
-            Client::new(&config.client, ClientOptions::default()).map_err(|error| error.to_string())?;
+    pub fn new(config: UrlPollerConfig) -> Result<Self, ClassifiedError> {
+        let client = Client::new(&config.client, ClientOptions::default()).map_err(crate::classified)?;
         Ok(Self { config, client, etag: None })
     }
 
@@ -125,7 +124,9 @@ impl UrlPoller {
             }
         }
         let etag = response.headers().get(header::ETAG).cloned();
-        let content = read_body(response, MAX_RESPONSE_SIZE).await.map_err(|error| with_url(&error))?;
+        let content = read_body(response, MAX_RESPONSE_SIZE)
+            .await
+            .map_err(|error| crate::classified(error).context(url))?;
         self.etag = etag;
         Ok(Some(content))
     }

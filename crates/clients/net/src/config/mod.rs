@@ -8,6 +8,7 @@ mod tls;
 
 use std::collections::BTreeMap;
 
+use error_kind::ClassifiedError;
 use syntax::{Block, Secret};
 
 pub use cloud::{
@@ -97,11 +98,19 @@ impl HttpClientConfig {
     ///
     /// # Errors
     /// The message names the unusable argument.
-    pub fn check_tls(&self) -> Result<(), String> {
+    pub fn validate_tls(&self) -> Result<(), ClassifiedError> {
         if let Some(oauth2) = &self.oauth2 {
-            oauth2.tls_config.check_for_client().map_err(|error| format!("oauth2: {error}"))?;
+            oauth2.tls_config.check_for_client().map_err(|error| error.context("oauth2"))?;
         }
         self.tls_config.check_for_client()
+    }
+
+    /// Like [`HttpClientConfig::validate_tls`], for a caller that returns only a message.
+    ///
+    /// # Errors
+    /// The message names the unusable argument.
+    pub fn check_tls(&self) -> Result<(), String> {
+        self.validate_tls().map_err(|error| error.message)
     }
 
     /// Whether an authentication method is configured.

@@ -1,5 +1,6 @@
 //! The `tls_config` block.
 
+use error_kind::ClassifiedError;
 use syntax::{Block, Secret};
 
 use crate::tls::{Alpn, TlsSource};
@@ -77,10 +78,10 @@ impl TlsConfig {
     ///
     /// # Errors
     /// The message names the unusable argument.
-    pub fn check_for_client(&self) -> Result<(), String> {
+    pub fn check_for_client(&self) -> Result<(), ClassifiedError> {
         // Whether this system has root certificates does not affect the validity of the arguments.
         let insecure_skip_verify = self.insecure_skip_verify || self.ca_pem.is_empty();
         let config = Self { insecure_skip_verify, ..self.clone() };
-        TlsSource::new(&config, Alpn::Http1).map(drop).map_err(|error| error.to_string())
+        TlsSource::new(&config, Alpn::Http1).map(drop).map_err(crate::classified)
     }
 }

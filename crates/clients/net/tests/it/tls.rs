@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use crate::support::{CertAndKey, Server, TestCa, client, config, fetch, ok, quoted};
 use http::Version;
-use net::{Client, ClientOptions, Step};
+use net::{ClassifiedError, Client, ClientOptions, ErrorKind, HttpClientConfig, Step};
 use tokio::io::copy_bidirectional;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
@@ -388,4 +388,34 @@ async fn client_and_server_enforce_their_tls_policies() {
         let client = Client::new(&config, ClientOptions::default()).unwrap();
         assert_eq!(fetch(&client, &server.url("/")).await.is_ok(), succeeds, "{extra} {tls_policy:?}");
     }
+}
+
+#[test]
+fn invalid_inline_certificate_keeps_its_kind_through_validation() {
+    #[derive(syntax::Block, Clone, Debug, PartialEq)]
+    #[syntax(validate = "Arguments::validate")]
+    struct Arguments {
+        #[syntax(squash)]
+        client: HttpClientConfig,
+    }
+
+    impl Arguments {
+        fn validate(&self) -> Result<(), ClassifiedError> {
+            self.client.validate_tls()
+        }
+    }
+
+    let source = "tls_config {\n ca_pem = \"nonsense\"\n}";
+    let diagnostics = syntax::decode_str::<Arguments>(source, &syntax::Scope::new()).unwrap_err();
+
+    assert_eq!(diagnostics.error_kind(), ErrorKind::Certificate);
+}
+
+#[test]
+fn invalid_inline_certificate_of_the_token_server_keeps_its_kind() {
+    let source = "oauth2 {\n client_id = \"a\"\n client_secret = \"b\"\n token_url = \"https://127.0.0.1:1\"\n \
+                  tls_config {\n ca_pem = \"nonsense\"\n}\n}";
+    let error = Client::new(&config(source), ClientOptions::default()).unwrap_err();
+
+    assert_eq!(error.kind, ErrorKind::Certificate);
 }

@@ -57,7 +57,7 @@ pub trait Discovery: Sized + Send + 'static {
     ///
     /// # Errors
     /// Fails if the arguments are unusable. The message names the argument.
-    fn new(arguments: Self::Arguments) -> Result<Self, String>;
+    fn new(arguments: Self::Arguments) -> Result<Self, ClassifiedError>;
 
     /// Returns the refresh interval.
     fn interval(&self) -> Duration;
@@ -154,6 +154,8 @@ pub struct DiscoveryComponent<D: Discovery> {
     is_current: bool,
     /// The exported targets, with which the next list shares its unchanged chunks.
     exported: LabelsList,
+    /// The kind of the error in `DebugInfo::arguments_error`.
+    arguments_error_kind: ErrorKind,
 }
 
 /// The status of the discovery.
@@ -182,7 +184,7 @@ impl<D: Discovery> Component for DiscoveryComponent<D> {
     }
 
     fn build(arguments: D::Arguments, setup: &Setup) -> Result<(Self, Exports), BuildError> {
-        let discovery = D::new(arguments).map_err(BuildError::new)?;
+        let discovery = D::new(arguments)?;
         let metrics = D::metrics(setup.registry()).map_err(BuildError::new)?;
         let mechanism = D::NAME.trim_start_matches("discovery.");
         let refreshes = RefreshMetrics::new(setup.registry(), mechanism).map_err(BuildError::new)?;
@@ -194,6 +196,7 @@ impl<D: Discovery> Component for DiscoveryComponent<D> {
                 warning: String::new(),
                 is_current: false,
                 exported: LabelsList::default(),
+                arguments_error_kind: ErrorKind::Other,
             },
             Exports::default(),
         ))
@@ -255,6 +258,9 @@ impl<D: Discovery> DiscoveryComponent<D> {
             }
         }
         info.last_error = error;
+
+        // Rejected arguments take precedence over a failed refresh.
+        let error_kind = if info.arguments_error.is_empty() { error_kind } else { self.arguments_error_kind };
         report_health(info, error_kind, &warning, self.is_current, context);
         if !warning.is_empty() && warning != self.warning {
             tracing::warn!(component_id = context.setup().id(), warning = %warning, "target discovery is degraded");
@@ -278,11 +284,12 @@ impl<D: Discovery> DiscoveryComponent<D> {
             Err(error) => {
                 tracing::error!(
                     component_id = context.setup().id(),
-                    error,
+                    error = error.message,
                     "invalid arguments; keeping the last valid ones"
                 );
-                context.health().update_failed(format!("keeping the last valid arguments: {error}"));
-                info.arguments_error = error;
+                context.health().update_failed(error.clone().context("keeping the last valid arguments"));
+                self.arguments_error_kind = error.kind;
+                info.arguments_error = error.message;
             }
         }
     }
@@ -296,7 +303,8 @@ fn report_health<D: Discovery>(
     context: &Context<DiscoveryComponent<D>>,
 ) {
     if !info.arguments_error.is_empty() {
-        context.health().unhealthy(format!("keeping the last valid arguments: {}", info.arguments_error));
+        let error = error_kind.error(&info.arguments_error);
+        context.health().unhealthy(error.context("keeping the last valid arguments"));
     } else if !info.last_error.is_empty() {
         let error = error_kind.error(&info.last_error);
         context.health().unhealthy(error.context(describe_stale_targets(info, is_current)));

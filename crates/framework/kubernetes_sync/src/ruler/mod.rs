@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use component::ClassifiedError;
 use futures_util::stream::{self, StreamExt as _};
 use http::Method;
 use self_metrics::Metrics;
@@ -93,7 +94,7 @@ impl<R: Ruler> Mirror for Rules<R> {
     type Arguments = R::Arguments;
     type Debug = DebugInfo;
 
-    fn new(arguments: &R::Arguments, metrics: &Metrics) -> Result<Self, String> {
+    fn new(arguments: &R::Arguments, metrics: &Metrics) -> Result<Self, ClassifiedError> {
         let Common { address, http_client, tenant_id, .. } = R::settings(arguments).common;
         let service = Service::new(address, http_client, tenant_id, metrics, R::DURATION_METRIC)?;
         Ok(Self { service, ruler: PhantomData })
