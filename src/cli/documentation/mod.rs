@@ -1,4 +1,4 @@
-//! Checks the configurations and command lines in README.md and docs/.
+//! Checks the configurations, command lines and component counts in README.md and docs/.
 
 mod markdown;
 mod shell;
@@ -9,6 +9,7 @@ use std::process::ExitCode;
 use clap::error::ErrorKind;
 
 use super::{Cli, Command};
+use crate::registry;
 use markdown::{CodeBlock, Page};
 
 /// Components that an excerpt may refer to without defining them: the name, the label and the body.
@@ -162,6 +163,19 @@ fn documented_command_lines_parse() {
     }
     assert!(failures.is_empty(), "{}", failures.join("\n"));
     assert!(checked >= 100, "found only {checked} command lines");
+}
+
+#[test]
+fn readme_counts_missing_components_and_those_without_effect() {
+    let readme = markdown::pages().into_iter().find(|page| page.path == "README.md").unwrap();
+
+    // The reference builds the two lists that the README links to from the same sources.
+    let missing = runtime::UNIMPLEMENTED_COMPONENTS.len();
+    let without_effect = registry::all().iter().filter(|component| component.alternative.is_some()).count();
+
+    for claim in [format!("[{missing} are missing]"), format!("[{without_effect} load but have no effect]")] {
+        assert!(readme.prose.contains(&claim), "README.md does not contain `{claim}`");
+    }
 }
 
 #[test]

@@ -260,9 +260,14 @@ impl TestPipeline {
         std::fs::read_to_string(self.dir.path().join("log")).unwrap()
     }
 
+    /// Returns the storage directory of the `prometheus.remote_write` component.
+    pub fn writer_dir(&self) -> PathBuf {
+        self.dir.path().join("data/prometheus.remote_write.probe")
+    }
+
     /// Returns the queue directory of the only endpoint.
     pub fn queue_dir(&self) -> PathBuf {
-        let queues = self.dir.path().join("data/prometheus.remote_write.probe/queue");
+        let queues = self.writer_dir().join("queue");
         let mut dirs = std::fs::read_dir(&queues).unwrap().map(|entry| entry.unwrap().path());
         dirs.next().expect("the endpoint has a queue directory")
     }
