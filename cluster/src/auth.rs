@@ -179,11 +179,9 @@ impl Key {
     /// transcript contains both nonces, so frames from another stream or the other direction fail
     /// verification.
     pub(crate) fn frame_macs(&self, transcript: &Tag) -> (FrameMac, FrameMac) {
-        let frame_mac = |label| FrameMac::new(&self.derive(label, &[transcript]));
-        (
-            frame_mac("collector cluster frames of the opener"),
-            frame_mac("collector cluster frames of the accepter"),
-        )
+        let opener = self.derive("collector cluster frames of the opener", &[transcript]);
+        let accepter = self.derive("collector cluster frames of the accepter", &[transcript]);
+        (FrameMac::new(&opener), FrameMac::new(&accepter))
     }
 }
 

@@ -50,14 +50,14 @@ impl Clock {
     fn new(virtual_start: Option<Duration>) -> Self {
         let wall = virtual_start.unwrap_or_else(wall);
         let steady = Mutex::new(SteadyClock::new(Duration::ZERO, wall));
-        let (stepped_ms, has_jumped_back) = Default::default();
+
         Self {
             shared: Arc::new(Shared {
                 origin: Instant::now(),
                 virtual_start,
-                stepped_ms,
+                stepped_ms: AtomicI64::new(0),
                 steady,
-                has_jumped_back,
+                has_jumped_back: AtomicBool::new(false),
             }),
         }
     }

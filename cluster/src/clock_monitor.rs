@@ -48,11 +48,14 @@ impl ClockMonitor {
     fn poll(&mut self) {
         let (now, reading) = self.clock.read();
         self.offset.set(reading.offset_ms as f64 / 1000.0);
+
+        // The wall time at which the monotonic clock started changes only if the wall clock steps.
         let origin_ms = now.wall_ms.cast_signed() + reading.offset_ms - now.mono_ms.cast_signed();
         let step_ms = self.origin_ms.replace(origin_ms).map_or(0, |previous| origin_ms - previous);
         if step_ms.unsigned_abs() <= REPORTED_OFFSET_MS {
             return;
         }
+
         let counter = if step_ms > 0 { &self.forward } else { &self.backward };
         counter.inc();
         tracing::warn!(

@@ -10,7 +10,7 @@ use std::{
 use hashring::HashRing;
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::Name;
+use crate::{ClaimKey, Name};
 
 /// Tokens per node, the same as in Alloy. With ten nodes, the ratio of maximum to mean load is about 1.1.
 pub const TOKENS: u32 = 512;
@@ -76,9 +76,7 @@ impl Ring {
 
         nodes.sort_unstable();
         nodes.dedup();
-        let new_index =
-            |name: &Name| nodes.binary_search(name).ok().and_then(|index| u32::try_from(index).ok());
-        let new_indices: Vec<Option<u32>> = self.nodes.iter().map(new_index).collect();
+        let new_indices: Vec<Option<u32>> = self.nodes.iter().map(|name| index_of(&nodes, name)).collect();
 
         // Rebuild if a hash collision removed a token, or if no node remains.
         let has_lost_tokens = sorted.len() != self.nodes.len() * tokens_per_node as usize;
@@ -136,7 +134,7 @@ impl Ring {
     /// All nodes in `key`'s order of preference, `owner` first.
     pub(crate) fn preference(&self, owner: usize, key: u64) -> Vec<usize> {
         let mut others: Vec<usize> = (0..self.nodes.len()).filter(|index| *index != owner).collect();
-        others.sort_unstable_by_key(|index| (fallback_rank(self.hashes[*index], key), *index));
+        others.sort_unstable_by_key(|index| (fallback_rank(self.hashes[*index], ClaimKey(key)), *index));
         std::iter::once(owner).chain(others).collect()
     }
 
@@ -152,8 +150,14 @@ impl Ring {
         }
         (0..self.nodes.len())
             .filter(|index| *index != owner && accepts(*index))
-            .min_by_key(|index| (fallback_rank(self.hashes[*index], key), *index))
+            .min_by_key(|index| (fallback_rank(self.hashes[*index], ClaimKey(key)), *index))
     }
+}
+
+/// Returns the position of `name` in the sorted `nodes`.
+fn index_of(nodes: &[Name], name: &Name) -> Option<u32> {
+    let index = nodes.binary_search(name).ok()?;
+    u32::try_from(index).ok()
 }
 
 /// Builds the tokens of sorted nodes. On a hash collision only the first name's token is kept, because the
@@ -178,7 +182,7 @@ fn token_hash(name: &str, index: u32) -> u64 {
 }
 
 /// A node's rank for a key among the fallbacks; lower is preferred (rendezvous hashing).
-fn fallback_rank(node_hash: u64, key: u64) -> u64 {
+fn fallback_rank(node_hash: u64, ClaimKey(key): ClaimKey) -> u64 {
     let mut bytes = [0; 16];
     bytes[..8].copy_from_slice(&node_hash.to_le_bytes());
     bytes[8..].copy_from_slice(&key.to_le_bytes());

@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use xxhash_rust::xxh3::Xxh3;
 
+use crate::ClaimKey;
+
 /// Slots start at multiples of a hundredth of their interval, capped at this many milliseconds. Scraping
 /// several targets in a row costs a third less than waking up for each, and nothing depends on the exact
 /// hashed offset.
@@ -14,12 +16,12 @@ const MAX_STEP_MS: u64 = 100;
 /// Offset in milliseconds of a key's slots within its interval: the same on every node, version and
 /// architecture.
 #[must_use]
-pub fn phase(cluster: &str, key: u64, interval_ms: u64) -> u64 {
+pub fn phase(cluster: &str, key: ClaimKey, interval_ms: u64) -> u64 {
     let mut hash = Xxh3::new();
     hash.update(cluster.as_bytes());
     // A separator that never occurs in UTF-8, so that name and key are unambiguous.
     hash.update(&[0xff]);
-    hash.update(&key.to_le_bytes());
+    hash.update(&key.0.to_le_bytes());
     let phase = hash.digest() % interval_ms.max(1);
     phase - phase % (interval_ms / 100).clamp(1, MAX_STEP_MS)
 }
@@ -77,7 +79,7 @@ pub struct SlotClock {
 impl SlotClock {
     /// Creates the slots of `key`. An interval of 0 is treated as 1 ms.
     #[must_use]
-    pub fn new(cluster: &str, key: u64, interval_ms: u64) -> Self {
+    pub fn new(cluster: &str, key: ClaimKey, interval_ms: u64) -> Self {
         Self { phase_ms: phase(cluster, key, interval_ms), interval_ms: interval_ms.max(1) }
     }
 
@@ -207,16 +209,17 @@ mod tests {
     #[test]
     fn phases_are_stable_across_versions() {
         // Computed with an independent xxh3 implementation. All versions and architectures must agree.
-        assert_eq!(phase("prod", 1, 15_000), 11_100);
-        assert_eq!(phase("prod", u64::MAX, 60_000), 13_200);
-        assert_eq!(phase("", 1, 15_000), 5_600);
-        assert_eq!(phase("prod", 1, 15), 3, "the step is 1 ms for intervals below 100 ms");
-        assert_eq!(phase("prod", 1, 0), 0, "an interval of 0 counts as 1 ms");
+        assert_eq!(phase("prod", ClaimKey(1), 15_000), 11_100);
+        assert_eq!(phase("prod", ClaimKey(u64::MAX), 60_000), 13_200);
+        assert_eq!(phase("", ClaimKey(1), 15_000), 5_600);
+        assert_eq!(phase("prod", ClaimKey(1), 15), 3, "the step is 1 ms for intervals below 100 ms");
+        assert_eq!(phase("prod", ClaimKey(1), 0), 0, "an interval of 0 counts as 1 ms");
     }
 
     #[test]
     fn phase_depends_on_cluster_and_key() {
-        let phases = |cluster: &str| (0..64).map(|key| phase(cluster, key, 60_000)).collect::<Vec<_>>();
+        let phases =
+            |cluster: &str| (0..64).map(|key| phase(cluster, ClaimKey(key), 60_000)).collect::<Vec<_>>();
         assert_ne!(phases("a"), phases("b"));
         let mut spread = phases("a");
         spread.sort_unstable();
@@ -227,7 +230,7 @@ mod tests {
     proptest! {
         #[test]
         fn slot_spans_from_its_instant_to_the_next(key: u64, interval in 1..10_000_000_u64, now in 10_000_000..4_000_000_000_000_u64) {
-            let clock = SlotClock::new("prod", key, interval);
+            let clock = SlotClock::new("prod", ClaimKey(key), interval);
             let slot = clock.slot_at(now);
             prop_assert!(clock.instant(slot) <= now && now < clock.instant(slot + 1));
             prop_assert_eq!(clock.slot_at(clock.instant(slot)), slot);
@@ -261,7 +264,7 @@ mod tests {
     #[test]
     fn next_slot_before_first_instant_is_zero() {
         let clock = (0..)
-            .map(|key| SlotClock::new("prod", key, 60_000))
+            .map(|key| SlotClock::new("prod", ClaimKey(key), 60_000))
             .find(|clock| clock.instant(SlotNumber::FIRST) > 0)
             .unwrap();
         assert_eq!(clock.next_after(0), SlotNumber::FIRST);
@@ -336,7 +339,7 @@ mod tests {
 
     #[test]
     fn following_slot_goes_back_only_after_clock_jump() {
-        let slots = SlotClock::new("prod", 1, 15_000);
+        let slots = SlotClock::new("prod", ClaimKey(1), 15_000);
         assert_eq!(
             slots.following(SlotNumber(1_000), slots.instant(SlotNumber(1_000)) - 5),
             SlotNumber(1_001)

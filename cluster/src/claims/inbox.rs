@@ -58,9 +58,11 @@ impl Inbox {
             }
             return;
         }
+
         state.enqueue(stop.key);
         state.stops.insert(stop.key, stop);
         drop(state);
+
         self.wake.notify_one();
     }
 

@@ -121,6 +121,7 @@ impl Lease {
         if !is_allowed(&state) && self.shared.node.clock.has_jumped_back() {
             state.rewind(self.shared.node.clock.now().wall_ms);
         }
+
         // Check under the lock, so that a loop that is suspended between the checks cannot pass.
         let allowed = state.open && is_allowed(&state) && !self.shared.node.is_expired();
         if allowed {

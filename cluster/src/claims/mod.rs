@@ -22,6 +22,7 @@ pub use lease::Lease;
 pub(crate) use lease::NodeLease;
 
 use crate::{
+    ClaimKey,
     clock::Clock,
     ownership::{KeySet, KeySpec, Name, StartReason},
     slots::SlotClock,
@@ -59,10 +60,10 @@ pub(crate) enum Request {
 pub(crate) type NodeSender = Arc<dyn Fn(Request) -> bool + Send + Sync>;
 
 /// Returns the weight (work per minute) of each held key of a domain, omitting unmeasured keys.
-type Weigher = Arc<dyn Fn() -> Vec<(u64, u64)> + Send + Sync>;
+type Weigher = Arc<dyn Fn() -> Vec<(ClaimKey, u64)> + Send + Sync>;
 
 /// Returns the zone of each held key of a domain, where known.
-type Locator = Arc<dyn Fn() -> Vec<(u64, Name)> + Send + Sync>;
+type Locator = Arc<dyn Fn() -> Vec<(ClaimKey, Name)> + Send + Sync>;
 
 /// The state shared between a domain's component and the node.
 #[derive(Default)]
@@ -87,13 +88,13 @@ impl DomainChannel {
     }
 
     /// Returns the weights that the component reports for its held keys.
-    pub(crate) fn weights(&self) -> HashMap<u64, u64> {
+    pub(crate) fn weights(&self) -> HashMap<ClaimKey, u64> {
         let weigher = self.weigher.lock().clone();
         weigher.into_iter().flat_map(|weigher| weigher()).collect()
     }
 
     /// Returns the zones that the component reports for its held keys.
-    pub(crate) fn zones(&self) -> HashMap<u64, Name> {
+    pub(crate) fn zones(&self) -> HashMap<ClaimKey, Name> {
         let locator = self.locator.lock().clone();
         locator.into_iter().flat_map(|locator| locator()).collect()
     }
@@ -197,13 +198,13 @@ impl Claims {
     /// the same in all domains and on all nodes (samples, for scrapes), and omits unmeasured keys. It is
     /// called every few seconds on a blocking thread. Without a weigher, keys have no weight and only the
     /// ring places them.
-    pub fn set_weigher(&self, weigher: impl Fn() -> Vec<(u64, u64)> + Send + Sync + 'static) {
+    pub fn set_weigher(&self, weigher: impl Fn() -> Vec<(ClaimKey, u64)> + Send + Sync + 'static) {
         *self.channel.weigher.lock() = Some(Arc::new(weigher));
     }
 
     /// Enables moving weighed keys to nodes in their own zone, as long as loads stay balanced. `locator`
     /// returns the zone of each held key. It is called like the weigher, but only if nodes have zones.
-    pub fn set_locator(&self, locator: impl Fn() -> Vec<(u64, Name)> + Send + Sync + 'static) {
+    pub fn set_locator(&self, locator: impl Fn() -> Vec<(ClaimKey, Name)> + Send + Sync + 'static) {
         *self.channel.locator.lock() = Some(Arc::new(locator));
     }
 
@@ -222,7 +223,7 @@ impl Claims {
     /// The slots of a key.
     #[must_use]
     pub fn slots(&self, spec: KeySpec) -> SlotClock {
-        SlotClock::new(&self.cluster, spec.key, spec.interval_ms)
+        SlotClock::new(&self.cluster, ClaimKey(spec.key), spec.interval_ms)
     }
 }
 
@@ -253,11 +254,11 @@ impl Standalone {
         }
 
         for spec in keys.specs() {
-            self.start_key(spec.key, spec.interval_ms.max(1));
+            self.start_key(ClaimKey(spec.key), spec.interval_ms.max(1));
         }
     }
 
-    fn start_key(&mut self, key: u64, interval_ms: u64) {
+    fn start_key(&mut self, ClaimKey(key): ClaimKey, interval_ms: u64) {
         let reason = match self.held.get(&key) {
             Some(held) if held.interval_ms == interval_ms => return,
             Some(held) => {
@@ -267,7 +268,8 @@ impl Standalone {
             None => StartReason::Free { left: None },
         };
 
-        let first_slot = SlotClock::new(&self.cluster, key, interval_ms).next_after(self.clock.now().wall_ms);
+        let first_slot =
+            SlotClock::new(&self.cluster, ClaimKey(key), interval_ms).next_after(self.clock.now().wall_ms);
         let lease = Lease::new(self.node_lease.clone(), first_slot, interval_ms);
         self.held.insert(key, HeldKey { interval_ms, lease: lease.clone() });
         self.channel.inbox.start(StartEvent { key, first_slot, lease, reason, state: None, gap: None });

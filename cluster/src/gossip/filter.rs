@@ -160,10 +160,13 @@ impl Filter {
 
 /// Returns whether the digest has capacity for the unknown processes in a message.
 fn fits(states: &BTreeMap<ChitchatId, NodeState>, processes: &[Identity]) -> bool {
-    let id = |process: &Identity| ChitchatId::new(process.name.clone(), process.generation, process.addr);
-    let unknown = processes.iter().filter(|process| !states.contains_key(&id(process)));
+    let unknown = processes.iter().filter(|process| !states.contains_key(&chitchat_id(process)));
     let known = states.keys().map(|id| &*id.node_id);
     has_capacity(digest_bytes(known.chain(unknown.map(|process| &*process.name))), "")
+}
+
+fn chitchat_id(process: &Identity) -> ChitchatId {
+    ChitchatId::new(process.name.clone(), process.generation, process.addr)
 }
 
 fn value_bytes(states: &BTreeMap<ChitchatId, NodeState>) -> usize {

@@ -52,8 +52,8 @@ impl Backlogs {
     pub fn may_include(&self, queue: QueueId, local: &[QueueId]) -> bool {
         let Self::Listed(queues) = self else { return true };
 
-        let is_renamed = |listed: &QueueId| listed.is_sibling_of(queue) && !local.contains(listed);
-        queues.contains(&queue) || queues.iter().any(is_renamed)
+        queues.contains(&queue)
+            || queues.iter().any(|listed| listed.is_sibling_of(queue) && !local.contains(listed))
     }
 
     /// Parses the form that [`fmt::Display`] writes.

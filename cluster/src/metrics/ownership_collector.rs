@@ -130,7 +130,6 @@ impl OwnershipCollector {
     }
 
     fn histograms(&self, counters: &Counters) -> [proto::MetricFamily; 2] {
-        let seconds = |ms: u64| ms as f64 / 1000.0;
         let latency = LATENCY_BOUNDS_MS.iter().map(|bound| seconds(*bound));
         let gap = GAP_BOUNDS.iter().map(|bound| *bound as f64);
         [
@@ -143,6 +142,10 @@ impl OwnershipCollector {
             self.histogram(GAP, gap, &counters.handover_gap, counters.handover_gap_sum as f64),
         ]
     }
+}
+
+fn seconds(ms: u64) -> f64 {
+    ms as f64 / 1000.0
 }
 
 impl Collector for OwnershipCollector {

@@ -381,8 +381,8 @@ impl Cluster {
     /// # Errors
     /// See [`ForecastError`].
     pub async fn forecast(&self, add: &[String], remove: &[String]) -> Result<Forecast, ForecastError> {
-        let names = |list: &[String]| list.iter().map(|name| Name::from(name.as_str())).collect();
-        io::predict(&self.shared.node.requests, &self.shared.node.commands, names(add), names(remove)).await
+        io::predict(&self.shared.node.requests, &self.shared.node.commands, to_names(add), to_names(remove))
+            .await
     }
 
     /// Returns what currently keeps this node from working in its cluster, if anything: the last join
@@ -493,4 +493,8 @@ impl Cluster {
             tracing::debug!("ignoring a command because the cluster node has stopped");
         }
     }
+}
+
+fn to_names(list: &[String]) -> Vec<Name> {
+    list.iter().map(|name| Name::from(name.as_str())).collect()
 }

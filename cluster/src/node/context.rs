@@ -174,7 +174,9 @@ impl Context {
 
     /// Takes the signals, and drops the actions.
     pub(super) fn signals(&mut self) -> Vec<Signal> {
-        let signal = |effect| if let Effect::Signal(signal) = effect { Some(signal) } else { None };
-        self.effects.drain(..).filter_map(signal).collect()
+        self.effects
+            .drain(..)
+            .filter_map(|effect| if let Effect::Signal(signal) = effect { Some(signal) } else { None })
+            .collect()
     }
 }

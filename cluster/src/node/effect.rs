@@ -77,7 +77,9 @@ pub(super) enum StatusUpdate {
     Peers(Vec<Peer>),
     Member(Change),
     /// Whether this node has a quorum.
-    Quorum(bool),
+    Quorum {
+        has_quorum: bool,
+    },
 }
 
 /// A notification from one part to the others.

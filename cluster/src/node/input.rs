@@ -164,6 +164,7 @@ impl Inputs {
     pub(super) async fn next(&mut self) -> Vec<Input> {
         let mut batch = Vec::new();
         let mut events = Vec::new();
+
         tokio::select! {
             _ = self.events.recv_many(&mut events, EVENT_BATCH) => {
                 batch.extend(events.into_iter().map(Input::Stream));

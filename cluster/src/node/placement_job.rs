@@ -6,6 +6,7 @@ use std::{
 };
 
 use crate::{
+    ClaimKey,
     claims::DomainChannel,
     ownership::Name,
     placement::{Plan, PlannerState, Proposal, Report, Table, WeightedKey},
@@ -48,7 +49,7 @@ impl LoadSnapshot {
         let mut load: u64 = 0;
         for (channel, keys) in &self.domains {
             let weights = channel.weights();
-            for weight in keys.iter().filter_map(|key| weights.get(key)) {
+            for weight in keys.iter().filter_map(|key| weights.get(&ClaimKey(*key))) {
                 load = load.saturating_add(*weight);
             }
         }
@@ -72,20 +73,23 @@ impl PlacementSnapshot {
     /// 100,000 keys.
     pub(super) fn report(self, limit: usize) -> Report {
         let node_zones: HashSet<Name> = self.proposal.zones().into_values().collect();
-        let zones =
-            |channel: &DomainChannel| if node_zones.is_empty() { HashMap::new() } else { channel.zones() };
         let measurements: HashMap<Name, _> = self
             .channels
             .iter()
-            .map(|(domain, channel)| (domain.clone(), (channel.weights(), zones(channel))))
+            .map(|(domain, channel)| {
+                // The zones of keys matter only if nodes have zones.
+                let zones = if node_zones.is_empty() { HashMap::new() } else { channel.zones() };
+                (domain.clone(), (channel.weights(), zones))
+            })
             .collect();
+
         let mut keys = self.held;
         // The keys are ordered by domain.
         for domain_keys in keys.chunk_by_mut(|one, other| one.domain == other.domain) {
             let Some((weights, zones)) = measurements.get(&domain_keys[0].domain) else { continue };
             for key in domain_keys {
-                key.weight = weights.get(&key.key).copied();
-                key.zone = zones.get(&key.key).and_then(|zone| node_zones.get(zone)).cloned();
+                key.weight = weights.get(&ClaimKey(key.key)).copied();
+                key.zone = zones.get(&ClaimKey(key.key)).and_then(|zone| node_zones.get(zone)).cloned();
             }
         }
 

@@ -90,7 +90,7 @@ impl QuorumGuard {
             return;
         }
         self.version += 1;
-        cx.report_status(StatusUpdate::Quorum(has_quorum));
+        cx.report_status(StatusUpdate::Quorum { has_quorum });
         cx.signal(if has_quorum { Signal::QuorumRegained } else { Signal::QuorumLost });
     }
 
@@ -98,13 +98,16 @@ impl QuorumGuard {
         if !has_majority_policy(cx.me()) {
             return;
         }
+
         self.bootstrap_if_due(cx);
         let census = self.census(cx);
         self.quorum.maintain_electorate(cx.clock.mono_ms, &census);
         self.enforce(cx);
         self.check_lease(cx);
+
         let lost: Vec<_> = cx.members.lost().map(process).collect();
         self.agree_on_losses(cx, &lost);
+
         let known = cx.members.alive().chain(cx.members.lost()).filter(|record| has_majority_policy(record));
         let peers: Vec<Peer> = known.map(|record| peer(&record.identity)).collect();
         for (to, report) in self.quorum.report(cx.clock.mono_ms, &peers, &lost) {
@@ -143,7 +146,7 @@ impl QuorumGuard {
             self.was_mixed = false;
         } else {
             self.has_quorum = true;
-            cx.report_status(StatusUpdate::Quorum(true));
+            cx.report_status(StatusUpdate::Quorum { has_quorum: true });
             cx.signal(Signal::NodeLease(None));
         }
     }
@@ -187,11 +190,9 @@ impl QuorumGuard {
 
     fn census(&mut self, cx: &Context) -> Census {
         let now = cx.now;
-        let me = cx.me();
-        let nodes = || cx.members.alive().chain([me]).filter(|record| record.phase == Phase::Joined);
         let present: Nodes =
-            nodes().filter(|record| record.state == State::Participant).map(process).collect();
-        let leaving = nodes()
+            joined_nodes(cx).filter(|record| record.state == State::Participant).map(process).collect();
+        let leaving = joined_nodes(cx)
             .filter(|record| record.state == State::Terminating)
             .map(|record| record.identity.name.clone());
         let left = cx.members.left().map(|record| record.identity.name.clone());
@@ -288,6 +289,11 @@ impl QuorumGuard {
         metrics.quorum.set(i64::from(self.has_quorum));
         metrics.electors.set(self.quorum.state().map_or(0, |state| state.nodes.len() as i64));
     }
+}
+
+/// Returns the live nodes that have joined, including this one.
+fn joined_nodes(cx: &Context) -> impl Iterator<Item = &Record> {
+    cx.members.alive().chain([cx.me()]).filter(|record| record.phase == Phase::Joined)
 }
 
 fn has_majority_policy(record: &Record) -> bool {

@@ -60,7 +60,7 @@ impl Status {
             StatusUpdate::Problem(problem) => self.problem.store(problem.map(Arc::new)),
             StatusUpdate::Peers(peers) => self.peers.store(Arc::new(peers)),
             StatusUpdate::Member(change) => self.lost.record(&change, Instant::now()),
-            StatusUpdate::Quorum(quorum) => self.quorum.store(quorum, Ordering::Relaxed),
+            StatusUpdate::Quorum { has_quorum } => self.quorum.store(has_quorum, Ordering::Relaxed),
         }
     }
 

@@ -78,12 +78,11 @@ impl ViewPublisher {
 
 impl Parts<'_> {
     fn view(self, cx: &Context) -> View {
-        let alive = || cx.members.alive().chain([cx.me()]);
-        let zoned = alive().filter(|record| !record.zone.is_empty());
-        let stalled = alive().filter(|record| record.has_stalled);
+        let zoned = live_nodes(cx).filter(|record| !record.zone.is_empty());
+        let stalled = live_nodes(cx).filter(|record| record.has_stalled);
 
         View {
-            nodes: alive().chain(self.quorum.suspects(cx)).map(node).collect(),
+            nodes: live_nodes(cx).chain(self.quorum.suspects(cx)).map(node).collect(),
             zones: zoned.map(|record| (record.identity.name.clone(), record.zone.as_str().into())).collect(),
             synced: self.join.is_synced(cx) && self.quorum.may_work(),
             ready: cx.me().ready,
@@ -126,6 +125,11 @@ impl Parts<'_> {
             cx.members.alive().filter(|record| !self.peers.is_connected(record.identity.addr)).count();
         disconnected as i64 + i64::from(cx.members.stalled_recently(cx.now))
     }
+}
+
+/// Returns the live nodes, including this one.
+fn live_nodes(cx: &Context) -> impl Iterator<Item = &Record> {
+    cx.members.alive().chain([cx.me()])
 }
 
 fn node(record: &Record) -> Node {

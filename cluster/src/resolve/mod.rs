@@ -72,17 +72,25 @@ impl FromStr for JoinAddress {
 
     fn from_str(text: &str) -> Result<Self, JoinAddressError> {
         let text = text.trim();
-        let error = |problem| JoinAddressError { text: text.to_owned(), problem };
+        Self::parse(text).map_err(|problem| JoinAddressError { text: text.to_owned(), problem })
+    }
+}
+
+impl JoinAddress {
+    /// Parses a trimmed address. The error describes the problem.
+    fn parse(text: &str) -> Result<Self, &'static str> {
         let (lookup, rest) = prefix(text);
-        let (host, port) = host_and_port(rest).map_err(error)?;
+        let (host, port) = host_and_port(rest)?;
+
         if host.is_empty() {
-            return Err(error("the host is missing"));
+            return Err("the host is missing");
         }
         if host.contains(|character: char| {
             character.is_whitespace() || character.is_control() || character == '/'
         }) {
-            return Err(error("the host must not contain spaces or slashes"));
+            return Err("the host must not contain spaces or slashes");
         }
+
         Ok(Self { text: text.to_owned(), lookup, host: host.to_owned(), port })
     }
 }
@@ -163,13 +171,16 @@ pub struct ResolveError {
 }
 
 impl ResolveError {
-    pub(crate) fn dns(no_records: bool, cause: String) -> Self {
-        let remedy = if no_records {
-            "check the name; for a Kubernetes headless service set publishNotReadyAddresses so that starting pods are found"
-        } else {
-            "check the name servers in /etc/resolv.conf and that this host can reach them"
-        };
-        Self { no_records, cause, step: Step::Dns, kind: ErrorKind::Other, remedy: remedy.into() }
+    /// DNS responded that the name has no records.
+    pub(crate) fn no_records(cause: String) -> Self {
+        let remedy = "check the name; for a Kubernetes headless service set publishNotReadyAddresses so that starting pods are found";
+        Self { no_records: true, remedy: remedy.into(), ..Self::lookup_failed(cause) }
+    }
+
+    /// DNS gave no valid response, so peers may exist.
+    pub(crate) fn lookup_failed(cause: String) -> Self {
+        let remedy = "check the name servers in /etc/resolv.conf and that this host can reach them";
+        Self { no_records: false, cause, step: Step::Dns, kind: ErrorKind::Other, remedy: remedy.into() }
     }
 
     /// Converts a discovery error. `no_records` is never set, because peers may exist.
@@ -233,7 +244,7 @@ impl Resolver {
     pub async fn resolve(&self, address: &JoinAddress) -> Result<Vec<SocketAddr>, ResolveError> {
         let ips = timeout(LOOKUP_TIMEOUT, self.ips(address)).await.unwrap_or_else(|_| {
             let cause = format!("the DNS lookup timed out after {} s", LOOKUP_TIMEOUT.as_secs());
-            Err(ResolveError { kind: ErrorKind::Timeout, ..ResolveError::dns(false, cause) })
+            Err(ResolveError { kind: ErrorKind::Timeout, ..ResolveError::lookup_failed(cause) })
         });
         Ok(self.addrs(ips?.into_iter().map(|ip| (ip, address.port))))
     }
@@ -266,8 +277,12 @@ impl Resolver {
                 };
 
                 self.srv_records(host).await.map_err(|srv_error| {
-                    let no_records = ip_error.no_records && srv_error.no_records;
-                    ResolveError::dns(no_records, format!("{ip_error}; {srv_error}"))
+                    let cause = format!("{ip_error}; {srv_error}");
+                    if ip_error.no_records && srv_error.no_records {
+                        ResolveError::no_records(cause)
+                    } else {
+                        ResolveError::lookup_failed(cause)
+                    }
                 })
             }
         }
@@ -332,10 +347,13 @@ fn require_records<T>(
         Ok(_) => LookupError::NoRecords,
         Err(error) => error,
     };
-    Err(ResolveError::dns(
-        error == LookupError::NoRecords,
-        format!("{record_type} lookup of {name}: {error}"),
-    ))
+
+    let cause = format!("{record_type} lookup of {name}: {error}");
+    if error == LookupError::NoRecords {
+        Err(ResolveError::no_records(cause))
+    } else {
+        Err(ResolveError::lookup_failed(cause))
+    }
 }
 
 #[cfg(test)]

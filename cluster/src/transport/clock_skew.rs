@@ -65,12 +65,16 @@ impl Skews {
         if pong.len() < 2 * TIMESTAMP_BYTES {
             return;
         }
+
         let sent_ms = pong.get_u64();
         let theirs_ms = pong.get_u64();
         let now_ms = self.clock.now().wall_ms;
         let Some(trip_ms) = now_ms.checked_sub(sent_ms) else { return };
+
+        // The peer read its clock at an unknown point of the round trip, so assume the middle.
         let ours_ms = sent_ms + trip_ms / 2;
         let ahead_ms = i64::try_from(i128::from(theirs_ms) - i128::from(ours_ms)).unwrap_or(i64::MAX);
+
         let mut measured = self.measured.lock();
         let samples = measured.entry(peer.name.clone()).or_default();
         samples.truncate(MAX_SAMPLES - 1);

@@ -138,12 +138,14 @@ impl<'a> Reader<'a> {
         }
         let name = std::str::from_utf8(self.take(length)?).map_err(|_| InvalidGossip::InvalidName(length))?;
         let generation = u64::from_le_bytes(self.array()?);
+
         let ip = if self.byte()? == 4 {
             IpAddr::from(self.array::<4>()?)
         } else {
             IpAddr::from(self.array::<16>()?)
         };
         let port = u16::from_le_bytes(self.array()?);
+
         self.take(STATE_BYTES)?;
         Ok(Identity { name: name.into(), generation, addr: SocketAddr::new(ip, port) })
     }

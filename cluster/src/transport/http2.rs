@@ -89,17 +89,12 @@ async fn open<S>(addr: SocketAddr, stream: S, tls_error: Option<TlsErrorSlot>) -
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
-    let to_connect_error = |error: hyper::Error| match &tls_error {
-        Some(tls_error) => tls::error_after_handshake(tls_error),
-        None => ConnectError::WrongProtocol(format!("the port does not support HTTP/2: {error}")),
-    };
-
     let (mut sender, connection) = http2::Builder::new(TokioExecutor::new())
         .initial_stream_window_size(WINDOW)
         .initial_connection_window_size(WINDOW)
         .handshake(TokioIo::new(stream))
         .await
-        .map_err(to_connect_error)?;
+        .map_err(|error| to_connect_error(&error, tls_error.as_ref()))?;
     let connection = ConnectionGuard(tokio::spawn(connection).abort_handle());
 
     let (outgoing, body) = channel();
@@ -109,7 +104,8 @@ where
         .header(header::CONTENT_TYPE, CONTENT_TYPE)
         .body(body.boxed())
         .map_err(|error| ConnectError::WrongProtocol(error.to_string()))?;
-    let response = sender.send_request(request).await.map_err(to_connect_error)?;
+    let response =
+        sender.send_request(request).await.map_err(|error| to_connect_error(&error, tls_error.as_ref()))?;
 
     if let Err(error) = check_response(&response, tls_error.is_some()) {
         let may_be_alloy = matches!(error, ConnectError::WrongProtocol(_))
@@ -122,6 +118,14 @@ where
 
     let incoming = ResponseChunks { body: BodyDataStream::new(response.into_body()), connection };
     Ok(Pipe { outgoing, incoming: Box::pin(incoming) })
+}
+
+/// Converts an HTTP/2 failure. With TLS, the cause is the one in `tls_error`.
+fn to_connect_error(error: &hyper::Error, tls_error: Option<&TlsErrorSlot>) -> ConnectError {
+    match tls_error {
+        Some(tls_error) => tls::error_after_handshake(tls_error),
+        None => ConnectError::WrongProtocol(format!("the port does not support HTTP/2: {error}")),
+    }
 }
 
 fn check_response(response: &Response<Incoming>, is_tls: bool) -> Result<(), ConnectError> {
@@ -248,9 +252,11 @@ fn validate_request<B>(request: &Request<B>) -> Option<(StatusCode, &'static str
             "cluster streams require HTTP/2 end to end: check for an HTTP/1 proxy between the nodes",
         ));
     }
+
     if request.method() != Method::POST {
         return Some((StatusCode::METHOD_NOT_ALLOWED, "cluster streams are opened with POST"));
     }
+
     let is_cluster_content =
         request.headers().get(header::CONTENT_TYPE).is_some_and(|value| value == CONTENT_TYPE);
     if !is_cluster_content {

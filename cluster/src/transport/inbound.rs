@@ -57,12 +57,14 @@ impl Inbound {
         let Ok(permit) = self.handshakes.try_acquire() else { return };
         let admitted = handshake::accept(pipe, &self.transport.local, |hello| self.admit(hello)).await;
         drop(permit);
+
         let session = match admitted {
             Ok(session) => session,
             Err(rejected) => {
                 return self.transport.rejections.record_rejection(&self.transport.local, remote, &rejected);
             }
         };
+
         match (session.intent, session.mode) {
             (Intent::Link, Mode::Duplex) => drop(tokio::spawn(self.serve_duplex(session))),
             (Intent::Link, Mode::Simplex) => drop(tokio::spawn(self.serve_simplex(session))),
@@ -83,13 +85,16 @@ impl Inbound {
         let id = transport.pool.next_accepted();
         let outbox = Outbox::new(transport.local.metrics.clone());
         let StreamSignals { routed, closed } = transport.pool.insert(id, outbox.clone());
+
         let addr = session.peer.identity.addr;
         let stream = Stream::new(transport, id, session.peer.identity.clone(), outbox);
+
         let delivered =
             transport.send_event(PeerEvent::Accepted { peer: session.peer, duplex: Some(id) }).await;
         if !delivered || routed.await.is_err() {
             return transport.pool.close(id);
         }
+
         let error = tokio::select! {
             error = stream.run(session.reader, session.writer, Side::Accepter, Mode::Duplex) => error,
             _ = closed => return,

@@ -131,13 +131,15 @@ impl Pool {
         kind: &str,
         body: Bytes,
     ) -> Result<PendingRequest, RequestError> {
-        let not_connected = || RequestError::NotConnected(peer.into());
-        let (id, outbox) = self.streams.lock().by_name.get(peer).cloned().ok_or_else(not_connected)?;
+        let Some((id, outbox)) = self.streams.lock().by_name.get(peer).cloned() else {
+            return Err(RequestError::NotConnected(peer.into()));
+        };
+
         let pending_request = self.pending.register(id)?;
         let request = wire::Request { id: pending_request.id, kind: kind.to_owned(), body };
         match outbox.push(FrameKind::Request, request.encode_to_vec().into()) {
             PushResult::Queued | PushResult::DroppedOldest => Ok(pending_request),
-            PushResult::Overflow | PushResult::Closed => Err(not_connected()),
+            PushResult::Overflow | PushResult::Closed => Err(RequestError::NotConnected(peer.into())),
         }
     }
 

@@ -9,7 +9,7 @@ use std::{
 use crate::harness::{
     MemoryNode, MockComponent, clock, each_held_once, memory_addr, participants, wait_until,
 };
-use cluster::{Basis, Clock, domain_of_rank, memory::Network};
+use cluster::{Basis, ClaimKey, Clock, domain_of_rank, memory::Network};
 
 const DOMAIN: &str = "prometheus.scrape.pods";
 const KEYS: u64 = 200;
@@ -42,7 +42,7 @@ fn with_discovered_keys(node: MemoryNode, weight: fn(u64) -> u64) -> TestNode {
     let claims = node.cluster.claims(DOMAIN);
     let component = MockComponent::default();
     let weighed = component.clone();
-    claims.set_weigher(move || weighed.keys().into_iter().map(|key| (key, weight(key))).collect());
+    claims.set_weigher(move || weighed.keys().into_iter().map(|key| (ClaimKey(key), weight(key))).collect());
     let component = MockComponent::run_as(component, claims, &keys(), 10_000);
     TestNode { node, component }
 }

@@ -18,6 +18,7 @@ use super::message::{ClaimNumber, WantResponse};
 use super::mutant::Mutant;
 use super::peers::PeerId;
 use super::view::Name;
+use crate::ClaimKey;
 
 /// The delay before an unanswered want is resent, in milliseconds.
 const RESEND_MS: u64 = 1_000;
@@ -45,6 +46,7 @@ impl Entry {
     /// Starts claiming the key.
     pub(super) fn begin_claim(&mut self, cx: &mut Context<'_>, domain: &Name, key: u64) {
         self.announced = true;
+
         let mut want = PendingClaim {
             pending: Vec::new(),
             next_peer_id: cx.peers.next_id(),
@@ -55,6 +57,7 @@ impl Entry {
             departed_owner: self.departed_owner.take(),
         };
         want.request_from_all(cx, domain, key);
+
         if want.pending.is_empty() || cx.mutant(Mutant::NoResponseAwaited) {
             self.start_free(cx, domain, key, &want);
         } else {
@@ -89,6 +92,7 @@ impl Entry {
     /// skew.
     fn start_free(&mut self, cx: &mut Context<'_>, domain: &Name, key: u64, want: &PendingClaim) {
         let Some(clock) = self.clock else { return };
+
         let current = clock.slot_at(cx.now.wall_ms);
         let last = self.last_ms.max(want.last_ms).map(|last_ms| clock.slot_at(cx.clamp_timestamp(last_ms)));
         let first_slot = match last.filter(|last| last.next() >= current) {
@@ -96,6 +100,7 @@ impl Entry {
             Some(last) => clock.next_after(cx.now.wall_ms).max(last.next()),
             None => clock.next_after(cx.now.wall_ms.saturating_add(MAX_SKEW_MS)),
         };
+
         cx.counters.claims += 1;
         let gap = last.map(|last| first_slot.since(last.next()));
         let reason = StartReason::Free { left: want.departed_owner.clone() };
@@ -150,6 +155,7 @@ impl PendingClaim {
         if self.pending.iter().any(|request| request.peer == peer && request.min_claim == cx.claim_number()) {
             return;
         }
+
         self.pending.retain(|request| request.peer != peer);
         self.pending.push(ConsentRequest {
             peer,
@@ -242,9 +248,9 @@ impl Domain {
         response: &WantResponse,
         pointers: &Pointers,
     ) {
-        let last: BTreeMap<u64, u64> = response.last.iter().copied().collect();
+        let last: BTreeMap<ClaimKey, u64> = response.last.iter().copied().collect();
         for key in &response.free {
-            self.on_free(cx, from, response.claim, *key, last.get(key).copied(), pointers);
+            self.on_free(cx, from, response.claim, *key, last.get(&ClaimKey(*key)).copied(), pointers);
         }
 
         for key in &response.busy {

@@ -13,6 +13,7 @@ use super::message::{
     Message, Pointer, WantResponse,
 };
 use super::view::Name;
+use crate::ClaimKey;
 
 /// Version of the layout.
 const VERSION: u8 = 1;
@@ -73,10 +74,12 @@ impl Envelope {
     pub fn decode(frame: &[u8]) -> Result<Self, DecodeError> {
         check_length("frame", frame.len(), MAX_FRAME_BYTES)?;
         let mut input = Reader { rest: frame };
+
         let version = input.u8("version")?;
         if version != VERSION {
             return Err(DecodeError::Version(version));
         }
+
         let kind = input.u8("kind")?;
         Ok(Self {
             from_incarnation: input.u64("sender incarnation")?,
@@ -136,7 +139,7 @@ fn put_want_response(out: &mut BytesMut, response: &WantResponse) {
     put_keys(out, &response.free);
     put_keys(out, &response.busy);
     put_keys(out, &response.granting);
-    put_pairs(out, &response.last);
+    put_key_times(out, &response.last);
     put_count(out, response.pointers.len());
     for pointer in &response.pointers {
         put_name(out, &pointer.name);
@@ -165,11 +168,12 @@ fn put_keys(out: &mut BytesMut, keys: &[u64]) {
     keys.iter().for_each(|key| out.put_u64_le(*key));
 }
 
-fn put_pairs(out: &mut BytesMut, pairs: &[(u64, u64)]) {
-    put_count(out, pairs.len());
-    for (first, second) in pairs {
-        out.put_u64_le(*first);
-        out.put_u64_le(*second);
+fn put_key_times(out: &mut BytesMut, times: &[(ClaimKey, u64)]) {
+    put_count(out, times.len());
+
+    for (key, time_ms) in times {
+        out.put_u64_le(key.0);
+        out.put_u64_le(*time_ms);
     }
 }
 
@@ -217,7 +221,7 @@ fn decode_want_response(input: &mut Reader<'_>) -> Result<WantResponse, DecodeEr
         free: input.keys("free")?,
         busy: input.keys("busy")?,
         granting: input.keys("granting")?,
-        last: input.pairs("last")?,
+        last: input.key_times("last")?,
         pointers: Vec::new(),
     };
 
@@ -236,6 +240,7 @@ fn decode_want_response(input: &mut Reader<'_>) -> Result<WantResponse, DecodeEr
 fn decode_grants(input: &mut Reader<'_>) -> Result<Vec<Grant>, DecodeError> {
     let count = input.count("grants", MAX_KEYS, 25)?;
     let mut grants = Vec::with_capacity(count);
+
     for _ in 0..count {
         grants.push(Grant {
             key: input.u64("key")?,
@@ -250,6 +255,7 @@ fn decode_grants(input: &mut Reader<'_>) -> Result<Vec<Grant>, DecodeError> {
             },
         });
     }
+
     Ok(grants)
 }
 
@@ -297,9 +303,9 @@ impl<'a> Reader<'a> {
         (0..count).map(|_| self.u64(field)).collect()
     }
 
-    fn pairs(&mut self, field: &'static str) -> Result<Vec<(u64, u64)>, DecodeError> {
+    fn key_times(&mut self, field: &'static str) -> Result<Vec<(ClaimKey, u64)>, DecodeError> {
         let count = self.count(field, MAX_KEYS, 16)?;
-        (0..count).map(|_| Ok((self.u64(field)?, self.u64(field)?))).collect()
+        (0..count).map(|_| Ok((ClaimKey(self.u64(field)?), self.u64(field)?))).collect()
     }
 
     fn claim(&mut self, field: &'static str) -> Result<ClaimNumber, DecodeError> {
@@ -344,7 +350,8 @@ mod tests {
 
     fn response() -> impl Strategy<Value = Message> {
         let keys = || vec(any::<u64>(), 0..9);
-        (claim(), keys(), keys(), keys(), vec(any::<(u64, u64)>(), 0..5), vec(pointer(), 0..4)).prop_map(
+        let last = vec((any::<u64>().prop_map(ClaimKey), any::<u64>()), 0..5);
+        (claim(), keys(), keys(), keys(), last, vec(pointer(), 0..4)).prop_map(
             |(claim, free, busy, granting, last, pointers)| {
                 Message::WantResponse(WantResponse { claim, free, busy, granting, last, pointers })
             },
@@ -489,7 +496,7 @@ mod tests {
         let keys: Vec<u64> = (0..MAX_KEYS as u64).collect();
         let pointer =
             Pointer { name: "n".repeat(1_000).into(), incarnation: 1, taken: true, keys: keys.clone() };
-        let last = keys.iter().map(|key| (*key, 0)).collect();
+        let last = keys.iter().map(|key| (ClaimKey(*key), 0)).collect();
         let response = WantResponse {
             claim: ClaimNumber(1),
             free: keys,

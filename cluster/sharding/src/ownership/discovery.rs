@@ -13,6 +13,7 @@ use super::entry::{Entry, TokenState, TrailReason};
 use super::message::Message;
 use super::mutant::Mutant;
 use super::peers::PeerId;
+use crate::ClaimKey;
 
 impl Domain {
     /// Responds with the queried keys that this node has discovered and holds.
@@ -50,7 +51,7 @@ impl Domain {
             self.on_known(cx, from, *key);
         }
         for key in held {
-            self.on_held(cx, from, round, *key);
+            self.on_held(cx, from, round, ClaimKey(*key));
         }
         self.on_unknown(cx, from, unknown);
     }
@@ -66,7 +67,7 @@ impl Domain {
 
     /// Handles a report that the proposed owner holds a key. If this node holds it too, it stops its
     /// duplicate.
-    fn on_held(&mut self, cx: &mut Context<'_>, from: PeerId, round: u64, key: u64) {
+    fn on_held(&mut self, cx: &mut Context<'_>, from: PeerId, round: u64, ClaimKey(key): ClaimKey) {
         let Some(entry) = self.keys.get_mut(&key) else { return };
         let duplicate = matches!(entry.token, TokenState::Held(_)) && round >= entry.min_query_round;
         if !duplicate || cx.candidate(key, entry) != Candidate::Peer(from) || cx.mutant(Mutant::DuplicateKept)

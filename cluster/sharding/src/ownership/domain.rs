@@ -11,6 +11,7 @@ use super::key_set::KeyChanges;
 use super::mutant::Mutant;
 use super::peers::PeerId;
 use super::view::{KeySpec, Name};
+use crate::ClaimKey;
 use crate::slots::SlotClock;
 
 /// The delay before an inconclusive query is retried, in milliseconds.
@@ -63,10 +64,10 @@ impl Domain {
 
     /// Replaces the set of discovered keys.
     pub(super) fn set_keys(&mut self, cx: &mut Context<'_>, specs: &[KeySpec]) {
-        let mut wanted: Vec<(u64, u64)> = specs.iter().map(|spec| (spec.key, spec.interval_ms)).collect();
+        let mut wanted = specs.to_vec();
         // The sort is stable, so the first spec of a key counts.
-        wanted.sort_by_key(|(key, _)| *key);
-        wanted.dedup_by_key(|(key, _)| *key);
+        wanted.sort_by_key(|spec| spec.key);
+        wanted.dedup_by_key(|spec| spec.key);
 
         // Merge the sorted lists, so that only keys that differ are looked up and processed.
         let mut wanted = wanted.into_iter().peekable();
@@ -74,11 +75,11 @@ impl Domain {
         let mut removed = Vec::new();
         for (key, entry) in &self.keys {
             let Some(clock) = entry.clock else { continue };
-            while let Some(added) = wanted.next_if(|(wanted_key, _)| wanted_key < key) {
+            while let Some(added) = wanted.next_if(|spec| spec.key < *key) {
                 changed.push(added);
             }
-            match wanted.next_if(|(wanted_key, _)| wanted_key == key) {
-                Some((_, interval_ms)) if interval_ms == clock.interval_ms() => {}
+            match wanted.next_if(|spec| spec.key == *key) {
+                Some(spec) if spec.interval_ms == clock.interval_ms() => {}
                 Some(rescheduled) => changed.push(rescheduled),
                 None => removed.push(*key),
             }
@@ -86,8 +87,8 @@ impl Domain {
         changed.extend(wanted);
 
         self.undiscover(cx, &removed, ReleaseMode::AllowHandover);
-        for (key, interval_ms) in changed {
-            self.discover(cx, key, interval_ms);
+        for spec in changed {
+            self.discover(cx, spec);
         }
     }
 
@@ -95,20 +96,23 @@ impl Domain {
     pub(super) fn update_keys(&mut self, cx: &mut Context<'_>, changes: &KeyChanges) {
         self.undiscover(cx, &changes.removed, ReleaseMode::AllowHandover);
         for spec in &changes.changed {
-            self.discover(cx, spec.key, spec.interval_ms);
+            self.discover(cx, *spec);
         }
     }
 
-    fn discover(&mut self, cx: &mut Context<'_>, key: u64, interval_ms: u64) {
+    fn discover(&mut self, cx: &mut Context<'_>, spec: KeySpec) {
+        let key = spec.key;
         let by_host = cx.mutant(Mutant::PhaseByHost);
         let cluster = if by_host { &*cx.settings.me } else { cx.settings.cluster.as_str() };
-        let clock = SlotClock::new(cluster, key, interval_ms);
+        let clock = SlotClock::new(cluster, ClaimKey(key), spec.interval_ms);
+
         let entry = self.keys.entry(key).or_insert_with(|| {
             Box::new(Entry::undiscovered(cx.key_placement(&self.name, key), cx.now.mono_ms))
         });
         if entry.clock == Some(clock) {
             return;
         }
+
         if entry.clock.replace(clock).is_none() {
             self.undiscovered.remove(&key);
             self.digest.add(key);

@@ -44,11 +44,13 @@ impl Domain {
     pub(super) fn on_want(&mut self, cx: &mut Context<'_>, from: PeerId, claim: ClaimNumber, keys: &[u64]) {
         let mut response = WantResponse { claim, ..WantResponse::default() };
         let mut release_capacity = self.release_capacity();
+
         for key in keys {
             let decision = self.decide_want(cx, from, claim, *key, release_capacity > 0);
             if matches!(decision, WantDecision::Granting) {
                 release_capacity = release_capacity.saturating_sub(1);
             }
+
             match decision {
                 WantDecision::Free { last_ms, trail } => response.add_free(*key, last_ms, &trail, cx.peers),
                 WantDecision::Busy => response.busy.push(*key),
@@ -56,6 +58,7 @@ impl Domain {
             }
             self.process_key(cx, *key);
         }
+
         cx.out.to(from, &self.name).response = Some(response);
     }
 
@@ -231,9 +234,11 @@ impl Entry {
         if granted.due_ms > cx.now.mono_ms || (is_retry && cx.mutant(Mutant::NoGrantResend)) {
             return;
         }
+
         cx.counters.grants_resent += u64::from(is_retry);
         granted.due_ms = cx.now.mono_ms.saturating_add(RESEND_MS << granted.attempts.min(MAX_DOUBLINGS));
         granted.attempts = granted.attempts.saturating_add(1);
+
         cx.out.to(granted.to, domain).grants.push(Grant {
             key,
             claim: granted.claim,

@@ -7,6 +7,7 @@
 use bytes::Bytes;
 
 use super::view::Name;
+use crate::ClaimKey;
 
 /// The maximum number of keys in one frame (128 KiB of keys).
 pub const MAX_KEYS: usize = 16_384;
@@ -99,7 +100,7 @@ pub struct WantResponse {
     pub granting: Vec<u64>,
     /// (key, start time in ms since the epoch) of the last slot that the sender scraped, for free keys that
     /// it held recently.
-    pub last: Vec<(u64, u64)>,
+    pub last: Vec<(ClaimKey, u64)>,
     /// Nodes that may hold some of the free keys.
     pub pointers: Vec<Pointer>,
 }

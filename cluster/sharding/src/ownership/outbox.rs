@@ -7,6 +7,7 @@ use super::entry::Trail;
 use super::message::{ClaimNumber, Envelope, Grant, MAX_KEYS, MAX_POINTERS, Message, Pointer, WantResponse};
 use super::peers::{PeerId, Peers};
 use super::view::Name;
+use crate::ClaimKey;
 
 /// A frame of grants is closed when its states exceed this many bytes, so that a large handover does not
 /// delay other frames.
@@ -87,6 +88,7 @@ fn chunks(keys: &[u64]) -> impl Iterator<Item = Vec<u64>> {
 fn grant_frames(grants: Vec<Grant>) -> Vec<Vec<Grant>> {
     let mut frames: Vec<Vec<Grant>> = Vec::new();
     let mut bytes = 0;
+
     for grant in grants {
         let size = grant.state.as_ref().map_or(0, bytes::Bytes::len);
         match frames.last_mut() {
@@ -98,6 +100,7 @@ fn grant_frames(grants: Vec<Grant>) -> Vec<Vec<Grant>> {
         }
         bytes += size;
     }
+
     frames
 }
 
@@ -111,14 +114,15 @@ impl WantResponse {
             self.busy.push(key);
             return;
         }
+
         self.free.push(key);
-        self.last.extend(last_ms.map(|last_ms| (key, last_ms)));
+        self.last.extend(last_ms.map(|last_ms| (ClaimKey(key), last_ms)));
         for (peer, taken) in holders {
-            self.add_pointer(key, &peer.name, peer.incarnation, taken);
+            self.add_pointer(ClaimKey(key), &peer.name, peer.incarnation, taken);
         }
     }
 
-    fn add_pointer(&mut self, key: u64, name: &Name, incarnation: u64, taken: bool) {
+    fn add_pointer(&mut self, ClaimKey(key): ClaimKey, name: &Name, incarnation: u64, taken: bool) {
         let existing = self.pointers.iter_mut().find(|pointer| {
             pointer.name == *name && pointer.incarnation == incarnation && pointer.taken == taken
         });

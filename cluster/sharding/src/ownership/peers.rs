@@ -231,12 +231,15 @@ impl Peers {
         let Some(peer) = self.by_id.remove(&id) else {
             return;
         };
+
         self.by_name.remove(&peer.name);
         self.retirements += 1;
+
         if self.retired_names.len() == MAX_RETIRED_NAMES {
             self.retired_names.pop_front();
         }
         self.retired_names.push_back((id, peer.name.clone()));
+
         if self.departed.len() < MAX_PROVISIONAL_PEERS {
             let until_ms = mono_ms.saturating_add(DEPARTED_RETENTION_MS);
             self.departed.insert(peer.name, Departed { incarnation: peer.incarnation, until_ms });

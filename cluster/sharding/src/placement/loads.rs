@@ -9,8 +9,8 @@ use std::ops::RangeInclusive;
 
 use super::share::level;
 use super::{PlannerState, Proposal, Rank, Report, Table, WeightedKey};
-use crate::Name;
 use crate::ring::Ring;
+use crate::{ClaimKey, Name};
 
 /// A node within this percentage of its share is not rebalanced. The guarantee is 15%; the margin allows for
 /// weights that are older than the last scrape.
@@ -256,13 +256,12 @@ impl<'a> Loads<'a> {
                 return None;
             }
 
-            let by_excess = |node: &usize| (self.excess(*node), Reverse(*node));
             // An overloaded node gives to any other node. If there is none, underloaded nodes receive from
             // the most loaded node.
             let overloaded =
-                unbalanced.iter().copied().filter(|node| self.excess(*node) > 0).max_by_key(by_excess);
+                self.most_loaded(unbalanced.iter().copied().filter(|node| self.excess(*node) > 0));
 
-            let from = overloaded.or_else(|| self.eligible().max_by_key(by_excess))?;
+            let from = overloaded.or_else(|| self.most_loaded(self.eligible()))?;
             let others = self.eligible().filter(|to| {
                 self.loads[*to] < self.loads[from] && (overloaded.is_some() || unbalanced.contains(to))
             });
@@ -278,6 +277,11 @@ impl<'a> Loads<'a> {
             self.exhausted[from] = true;
             self.update_level();
         }
+    }
+
+    /// Returns the node with the largest excess. The lowest index wins a tie.
+    fn most_loaded(&self, nodes: impl Iterator<Item = usize>) -> Option<usize> {
+        nodes.max_by_key(|node| (self.excess(*node), Reverse(*node)))
     }
 
     /// Selects a light item whose move from one node to a less loaded one improves the balance.
@@ -359,7 +363,7 @@ impl<'a> Loads<'a> {
 
         keeps_replicas_apart
             && item.weight <= self.spare_capacity(to)
-            && !planner_state.lacks_key(item.domain, item.key, &self.proposal.ring().nodes()[to])
+            && !planner_state.lacks_key(item.domain, ClaimKey(item.key), &self.proposal.ring().nodes()[to])
     }
 
     /// Counts the other replicas of `item` in the zone of `node`.
@@ -446,7 +450,7 @@ fn placed_keys<'a>(
     for (reporter, key) in keys {
         let known = key
             .weight
-            .or_else(|| planner_state.weight(&key.domain, key.key))
+            .or_else(|| planner_state.weight(&key.domain, ClaimKey(key.key)))
             .or_else(|| previous.assignment(&key.domain, key.key).map(|assignment| assignment.weight));
         let weight = known.unwrap_or_else(|| median_weights.get(&key.domain).copied().unwrap_or(1));
         let node = attributed_node(proposal, reporter, key, planner_state);
@@ -475,10 +479,10 @@ fn attributed_node(
 ) -> usize {
     let proposed = proposal.owner(&key.domain, key.key).map_or(reporter, |node| node as usize);
     if key.is_proposed_owner && proposed != reporter {
-        planner_state.record_missing(&key.domain, key.key, &proposal.ring().nodes()[proposed]);
+        planner_state.record_missing(&key.domain, ClaimKey(key.key), &proposal.ring().nodes()[proposed]);
         return reporter;
     }
-    planner_state.record_held(&key.domain, key.key, &proposal.ring().nodes()[reporter]);
+    planner_state.record_held(&key.domain, ClaimKey(key.key), &proposal.ring().nodes()[reporter]);
     proposed
 }
 

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, HashMap};
 use super::loads::{Loads, PlacedKey};
 use super::table::{Assignment, HEAVY_DIVISOR, MAX_ASSIGNMENTS};
 use super::{PlannerState, Proposal, Report, Table, zones};
-use crate::Name;
+use crate::{ClaimKey, Name};
 
 /// A planned table and its effect.
 #[derive(Debug)]
@@ -46,7 +46,7 @@ pub fn plan(
     }
 
     let measured = loads.items.iter().filter(|item| item.measured);
-    planner_state.set_weights(measured.map(|item| (item.domain, item.key, item.weight)));
+    planner_state.set_weights(measured.map(|item| (item.domain, ClaimKey(item.key), item.weight)));
 
     let assignments = assignments(&loads, proposal, previous);
     let table = Table::next_after(previous.version(), author, nodes.to_vec(), assignments);
@@ -57,9 +57,9 @@ pub fn plan(
 
 /// Returns whether most keys are unmeasured, as after a start or when most targets are down.
 pub fn mostly_unmeasured(reports: &[Report]) -> bool {
-    let keys = || reports.iter().flat_map(|report| &report.keys);
-    let measured = keys().filter(|key| key.weight.is_some()).count();
-    measured * 2 < keys().count().max(1)
+    let keys = reports.iter().flat_map(|report| &report.keys);
+    let measured = keys.clone().filter(|key| key.weight.is_some()).count();
+    measured * 2 < keys.count().max(1)
 }
 
 /// Builds the table entries: all heavy keys, and the light keys that deviate from the ring.
@@ -101,20 +101,22 @@ fn deviates_from_ring(
     proposal: &Proposal,
     previous: &Table,
 ) -> bool {
-    let is_assigned =
-        |item: &PlacedKey<'_>| item.has_moved() || previous.assignment(item.domain, item.key).is_some();
-
     // A replica's ring position depends on the other replicas, so pin it if one of them moves.
-    let is_pinned = is_assigned(item) || loads.other_replicas(item).any(is_assigned);
+    let is_pinned = is_assigned(item, previous)
+        || loads.other_replicas(item).any(|replica| is_assigned(replica, previous));
     is_pinned && !item.is_on_ring_owner(proposal.ring())
+}
+
+/// Returns whether this plan or the previous table assigns the key.
+fn is_assigned(item: &PlacedKey<'_>, previous: &Table) -> bool {
+    item.has_moved() || previous.assignment(item.domain, item.key).is_some()
 }
 
 /// Selects the least loaded node as backup, counting the keys for which it already is the backup.
 fn backup(loads: &Loads<'_>, item: &PlacedKey<'_>, backup_loads: &[u64]) -> usize {
-    let is_candidate =
-        |other: &usize| *other != item.node && !loads.siblings(item).any(|sibling| sibling == *other);
     (0..backup_loads.len())
-        .filter(is_candidate)
+        .filter(|other| *other != item.node)
+        .filter(|other| !loads.siblings(item).any(|sibling| sibling == *other))
         .min_by_key(|other| loads.loads[*other] + backup_loads[*other])
         .unwrap_or(item.node)
 }

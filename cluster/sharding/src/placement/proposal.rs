@@ -115,10 +115,13 @@ impl Proposal {
                 ..KeyPlacement::default()
             };
         }
+
+        // A replica avoids the owners of the lower ranks, so these are chosen first.
         let mut others = Vec::with_capacity(rank.number as usize);
         for lower in 0..rank.number {
             others.extend(self.choose(&rank.sibling(lower), key, lower, &others).map(|choice| choice.node));
         }
+
         let owner = self.choose(domain, key, rank.number, &others).map(|choice| choice.node);
         KeyPlacement { owner, lower_rank_owners: others.into(), rank: rank.number }
     }
@@ -175,21 +178,24 @@ impl Proposal {
     /// Selects the owner of a replica, excluding `others`, which hold the earlier replicas. Prefers a zone
     /// that has no replica yet.
     fn choose(&self, domain: &str, key: u64, rank: u32, others: &[u32]) -> Option<NodeChoice> {
-        let is_available = |index: usize| !contains_node(others, index);
-        if let Some(choice) = self.choice(domain, key).filter(|choice| is_available(choice.node as usize)) {
+        if let Some(choice) =
+            self.choice(domain, key).filter(|choice| !contains_node(others, choice.node as usize))
+        {
             return Some(choice);
         }
 
         let key = replica_key(key, rank);
         let owner = self.ring.owner_index(key)?;
-        let in_other_zone = |index: usize| {
-            is_available(index) && !others.iter().any(|other| self.in_same_zone(*other as usize, index))
-        };
         let chosen = self
             .ring
-            .first_accepted_after(owner, key, in_other_zone)
-            .or_else(|| self.ring.first_accepted_after(owner, key, is_available))?;
+            .first_accepted_after(owner, key, |index| self.is_in_unused_zone(index, others))
+            .or_else(|| self.ring.first_accepted_after(owner, key, |index| !contains_node(others, index)))?;
         Some(NodeChoice { node: u32::try_from(chosen).ok()?, basis: Basis::Ring })
+    }
+
+    /// Returns whether the node at `index` is neither among `others` nor in one of their zones.
+    fn is_in_unused_zone(&self, index: usize, others: &[u32]) -> bool {
+        !contains_node(others, index) && !others.iter().any(|other| self.in_same_zone(*other as usize, index))
     }
 
     fn choice(&self, domain: &str, key: u64) -> Option<NodeChoice> {

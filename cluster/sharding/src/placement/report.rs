@@ -59,14 +59,11 @@ impl Report {
 
         if others.len() > limit {
             // Only the listed keys are sorted.
-            let heaviest_first = |key: &WeightedKey| (std::cmp::Reverse(key.weight.unwrap_or(0)), key.key);
             others.select_nth_unstable_by_key(limit, heaviest_first);
             others[..limit].sort_unstable_by_key(heaviest_first);
 
-            let is_misplaced = |key: &mut WeightedKey| {
-                key.weight.is_some() && key.zone.is_some() && key.zone.as_deref() != zone
-            };
-            let mut misplaced: Vec<WeightedKey> = others.extract_if(limit.., is_misplaced).collect();
+            let mut misplaced: Vec<WeightedKey> =
+                others.extract_if(limit.., |key| is_misplaced(key, zone)).collect();
             // Shuffle per table, so that keys that cannot move to their zones do not hide the rest.
             let epoch = table.version().epoch;
             misplaced.sort_by_cached_key(|key| xxh3_64_with_seed(&key.key.to_le_bytes(), epoch));
@@ -90,11 +87,12 @@ impl Report {
     /// Returns whether the report appears to omit unmeasured keys, so that the node's load is unknown. This
     /// happens after a node acquires many keys at once, until it has scraped them.
     pub(crate) fn omits_unmeasured(&self, table: &Table) -> bool {
-        let others = || self.keys.iter().filter(|key| table.assignment(&key.domain, key.key).is_none());
-        self.rest == 0
-            && self.keys.len() >= MAX_REPORTED_KEYS
-            && others().any(|key| key.weight.is_none())
-            && others().count() >= MAX_REPORTED_KEYS
+        if self.rest != 0 || self.keys.len() < MAX_REPORTED_KEYS {
+            return false;
+        }
+
+        let others = self.keys.iter().filter(|key| table.assignment(&key.domain, key.key).is_none());
+        others.clone().any(|key| key.weight.is_none()) && others.count() >= MAX_REPORTED_KEYS
     }
 
     /// Returns the total measured weight of the node's keys.
@@ -180,6 +178,16 @@ impl Report {
             capacity: wire.capacity,
         })
     }
+}
+
+/// Returns the sort key that orders keys by descending weight.
+fn heaviest_first(key: &WeightedKey) -> (std::cmp::Reverse<u64>, u64) {
+    (std::cmp::Reverse(key.weight.unwrap_or(0)), key.key)
+}
+
+/// Returns whether the key is measured and belongs in another zone than `zone`.
+fn is_misplaced(key: &WeightedKey, zone: Option<&str>) -> bool {
+    key.weight.is_some() && key.zone.is_some() && key.zone.as_deref() != zone
 }
 
 mod wire {

@@ -3,15 +3,15 @@
 use std::collections::HashMap;
 
 use super::table::MAX_ASSIGNMENTS;
-use crate::Name;
+use crate::{ClaimKey, Name};
 
 /// State that persists between plans. It is not transferred, so a new author starts empty.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct PlannerState {
     /// Nodes that lack a key although the ring or table proposed them for it.
-    missing: HashMap<(Name, u64), Vec<Name>>,
+    missing: HashMap<(Name, ClaimKey), Vec<Name>>,
     /// The last measured weight of each key. A new owner does not know the weight before its first scrape.
-    weights: HashMap<Name, HashMap<u64, u64>>,
+    weights: HashMap<Name, HashMap<ClaimKey, u64>>,
     /// The number of keys that each node reported as discovered, as of its last significant increase.
     discovered: HashMap<Name, u64>,
     /// An injected fault that the simulation must detect: use the mean load as the share.
@@ -31,6 +31,7 @@ impl PlannerState {
     pub fn set_discovered(&mut self, counts: impl Iterator<Item = (Name, u64)>) -> bool {
         let previous = std::mem::take(&mut self.discovered);
         let mut has_first_keys = false;
+
         for (name, count) in counts {
             // A new node, or one with 10% more keys, may now have discovered keys that it lacked.
             let known = previous
@@ -43,6 +44,7 @@ impl PlannerState {
             }
             self.discovered.insert(name, known.map_or(count, |known| known.min(count)));
         }
+
         self.missing.retain(|_, nodes| !nodes.is_empty());
         has_first_keys
     }
@@ -52,7 +54,7 @@ impl PlannerState {
         self.discovered.get(node) == Some(&0)
     }
 
-    pub(super) fn record_missing(&mut self, domain: &Name, key: u64, node: &Name) {
+    pub(super) fn record_missing(&mut self, domain: &Name, key: ClaimKey, node: &Name) {
         if self.missing.len() < MAX_ASSIGNMENTS {
             let nodes = self.missing.entry((domain.clone(), key)).or_default();
             if !nodes.contains(node) {
@@ -62,7 +64,7 @@ impl PlannerState {
     }
 
     /// Records that a node holds a key and has therefore discovered it.
-    pub(super) fn record_held(&mut self, domain: &Name, key: u64, node: &Name) {
+    pub(super) fn record_held(&mut self, domain: &Name, key: ClaimKey, node: &Name) {
         if !self.missing.is_empty()
             && let Some(nodes) = self.missing.get_mut(&(domain.clone(), key))
         {
@@ -70,7 +72,7 @@ impl PlannerState {
         }
     }
 
-    pub(super) fn lacks_key(&self, domain: &Name, key: u64, node: &Name) -> bool {
+    pub(super) fn lacks_key(&self, domain: &Name, key: ClaimKey, node: &Name) -> bool {
         !self.missing.is_empty()
             && self.missing.get(&(domain.clone(), key)).is_some_and(|nodes| nodes.contains(node))
     }
@@ -82,12 +84,12 @@ impl PlannerState {
         counts
     }
 
-    pub(super) fn weight(&self, domain: &str, key: u64) -> Option<u64> {
+    pub(super) fn weight(&self, domain: &str, key: ClaimKey) -> Option<u64> {
         self.weights.get(domain)?.get(&key).copied()
     }
 
     /// Replaces the remembered weights.
-    pub(super) fn set_weights<'a>(&mut self, weights: impl Iterator<Item = (&'a Name, u64, u64)>) {
+    pub(super) fn set_weights<'a>(&mut self, weights: impl Iterator<Item = (&'a Name, ClaimKey, u64)>) {
         self.weights.values_mut().for_each(HashMap::clear);
         for (domain, key, weight) in weights {
             match self.weights.get_mut(domain) {
@@ -112,15 +114,20 @@ mod tests {
         let (domain, node) = (Name::from("pods"), Name::from("b"));
         let mut planner_state = PlannerState::default();
         assert!(!planner_state.set_discovered(counts([100, 100])));
-        planner_state.record_missing(&domain, 1, &node);
-        planner_state.record_missing(&domain, 2, &node);
+        planner_state.record_missing(&domain, ClaimKey(1), &node);
+        planner_state.record_missing(&domain, ClaimKey(2), &node);
         assert!(
-            !planner_state.set_discovered(counts([200, 105])) && planner_state.lacks_key(&domain, 1, &node)
+            !planner_state.set_discovered(counts([200, 105]))
+                && planner_state.lacks_key(&domain, ClaimKey(1), &node)
         );
-        planner_state.record_held(&domain, 1, &node);
-        assert!(!planner_state.lacks_key(&domain, 1, &node) && planner_state.lacks_key(&domain, 2, &node));
+        planner_state.record_held(&domain, ClaimKey(1), &node);
         assert!(
-            !planner_state.set_discovered(counts([200, 120])) && !planner_state.lacks_key(&domain, 2, &node)
+            !planner_state.lacks_key(&domain, ClaimKey(1), &node)
+                && planner_state.lacks_key(&domain, ClaimKey(2), &node)
+        );
+        assert!(
+            !planner_state.set_discovered(counts([200, 120]))
+                && !planner_state.lacks_key(&domain, ClaimKey(2), &node)
         );
     }
 
@@ -140,13 +147,13 @@ mod tests {
     fn last_weight_is_kept_while_key_exists() {
         let domain = Name::from("pods");
         let mut planner_state = PlannerState::default();
-        planner_state.set_weights([(&domain, 1, 10), (&domain, 2, 20)].into_iter());
-        planner_state.set_weights([(&domain, 1, 11)].into_iter());
+        planner_state.set_weights([(&domain, ClaimKey(1), 10), (&domain, ClaimKey(2), 20)].into_iter());
+        planner_state.set_weights([(&domain, ClaimKey(1), 11)].into_iter());
         assert_eq!(
             (
-                planner_state.weight("pods", 1),
-                planner_state.weight("pods", 2),
-                planner_state.weight("nodes", 1)
+                planner_state.weight("pods", ClaimKey(1)),
+                planner_state.weight("pods", ClaimKey(2)),
+                planner_state.weight("nodes", ClaimKey(1))
             ),
             (Some(11), None, None)
         );

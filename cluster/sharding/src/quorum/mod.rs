@@ -159,6 +159,7 @@ impl Quorum {
         let version = self.electorate.version();
         let contact = self.contacts.get_mut(&name)?;
         let carries_state = contact.record_sent(version, now_ms);
+
         let report = QuorumReport {
             to: contact.generation,
             number: self.number,

@@ -134,11 +134,13 @@ impl Electorate {
 
     /// Returns the states of the voters whose votes count.
     fn voters(&self) -> impl Iterator<Item = &State> {
-        let is_voter =
-            |name: &Name| self.state.as_ref().is_some_and(|own_state| own_state.nodes.contains_key(name));
         self.current_epoch_states()
-            .filter(move |(name, state)| is_voter(name) && !state.amnesic)
+            .filter(|(name, state)| self.is_in_electorate(name) && !state.amnesic)
             .map(|(_, state)| state)
+    }
+
+    fn is_in_electorate(&self, name: &Name) -> bool {
+        self.state.as_ref().is_some_and(|own_state| own_state.nodes.contains_key(name))
     }
 
     /// Returns whether an earlier process with this node's name was admitted to the electorate.
@@ -189,6 +191,7 @@ impl Electorate {
         if newer {
             self.adopt(now_ms, peer_state);
         }
+
         let is_same_epoch = self.state.as_ref().is_some_and(|own_state| {
             (&own_state.lineage, own_state.epoch) == (&peer_state.lineage, peer_state.epoch)
         });
@@ -201,16 +204,16 @@ impl Electorate {
     fn adopt(&mut self, now_ms: u64, peer_state: &State) {
         let old = self.state.take().filter(|old| old.lineage == peer_state.lineage);
         let was_voter = old.as_ref().is_some_and(|old| !old.amnesic && old.nodes.contains_key(&self.me));
-        let has_voting_state =
-            |admitted_generation: &u64| was_voter || *admitted_generation == self.generation;
-        let amnesic = peer_state
-            .nodes
-            .get(&self.me)
-            .is_some_and(|admitted_generation| !has_voting_state(admitted_generation));
+
+        // If an earlier process with this name was admitted, its promises are lost.
+        let admitted_generation = peer_state.nodes.get(&self.me);
+        let amnesic = !was_voter && admitted_generation.is_some_and(|admitted| *admitted != self.generation);
+
         let previous = match old {
             Some(old) if old.epoch.saturating_add(1) == peer_state.epoch => old.nodes,
             _ => peer_state.previous.clone(),
         };
+
         self.hold_until_ms = now_ms.saturating_add(HOLD_MS);
         self.state = Some(State { previous, amnesic, promised: None, accepted: None, ..peer_state.clone() });
         self.proposal = None;
@@ -224,6 +227,7 @@ impl Electorate {
     fn merge_ballot(&mut self, peer_state: &State) {
         let Some(own_state) = &mut self.state else { return };
         let before = (own_state.promised.clone(), own_state.accepted.clone());
+
         own_state.promised = own_state.promised.take().max(peer_state.promised.clone());
         if let Some((ballot, nodes)) = &peer_state.accepted
             && own_state.previous.is_empty()
@@ -233,6 +237,7 @@ impl Electorate {
             own_state.promised = Some(ballot.clone());
             own_state.accepted = Some((ballot.clone(), nodes.clone()));
         }
+
         if before != (own_state.promised.clone(), own_state.accepted.clone()) {
             self.version += 1;
         }
@@ -265,6 +270,7 @@ impl Electorate {
     /// knows every ballot of its previous incarnation, or all voters, so that no other side exists.
     fn restore_vote(&mut self, reachable: &BTreeSet<Name>) {
         let Some(own_state) = self.state.as_ref().filter(|own_state| own_state.amnesic) else { return };
+
         let required_voters = own_state.nodes.len() - own_state.nodes.len() / 2;
         let informed_voters = self.voters().count();
         let all_present = own_state.nodes.keys().all(|name| {
@@ -273,6 +279,7 @@ impl Electorate {
         if informed_voters < required_voters && !all_present {
             return;
         }
+
         if let Some(own_state) = &mut self.state {
             own_state.amnesic = false;
             self.version += 1;
@@ -315,18 +322,22 @@ impl Electorate {
     /// Computes the desired electorate: without leaving nodes, and with new nodes that are in contact.
     fn update_desired(&mut self, now_ms: u64, census: &Census, reachable: &BTreeSet<Name>) {
         let Some(own_state) = &self.state else { return };
-        let is_staying = |name: &Name| !census.leaving.contains(name) && !census.forgotten.contains(name);
+
         let mut desired: Nodes = own_state
             .nodes
             .iter()
-            .filter(|(name, _)| is_staying(name))
+            .filter(|(name, _)| is_staying(census, name))
             .map(|(name, admitted)| (name.clone(), *admitted))
             .collect();
         for (name, generation) in &census.present {
-            if is_staying(name) && self.vote_counts(name) && (self.is_me(name) || reachable.contains(name)) {
+            if is_staying(census, name)
+                && self.vote_counts(name)
+                && (self.is_me(name) || reachable.contains(name))
+            {
                 desired.entry(name.clone()).or_insert(*generation);
             }
         }
+
         if self.desired.as_ref().is_none_or(|(known, _)| *known != desired) {
             self.desired = Some((desired, now_ms));
         }
@@ -350,15 +361,13 @@ impl Electorate {
             return;
         };
 
-        let reached =
-            |name: &&Name| self.is_me(name) || (reachable.contains(*name) && self.vote_counts(name));
-        let is_staying = |name: &&Name| !census.leaving.contains(*name);
-        let proposer = own_state
+        // A leaving node proposes only if every voter in contact is leaving.
+        let mut reached = own_state
             .nodes
             .keys()
-            .filter(reached)
-            .find(is_staying)
-            .or_else(|| own_state.nodes.keys().find(reached));
+            .filter(|name| self.is_me(name) || (reachable.contains(*name) && self.vote_counts(name)));
+        let proposer =
+            reached.clone().find(|name| !census.leaving.contains(*name)).or_else(|| reached.next());
 
         let due = self.pending_change(now_ms, reachable).is_some()
             || self.open_since.is_some_and(|since| now_ms.saturating_sub(since) >= RETRY_MS);
@@ -386,20 +395,25 @@ impl Electorate {
     fn conclude_ballot(&mut self, reachable: &BTreeSet<Name>) {
         let Some(Proposal { ballot, since_ms }) = self.proposal.clone() else { return };
 
-        let promised = |state: &State| state.promised.as_ref() == Some(&ballot);
         let already_accepted = self
             .state
             .as_ref()
             .and_then(|own_state| own_state.accepted.as_ref())
             .is_some_and(|(accepted, _)| *accepted == ballot);
-        if already_accepted || !self.state.as_ref().is_some_and(promised) || !self.has_majority(promised) {
+        let is_promised = self.state.as_ref().is_some_and(|own_state| has_promised(own_state, &ballot));
+        if already_accepted || !is_promised || !self.has_majority(|state| has_promised(state, &ballot)) {
             return;
         }
 
-        let earlier =
-            self.voters().filter(|state| promised(state)).filter_map(|state| state.accepted.clone()).max();
-        let desired = || self.pending_change(since_ms.saturating_add(STABILIZATION_MS), reachable).cloned();
-        let value = earlier.map(|(_, nodes)| nodes).or_else(desired).filter(|nodes| !nodes.is_empty());
+        let earlier = self
+            .voters()
+            .filter(|state| has_promised(state, &ballot))
+            .filter_map(|state| state.accepted.clone())
+            .max();
+        let value = earlier
+            .map(|(_, nodes)| nodes)
+            .or_else(|| self.pending_change(since_ms.saturating_add(STABILIZATION_MS), reachable).cloned())
+            .filter(|nodes| !nodes.is_empty());
 
         if let Some(nodes) = value
             && let Some(own_state) = &mut self.state
@@ -420,4 +434,13 @@ impl Electorate {
             self.adopt(now_ms, &next);
         }
     }
+}
+
+/// Returns whether a node is neither leaving nor forgotten.
+fn is_staying(census: &Census, name: &Name) -> bool {
+    !census.leaving.contains(name) && !census.forgotten.contains(name)
+}
+
+fn has_promised(state: &State, ballot: &Ballot) -> bool {
+    state.promised.as_ref() == Some(ballot)
 }

@@ -264,9 +264,8 @@ impl Members {
 
     /// Returns the live nodes that have been silent for at least `time`.
     pub(crate) fn silent(&self, time: Duration, now: Instant) -> impl Iterator<Item = &Record> {
-        let is_silent =
-            move |entry: &&Entry| entry.liveness == Liveness::Alive && now - entry.last_heard >= time;
-        self.entries.values().filter(is_silent).map(|entry| &entry.record)
+        let alive = self.entries.values().filter(|entry| entry.liveness == Liveness::Alive);
+        alive.filter(move |entry| now - entry.last_heard >= time).map(|entry| &entry.record)
     }
 
     /// Returns all remembered peers, each with its liveness and the time it was last heard.
@@ -507,9 +506,8 @@ impl Members {
     }
 
     fn loss_reason(&self, name: &str, entry: &Entry, now: Instant) -> Option<&'static str> {
-        let is_recent = |at: &Instant| now.duration_since(*at) <= WITNESS_WINDOW;
-        if !entry.connected && entry.connection_refused_at.as_ref().is_some_and(is_recent) {
-            if entry.reported_at.as_ref().is_some_and(is_recent) {
+        if !entry.connected && is_in_witness_window(entry.connection_refused_at, now) {
+            if is_in_witness_window(entry.reported_at, now) {
                 return Some(
                     "its stream broke and its address refuses connections, confirmed by a second node",
                 );
@@ -518,6 +516,7 @@ impl Members {
                 return Some("its stream broke and its address refuses connections");
             }
         }
+
         entry.is_silent(now).then_some("no heartbeat was received")
     }
 
@@ -530,6 +529,11 @@ impl Members {
             &**other != name && entry.liveness == Liveness::Alive && !is_refusing
         })
     }
+}
+
+/// Returns whether an observation exists and is recent enough to count towards a loss.
+fn is_in_witness_window(observed_at: Option<Instant>, now: Instant) -> bool {
+    observed_at.is_some_and(|at| now.duration_since(at) <= WITNESS_WINDOW)
 }
 
 impl Entry {

@@ -71,15 +71,12 @@ impl Io {
     /// Starts the task that runs gossip while it is enabled.
     pub(super) fn start_gossip(&mut self, setup: gossip::GossipSetup) {
         let commands = self.commands.clone();
-        let report = move |nodes| {
+        let record = self.local().record.subscribe();
+        let enabled = self.gossip_enabled.subscribe();
+
+        self.tasks.spawn(gossip::run(setup, record, enabled, move |nodes| {
             commands.send(Input::Gossip(nodes));
-        };
-        self.tasks.spawn(gossip::run(
-            setup,
-            self.local().record.subscribe(),
-            self.gossip_enabled.subscribe(),
-            report,
-        ));
+        }));
     }
 
     pub(super) fn local(&self) -> &LocalNode {

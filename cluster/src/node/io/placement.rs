@@ -106,31 +106,42 @@ pub(in crate::node) async fn predict(
     let PlacementSnapshot { table, proposal, channels, .. } =
         commands.request(KeysInput::Snapshot).await.ok_or(ForecastError::Stopped)?;
     let nodes = proposal.ring().nodes();
-    if let Some(unknown) = remove.iter().find(|name| !nodes.contains(name)) {
-        let known = nodes.join(", ");
-        return Err(ForecastError::Nodes(format!(
-            "cannot remove {unknown}: it is not a participant; the participants are {known}"
-        )));
-    }
-    if let Some(known) = add.iter().find(|name| nodes.contains(name)) {
-        return Err(ForecastError::Nodes(format!("cannot add {known}: it is already in the cluster")));
-    }
-    if remove.len() >= nodes.len() + add.len() {
-        return Err(ForecastError::Nodes("cannot remove all nodes".to_owned()));
-    }
+    check_change(nodes, &add, &remove)?;
+
     let mut reports = Vec::with_capacity(nodes.len());
     for (node, response) in nodes.iter().zip(request_reports(requests, nodes, ALL).await) {
         let report =
             response.map_err(|error| ForecastError::ReportFailed { node: node.to_string(), error })?;
         reports.push((node.clone(), report));
     }
+
     let internal: Vec<Name> = channels
         .into_iter()
         .filter(|(_, channel)| !channel.kind().is_target())
         .map(|(name, _)| name)
         .collect();
+
     let task = spawn_blocking(move || forecast(&proposal, &table, &reports, &add, &remove, &internal));
     task.await.map_err(|_| ForecastError::Stopped)
+}
+
+/// Checks that `add` and `remove` describe a possible change of the participants `nodes`.
+fn check_change(nodes: &[Name], add: &[Name], remove: &[Name]) -> Result<(), ForecastError> {
+    if let Some(unknown) = remove.iter().find(|name| !nodes.contains(name)) {
+        let known = nodes.join(", ");
+        return Err(ForecastError::Nodes(format!(
+            "cannot remove {unknown}: it is not a participant; the participants are {known}"
+        )));
+    }
+
+    if let Some(known) = add.iter().find(|name| nodes.contains(name)) {
+        return Err(ForecastError::Nodes(format!("cannot add {known}: it is already in the cluster")));
+    }
+
+    if remove.len() >= nodes.len() + add.len() {
+        return Err(ForecastError::Nodes("cannot remove all nodes".to_owned()));
+    }
+    Ok(())
 }
 
 async fn fetch(requests: &Requests, peer: &str) -> Option<Table> {

@@ -29,13 +29,20 @@ impl Requests {
         if body.len() > MAX_BODY_BYTES {
             return Err(RequestError::TooLarge(body.len()));
         }
+
         if peer == &*self.me {
             return self.transport.handlers.handle(kind, body).await.map_err(RequestError::Failed);
         }
-        let is_known = || self.status.peers().iter().any(|known| known.name == peer);
+
         match self.transport.pool.request(peer, kind, body) {
-            Err(RequestError::NotConnected(name)) if !is_known() => Err(RequestError::UnknownPeer(name)),
+            Err(RequestError::NotConnected(name)) if !self.is_known(peer) => {
+                Err(RequestError::UnknownPeer(name))
+            }
             sent => sent?.response().await,
         }
+    }
+
+    fn is_known(&self, peer: &str) -> bool {
+        self.status.peers().iter().any(|known| known.name == peer)
     }
 }

@@ -264,13 +264,19 @@ impl Bootstrap {
     /// Marks join addresses that already have a stream as reached. Those peers found this node first, or the
     /// search was restarted.
     pub(super) fn record_connected(&mut self, is_connected: impl Fn(SocketAddr) -> bool, now: Instant) {
-        let is_unreached =
-            |addr: &SocketAddr| !matches!(self.outcomes.get(addr), Some((DialOutcome::Reached, _)));
-        let connected: Vec<SocketAddr> =
-            self.targets().into_iter().filter(|addr| is_unreached(addr) && is_connected(*addr)).collect();
+        let connected: Vec<SocketAddr> = self
+            .targets()
+            .into_iter()
+            .filter(|addr| self.last_outcome(*addr) != Some(DialOutcome::Reached) && is_connected(*addr))
+            .collect();
         for addr in connected {
             self.record_reached(addr, now);
         }
+    }
+
+    /// Returns the outcome of the latest dial of `addr`.
+    fn last_outcome(&self, addr: SocketAddr) -> Option<DialOutcome> {
+        self.outcomes.get(&addr).map(|(outcome, _)| *outcome)
     }
 
     /// Returns the backoff after this round while not in a cluster.
@@ -296,7 +302,7 @@ impl Bootstrap {
     /// Summarizes the latest results for the node at `own`, whose live peers are at `members`.
     pub(super) fn summarize(&self, own: SocketAddr, members: &BTreeSet<SocketAddr>) -> JoinAddresses {
         let targets = self.targets();
-        let resolutions = || self.addresses.iter().map(|(_, resolution)| resolution);
+        let mut resolutions = self.addresses.iter().map(|(_, resolution)| resolution);
 
         // A name can have an address of each family for the same node.
         let is_dual_stack =
@@ -304,29 +310,29 @@ impl Bootstrap {
         let others = targets.iter().filter(|addr| **addr != own && !members.contains(addr));
         let unreached =
             others.filter(|addr| !is_dual_stack || addr.is_ipv4() == own.is_ipv4()).filter(|addr| {
-                let outcome = self.outcomes.get(addr).map(|(outcome, _)| *outcome);
+                let outcome = self.last_outcome(**addr);
                 !matches!(outcome, Some(DialOutcome::Reached | DialOutcome::Own | DialOutcome::Foreign))
             });
-        let unresolved = resolutions().filter(|resolution| !matches!(resolution, Resolution::Addrs(_)));
+        let unresolved = resolutions.clone().filter(|resolution| !matches!(resolution, Resolution::Addrs(_)));
         let unreached = unreached.count() + unresolved.count();
 
         let has_failure =
-            resolutions().any(|resolution| matches!(resolution, Resolution::Unknown | Resolution::Failed));
+            resolutions.any(|resolution| matches!(resolution, Resolution::Unknown | Resolution::Failed));
         let is_complete = !has_failure && targets.contains(&own);
         JoinAddresses { listed: is_complete.then_some(targets), unreached }
     }
 
     /// Returns the unresolved sources, and the addresses whose outcome is missing or matches the predicate.
     fn unresponsive(&self, is_unresponsive: impl Fn(DialOutcome) -> bool) -> Vec<String> {
-        let missing =
-            |addr: &SocketAddr| self.outcomes.get(addr).is_none_or(|(outcome, _)| is_unresponsive(*outcome));
         let mut descriptions = Vec::new();
         for (address, resolution) in &self.addresses {
             match resolution {
                 Resolution::Unknown | Resolution::Failed => descriptions.push(address.to_string()),
                 Resolution::NoRecords => {}
                 Resolution::Addrs(addrs) => {
-                    descriptions.extend(addrs.iter().filter(|addr| missing(addr)).map(SocketAddr::to_string))
+                    let missing =
+                        addrs.iter().filter(|addr| self.last_outcome(**addr).is_none_or(&is_unresponsive));
+                    descriptions.extend(missing.map(SocketAddr::to_string));
                 }
             }
         }
@@ -377,12 +383,15 @@ impl Bootstrap {
             self.silent_since = now;
             return false;
         }
-        let missing = || {
-            self.unresponsive(|outcome| matches!(outcome, DialOutcome::Silent | DialOutcome::Rejected)).len()
-        };
-        let has_majority = !self.require_majority || peers.alive + 1 > missing();
+
+        let has_majority = !self.require_majority || peers.alive + 1 > self.count_missing();
         let grace = if self.has_tried_all() { SILENT_GRACE } else { UNTRIED_GRACE };
         has_majority && self.rounds > 0 && now.duration_since(self.silent_since) >= grace
+    }
+
+    /// Counts the sources and addresses at which a node may run that has not admitted this one.
+    fn count_missing(&self) -> usize {
+        self.unresponsive(|outcome| matches!(outcome, DialOutcome::Silent | DialOutcome::Rejected)).len()
     }
 }
 

@@ -29,13 +29,16 @@ impl Failures {
         if !self.0.contains_key(peer) && self.0.len() >= MAX_PEERS {
             self.0.clear();
         }
+
         let reasons = self.0.entry(peer.to_owned()).or_default();
         let known = reasons.iter().position(|known| known.step == step && known.remedy == remedy);
+
         // Keep the latest failure last.
         let is_new = known.is_none();
         if let Some(index) = known {
             reasons.remove(index);
         }
+
         if reasons.len() >= MAX_REASONS {
             reasons.remove(0);
         }

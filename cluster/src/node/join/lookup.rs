@@ -144,9 +144,13 @@ fn addresses_to_dial(
     is_connected: IsConnected<'_>,
 ) -> Vec<SocketAddr> {
     bootstrap.record_connected(is_connected, cx.now);
+
     let members: HashSet<_> = cx.members.alive().map(|record| record.identity.addr).collect();
-    let is_member = |addr| addr == cx.me().identity.addr || members.contains(&addr);
-    let mut addrs = bootstrap.next_round(|addr| is_connected(addr) || (cx.has_joined() && is_member(addr)));
+    let mut addrs = bootstrap.next_round(|addr| {
+        let is_member = addr == cx.me().identity.addr || members.contains(&addr);
+        is_connected(addr) || (cx.has_joined() && is_member)
+    });
+
     if cx.record.has_name_conflict() {
         addrs.extend(members);
         addrs.sort_unstable();

@@ -177,7 +177,7 @@ impl Join {
         self.lookup.schedule_now(cx);
         if let IdentityChange::NameLost { cause } = change {
             self.progress.superseded(cx, cause);
-            self.resync.set_has_member_list(false);
+            self.resync.forget_member_list();
             self.bootstrap.restart(cx.now);
             cx.change_record(|record| record.phase = Phase::Searching);
         }
@@ -185,6 +185,7 @@ impl Join {
 
     fn resolved(&mut self, cx: &mut Context, index: usize, result: Result<Vec<SocketAddr>, ResolveError>) {
         let address = self.bootstrap.addresses().nth(index).map(ToString::to_string).unwrap_or_default();
+
         let resolved = match result {
             Ok(addrs) => {
                 self.progress.resolved(&address);
@@ -204,6 +205,7 @@ impl Join {
                 if error.no_records { Resolution::NoRecords } else { Resolution::Failed }
             }
         };
+
         self.bootstrap.record_resolved(index, resolved);
     }
 
@@ -242,7 +244,7 @@ impl Join {
         name_conflict::on_admitted(cx, &peer.identity);
         self.progress.reached(cx, addr, &peer.identity.name);
         if peer.phase == Phase::Joined {
-            self.resync.set_has_member_list(true);
+            self.resync.record_member_list();
         }
         cx.merge_nodes(nodes);
     }
@@ -264,10 +266,9 @@ impl Join {
             return;
         }
 
-        let count = |phase| cx.members.alive().filter(|record| record.phase == phase).count();
         let others = PeerCounts {
-            joined: count(Phase::Joined),
-            searching: count(Phase::Searching),
+            joined: count_peers(cx, Phase::Joined),
+            searching: count_peers(cx, Phase::Searching),
             alive: cx.members.summary().count - 1,
         };
 
@@ -305,4 +306,9 @@ impl Join {
             self.resync.joined(cx, new_cluster);
         }
     }
+}
+
+/// Counts the live peers in `phase`.
+fn count_peers(cx: &Context, phase: Phase) -> usize {
+    cx.members.alive().filter(|record| record.phase == phase).count()
 }

@@ -67,14 +67,13 @@ impl JoinProgress {
         let ClassifiedError { kind, message: cause } = cause;
 
         cx.metrics.join_failed(step);
-        let failed =
-            |cause| JoinEvent::Failed { peer: peer.to_owned(), step, cause, remedy: remedy.to_owned() };
         if self.failures.record(peer, step, &cause, remedy) {
             tracing::warn!(peer, step = step.as_str(), cause, remedy, "failed to connect to a peer");
-            self.emit_with_kind(cx, failed(cause), kind);
+            self.emit_with_kind(cx, failed_event(peer, step, cause, remedy), kind);
         } else if !self.has_problem && !cx.has_joined() {
             // The failure was already logged and persists.
-            self.set_problem(cx, failed(cause).problem().map(|problem| kind.error(problem)));
+            let event = failed_event(peer, step, cause, remedy);
+            self.set_problem(cx, event.problem().map(|problem| kind.error(problem)));
         }
     }
 
@@ -192,4 +191,8 @@ impl JoinProgress {
             false => tracing::debug!("synchronized with peers"),
         }
     }
+}
+
+fn failed_event(peer: &str, step: Step, cause: String, remedy: &str) -> JoinEvent {
+    JoinEvent::Failed { peer: peer.to_owned(), step, cause, remedy: remedy.to_owned() }
 }

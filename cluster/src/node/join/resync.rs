@@ -42,8 +42,14 @@ impl Resync {
         self.version += 1;
     }
 
-    pub(super) fn set_has_member_list(&mut self, has_member_list: bool) {
-        self.has_member_list = has_member_list;
+    /// Records that a joined peer has sent its member list.
+    pub(super) fn record_member_list(&mut self) {
+        self.has_member_list = true;
+    }
+
+    /// Records that the node must fetch the member list again when it next joins.
+    pub(super) fn forget_member_list(&mut self) {
+        self.has_member_list = false;
     }
 
     /// A node that was found by a peer knows only that peer, so it must fetch the member list.
@@ -72,9 +78,11 @@ impl Resync {
         if let Ok((_, nodes)) = &result {
             cx.merge_nodes(nodes);
         }
+
         if self.exchange != Exchange::Running {
             return false;
         }
+
         match result {
             Ok(_) => self.finish(),
             Err(error) => {

@@ -210,7 +210,7 @@ fn resolve(node: &mut Fixture, result: Result<Vec<SocketAddr>, ResolveError>) {
 
 #[test]
 fn stale_dns_response_does_not_start_a_cluster() {
-    for stale in [Err(ResolveError::dns(true, "NXDOMAIN".into())), Ok(vec![seed()])] {
+    for stale in [Err(ResolveError::no_records("NXDOMAIN".into())), Ok(vec![seed()])] {
         let mut node = in_pod(stale);
         assert!(matches!(node.after(31_000)[..], [Action::Resolve { .. }]));
         assert!(!node.cx.has_joined());
@@ -225,7 +225,7 @@ fn stale_dns_response_does_not_start_a_cluster() {
 
 #[test]
 fn ready_only_service_does_not_block_first_pod() {
-    let mut node = in_pod(Err(ResolveError::dns(true, "NXDOMAIN".into())));
+    let mut node = in_pod(Err(ResolveError::no_records("NXDOMAIN".into())));
     node.after(39_000);
     assert!(!node.cx.has_joined());
     node.after(1_000);
@@ -246,7 +246,7 @@ fn node_without_peers_or_targets_starts_no_cluster() {
     let mut node = Fixture::new();
     node.send_input(JoinInput::Discovering(true));
     node.send_input(JoinInput::Participate);
-    resolve(&mut node, Err(ResolveError::dns(false, "SERVFAIL".into())));
+    resolve(&mut node, Err(ResolveError::lookup_failed("SERVFAIL".into())));
     node.after(3_600_000);
     assert!(!node.cx.has_joined());
     node.send_input(JoinInput::Discovering(false));

@@ -155,15 +155,16 @@ impl PlacementCoordinator {
 
     /// Tracks the participants. Returns whether this node is the author.
     fn track_participants(&mut self, cx: &Context) -> bool {
-        let names = || participants(cx).map(|record| &record.identity.name);
-        if !names().eq(&self.participants) {
-            self.participants = names().cloned().collect();
+        if !participant_names(cx).eq(&self.participants) {
+            self.participants = participant_names(cx).cloned().collect();
             self.stable_since = cx.now;
             self.next_plan = cx.now;
         }
+
         if self.participants.iter().min() != Some(&cx.me().identity.name) || !cx.me().ready {
             return false;
         }
+
         let discovered =
             participants(cx).filter_map(|record| Some((record.identity.name.clone(), record.targets?.count)));
         if self.planner_state.set_discovered(discovered) {
@@ -242,12 +243,17 @@ impl PlacementCoordinator {
     }
 }
 
+fn participant_names(cx: &Context) -> impl Iterator<Item = &Name> {
+    participants(cx).map(|record| &record.identity.name)
+}
+
 /// Publishes the version of a table and returns the table, if it is newer.
 fn adopt(cx: &mut Context, table: Table) -> Option<Arc<Table>> {
     let version = table.version();
     if version <= cx.me().placement {
         return None;
     }
+
     cx.metrics.placement_epoch.set(version.epoch as i64);
     cx.metrics.placement_keys.set(table.len() as i64);
     tracing::debug!(
@@ -256,6 +262,7 @@ fn adopt(cx: &mut Context, table: Table) -> Option<Arc<Table>> {
         keys = table.len(),
         "switched to a newer placement table"
     );
+
     cx.change_record(|record| record.placement = version);
     Some(Arc::new(table))
 }

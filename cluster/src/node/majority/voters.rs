@@ -148,14 +148,14 @@ fn count_among(me: Option<&Name>, peers: &[(&Name, &Voter)]) -> Count {
 
     // The first name has an extra half vote, so that one of two equal sides continues.
     let first = peers.first().map(|(name, _)| *name).into_iter().chain(me).min();
-    let half_votes = |name: &Name| 2 + usize::from(Some(name) == first);
     let size = peers.len() + usize::from(me.is_some());
 
     let live = peers.iter().filter(|(_, voter)| voter.lost_at.is_none());
-    let mut by_recency: Vec<_> = live.map(|(name, voter)| (voter.heard_at, half_votes(name))).collect();
+    let mut by_recency: Vec<_> =
+        live.map(|(name, voter)| (voter.heard_at, half_votes(name, first))).collect();
     by_recency.sort_unstable();
 
-    let mut collected = me.map_or(0, half_votes);
+    let mut collected = me.map_or(0, |name| half_votes(name, first));
     let mut count = Count::Alone;
     while collected <= size {
         let Some((heard_at, votes)) = by_recency.pop() else { return Count::Short };
@@ -163,6 +163,11 @@ fn count_among(me: Option<&Name>, peers: &[(&Name, &Voter)]) -> Count {
         count = Count::Heard(heard_at);
     }
     count
+}
+
+/// Returns the weight of a node's vote, in half votes.
+fn half_votes(name: &Name, first: Option<&Name>) -> usize {
+    2 + usize::from(Some(name) == first)
 }
 
 /// Returns whether a process has begun to leave. It never votes again, even if it is killed before it ends.

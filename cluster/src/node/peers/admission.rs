@@ -94,6 +94,7 @@ impl Admission {
         else {
             return;
         };
+
         let peer = &hello.peer.identity;
         let name_check = match (same_name_peer, result.same_name_peer) {
             (Some(old), Some(responder)) => check_gone(cx, &old, responder, quorum),
@@ -102,6 +103,7 @@ impl Admission {
         let validation = name_check
             .and_then(|()| check_reachable(peer, result.newcomer))
             .and_then(|()| check_generation(cx, peer));
+
         drop(decision_tx.send(validation.map(|()| admit(cx, hello, quorum))));
     }
 }
@@ -168,12 +170,15 @@ fn admit(cx: &mut Context, hello: PeerHello, quorum: &QuorumGuard) -> Nodes {
         cx.broadcast(&Nodes { others: vec![Node::from(&peer)], ..cx.record.to_message() });
         cx.metrics.broadcast("node_join");
     }
+
     let name = peer.identity.name.clone();
     cx.members.merge_direct(peer, cx.now);
+
     // A starting cluster opens N² streams, so omit the list if the peer has the same members.
     if intent == Intent::Link && members_hash == cx.members.summary().hash {
         return cx.record.to_message();
     }
+
     let others =
         cx.members.listed(cx.now).chain(quorum.suspects(cx)).filter(|record| record.identity.name != name);
     Nodes { others: others.map(Node::from).collect(), complete: true, ..cx.record.to_message() }

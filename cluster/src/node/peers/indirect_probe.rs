@@ -158,14 +158,19 @@ impl IndirectProber {
     fn switch_gossip(&mut self, cx: &mut Context) {
         let nodes = cx.members.summary().count;
         let limit = cx.config.max_gossip_nodes;
+
+        // A lower limit for enabling keeps a cluster near the limit from switching back and forth.
         let limit = if self.gossip_enabled { limit } else { limit - limit / 10 };
         let gossip_enabled = self.needs_gossip || (nodes <= limit && self.digest_has_capacity(cx, ""));
+
         if !gossip_enabled {
             self.digest_bytes = 0;
         }
+
         if std::mem::replace(&mut self.gossip_enabled, gossip_enabled) == gossip_enabled {
             return;
         }
+
         match gossip_enabled {
             true => tracing::info!(nodes, "gossip enabled again"),
             false => tracing::info!(nodes, "gossip disabled at this cluster size; using indirect probes"),
@@ -176,10 +181,13 @@ impl IndirectProber {
 
 /// Returns up to `count` random peers that this node has recently heard from directly.
 fn witnesses(cx: &Context, connections: &Connections, count: usize) -> Vec<Name> {
-    let is_heard =
-        |peer: &&Identity| cx.members.heard_directly(peer).is_some_and(|(_, at)| cx.now - at < PROBE_AFTER);
-    let chosen = connections.duplex().filter(is_heard).sample(&mut rand::rng(), count);
+    let heard = connections.duplex().filter(|peer| was_heard_recently(cx, peer));
+    let chosen = heard.sample(&mut rand::rng(), count);
     chosen.into_iter().map(|peer| peer.name.clone()).collect()
+}
+
+fn was_heard_recently(cx: &Context, peer: &Identity) -> bool {
+    cx.members.heard_directly(peer).is_some_and(|(_, at)| cx.now - at < PROBE_AFTER)
 }
 
 fn respond(cx: &mut Context, from: &Identity, probe: &Probe) {
@@ -191,6 +199,7 @@ fn respond(cx: &mut Context, from: &Identity, probe: &Probe) {
     if !heard.is_empty() {
         cx.send(&from.name, FrameKind::Probe, &Probe { asked_ms: probe.asked_ms, heard, ..Probe::default() });
     }
+
     if probe.members_hash.is_some_and(|hash| hash != cx.members.summary().hash) {
         let list =
             Nodes { others: cx.members.listed(cx.now).map(Node::from).collect(), ..cx.record.to_message() };

@@ -7,7 +7,7 @@ use std::time::Duration;
 use aggregate::{Aggregator, PARTITIONS};
 use bytes::Bytes;
 use cluster::ownership::{KeySpec, MAX_STATE_BYTES, StartReason};
-use cluster::{ClaimEvent, Claims, KeyKind, Lease, StartEvent, StopCause, StopEvent};
+use cluster::{ClaimEvent, ClaimKey, Claims, KeyKind, Lease, StartEvent, StopCause, StopEvent};
 use model::source_state::SourceId;
 
 use super::shared::Shared;
@@ -42,7 +42,8 @@ impl Partitions {
             let weak = Arc::downgrade(&shared);
             claims.set_weigher(move || {
                 let Some(shared) = weak.upgrade() else { return Vec::new() };
-                shared.aggregator.lock().weights()
+                let weights = shared.aggregator.lock().weights();
+                weights.into_iter().map(|(key, weight)| (ClaimKey(key), weight)).collect()
             });
             claims.set_keys(
                 keys.iter().map(|key| KeySpec { key: *key, interval_ms: KEY_INTERVAL_MS }).collect(),

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use cluster::slots::SlotNumber;
-use cluster::{Clock, Cluster, Handover, Lease};
+use cluster::{ClaimKey, Clock, Cluster, Handover, Lease};
 use key_map::KeyMap;
 use model::Labels;
 use model::flow::{Consume, Downstream as _, Samples};
@@ -100,7 +100,7 @@ impl TargetShare {
 }
 
 impl Slots for TargetShare {
-    fn phase_ms(&self, key: u64, interval_ms: u64) -> u64 {
+    fn phase_ms(&self, key: ClaimKey, interval_ms: u64) -> u64 {
         let name = self.cluster.as_ref().map_or("", |cluster| cluster.name());
         cluster::slots::phase(name, key, interval_ms)
     }
@@ -109,7 +109,7 @@ impl Slots for TargetShare {
         self.keys.as_ref().map(|keys| keys.assign(self.is_assigned().then_some(hints))).unwrap_or_default()
     }
 
-    fn begin(&self, key: u64, slot: SlotNumber) -> bool {
+    fn begin(&self, ClaimKey(key): ClaimKey, slot: SlotNumber) -> bool {
         match self.leases.read().get(&key) {
             // Several targets may share a key.
             Some(lease) => lease.begin_shared(slot),
@@ -126,7 +126,7 @@ impl Slots for TargetShare {
         Some(Box::pin(continuation::query_series(self.cluster.clone()?, labels.clone(), keys)))
     }
 
-    fn pending_admissions(&self, key: u64) -> Option<PendingAdmissions> {
+    fn pending_admissions(&self, ClaimKey(key): ClaimKey) -> Option<PendingAdmissions> {
         Some(Box::pin(self.fetcher.as_ref()?.pending(key)?))
     }
 
@@ -150,10 +150,10 @@ impl scrape::Clock for TargetShare {
 
 /// Returns a function that reports the cost of the owned targets by key. A target whose last scrape failed
 /// keeps its previous cost, since it is expected to recover.
-pub(super) fn weigher(engine: Arc<Engine>) -> impl Fn() -> Vec<(u64, u64)> + Send + Sync + 'static {
-    let previous: Mutex<HashMap<u64, u64>> = Mutex::default();
+pub(super) fn weigher(engine: Arc<Engine>) -> impl Fn() -> Vec<(ClaimKey, u64)> + Send + Sync + 'static {
+    let previous: Mutex<HashMap<ClaimKey, u64>> = Mutex::default();
     move || {
-        let mut weights: HashMap<u64, u64> = HashMap::new();
+        let mut weights: HashMap<ClaimKey, u64> = HashMap::new();
         let mut previous = previous.lock();
         for (key, load) in engine.loads() {
             if let Some(load) = load.or_else(|| previous.get(&key).copied()) {

@@ -16,6 +16,7 @@ pub fn url(scheme: &str, address: &str, path: &str, params: &BTreeMap<&str, Vec<
         url.push('/');
     }
     escape(path, |byte| b"$&+,/:;=@".contains(&byte), &mut url);
+
     let pairs = params.iter().flat_map(|(name, values)| values.iter().map(move |value| (name, value)));
     for (index, (name, value)) in pairs.enumerate() {
         url.push(if index == 0 { '?' } else { '&' });

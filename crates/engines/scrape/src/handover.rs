@@ -15,7 +15,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use model::{Chunk, Labels, Layout, LayoutBuilder};
 
 use crate::engine::ids::TargetId;
-use crate::series::{LimitState, SentExemplar};
+use crate::series::{LimitState, ScrapeTime, SentExemplar};
 use crate::target::MAX_LABELS;
 
 /// The format version, which is the first byte. Version 1 held one target without its labels.
@@ -43,7 +43,7 @@ pub struct Handover {
     pub live: Arc<Layout>,
     /// The timestamp of the last scrape's samples, in milliseconds since the epoch. Further samples must be
     /// later.
-    pub last_timestamp: i64,
+    pub last_timestamp: ScrapeTime,
     /// The latest forwarded exemplar of each series.
     pub exemplars: Vec<SentExemplar>,
     /// The number of samples in the last response. `None` means one for each live series.
@@ -114,7 +114,7 @@ impl Handover {
 
     fn encode_head(&self, out: &mut BytesMut) {
         out.put_u64(self.id.0);
-        out.put_i64(self.last_timestamp);
+        out.put_i64(self.last_timestamp.to_millis());
         put_varint(out, self.labels.len() as u64);
         for text in self.labels.iter().flat_map(|(name, value)| [name, value]) {
             put_str(out, text);
@@ -198,7 +198,7 @@ impl Handover {
 
 fn decode_head(input: &mut Reader<'_>) -> Result<Handover, HandoverError> {
     let id = TargetId(input.fixed64()?);
-    let last_timestamp = input.fixed64()?.cast_signed();
+    let last_timestamp = ScrapeTime::from_millis(input.fixed64()?.cast_signed());
 
     let mut labels: Vec<(&str, &str)> = Vec::new();
     for _ in 0..input.count()? {
@@ -424,7 +424,7 @@ mod tests {
             id: TargetId(id),
             labels,
             live: Arc::new(builder.finish()),
-            last_timestamp: 1_700_000_000_123,
+            last_timestamp: ScrapeTime::from_millis(1_700_000_000_123),
             exemplars: Vec::new(),
             samples: None,
             limit: None,
@@ -436,7 +436,12 @@ mod tests {
         targets
             .iter()
             .map(|target| {
-                (target.id.0, target.last_timestamp, target.labels.to_string(), series(&target.live))
+                (
+                    target.id.0,
+                    target.last_timestamp.to_millis(),
+                    target.labels.to_string(),
+                    series(&target.live),
+                )
             })
             .collect()
     }

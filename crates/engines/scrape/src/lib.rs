@@ -93,6 +93,7 @@ pub use key::{KeyAlias, KeyHint, KeyLabels};
 pub use metrics::{Metrics, Summaries};
 pub use protocol::{ContentTypeError, Escaping, ScrapeProtocol, UnknownProtocol};
 pub use registry::{LocalTargets, PoolTargets, Registration, TargetRegistry, TargetSource};
+pub use sharding::ClaimKey;
 pub use slots::{
     Clock, NetworkState, PendingAdmissions, SeriesQuery, SlotNumber, Slots, StandaloneSlots, SystemClock,
 };

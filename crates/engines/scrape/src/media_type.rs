@@ -9,18 +9,21 @@ pub(crate) fn parse(header: &str) -> Option<&str> {
     let (media_type, mut rest) = header.split_at(header.find(';').unwrap_or(header.len()));
     let media_type = media_type.trim();
     validate(media_type)?;
+
     let mut params: Vec<(String, String)> = Vec::new();
     while !rest.trim_start().is_empty() {
         let Some((name, value, after)) = parse_param(rest) else {
             // A single trailing semicolon is allowed.
             return (rest.trim() == ";").then_some(media_type);
         };
+
         if params.iter().any(|existing| existing.0 == name && existing.1 != value) {
             return None;
         }
         params.push((name, value));
         rest = after;
     }
+
     Some(media_type)
 }
 
@@ -50,6 +53,7 @@ fn value(text: &str) -> Option<(String, &str)> {
         let (value, rest) = split_token(text);
         return if value.is_empty() { None } else { Some((value.to_owned(), rest)) };
     };
+
     let mut value = String::new();
     let mut chars = quoted.char_indices().peekable();
     while let Some((at, char)) = chars.next() {

@@ -123,6 +123,7 @@ impl Escaping {
 pub(crate) fn accept(protocols: &[ScrapeProtocol], escaping: Escaping) -> String {
     let mut weight = PROTOCOLS.len() + 1;
     let mut header = String::new();
+
     for protocol in protocols {
         header.push_str(protocol.table_entry().2);
         // Older versions of the formats have no escaping.
@@ -133,6 +134,7 @@ pub(crate) fn accept(protocols: &[ScrapeProtocol], escaping: Escaping) -> String
         header.push_str(&format!(";q=0.{weight},"));
         weight -= 1;
     }
+
     header.push_str(&format!("*/*;q=0.{weight}"));
     header
 }

@@ -9,6 +9,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use key_map::KeyMap;
 use model::Labels;
+use sharding::ClaimKey;
 pub use sharding::slots::SlotNumber;
 use tokio::time::Instant;
 
@@ -41,11 +42,11 @@ impl Clock for SystemClock {
 /// Where a target's slots begin, and whether this node may scrape in one.
 pub trait Slots: Send + Sync {
     /// The offset of a key's slots within its interval, in milliseconds. Must be the same on every node.
-    fn phase_ms(&self, key: u64, interval_ms: u64) -> u64;
+    fn phase_ms(&self, key: ClaimKey, interval_ms: u64) -> u64;
 
     /// Returns whether this node may scrape in a slot. Each target of the key calls it just before its
     /// scrape, at most once per slot. If it returns false, the slot is skipped.
-    fn begin(&self, key: u64, slot: SlotNumber) -> bool;
+    fn begin(&self, key: ClaimKey, slot: SlotNumber) -> bool;
 
     /// Returns the targets that use an inherited identity, by their own key. The engine calls it whenever
     /// it builds its targets; `hints` describes all of them.
@@ -76,7 +77,7 @@ pub trait Slots: Send + Sync {
 
     /// Returns a future that the first scrape of a key waits for, while its admitted series are being fetched
     /// from other nodes.
-    fn pending_admissions(&self, key: u64) -> Option<PendingAdmissions> {
+    fn pending_admissions(&self, key: ClaimKey) -> Option<PendingAdmissions> {
         let _ = key;
         None
     }
@@ -107,11 +108,11 @@ pub enum NetworkState {
 pub struct StandaloneSlots;
 
 impl Slots for StandaloneSlots {
-    fn phase_ms(&self, key: u64, interval_ms: u64) -> u64 {
-        key % interval_ms.max(1)
+    fn phase_ms(&self, key: ClaimKey, interval_ms: u64) -> u64 {
+        key.0 % interval_ms.max(1)
     }
 
-    fn begin(&self, _key: u64, _slot: SlotNumber) -> bool {
+    fn begin(&self, _key: ClaimKey, _slot: SlotNumber) -> bool {
         true
     }
 }

@@ -11,6 +11,7 @@ use model::{Batch, Labels, ScrapedTarget};
 use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
 use syntax::Secret;
 
+use crate::ClaimKey;
 use crate::address::{redact_value, redacted_url, url};
 use crate::config::Config;
 use crate::engine::ids::TargetId;
@@ -329,6 +330,12 @@ impl Target {
         u64::try_from(self.interval.as_millis()).unwrap_or(u64::MAX)
     }
 
+    /// Returns the key by which a node claims the target.
+    #[must_use]
+    pub const fn claim_key(&self) -> ClaimKey {
+        ClaimKey(self.key)
+    }
+
     /// Returns whether the targets are equal apart from their status.
     pub(crate) fn is_same(&self, other: &Self) -> bool {
         let Self {
@@ -421,6 +428,7 @@ fn params<'a>(discovered: &'a Labels, config: &'a Config) -> BTreeMap<&'a str, V
     let mut params: BTreeMap<&str, Vec<&str>> = configured
         .map(|(name, values)| (name.as_str(), values.iter().map(String::as_str).collect()))
         .collect();
+
     for (name, value) in
         discovered.iter().filter_map(|(name, value)| Some((name.strip_prefix(PARAM)?, value)))
     {

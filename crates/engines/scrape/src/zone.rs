@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use model::Labels;
 
-use crate::{Engine, Target};
+use crate::{ClaimKey, Engine, Target};
 
 /// The zone labels in order of precedence: the explicit label, discovery labels (see Prometheus'
 /// configuration reference), and common relabelled names.
@@ -26,8 +26,11 @@ const LABELS: [&str; 12] = [
 impl Engine {
     /// The zones of the targets that this node scrapes, by key.
     #[must_use]
-    pub fn zones(&self) -> Vec<(u64, Arc<str>)> {
-        self.owned_targets().iter().filter_map(|target| Some((target.key, target.zone()?.into()))).collect()
+    pub fn zones(&self) -> Vec<(ClaimKey, Arc<str>)> {
+        self.owned_targets()
+            .iter()
+            .filter_map(|target| Some((target.claim_key(), target.zone()?.into())))
+            .collect()
     }
 }
 

@@ -7,6 +7,7 @@ use super::cluster::{Cluster, Event, NodeEvent, START_MS};
 use super::gossip::{CONVERGE_MS, DETECT_MS, MemberState, PROPAGATION_MS, Stage};
 use super::node::{CLUSTER, Loop, Node, domain_of, name_of};
 use super::script::{Class, Op};
+use crate::ClaimKey;
 use crate::ownership::{Action, Name, NodeState, Start, StartReason, StopReason, Stopped};
 use crate::slots::SlotClock;
 
@@ -211,7 +212,7 @@ impl Cluster {
             .unwrap();
         let host = name_of(node);
         let cluster = if self.mutant == Some(Mutant::PhaseByHost) { &*host } else { CLUSTER };
-        let clock = SlotClock::new(cluster, start.key, plan.interval_ms);
+        let clock = SlotClock::new(cluster, ClaimKey(start.key), plan.interval_ms);
         let running = self.nodes.get_mut(&node).unwrap();
         let loop_key = (start.domain.clone(), start.key);
         let before = running.loops.get(&loop_key);

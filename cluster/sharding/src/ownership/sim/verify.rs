@@ -8,6 +8,7 @@ use super::cluster::{Cluster, START_MS};
 use super::gossip::{CONVERGE_MS, DETECT_MS, PROPAGATION_MS};
 use super::node::{CLUSTER, REPLICA_DOMAIN, domain_of};
 use super::script::{Class, KeyPlan};
+use crate::ClaimKey;
 use crate::ownership::{Name, Owner, Phase};
 use crate::slots::{SlotClock, SlotNumber};
 
@@ -149,7 +150,7 @@ impl Cluster {
     }
 
     fn verify_key(&mut self, plan: &KeyPlan, summary: &mut Summary) {
-        let clock = SlotClock::new(CLUSTER, plan.key, plan.interval_ms);
+        let clock = SlotClock::new(CLUSTER, ClaimKey(plan.key), plan.interval_ms);
         let scrapes = self.log.scrapes.get(&(domain_of(plan.domain), plan.key)).cloned().unwrap_or_default();
         let name = format!("key {:x} (every {} ms)", plan.key, plan.interval_ms);
         let Some(first) = scrapes.keys().next().copied() else {
@@ -229,7 +230,7 @@ impl Cluster {
     /// Verifies that each side of a partition scrapes every key once it has detected the partition.
     fn verify_partition_sides(&mut self, plan: &KeyPlan, scrapes: &BTreeMap<u64, Vec<Scrape>>) {
         let (Some((from, sides)), Some(healed)) = (self.log.cut, self.log.healed_at) else { return };
-        let clock = SlotClock::new(CLUSTER, plan.key, plan.interval_ms);
+        let clock = SlotClock::new(CLUSTER, ClaimKey(plan.key), plan.interval_ms);
         let mut slot = clock.next_after(from + DETECT_MS.end() + CONVERGE_MS + SKEW_MS);
         while clock.instant(slot) + SKEW_MS < healed {
             let scrapers = scrapes.get(&clock.instant(slot)).map_or(&[][..], Vec::as_slice);

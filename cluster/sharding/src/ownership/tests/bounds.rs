@@ -8,6 +8,7 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
 use super::harness::{DOMAIN, Harness, keys_owned_by, view};
+use crate::ClaimKey;
 use crate::ownership::{
     Action, ClaimNumber, Envelope, Grant, KeySpec, MAX_KEYS, MAX_STATE_BYTES, Message, Name, Node, NodeState,
     Now, Ownership, Phase, Pointer, Settings, StartReason, StopReason, Stopped, View, WantResponse,
@@ -200,7 +201,7 @@ fn random_message(rng: &mut StdRng) -> Message {
             let free = keys(rng);
             let busy = keys(rng);
             let granting = keys(rng);
-            let last = pairs(rng);
+            let last = pairs(rng).into_iter().map(|(key, time_ms)| (ClaimKey(key), time_ms)).collect();
             Message::WantResponse(WantResponse {
                 claim: ClaimNumber(number),
                 free,

@@ -1,6 +1,7 @@
 //! Tests of handovers: stopping, granting, acknowledging and accepting tokens.
 
 use super::harness::{DOMAIN, Harness, INTERVAL_MS, clock, envelope, keys_owned_by, releasing, view};
+use crate::ClaimKey;
 use crate::ownership::{
     ClaimNumber, Grant, KeySpec, Message, Name, NodeState, Phase, StartReason, WantResponse,
 };
@@ -165,7 +166,10 @@ fn interval_change_reschedules_key_without_moving_it() {
     harness.input("a", |machine, now| machine.set_keys(now, DOMAIN, &specs));
     let start = harness.last_start("a");
     assert_eq!(start.reason, StartReason::Rescheduled);
-    assert_eq!(start.first_slot, SlotClock::new("test", 1, 30_000).next_after(harness.now("a").wall_ms));
+    assert_eq!(
+        start.first_slot,
+        SlotClock::new("test", ClaimKey(1), 30_000).next_after(harness.now("a").wall_ms)
+    );
     assert!(harness.stops("a").is_empty());
     harness.input("a", |machine, now| machine.set_keys(now, DOMAIN, &specs));
     assert_eq!(harness.starts("a").len(), 2, "an identical key set must not be a change");
@@ -179,7 +183,7 @@ fn handover_works_between_nodes_with_different_intervals() {
     let stopped = harness.stopped("a", key);
     let last_ms = clock(key).instant(stopped.last_slot.unwrap());
     harness.input("a", |machine, now| machine.stopped(now, DOMAIN, vec![stopped]));
-    let own = SlotClock::new("test", key, 3_000);
+    let own = SlotClock::new("test", ClaimKey(key), 3_000);
     let first = harness.last_start("b").first_slot;
     assert!(own.instant(first) > last_ms);
     assert_eq!(first, own.slot_at(harness.now("b").wall_ms).max(own.slot_at(last_ms) + 1));

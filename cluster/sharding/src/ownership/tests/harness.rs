@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
 
+use crate::ClaimKey;
 use crate::ownership::{
     Action, Envelope, KeySpec, Message, Name, Node, NodeState, Now, Owner, Ownership, Phase, Settings, Start,
     StopReason, Stopped, View,
@@ -216,7 +217,7 @@ pub(super) fn view(nodes: &[(&str, NodeState)]) -> View {
 
 /// The slots of a key.
 pub(super) fn clock(key: u64) -> SlotClock {
-    SlotClock::new("test", key, INTERVAL_MS)
+    SlotClock::new("test", ClaimKey(key), INTERVAL_MS)
 }
 
 /// The first keys that a ring of these nodes gives to one of them.

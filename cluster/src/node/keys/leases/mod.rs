@@ -285,6 +285,7 @@ impl KeyLeases {
             .filter(|(_, releasing)| releasing.has_timed_out(now_ms))
             .map(|(id, _)| id.clone())
             .collect();
+
         for id in overdue {
             tracing::warn!(
                 domain = %id.0,
@@ -293,6 +294,7 @@ impl KeyLeases {
             );
             self.complete_handover(&id, None);
         }
+
         self.input(cx, |machine, now| machine.tick(now));
         self.flush(cx);
     }
@@ -301,11 +303,13 @@ impl KeyLeases {
     pub(in crate::node) fn restart(&mut self, cx: &mut Context) {
         self.fence_all();
         self.past_counters = sum(&self.past_counters, self.machine.counters());
+
         let table = self.machine.table().clone();
         self.machine = machine(cx);
         self.machine.require_responses(self.responses_required);
         self.stopped_keys.clear();
         self.apply_table(cx, table);
+
         let keys: Vec<(Name, Vec<KeySpec>)> =
             self.domains.iter().map(|(name, domain)| (name.clone(), domain.leases.discovered())).collect();
         for (name, keys) in keys {
@@ -343,9 +347,11 @@ impl KeyLeases {
 
     fn start(&mut self, start: Start) {
         let Some(domain) = self.domains.get_mut(&start.domain) else { return };
+
         let interval_ms = domain.leases.interval_ms(start.key);
         let lease = Lease::new(self.node_lease.clone(), start.first_slot, interval_ms);
         domain.leases.open(start.key, lease.clone());
+
         self.moves.record_start(&start, domain.channel.kind());
         domain.channel.inbox.start(StartEvent {
             key: start.key,
@@ -360,6 +366,7 @@ impl KeyLeases {
     fn stop(&mut self, cx: &Context, name: Name, key: u64, reason: StopReason) {
         let kind = self.kind(&name);
         self.moves.record_stop(&name, &reason, kind);
+
         let mut last_slot = None;
         let mut channel = None;
         if let Some(domain) = self.domains.get_mut(&name) {
@@ -367,8 +374,10 @@ impl KeyLeases {
             last_slot = domain.leases.close(key);
             channel = Some(domain.channel.clone());
         }
+
         let handover =
             matches!(reason, StopReason::Handover { .. }).then(|| self.handover(cx, name, key, last_slot));
+
         // Without a component the handover is dropped here, which completes it.
         if let Some(channel) = channel {
             channel.inbox.stop(StopEvent { key, reason: reason.into(), handover });

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use cluster::ownership::{KeySet, KeySpec, Name, Phase};
 use cluster::slots::SlotNumber;
-use cluster::{ClaimEvent, Claims, Cluster, StartEvent};
+use cluster::{ClaimEvent, ClaimKey, Claims, Cluster, StartEvent};
 use futures_util::future::BoxFuture;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use parking_lot::Mutex;
@@ -35,7 +35,7 @@ pub(super) enum DomainMessage {
 }
 
 /// Reports a value for each key that a member holds.
-pub(super) type Reporter<T> = Arc<dyn Fn() -> Vec<(u64, T)> + Send + Sync>;
+pub(super) type Reporter<T> = Arc<dyn Fn() -> Vec<(ClaimKey, T)> + Send + Sync>;
 
 /// One replica of one component.
 #[derive(Clone)]
@@ -56,7 +56,7 @@ struct DomainState {
 }
 
 impl DomainState {
-    fn report<T>(&self, reporter: fn(&Member) -> &Reporter<T>) -> Vec<(u64, T)> {
+    fn report<T>(&self, reporter: fn(&Member) -> &Reporter<T>) -> Vec<(ClaimKey, T)> {
         let reporters: Vec<Reporter<T>> =
             self.members.lock().values().map(|member| reporter(member).clone()).collect();
         reporters.iter().flat_map(|reporter| reporter()).collect()

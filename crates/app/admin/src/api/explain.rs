@@ -295,7 +295,7 @@ fn copy_owner_status(explained: &mut Value, owners: &[&View]) {
 fn scrape_schedule(api: &Api, target: &Target) -> Schedule {
     let interval_ms = u64::try_from(target.interval.as_millis()).unwrap_or(u64::MAX).max(1);
     let name = api.cluster.as_ref().map_or("", |cluster| cluster.name());
-    let phase_ms = cluster::slots::phase(name, target.key, interval_ms);
+    let phase_ms = cluster::slots::phase(name, target.claim_key(), interval_ms);
     let now_ms = jiff::Timestamp::now().as_millisecond().unsigned_abs();
     let next_ms = now_ms.saturating_sub(phase_ms).next_multiple_of(interval_ms) + phase_ms;
     Schedule { interval_ms, phase_ms, next_ms }

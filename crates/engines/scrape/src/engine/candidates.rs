@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use model::Labels;
 
+use crate::engine::ids::ClaimKey;
 use crate::target::Target;
 
 /// Identifies the candidates whose series have the same labels.
@@ -43,17 +44,17 @@ impl Candidate {
 #[derive(Default)]
 pub(super) struct CandidateIndex {
     by_group: BTreeMap<(GroupId, Arrival), Arc<Target>>,
-    by_key: BTreeSet<(u64, Arrival, GroupId)>,
+    by_key: BTreeSet<(ClaimKey, Arrival, GroupId)>,
 }
 
 impl CandidateIndex {
     pub(super) fn insert(&mut self, candidate: &Candidate) {
-        self.by_key.insert((candidate.target.key, candidate.arrival, candidate.group()));
+        self.by_key.insert((candidate.target.claim_key(), candidate.arrival, candidate.group()));
         self.by_group.insert((candidate.group(), candidate.arrival), candidate.target.clone());
     }
 
     pub(super) fn remove(&mut self, candidate: &Candidate) {
-        self.by_key.remove(&(candidate.target.key, candidate.arrival, candidate.group()));
+        self.by_key.remove(&(candidate.target.claim_key(), candidate.arrival, candidate.group()));
         self.by_group.remove(&(candidate.group(), candidate.arrival));
     }
 
@@ -63,7 +64,7 @@ impl CandidateIndex {
         entries.map(|(&(_, arrival), target)| Candidate { target: target.clone(), arrival })
     }
 
-    pub(super) fn of_key(&self, key: u64) -> impl Iterator<Item = &Arc<Target>> {
+    pub(super) fn of_key(&self, key: ClaimKey) -> impl Iterator<Item = &Arc<Target>> {
         let entries = self.by_key.range((key, Arrival::FIRST, GroupId(0))..=(key, Arrival::LAST, GroupId(0)));
         entries.filter_map(|&(_, arrival, group)| self.by_group.get(&(group, arrival)))
     }

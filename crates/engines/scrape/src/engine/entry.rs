@@ -19,7 +19,7 @@ use crate::engine::job::Job;
 use crate::failure_reason::FailureSeries;
 use crate::fetch::{RequestParts, Transport};
 use crate::handover::Handover;
-use crate::series::{LimitState, NEVER, ReportOptions, ReportSeries, Rules, TargetSeries, claim_size};
+use crate::series::{LimitState, ReportOptions, ReportSeries, Rules, ScrapeTime, TargetSeries, claim_size};
 use crate::slots::{SlotNumber, Slots, Timetable};
 use crate::target::Target;
 
@@ -136,11 +136,11 @@ impl ScheduleEntry {
             limit.admitted.extend(handover.live.iter().map(|series| series.stable_hash()));
         }
 
-        handover.last_timestamp = now.max(handover.last_timestamp.saturating_add(1));
+        handover.last_timestamp = ScrapeTime::from_millis(handover.last_timestamp.next_from(now));
         let mut markers = vec![Batch::markers(
             self.target.key,
             std::mem::take(&mut handover.live),
-            handover.last_timestamp,
+            handover.last_timestamp.to_millis(),
         )];
         attach_slot(&mut markers, now, &self.target, job);
         markers
@@ -155,8 +155,8 @@ impl ScheduleEntry {
         let handover = self.handover.as_deref()?;
         let state = handover.limit.clone().filter(|state| state.since.is_some())?;
         Some(Snapshot {
-            key: ClaimKey::of(&self.target),
-            changed_at: handover.last_timestamp,
+            key: self.target.claim_key(),
+            changed_at: handover.last_timestamp.to_millis(),
             layout: handover.live.clone(),
             state,
         })
@@ -175,10 +175,11 @@ impl ScheduleEntry {
     /// Returns staleness markers for all series, including inherited ones that were never scraped here.
     pub(super) fn end(&mut self, timestamp: i64, job: &Arc<Job>) -> Vec<Batch> {
         let inherited =
-            self.take_handover().map(|handover| handover.end(ClaimKey::of(&self.target), timestamp, job));
-        let own = self.scrape_state.take().map(|mut scrape_state| {
-            scrape_state.end(timestamp.max(scrape_state.last_timestamp.saturating_add(1)))
-        });
+            self.take_handover().map(|handover| handover.end(self.target.claim_key(), timestamp, job));
+        let own = self
+            .scrape_state
+            .take()
+            .map(|mut scrape_state| scrape_state.end(scrape_state.last_timestamp.next_from(timestamp)));
         let mut markers = own.or(inherited).unwrap_or_default();
         attach_slot(&mut markers, timestamp, &self.target, job);
         if job.rules.honor_metadata {
@@ -239,7 +240,7 @@ fn millis(duration: Duration) -> i64 {
 
 fn timetable(target: &Target, slots: &dyn Slots) -> Timetable {
     let interval = target.interval_ms();
-    Timetable::new(slots.phase_ms(target.key, interval), interval)
+    Timetable::new(slots.phase_ms(target.claim_key(), interval), interval)
 }
 
 /// The state that the scrapes of a target share.
@@ -253,8 +254,8 @@ pub(super) struct ScrapeState {
     pub(super) request: RequestParts,
     /// The transport for the target's Unix socket, from its first scrape on.
     pub(super) socket_transport: Option<Arc<dyn Transport>>,
-    /// The timestamp of the last scrape's samples, or [`NEVER`].
-    pub(super) last_timestamp: i64,
+    /// The timestamp of the last scrape's samples.
+    pub(super) last_timestamp: ScrapeTime,
     pub(super) last_start: Option<Instant>,
     /// Whether the engine stopped during the last scrape.
     pub(super) is_interrupted: bool,
@@ -273,10 +274,10 @@ pub(super) struct ScrapeState {
 impl ScrapeState {
     pub(super) fn new(target: Arc<Target>, job: Arc<Job>, handover: Option<Handover>) -> Self {
         let mut series = target_series(&target, &job);
-        let last_timestamp = handover.as_ref().map_or(NEVER, |handover| handover.last_timestamp);
+        let last_timestamp = handover.as_ref().map_or(ScrapeTime::NEVER, |handover| handover.last_timestamp);
         if let Some(handover) = handover {
             // A predecessor without live series may never have read the target's exemplars.
-            let scraped_until = (!handover.live.is_empty()).then_some(last_timestamp);
+            let scraped_until = (!handover.live.is_empty()).then_some(last_timestamp.to_millis());
             series.inherit_exemplars(handover.exemplars, scraped_until);
             series.inherit(handover.live, last_timestamp);
             series.inherit_limit_state(handover.limit.unwrap_or_default());
@@ -364,8 +365,8 @@ impl ScrapeState {
         let state = self.series.limit_state_beyond_layout().filter(|state| state.since.is_some())?;
 
         Some(Snapshot {
-            key: ClaimKey::of(&self.target),
-            changed_at: self.last_timestamp,
+            key: self.target.claim_key(),
+            changed_at: self.last_timestamp.to_millis(),
             layout: self.series.layout().clone(),
             state,
         })
@@ -373,7 +374,7 @@ impl ScrapeState {
 
     /// Forgets timestamps from `now` on, which were taken from a clock that has since been corrected.
     pub(super) fn rewind(&mut self, now: i64) {
-        self.last_timestamp = self.last_timestamp.min(now - 1);
+        self.last_timestamp = self.last_timestamp.min(ScrapeTime::from_millis(now - 1));
         self.series.rewind(now);
     }
 
@@ -440,7 +441,7 @@ fn empty_handover(target: &Target) -> Handover {
         id: target.id,
         labels: target.labels.clone(),
         live: Arc::default(),
-        last_timestamp: NEVER,
+        last_timestamp: ScrapeTime::NEVER,
         exemplars: Vec::new(),
         samples: None,
         limit: None,
@@ -453,7 +454,7 @@ impl Handover {
         let all = Self { live: Arc::default(), ..self.clone() }.with_orphan(self, job.config.extra_metrics);
         let mut series = TargetSeries::new(key.0, self.labels.clone(), job.rules.clone());
         series.inherit(all.live, self.last_timestamp);
-        let mut markers = series.end(timestamp.max(self.last_timestamp.saturating_add(1)));
+        let mut markers = series.end(self.last_timestamp.next_from(timestamp));
         markers.iter_mut().for_each(|batch| batch.slot = Some(job_slot(timestamp, self.id, job)));
         markers
     }

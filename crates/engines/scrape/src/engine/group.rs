@@ -8,7 +8,7 @@ use key_map::KeyMap;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::engine::candidates::{Arrival, Candidate};
-use crate::engine::ids::{SortKey, TargetId};
+use crate::engine::ids::{ClaimKey, SortKey, TargetId};
 use crate::key::KeyAlias;
 use crate::target::Target;
 
@@ -35,7 +35,7 @@ impl Member {
         }
 
         let mut target = Target::clone(cached);
-        target.key = self.place.key;
+        target.key = self.place.key.0;
         target.id = self.place.id;
         target.domain.clone_from(&self.domain);
         target.status = Arc::default();
@@ -54,11 +54,9 @@ pub(super) struct Group {
 impl Group {
     /// Resolves a group. Among candidates with the same key and URL, the first is the member.
     pub(super) fn new(mut candidates: Vec<Candidate>, aliases: &KeyMap<KeyAlias>) -> Self {
-        let key_of = |target: &Target| aliases.get(target.key).map_or(target.key, |alias| alias.key);
-
         // The smallest key wins, so that all nodes choose the same one regardless of discovery order.
         candidates.sort_by(|Candidate { target: a, .. }, Candidate { target: b, .. }| {
-            (key_of(a), a.request_url()).cmp(&(key_of(b), b.request_url()))
+            (effective_key(a, aliases), a.request_url()).cmp(&(effective_key(b, aliases), b.request_url()))
         });
 
         let mut group = Self::default();
@@ -75,13 +73,18 @@ impl Group {
                 number => TargetId(xxh3_64_with_seed(&number.to_le_bytes(), target.id.0)),
             };
             group.members.push(Member {
-                place: SortKey { key: key_of(target), id },
+                place: SortKey { key: effective_key(target, aliases), id },
                 domain: aliases.get(target.key).and_then(|alias| alias.domain.clone()),
                 candidate: candidate.clone(),
             });
         }
         group
     }
+}
+
+/// Returns the key under which a candidate is claimed: its alias, or else its natural key.
+pub(super) fn effective_key(target: &Target, aliases: &KeyMap<KeyAlias>) -> ClaimKey {
+    ClaimKey(aliases.get(target.key).map_or(target.key, |alias| alias.key))
 }
 
 /// Returns the existing target if it is unchanged. A changed target inherits the scrape status.

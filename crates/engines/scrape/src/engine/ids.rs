@@ -1,18 +1,9 @@
-//! The identities that the scheduler keeps apart. The engine's interface passes them as plain numbers.
+//! The identities that the scheduler keeps apart.
 
+pub(super) use sharding::ClaimKey;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::target::Target;
-
-/// What a node claims in a cluster. The targets with one key move together.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) struct ClaimKey(pub u64);
-
-impl ClaimKey {
-    pub(super) fn of(target: &Target) -> Self {
-        Self(target.key)
-    }
-}
 
 /// Identifies a target within its job. It can recur after the target was removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -28,13 +19,13 @@ impl TargetId {
 /// The place of a target in the order of its job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct SortKey {
-    pub key: u64,
+    pub key: ClaimKey,
     pub id: TargetId,
 }
 
 impl SortKey {
     pub(super) fn of(target: &Target) -> Self {
-        Self { key: target.key, id: target.id }
+        Self { key: target.claim_key(), id: target.id }
     }
 }
 

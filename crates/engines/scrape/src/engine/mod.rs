@@ -368,7 +368,8 @@ impl Engine {
     #[must_use]
     pub fn limits_series(&self, key: u64) -> bool {
         let current = self.shared.current.lock();
-        let has_own_limit = current.targets.of_key(key).iter().any(|target| target.series_limit > 0);
+        let has_own_limit =
+            current.targets.of_key(ClaimKey(key)).iter().any(|target| target.series_limit > 0);
 
         has_own_limit || current.job.rules.limits_series()
     }
@@ -410,7 +411,7 @@ impl Engine {
     /// Returns the key of each owned target in ascending order, with its
     /// [load](crate::TargetStatus::load_per_minute).
     #[must_use]
-    pub fn loads(&self) -> Vec<(u64, Option<u64>)> {
+    pub fn loads(&self) -> Vec<(ClaimKey, Option<u64>)> {
         let statuses = self.shared.statuses.read();
         let owned = statuses.iter().filter(|(.., summary)| summary.is_owned);
         owned.map(|(place, _, summary)| (place.key, summary.load)).collect()
@@ -476,6 +477,7 @@ impl Engine {
             let current = self.shared.current.lock();
             (current.invalid.clone(), current.collision.clone())
         };
+
         let mut targets: Vec<Arc<Target>> = Vec::new();
         let statuses = self.shared.statuses.read();
         for (place, target, summary) in statuses.iter() {
@@ -484,6 +486,7 @@ impl Engine {
             }
         }
         drop(statuses);
+
         let now = Instant::now();
         let mut events = journal.poll_target_set(invalid.as_ref(), collision.as_ref(), now);
         events.extend(journal.poll_targets(&targets, now));

@@ -21,11 +21,13 @@ impl OwnedTargets {
         if is_new_set {
             self.clear_gauge();
         }
+
         let (gauge, reported) = self
             .reported
             .get_or_insert_with(|| (metrics.targets.with_label_values(&[&job.config.job_name]), 0));
         gauge.add(self.count as f64 - *reported as f64);
         *reported = self.count;
+
         let exceeded_before =
             std::mem::replace(&mut self.exceeds_limit, job.target_limit_error(self.count).is_some());
         if self.exceeds_limit && (is_new_set || !exceeded_before) {

@@ -13,8 +13,8 @@ use model::{Labels, LabelsList, ListCache};
 use crate::config::Config;
 use crate::continuation::EndedTarget;
 use crate::engine::candidates::{Arrival, Candidate, CandidateIndex, GroupId};
-use crate::engine::group::{Group, reuse_existing};
-use crate::engine::ids::SortKey;
+use crate::engine::group::{Group, effective_key, reuse_existing};
+use crate::engine::ids::{ClaimKey, SortKey};
 use crate::engine::list_order::{ListOrder, OrderChange};
 use crate::engine::target_list::TargetList;
 use crate::engine::{DropReason, DroppedTarget, SyncResult};
@@ -158,7 +158,7 @@ impl SetBuilder {
         }
 
         self.update_index(&added, &discarded);
-        self.update_hints(changed.map(|candidate| candidate.target.key).collect(), config);
+        self.update_hints(changed.map(|candidate| candidate.target.claim_key()).collect(), config);
         self.set_aliases(slots.aliases(&self.hints), &mut affected);
 
         let mut targets = Vec::new();
@@ -185,11 +185,11 @@ impl SetBuilder {
     /// Returns targets that have the labels of one that has ended, starting with those of its key.
     pub(super) fn continuing_targets(&self, ended: &EndedTarget<'_>) -> Vec<Arc<Target>> {
         let candidates = self.candidates.of_group(GroupId::of(ended.labels)).take(MAX_CONTINUING);
-        let natural_keys = candidates.map(|candidate| candidate.target.key);
-        let keys = natural_keys.map(|key| self.aliases.get(key).map_or(key, |alias| alias.key));
-        let other_keys: BTreeSet<u64> = keys.filter(|key| *key != ended.key).collect();
+        let keys = candidates.map(|candidate| effective_key(&candidate.target, &self.aliases));
+        let ended_key = ClaimKey(ended.key);
+        let other_keys: BTreeSet<ClaimKey> = keys.filter(|key| *key != ended_key).collect();
 
-        let targets = [ended.key].into_iter().chain(other_keys).flat_map(|key| self.targets.of_key(key));
+        let targets = [ended_key].into_iter().chain(other_keys).flat_map(|key| self.targets.of_key(key));
         targets.filter(|target| target.labels == *ended.labels).take(MAX_CONTINUING).cloned().collect()
     }
 
@@ -261,17 +261,17 @@ impl SetBuilder {
         }
     }
 
-    fn update_hints(&mut self, keys: BTreeSet<u64>, config: &Config) {
+    fn update_hints(&mut self, keys: BTreeSet<ClaimKey>, config: &Config) {
         for key in keys {
             // The smallest hint represents several targets with one key, regardless of their order.
             let hints = self.candidates.of_key(key).map(|target| key_hint(target, config));
-            self.hints.set(key, hints.min());
+            self.hints.set(key.0, hints.min());
         }
     }
 
     fn set_aliases(&mut self, aliases: KeyMap<KeyAlias>, affected: &mut AffectedGroups) {
         let changes = aliases.changes_since(&self.aliases);
-        let targets = changes.iter().flat_map(|change| self.candidates.of_key(change.key));
+        let targets = changes.iter().flat_map(|change| self.candidates.of_key(ClaimKey(change.key)));
         let ids = targets.map(|target| GroupId(target.id.0)).collect();
 
         self.retract(ids, affected);
@@ -371,7 +371,7 @@ mod tests {
         let [(key, interval)] = set.sync_result.keys.to_vec()[..] else {
             panic!("{:?}", set.sync_result.keys)
         };
-        assert_eq!((set.targets.of_key(key).len(), interval), (3, 60_000));
+        assert_eq!((set.targets.of_key(ClaimKey(key)).len(), interval), (3, 60_000));
         let spread = Config {
             key_labels: KeyLabels { included: vec!["shard".to_owned()], ..KeyLabels::default() },
             ..config()
@@ -410,13 +410,13 @@ mod tests {
         )
         .targets;
         for target in set.iter() {
-            assert!(matches!(set.of_key(target.key), [found] if Arc::ptr_eq(found, target)));
+            assert!(matches!(set.of_key(target.claim_key()), [found] if Arc::ptr_eq(found, target)));
         }
-        assert!(set.of_key(nth(&set, 1).key + 1).is_empty());
+        assert!(set.of_key(ClaimKey(nth(&set, 1).key + 1)).is_empty());
         assert!(
-            set.of_key(0).is_empty()
-                && set.of_key(u64::MAX).is_empty()
-                && TargetList::default().of_key(1).is_empty()
+            set.of_key(ClaimKey(0)).is_empty()
+                && set.of_key(ClaimKey(u64::MAX)).is_empty()
+                && TargetList::default().of_key(ClaimKey(1)).is_empty()
         );
     }
 
@@ -486,11 +486,11 @@ mod tests {
     }
 
     impl Slots for AliasingSlots {
-        fn phase_ms(&self, _: u64, _: u64) -> u64 {
+        fn phase_ms(&self, _: ClaimKey, _: u64) -> u64 {
             0
         }
 
-        fn begin(&self, _: u64, _: crate::SlotNumber) -> bool {
+        fn begin(&self, _: ClaimKey, _: crate::SlotNumber) -> bool {
             true
         }
 

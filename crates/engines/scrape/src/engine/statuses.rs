@@ -7,7 +7,7 @@ use std::sync::Arc;
 use hashbrown::HashSet;
 use parking_lot::{Mutex, MutexGuard};
 
-use crate::engine::ids::SortKey;
+use crate::engine::ids::{ClaimKey, SortKey};
 use crate::engine::target_list::TargetList;
 use crate::target::{Health, Target, TargetStatus};
 
@@ -72,12 +72,12 @@ pub(super) struct StatusCache {
     current: Mutex<SummarizedTargets>,
     /// The keys whose summaries are outdated. Each new target set empties it, which bounds it by the number
     /// of current and leaving targets.
-    outdated: Mutex<HashSet<u64>>,
+    outdated: Mutex<HashSet<ClaimKey>>,
 }
 
 impl StatusCache {
     /// Marks the summaries of a key's targets as outdated. Call this after changing a status.
-    pub(super) fn invalidate(&self, key: u64) {
+    pub(super) fn invalidate(&self, key: ClaimKey) {
         self.outdated.lock().insert(key);
     }
 
@@ -140,7 +140,7 @@ mod tests {
                     _ => all[index].status.lock().owned = action == 3,
                 }
                 if action > 0 {
-                    cache.invalidate(all[index].key);
+                    cache.invalidate(all[index].claim_key());
                 }
                 let targets: Vec<Arc<Target>> =
                     all.iter().filter(|target| (members >> target.id.0) & 1 == 1).cloned().collect();

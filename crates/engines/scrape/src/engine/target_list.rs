@@ -6,7 +6,7 @@ use std::sync::Arc;
 use hashbrown::HashSet;
 use key_map::KeyMap;
 
-use crate::engine::ids::SortKey;
+use crate::engine::ids::{ClaimKey, SortKey};
 use crate::target::Target;
 
 /// A list of targets, sorted by [`SortKey`]. Cloning takes constant time.
@@ -55,10 +55,10 @@ pub(super) struct TargetChanges<'a> {
 impl TargetList {
     /// Replaces the targets at `removed` with `added`.
     pub(super) fn update(&mut self, removed: &HashSet<SortKey>, added: Vec<Arc<Target>>) {
-        let mut changed: BTreeMap<u64, Vec<Arc<Target>>> = BTreeMap::new();
+        let mut changed: BTreeMap<ClaimKey, Vec<Arc<Target>>> = BTreeMap::new();
         changed.extend(removed.iter().map(|place| (place.key, Vec::new())));
         for target in added {
-            changed.entry(target.key).or_default().push(target);
+            changed.entry(target.claim_key()).or_default().push(target);
         }
 
         for (key, mut targets) in changed {
@@ -66,8 +66,8 @@ impl TargetList {
             targets.extend(previous.iter().filter(|target| !removed.contains(&SortKey::of(target))).cloned());
 
             self.len = self.len - previous.len() + targets.len();
-            self.intervals_ms.set(key, targets.first().map(|target| target.interval_ms()));
-            self.by_key.set(key, KeyTargets::new(targets));
+            self.intervals_ms.set(key.0, targets.first().map(|target| target.interval_ms()));
+            self.by_key.set(key.0, KeyTargets::new(targets));
         }
     }
 
@@ -97,15 +97,15 @@ impl TargetList {
     }
 
     /// Returns the targets of one key.
-    pub(super) fn of_key(&self, key: u64) -> &[Arc<Target>] {
-        self.by_key.get(key).map_or(&[], KeyTargets::as_slice)
+    pub(super) fn of_key(&self, key: ClaimKey) -> &[Arc<Target>] {
+        self.by_key.get(key.0).map_or(&[], KeyTargets::as_slice)
     }
 
     /// Returns the target with the key, the labels and the URL of `target`.
     pub(super) fn equivalent(&self, target: &Target) -> Option<&Arc<Target>> {
-        let is_equivalent =
-            |own: &&Arc<Target>| own.request_url() == target.request_url() && own.labels == target.labels;
-        self.of_key(target.key).iter().find(is_equivalent)
+        self.of_key(target.claim_key())
+            .iter()
+            .find(|own| own.request_url() == target.request_url() && own.labels == target.labels)
     }
 
     pub(super) fn get(&self, place: SortKey) -> Option<&Arc<Target>> {
@@ -119,9 +119,7 @@ impl<'a> TargetChanges<'a> {
     fn compare(&mut self, old: &'a [Arc<Target>], new: &'a [Arc<Target>]) {
         let mut old = old.iter().peekable();
         for target in new {
-            let is_replaced =
-                |old: &&Arc<Target>| !Arc::ptr_eq(old, target) && SortKey::of(old) <= SortKey::of(target);
-            self.removed.extend(std::iter::from_fn(|| old.next_if(is_replaced)));
+            self.removed.extend(std::iter::from_fn(|| old.next_if(|old| is_replaced(old, target))));
 
             if old.next_if(|old| Arc::ptr_eq(old, target)).is_none() {
                 self.added.push(target);
@@ -129,4 +127,9 @@ impl<'a> TargetChanges<'a> {
         }
         self.removed.extend(old);
     }
+}
+
+/// Returns whether `old` is absent from a new, sorted list whose next target is `next`.
+fn is_replaced(old: &Arc<Target>, next: &Arc<Target>) -> bool {
+    !Arc::ptr_eq(old, next) && SortKey::of(old) <= SortKey::of(next)
 }

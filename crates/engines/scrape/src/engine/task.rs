@@ -13,12 +13,11 @@ use crate::continuation::{EndedTarget, is_marker_batch, without};
 use crate::engine::Shared;
 use crate::engine::deferred::DeferredFailure;
 use crate::engine::entry::{ScrapeState, attach_slot, describe_scrape};
-use crate::engine::ids::ClaimKey;
 use crate::engine::markers::{omit_continued, with_equal_labels};
 use crate::failure_reason::{FailureReason, FailureSeries};
 use crate::fetch::{self, FailureKind, FetchOutcome, ScrapeError};
 use crate::metrics::Metrics;
-use crate::series::{NEVER, ReportValues, SampleCounts, SeriesError};
+use crate::series::{ReportValues, SampleCounts, ScrapeTime, SeriesError};
 use crate::target::{Health, Target};
 use model::duration;
 
@@ -89,9 +88,9 @@ impl ScrapeTask {
         }
         self.scrape_state.stalled_scrapes = 0;
 
-        let previous_scrape = Some(self.scrape_state.last_timestamp).filter(|time| *time != NEVER);
+        let previous_scrape = self.scrape_state.last_timestamp.get();
         self.record_interval(start);
-        self.scrape_state.last_timestamp = self.timestamp;
+        self.scrape_state.last_timestamp = ScrapeTime::from_millis(self.timestamp);
         self.publish(outcome, start, previous_scrape).await;
         self.scrape_state
     }
@@ -100,7 +99,8 @@ impl ScrapeTask {
     /// scrape and of later components would reject known series.
     async fn restore_admissions(&mut self) {
         if self.scrape_state.last_start.is_none()
-            && let Some(pending) = self.shared.deps.slots.pending_admissions(self.scrape_state.target.key)
+            && let Some(pending) =
+                self.shared.deps.slots.pending_admissions(self.scrape_state.target.claim_key())
         {
             self.shared.cancel.run_until_cancelled(pending).await;
         }
@@ -173,6 +173,7 @@ impl ScrapeTask {
         let shared = self.shared.clone();
         let metrics = &shared.deps.metrics;
         metrics.record_counts(&counts);
+
         let mut churn = Vec::new();
         let mut zero_batches = 0;
         let (mut batches, dropped_samples, error) = match result {
@@ -185,17 +186,11 @@ impl ScrapeTask {
             }
             Err(error) => (self.failure_batches(&error), None, Some(error)),
         };
+
         if let Some(error) = &error {
-            count_error(metrics, error);
-            if let Some(failures) = &self.scrape_state.job.failure_log {
-                failures.write(&self.scrape_state.target.url, error);
-            }
-            tracing::debug!(
-                instance = self.scrape_state.target.labels.get("instance"),
-                %error,
-                "scrape failed"
-            );
+            self.record_failure(error);
         }
+
         batches.push(self.report(&counts, body_size, error.as_ref(), elapsed));
         if self.scrape_state.job.config.extra_metrics {
             metrics.duration.observe(elapsed.as_secs_f64());
@@ -215,7 +210,8 @@ impl ScrapeTask {
         if self.scrape_state.job.rules.honor_metadata {
             self.scrape_state.target.attach_to(&mut batches);
         }
-        let key = ClaimKey::of(&self.scrape_state.target);
+
+        let key = self.scrape_state.target.claim_key();
         if error.as_ref().is_some_and(may_be_network_failure) {
             let failure =
                 DeferredFailure { start, end: start + elapsed, batches: std::mem::take(&mut batches) };
@@ -224,10 +220,22 @@ impl ScrapeTask {
         } else if std::mem::take(&mut self.scrape_state.has_deferred) {
             shared.deferred.flush(&shared, key);
         }
+
         let backpressure = forward_batches(&shared, batches);
         let warning =
             dropped_samples.map_or(Box::default(), |dropped_samples| dropped_samples.to_string().into());
         self.update_status(&counts, body_size, error, elapsed, (warning, backpressure));
+    }
+
+    /// Counts and logs a failed scrape.
+    fn record_failure(&self, error: &ScrapeError) {
+        let target = &self.scrape_state.target;
+        count_error(&self.shared.deps.metrics, error);
+
+        if let Some(failures) = &self.scrape_state.job.failure_log {
+            failures.write(&target.url, error);
+        }
+        tracing::debug!(instance = target.labels.get("instance"), %error, "scrape failed");
     }
 
     /// Returns the staleness markers of a failed scrape, and its reason if the job reports it.
@@ -244,7 +252,7 @@ impl ScrapeTask {
 
         // As an inherited series, it moves with the target and gets a marker from whatever ends it. That
         // includes the next failed scrape, so the marker is removed if the reason is still the same.
-        series.inherit(layout.clone(), self.timestamp);
+        series.inherit(layout.clone(), ScrapeTime::from_millis(self.timestamp));
         let mut batches = without(markers, |ended| layout.iter().any(|live| live.iter().eq(ended.iter())));
 
         batches.push(Batch::new(target.key, layout.clone(), self.timestamp, [1.0]));
@@ -305,6 +313,7 @@ impl ScrapeTask {
             // A target has more metrics than churn can name, and naming only the first ones would mislead.
             churn = vec![(Box::default(), (series.layout().len() + report.layout().len()) as u64)];
         }
+
         let mut status = target.status.lock();
         // The target may have moved during the scrape, and its status must not keep the layouts alive.
         if status.owned {
@@ -342,7 +351,7 @@ impl ScrapeTask {
         status.body_size = body_size;
 
         drop(status);
-        self.shared.statuses.invalidate(self.scrape_state.target.key);
+        self.shared.statuses.invalidate(self.scrape_state.target.claim_key());
     }
 }
 

@@ -204,12 +204,14 @@ pub(crate) async fn scrape(
     pool: &BufferPool,
 ) -> FetchOutcome {
     let deadline = Instant::now() + options.timeout;
-    let timed_out = || ScrapeError::Timeout { after: options.timeout, deadline, response_started: false };
 
     let response = match timeout_at(deadline, transport.send(request.build())).await {
         Ok(Ok(response)) => response.map(|body| TimedBody::new(body, options.timeout, deadline)),
         Ok(Err(error)) => return FetchOutcome::failed(error.into()),
-        Err(_) => return FetchOutcome::failed(timed_out()),
+        Err(_) => {
+            let error = ScrapeError::Timeout { after: options.timeout, deadline, response_started: false };
+            return FetchOutcome::failed(error);
+        }
     };
 
     let content_type = response.headers().get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok());

@@ -91,15 +91,18 @@ impl OneShotInflater {
 fn header_len(body: &[u8]) -> Option<usize> {
     let flags = *body.strip_prefix(&MAGIC)?.first()?;
     let mut offset = FIXED_HEADER_LEN;
+
     if flags & FLAG_EXTRA != 0 {
         let len = body.get(offset..)?.first_chunk::<2>()?;
         offset += 2 + usize::from(u16::from_le_bytes(*len));
     }
+
     for flag in [FLAG_NAME, FLAG_COMMENT] {
         if flags & flag != 0 {
             offset += 1 + memchr::memchr(0, body.get(offset..)?)?;
         }
     }
+
     offset += if flags & FLAG_HEADER_CRC != 0 { 2 } else { 0 };
     (offset <= body.len()).then_some(offset)
 }

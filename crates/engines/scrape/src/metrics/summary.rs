@@ -58,10 +58,12 @@ impl Summaries {
             let value = if observed.len() < MAX_VALUES { value } else { OTHERS };
             observed.entry(value.to_owned()).or_default();
         }
+
         let value = if observed.contains_key(value) { value } else { OTHERS };
         let Some(entry) = observed.get_mut(value) else { return };
         entry.count += 1;
         entry.sum += observation;
+
         if entry.latest.len() == WINDOW {
             entry.latest.pop_front();
         }
@@ -73,6 +75,7 @@ impl Observations {
     fn summary(&self) -> Summary {
         let mut sorted: Vec<f64> = self.latest.iter().copied().collect();
         sorted.sort_by(f64::total_cmp);
+
         let quantiles = QUANTILES.map(|quantile| {
             // Nearest rank.
             let rank = (quantile * sorted.len() as f64).ceil() as usize;
@@ -81,6 +84,7 @@ impl Observations {
             entry.set_value(sorted.get(rank.saturating_sub(1)).copied().unwrap_or(f64::NAN));
             entry
         });
+
         let mut summary = Summary::default();
         summary.set_sample_count(self.count);
         summary.set_sample_sum(self.sum);

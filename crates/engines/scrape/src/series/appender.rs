@@ -12,6 +12,7 @@ use super::admission::Admission;
 use super::columns::{Columns, UNSEEN, UNSEEN_BITS};
 use super::comments::CommentRun;
 use super::error::{SeriesError, truncate};
+use super::exclusion::Exclusion;
 use super::exemplars;
 use super::format::Format;
 use super::labels::{self, TypeAndUnit};
@@ -21,15 +22,6 @@ use super::rules::Rules;
 use super::session::{DroppedCounts, SampleCounts};
 use super::state::TargetSeries;
 use super::timestamps;
-
-/// The pseudo-row of series beyond the sample limit, which are only counted.
-const OVER_LIMIT: u32 = u32::MAX;
-/// The pseudo-row of rejected series.
-pub(super) const REJECTED: u32 = OVER_LIMIT - 1;
-/// The pseudo-row of new series beyond a series limit.
-const LIMITED: u32 = REJECTED - 1;
-/// The pseudo-row of series that relabeling drops.
-pub(super) const RELABEL_DROPPED: u32 = LIMITED - 1;
 
 /// The number of rows after the expected one that are checked before a full search. It makes a few vanished
 /// series cheap.
@@ -114,7 +106,7 @@ impl Visitor for Appender<'_> {
     fn find(&mut self, text: &[u8]) -> Option<u32> {
         let hash = xxh3_64(text);
         if let Some(row) = self.target.aliases.as_ref().and_then(|aliases| aliases.get(&hash)).copied() {
-            return Some(if row >= RELABEL_DROPPED { row } else { self.jump_to_row(row) });
+            return Some(if Exclusion::of_row(row).is_some() { row } else { self.jump_to_row(row) });
         }
 
         if self.rows > 0
@@ -130,7 +122,7 @@ impl Visitor for Appender<'_> {
         let Rules { sample_limit, relabeling, .. } = &*self.target.rules;
         // A series that relabeling drops does not count towards the limit.
         if *sample_limit > 0 && self.counts.accepted >= *sample_limit && relabeling.is_empty() {
-            return Ok(OVER_LIMIT);
+            return Ok(Exclusion::SampleLimit.row());
         }
         match self.add_series(series) {
             Err(error) if error.affects_one_series() => Ok(self.reject(series.text(), &error)),
@@ -155,7 +147,8 @@ impl Visitor for Appender<'_> {
             histogram.sum = f64::from_bits(NORMAL_NAN_BITS);
         }
 
-        if matches!(row, REJECTED | LIMITED | RELABEL_DROPPED) {
+        // Histograms beyond the sample limit are still checked against the bucket limit.
+        if Exclusion::of_row(row).is_some_and(|exclusion| exclusion != Exclusion::SampleLimit) {
             self.put_sample(row, histogram.sum, 0, timestamp);
             return Ok(());
         }
@@ -205,15 +198,18 @@ impl Visitor for Appender<'_> {
         if !self.wants_families {
             return self.target.comment_runs.lookup(self.next as u32, rest, &mut self.next_run);
         }
+
         // The rest of a partly parsed run belongs to the same metadata, so it must be parsed too.
         let is_run_start = self.last_metadata_at != Some(self.counts.scraped);
         if !is_run_start {
             return None;
         }
+
         let cached = self.target.comment_runs.lookup(self.next as u32, rest, &mut self.next_run)?;
         if self.columns.families.continues_family(&self.target.layout, self.next) {
             return None;
         }
+
         self.columns.families.record_cached_run(self.next);
         Some(cached)
     }
@@ -241,15 +237,15 @@ impl Appender<'_> {
         let timestamp = timestamp.filter(|_| self.target.rules.honor_timestamps);
         let position = row as usize;
         let Some(slot) = self.columns.values.get_mut(position) else {
-            match row {
-                REJECTED => self.counts.invalid += 1,
-                RELABEL_DROPPED => self.counts.relabel_dropped += 1,
-                LIMITED => {
+            match Exclusion::of_row(row) {
+                Some(Exclusion::Rejected) => self.counts.invalid += 1,
+                Some(Exclusion::RelabelDropped) => self.counts.relabel_dropped += 1,
+                Some(Exclusion::SeriesLimit) => {
                     // The sample limit applies before the series limits.
                     self.counts.accepted += 1;
                     self.counts.limited += 1;
                 }
-                _ => self.counts.accepted += 1,
+                Some(Exclusion::SampleLimit) | None => self.counts.accepted += 1,
             }
             return;
         };
@@ -372,7 +368,7 @@ impl Appender<'_> {
         let Columns { exposed, merged, relabeled, new_series, values, families, .. } = &mut *self.columns;
         let row = u32::try_from(values.len())
             .ok()
-            .filter(|row| *row < RELABEL_DROPPED)
+            .filter(|row| Exclusion::of_row(*row).is_none())
             .ok_or(SeriesError::TooManySeries)?;
 
         let rules = &self.target.rules;
@@ -390,8 +386,8 @@ impl Appender<'_> {
 
         if !rules.relabeling.is_empty() && !labels::relabel(merged, &rules.relabeling, relabeled) {
             let aliases = self.target.aliases.get_or_insert_default();
-            aliases.insert(xxh3_64(series.text()), RELABEL_DROPPED);
-            return Ok(RELABEL_DROPPED);
+            aliases.insert(xxh3_64(series.text()), Exclusion::RelabelDropped.row());
+            return Ok(Exclusion::RelabelDropped.row());
         }
 
         labels::check(merged, rules)?;
@@ -407,7 +403,7 @@ impl Appender<'_> {
             let layout = &self.target.layout;
             let overflow = self.overflow.get_or_insert_with(|| Box::new(Overflow::new(layout, new_series)));
             if !overflow.admits(limiter, merged, limits) {
-                return Ok(LIMITED);
+                return Ok(Exclusion::SeriesLimit.row());
             }
         }
 

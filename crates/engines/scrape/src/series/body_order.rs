@@ -3,18 +3,21 @@
 
 use std::sync::Arc;
 
-/// Stands for the end of the body.
-const NO_ROW: u32 = u32::MAX;
+/// What follows a row in the body: another row, or the end.
+#[derive(Clone, Copy, Debug)]
+struct Successor(u32);
 
-/// The rank of a row that the body lacks. It sorts after all others.
-const UNRANKED: u32 = u32::MAX;
+impl Successor {
+    /// The end of the body. It is beyond every layout, so the hot path needs only its bounds check.
+    const END: Self = Self(u32::MAX);
+}
 
 /// The order in which an earlier body listed the rows. A wrong prediction costs only a lookup.
 #[derive(Debug, Default)]
 pub(super) struct BodyOrder {
     first: u32,
     /// The row that followed each row. Empty if the body had the order of the layout.
-    successors: Box<[u32]>,
+    successors: Box<[Successor]>,
 }
 
 impl BodyOrder {
@@ -24,9 +27,9 @@ impl BodyOrder {
             return Self::default();
         }
 
-        let mut successors = vec![NO_ROW; rows];
+        let mut successors = vec![Successor::END; rows];
         for pair in body_rows.windows(2) {
-            successors[pair[0] as usize] = pair[1];
+            successors[pair[0] as usize] = Successor(pair[1]);
         }
         Self { first: body_rows[0], successors: successors.into() }
     }
@@ -38,7 +41,7 @@ impl BodyOrder {
     /// Returns the row that is expected after `row`. It is beyond the layout if there is none.
     #[inline]
     pub(super) fn after(&self, row: usize) -> usize {
-        self.successors.get(row).map_or(row + 1, |next| *next as usize)
+        self.successors.get(row).map_or(row + 1, |next| next.0 as usize)
     }
 
     pub(super) fn heap_bytes(&self) -> usize {
@@ -52,7 +55,8 @@ pub(super) fn ranks(body_rows: &[u32], rows: usize) -> Option<Arc<[u32]>> {
         return None;
     }
 
-    let mut ranks = vec![UNRANKED; rows];
+    // The rows that the body lacks come after all others.
+    let mut ranks = vec![body_rows.len() as u32; rows];
     for (rank, row) in (0..).zip(body_rows) {
         ranks[*row as usize] = rank;
     }

@@ -79,12 +79,10 @@ impl Columns {
 
     /// Updates the lists that refer to rows, and removes the items whose row has no new number.
     pub(super) fn renumber(&mut self, new_row: impl Fn(u32) -> Option<u32> + Copy) {
-        let renumber = |row: &mut u32| new_row(*row).map(|new| *row = new).is_some();
-
         self.details.renumber(new_row);
-        self.body_rows.retain_mut(renumber);
-        self.omitted.retain_mut(renumber);
-        self.extra_samples.retain_mut(|extra| renumber(&mut extra.row));
+        self.body_rows.retain_mut(|row| renumber_row(row, new_row));
+        self.omitted.retain_mut(|row| renumber_row(row, new_row));
+        self.extra_samples.retain_mut(|extra| renumber_row(&mut extra.row, new_row));
     }
 
     pub(super) fn is_seen(&self, row: usize) -> bool {
@@ -96,4 +94,11 @@ impl Columns {
         let first = self.details.histograms.last().is_some_and(|(last_row, _)| *last_row == row);
         first || self.extra_samples.last().is_some_and(|extra| extra.row == row && extra.histogram.is_some())
     }
+}
+
+/// Replaces `row` with its new number. Returns whether it has one.
+fn renumber_row(row: &mut u32, new_row: impl Fn(u32) -> Option<u32>) -> bool {
+    let Some(new) = new_row(*row) else { return false };
+    *row = new;
+    true
 }

@@ -1,18 +1,21 @@
 //! Commits a successful scrape: converts the columns into batches, and updates the layout if series were
 //! added or removed.
 
+use std::num::NonZeroU32;
 use std::sync::Arc;
 
 use model::{Batch, Details, LayoutBuilder, RowFinder, SeriesRef, duplicates};
 
-use super::appender::{Appender, RELABEL_DROPPED};
+use super::appender::Appender;
 use super::body_order::{self, BodyOrder};
 use super::columns::{Columns, UNSEEN};
 use super::details;
+use super::exclusion::Exclusion;
 use super::exemplars::{self, ExemplarCache, InheritedExemplars};
 use super::index::SeriesIndex;
 use super::layouts;
 use super::plan::LayoutPlan;
+use super::scrape_time::ScrapeTime;
 use super::session::ScrapeOutput;
 use super::state::{Rows, TargetSeries};
 use super::timestamps::{self, MAX_AGE_MS, SampleStamp};
@@ -60,7 +63,7 @@ pub(super) fn commit(mut appender: Appender<'_>) -> ScrapeOutput {
     let main = appender.main_batch().with_details(details);
     appender.store_timestamps();
     appender.target.alive = true;
-    appender.target.last_time = appender.timestamp;
+    appender.target.last_time = ScrapeTime::from_millis(appender.timestamp);
 
     let main = (!main.is_empty()).then_some(main);
     output.batches.extend(zeros.into_iter().flat_map(timestamps::separate_late));
@@ -84,30 +87,47 @@ fn follows_last_stamp(target: &TargetSeries, row: u32, time: i64) -> bool {
     last.is_none_or(|stamp| time > stamp.timestamp)
 }
 
+/// Returns the timestamp of a row's sample in a scrape at `scrape_time`.
+fn sample_time(stamps: &[SampleStamp], row: u32, scrape_time: i64) -> i64 {
+    stamps.get(row as usize).map_or(scrape_time, |stamp| stamp.timestamp_or(scrape_time))
+}
+
+/// Returns the position of `row` in a batch that lacks the sorted rows `omitted`.
+fn batch_row(omitted: &[u32], row: u32) -> Option<u32> {
+    let omitted_before = omitted.binary_search(&row).err()?;
+    Some(row - omitted_before as u32)
+}
+
+/// Returns whether `row` is not among the sorted rows `omitted`.
+fn is_forwarded(omitted: &[u32], row: usize) -> bool {
+    omitted.binary_search(&(row as u32)).is_err()
+}
+
 /// Returns the items of `column` in `order`. `beyond` supplies those after its end, numbered from zero.
 fn gather<T: Copy>(order: &[u32], column: &[T], beyond: impl Fn(usize) -> T) -> Vec<T> {
-    let item = |row: usize| column.get(row).copied().unwrap_or_else(|| beyond(row - column.len()));
-    order.iter().map(|row| item(*row as usize)).collect()
+    let rows = order.iter().map(|row| *row as usize);
+    rows.map(|row| column.get(row).copied().unwrap_or_else(|| beyond(row - column.len()))).collect()
 }
 
 /// Maps the rows of a previous layout to those of a new one, in four bytes per row.
-struct Renumbering(Vec<u32>);
+struct Renumbering(Vec<Option<NonZeroU32>>);
 
 impl Renumbering {
-    const VANISHED: u32 = u32::MAX;
-
     /// `order` lists the previous row of each new row, out of `previous_rows` rows.
     fn new(order: &[u32], previous_rows: usize) -> Self {
-        let mut new_rows = vec![Self::VANISHED; previous_rows];
-        for (row, previous_row) in (0..).zip(order) {
-            new_rows[*previous_row as usize] = row;
+        let mut new_rows = vec![None; previous_rows];
+
+        // Rows are stored from one, which leaves zero to represent `None`.
+        for (number, previous_row) in (1..).zip(order) {
+            new_rows[*previous_row as usize] = NonZeroU32::new(number);
         }
         Self(new_rows)
     }
 
     /// Returns `None` if the series has vanished.
     fn new_row(&self, previous_row: u32) -> Option<u32> {
-        self.0.get(previous_row as usize).copied().filter(|row| *row != Self::VANISHED)
+        let number = self.0.get(previous_row as usize).copied().flatten()?;
+        Some(number.get() - 1)
     }
 }
 
@@ -141,11 +161,10 @@ impl Appender<'_> {
             return;
         }
 
-        let has_ended = |row: usize| !self.columns.is_seen(row) && self.target.is_tracked(row);
         let mut start = 0;
         for chunk in self.target.layout.chunks() {
-            let ended = (0..chunk.len()).filter(|row| has_ended(start + row));
-            if (start..start + chunk.len()).all(has_ended) {
+            let ended = (0..chunk.len()).filter(|row| self.has_ended(start + row));
+            if (start..start + chunk.len()).all(|row| self.has_ended(row)) {
                 // Downstream caches already know this chunk.
                 stale.push_chunk(chunk.clone());
             } else {
@@ -153,6 +172,11 @@ impl Appender<'_> {
             }
             start += chunk.len();
         }
+    }
+
+    /// Returns whether a known series is missing from this scrape and needs a staleness marker.
+    fn has_ended(&self, row: usize) -> bool {
+        !self.columns.is_seen(row) && self.target.is_tracked(row)
     }
 
     /// Installs the planned layout, and reorders the columns to match it.
@@ -183,7 +207,7 @@ impl Appender<'_> {
         let max_aliases = 2 * self.counts.relabel_dropped + 1000;
         self.target.aliases = self.target.aliases.take().filter(|aliases| aliases.len() <= max_aliases);
         if let Some(aliases) = &mut self.target.aliases {
-            aliases.retain(|_, row| *row == RELABEL_DROPPED);
+            aliases.retain(|_, row| *row == Exclusion::RelabelDropped.row());
         }
     }
 
@@ -191,12 +215,13 @@ impl Appender<'_> {
     fn renumber_rows(&mut self, order: &[u32]) {
         let Self { target, columns, .. } = self;
         let renumbering = Renumbering::new(order, columns.values.len());
-        let new_row = |row: u32| renumbering.new_row(row);
 
-        columns.renumber(new_row);
+        columns.renumber(|row| renumbering.new_row(row));
         if let Some(cache) = target.exemplars.take() {
-            let kept: ExemplarCache =
-                cache.iter().filter_map(|(row, latest)| Some((new_row(*row)?, *latest))).collect();
+            let kept: ExemplarCache = cache
+                .iter()
+                .filter_map(|(row, latest)| Some((renumbering.new_row(*row)?, *latest)))
+                .collect();
             target.exemplars = (!kept.is_empty()).then(|| Box::new(kept));
         }
 
@@ -205,7 +230,7 @@ impl Appender<'_> {
             target.comment_runs.clear();
         } else {
             target.comment_runs.learn(&mut columns.comment_runs);
-            target.comment_runs.renumber(new_row);
+            target.comment_runs.renumber(|row| renumbering.new_row(row));
         }
     }
 
@@ -239,17 +264,14 @@ impl Appender<'_> {
             return (Details::default(), None);
         }
 
-        let batch_row = |row: u32| omitted.binary_search(&row).err().map(|before| row - before as u32);
-        details.renumber(|row| batch_row(row).map(|_| row));
+        details.renumber(|row| batch_row(omitted, row).map(|_| row));
         details.sort();
 
-        let time_of =
-            |row: u32| stamps.get(row as usize).map_or(*timestamp, |stamp| stamp.timestamp_or(*timestamp));
         if !details.exemplars.is_empty() {
             let sorted = exemplars::deduplicate(
                 target.exemplars.get_or_insert_default(),
                 std::mem::take(&mut details.exemplars),
-                time_of,
+                |row| sample_time(stamps, row, *timestamp),
             );
             details.exemplars = sorted.new;
             self.dropped.exemplars_out_of_order = sorted.out_of_order;
@@ -260,13 +282,15 @@ impl Appender<'_> {
 
         let zeros = if target.rules.ingest_start_zeros {
             // A zero sample must follow everything that the series has had, and precede its current sample.
-            let earliest = timestamp.saturating_sub(MAX_AGE_MS).max(target.last_time);
+            let earliest = timestamp.saturating_sub(MAX_AGE_MS).max(target.last_time.to_millis());
             let starts: Vec<(u32, i64)> = details
                 .created
                 .iter()
                 .copied()
                 .filter(|&(row, start)| {
-                    start < time_of(row) && start > earliest && follows_last_stamp(target, row, start)
+                    start < sample_time(stamps, row, *timestamp)
+                        && start > earliest
+                        && follows_last_stamp(target, row, start)
                 })
                 .collect();
             details::zero_samples(target.source, &target.layout, &starts, details, *timestamp)
@@ -274,7 +298,7 @@ impl Appender<'_> {
             None
         };
 
-        details.renumber(batch_row);
+        details.renumber(|row| batch_row(omitted, row));
         (details.take(), zeros)
     }
 
@@ -282,7 +306,6 @@ impl Appender<'_> {
         let columns = &mut *self.columns;
         let layout = self.target.layout_without(&columns.omitted);
 
-        let is_forwarded = |row: usize| columns.omitted.binary_search(&(row as u32)).is_err();
         let values: Arc<[f64]> = if columns.omitted.is_empty() {
             Arc::from(columns.values.as_slice())
         } else {
@@ -290,7 +313,7 @@ impl Appender<'_> {
                 .values
                 .iter()
                 .enumerate()
-                .filter(|(row, _)| is_forwarded(*row))
+                .filter(|(row, _)| is_forwarded(&columns.omitted, *row))
                 .map(|(_, value)| *value)
                 .collect()
         };
@@ -302,7 +325,7 @@ impl Appender<'_> {
                 .stamps
                 .iter()
                 .enumerate()
-                .filter(|(row, _)| is_forwarded(*row))
+                .filter(|(row, _)| is_forwarded(&columns.omitted, *row))
                 .map(|(_, stamp)| stamp.timestamp_or(self.timestamp));
             batch.timestamps = Some(stamps.collect());
         }

@@ -7,8 +7,9 @@ use std::fmt;
 use model::RowFinder;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::appender::{Appender, REJECTED};
+use super::appender::Appender;
 use super::error::SeriesError;
+use super::exclusion::Exclusion;
 use super::labels;
 
 /// The maximum number of rejected series texts that are recognized without parsing them again.
@@ -46,12 +47,12 @@ impl Appender<'_> {
     pub(super) fn reject(&mut self, text: &[u8], error: &SeriesError) -> u32 {
         let aliases = self.target.aliases.get_or_insert_default();
         if aliases.len() < MAX_CACHED_REJECTIONS {
-            aliases.insert(xxh3_64(text), REJECTED);
+            aliases.insert(xxh3_64(text), Exclusion::Rejected.row());
         }
         if self.counts.invalid == 0 {
             self.target.rejection_reason = Some(error.to_string().into());
         }
-        REJECTED
+        Exclusion::Rejected.row()
     }
 
     /// Summarizes the dropped samples. It must be called before the layout changes.

@@ -66,6 +66,7 @@ impl MetadataTracker {
         let continues = self.begin_family(family, layout);
         self.interrupted = continues && (is_first || self.interrupted);
         self.shared = None;
+
         match entry {
             Entry::Help { text, .. } => {
                 self.help.clear();
@@ -223,9 +224,11 @@ fn belongs_to_family(name: &str, family: &str, kind: MetricType) -> bool {
         MetricType::Info => (&["_info"], "_info"),
         MetricType::Gauge | MetricType::StateSet | MetricType::Unknown => (&[], ""),
     };
+
     if !name.starts_with(family) {
         return false;
     }
+
     let stem = suffixes.iter().find_map(|suffix| name.strip_suffix(suffix)).unwrap_or(name);
     // Counters and infos may be declared with their suffixes.
     stem == family.strip_suffix(declared_suffix).unwrap_or(family)

@@ -45,8 +45,6 @@ pub(super) fn merge(
     into: &mut LabelBuffer,
 ) {
     into.clear();
-    let is_overridden =
-        |name: &str| (name == TYPE && !schema.kind.is_empty()) || (name == UNIT && !schema.unit.is_empty());
     let mut target_labels = target.iter().peekable();
     let mut has_conflict = false;
 
@@ -61,7 +59,7 @@ pub(super) fn merge(
                 into.push(name, target_value);
                 has_conflict |= !value.is_empty();
             }
-            _ if value.is_empty() || is_overridden(name) => {}
+            _ if value.is_empty() || is_overridden(name, &schema) => {}
             _ => into.push(name, value),
         }
     }
@@ -76,6 +74,11 @@ pub(super) fn merge(
         // Names are unique by now.
         let _ = into.sort();
     }
+}
+
+/// Returns whether the schema replaces an exposed label with this name.
+fn is_overridden(name: &str, schema: &TypeAndUnit<'_>) -> bool {
+    (name == TYPE && !schema.kind.is_empty()) || (name == UNIT && !schema.unit.is_empty())
 }
 
 /// Renames and adds the exposed labels that conflict with target labels. Shorter names go first, so that

@@ -32,19 +32,20 @@ impl LayoutPlan {
         let columns = &*appender.columns;
         let added: Vec<u32> =
             (0..is_excluded.len() as u32).filter(|number| !is_excluded[*number as usize]).collect();
-        let new_row = |number: &u32| appender.rows as u32 + number;
+        // In the columns, the new series follow the known ones.
+        let first_new_row = appender.rows as u32;
 
         let mut order = Vec::with_capacity(appender.seen + added.len());
         order.extend((0..appender.rows as u32).filter(|row| columns.is_seen(*row as usize)));
 
         let is_small = order.len() + added.len() <= SMALL_CHUNK_SERIES;
         if is_small && !order.is_empty() && !added.is_empty() {
-            order.extend(added.iter().map(new_row));
+            order.extend(added.iter().map(|number| first_new_row + number));
             return Self::in_body_order(appender, order);
         }
 
         let groups = if is_small { vec![added] } else { group_by_object(&columns.new_series, &added) };
-        order.extend(groups.iter().flatten().map(new_row));
+        order.extend(groups.iter().flatten().map(|number| first_new_row + number));
 
         let remaining = appender.target.layout.filter(|row| columns.is_seen(row));
         let chunks = [remaining.chunks(), build_chunks(&columns.new_series, &groups).chunks()].concat();

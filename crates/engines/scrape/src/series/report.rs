@@ -85,10 +85,13 @@ impl GeneratedSeries {
         labels: impl Iterator<Item = (&'a str, &'a str)>,
         target: &'a Labels,
     ) -> bool {
-        let is_not_name = |(label, _): &(&str, &str)| *label != METRIC_NAME;
         self.iter().any(|(generated, ..)| generated == name)
             && labels.filter(is_not_name).eq(target.iter().filter(is_not_name))
     }
+}
+
+fn is_not_name((label, _): &(&str, &str)) -> bool {
+    *label != METRIC_NAME
 }
 
 /// The values reported for one scrape.
@@ -187,11 +190,14 @@ impl ReportSeries {
     #[must_use]
     pub fn removed_in(&self, next: &Self) -> Vec<Arc<Chunk>> {
         let mut builder = LayoutBuilder::default();
-        let is_kept = |series: SeriesRef<'_>| next.layout.iter().any(|other| other.iter().eq(series.iter()));
-        for series in self.layout.iter().filter(|series| self.alive && !is_kept(*series)) {
+        for series in self.layout.iter().filter(|series| self.alive && !next.has_series(*series)) {
             builder.push_existing(series);
         }
         builder.finish().chunks().to_vec()
+    }
+
+    fn has_series(&self, series: SeriesRef<'_>) -> bool {
+        self.layout.iter().any(|own| own.iter().eq(series.iter()))
     }
 
     /// The layout that all reports have.

@@ -128,12 +128,14 @@ impl<'a> Session<'a> {
         let finished = self.parsers.finish(&mut self.appender);
         let counts = self.appender.counts;
         let limit = self.appender.target.rules.sample_limit;
+
         if let Err(error) = finished.and_then(|()| self.appender.check_memory()) {
             return Err((error, counts));
         }
         if limit > 0 && counts.accepted > limit {
             return Err((SeriesError::SampleLimit { samples: counts.accepted, limit }, counts));
         }
+
         match self.appender.bucket_limit_error.take().or_else(|| self.appender.claim_series().err()) {
             Some(error) => Err((error, counts)),
             None => Ok(commit::commit(self.appender)),

@@ -17,8 +17,9 @@ use super::index::SeriesIndex;
 use super::limit::Limiter;
 use super::report::{GeneratedSeries, ReportOptions};
 use super::rules::Rules;
+use super::scrape_time::ScrapeTime;
 use super::session::{Scratch, Session};
-use super::timestamps::{NEVER, SampleStamp};
+use super::timestamps::SampleStamp;
 
 /// The columns that identify the rows of a layout, with one entry per series.
 #[derive(Debug, Default)]
@@ -51,8 +52,8 @@ pub struct TargetSeries {
     /// The format of the last body.
     pub(super) format: Format,
     pub(super) index: SeriesIndex,
-    /// Maps the hashes of alternative texts to their rows, and those of rejected series to
-    /// [`super::appender::REJECTED`]. It is valid only for the current layout.
+    /// Maps the hashes of alternative texts to their rows, and those of excluded series to the pseudo-rows
+    /// of their [`Exclusion`](super::exclusion::Exclusion). It is valid only for the current layout.
     pub(super) aliases: Option<Box<HashMap<u64, u32>>>,
     /// The reason for one of the rejected series.
     pub(super) rejection_reason: Option<Box<str>>,
@@ -68,7 +69,7 @@ pub struct TargetSeries {
     pub(super) exemplars: Option<Box<ExemplarCache>>,
     pub(super) inherited_exemplars: Option<Box<InheritedExemplars>>,
     /// The time of the latest scrape or staleness markers, on this node or the previous owner.
-    pub(super) last_time: i64,
+    pub(super) last_time: ScrapeTime,
     /// Series from a previous owner, or from this target under other rules. Those that do not reappear get
     /// staleness markers.
     pub(super) inherited: Option<Arc<Layout>>,
@@ -105,7 +106,7 @@ impl TargetSeries {
             alive: false,
             exemplars: None,
             inherited_exemplars: None,
-            last_time: NEVER,
+            last_time: ScrapeTime::NEVER,
             inherited: None,
             claim: Claim::default(),
             copy_cost: CopyCost::default(),
@@ -129,7 +130,7 @@ impl TargetSeries {
 
     /// Inherits series that were scraped elsewhere up to `last_time`. Those that the next scrape lacks get
     /// staleness markers.
-    pub fn inherit(&mut self, layout: Arc<Layout>, last_time: i64) {
+    pub fn inherit(&mut self, layout: Arc<Layout>, last_time: ScrapeTime) {
         self.last_time = self.last_time.max(last_time);
         // Generated series continue, so a staleness marker would collide with their next value.
         let generated: Vec<u32> = (0..)
@@ -168,7 +169,7 @@ impl TargetSeries {
     /// Forgets timestamps from `now` on, so that samples and exemplars are accepted again after the clock has
     /// jumped back.
     pub fn rewind(&mut self, now: i64) {
-        self.last_time = self.last_time.min(now - 1);
+        self.last_time = self.last_time.min(ScrapeTime::from_millis(now - 1));
         let future = self.stamps.iter_mut().flatten().filter(|stamp| stamp.timestamp >= now);
         future.for_each(|stamp| *stamp = SampleStamp::REJECTED);
         self.exemplars.iter_mut().for_each(|cache| exemplars::rewind(cache, now));
@@ -227,7 +228,7 @@ impl TargetSeries {
         }
 
         self.alive = false;
-        self.last_time = self.last_time.max(timestamp);
+        self.last_time = self.last_time.max(ScrapeTime::from_millis(timestamp));
         batches
     }
 

@@ -29,21 +29,21 @@ fn out_of_bounds(timestamp: i64, now: i64) -> Option<&'static str> {
 /// Moves late samples into a batch of their own that precedes the rest, so that a receiver can reject them
 /// without rejecting the target's current samples.
 pub(super) fn separate_late(batch: Batch) -> impl Iterator<Item = Batch> {
-    let is_late = |timestamp: &i64| *timestamp < batch.timestamp.saturating_sub(LATE_AFTER_MS);
+    let late_before = batch.timestamp.saturating_sub(LATE_AFTER_MS);
     let timestamps = batch.timestamps.as_deref().unwrap_or_default();
-    if !timestamps.iter().any(is_late) || timestamps.iter().all(is_late) {
+    let late_count = timestamps.iter().filter(|timestamp| **timestamp < late_before).count();
+    if late_count == 0 || late_count == timestamps.len() {
         return [None, Some(batch)].into_iter().flatten();
     }
 
     let (late, current): (Vec<u32>, Vec<u32>) =
-        (0..batch.len() as u32).partition(|row| is_late(&timestamps[*row as usize]));
-    let without = |rows: &[u32]| Some(batch.clone().without_rows(rows, batch.layout.without_rows(rows)));
-    [without(&current), without(&late)].into_iter().flatten()
+        (0..batch.len() as u32).partition(|row| timestamps[*row as usize] < late_before);
+    [Some(without_rows(&batch, &current)), Some(without_rows(&batch, &late))].into_iter().flatten()
 }
 
-/// The time of a scrape or sample that never happened. It precedes every timestamp, so comparisons need no
-/// special case. The handover format stores it as it is.
-pub(crate) const NEVER: i64 = i64::MIN;
+fn without_rows(batch: &Batch, rows: &[u32]) -> Batch {
+    batch.clone().without_rows(rows, batch.layout.without_rows(rows))
+}
 
 /// The last sample of a series with an explicit timestamp.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -55,13 +55,13 @@ pub(super) struct SampleStamp {
 }
 
 impl SampleStamp {
-    /// The series has no explicit timestamp.
-    pub(super) const NONE: Self = Self { timestamp: NEVER, bits: 0 };
+    /// The series has no explicit timestamp. It precedes every sample, so comparisons need no special case.
+    pub(super) const NONE: Self = Self { timestamp: i64::MIN, bits: 0 };
     /// The series has had only rejected timestamps.
-    pub(super) const REJECTED: Self = Self { timestamp: NEVER + 1, bits: 0 };
+    pub(super) const REJECTED: Self = Self { timestamp: Self::NONE.timestamp + 1, bits: 0 };
 
     pub(super) fn is_explicit(&self) -> bool {
-        self.timestamp != NEVER
+        self.timestamp != Self::NONE.timestamp
     }
 
     /// Returns the explicit timestamp, or else the time of the scrape.
@@ -122,7 +122,9 @@ impl Appender<'_> {
 
         match explicit {
             Some(stamp) => stamp,
-            None if index < self.rows => SampleStamp { timestamp: self.target.last_time, bits: 0 },
+            None if index < self.rows => {
+                SampleStamp { timestamp: self.target.last_time.to_millis(), bits: 0 }
+            }
             None => SampleStamp::NONE,
         }
     }
@@ -168,6 +170,7 @@ impl Appender<'_> {
     pub(super) fn drop_outdated_implicit(&mut self) {
         let Some(previous) = self.target.stamps.take() else { return };
         let now = self.timestamp;
+
         for (row, last) in
             previous.iter().enumerate().filter(|(_, last)| last.is_explicit() && last.timestamp >= now)
         {
@@ -180,6 +183,7 @@ impl Appender<'_> {
                 self.record_dropped(row as u32, "the series already has a sample with a later timestamp");
             }
         }
+
         self.target.stamps = Some(previous);
     }
 }

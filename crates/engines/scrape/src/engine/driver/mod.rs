@@ -241,14 +241,14 @@ impl Driver {
         self.flush_if_stopped(stopped_count);
         for key in self.leaving.orphaned_keys() {
             // A target that has returned continues with its previous state.
-            if let returned @ [_, ..] = targets.of_key(key.0) {
+            if let returned @ [_, ..] = targets.of_key(key) {
                 apply_handovers(
                     self.leaving.take_orphans(key),
                     returned,
                     &mut self.entries,
                     self.job.config.extra_metrics,
                 );
-                self.shared.statuses.invalidate(key.0);
+                self.shared.statuses.invalidate(key);
             }
         }
         removed.retain(|id| self.entries.get(id).is_some_and(|entry| entry.last_sync != self.syncs));
@@ -263,7 +263,7 @@ impl Driver {
     fn add_target(&mut self, target: &Arc<Target>) -> bool {
         let id = target.id;
         let slots = &*self.shared.deps.slots;
-        let first_slot = self.first_unscraped_slot.get(&ClaimKey::of(target)).copied();
+        let first_slot = self.first_unscraped_slot.get(&target.claim_key()).copied();
         let should_own = self.job.config.ownership == Ownership::All || first_slot.is_some();
         if !should_own && !self.entries.contains_key(&id) {
             return false;
@@ -271,7 +271,7 @@ impl Driver {
 
         let entry = self.entries.entry(id).or_insert_with(|| ScheduleEntry::new(target.clone(), slots));
         entry.last_sync = self.syncs;
-        let key = ClaimKey::of(&entry.target);
+        let key = entry.target.claim_key();
         let slots_changed = entry.update(target.clone(), slots);
         let returned = entry.leaving.take().is_some();
         if returned {
@@ -281,7 +281,7 @@ impl Driver {
             (true, true) if slots_changed || returned => self.start_scraping(id, None),
             (true, true) => {
                 target.status.lock().owned = true;
-                self.shared.statuses.invalidate(target.key);
+                self.shared.statuses.invalidate(target.claim_key());
             }
             (false, true) => self.start_scraping(id, first_slot),
             (true, false) => return self.stop_scraping(id),
@@ -309,7 +309,7 @@ impl Driver {
         self.owned.count -= 1;
         self.shared.admissions.publish(id, None);
         entry.target.status.lock().disown();
-        self.shared.statuses.invalidate(entry.target.key);
+        self.shared.statuses.invalidate(entry.target.claim_key());
         if entry.has_no_series() {
             self.entries.remove(&id);
             return;
@@ -317,13 +317,13 @@ impl Driver {
 
         entry.owned = false;
         entry.delayed_slot = None;
-        let key = ClaimKey::of(&entry.target);
+        let key = entry.target.claim_key();
         let latest = now + MAX_LEAVING_MS;
         let timestamp = entry.timetable.slot_start_ms(entry.timetable.next_after(now)).min(latest);
 
         // If the key remains, no other node will take over the removed target.
         let awaits_takeover =
-            self.job.config.ownership == Ownership::Assigned && self.targets.of_key(key.0).is_empty();
+            self.job.config.ownership == Ownership::Assigned && self.targets.of_key(key).is_empty();
         if awaits_takeover {
             self.leaving.add(key, id);
         }
@@ -349,7 +349,7 @@ impl Driver {
             self.owned.count += 1;
         }
         entry.target.status.lock().owned = true;
-        self.shared.statuses.invalidate(entry.target.key);
+        self.shared.statuses.invalidate(entry.target.claim_key());
         let next = match first {
             // If the first slot has already begun, scrape the current slot immediately.
             Some(first) if entry.timetable.slot_start_ms(first) <= now => entry.timetable.slot_at(now),
@@ -366,6 +366,7 @@ impl Driver {
 
     fn own(&mut self, key: ClaimKey, first_slot: SlotNumber, state: Option<&[u8]>) {
         self.first_unscraped_slot.insert(key, first_slot);
+
         let handovers = state.map_or(Ok(Vec::new()), Handover::decode).unwrap_or_else(|error| {
             tracing::warn!(
                 %error,
@@ -374,15 +375,17 @@ impl Driver {
             );
             Vec::new()
         });
+
         let targets = self.targets.clone();
-        let targets = targets.of_key(key.0);
+        let targets = targets.of_key(key);
         if targets.is_empty() {
             return self.leaving.add_orphans(key, handovers);
         }
 
         for target in targets {
-            let new_entry = || ScheduleEntry::new(target.clone(), &*self.shared.deps.slots);
-            self.entries.entry(target.id).or_insert_with(new_entry);
+            self.entries
+                .entry(target.id)
+                .or_insert_with(|| ScheduleEntry::new(target.clone(), &*self.shared.deps.slots));
         }
         apply_handovers(handovers, targets, &mut self.entries, self.job.config.extra_metrics);
 
@@ -436,7 +439,7 @@ impl Driver {
     fn stop_scraping_key(&mut self, key: ClaimKey) {
         let targets = self.targets.clone();
         let mut stopped_count = 0;
-        for target in targets.of_key(key.0) {
+        for target in targets.of_key(key) {
             stopped_count += usize::from(self.stop_scraping(target.id));
         }
         self.flush_if_stopped(stopped_count);
@@ -449,7 +452,7 @@ impl Driver {
         entry.reset();
         self.shared.admissions.park(id);
         entry.target.status.lock().disown();
-        self.shared.statuses.invalidate(entry.target.key);
+        self.shared.statuses.invalidate(entry.target.claim_key());
         self.shared.deps.metrics.owned.dec();
         self.owned.count -= 1;
         self.shared.deps.metrics.targets_moved.inc();
@@ -475,7 +478,7 @@ impl Driver {
                 release.add(&mut entry);
             }
             release.handovers.extend(self.leaving.take_orphans(key));
-            for target in self.targets.of_key(key.0) {
+            for target in self.targets.of_key(key) {
                 if let Some(entry) = self.entries.get_mut(&target.id).filter(|entry| entry.owned) {
                     release.add(entry);
                 }
@@ -513,9 +516,9 @@ impl Driver {
             return;
         };
         let Some(pending_stale) = entry.leaving else { return };
-        self.shared.deferred.flush(&self.shared, ClaimKey::of(&entry.target));
+        self.shared.deferred.flush(&self.shared, entry.target.claim_key());
         mark_stale(&self.shared, entry, pending_stale.timestamp, &self.job);
-        self.leaving.remove(ClaimKey::of(&entry.target), id);
+        self.leaving.remove(entry.target.claim_key(), id);
         self.entries.remove(&id);
     }
 
@@ -537,8 +540,8 @@ impl Driver {
 
     fn scrape(&mut self, id: TargetId, slot: SlotNumber, now: i64) {
         let Some(entry) = self.entries.get_mut(&id) else { return };
-        let key = ClaimKey::of(&entry.target);
-        if !self.shared.deps.slots.begin(key.0, slot) {
+        let key = entry.target.claim_key();
+        if !self.shared.deps.slots.begin(key, slot) {
             self.shared.deps.metrics.slots_denied.inc();
             return;
         }
@@ -552,10 +555,12 @@ impl Driver {
         let nominal = entry.timetable.slot_start_ms(slot);
         let tolerance = TOLERANCE_MS.min(entry.timetable.interval_ms() / TOLERANCE_DIVISOR);
         let timestamp = if now - nominal <= tolerance { nominal } else { now };
-        if scrape_state.last_timestamp > timestamp.saturating_add(MAX_AHEAD_MS) {
+
+        let latest_plausible = timestamp.saturating_add(MAX_AHEAD_MS);
+        if scrape_state.last_timestamp.get().is_some_and(|last| last > latest_plausible) {
             scrape_state.rewind(nominal);
         }
-        if nominal <= scrape_state.last_timestamp {
+        if scrape_state.last_timestamp.get().is_some_and(|last| nominal <= last) {
             // The previous owner has scraped this slot, or its clock was ahead.
             entry.scrape_state = Some(scrape_state);
             self.shared.deps.metrics.slots_skipped.inc();

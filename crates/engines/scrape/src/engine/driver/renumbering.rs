@@ -7,7 +7,7 @@ use super::Driver;
 use crate::continuation::EndedTarget;
 use crate::engine::Ownership;
 use crate::engine::entry::ScheduleEntry;
-use crate::engine::ids::{ClaimKey, TargetId};
+use crate::engine::ids::TargetId;
 use crate::target::Target;
 
 impl Driver {
@@ -67,7 +67,7 @@ impl Driver {
         // The next scrape publishes its admissions under the new ID.
         self.shared.admissions.publish(old, None);
 
-        self.leaving.renumber(ClaimKey::of(&entry.target), old, new);
+        self.leaving.renumber(entry.target.claim_key(), old, new);
         self.entries.insert(new, entry);
     }
 }

@@ -141,7 +141,7 @@ async fn release_waits_for_running_scrape() {
     let [state] = &Handover::decode(&released.state.unwrap()).unwrap()[..] else {
         panic!("expected one target")
     };
-    assert_eq!((state.live.len(), state.last_timestamp), (1, EPOCH + 2500));
+    assert_eq!((state.live.len(), state.last_timestamp.to_millis()), (1, EPOCH + 2500));
     assert_eq!(harness.take_samples().len(), 2, "the scrape's samples are forwarded");
     assert_eq!(harness.sink.flushes(), 2, "one flush before the scrape ends and one after");
 }
@@ -170,7 +170,7 @@ async fn timestamps_never_precede_previous_owner() {
         id: built_target.id,
         labels: built_target.labels,
         live: Arc::default(),
-        last_timestamp: EPOCH + 12_500,
+        last_timestamp: crate::series::ScrapeTime::from_millis(EPOCH + 12_500),
         exemplars: Vec::new(),
         samples: None,
         limit: None,

@@ -145,10 +145,10 @@ impl Appender<'_> {
         let Some(limiter) = self.target.limiter.as_deref_mut() else { return };
         let rules = &*self.target.rules;
         let new_series = &self.columns.new_series;
-        let hash_of = |number: &u32| new_series.series(*number).stable_hash();
+
         let (continued, candidates): (Vec<u32>, Vec<u32>) = (0..is_excluded.len() as u32)
             .filter(|number| !is_excluded[*number as usize])
-            .partition(|number| limiter.was_admitted(hash_of(number)));
+            .partition(|number| limiter.was_admitted(new_series.series(*number).stable_hash()));
 
         // If no inherited series continues, the rules have probably changed, and none will return.
         if self.rows == 0 && !limiter.inherited.is_empty() && continued.is_empty() {
@@ -159,7 +159,7 @@ impl Appender<'_> {
             .absent
             .extend(std::mem::take(&mut limiter.inherited).into_iter().map(|hash| (hash, self.timestamp)));
         for number in &continued {
-            limiter.absent.remove(&hash_of(number));
+            limiter.absent.remove(&new_series.series(*number).stable_hash());
         }
 
         limiter.is_initialized |= !continued.is_empty();
@@ -321,7 +321,7 @@ impl TargetSeries {
         let Some(own) = limiter.since else { return true };
 
         // After an hour, the series that only `state` has count as new, and must not displace any.
-        let is_recent = self.last_time.saturating_sub(own) < HOUR_MS;
+        let is_recent = self.last_time.to_millis().saturating_sub(own) < HOUR_MS;
         is_recent && state.since.is_some_and(|other| other < own)
     }
 

@@ -227,7 +227,7 @@ fn missing_inherited_series_get_stale_markers() {
     let mut before = Target::new(Rules::default());
     before.scrape("a 1\nb 2\nc{x=\"y\"} 3\n");
     let mut after = Target::new(Rules::default());
-    after.series.inherit(before.series.live(), 0);
+    after.series.inherit(before.series.live(), crate::series::ScrapeTime::from_millis(0));
     assert_eq!(after.series.live().len(), 3, "inherited series are live before the first scrape");
     let scraped = after.scrape("a 1\nd 4\n");
     assert_eq!(lines(&scraped.batches), ["a @1000 1", "d @1000 4", "b @1000 stale", "c x=y @1000 stale"]);
@@ -239,7 +239,7 @@ fn failed_first_scrape_marks_inherited_series_stale() {
     let mut before = Target::new(Rules::default());
     before.scrape("a 1\n");
     let mut after = Target::new(Rules::default());
-    after.series.inherit(before.series.live(), 0);
+    after.series.inherit(before.series.live(), crate::series::ScrapeTime::from_millis(0));
     assert_eq!(after.scrape_failing("!\n").1, ["a @1000 stale"]);
     assert!(after.series.live().is_empty());
 }

@@ -322,7 +322,7 @@ fn zero_sample_never_precedes_forwarded_samples() {
         "the stale marker is later than 1200"
     );
     let mut after = Target::new(rules());
-    after.series.inherit(target.series.live(), 1500);
+    after.series.inherit(target.series.live(), crate::series::ScrapeTime::from_millis(1500));
     after.now = 2000;
     assert_eq!(
         lines(&after.scrape_with("c 0\n", created).batches),

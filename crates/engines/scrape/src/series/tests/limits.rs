@@ -11,7 +11,7 @@ fn limited(series_limit: usize, new_series_per_hour_limit: usize) -> Target {
 /// Returns a target with these limits that continues from `previous`.
 fn successor(previous: &Target, series_limit: usize, new_series_per_hour_limit: usize) -> Target {
     let mut next = limited(series_limit, new_series_per_hour_limit);
-    next.series.inherit(previous.series.live(), previous.now);
+    next.series.inherit(previous.series.live(), crate::series::ScrapeTime::from_millis(previous.now));
     next.series.inherit_limit_state(previous.series.limit_state());
     next.now = previous.now;
     next
