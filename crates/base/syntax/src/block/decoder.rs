@@ -312,14 +312,14 @@ impl<'a> Decoder<'a> {
         match result {
             Ok(()) => Some(value),
             Err(cause) => {
-                self.reject(cause.into());
+                self.report_hook_error(cause.into());
                 None
             }
         }
     }
 
     /// Reports the error of a validation hook, or else the unset variables that explain it.
-    fn reject(&mut self, cause: ClassifiedError) {
+    fn report_hook_error(&mut self, cause: ClassifiedError) {
         let unset = unset::variables_mentioned_in(&cause.message, self.body, self.scope);
         if !unset.is_empty() {
             self.deferred_errors.extend(unset);
