@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use component::{ClassifiedError, UnstableFeature};
+use component::UnstableFeature;
 use net::{HttpClientConfig, HttpUrl};
 use sink::DiskQueue;
 use syntax::{Block, ByteSize, Secret};
@@ -131,15 +131,14 @@ impl Arguments {
 
 impl Endpoint {
     /// Runs the checks that do not depend on the host.
-    fn validate(&self) -> Result<(), ClassifiedError> {
+    fn validate(&self) -> Result<(), String> {
         if self.remote_timeout.is_zero() {
-            return Err("remote_timeout must be greater than zero".into());
+            return Err("remote_timeout must be greater than zero".to_owned());
         }
         http::HeaderValue::from_str(&self.tenant_id)
             .map_err(|_| "tenant_id is not a valid HTTP header value")?;
         self.disk_queue.validate()?;
-        self.http_client.validate_tls()?;
-        sink::headers(&self.headers)?;
-        Ok(())
+        self.http_client.check_tls()?;
+        sink::headers(&self.headers).map(drop)
     }
 }

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use component::ClassifiedError;
 use net::{HttpClientConfig, HttpUrl};
 use sink::DiskQueue;
 use syntax::{Block, Secret};
@@ -84,20 +83,19 @@ impl Arguments {
 
 impl Endpoint {
     /// Checks for errors that would prevent the endpoint from starting on any machine.
-    fn validate(&self) -> Result<(), ClassifiedError> {
+    fn validate(&self) -> Result<(), String> {
         let zero_checks = [
             (self.remote_timeout.is_zero(), "remote_timeout"),
             (self.min_backoff_period.is_zero(), "min_backoff_period"),
         ];
         if let Some((_, name)) = zero_checks.iter().find(|(is_zero, _)| *is_zero) {
-            return Err(format!("{name} must be greater than zero").into());
+            return Err(format!("{name} must be greater than zero"));
         }
         if self.min_backoff_period > self.max_backoff_period {
-            return Err("min_backoff_period must not be greater than max_backoff_period".into());
+            return Err("min_backoff_period must not be greater than max_backoff_period".to_owned());
         }
         self.disk_queue.validate()?;
-        self.http_client.validate_tls()?;
-        sink::headers(&self.headers)?;
-        Ok(())
+        self.http_client.check_tls()?;
+        sink::headers(&self.headers).map(drop)
     }
 }
