@@ -199,8 +199,8 @@ mod tests {
     #[test]
     fn unleased_target_is_scraped_only_without_clustering() {
         let share = TargetShare::new(None);
-        assert!(share.begin(1, SlotNumber(1)));
+        assert!(share.begin(ClaimKey(1), SlotNumber(1)));
         share.set_assigned(true);
-        assert!(!share.begin(1, SlotNumber(2)), "a target without a lease must not be scraped");
+        assert!(!share.begin(ClaimKey(1), SlotNumber(2)), "a target without a lease must not be scraped");
     }
 }

@@ -142,11 +142,11 @@ struct QuarterPhaseSlots {
 }
 
 impl Slots for QuarterPhaseSlots {
-    fn phase_ms(&self, _key: crate::ClaimKey, interval_ms: u64) -> u64 {
+    fn phase_ms(&self, _key: ClaimKey, interval_ms: u64) -> u64 {
         interval_ms / 4
     }
 
-    fn begin(&self, key: crate::ClaimKey, slot: SlotNumber) -> bool {
+    fn begin(&self, key: ClaimKey, slot: SlotNumber) -> bool {
         self.requested.lock().push((key.0, slot));
         !self.denied.load(Ordering::Relaxed)
     }
@@ -155,7 +155,7 @@ impl Slots for QuarterPhaseSlots {
         *self.network.lock()
     }
 
-    fn pending_admissions(&self, _key: crate::ClaimKey) -> Option<crate::PendingAdmissions> {
+    fn pending_admissions(&self, _key: ClaimKey) -> Option<crate::PendingAdmissions> {
         let fetch_time = (*self.fetch_time.lock())?;
         Some(Box::pin(tokio::time::sleep(fetch_time)))
     }
