@@ -52,7 +52,9 @@ impl Exporter for Dnsmasq {
 
     async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), ClassifiedError> {
         let result = tokio::time::timeout_at(scrape.deadline.into(), self.query_stats(out)).await;
-        if let Err(error) = result.unwrap_or_else(|_| Err("request timed out".into())) {
+        if let Err(error) =
+            result.unwrap_or_else(|_| Err(component::ErrorKind::Timeout.error("request timed out")))
+        {
             out.report_error(error.context(format_args!("failed to query dnsmasq at {}", self.0.address)));
         }
         match tokio::fs::read_to_string(&self.0.leases_file).await {

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use component::exporter::{Exporter, Families, Kind, Scrape};
-use component::{BuildError, ClassifiedError, Setup};
+use component::{BuildError, ClassifiedError, ErrorKind, Setup};
 use net::{BoxedStream, Dialer, TlsConfig};
 use syntax::Block;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
@@ -53,7 +53,7 @@ impl Exporter for Memcached {
         let deadline = tokio::time::Instant::now() + self.arguments.timeout;
         let result =
             tokio::time::timeout_at(deadline.min(scrape.deadline.into()), self.fetch_stats(deadline)).await;
-        let result = result.unwrap_or_else(|_| Err("request timed out".into()));
+        let result = result.unwrap_or_else(|_| Err(ErrorKind::Timeout.error("request timed out")));
         let up = out.gauge("memcached_up", "Whether the memcached server responded.");
         match result {
             Ok([general, settings, items, slabs]) => {

@@ -18,7 +18,7 @@ mod uri;
 use std::time::{Duration, Instant};
 
 use component::exporter::{Exporter, Families, Kind, Scrape};
-use component::{BuildError, ClassifiedError, Setup};
+use component::{BuildError, ClassifiedError, ErrorKind, Setup};
 use net::Dialer;
 use syntax::{Block, Secret};
 
@@ -125,7 +125,7 @@ impl Exporter for MongoDb {
         let start = Instant::now();
         let connected = tokio::time::timeout_at(deadline, connect).await;
         add_duration(&mut metrics, "general", start);
-        let role = match connected.unwrap_or_else(|_| Err("timed out".into())) {
+        let role = match connected.unwrap_or_else(|_| Err(ErrorKind::Timeout.error("timed out"))) {
             Ok(mut server) => {
                 if let Some(error) = &server.connection.arbiter_auth_error {
                     metrics.report_error(error.kind.error(format!(

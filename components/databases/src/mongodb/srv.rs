@@ -1,20 +1,24 @@
 //! DNS seed list discovery for `mongodb+srv://`
 //! (<https://github.com/mongodb/specifications/blob/master/source/initial-dns-seedlist-discovery/initial-dns-seedlist-discovery.md>).
 
+use component::{ClassifiedError, ErrorKind};
 use hickory_resolver::proto::rr::RData;
 use net::dns::{Sources, system_resolver};
 
 use super::uri::{Address, Uri};
 
 /// Returns the URI with its hosts and options resolved from SRV and TXT records.
-pub async fn resolve_seed_list(uri: &Uri) -> Result<Uri, String> {
+pub async fn resolve_seed_list(uri: &Uri) -> Result<Uri, ClassifiedError> {
     let Some(Address::Tcp(name, _)) = uri.hosts.first() else {
-        return Err("mongodb_uri has no host name".to_owned());
+        return Err("mongodb_uri has no host name".into());
     };
     let resolver = system_resolver(Sources::All)
         .map_err(|error| format!("cannot use the system's DNS configuration: {error}"))?;
     let service = format!("_{}._tcp.{name}.", uri.srv_service);
-    let lookup = resolver.srv_lookup(service).await.map_err(|error| format!("{name}: {error}"))?;
+    let lookup = resolver
+        .srv_lookup(service)
+        .await
+        .map_err(|error| ErrorKind::Dns.error(format!("{name}: {error}")))?;
     let servers = lookup.answers().iter().filter_map(|record| match &record.data {
         RData::SRV(server) => Some((server.target.to_utf8().trim_end_matches('.').to_owned(), server.port)),
         _ => None,
@@ -22,7 +26,7 @@ pub async fn resolve_seed_list(uri: &Uri) -> Result<Uri, String> {
     let servers: Vec<(String, u16)> = servers.collect();
     if let Some((foreign_host, _)) = servers.iter().find(|(server, _)| !is_in_parent_domain(name, server)) {
         // A spoofed DNS response could otherwise send the credentials to another domain.
-        return Err(format!("{name}: SRV target {foreign_host} is in a different domain"));
+        return Err(format!("{name}: SRV target {foreign_host} is in a different domain").into());
     }
     let mut uri = uri.clone();
     uri.hosts = servers.into_iter().map(|(host, port)| Address::Tcp(host, port)).collect();

@@ -17,7 +17,7 @@ use std::time::Instant;
 pub use arguments::Arguments;
 use collectors::{COLLECTORS, Collector, Converter, ServerVersion};
 use component::exporter::{Exporter, Families, Kind, Scrape, build_info};
-use component::{BuildError, ClassifiedError, Setup};
+use component::{BuildError, ClassifiedError, ErrorKind, Setup};
 use futures_util::FutureExt as _;
 use mysql_async::prelude::Queryable as _;
 use mysql_async::{Conn, DriverError, Error, Opts};
@@ -73,7 +73,7 @@ impl Exporter for Mysql {
         if let (Err(_), Some(version)) = (&outcome, version) {
             self.mark_unfinished_as_failed(version, out);
         }
-        if let Err(error) = outcome.unwrap_or_else(|_| Err("timed out".into())) {
+        if let Err(error) = outcome.unwrap_or_else(|_| Err(ErrorKind::Timeout.error("timed out"))) {
             let problem = if is_up { "returned incomplete results" } else { "cannot be queried" };
             out.report_error(error.context(format_args!("{} {problem}", self.source.instance())));
         }

@@ -19,8 +19,8 @@ use attribution::Account;
 use cluster::{Cluster, Leadership};
 use component::exporter::{self, Exporter, Families, Scrape};
 use component::{
-    BuildError, ClassifiedError, Component, ComponentHttp, Context, FailureLog, Fanout, HealthCell,
-    HttpReply, HttpRequest, NoExports, Receiver, RunError, Setup, Target, WorkOutcome,
+    BuildError, ClassifiedError, Component, ComponentHttp, Context, ErrorKind, FailureLog, Fanout,
+    HealthCell, HttpReply, HttpRequest, NoExports, Receiver, RunError, Setup, Target, WorkOutcome,
 };
 use futures_util::future::{BoxFuture, join_all};
 use http::StatusCode;
@@ -244,7 +244,7 @@ impl<E: Engine> Active<E> {
                 let _ = timeout(CONNECTION_CHECK_INTERVAL, self.collector_failed.notified()).await;
             }
             let result = timeout(COLLECT_TIMEOUT, self.engine.identify()).await;
-            match result.unwrap_or_else(|_| Err("timed out".into())) {
+            match result.unwrap_or_else(|_| Err(ErrorKind::Timeout.error("timed out"))) {
                 Ok(server) => {
                     failures = 0;
                     *self.version.lock() = Some(server.version.clone());
@@ -283,8 +283,10 @@ impl<E: Engine> Active<E> {
             let mut out = Output::new();
             let run = self.engine.collect(schedule.name, server, &mut state, &mut out);
             let result = timeout(COLLECT_TIMEOUT, run).await;
-            let error =
-                result.unwrap_or_else(|_| Err("timed out".into())).err().or(out.error.take().map(Into::into));
+            let error = result
+                .unwrap_or_else(|_| Err(ErrorKind::Timeout.error("timed out")))
+                .err()
+                .or(out.error.take().map(Into::into));
             // A collector with a long interval must not keep a transient error for that long.
             let interval = if error.is_some() {
                 schedule.interval.min(CONNECTION_CHECK_INTERVAL)

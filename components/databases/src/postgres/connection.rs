@@ -5,7 +5,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use component::ClassifiedError;
+use component::{ClassifiedError, ErrorKind};
 use futures_util::StreamExt as _;
 use net::{BoxedStream, Dialer};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -87,7 +87,7 @@ impl Connection {
                 Ok::<_, PostgresError>((session, is_match))
             };
             let outcome = tokio::time::timeout(share, attempt).await;
-            match outcome.unwrap_or_else(|_| Err("timed out".to_owned().into())) {
+            match outcome.unwrap_or_else(|_| Err(ErrorKind::Timeout.error("timed out").into())) {
                 Ok((session, true)) => return Ok(session),
                 Ok((session, false)) if wanted == "prefer-standby" => fallback = fallback.or(Some(session)),
                 Ok(_) => errors.push(format!("{}: the server is not {wanted}", host.address()).into()),
@@ -133,7 +133,11 @@ impl Connection {
         let (client, connection) =
             tokio::time::timeout_at(deadline, config(source, password).connect_raw(stream, NoTls))
                 .await
-                .map_err(|_| format!("{}: failed to open a session within {timeout:?}", source.address()))?
+                .map_err(|_| {
+                    let message =
+                        format!("{}: failed to open a session within {timeout:?}", source.address());
+                    ErrorKind::Timeout.error(message)
+                })?
                 .map_err(|error| login_error(error, password_error))?;
         let driver = attribution::spawn(async move {
             // A connection error surfaces in the pending query.
@@ -267,8 +271,9 @@ async fn open_stream(
         stream.write_all(&TLS_REQUEST).await?;
         stream.read_u8().await
     };
-    let ssl_response =
-        tokio::time::timeout_at(deadline, ssl_response).await.map_err(|_| "timed out".to_owned())?;
+    let ssl_response = tokio::time::timeout_at(deadline, ssl_response)
+        .await
+        .map_err(|_| ErrorKind::Timeout.error("timed out"))?;
     match ssl_response.map_err(net::classified)? {
         b'S' => {
             let tls_result = dialer.start_tls(stream, host, &[], deadline).await;

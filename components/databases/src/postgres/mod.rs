@@ -18,7 +18,7 @@ use std::time::Instant;
 pub use arguments::Arguments;
 use collectors::{COLLECTORS, Collector};
 use component::exporter::{Exporter, Families, Kind, Scrape, build_info};
-use component::{BuildError, ClassifiedError, Setup};
+use component::{BuildError, ClassifiedError, ErrorKind, Setup};
 use connection::Connection;
 use custom::{CustomQueries, DatabaseKind};
 use net::Dialer;
@@ -108,7 +108,7 @@ impl Exporter for Postgres {
                 self.collect_source(connector, context, &mut is_up, out),
             )
             .await;
-            match outcome.unwrap_or_else(|_| Err("timed out".into())) {
+            match outcome.unwrap_or_else(|_| Err(ErrorKind::Timeout.error("timed out"))) {
                 Ok(is_complete) => has_failed |= !is_complete,
                 Err(error) => {
                     has_failed = true;

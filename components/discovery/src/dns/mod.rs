@@ -5,7 +5,7 @@ mod lookup;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use component::{ClassifiedError, Target};
+use component::{ClassifiedError, ErrorKind, Target};
 use futures_util::future::join_all;
 use prometheus::{IntCounter, Registry};
 use syntax::Block;
@@ -122,7 +122,7 @@ impl Discovery for Dns {
                 Ok(targets) => drop(self.last_targets.insert(name.clone(), targets)),
                 Err(error) => {
                     metrics.failures.inc();
-                    failures.push(error.into());
+                    failures.push(ErrorKind::Dns.error(error));
                 }
             }
         }

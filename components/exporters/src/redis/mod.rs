@@ -14,7 +14,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use component::exporter::{Exporter, Families, Kind, Metric, Points, Scrape};
-use component::{BuildError, ClassifiedError, Setup};
+use component::{BuildError, ClassifiedError, ErrorKind, Setup};
 use net::{BoxedStream, Dialer, TlsConfig};
 use parking_lot::Mutex;
 use protocol::{CommandError, Connection};
@@ -239,7 +239,7 @@ impl Exporter for Redis {
         let result =
             tokio::time::timeout_at(scrape.deadline.into(), self.scrape_server(&mut is_up, &mut writer))
                 .await;
-        let error = result.unwrap_or_else(|_| Err("request timed out".into())).err();
+        let error = result.unwrap_or_else(|_| Err(ErrorKind::Timeout.error("request timed out"))).err();
         if let Some(error) = &error {
             let server = crate::strip_userinfo(&self.arguments.redis_addr);
             let action = if is_up { "collect some metrics from" } else { "query" };

@@ -127,9 +127,16 @@ impl Server {
 /// Formats a Connect error body such as `{"code": "unavailable", "message": "…"}`.
 fn format_error(status: StatusCode, body: &[u8]) -> ClassifiedError {
     let error: Value = serde_json::from_slice(body).unwrap_or_default();
+
+    // A Connect error with status 404 shows that the server was found, so the URL is not at fault.
+    let kind = match status {
+        StatusCode::NOT_FOUND => ErrorKind::Other,
+        _ => ErrorKind::of_status(status.as_u16()),
+    };
+
     match (error["code"].as_str(), error["message"].as_str()) {
-        (Some(code), Some(message)) => format!("{code}: {message}").into(),
-        (Some(code), None) => code.into(),
+        (Some(code), Some(message)) => kind.error(format!("{code}: {message}")),
+        (Some(code), None) => kind.error(code),
         _ => ErrorKind::of_status(status.as_u16()).error(format!("unexpected status code {status}")),
     }
 }

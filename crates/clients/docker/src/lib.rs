@@ -167,7 +167,9 @@ impl Engine {
     ) -> Result<Option<T>, ClassifiedError> {
         let Some(response) = self.send(path, parameters).await? else { return Ok(None) };
         let body = timeout(TIMEOUT, read_body(response, MAX_RESPONSE_SIZE)).await;
-        let body = body.map_err(|_| format!("{}: timed out reading the response", self.host))?;
+        let body = body.map_err(|_| {
+            ErrorKind::Timeout.error(format!("{}: timed out reading the response", self.host))
+        })?;
         let body = body.map_err(|error| net::classified(error).context(&self.host))?;
         let parsed = serde_json::from_slice(&body);
         parsed.map(Some).map_err(|error| {

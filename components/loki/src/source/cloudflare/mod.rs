@@ -322,8 +322,8 @@ impl Zone {
     }
 }
 
-fn timed_out() -> String {
-    format!("no data from the Logpull API within {TIMEOUT:?}")
+fn timed_out() -> ClassifiedError {
+    ErrorKind::Timeout.error(format!("no data from the Logpull API within {TIMEOUT:?}"))
 }
 
 /// Runs work that may block on the disk.

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use component::ClassifiedError;
+use component::{ClassifiedError, ErrorKind};
 use tokio::time::timeout;
 
 use super::{Cursor, RemoteLog};
@@ -90,8 +90,9 @@ impl Watchdog {
         }
         // Boxed, so that the task of each followed log does not reserve memory for a request.
         let newest = timeout(TIMEOUT, Box::pin(log.fetch_newest_time())).await;
-        let newest =
-            newest.unwrap_or_else(|_| Err(format!("the server did not respond within {TIMEOUT:?}").into()));
+        let newest = newest.unwrap_or_else(|_| {
+            Err(ErrorKind::Timeout.error(format!("the server did not respond within {TIMEOUT:?}")))
+        });
         self.is_failing = newest.is_err() || (self.is_failing && received.is_none());
         // The last part of an unfinished or split line can be newer than every line that a stream yields.
         // Reopening does not change that, so it is tried only once.

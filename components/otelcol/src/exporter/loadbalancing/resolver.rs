@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use component::ClassifiedError;
+use component::{ClassifiedError, ErrorKind};
 use kubernetes::object::Endpoints;
 use kubernetes::{Access, AnyView as _, HostEnvironment, Query, View, Watches};
 use prometheus::{GaugeVec, IntCounterVec};
@@ -291,7 +291,8 @@ impl Resolver {
 async fn lookup(dns: Dns) -> Resolution {
     let port = dns.port.parse().unwrap_or(4317_u16);
     let result = tokio::time::timeout(dns.timeout, net::lookup_host(&dns.hostname, port)).await;
-    let response = result.map_err(|_| format!("{}: DNS lookup timed out", dns.hostname))?;
+    let response =
+        result.map_err(|_| ErrorKind::Dns.error(format!("{}: DNS lookup timed out", dns.hostname)))?;
     let addresses = response.map_err(|error| net::classified(error).context(&dns.hostname))?;
     Ok(addresses.map(|address| address.to_string()).collect())
 }
