@@ -104,12 +104,10 @@ impl RejectionTracker {
         (self.last, self.accepted) = (Some((now, failure)), false);
     }
 
-    /// Records an accepted request.
+    /// Records an accepted request. Those before the first rejection of an incident do not count.
     pub fn accepted(&mut self, now: Instant) {
-        if self.last.is_some() {
-            self.accepted = true;
-            self.accepted_at.get_or_insert(now);
-        }
+        self.accepted = true;
+        self.accepted_at.get_or_insert(now);
     }
 
     /// Returns the rejection that currently applies.

@@ -32,28 +32,23 @@ pub enum PeerState {
 }
 
 impl PeerState {
-    fn report(&self) -> Option<&BacklogReport> {
-        match self {
-            Self::Reported(report) | Self::Leaving(report) => Some(report),
-            Self::Unresponsive | Self::UnresponsiveWithoutBacklog | Self::Missing(..) => None,
-        }
-    }
-
     /// Returns the time of the node's oldest data of each source, or `None` if it may have any data.
     fn backlog(&self, is_outage: bool) -> Option<Vec<(u64, i64)>> {
         match self {
+            Self::Reported(report) | Self::Leaving(report) => Some(report.oldest.clone()),
             // The list may lack the sources of the node's last second. In an outage, waiting costs nothing.
             Self::Missing(_, Some(sources)) if !is_outage => {
+                // The list has no times, so the data may be older than any other.
                 Some(sources.iter().map(|source| (*source, i64::MIN)).collect())
             }
-            _ => self.report().map(|report| report.oldest.clone()),
+            Self::Unresponsive | Self::UnresponsiveWithoutBacklog | Self::Missing(..) => None,
         }
     }
 
     /// Returns whether the node has reported this activity.
     #[must_use]
     pub fn has_activity(&self, activity: Activity) -> bool {
-        self.report().is_some_and(|report| report.activity == activity)
+        matches!(self, Self::Reported(report) | Self::Leaving(report) if report.activity == activity)
     }
 
     /// Returns whether the node may never deliver its backlog, so that the wait for it needs a timeout.

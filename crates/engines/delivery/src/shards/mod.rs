@@ -246,12 +246,9 @@ impl<R: Protocol> Shard<R> {
         let elapsed = now - started;
         match response.outcome {
             Outcome::Accepted | Outcome::Partial(_) => {
-                if response.outcome == Outcome::Accepted {
-                    context.main.evidence.lock().record_accepted(request.first().time(), kept_before_request);
-                }
                 context.size_limit.record_success(built.bytes, elapsed);
                 self.splits.record_accepted(elapsed, now);
-                self.record_stored(request, &response);
+                self.record_stored(request, &response, kept_before_request);
                 self.finish(request, started);
                 return AttemptResult::Stored;
             }
@@ -274,24 +271,27 @@ impl<R: Protocol> Shard<R> {
         AttemptResult::Finished
     }
 
-    fn record_stored(&mut self, request: &Request<R>, response: &Response) {
+    /// Reports a request of which the receiver has stored some or all rows.
+    fn record_stored(&mut self, request: &Request<R>, response: &Response, kept_before_request: u64) {
         let ShardContext { queue, main, .. } = &*self.context;
         queue.report_recovery();
         main.record_accepted(request.first());
 
-        match response.outcome {
-            Outcome::Partial(rejected) => {
-                let (lost, unconfirmed) = rejected.split_counts(request.built.kept_rows);
-                let error = request.describe(response);
-                main.report_loss("the receiver rejected part of a request", lost, unconfirmed, &error);
-                // The response does not identify the rejected rows, so no sender can be sure of a success.
-                if response.status >= 400 {
-                    request.reject(response.status, &error.message);
-                }
+        if let Outcome::Partial(rejected) = response.outcome {
+            let (lost, unconfirmed) = rejected.split_counts(request.built.kept_rows);
+            let error = request.describe(response);
+            main.report_loss("the receiver rejected part of a request", lost, unconfirmed, &error);
+
+            // The response does not identify the rejected rows, so no sender can be sure of a success.
+            if response.status >= 400 {
+                request.reject(response.status, &error.message);
             }
-            _ if response.message.is_empty() => {}
-            _ => main
-                .warn("the receiver accepted a request with a warning", &request.describe(response).message),
+            return;
+        }
+
+        main.evidence.lock().record_accepted(request.first().time(), kept_before_request);
+        if !response.message.is_empty() {
+            main.warn("the receiver accepted a request with a warning", &request.describe(response).message);
         }
     }
 

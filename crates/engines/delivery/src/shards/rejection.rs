@@ -90,7 +90,6 @@ impl<R: Protocol> Shard<R> {
         &mut self,
         request: &Request<R>,
         rejection: Response,
-        attempt: u32,
     ) -> AttemptResult {
         // A sender that waits for the response still has the data, and a time error needs no verification.
         let covers_every_row = request.built.rows == 1 || self.has_expired(request, &rejection);
@@ -118,7 +117,7 @@ impl<R: Protocol> Shard<R> {
 
         // The setting may have been corrected since the rejection.
         self.context.protocol.count_retry(&request.built.request);
-        let rejection = match self.attempt(request, attempt.saturating_add(1)).await {
+        let rejection = match self.attempt(request, self.retry_state.failures().saturating_add(1)).await {
             AttemptResult::Failed(again) if again.outcome == Outcome::Rejected => again,
             result => return result,
         };
@@ -138,12 +137,10 @@ impl<R: Protocol> Shard<R> {
     /// Moves rejected rows that may be valid to the isolation queue.
     async fn keep_rejected(&mut self, request: &Request<R>, rejection: &Response) -> AttemptResult {
         self.context.main.evidence.lock().kept_rows += request.built.rows as u64;
-        if self.isolate(request, rejection).await {
-            return AttemptResult::Finished;
-        }
+        let is_isolated = self.isolate(request, rejection).await;
 
         // Without capacity there, the search continues here. Only a single row must not block the lane.
-        if self.splits.split(&request.slices, SplitCause::Limit, Instant::now()) {
+        if is_isolated || self.splits.split(&request.slices, SplitCause::Limit, Instant::now()) {
             return AttemptResult::Finished;
         }
         self.discard(request, rejection)

@@ -43,7 +43,7 @@ impl<R: Protocol> Shard<R> {
             let started = Instant::now();
             let result = match self.attempt(&request, self.retry_state.failures()).await {
                 AttemptResult::Failed(response) if response.outcome == Outcome::Rejected => {
-                    self.verify_rejection(&request, response, self.retry_state.failures()).await
+                    self.verify_rejection(&request, response).await
                 }
                 result => result,
             };
@@ -87,8 +87,7 @@ impl<R: Protocol> Shard<R> {
             if is_probe_due {
                 self.probe_and_back_off(&request, &response).await;
             } else {
-                let delay = self.retry_state.delay(&response);
-                self.back_off(&request, delay, |_| false).await;
+                self.back_off(&request, &response, None).await;
             }
 
             // A probe may have resolved some of the rows, and samples may have exceeded their age limit.
@@ -313,24 +312,24 @@ impl<R: Protocol> Shard<R> {
     /// Probes, and backs off unless the receiver accepts the probe.
     async fn probe_and_back_off(&mut self, request: &Request<R>, response: &Response) {
         let plan = self.retry_state.plan_probe(response, Instant::now());
-        let has_probe = |shard: &Self| shard.select_probe(request, plan).is_some();
-        if !has_probe(self) {
-            let should_wake = |shard: &Self| response.retry_after.is_none() && has_probe(shard);
-            let delay = self.retry_state.delay(response);
-            return self.back_off(request, delay, should_wake).await;
+        if self.select_probe(request, plan).is_none() {
+            // A delay that the receiver has requested applies to probes too.
+            let awaited_probe = response.retry_after.is_none().then_some(plan);
+            return self.back_off(request, response, awaited_probe).await;
         }
 
         if let Some(delay) = response.retry_after {
             sleep(delay).await;
         }
-        let delay = match self.probe(request, plan).await {
+
+        let failure = match self.probe(request, plan).await {
             Some(AttemptResult::Stored) => return self.retry_state.record_accepted_probe(),
-            Some(AttemptResult::Failed(response)) => self.retry_state.delay(&response),
-            Some(AttemptResult::Finished) | None => self.retry_state.delay(response),
+            Some(AttemptResult::Failed(failure)) => failure,
+            Some(AttemptResult::Finished) | None => response.clone(),
         };
 
         self.retry_state.record_failed_probe();
-        self.back_off(request, delay, |_| false).await;
+        self.back_off(request, &failure, None).await;
     }
 
     /// Selects the row to probe with, from the data of the failing tenant.
@@ -359,14 +358,17 @@ impl<R: Protocol> Shard<R> {
         None
     }
 
-    /// Waits for `delay`, or until `should_wake` or the first tenant arrives behind the failing request.
-    async fn back_off(&mut self, request: &Request<R>, delay: Duration, should_wake: impl Fn(&Self) -> bool) {
-        let until = Instant::now() + delay;
+    /// Waits for the backoff after `failure`. It ends early if a row for `awaited_probe` or the first tenant
+    /// arrives behind the failing request.
+    async fn back_off(&mut self, request: &Request<R>, failure: &Response, awaited_probe: Option<ProbePlan>) {
+        let until = Instant::now() + self.retry_state.delay(failure);
         let needed_partition = self.needs_partition(request.first());
 
         while Instant::now() + CHECK_INTERVAL < until {
             sleep(CHECK_INTERVAL).await;
-            if should_wake(self) || self.needs_partition(request.first()) != needed_partition {
+
+            let has_probe = awaited_probe.is_some_and(|plan| self.select_probe(request, plan).is_some());
+            if has_probe || self.needs_partition(request.first()) != needed_partition {
                 return;
             }
         }
