@@ -17,7 +17,7 @@ use tracing::dispatcher;
 
 use crate::endpoint::{Endpoint, log};
 use crate::payload::Payload;
-use crate::queue::{Parked, PendingWrite, Queue};
+use crate::queue::{Parked, PendingWrite, Phase};
 use crate::read_gate::ReadGate;
 use crate::spool::{DamageCause, Log, Losses};
 
@@ -52,13 +52,6 @@ pub(crate) struct Spool<P: Payload> {
     verified_at: Instant,
     /// The first record of the log at the start of the previous round.
     first_record: u64,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Phase {
-    Running,
-    /// The queue has stopped. All data is due for writing, and nothing is read.
-    Final,
 }
 
 impl<P: Payload> Spool<P> {
@@ -122,18 +115,18 @@ impl<P: Payload> Spool<P> {
     }
 
     /// Does all work that is due, on a blocking thread that logs where the task does.
-    async fn work(mut self, phase: Phase) -> Result<Self, JoinError> {
+    async fn work(self, phase: Phase) -> Result<Self, JoinError> {
         let subscriber = dispatcher::get_default(Clone::clone);
-        let work = move || {
-            let _logging = dispatcher::set_default(&subscriber);
-            if !self.is_recovered && self.may_write(phase) {
-                self.recover().unwrap_or_else(|error| self.record_write_error(&error));
-            }
+        spawn_blocking(move || dispatcher::with_default(&subscriber, || self.work_blocking(phase))).await
+    }
 
-            while self.is_recovered && self.run_round(phase) {}
-            self
-        };
-        spawn_blocking(work).await
+    fn work_blocking(mut self, phase: Phase) -> Self {
+        if !self.is_recovered && self.may_write(phase) {
+            self.recover().unwrap_or_else(|error| self.record_write_error(&error));
+        }
+
+        while self.is_recovered && self.run_round(phase) {}
+        self
     }
 
     fn recover(&mut self) -> io::Result<()> {
@@ -183,8 +176,9 @@ impl<P: Payload> Spool<P> {
 
         // A write that exceeds the disk limit would be dropped immediately.
         let max_bytes = (self.log.account.limit() / 2).min(WRITE_BYTES as u64) as usize;
-        let begin_write = |queue: &mut Queue<P>| queue.begin_write(now, phase == Phase::Final, max_bytes);
-        let writes = if may_write { self.endpoint.with_queue(begin_write) } else { Vec::new() };
+        let writes = self.endpoint.with_queue(|queue| {
+            if may_write { queue.begin_write(now, phase, max_bytes) } else { Vec::new() }
+        });
         if may_write && writes.is_empty() {
             self.log.update_account(); // a failed write may have left a reservation for its retry
         }

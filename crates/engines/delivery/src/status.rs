@@ -100,8 +100,10 @@ impl RejectionTracker {
         if self.last.as_ref().is_none_or(|(at, _)| now >= *at + INCIDENT_WINDOW) {
             *self = Self::default();
         }
+
         self.is_recurring |= self.accepted_at.is_some_and(|at| now >= at + IN_FLIGHT_WINDOW);
-        (self.last, self.accepted) = (Some((now, failure)), false);
+        self.last = Some((now, failure));
+        self.accepted = false;
     }
 
     /// Records an accepted request. Those before the first rejection of an incident do not count.
@@ -160,7 +162,9 @@ impl LogRateLimiter {
             self.suppressed += 1;
             return None;
         }
-        (self.last, self.has_logged) = (Some(now), true);
+
+        self.last = Some(now);
+        self.has_logged = true;
         Some(std::mem::take(&mut self.suppressed))
     }
 

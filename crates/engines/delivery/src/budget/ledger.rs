@@ -314,12 +314,14 @@ impl Ledger {
             return false;
         }
 
-        let victim_is_protected = |quota: u64| {
-            self.largest_log(quota, PROJECTED).and_then(|key| self.log(key)).is_some_and(|log| log.protected)
-        };
         is_nearly_full(log.usage().projected, self.log_share(key, PROJECTED))
-            || quota_is_nearly_full && victim_is_protected(key.quota)
-            || volume_is_nearly_full && self.largest_quota(PROJECTED).is_some_and(victim_is_protected)
+            || quota_is_nearly_full && self.is_protected(key.quota)
+            || volume_is_nearly_full && self.largest_quota(PROJECTED).is_some_and(|id| self.is_protected(id))
+    }
+
+    /// Returns whether the largest log of `quota`, which would lose data first, has sources that can wait.
+    fn is_protected(&self, quota: u64) -> bool {
+        self.largest_log(quota, PROJECTED).and_then(|key| self.log(key)).is_some_and(|log| log.protected)
     }
 }
 

@@ -215,8 +215,8 @@ impl<P: Payload> Endpoint<P> {
 
     /// Returns whether the queue has a disk that it can write to.
     pub(crate) fn disk_is_usable(&self) -> bool {
-        let is_working = |status: &Status| status.disk.is_none() && status.crashed.is_none();
-        self.with_queue(|queue| queue.has_disk()) && is_working(&self.health.lock().status)
+        self.with_queue(|queue| queue.has_disk())
+            && matches!(self.health.lock().status, Status { disk: None, crashed: None, .. })
     }
 
     /// Reports a disk error.

@@ -217,12 +217,10 @@ impl Coordinator {
     }
 
     fn is_outage(&self, round: &Round, peers: &BTreeMap<String, PeerState>, now: Instant) -> bool {
-        let any_node_is =
-            |activity| round.activity == activity || peers.values().any(|peer| peer.has_activity(activity));
         let is_reachable = self.reachable_at.is_some_and(|at| now - at < REACHABLE_WINDOW);
-        let is_receiver_up = is_reachable || any_node_is(Activity::Delivering);
+        let is_receiver_up = is_reachable || any_node_is(Activity::Delivering, round, peers);
 
-        !is_receiver_up && any_node_is(Activity::Failing) && !self.timeout.is_zero()
+        !is_receiver_up && any_node_is(Activity::Failing, round, peers) && !self.timeout.is_zero()
     }
 
     fn advance_node_timeouts(&mut self, situation: &Situation<'_>) {
@@ -252,6 +250,11 @@ impl Coordinator {
     }
 }
 
+/// Returns whether this node or one of its peers has reported `activity`.
+fn any_node_is(activity: Activity, round: &Round, peers: &BTreeMap<String, PeerState>) -> bool {
+    round.activity == activity || peers.values().any(|peer| peer.has_activity(activity))
+}
+
 impl Wait {
     /// Advances the timeouts of the sources, and returns how many have just expired. A source has one timeout
     /// for all unavailable nodes, so that the waits for successive losses do not add up.
@@ -275,11 +278,12 @@ impl Wait {
     /// that the other needs deep in their logs.
     fn break_deadlock(&mut self, situation: &Situation<'_>, timeout: Duration, decision: &mut Decision) {
         let Situation { round, peers, elapsed, is_outage } = *situation;
-        let awaited = || decision.awaited.iter().filter_map(|name| peers.get(name));
-        let are_peers_idle = awaited().all(|peer| peer.has_activity(Activity::Idle));
+        let awaited: Vec<&PeerState> = decision.awaited.iter().filter_map(|name| peers.get(name)).collect();
+        let are_peers_idle = awaited.iter().all(|peer| peer.has_activity(Activity::Idle));
+
         let is_stalled = round.is_full
             && round.activity == Activity::Idle
-            && awaited().all(|peer| matches!(peer, PeerState::Reported(_)))
+            && awaited.iter().all(|peer| matches!(peer, PeerState::Reported(_)))
             && !decision.has_changed
             // A busy peer may be waiting for data that this node cannot read until it frees memory.
             && (are_peers_idle || round.waits_for_own_log && !is_outage);

@@ -84,9 +84,10 @@ impl<P: Payload> Endpoint<P> {
 
     /// Returns the sources for which peers must report.
     pub fn begin_round(&self) -> Round {
-        let ((epoch, sources), is_full) =
-            self.with_queue(|queue| (queue.awaiting_peers(MAX_ROUND_SOURCES), queue.is_full_of_holds()));
+        let (epoch, sources) = self.with_queue(|queue| queue.awaiting_peers(MAX_ROUND_SOURCES));
+        let is_full = self.with_queue(|queue| queue.is_full_of_holds());
         let waits_for_own_log = is_full && self.with_queue(|queue| queue.waits_for_own_log());
+
         Round { sources, activity: self.activity(), is_full, waits_for_own_log, epoch }
     }
 
@@ -142,18 +143,20 @@ impl<P: Payload> Endpoint<P> {
 
     /// Returns the recent outcome of the requests to the receiver.
     pub fn activity(&self) -> Activity {
-        let is_failing = |endpoint: &Self| endpoint.with_queue(|queue| queue.is_failing());
-        let is_recent = |at: Instant| at.elapsed() < DELIVERING_WINDOW;
-        let is_rejected = self.evidence.lock().rejected_at.is_some_and(is_recent);
+        let is_rejected = self.evidence.lock().rejected_at.is_some_and(|at| at.elapsed() < DELIVERING_WINDOW);
 
-        if self.accepted_at().is_some_and(is_recent) {
+        if self.accepted_at().is_some_and(|at| at.elapsed() < DELIVERING_WINDOW) {
             Activity::Delivering
-        } else if is_failing(self) || self.tenant_partitions().iter().any(|partition| is_failing(partition)) {
+        } else if self.is_failing() || self.tenant_partitions().iter().any(|tenant| tenant.is_failing()) {
             Activity::Failing
         } else if is_rejected || self.own_status().disk.is_some() {
             Activity::Stuck
         } else {
             Activity::Idle
         }
+    }
+
+    fn is_failing(&self) -> bool {
+        self.with_queue(|queue| queue.is_failing())
     }
 }

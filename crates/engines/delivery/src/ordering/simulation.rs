@@ -11,7 +11,7 @@ use rand::{RngExt, SeedableRng};
 use tokio::time::Instant;
 
 use super::{Activity, BacklogReport, Coordinator, PeerState, Round};
-use crate::queue::{Coordination, DiskBacklog, DiskIndex, Limits, Queue};
+use crate::queue::{Coordination, DiskBacklog, DiskIndex, Limits, Phase, Queue};
 use crate::testing::{OVERHEAD, Rows};
 
 const NODES: usize = 4;
@@ -74,7 +74,7 @@ impl Node {
         }
         let read = if queue.read_capacity() > 0 { read } else { 0 };
         let mut written = Vec::new();
-        for write in queue.begin_write(now, true, usize::MAX) {
+        for write in queue.begin_write(now, Phase::Final, usize::MAX) {
             self.next_record += 1;
             self.disk.insert(self.next_record, write.payload);
             unread.extend(write.front.is_none().then_some(self.next_record));

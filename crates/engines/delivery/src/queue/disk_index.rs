@@ -32,7 +32,8 @@ impl DiskIndex {
         let run = Run { last_record: record, oldest: time, newest: time, is_sorted: true };
         let runs = self.sources.entry(source).or_insert_with(|| Vec::with_capacity(1));
         if let Some(last) = runs.last_mut().filter(|last| last.newest <= time) {
-            (last.last_record, last.newest) = (record, time);
+            last.last_record = record;
+            last.newest = time;
             return;
         }
 

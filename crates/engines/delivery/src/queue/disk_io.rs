@@ -2,7 +2,7 @@
 
 use tokio::time::Instant;
 
-use super::{Disk, DiskBacklog, DiskIndex, Item, ItemId, Queue, SpoolState};
+use super::{Disk, DiskBacklog, DiskIndex, Item, ItemId, Phase, Queue, SpoolState};
 use crate::payload::Payload;
 
 /// A batch to be written to disk.
@@ -14,10 +14,10 @@ pub(crate) struct PendingWrite<P> {
 
 impl<P: Payload> Queue<P> {
     /// Returns up to `max_bytes` of batches to write, in order: the due batches of the front, then the back.
-    /// The whole front is due if `all` is set or the back is not empty. The caller must call
+    /// The whole front is due in [`Phase::Final`], or if the back is not empty. The caller must call
     /// [`Queue::finish_write`] afterwards.
-    pub fn begin_write(&mut self, now: Instant, all: bool, max_bytes: usize) -> Vec<PendingWrite<P>> {
-        let all = all || !self.back.is_empty();
+    pub fn begin_write(&mut self, now: Instant, phase: Phase, max_bytes: usize) -> Vec<PendingWrite<P>> {
+        let all = phase == Phase::Final || !self.back.is_empty();
         let due = |item: &&Item<P>| all || self.schedule.spill_time(item, &self.limits) <= now;
         let lanes = self.lanes.iter().flat_map(|lane| lane.unwritten().take_while(due));
         let front = lanes.chain(self.holds.unwritten().filter(due));

@@ -55,7 +55,7 @@ impl<P: Payload> Lane<P> {
         let mut newest_of_source = HashMap::new();
         let mut items = Vec::new();
         for item in unsorted {
-            let newest = newest_of_source.entry(item.payload.source()).or_insert(i64::MIN);
+            let newest = newest_of_source.entry(item.payload.source()).or_insert(item.payload.time());
             *newest = item.payload.time().max(*newest);
             items.push((*newest, item));
         }

@@ -45,7 +45,7 @@ pub(crate) use release::{Coordination, keep_oldest};
 use schedule::Schedule;
 pub(crate) use sending::Step;
 pub use states::Release;
-pub(crate) use states::{Disk, DiskBacklog};
+pub(crate) use states::{Disk, DiskBacklog, Phase};
 use states::{Intake, Origin, ReceiverState, SpoolState};
 
 use crate::config::SendOrder;

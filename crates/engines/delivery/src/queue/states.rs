@@ -68,6 +68,14 @@ pub(super) enum SpoolState {
     Writing,
 }
 
+/// The phase of the spool task.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Phase {
+    Running,
+    /// The queue has stopped. All data is due for writing, and nothing is read.
+    Final,
+}
+
 /// The newest data of a held source that may be sent. A greater value allows more.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Release {

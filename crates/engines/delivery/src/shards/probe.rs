@@ -34,13 +34,11 @@ pub(super) fn select<P: Payload>(
         return Some(row);
     }
 
-    let is_whole_request =
-        |row: &Slice<P>| matches!(failing, [only] if only.rows == row.rows && only.end() == row.end());
-
+    // A probe that repeats the failing request would show nothing.
     (plan.index..plan.index.saturating_add(MAX_DRAWS))
         .filter_map(|index| draw(lane, head.payload.source(), index))
         .map(|row| rows_of_series(lane, &row).next().unwrap_or(row))
-        .find(|row| !is_whole_request(row))
+        .find(|row| failing.len() > 1 || row.rows != head.rows || row.end() != head.end())
 }
 
 /// Returns the row of the lane that `index` stands for.

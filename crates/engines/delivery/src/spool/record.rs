@@ -85,7 +85,9 @@ impl RecordReader {
 
 /// Fuzzing entry point for the record framing of segment files.
 pub fn fuzz(path: &Path) {
-    let (Ok(metadata), Ok(mut reader)) = (path.metadata(), RecordReader::open(path)) else { return };
+    let Ok(metadata) = path.metadata() else { return };
+    let Ok(mut reader) = RecordReader::open(path) else { return };
+
     while reader.position < metadata.len() && reader.next(metadata.len()).is_ok() {
         assert!(reader.position <= metadata.len());
     }

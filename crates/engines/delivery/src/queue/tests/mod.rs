@@ -62,8 +62,8 @@ fn timestamps(items: &[PendingWrite<Rows>]) -> Vec<i64> {
 
 /// Simulates writing the due batches, and numbers their records from `record`.
 fn write(queue: &mut Queue<Rows>, now: Instant, record: &mut u64) -> Vec<PendingWrite<Rows>> {
-    let items = queue.begin_write(now, false, usize::MAX);
-    let pending_writes = queue.begin_write(now, false, usize::MAX);
+    let items = queue.begin_write(now, Phase::Running, usize::MAX);
+    let pending_writes = queue.begin_write(now, Phase::Running, usize::MAX);
     queue.mark_written(items.into_iter().map(|item| {
         *record += 1;
         (item, *record)
@@ -257,7 +257,7 @@ fn only_batches_unacknowledged_after_spill_delay_are_written() {
     let source = BatchFactory::new(10);
     queue.enqueue(source.batch(1, 1), now).unwrap();
     queue.enqueue(source.batch(1, 2), now + SPILL_AFTER / 2).unwrap();
-    assert!(queue.begin_write(now + SPILL_AFTER / 2, false, usize::MAX).is_empty());
+    assert!(queue.begin_write(now + SPILL_AFTER / 2, Phase::Running, usize::MAX).is_empty());
     assert_eq!(queue.next_write(now), Some(now + SPILL_AFTER));
     let mut record = 100;
     assert_eq!(timestamps(&write(&mut queue, now + SPILL_AFTER, &mut record)), [1]);
@@ -336,7 +336,7 @@ fn batch_acknowledged_during_write_is_acknowledged_on_disk() {
     let mut queue = disk_queue(100, now);
     let source = BatchFactory::new(10);
     queue.enqueue(source.batch(1, 1), now).unwrap();
-    let items = queue.begin_write(now + SPILL_AFTER, false, usize::MAX);
+    let items = queue.begin_write(now + SPILL_AFTER, Phase::Running, usize::MAX);
     queue.peek(0, 0);
     queue.complete(0, 1, 0, now);
     queue.mark_written(items.into_iter().map(|item| (item, 5)));
@@ -427,7 +427,7 @@ fn front_limit_shrinks_while_requests_fail() {
     queue.mark_failing();
     queue.enqueue(source.batch(1, 4), now).unwrap();
     assert_eq!(lane(&mut queue, 0), [1, 2, 3], "batches already in the front stay there");
-    let written = queue.begin_write(now, false, usize::MAX);
+    let written = queue.begin_write(now, Phase::Running, usize::MAX);
     assert_eq!(timestamps(&written), [1, 2, 3, 4]);
     queue.mark_written(written.into_iter().zip(0..));
     queue.finish_write(DiskBacklog::Unread, now);
@@ -481,7 +481,7 @@ fn disk_failure_keeps_batches_in_memory_and_in_order() {
         queue.enqueue(source.batch(1, at), now).unwrap();
     }
     assert_eq!(queue.enqueue(source.batch(1, 4), now), Err(EnqueueError::Full));
-    let failed = queue.begin_write(now, false, usize::MAX);
+    let failed = queue.begin_write(now, Phase::Running, usize::MAX);
     assert_eq!(failed.len(), 3);
     queue.peek(0, 0);
     queue.complete(0, 1, 0, now);
@@ -513,8 +513,8 @@ fn write_size_is_bounded() {
     let source = BatchFactory::new(10);
     (1..=5).for_each(|at| queue.enqueue(source.batch(1, at), now).unwrap());
     let two_batches = 2 * (OVERHEAD + 80);
-    assert_eq!(timestamps(&queue.begin_write(now, true, two_batches)), [1, 2]);
-    assert_eq!(queue.begin_write(now, true, 1).len(), 1, "at least one batch is written");
+    assert_eq!(timestamps(&queue.begin_write(now, Phase::Final, two_batches)), [1, 2]);
+    assert_eq!(queue.begin_write(now, Phase::Final, 1).len(), 1, "at least one batch is written");
 }
 
 #[test]

@@ -74,7 +74,7 @@ fn batch_released_during_write_keeps_its_record() {
     queue.pause(7);
     queue.enqueue(source.batch(7, 1), now).unwrap();
     queue.enqueue(source.batch(8, 2), now).unwrap();
-    let items = queue.begin_write(now + SPILL_AFTER, false, usize::MAX);
+    let items = queue.begin_write(now + SPILL_AFTER, Phase::Running, usize::MAX);
     queue.resume(7);
     queue.mark_written(items.into_iter().map(|item| {
         let record = 10 + item.payload.time as u64;
@@ -246,7 +246,7 @@ fn close_holding_keeps_held_data_and_drains_the_rest() {
     queue.complete(0, 1, 0, now);
     assert!(queue.is_quiescent());
     assert_eq!(
-        timestamps(&queue.begin_write(now, true, usize::MAX)),
+        timestamps(&queue.begin_write(now, Phase::Final, usize::MAX)),
         [1],
         "held data is written to disk for the successor"
     );

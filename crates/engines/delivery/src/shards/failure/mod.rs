@@ -103,7 +103,7 @@ impl<R: Protocol> Shard<R> {
     /// Returns whether a failed request has no further attempts.
     fn must_drop(&mut self, request: &Request<R>, response: &Response) -> bool {
         let ShardContext { config, queue, main, role, .. } = &*self.context.clone();
-        let accepts_others = || match response.outcome {
+        let accepts_others = match response.outcome {
             // Other tenants show nothing about the settings of this one.
             Outcome::Rejected => main.has_served(request.first()),
             _ => main.accepted_at().is_some_and(|at| at.elapsed() < SERVED_WINDOW),
@@ -113,10 +113,10 @@ impl<R: Protocol> Shard<R> {
         match role {
             QueueRole::Isolation => {
                 let retention = config.retry_limit.elapsed.unwrap_or(Duration::MAX).min(ISOLATION_RETENTION);
-                self.isolation_age(request.first()) >= retention && accepts_others()
+                self.isolation_age(request.first()) >= retention && accepts_others
             }
             QueueRole::Tenant if response.is_denied() => {
-                is_exhausted || queue.denied_for() >= Some(DENIED_RETENTION) && accepts_others()
+                is_exhausted || queue.denied_for() >= Some(DENIED_RETENTION) && accepts_others
             }
             // The receiver accepts other requests of about this size, and will never accept this row.
             _ if response.outcome == Outcome::TooLarge && self.retry_state.is_confirmed_cause() => true,
