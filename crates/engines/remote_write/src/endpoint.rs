@@ -204,11 +204,15 @@ fn sender(
 }
 
 fn new_encoders(config: &Config, relabel: Option<Relabel>) -> Encoders {
-    let encoder = |message| {
-        let external = config.external_labels.clone();
-        Encoder::new(external, relabel.clone(), config.content, message, config.queue.max_samples_per_send)
-    };
-    Encoders { v1: encoder(Message::V1), v2: encoder(Message::V2) }
+    Encoders {
+        v1: new_encoder(config, relabel.clone(), Message::V1),
+        v2: new_encoder(config, relabel, Message::V2),
+    }
+}
+
+fn new_encoder(config: &Config, relabel: Option<Relabel>, message: Message) -> Encoder {
+    let external = config.external_labels.clone();
+    Encoder::new(external, relabel, config.content, message, config.queue.max_samples_per_send)
 }
 
 /// The input of the queue.

@@ -6,7 +6,7 @@
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-use model::{Layout, SeriesRef};
+use model::Layout;
 
 /// The default replica label of the HA tracker.
 const REPLICA_LABEL: &str = "__replica__";
@@ -20,23 +20,25 @@ const CLUSTER_LABEL: &str = "cluster";
 /// causes separate requests.
 pub(crate) fn group(layout: &Layout) -> u64 {
     let Some(first) = layout.iter().next() else { return 0 };
-    let is_shared = |name, value| last(layout).is_some_and(|last| last.get(name) == Some(value));
+
     let mut hasher = None;
     for (name, value) in first.iter() {
-        if name == REPLICA_LABEL || matches!(value.as_bytes(), [b'r', b'0'..=b'9']) && is_shared(name, value)
-        {
+        let has_replica_value = matches!(value.as_bytes(), [b'r', b'0'..=b'9']);
+        if name == REPLICA_LABEL || has_replica_value && last_value(layout, name) == Some(value) {
             (name, value).hash(hasher.get_or_insert_with(DefaultHasher::new));
         }
     }
+
     hasher.map_or(0, |mut hasher| {
         first.get(CLUSTER_LABEL).hash(&mut hasher);
         hasher.finish()
     })
 }
 
-fn last(layout: &Layout) -> Option<SeriesRef<'_>> {
+/// Returns the value of a label in the last series.
+fn last_value<'a>(layout: &'a Layout, name: &str) -> Option<&'a str> {
     let chunk = layout.chunks().iter().rfind(|chunk| !chunk.is_empty())?;
-    Some(chunk.series(chunk.len() - 1))
+    chunk.series(chunk.len() - 1).get(name)
 }
 
 #[cfg(test)]

@@ -115,8 +115,8 @@ const WRITTEN_HEADERS: [&str; 3] = [
 /// Parses the written counts. Missing and non-numeric headers yield `None`.
 #[must_use]
 pub fn written(headers: &HeaderMap) -> WrittenCounts {
-    let header = |name: &str| headers.get(name)?.to_str().ok()?.trim().parse().ok();
-    let [samples, histograms, exemplars] = WRITTEN_HEADERS.map(header);
+    let [samples, histograms, exemplars] =
+        WRITTEN_HEADERS.map(|name| headers.get(name)?.to_str().ok()?.trim().parse().ok());
     WrittenCounts { samples, histograms, exemplars }
 }
 

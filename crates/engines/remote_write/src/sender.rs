@@ -259,11 +259,15 @@ impl Sender {
     /// and data with a tenant keeps it after tenant routing is disabled.
     pub fn headers(&self, encoding: Encoding, tenant: Option<&str>) -> HeaderMap {
         let mut headers = send::headers(&self.config.user_agent, encoding);
+
         let config = self.config.tenant.as_ref();
         let tenant = tenant.or(config.map(|config| &*config.default));
         if let Some(Ok(value)) = tenant.map(HeaderValue::from_str) {
-            let default_name = || HeaderName::from_static(TenantConfig::DEFAULT_HEADER);
-            headers.insert(config.map_or_else(default_name, |config| config.header.clone()), value);
+            let name = match config {
+                Some(config) => config.header.clone(),
+                None => HeaderName::from_static(TenantConfig::DEFAULT_HEADER),
+            };
+            headers.insert(name, value);
         }
         headers
     }
@@ -301,8 +305,9 @@ impl Sender {
         let accepted = (sent.samples + sent.histograms).saturating_sub(failed);
         self.count_for_tenant(request, TenantCounts { accepted, retried: 0, failed });
 
-        if outcome == Outcome::Accepted || rejected < sent.samples + sent.histograms {
-            EndpointMetrics::set_max_timestamp(&metrics.highest_sent, request.counts.latest);
+        let has_stored = outcome == Outcome::Accepted || rejected < sent.samples + sent.histograms;
+        if has_stored && let Some(latest) = request.counts.latest {
+            EndpointMetrics::set_max_timestamp(&metrics.highest_sent, latest);
         }
     }
 

@@ -76,10 +76,9 @@ impl Default for Content {
 impl Content {
     /// Returns `tally` without the disabled kinds.
     pub(crate) fn filter(self, tally: Tally) -> Tally {
-        let if_sent = |sent: bool, count| if sent { count } else { 0 };
         Tally {
-            histograms: if_sent(self.native_histograms, tally.histograms),
-            exemplars: if_sent(self.exemplars, tally.exemplars),
+            histograms: if self.native_histograms { tally.histograms } else { 0 },
+            exemplars: if self.exemplars { tally.exemplars } else { 0 },
             ..tally
         }
     }
@@ -436,11 +435,17 @@ impl Encoder {
 impl ChunkView<'_> {
     /// Returns the kind of template that can represent the part's timestamps, if any.
     fn timestamp_mode(&self) -> Option<TimestampMode> {
-        let fits = |timestamp: &i64| *timestamp >= self.oldest && wire::TIMESTAMP_RANGE.contains(timestamp);
         match self.timestamps {
-            None if fits(&self.timestamp) => Some(TimestampMode::Shared),
-            Some(timestamps) if timestamps.iter().all(fits) => Some(TimestampMode::PerSample),
+            None if self.fits_template(self.timestamp) => Some(TimestampMode::Shared),
+            Some(timestamps) if timestamps.iter().all(|time| self.fits_template(*time)) => {
+                Some(TimestampMode::PerSample)
+            }
             _ => None,
         }
+    }
+
+    /// Returns whether a timestamp is recent enough, and has the encoded length that templates reserve.
+    fn fits_template(&self, timestamp: i64) -> bool {
+        timestamp >= self.oldest && wire::TIMESTAMP_RANGE.contains(&timestamp)
     }
 }

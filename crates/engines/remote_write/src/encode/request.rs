@@ -29,7 +29,7 @@ pub struct Request {
 }
 
 /// The counts of rows by outcome.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub struct RowCounts {
     /// Included in the request.
     pub sent: Tally,
@@ -40,19 +40,7 @@ pub struct RowCounts {
     /// Histograms that the remote write version cannot represent.
     pub unsupported: usize,
     /// The latest timestamp that is sent, in milliseconds.
-    pub latest: i64,
-}
-
-impl Default for RowCounts {
-    fn default() -> Self {
-        Self {
-            sent: Tally::default(),
-            dropped: Tally::default(),
-            too_old: Tally::default(),
-            unsupported: 0,
-            latest: i64::MIN,
-        }
-    }
+    pub latest: Option<i64>,
 }
 
 impl AddAssign for RowCounts {

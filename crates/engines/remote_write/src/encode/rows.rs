@@ -132,7 +132,7 @@ impl Encoder {
         let point = match row.histogram {
             None if scope == EncodeScope::Details => return None,
             None if row.exemplars_only => {
-                counts.latest = counts.latest.max(row.timestamp);
+                counts.latest = counts.latest.max(Some(row.timestamp));
                 return None;
             }
             Some(_) if !self.content.native_histograms => return None,
@@ -160,7 +160,7 @@ impl Encoder {
             }
         };
 
-        counts.latest = counts.latest.max(row.timestamp);
+        counts.latest = counts.latest.max(Some(row.timestamp));
         Some(point)
     }
 }
@@ -240,8 +240,8 @@ impl Row<'_> {
 
     /// Returns the exemplars within the age limit.
     fn recent_exemplars(&self) -> impl Iterator<Item = &Exemplar> {
-        let is_recent = |exemplar: &&Exemplar| exemplar.timestamp.unwrap_or(self.timestamp) >= self.oldest;
-        self.exemplars.iter().map(|(_, exemplar)| exemplar).filter(is_recent)
+        let exemplars = self.exemplars.iter().map(|(_, exemplar)| exemplar);
+        exemplars.filter(|exemplar| exemplar.timestamp.unwrap_or(self.timestamp) >= self.oldest)
     }
 
     /// Updates the exemplar counts and returns the number that is sent.

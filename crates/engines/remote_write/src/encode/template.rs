@@ -106,10 +106,9 @@ pub(super) struct FillData<'a> {
 }
 
 impl FillData<'_> {
-    /// The latest timestamp.
-    pub fn latest(&self) -> i64 {
-        self.timestamps
-            .map_or(self.timestamp, |timestamps| timestamps.iter().copied().max().unwrap_or(i64::MIN))
+    /// Returns the latest timestamp, or `None` if the column of timestamps is empty.
+    pub fn latest(&self) -> Option<i64> {
+        self.timestamps.map_or(Some(self.timestamp), |timestamps| timestamps.iter().copied().max())
     }
 }
 
@@ -131,9 +130,11 @@ impl Row {
         let old_hole = std::mem::replace(&mut self.hole, hole);
         let is_newly_open = |index: &usize| hole.is_open(*index) && !old_hole.is_open(*index);
         let bytes = self.bits.to_le_bytes();
+
         let mut index = 0;
         while let Some(start) = (index..bytes.len()).find(is_newly_open) {
             index = (start..bytes.len()).find(|index| !is_newly_open(index)).unwrap_or(bytes.len());
+
             let mut previous_bytes = [0; 8];
             previous_bytes[..index - start].copy_from_slice(&bytes[start..index]);
             opened
@@ -156,27 +157,26 @@ impl Template {
             let rows = start..chunk.len().min(start + options.step);
             Fragment::build(chunk, rows, options, timestamp_mode, snapshots).map(Arc::new)
         });
+
         // Rows are below MAX_CHUNK_SERIES.
         let histograms = snapshots.extras.histograms().map(|(row, _)| row as u16).collect();
         let created = snapshots.extras.all_created().filter(|_| options.message == Message::V2);
         let created = created.map(|(row, at)| (row as u16, at)).collect();
+
         Some(Self { fragments: fragments.collect::<Option<_>>()?, histograms, created })
     }
 
     /// Returns whether the template omits exactly the histogram rows of `extras` and has the same start
     /// times.
     pub fn matches(&self, extras: Extras<'_>, message: Message) -> bool {
-        let rows = extras.histograms();
-        let created = extras.all_created();
+        let histograms = extras.histograms().map(|(row, _)| row);
+        if !histograms.eq(self.histograms.iter().map(|row| usize::from(*row))) {
+            return false;
+        }
 
-        let histograms = rows.len() == self.histograms.len()
-            && rows.zip(&self.histograms).all(|((row, _), omitted)| row == usize::from(*omitted));
-        let same = |((row, time), &(stored_row, stored_time)): ((usize, i64), &(u16, i64))| {
-            row == usize::from(stored_row) && time == stored_time
-        };
-        histograms
-            && (message == Message::V1
-                || created.len() == self.created.len() && created.zip(&self.created).all(same))
+        // Version 1.0 has no start times.
+        let created = self.created.iter().map(|&(row, time)| (usize::from(row), time));
+        message == Message::V1 || extras.all_created().eq(created)
     }
 
     /// The fragment that begins at the `index`th step.

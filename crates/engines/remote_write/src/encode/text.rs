@@ -261,16 +261,19 @@ fn put_sample(
     start: Option<i64>,
 ) -> usize {
     put_field_header(text, wire::SAMPLE, len);
+
     text.push(Symbol::byte(wire::VALUE));
     let value_offset = text.len();
     let bytes = value.bits.to_le_bytes().into_iter().enumerate();
     text.extend(
         bytes.map(|(index, byte)| if value.hole.is_open(index) { Symbol::HOLE } else { Symbol::byte(byte) }),
     );
+
     text.push(Symbol::byte(wire::TIMESTAMP));
     text.extend((0..TIMESTAMP_LEN as u8).map(|index| {
         if timestamp_mode == TimestampMode::PerSample { Symbol::HOLE } else { Symbol::timestamp_byte(index) }
     }));
+
     if let Some(start) = start {
         put_field_header(text, v2::START, start as usize);
     }

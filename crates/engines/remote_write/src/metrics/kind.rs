@@ -41,29 +41,28 @@ pub(crate) struct KindMetrics {
     pub pending: IntGauge,
 }
 
+/// Returns the name and the description of a family. `kind` replaces the `{}` in `help`.
+fn opts(kind: &str, suffix: &str, help: &str) -> Opts {
+    Opts::new(format!("prometheus_remote_storage_{kind}_{suffix}"), help.replace("{}", kind))
+}
+
 impl KindFamilies {
     /// Creates the families for `kind`, the plural noun in the metric names.
     pub fn new(kind: &str) -> prometheus::Result<Self> {
-        let opts = |suffix: &str, help: &str| {
-            Opts::new(format!("prometheus_remote_storage_{kind}_{suffix}"), help.replace("{}", kind))
-        };
-        let counter = |suffix, help| IntCounterVec::new(opts(suffix, help), &LABELS);
+        let received = opts(kind, "in_total", "Total {} received, counted once per endpoint.");
+        let total = opts(kind, "total", "Total {} sent, counted for each attempt.");
+        let failed = opts(kind, "failed_total", "Total {} that failed with a non-recoverable error.");
+        let retried = opts(kind, "retried_total", "Total {} that were retried after a recoverable error.");
+        let dropped = opts(kind, "dropped_total", "Total {} dropped before sending, by reason.");
+        let pending = opts(kind, "pending", "Number of {} in memory that the receiver has not acknowledged.");
+
         Ok(Self {
-            received: IntCounter::with_opts(opts(
-                "in_total",
-                "Total {} received, counted once per endpoint.",
-            ))?,
-            total: counter("total", "Total {} sent, counted for each attempt.")?,
-            failed: counter("failed_total", "Total {} that failed with a non-recoverable error.")?,
-            retried: counter("retried_total", "Total {} that were retried after a recoverable error.")?,
-            dropped: IntCounterVec::new(
-                opts("dropped_total", "Total {} dropped before sending, by reason."),
-                &[LABELS[0], LABELS[1], "reason"],
-            )?,
-            pending: IntGaugeVec::new(
-                opts("pending", "Number of {} in memory that the receiver has not acknowledged."),
-                &LABELS,
-            )?,
+            received: IntCounter::with_opts(received)?,
+            total: IntCounterVec::new(total, &LABELS)?,
+            failed: IntCounterVec::new(failed, &LABELS)?,
+            retried: IntCounterVec::new(retried, &LABELS)?,
+            dropped: IntCounterVec::new(dropped, &[LABELS[0], LABELS[1], "reason"])?,
+            pending: IntGaugeVec::new(pending, &LABELS)?,
         })
     }
 

@@ -238,6 +238,7 @@ impl Metrics {
             "Duration of remote write requests, in seconds.",
         )
         .buckets(BUCKETS.to_vec());
+
         let metrics = Self {
             samples: KindFamilies::new("samples")?,
             histograms: KindFamilies::new("histograms")?,
@@ -255,6 +256,7 @@ impl Metrics {
             tenants: tenant::family()?,
             stopped: Arc::default(),
         };
+
         metrics.collectors().into_iter().try_for_each(|collector| registry.register(collector))?;
         Ok(metrics)
     }

@@ -250,11 +250,9 @@ fn select(batch: &Batch, rows: &[u32], chunks: Vec<Arc<Chunk>>) -> Batch {
     let mut selected = Batch::new(batch.source, Arc::new(Layout::new(chunks)), batch.timestamp, values);
     selected.timestamps =
         batch.timestamps.as_ref().map(|all| rows.iter().map(|row| all[*row as usize]).collect());
-    let new_row = |row: u32| rows.binary_search(&row).ok().map(|index| index as u32);
-    match &batch.details {
-        Some(details) => selected.with_details(details.remap_rows(new_row)),
-        None => selected,
-    }
+
+    let Some(details) = &batch.details else { return selected };
+    selected.with_details(details.remap_rows(|row| rows.binary_search(&row).ok().map(|index| index as u32)))
 }
 
 #[cfg(test)]

@@ -104,7 +104,6 @@ impl<'a> Matcher<'a> {
 /// Returns the length of the common prefix without holes.
 fn equal_symbols(left: &[Symbol], right: &[Symbol]) -> usize {
     const BLOCK: usize = 16;
-    let is_equal = |(left, right): (&Symbol, &Symbol)| (left == right) & (*right != Symbol::HOLE);
 
     // Blocks are compared without branches, so that the compiler can vectorize the loop.
     let blocks = left.as_chunks::<BLOCK>().0.iter().zip(right.as_chunks::<BLOCK>().0);
@@ -113,4 +112,10 @@ fn equal_symbols(left: &[Symbol], right: &[Symbol]) -> usize {
     let start = BLOCK * equal_blocks.count();
 
     start + left[start..].iter().zip(&right[start..]).take_while(|pair| is_equal(*pair)).count()
+}
+
+/// Returns whether two symbols are equal and not holes, without a branch.
+#[inline]
+fn is_equal((left, right): (&Symbol, &Symbol)) -> bool {
+    (left == right) & (*right != Symbol::HOLE)
 }

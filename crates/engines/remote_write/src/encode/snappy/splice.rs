@@ -53,14 +53,25 @@ impl<'a> OpenedRangeIndex<'a> {
     /// Returns the opened ranges that overlap `range`, which must not be empty.
     #[inline]
     fn overlapping(&self, range: Range<usize>) -> &'a [OpenedRange] {
-        let is_near = |cell: usize| self.cells.get(cell).is_some_and(|near| *near);
         let first = range.start / CELL_BYTES;
         let last = (range.end - 1) / CELL_BYTES;
-        if is_near(first) || is_near(last) || last > first + 1 && (first..last).any(is_near) {
-            self.search(range)
-        } else {
-            &[]
-        }
+
+        let is_near = self.is_near(first)
+            || self.is_near(last)
+            || last > first + 1 && (first..last).any(|cell| self.is_near(cell));
+        if is_near { self.search(range) } else { &[] }
+    }
+
+    /// Returns whether a cell overlaps an opened range.
+    #[inline]
+    fn is_near(&self, cell: usize) -> bool {
+        self.cells.get(cell).is_some_and(|near| *near)
+    }
+
+    /// Returns the opened range that contains `position`.
+    #[inline]
+    fn containing(&self, position: usize) -> Option<&'a OpenedRange> {
+        self.overlapping(position..position + 1).first()
     }
 
     fn search(&self, range: Range<usize>) -> &'a [OpenedRange] {
@@ -88,23 +99,21 @@ impl Element {
     /// so they are not validated.
     fn read(elements: &[u8], from: usize) -> Option<Self> {
         let (&tag, rest) = elements.get(from..)?.split_first()?;
-        let read_operand = |count: usize| {
-            rest.iter().take(count).rev().fold(0, |number, &byte| number << 8 | usize::from(byte))
-        };
         let tag_value = usize::from(tag >> 2);
-        let copy =
-            |header: usize, copy| Some(Self { bytes: from..from + header, kind: ElementKind::Copy(copy) });
 
+        // The two lowest bits select a literal, or a copy with an offset of one or two bytes.
         let (header, len) = match tag & 3 {
             0 if tag_value < 60 => (1, tag_value + 1),
-            0 => (tag_value - 58, read_operand(tag_value - 59) + 1),
+            0 => (tag_value - 58, read_operand(rest, tag_value - 59) + 1),
             1 => {
-                return copy(
-                    2,
-                    Match { offset: usize::from(tag >> 5) << 8 | read_operand(1), len: (tag_value & 7) + 4 },
-                );
+                let offset = usize::from(tag >> 5) << 8 | read_operand(rest, 1);
+                let copy = Match { offset, len: (tag_value & 7) + 4 };
+                return Some(Self { bytes: from..from + 2, kind: ElementKind::Copy(copy) });
             }
-            _ => return copy(3, Match { offset: read_operand(2), len: tag_value + 1 }),
+            _ => {
+                let copy = Match { offset: read_operand(rest, 2), len: tag_value + 1 };
+                return Some(Self { bytes: from..from + 3, kind: ElementKind::Copy(copy) });
+            }
         };
 
         let end = (from + header + len).min(elements.len());
@@ -118,6 +127,43 @@ impl Element {
             ElementKind::Copy(copy) => copy.len,
         }
     }
+}
+
+/// Reads the little-endian number in the first `count` bytes.
+fn read_operand(bytes: &[u8], count: usize) -> usize {
+    bytes.iter().take(count).rev().fold(0, |number, &byte| number << 8 | usize::from(byte))
+}
+
+/// Consecutive entries of the lists of placeholders in a [`Block`].
+struct Placeholders<'a> {
+    holes: &'a [(usize, usize)],
+    timestamp_bytes: &'a [(usize, u8)],
+    numbers: &'a [(usize, u16)],
+}
+
+impl Placeholders<'_> {
+    /// Removes and returns the placeholders before the position `end`.
+    fn take_before(&mut self, end: usize) -> Self {
+        Self {
+            holes: take_before(&mut self.holes, end),
+            timestamp_bytes: take_before(&mut self.timestamp_bytes, end),
+            numbers: take_before(&mut self.numbers, end),
+        }
+    }
+}
+
+/// Removes and returns the leading entries of `list` whose position is before `end`.
+fn take_before<'a, T>(list: &mut &'a [(usize, T)], end: usize) -> &'a [(usize, T)] {
+    let count = list.iter().take_while(|(at, _)| *at < end).count();
+    let (taken, rest) = list.split_at(count);
+
+    *list = rest;
+    taken
+}
+
+/// Returns the entries of `list` with the positions that they have after a move from `from` to `to`.
+fn moved<T: Copy>(list: &[(usize, T)], from: usize, to: usize) -> impl Iterator<Item = (usize, T)> {
+    list.iter().map(move |&(at, value)| (at - from + to, value))
 }
 
 /// Assembles the new block from runs of unchanged elements and edits. An edit absorbs the adjacent literals,
@@ -134,8 +180,8 @@ struct Splicer<'a> {
     /// The pending output of the edit: literal symbols, followed by a partial copy.
     literal: Vec<Symbol>,
     copy: Option<Match>,
-    /// The numbers of holes, stamps and numbers consumed from the old block.
-    consumed_placeholders: (usize, usize, usize),
+    /// The placeholders of the old block that are still to be copied or absorbed.
+    remaining: Placeholders<'a>,
 }
 
 impl<'a> Splicer<'a> {
@@ -152,7 +198,11 @@ impl<'a> Splicer<'a> {
             editing: false,
             literal: Vec::new(),
             copy: None,
-            consumed_placeholders: (0, 0, 0),
+            remaining: Placeholders {
+                holes: &old.holes,
+                timestamp_bytes: &old.timestamp_bytes,
+                numbers: &old.numbers,
+            },
         }
     }
 
@@ -199,12 +249,12 @@ impl<'a> Splicer<'a> {
 
     /// Processes one byte of a copy.
     fn process_copied_byte(&mut self, position: usize, offset: usize) {
-        let is_open = |position: usize| self.opened.overlapping(position..position + 1).first();
-        let symbol = match (is_open(position), is_open(position - offset)) {
+        let symbol = match (self.opened.containing(position), self.opened.containing(position - offset)) {
             (Some(_), _) => Symbol::HOLE,
             (None, Some(source)) => Symbol::byte(source.bytes[position - offset - source.range.start]),
             (None, None) => return self.extend_copy(offset),
         };
+
         self.end_copy();
         self.literal.push(symbol);
     }
@@ -250,49 +300,35 @@ impl<'a> Splicer<'a> {
 
     /// Copies the unchanged elements to the new block.
     fn flush_unchanged(&mut self) {
-        let (Range { start, end }, Block { elements, holes, timestamp_bytes: stamps, numbers }) =
-            (self.unchanged.clone(), self.old);
+        let Range { start, end } = self.unchanged;
         let to = self.new.elements.len();
-        let position = |at: usize| at - start + to;
-        let (hole_range, stamp_range, number_range) = self.consume_placeholders_before(end);
-        self.new.holes.extend(holes[hole_range].iter().map(|&(at, len)| (position(at), len)));
-        self.new.timestamp_bytes.extend(stamps[stamp_range].iter().map(|&(at, index)| (position(at), index)));
-        self.new.numbers.extend(numbers[number_range].iter().map(|&(at, id)| (position(at), id)));
-        self.new.elements.extend_from_slice(&elements[start..end]);
+
+        let Placeholders { holes, timestamp_bytes, numbers } = self.remaining.take_before(end);
+        self.new.holes.extend(moved(holes, start, to));
+        self.new.timestamp_bytes.extend(moved(timestamp_bytes, start, to));
+        self.new.numbers.extend(moved(numbers, start, to));
+
+        self.new.elements.extend_from_slice(&self.old.elements[start..end]);
         self.unchanged = end..end;
     }
 
     /// Appends the content of an old literal to the edit.
     fn absorb_literal(&mut self, content: Range<usize>) {
-        let from = self.literal.len();
-        let position = |at: usize| at - content.start + from;
-        let (hole_range, stamp_range, number_range) = self.consume_placeholders_before(content.end);
-        let Block { elements, holes, timestamp_bytes: stamps, numbers } = self.old;
-        self.literal.extend(elements[content.clone()].iter().map(|&byte| Symbol::byte(byte)));
-        holes[hole_range]
-            .iter()
-            .for_each(|&(at, len)| self.literal[position(at)..][..len].fill(Symbol::HOLE));
-        stamps[stamp_range]
-            .iter()
-            .for_each(|&(at, index)| self.literal[position(at)] = Symbol::timestamp_byte(index));
-        numbers[number_range].iter().for_each(|&(at, id)| {
-            self.literal[position(at)..][..NUMBER_BYTES].copy_from_slice(&Symbol::number(id))
-        });
-    }
+        let Range { start, end } = content;
+        let to = self.literal.len();
+        self.literal.extend(self.old.elements[start..end].iter().map(|&byte| Symbol::byte(byte)));
 
-    /// Consumes the remaining holes, stamps and numbers before `end`, and returns their index ranges.
-    fn consume_placeholders_before(&mut self, end: usize) -> (Range<usize>, Range<usize>, Range<usize>) {
-        let (holes, stamps, numbers) = self.consumed_placeholders;
-        let count = |positions: &mut dyn Iterator<Item = usize>| positions.take_while(|&at| at < end).count();
-        self.consumed_placeholders.0 += count(&mut self.old.holes[holes..].iter().map(|(at, _)| *at));
-        self.consumed_placeholders.1 +=
-            count(&mut self.old.timestamp_bytes[stamps..].iter().map(|(at, _)| *at));
-        self.consumed_placeholders.2 += count(&mut self.old.numbers[numbers..].iter().map(|(at, _)| *at));
-        (
-            holes..self.consumed_placeholders.0,
-            stamps..self.consumed_placeholders.1,
-            numbers..self.consumed_placeholders.2,
-        )
+        // The old block has zeros in place of its placeholders.
+        let Placeholders { holes, timestamp_bytes, numbers } = self.remaining.take_before(end);
+        for (at, len) in moved(holes, start, to) {
+            self.literal[at..][..len].fill(Symbol::HOLE);
+        }
+        for (at, index) in moved(timestamp_bytes, start, to) {
+            self.literal[at] = Symbol::timestamp_byte(index);
+        }
+        for (at, id) in moved(numbers, start, to) {
+            self.literal[at..][..NUMBER_BYTES].copy_from_slice(&Symbol::number(id));
+        }
     }
 
     fn finish(mut self) -> Block {

@@ -129,7 +129,10 @@ fn repeated_scrape_encodes_identically_with_template() {
         let batch = Batch::new(1, layout.clone(), NOW + scrape * 15_000, values);
         let requests = encode(&encoder, std::slice::from_ref(&batch), i64::MIN);
         assert_eq!(requests.len(), 1);
-        assert_eq!((requests[0].counts.sent.samples, requests[0].counts.latest), (1000, batch.timestamp));
+        assert_eq!(
+            (requests[0].counts.sent.samples, requests[0].counts.latest),
+            (1000, Some(batch.timestamp))
+        );
         assert_eq!(
             decode(&requests.into_iter().next().unwrap().finish(&mut Scratch::default())),
             expected(&batch, &Labels::empty(), None, i64::MIN)
