@@ -2,9 +2,12 @@
 //!
 //! A target's previous owner waits for all older samples itself. If it handed the target over directly, and
 //! waits for nothing, then no other node has samples of the target that are worth waiting for.
+//!
+//! That holds only until this node transfers a backlog of the target, which the previous owner never waits
+//! for. The endpoint restarts after a transfer, so only handovers since its start count.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use cluster::Peer;
 use cluster::ownership::{Owner, StartReason};
@@ -29,7 +32,7 @@ pub(super) async fn cleared_sources(
             continue;
         }
 
-        match previous_owner(&target, candidates) {
+        match previous_owner(&target, candidates, peers.started) {
             Some(peer) => handed_over.entry(&peer.name).or_default().push(target.key),
             None => uncertain.extend([target.key]),
         }
@@ -40,10 +43,13 @@ pub(super) async fn cleared_sources(
     handed_over.into_values().flatten().filter(|key| !uncertain.contains(key)).collect()
 }
 
-/// Returns the node that has handed `target` over, unless it has lost its holds in a restart since.
-fn previous_owner<'a>(target: &Owner, candidates: &[&'a Peer]) -> Option<&'a Peer> {
+/// Returns the node that has handed `target` over after `since`, unless it has lost its holds in a restart.
+fn previous_owner<'a>(target: &Owner, candidates: &[&'a Peer], since: SystemTime) -> Option<&'a Peer> {
     let Some(StartReason::Handover { from }) = &target.reason else { return None };
     let acquired_at = UNIX_EPOCH + Duration::from_millis(target.since_ms?);
+    if acquired_at < since {
+        return None;
+    }
 
     candidates.iter().copied().find(|peer| *peer.name == **from && peer.started < acquired_at)
 }

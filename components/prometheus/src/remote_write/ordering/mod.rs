@@ -14,7 +14,7 @@ mod witness;
 use std::collections::{BTreeSet, HashMap};
 use std::path::Path;
 use std::sync::{Arc, OnceLock, Weak};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use cluster::{Backlogs, Cluster, Peer, QueueId, RequestError, State};
@@ -73,6 +73,8 @@ struct PeerClient {
     endpoint: String,
     key: EndpointKey,
     queue_id: QueueId,
+    /// When the endpoint started, which it also does after a transfer of its backlog.
+    started: SystemTime,
     endpoints: Arc<Endpoints>,
 }
 
@@ -202,6 +204,7 @@ impl SampleOrdering {
             endpoint: name.to_owned(),
             key: destination.key,
             queue_id: QueueId::new(&self.component, name),
+            started: SystemTime::now(),
             endpoints: self.endpoints.clone(),
         };
         let reporter = Arc::new(BacklogReporter {

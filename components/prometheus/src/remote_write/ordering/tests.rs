@@ -523,6 +523,32 @@ async fn handed_over_target_waits_for_a_silent_member_only_if_its_previous_owner
     assert_eq!(waiting, [TARGET, from_silent_node]);
 }
 
+/// An endpoint restarts after it has transferred its backlog, possibly to a member that is silent now.
+#[tokio::test]
+async fn handover_before_a_restart_of_the_endpoint_ends_no_wait() {
+    let nodes = TestCluster::new(FOREVER);
+    let targets = Vec::from_iter(100..140);
+    let b = nodes.start(2, &[], true).await;
+    b.claim(&targets);
+    while !b.cluster.holds_any("scrape").await {
+        sleep(Duration::from_millis(10)).await;
+    }
+
+    let c = nodes.start(3, &[2], true).await;
+    let handed_over = c.claim(&targets);
+    wait_until(|| !handed_over.lock().is_empty()).await;
+    let target = handed_over.lock()[0];
+
+    let members = c.cluster.peers();
+    let others: Vec<&Peer> = members.iter().filter(|peer| !peer.is_self).collect();
+    let cleared = handover::cleared_sources(&c.registration.peers, &others, &[target]).await;
+    assert_eq!(cleared, BTreeSet::from([target]));
+
+    let c = nodes.reload(3, c).await;
+    let cleared = handover::cleared_sources(&c.registration.peers, &others, &[target]).await;
+    assert!(cleared.is_empty(), "{cleared:?}");
+}
+
 #[tokio::test]
 async fn node_that_has_transferred_its_backlog_is_not_awaited_until_it_leaves() {
     let nodes = TestCluster::new(FOREVER);
