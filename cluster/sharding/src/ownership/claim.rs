@@ -9,6 +9,9 @@
 //! because it may have handed the key over first.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
+
+use pacing::{Backoff, Jitter};
 
 use super::action::{GAP_BOUNDS, LATENCY_BOUNDS_MS, Start, StartReason};
 use super::context::Context;
@@ -26,8 +29,8 @@ const RESEND_MS: u64 = 1_000;
 const GRANT_TIMEOUT_MS: u64 = 5_000;
 /// The clock skew between two nodes up to which no slot is scraped twice after a crash.
 const MAX_SKEW_MS: u64 = 1_000;
-/// The maximum number of times that the backoff between wants doubles.
-const MAX_DOUBLINGS: u32 = 3;
+/// The longest backoff between wants or grants, as a multiple of the first.
+const MAX_BACKOFF_FACTOR: u32 = 8;
 
 /// The pointers of a response, resolved and grouped by key.
 pub(super) type Pointers = BTreeMap<u64, Vec<PointerAction>>;
@@ -196,8 +199,8 @@ impl PendingClaim {
     /// Schedules a retry with backoff after a rejection.
     fn schedule_retry(&mut self, cx: &Context<'_>) {
         if self.due_ms <= cx.now.mono_ms {
-            self.due_ms = cx.now.mono_ms.saturating_add(cx.settings.retry_ms << self.attempts);
-            self.attempts = (self.attempts + 1).min(MAX_DOUBLINGS);
+            self.due_ms = cx.now.mono_ms.saturating_add(backoff_ms(cx.settings.retry_ms, self.attempts));
+            self.attempts = self.attempts.saturating_add(1);
         }
     }
 }
@@ -365,6 +368,15 @@ impl Entry {
 
         queried || confirmed || requested
     }
+}
+
+/// Returns the delay that follows `retries` earlier ones, in milliseconds. It has no jitter, so that a
+/// simulation is reproducible from its seed.
+pub(super) fn backoff_ms(initial_ms: u64, retries: u32) -> u64 {
+    let initial = Duration::from_millis(initial_ms);
+    let backoff = Backoff::new(initial, initial * MAX_BACKOFF_FACTOR, Jitter::None);
+
+    u64::try_from(backoff.delay_after(retries).as_millis()).unwrap_or(u64::MAX)
 }
 
 /// Records the latency of a handover, from the first want to the start.

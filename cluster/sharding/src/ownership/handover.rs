@@ -5,7 +5,7 @@
 //! the key as free, with a pointer to the new owner.
 
 use super::action::{Action, Start, StartReason, StopReason, Stopped};
-use super::claim::{record_gap, record_latency};
+use super::claim::{backoff_ms, record_gap, record_latency};
 use super::context::{Candidate, Context};
 use super::domain::Domain;
 use super::entry::{
@@ -19,7 +19,6 @@ use super::view::Name;
 /// The initial backoff before an unacknowledged grant is resent, in milliseconds. It doubles up to eight
 /// times this value, so that large states are not resent constantly on a slow link.
 const RESEND_MS: u64 = 500;
-const MAX_DOUBLINGS: u32 = 3;
 /// The maximum number of stopped, unacknowledged keys per domain. Other keys continue to be scraped and are
 /// requested again, so a large move neither stops everything at once nor fills the queues.
 const MAX_RELEASING: usize = 4_096;
@@ -236,7 +235,7 @@ impl Entry {
         }
 
         cx.counters.grants_resent += u64::from(is_retry);
-        granted.due_ms = cx.now.mono_ms.saturating_add(RESEND_MS << granted.attempts.min(MAX_DOUBLINGS));
+        granted.due_ms = cx.now.mono_ms.saturating_add(backoff_ms(RESEND_MS, granted.attempts));
         granted.attempts = granted.attempts.saturating_add(1);
 
         cx.out.to(granted.to, domain).grants.push(Grant {

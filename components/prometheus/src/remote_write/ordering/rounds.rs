@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use cluster::{Peer, REQUEST_TIMEOUT, RequestError, State};
 use futures_util::future::join_all;
+use pacing::{Backoff, Jitter};
 use remote_write::{Activity, Coordinator, Decision, Delivery, EndpointQueue, PeerState, Round, Route};
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{debug, info, warn};
@@ -85,7 +86,8 @@ impl OrderingTask {
     }
 
     pub(super) async fn run(mut self) {
-        let mut interval = MIN_INTERVAL;
+        let backoff = Backoff::new(MIN_INTERVAL, MAX_INTERVAL, Jitter::None);
+        let mut unchanged_rounds = 0_u32;
         loop {
             let round = self.queue.begin_round();
             let (members, absent) = self.reporter.update_membership(&self.peers);
@@ -119,13 +121,14 @@ impl OrderingTask {
             self.log(&round, &decision);
             self.save_peers(&decision, &members, &absent).await;
 
-            interval = if decision.has_changed { MIN_INTERVAL } else { (interval * 2).min(MAX_INTERVAL) };
+            unchanged_rounds = if decision.has_changed { 0 } else { unchanged_rounds.saturating_add(1) };
+            let interval = backoff.delay_after(unchanged_rounds);
             let min_delay = MIN_INTERVAL.max(INTERVAL_PER_MEMBER * members.len() as u32);
             if !round.sources.is_empty() {
                 sleep(min_delay).await;
             }
             tokio::select! {
-                () = self.queue.hold_begun() => interval = MIN_INTERVAL,
+                () = self.queue.hold_begun() => unchanged_rounds = 0,
                 () = sleep(interval.saturating_sub(min_delay)) => {}
             }
         }
