@@ -17,6 +17,7 @@ use serde_json::{Value, json};
 use crate::api::dropped::DroppedTarget;
 use crate::api::origin::{self, Hop};
 use crate::api::ownership::{Candidate, View};
+use crate::api::target_fields::{ScrapeStatus, TargetIdentity};
 use crate::api::{dropped, ownership, peer_query, targets};
 use crate::{Api, bad_request, error_response, respond_on_data_runtime, success};
 
@@ -274,21 +275,32 @@ fn candidate(info: &CandidateInfo, views: &[View]) -> Candidate {
 
 /// Copies the last scrape's status from the owner, which alone has it. Older versions do not report it.
 fn copy_owner_status(explained: &mut Value, owners: &[&View]) {
-    let owner_targets = || owners.iter().flat_map(|view| view.targets.iter().flatten());
-    // Several targets may share a key, and nodes may have different labels for a target.
-    let matches_fields = |fields: &'static [&'static str]| {
-        let explained = explained.clone();
-        move |target: &&Value| fields.iter().all(|field| target[field] == explained[field])
-    };
-    let Some(owner_target) = owner_targets()
-        .find(matches_fields(&["scrapeUrl", "labels"]))
-        .or_else(|| owner_targets().find(matches_fields(&["scrapeUrl"])))
-    else {
-        return;
-    };
-    for field in targets::STATUS_FIELDS {
-        explained[field] = owner_target[field].clone();
+    let status = find_owner_target(explained, owners).and_then(ScrapeStatus::of);
+
+    if let Some(status) = status {
+        status.write_to(explained);
     }
+}
+
+/// Finds `target` among the targets that the owners of its key scrape.
+fn find_owner_target<'a>(target: &Value, owners: &[&'a View]) -> Option<&'a Value> {
+    let local = TargetIdentity::of(target);
+    let mut first_with_url = None;
+
+    // Several targets may share a key, and nodes may have different labels for a target.
+    for owner_target in owners.iter().copied().flat_map(|view| view.targets.iter().flatten()) {
+        let remote = TargetIdentity::of(owner_target);
+        if remote.scrape_url != local.scrape_url {
+            continue;
+        }
+
+        if remote.labels == local.labels {
+            return Some(owner_target);
+        }
+        first_with_url = first_with_url.or(Some(owner_target));
+    }
+
+    first_with_url
 }
 
 /// Returns the target's scrape schedule, which is the same on every node.

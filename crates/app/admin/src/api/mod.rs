@@ -26,5 +26,6 @@ pub(crate) mod rates;
 pub(crate) mod scale;
 pub(crate) mod simulate;
 pub(crate) mod support;
+mod target_fields;
 pub(crate) mod targets;
 pub(crate) mod watch;

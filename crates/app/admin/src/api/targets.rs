@@ -15,6 +15,7 @@ use scrape::TargetRegistry;
 use serde_json::{Map, Value, json};
 
 use crate::api::listing::{self, SortOrder, TargetFilter};
+use crate::api::target_fields::{PoolKey, TargetIdentity};
 use crate::api::{ownership, peer_query};
 use crate::response_memory;
 use crate::{Api, bad_request, respond_on_data_runtime, success};
@@ -55,6 +56,11 @@ impl TargetsQuery {
 
     fn includes_pool(&self, pool: &str) -> bool {
         self.scrape_pool.is_empty() || self.scrape_pool == pool
+    }
+
+    fn includes_target(&self, target: &Value) -> bool {
+        // Most requests select no pool, and need not decode every target.
+        self.scrape_pool.is_empty() || self.scrape_pool == TargetIdentity::of(target).scrape_pool
     }
 }
 
@@ -160,12 +166,10 @@ async fn build_response(api: &Api, query: &TargetsQuery) -> Value {
         }
         node_targets.active.extend(unowned(&node_targets, warnings.is_empty()));
     }
-    node_targets
-        .active
-        .retain(|target| query.includes_pool(target["scrapePool"].as_str().unwrap_or_default()));
-    node_targets
-        .dropped
-        .retain(|target| query.includes_pool(target["scrapePool"].as_str().unwrap_or_default()));
+
+    node_targets.active.retain(|target| query.includes_target(target));
+    node_targets.dropped.retain(|target| query.includes_target(target));
+
     let mut data = Map::new();
     data.insert(
         "activeTargets".to_owned(),
@@ -230,45 +234,39 @@ fn unowned(node_targets: &NodeTargets, complete: bool) -> Vec<Value> {
     if !complete {
         return Vec::new();
     }
-    let mut scraped: HashMap<Key, HashMap<String, usize>> = HashMap::new();
+
+    let mut scraped: HashMap<TargetIdentity<'_>, usize> = HashMap::new();
     for target in &node_targets.active {
-        *scraped.entry(key(target)).or_default().entry(identity(target)).or_default() += 1;
+        *scraped.entry(TargetIdentity::of(target)).or_default() += 1;
     }
-    let is_scraped = |target: &&Value| {
-        let same = scraped.get_mut(&key(target)).and_then(|targets| targets.get_mut(&identity(target)));
-        match same {
-            Some(remaining) if *remaining > 0 => {
-                *remaining -= 1;
-                true
-            }
-            _ => false,
+
+    let mut unmatched = Vec::new();
+    for target in &node_targets.not_owned {
+        let identity = TargetIdentity::of(target);
+        if !consume_match(scraped.get_mut(&identity)) {
+            unmatched.push((identity.pool_key(), target));
         }
-    };
-    let (_, mut unmatched_targets): (Vec<&Value>, Vec<&Value>) =
-        node_targets.not_owned.iter().partition(is_scraped);
-    let mut unmatched: HashMap<Key, usize> =
-        scraped.into_iter().map(|(key, targets)| (key, targets.values().sum())).collect();
-    unmatched_targets.retain(|target| match unmatched.get_mut(&key(target)) {
+    }
+
+    // The remaining scraped targets have other labels on their owners, so only their keys can match.
+    let mut scraped_by_key: HashMap<PoolKey<'_>, usize> = HashMap::new();
+    for (identity, remaining) in scraped {
+        *scraped_by_key.entry(identity.pool_key()).or_default() += remaining;
+    }
+    unmatched.retain(|(key, _)| !consume_match(scraped_by_key.get_mut(key)));
+
+    unmatched.into_iter().map(|(_, target)| target.clone()).collect()
+}
+
+/// Decrements a count of scraped targets. Returns `false` if none is left to match.
+fn consume_match(remaining: Option<&mut usize>) -> bool {
+    match remaining {
         Some(remaining) if *remaining > 0 => {
             *remaining -= 1;
-            false
+            true
         }
-        _ => true,
-    });
-    unmatched_targets.into_iter().cloned().collect()
-}
-
-/// A key within its pool.
-type Key = (String, String);
-
-fn key(target: &Value) -> Key {
-    let text = |field: &str| target[field].as_str().unwrap_or_default().to_owned();
-    (text("scrapePool"), text("key"))
-}
-
-/// Distinguishes a target from others with the same key.
-fn identity(target: &Value) -> String {
-    format!("{} {}", target["scrapeUrl"], target["labels"])
+        _ => false,
+    }
 }
 
 fn with_owner(mut target: Value, owner: &str) -> Value {
@@ -302,18 +300,6 @@ fn local_targets(target_registry: &TargetRegistry, owners: &Owners, node_name: &
     }
     node
 }
-
-/// The fields that only a target's owner knows.
-pub(crate) const STATUS_FIELDS: [&str; 8] = [
-    "health",
-    "healthSince",
-    "lastError",
-    "lastScrape",
-    "lastScrapeDuration",
-    "samples",
-    "bodyBytes",
-    "load",
-];
 
 /// The claim domain of a target: its pool's, unless it has inherited that of another component.
 pub(crate) fn claim_domain(pool: &str, target: &Target) -> String {
