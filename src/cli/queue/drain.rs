@@ -16,8 +16,8 @@ use component::Services;
 use delivery::Inspection;
 use prometheus::proto::{Metric, MetricFamily};
 use runtime::{Controller, Options, Source};
-use serde_json::{Value, json};
-use syntax::Stability;
+use serde_json::json;
+use syntax::{Stability, Statement};
 use tokio::runtime::Handle;
 use tokio::time::{Instant, sleep};
 
@@ -73,8 +73,25 @@ struct Progress {
     unconfirmed: u64,
     /// The writer's most recent error.
     last_error: Option<String>,
-    /// `timeout` or `signal`, if the writer was stopped before the queue was empty.
-    stopped_by: Option<&'static str>,
+    /// Set if the writer was stopped before the queue was empty.
+    stopped_by: Option<StopCause>,
+}
+
+/// Why the writer was stopped early.
+#[derive(Clone, Copy)]
+enum StopCause {
+    Timeout,
+    Signal,
+}
+
+impl StopCause {
+    /// Returns the name in text and JSON output.
+    fn as_str(self) -> &'static str {
+        match self {
+            Self::Timeout => "timeout",
+            Self::Signal => "signal",
+        }
+    }
 }
 
 impl Drain {
@@ -108,7 +125,7 @@ impl Drain {
                 "rejected": rejected,
                 "unconfirmed": unconfirmed,
                 "remaining": remaining,
-                "stoppedBy": stopped_by,
+                "stoppedBy": stopped_by.map(StopCause::as_str),
                 "lastError": last_error,
                 "problems": problems_json(&before),
             });
@@ -118,7 +135,7 @@ impl Drain {
             if unconfirmed > 0 {
                 println!("Unconfirmed: {unconfirmed} (sent in requests that the receiver partly rejected)");
             }
-            if let Some(cause) = stopped_by {
+            if let Some(cause) = stopped_by.map(StopCause::as_str) {
                 println!("Stopped by {cause}. Run the command again to send the remaining items.");
             }
             if let Some(error) = last_error {
@@ -172,7 +189,7 @@ impl Drain {
             if is_empty {
                 break;
             } else if time_left.is_none() && !self.timeout.is_zero() {
-                progress.stopped_by = Some("timeout");
+                progress.stopped_by = Some(StopCause::Timeout);
                 break;
             }
             // A check reads up to 128 MiB, so leave most of the disk's time to the writer.
@@ -180,7 +197,7 @@ impl Drain {
             tokio::select! {
                 () = sleep(interval.min(time_left.unwrap_or(interval))) => {}
                 _ = signals.next() => {
-                    progress.stopped_by = Some("signal");
+                    progress.stopped_by = Some(StopCause::Signal);
                     break;
                 }
             }
@@ -243,8 +260,9 @@ async fn start_writer(queue: &DiskQueue, config: String, storage: &Path) -> Resu
 impl Progress {
     async fn observe(&mut self, controller: &Controller, id: &str) {
         self.read_counters(controller);
-        let component = controller.component_json(id).await.unwrap_or_default();
-        if let Some(error) = endpoint_error(&component["debugInfo"]) {
+
+        let Some(component) = controller.component(id).await else { return };
+        if let Some(error) = endpoint_error(&component.debug_info) {
             self.last_error = Some(error.to_owned());
         }
     }
@@ -266,8 +284,15 @@ impl Progress {
 }
 
 /// The first nonempty `error` attribute of the `endpoint` blocks in a writer's debug information.
-fn endpoint_error(debug_info: &Value) -> Option<&str> {
-    let attributes = debug_info.as_array()?.iter().filter_map(|block| block["body"].as_array()).flatten();
-    let errors = attributes.filter(|attribute| attribute["name"] == "error");
-    errors.filter_map(|error| error["value"]["value"].as_str()).find(|error| !error.is_empty())
+fn endpoint_error(debug_info: &[Statement]) -> Option<&str> {
+    let endpoints = debug_info.iter().filter_map(|statement| match statement {
+        Statement::Block { body, .. } => Some(body),
+        Statement::Attribute { .. } => None,
+    });
+
+    let mut errors = endpoints.flatten().filter_map(|statement| match statement {
+        Statement::Attribute { name, value } if name == "error" => value.as_str(),
+        _ => None,
+    });
+    errors.find(|error| !error.is_empty())
 }
