@@ -12,6 +12,7 @@ use syntax::{
 use super::Report;
 use super::conventions::{self, Argument, Arguments, Location};
 use super::expression::{expression, to_label};
+use super::statement_order;
 use super::untyped;
 use super::yaml::{Node, Section, Value};
 
@@ -248,10 +249,15 @@ impl Body {
 
     /// Renders the body in Alloy's order. `non_default` lists the non-default statements. Without it, the
     /// schema determines the defaults.
-    fn render(&self, path: &str, schema: Option<&Schema>, non_default: Option<&[Statement]>) -> RenderedText {
+    fn render(
+        &self,
+        path: &[&str],
+        schema: Option<&Schema>,
+        non_default: Option<&[Statement]>,
+    ) -> RenderedText {
         let mut parts: Vec<&BodyItem> = self.parts.iter().collect();
         let in_schema = |name| schema.and_then(|schema| schema_position(schema, name));
-        parts.sort_by_key(|part| (conventions::rank(path, &part.name), in_schema(&part.name)));
+        parts.sort_by_key(|part| (statement_order::rank(path, &part.name), in_schema(&part.name)));
         let mut occurrences = HashMap::<&str, usize>::new();
         let mut out = RenderedText::default();
         for part in parts {
@@ -275,7 +281,8 @@ impl Body {
                         _ => non_default.map(|_| &[][..]),
                     };
                     let label = body.label.as_ref().map(|label| quoted(label)).unwrap_or_default();
-                    let rendered = body.render(&format!("{path} {name}"), nested, inner);
+                    let inner_path = [path, &[name.as_str()]].concat();
+                    let rendered = body.render(&inner_path, nested, inner);
                     out.add_block(&format!("\n{name} {label}"), rendered, body.line);
                 }
             }
@@ -425,9 +432,9 @@ pub fn component(name: &str, label: &str, body: &Body, report: &mut Report) -> O
     conventions::implicit_arguments(name)
         .for_each(|(location, arguments)| body.add_implicit_arguments(location, arguments, effects));
 
-    let full_text = body.render(name, schema, None).into_block(name, Some(label), body.line, report);
+    let full_text = body.render(&[name], schema, None).into_block(name, Some(label), body.line, report);
     match decode(registration, &full_text) {
-        Ok(non_default) => Some(body.render(name, schema, Some(&non_default)).into_block(
+        Ok(non_default) => Some(body.render(&[name], schema, Some(&non_default)).into_block(
             name,
             Some(label),
             body.line,
@@ -468,7 +475,7 @@ pub fn fill_component(
 
 /// Renders an unlabeled block unchanged.
 pub fn unlabeled_block(name: &str, body: &Body, report: &mut Report) -> String {
-    body.render(name, None, None).into_block(name, None, body.line, report)
+    body.render(&[name], None, None).into_block(name, None, body.line, report)
 }
 
 /// Renders the `logging` block, unless it has only defaults.

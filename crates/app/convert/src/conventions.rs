@@ -5,55 +5,6 @@ use Argument::{KeepIfSet, Set};
 use Components::{All, Only};
 use Location::{Body, Existing, Required};
 
-/// The order of statements, by component, by block, or by both; `*` is whatever is not named.
-const ORDERS: &[(&str, &str)] = &[
-    ("discovery.azure", "environment port subscription_id oauth managed_identity sdk_auth workload_identity"),
-    ("discovery.azure oauth", "client_id tenant_id client_secret"),
-    ("discovery.consul", CONSUL),
-    (
-        "discovery.consulagent",
-        "server token datacenter tag_separator scheme username password refresh_interval",
-    ),
-    ("discovery.digitalocean", "refresh_interval port"),
-    ("discovery.dockerswarm", "host role port filter refresh_interval"),
-    ("discovery.ec2", AWS),
-    ("discovery.http", "* refresh_interval url"),
-    ("discovery.ionos", "datacenter_id * refresh_interval port"),
-    ("discovery.kubernetes", "api_server role kubeconfig_file * namespaces selectors attach_metadata"),
-    ("discovery.kuma", "server refresh_interval fetch_timeout"),
-    ("discovery.lightsail", AWS),
-    ("discovery.linode", "refresh_interval port tag_separator region"),
-    ("discovery.marathon", "servers refresh_interval auth_token auth_token_file"),
-    ("discovery.openstack", "* role region refresh_interval port all_tenants tls_config availability"),
-    ("discovery.ovhcloud", "* refresh_interval service"),
-    ("loki.source.api", "http grpc graceful_shutdown_timeout forward_to"),
-    ("loki.source.api grpc tls", SERVER_TLS),
-    ("loki.source.api http tls", SERVER_TLS),
-    ("loki.source.windowsevent", "* forward_to labels legacy_bookmark_path"),
-    ("otelcol.connector.servicegraph", SERVICE_GRAPH),
-    ("otelcol.connector.spanmetrics", SPAN_METRICS),
-    ("otelcol.exporter.otlp", "timeout sending_queue retry_on_failure debug_metrics client"),
-    ("otelcol.storage.file", "directory timeout compaction fsync create_directory"),
-    ("prometheus.exporter.cloudwatch discovery", CLOUDWATCH_JOB),
-    ("prometheus.exporter.cloudwatch static", CLOUDWATCH_JOB),
-    ("prometheus.exporter.snowflake", "account_name username password * role warehouse"),
-    ("client", "* auth cookies"),
-    ("include", MATCH),
-    ("exclude", MATCH),
-];
-const AWS: &str = "endpoint region access_key secret_key profile role_arn refresh_interval port filter";
-const CONSUL: &str = "server token datacenter namespace partition tag_separator scheme username password \
-                      allow_stale services tags node_meta refresh_interval";
-const SERVER_TLS: &str = "cert_pem key_pem cert_file key_file client_auth_type client_ca_file client_ca";
-const SERVICE_GRAPH: &str = "latency_histogram_buckets dimensions store cache_loop store_expiration_loop \
-                             virtual_node_peer_attributes virtual_node_extra_label metrics_flush_interval * output";
-const SPAN_METRICS: &str = "dimension calls_dimension exclude_dimensions dimensions_cache_size * \
-                            aggregation_temporality histogram metrics_flush_interval metrics_expiration \
-                            namespace exemplars events output";
-const CLOUDWATCH_JOB: &str =
-    "regions role custom_tags search_tags type namespace dimensions * metric nil_to_zero";
-const MATCH: &str = "* log_severity_texts log_severity metric_names attribute resource library span_kinds";
-
 /// The components to which implicit arguments apply.
 enum Components {
     All,
@@ -183,17 +134,6 @@ const COMPACTION: Arguments = &[
     Set("max_transaction_size", "65536"),
     Set("check_interval", "\"5s\""),
 ];
-
-/// Returns a statement's sort position in its body. `path` has the names of the component and its blocks.
-pub fn rank(path: &str, statement: &str) -> usize {
-    let block = path.rsplit(' ').next().unwrap_or(path);
-    let order = ORDERS
-        .iter()
-        .find(|(candidate, _)| *candidate == path || *candidate == block)
-        .map_or("", |(_, order)| order);
-    let position_of = |name: &str| order.split_whitespace().position(|candidate| candidate == name);
-    position_of(statement).or_else(|| position_of("*")).unwrap_or(usize::MAX)
-}
 
 /// Returns the arguments to add to a component's blocks if the source omits them.
 pub fn implicit_arguments(component: &str) -> impl Iterator<Item = (Location, Arguments)> {

@@ -15,6 +15,7 @@ mod prometheus;
 mod promtail;
 mod report;
 mod stages;
+mod statement_order;
 #[cfg(test)]
 mod tests;
 mod unmapped;
