@@ -12,10 +12,28 @@ use crate::table::{MetricColumn, Rows, Table, counter, gauge};
 pub struct Collector {
     pub name: &'static str,
     pub is_default: bool,
-    /// The first server version that supports the collector, in the form 150020 for 15.20.
-    min_version: u32,
+    versions: Versions,
     query: fn(&Arguments, u32) -> String,
     convert: Converter,
+}
+
+/// The server versions on which a collector runs. On others it succeeds without a query.
+enum Versions {
+    All,
+    /// This version and later ones, in the form 150020 for 15.20.
+    Since(u32),
+    /// The collector applies only to servers that are too old to be supported.
+    Obsolete,
+}
+
+impl Versions {
+    fn contains(&self, version: u32) -> bool {
+        match self {
+            Self::All => true,
+            Self::Since(first) => version >= *first,
+            Self::Obsolete => false,
+        }
+    }
 }
 
 enum Converter {
@@ -30,9 +48,10 @@ impl Collector {
         connection: &mut Connection,
         out: &mut Families,
     ) -> Result<(), ClassifiedError> {
-        if connection.version < self.min_version {
+        if !self.versions.contains(connection.version) {
             return Ok(());
         }
+
         let rows = connection.query(&(self.query)(arguments, connection.version)).await?;
         match &self.convert {
             Converter::Table(table) => table.add_metrics(&format!("pg_{}", self.name), &rows, out),
@@ -46,7 +65,7 @@ macro_rules! table {
     (
         $name:expr,
         is_default: $is_default:expr,
-        min_version: $min_version:expr,
+        versions: $versions:expr,
         $query:expr,
         [$($label:expr),*],
         [$($value:expr),* $(,)?]
@@ -54,7 +73,7 @@ macro_rules! table {
         Collector {
             name: $name,
             is_default: $is_default,
-            min_version: $min_version,
+            versions: $versions,
             query: |_, _| $query.to_owned(),
             convert: Converter::Table(Table { labels: &[$($label),*], values: const { &[$($value),*] as &[MetricColumn] } }),
         }
@@ -65,7 +84,7 @@ pub const COLLECTORS: &[Collector] = &[
     Collector {
         name: "database",
         is_default: true,
-        min_version: 0,
+        versions: Versions::All,
         query: |arguments, _| {
             let excluded = sql_list(&arguments.autodiscovery.database_denylist);
             // Reading the size of a database requires the CONNECT privilege or `pg_read_all_stats`, which
@@ -84,7 +103,7 @@ pub const COLLECTORS: &[Collector] = &[
     table!(
         "locks",
         is_default: true,
-        min_version: 0,
+        versions: Versions::All,
         "SELECT d.datname, m.mode, COUNT(l.mode) FROM pg_database d CROSS JOIN (VALUES ('accesssharelock'), \
          ('rowsharelock'), ('rowexclusivelock'), ('shareupdateexclusivelock'), ('sharelock'), \
          ('sharerowexclusivelock'), ('exclusivelock'), ('accessexclusivelock'), ('sireadlock')) AS m(mode) \
@@ -95,7 +114,7 @@ pub const COLLECTORS: &[Collector] = &[
     table!(
         "replication",
         is_default: true,
-        min_version: 0,
+        versions: Versions::All,
         "SELECT CASE WHEN NOT pg_is_in_recovery() OR pg_last_wal_receive_lsn() = pg_last_wal_replay_lsn() THEN 0 \
          ELSE GREATEST(0, EXTRACT(EPOCH FROM now() - pg_last_xact_replay_timestamp())) END, pg_is_in_recovery(), \
          GREATEST(0, EXTRACT(EPOCH FROM now() - pg_last_xact_replay_timestamp()))",
@@ -105,7 +124,7 @@ pub const COLLECTORS: &[Collector] = &[
     Collector {
         name: "replication_slot",
         is_default: true,
-        min_version: 0,
+        versions: Versions::All,
         query: |_, version| {
             let extra_columns = if version >= 130_000 { "safe_wal_size, wal_status" } else { "NULL, NULL" };
             format!(
@@ -120,7 +139,7 @@ pub const COLLECTORS: &[Collector] = &[
     table!(
         "roles",
         is_default: true,
-        min_version: 0,
+        versions: Versions::All,
         "SELECT rolname, rolconnlimit FROM pg_roles",
         ["rolname"],
         [gauge("connection_limit")]
@@ -128,7 +147,7 @@ pub const COLLECTORS: &[Collector] = &[
     Collector {
         name: "stat_bgwriter",
         is_default: true,
-        min_version: 0,
+        versions: Versions::All,
         // PostgreSQL 17 removed the first seven columns; the checkpoint data is now in pg_stat_checkpointer.
         query: |_, version| {
             let remaining_columns = "buffers_clean, maxwritten_clean, buffers_alloc, COALESCE(FLOOR(EXTRACT(EPOCH FROM stats_reset)), 0)";
@@ -158,7 +177,7 @@ pub const COLLECTORS: &[Collector] = &[
     Collector {
         name: "stat_database",
         is_default: true,
-        min_version: 0,
+        versions: Versions::All,
         query: |_, version| {
             let active = if version >= 140_000 { "active_time" } else { "NULL" };
             format!(
@@ -195,7 +214,7 @@ pub const COLLECTORS: &[Collector] = &[
     Collector {
         name: "stat_progress_vacuum",
         is_default: true,
-        min_version: 0,
+        versions: Versions::All,
         query: |_, version| {
             let dead_tuple_columns = if version >= 170_000 {
                 "max_dead_tuple_bytes, num_dead_item_ids"
@@ -212,7 +231,7 @@ pub const COLLECTORS: &[Collector] = &[
     table!(
         "stat_user_tables",
         is_default: true,
-        min_version: 0,
+        versions: Versions::All,
         "SELECT current_database(), schemaname, relname, seq_scan, seq_tup_read, COALESCE(idx_scan, 0), \
          COALESCE(idx_tup_fetch, 0), n_tup_ins, n_tup_upd, n_tup_del, n_tup_hot_upd, n_live_tup, n_dead_tup, \
          n_mod_since_analyze, COALESCE(FLOOR(EXTRACT(EPOCH FROM last_vacuum)), 0), \
@@ -248,7 +267,7 @@ pub const COLLECTORS: &[Collector] = &[
     table!(
         "statio_user_tables",
         is_default: true,
-        min_version: 0,
+        versions: Versions::All,
         "SELECT current_database(), schemaname, relname, heap_blks_read, heap_blks_hit, COALESCE(idx_blks_read, 0), \
          COALESCE(idx_blks_hit, 0), COALESCE(toast_blks_read, 0), COALESCE(toast_blks_hit, 0), \
          COALESCE(tidx_blks_read, 0), COALESCE(tidx_blks_hit, 0) FROM pg_statio_user_tables",
@@ -267,7 +286,7 @@ pub const COLLECTORS: &[Collector] = &[
     table!(
         "wal",
         is_default: true,
-        min_version: 0,
+        versions: Versions::All,
         "SELECT COUNT(*), COALESCE(SUM(size), 0) FROM pg_ls_waldir() WHERE name ~ '^[0-9A-F]{24}$'",
         [],
         [gauge("segments"), gauge("size_bytes")]
@@ -275,7 +294,7 @@ pub const COLLECTORS: &[Collector] = &[
     table!(
         "buffercache_summary",
         is_default: false,
-        min_version: 160_000,
+        versions: Versions::Since(160_000),
         "SELECT buffers_used, buffers_unused, buffers_dirty, buffers_pinned, COALESCE(usagecount_avg, 0) \
          FROM pg_buffercache_summary()",
         [],
@@ -290,7 +309,7 @@ pub const COLLECTORS: &[Collector] = &[
     table!(
         "database_wraparound",
         is_default: false,
-        min_version: 0,
+        versions: Versions::All,
         "SELECT datname, age(datfrozenxid), mxid_age(datminmxid) FROM pg_database WHERE datallowconn",
         ["datname"],
         [gauge("age_datfrozenxid_seconds"), gauge("age_datminmxid_seconds")]
@@ -298,7 +317,7 @@ pub const COLLECTORS: &[Collector] = &[
     Collector {
         name: "long_running_transactions",
         is_default: false,
-        min_version: 0,
+        versions: Versions::All,
         query: |_, _| {
             "SELECT COUNT(*), COALESCE(MAX(EXTRACT(EPOCH FROM clock_timestamp() - xact_start)), 0) \
              FROM pg_stat_activity WHERE state IS DISTINCT FROM 'idle' AND query NOT LIKE 'autovacuum:%' \
@@ -316,7 +335,7 @@ pub const COLLECTORS: &[Collector] = &[
     table!(
         "postmaster",
         is_default: false,
-        min_version: 0,
+        versions: Versions::All,
         "SELECT EXTRACT(EPOCH FROM pg_postmaster_start_time())",
         [],
         [gauge("start_time_seconds")]
@@ -324,7 +343,7 @@ pub const COLLECTORS: &[Collector] = &[
     Collector {
         name: "process_idle",
         is_default: false,
-        min_version: 0,
+        versions: Versions::All,
         query: |_, _| {
             "SELECT state, application_name, ARRAY_AGG(le ORDER BY le) AS seconds, \
              ARRAY_AGG(bucket ORDER BY le) AS seconds_bucket, MAX(sum) AS seconds_sum, MAX(count) AS seconds_count \
@@ -340,7 +359,7 @@ pub const COLLECTORS: &[Collector] = &[
     table!(
         "stat_activity_autovacuum",
         is_default: false,
-        min_version: 0,
+        versions: Versions::All,
         "SELECT SPLIT_PART(query, '.', 2), EXTRACT(EPOCH FROM xact_start) FROM pg_stat_activity \
          WHERE query LIKE 'autovacuum:%'",
         ["relname"],
@@ -349,7 +368,7 @@ pub const COLLECTORS: &[Collector] = &[
     table!(
         "stat_checkpointer",
         is_default: false,
-        min_version: 170_000,
+        versions: Versions::Since(170_000),
         "SELECT num_timed, num_requested, restartpoints_timed, restartpoints_req, restartpoints_done, write_time, \
          sync_time, buffers_written, COALESCE(FLOOR(EXTRACT(EPOCH FROM stats_reset)), 0) FROM pg_stat_checkpointer",
         [],
@@ -368,14 +387,14 @@ pub const COLLECTORS: &[Collector] = &[
     Collector {
         name: "stat_statements",
         is_default: false,
-        min_version: 0,
+        versions: Versions::All,
         query: statements_query,
         convert: Converter::Custom(add_statements),
     },
     Collector {
         name: "stat_wal_receiver",
         is_default: false,
-        min_version: 0,
+        versions: Versions::All,
         query: |_, version| {
             let flushed = if version >= 130_000 { "(flushed_lsn - '0/0') % (2^52)::bigint" } else { "NULL" };
             format!(
@@ -404,13 +423,13 @@ pub const COLLECTORS: &[Collector] = &[
     table!(
         "statio_user_indexes",
         is_default: false,
-        min_version: 0,
+        versions: Versions::All,
         "SELECT schemaname, relname, indexrelname, idx_blks_read, idx_blks_hit FROM pg_statio_user_indexes",
         ["schemaname", "relname", "indexrelname"],
         [counter("idx_blks_read_total"), counter("idx_blks_hit_total")]
     ),
     // This collector applies only to versions before 10, so it is accepted but never runs.
-    table!("xlog_location", is_default: false, min_version: u32::MAX, "SELECT NULL", [], []),
+    table!("xlog_location", is_default: false, versions: Versions::Obsolete, "SELECT NULL", [], []),
 ];
 
 /// Quotes names for an SQL `IN` list. An empty string is always included, because the list must not be empty.
