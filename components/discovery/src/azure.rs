@@ -75,7 +75,7 @@ pub struct SdkAuth {
 pub struct PodIdentity {}
 
 impl Arguments {
-    fn validate(&self) -> Result<(), String> {
+    fn validate(&self) -> Result<(), ClassifiedError> {
         let methods = [
             self.oauth.is_some(),
             self.managed_identity.is_some(),
@@ -84,11 +84,11 @@ impl Arguments {
         ];
         if methods.into_iter().filter(|is_set| *is_set).count() != 1 {
             let methods = "oauth, managed_identity, sdk_auth, or workload_identity";
-            return Err(format!("exactly one of {methods} must be specified"));
+            return Err(format!("exactly one of {methods} must be specified").into());
         }
         self.cloud().map(drop)?;
         self.credentials()?.check_with(&self.client)?;
-        check_interval(self.refresh_interval)
+        Ok(check_interval(self.refresh_interval)?)
     }
 
     /// Returns the configured cloud and the URL of its API

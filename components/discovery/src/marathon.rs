@@ -7,7 +7,7 @@ use component::{ClassifiedError, Target};
 use http::header::AUTHORIZATION;
 use net::{Api, HttpClientConfig, HttpUrl};
 use serde_json::Value;
-use syntax::{Block, Secret};
+use syntax::{Block, Mistake, Secret};
 
 use crate::polled::{PollResult, Polled, api, list, request_timeout};
 use crate::target_builder::{TargetBuilder, string_at};
@@ -33,21 +33,21 @@ pub struct Arguments {
 }
 
 impl Arguments {
-    fn validate(&self) -> Result<(), String> {
+    fn validate(&self) -> Result<(), ClassifiedError> {
         if self.servers.is_empty() {
-            return Err("servers must not be empty".to_owned());
+            return Err("servers must not be empty".into());
         }
         let tokens = usize::from(!self.auth_token.is_empty()) + usize::from(!self.auth_token_file.is_empty());
         if tokens > 1 {
-            return Err("at most one of auth_token & auth_token_file must be configured".to_owned());
+            return Err(Mistake::ExclusiveSettings
+                .error("at most one of auth_token & auth_token_file must be configured"));
         }
         if tokens > 0 && self.client.authenticates() {
             return Err(
-                "at most one of auth_token, auth_token_file, basic_auth, authorization, oauth2 & bearer_token must be configured"
-                    .to_owned(),
+                Mistake::ExclusiveSettings.error("at most one of auth_token, auth_token_file, basic_auth, authorization, oauth2 & bearer_token must be configured"),
             );
         }
-        check_interval(self.refresh_interval)
+        Ok(check_interval(self.refresh_interval)?)
     }
 }
 

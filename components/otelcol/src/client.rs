@@ -136,7 +136,7 @@ pub(crate) fn tls_policy(
 }
 
 impl ClientTls {
-    fn validate(&self) -> Result<(), String> {
+    fn validate(&self) -> Result<(), ClassifiedError> {
         self.policy()?;
         self.config().validate()
     }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use ::regex::Regex;
-use component::BuildError;
+use component::{BuildError, ClassifiedError};
 use prometheus::IntCounter;
 use reassembly::ReleaseScope;
 use syntax::{Block, ByteSize};
@@ -48,19 +48,19 @@ pub struct Match {
 }
 
 impl Match {
-    fn check(&self) -> Result<(), String> {
+    fn check(&self) -> Result<(), ClassifiedError> {
         Selector::parse(&self.selector)?;
         match (self.action, self.stage.is_empty()) {
             (Action::Keep | Action::Empty, true) => {
-                Err("match with action = \"keep\" requires at least one stage".to_owned())
+                Err("match with action = \"keep\" requires at least one stage".into())
             }
-            (Action::Drop, false) => Err("match with action = \"drop\" cannot have stages".to_owned()),
+            (Action::Drop, false) => Err("match with action = \"drop\" cannot have stages".into()),
             _ => Ok(()),
         }
     }
 
     pub(super) fn build(&self, context: &BuildContext<'_>) -> Result<Box<dyn Stage>, BuildError> {
-        let selector = Selector::parse(&self.selector).map_err(BuildError::new)?;
+        let selector = Selector::parse(&self.selector)?;
         Ok(match self.action {
             Action::Keep | Action::Empty => {
                 Box::new(MatchStage { selector, stages: Pipeline::new(&self.stage, context)? })

@@ -2,8 +2,10 @@
 //! level=~"warn|error"} |= "text" !~ "expression"`.
 
 use ::regex::Regex;
+use component::ClassifiedError;
 use memchr::memmem::Finder;
 use model::{MatchOperator, re2};
+use syntax::Mistake;
 
 use super::regex::compile;
 use super::row::Row;
@@ -38,18 +40,22 @@ impl Matcher {
 }
 
 impl Selector {
-    pub fn parse(text: &str) -> Result<Self, String> {
+    pub fn parse(text: &str) -> Result<Self, ClassifiedError> {
         let syntax_error = |rest: &str, expected: &str| {
             format!("selector {text:?}: expected {expected} at position {}", text.len() - rest.len() + 1)
         };
         let mut rest = skip_space(text);
-        rest = skip_space(rest.strip_prefix('{').ok_or_else(|| syntax_error(rest, "{"))?);
+        let Some(after_brace) = rest.strip_prefix('{') else {
+            return Err(Mistake::SelectorWithoutBraces.error(syntax_error(rest, "{")));
+        };
+        rest = skip_space(after_brace);
+
         let mut labels = Vec::new();
         loop {
             let end = rest.find(|char: char| !(char.is_ascii_alphanumeric() || "_:.".contains(char)));
             let (name, after) = rest.split_at(end.unwrap_or(rest.len()));
             if name.is_empty() {
-                return Err(syntax_error(rest, "a label name"));
+                return Err(syntax_error(rest, "a label name").into());
             }
             let after = skip_space(after);
             let (operator, after_operator) =
@@ -192,7 +198,7 @@ mod tests {
             ("{a=~\"(\"}", "missing closing )"),
         ] {
             let error = Selector::parse(text).err().unwrap();
-            assert!(error.contains(part), "{text}: {error}");
+            assert!(error.message.contains(part), "{text}: {error}");
         }
     }
 

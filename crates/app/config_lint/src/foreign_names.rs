@@ -148,9 +148,10 @@ fn explain_in_block(block: &Block, diagnostics: &mut Vec<Diagnostic>) {
         let Some(required) = explain_statement(&name, argument, body, diagnostics) else { continue };
 
         // The argument is missing only because it has the foreign name.
-        let quoted = format!("{required:?}");
         diagnostics.retain(|error| {
-            error.file != body.file || error.span != block.header_span() || !error.message.ends_with(&quoted)
+            error.file != body.file
+                || error.span != block.header_span()
+                || error.missing_field.as_deref() != Some(required)
         });
     }
 

@@ -3,9 +3,13 @@
 //! The code that has the typed error determines its [`ErrorKind`]. A [`ClassifiedError`] carries that kind
 //! with the message to a component's health, where the kind selects the advice for the user.
 
+mod mistake;
+
 use std::error::Error;
 use std::fmt::{self, Display};
 use std::io;
+
+pub use mistake::Mistake;
 
 /// The cause of a run-time error, as far as it determines the remedy.
 ///
@@ -45,6 +49,8 @@ pub enum ErrorKind {
     DiskFull,
     /// The operating system denied access.
     PermissionDenied,
+    /// The configuration is invalid. The diagnostic has the remedy.
+    Configuration(Mistake),
     /// Only the message describes the error.
     #[default]
     Other,

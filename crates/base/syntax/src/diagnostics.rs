@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
-use error_kind::{ClassifiedError, ErrorKind};
+use error_kind::{ClassifiedError, ErrorKind, Mistake};
 
 use crate::fix::Fix;
 use crate::position::{Position, Span};
@@ -48,8 +48,10 @@ pub struct Diagnostic {
     pub help: Option<String>,
     /// The edits that carry out `help`, if they are known.
     pub fix: Option<Fix>,
-    /// The kind of the run-time error that the message reports, such as a file that cannot be read.
+    /// The kind of the error that the message reports, such as a file that cannot be read or a [`Mistake`].
     pub error_kind: ErrorKind,
+    /// The name of the required attribute or block, if the message reports that it is missing.
+    pub missing_field: Option<Box<str>>,
 }
 
 impl Diagnostic {
@@ -64,6 +66,7 @@ impl Diagnostic {
             help: None,
             fix: None,
             error_kind: ErrorKind::Other,
+            missing_field: None,
         }
     }
 
@@ -89,6 +92,24 @@ impl Diagnostic {
     pub fn or_help(mut self, help: impl FnOnce() -> String) -> Self {
         self.help.get_or_insert_with(help);
         self
+    }
+
+    /// Sets the mistake that the message reports. Does nothing without one.
+    #[must_use]
+    pub fn with_mistake(mut self, mistake: impl Into<Option<Mistake>>) -> Self {
+        if let Some(mistake) = mistake.into() {
+            self.error_kind = ErrorKind::Configuration(mistake);
+        }
+        self
+    }
+
+    /// Returns the mistake that the message reports, if it has a specific correction.
+    #[must_use]
+    pub const fn mistake(&self) -> Option<Mistake> {
+        match self.error_kind {
+            ErrorKind::Configuration(mistake) => Some(mistake),
+            _ => None,
+        }
     }
 
     /// Sets the fix.

@@ -131,6 +131,7 @@ pub use convert::{
 };
 pub use diagnostics::{Diagnostic, Diagnostics, Severity, Sources};
 pub use encoding::{EncodingError, decode_text};
+pub use error_kind::Mistake;
 pub use eval::{Budget, eval};
 pub use fix::{Edit, Fix};
 pub use format::{expression_text, format};

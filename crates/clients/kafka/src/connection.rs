@@ -73,7 +73,7 @@ impl Connection {
             // The address is omitted, because a URL may contain a password.
             return Err(format!("broker address {} is invalid; write it as host:port", invalid + 1));
         }
-        self.tls.as_ref().map_or(Ok(()), TlsConfig::validate)
+        self.tls.as_ref().map_or(Ok(()), TlsConfig::validate).map_err(|error| error.message)
     }
 
     /// Returns the library's properties for these settings, except for the TLS handshake.

@@ -4,6 +4,7 @@ use std::any::Any;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
+use error_kind::{ClassifiedError, Mistake};
 use model::relabel::{
     Action, Config, DEFAULT_REGEX, DEFAULT_REPLACEMENT, DEFAULT_SEPARATOR, NameScheme, Rules,
 };
@@ -68,9 +69,15 @@ impl RuleBlock {
     }
 
     /// Validates a single rule during decoding, so that the error points to its block.
-    fn validate(&self) -> Result<(), String> {
-        model::re2::translate_anchored(&self.regex).map_err(|error| error.to_string())?;
-        self.config()?.check().map_err(|error| error.to_string())
+    fn validate(&self) -> Result<(), ClassifiedError> {
+        model::re2::translate_anchored(&self.regex)
+            .map_err(|error| Mistake::InvalidRegex.error(error.to_string()))?;
+
+        let config = self.config().map_err(|message| Mistake::UnknownAction.error(message))?;
+        config.check().map_err(|error| match error {
+            model::relabel::Error::NoTarget(_) => Mistake::MissingTargetLabel.error(error.to_string()),
+            _ => error.to_string().into(),
+        })
     }
 
     /// Compiles a list of rules.

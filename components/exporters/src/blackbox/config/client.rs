@@ -237,7 +237,7 @@ impl Tls {
                     .to_owned())
             }
             ("TLS13", "TLS12") => Err("tls_config.max_version must not be below min_version".to_owned()),
-            _ => self.config().validate(),
+            _ => self.config().validate().map_err(|error| error.message),
         }
     }
 

@@ -85,7 +85,7 @@ pub(crate) const fn for_kind(kind: ErrorKind) -> Option<&'static str> {
         ErrorKind::PermissionDenied => "Permission denied. Check the access rights of the collector's user.",
         // The message of the handshake error already names the setting.
         ErrorKind::NotTls => return None,
-        ErrorKind::Other => return None,
+        ErrorKind::Configuration(_) | ErrorKind::Other => return None,
     };
 
     Some(advice)

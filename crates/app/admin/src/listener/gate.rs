@@ -120,9 +120,10 @@ struct Tls {
 }
 
 impl Tls {
-    fn check(&self) -> Result<(), String> {
+    fn check(&self) -> Result<(), ClassifiedError> {
         if !matches!(&*self.max_version, "" | "TLS12" | "TLS13") {
-            return Err(format!("max_version {:?} is not supported; use TLS12 or TLS13", self.max_version));
+            let message = format!("max_version {:?} is not supported; use TLS12 or TLS13", self.max_version);
+            return Err(message.into());
         }
         self.config().check()
     }

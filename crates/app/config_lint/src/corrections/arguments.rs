@@ -1,15 +1,15 @@
 //! Corrections for specific arguments whose value has the form that another agent uses.
 
 use syntax::ast::Attribute;
-use syntax::{Diagnostic, expression_text, quoted};
+use syntax::{Diagnostic, Mistake, expression_text, quoted};
 
-use super::{Correction, Mistake, string_items};
+use super::{Correction, string_items};
 
 /// Returns the correction of an error at an attribute of the block `parent`.
 pub(super) fn correct(parent: &str, attribute: &Attribute, error: &Diagnostic) -> Option<Correction> {
     let name = &*attribute.name.name;
     let value = &attribute.value;
-    let mistake = Mistake::of_message(&error.message);
+    let mistake = error.mistake();
 
     if mistake == Some(Mistake::BlockAsAttribute) {
         return as_block(attribute);

@@ -3,14 +3,12 @@
 
 mod arguments;
 mod calls;
-mod mistake;
 mod rules;
 
 use syntax::ast::{Body, Expr, ExprKind, Stmt};
-use syntax::{Diagnostic, Fix, Severity, Span, masked};
+use syntax::{Diagnostic, Fix, Mistake, Severity, Span, masked};
 
 pub(crate) use calls::variable_with_fallback;
-use mistake::Mistake;
 
 /// The maximum number of errors that are corrected in one file. Each is searched in the syntax tree.
 const MAX_CORRECTED_ERRORS: usize = 200;
@@ -64,9 +62,7 @@ pub(crate) fn explain(file: &Body, diagnostics: &mut Vec<Diagnostic>) {
 /// Returns the correction of an error in the body of the block `parent`, which is empty at the top level.
 fn correct(parent: &str, body: &Body, error: &Diagnostic) -> Option<Correction> {
     match body.statements.iter().find(|statement| statement.span().contains(error.span))? {
-        Stmt::Block(block) if error.span == block.header_span() => {
-            rules::correct(block, Mistake::of_message(&error.message)?)
-        }
+        Stmt::Block(block) if error.span == block.header_span() => rules::correct(block, error.mistake()?),
         Stmt::Block(block) => correct(&block.full_name(), &block.body, error),
         Stmt::Attribute(attribute) => correct_expression(&attribute.value, error)
             .or_else(|| arguments::correct(parent, attribute, error)),
@@ -87,7 +83,7 @@ fn correct_expression(expr: &Expr, error: &Diagnostic) -> Option<Correction> {
 fn correct_name(expr: &Expr, error: &Diagnostic) -> Option<Correction> {
     let name = expr.dotted_name()?;
     let segments: Vec<&str> = name.split('.').collect();
-    let mistake = Mistake::of_message(&error.message);
+    let mistake = error.mistake();
 
     let text = match segments.as_slice() {
         ["sys", "env", variable] | ["env", variable] => format!("sys.env({variable:?})"),

@@ -1,9 +1,9 @@
 //! Corrections for blocks that a validation hook rejects, mostly relabeling rules.
 
 use syntax::ast::Block;
-use syntax::quoted;
+use syntax::{Mistake, quoted};
 
-use super::{Correction, Mistake};
+use super::Correction;
 use crate::string_attribute;
 
 /// The openings of the lookaround groups of Perl.

@@ -1,5 +1,7 @@
 //! Corrections for statements that have the wrong name or form, or are in the wrong block.
 
+use error_kind::Mistake;
+
 use super::{Effect, Field, FieldKind, Schema};
 use crate::ast::{Attribute, Block, Body, ExprKind, Stmt};
 use crate::diagnostics::Diagnostic;
@@ -137,7 +139,7 @@ pub(super) fn attribute_as_block(attribute: &Attribute) -> Diagnostic {
     let help = format!("write `{name} {{ … }}`, without `=` and with one argument on each line");
 
     let error = Diagnostic::error(&attribute.file, attribute.name.span, message).with_help(Some(help));
-    Diagnostic { fix: object_to_block(attribute), ..error }
+    Diagnostic { fix: object_to_block(attribute), ..error.with_mistake(Mistake::BlockAsAttribute) }
 }
 
 fn object_to_block(attribute: &Attribute) -> Option<Fix> {

@@ -145,5 +145,7 @@ pub(super) fn missing_field_error(schema: &Schema, name: &str, body: &Body, head
 
     let help =
         field.map(|field| format!("add `{}`. {}", field.example(), field.summary()).trim_end().to_owned());
-    Diagnostic::error(&body.file, header, format!("missing required {kind} {name:?}")).with_help(help)
+    let error = Diagnostic::error(&body.file, header, format!("missing required {kind} {name:?}"));
+
+    Diagnostic { missing_field: Some(name.into()), ..error.with_help(help) }
 }

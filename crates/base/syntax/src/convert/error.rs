@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use error_kind::Mistake;
+
 use crate::value::Value;
 
 /// One step in the path to a nested value.
@@ -99,6 +101,17 @@ impl ValueError {
         match self.remedy.as_deref()? {
             Remedy::Help(help) => Some(help),
             Remedy::Replacement(_) => None,
+        }
+    }
+
+    /// Returns the mistake, if the types of a mismatch have a specific correction.
+    pub(crate) fn mistake(&self) -> Option<Mistake> {
+        let Reason::Mismatch { expected, actual } = &self.reason else { return None };
+
+        match (expected.as_str(), actual.as_str()) {
+            ("object", "array") => Some(Mistake::ArrayForObject),
+            (_, "object") => Some(Mistake::UnexpectedObject),
+            _ => None,
         }
     }
 

@@ -1,6 +1,6 @@
 //! `value.name` and `value[index]`.
 
-use super::{EvalError, error_at, expression_error};
+use super::{EvalError, error_at, expression_error, operand_error};
 use crate::ast::{Expr, Ident};
 use crate::diagnostics::Diagnostic;
 use crate::suggest::closest;
@@ -60,7 +60,7 @@ pub(super) fn index(
 
 fn array_item(items: &[Value], index_expr: &Expr, index: &Value) -> Result<Value, EvalError> {
     let Value::Number(number) = index else {
-        return Err(expression_error(index_expr, &format!("should be number, got {}", index.kind())));
+        return Err(operand_error(index_expr, "number", index));
     };
     let index = number.to_i64();
     usize::try_from(index).ok().and_then(|index| items.get(index)).cloned().ok_or_else(|| {
@@ -75,6 +75,6 @@ fn object_key(index_expr: &Expr, index: &Value) -> Result<String, EvalError> {
     match index {
         Value::String(text) => Ok(text.to_string()),
         Value::Bytes(_) => Err(error_at(index_expr, index_expr.span, "the key is not valid UTF-8 text")),
-        other => Err(expression_error(index_expr, &format!("should be string, got {}", other.kind()))),
+        other => Err(operand_error(index_expr, "string", other)),
     }
 }

@@ -16,7 +16,7 @@ use crate::value::{CallError, Number, Object, Value};
 
 pub use budget::Budget;
 pub(crate) use error::{EvalError, conversion_error, secret_error, static_error};
-use error::{error_at, expression_error};
+use error::{error_at, expression_error, operand_error};
 
 /// The maximum size of a string that evaluation produces. Nested `replace` calls could otherwise square the
 /// length each time.
@@ -106,6 +106,7 @@ pub(crate) fn text(bytes: Vec<u8>) -> Value {
 fn identifier(expr: &Expr, name: &str, scope: &Scope) -> Result<Value, EvalError> {
     let Some(value) = scope.lookup(name) else {
         let error = Diagnostic::error(&expr.file, expr.span, format!("identifier {name:?} does not exist"));
+        let error = error.with_mistake(crate::Mistake::UnknownName);
         return Err(Box::new(error.with_replacement(expr.span, closest(name, scope.names()))));
     };
     if let Some(replacement) = scope.replacement(name) {
@@ -125,12 +126,8 @@ fn unary(operator: UnaryOp, operand: &Expr, value: &Value) -> Result<Value, Eval
         (UnaryOp::Negate, Value::Number(number)) => {
             Ok(Value::Number(Number::Int(number.to_i64().wrapping_neg())))
         }
-        (UnaryOp::Not, other) => {
-            Err(expression_error(operand, &format!("should be bool, got {}", other.kind())))
-        }
-        (UnaryOp::Negate, other) => {
-            Err(expression_error(operand, &format!("should be number, got {}", other.kind())))
-        }
+        (UnaryOp::Not, other) => Err(operand_error(operand, "bool", other)),
+        (UnaryOp::Negate, other) => Err(operand_error(operand, "number", other)),
     }
 }
 
@@ -147,7 +144,7 @@ fn call(function: &Expr, arguments: &[Expr], scope: &Scope) -> Result<Value, Eva
     let callee = match evaluate(function, scope)? {
         Value::Function(callee) => callee,
         other => {
-            let error = expression_error(function, &format!("should be function, got {}", other.kind()));
+            let error = operand_error(function, "function", &other);
             return Err(Box::new(error.with_help(Some(call_help(function)))));
         }
     };

@@ -2,6 +2,7 @@
 
 use std::cmp::Ordering;
 
+use super::error::{operand_error, operand_mistake};
 use super::{EvalError, MAX_TEXT_BYTES, arithmetic, expression_error};
 use crate::ast::{BinaryExpr, BinaryOp, Expr};
 use crate::value::{Number, OptionalSecret, Secret, Value};
@@ -42,8 +43,7 @@ pub(super) fn binary(expr: &BinaryExpr, left: Value, right: Value) -> Result<Val
             "is bytes; assign it to a string before using it with operators",
         )),
         _ => {
-            let error =
-                expression_error(&expr.right, &format!("should be {}, got {}", left.kind(), right.kind()));
+            let error = operand_error(&expr.right, left.kind(), &right);
             Err(Box::new(error.with_help(Some(operand_help(expr.operator, &right)))))
         }
     }
@@ -103,7 +103,9 @@ fn check_operand(operator: BinaryOp, operand: &Expr, value: &Value) -> Result<()
         value.kind(),
         if is_list { "; use array.concat to join lists" } else { "" }
     );
-    Err(Box::new(expression_error(operand, &reason).with_help(Some(operand_help(operator, value)))))
+
+    let error = expression_error(operand, &reason).with_mistake(operand_mistake(value));
+    Err(Box::new(error.with_help(Some(operand_help(operator, value)))))
 }
 
 fn apply_to_numbers(expr: &BinaryExpr, left: Number, right: Number) -> Result<Value, EvalError> {

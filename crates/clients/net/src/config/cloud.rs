@@ -1,5 +1,6 @@
 //! The cloud provider authentication blocks: `sigv4`, `azuread` and `google_iam`.
 
+use error_kind::{ClassifiedError, Mistake};
 use syntax::{Block, Secret};
 
 use super::HttpClientConfig;
@@ -24,12 +25,14 @@ impl CloudAuthConfig {
     ///
     /// # Errors
     /// Fails with the same message as Alloy if several are set.
-    pub fn check_with(&self, http: &HttpClientConfig) -> Result<(), String> {
+    pub fn check_with(&self, http: &HttpClientConfig) -> Result<(), ClassifiedError> {
         let methods =
             [self.sigv4.is_some(), self.azuread.is_some(), self.google_iam.is_some(), http.authenticates()];
         if methods.into_iter().filter(|is_set| *is_set).count() > 1 {
             let methods = "sigv4, azuread, google_iam, basic_auth, oauth2, bearer_token & bearer_token_file";
-            return Err(format!("at most one of {methods} must be configured"));
+            return Err(
+                Mistake::ExclusiveSettings.error(format!("at most one of {methods} must be configured"))
+            );
         }
         Ok(())
     }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use error_kind::{ClassifiedError, Mistake};
 use syntax::{Block, Secret};
 
 use super::{ProxyConfig, TlsConfig};
@@ -32,24 +33,26 @@ pub struct OAuth2Config {
 }
 
 impl OAuth2Config {
-    pub(crate) fn validate(&self) -> Result<(), String> {
+    pub(crate) fn validate(&self) -> Result<(), ClassifiedError> {
         if !self.client_id.is_empty() && self.client_secret.is_empty() && self.client_secret_file.is_empty() {
-            return Err("either oauth2 client_secret or client_secret_file must be configured".to_owned());
+            return Err("either oauth2 client_secret or client_secret_file must be configured".into());
         }
         self.validate_with_optional_secret()
     }
 
     /// Validates the settings of a probe, which may authenticate with only a client certificate.
-    pub(crate) fn validate_with_optional_secret(&self) -> Result<(), String> {
-        let message = if self.client_id.is_empty() {
-            "oauth2 client_id must be configured"
-        } else if self.token_url.0.is_none() {
-            "oauth2 token_url must be configured"
-        } else if !self.client_secret.is_empty() && !self.client_secret_file.is_empty() {
-            "at most one of oauth2 client_secret & client_secret_file must be configured"
-        } else {
-            return Ok(());
-        };
-        Err(message.to_owned())
+    pub(crate) fn validate_with_optional_secret(&self) -> Result<(), ClassifiedError> {
+        if self.client_id.is_empty() {
+            return Err("oauth2 client_id must be configured".into());
+        }
+        if self.token_url.0.is_none() {
+            return Err("oauth2 token_url must be configured".into());
+        }
+        if !self.client_secret.is_empty() && !self.client_secret_file.is_empty() {
+            let message = "at most one of oauth2 client_secret & client_secret_file must be configured";
+            return Err(Mistake::ExclusiveSettings.error(message));
+        }
+
+        Ok(())
     }
 }

@@ -1,6 +1,6 @@
 //! The `tls_config` block.
 
-use error_kind::ClassifiedError;
+use error_kind::{ClassifiedError, Mistake};
 use syntax::{Block, Secret};
 
 use crate::tls::{Alpn, TlsSource};
@@ -50,7 +50,7 @@ impl TlsConfig {
     ///
     /// # Errors
     /// Fails if arguments are mutually exclusive, or a certificate or key lacks its counterpart.
-    pub fn validate(&self) -> Result<(), String> {
+    pub fn validate(&self) -> Result<(), ClassifiedError> {
         let (has_ca, has_cert, has_key) =
             (!self.ca_pem.is_empty(), !self.cert_pem.is_empty(), !self.key_pem.is_empty());
         let (has_ca_file, has_cert_file, has_key_file) =
@@ -61,14 +61,16 @@ impl TlsConfig {
             (has_key && has_key_file, "key_pem and key_file"),
         ] {
             if both_set {
-                return Err(format!("at most one of {names} must be configured"));
+                return Err(
+                    Mistake::ExclusiveSettings.error(format!("at most one of {names} must be configured"))
+                );
             }
         }
         match (has_cert || has_cert_file, has_key || has_key_file) {
             (true, false) => {
-                Err("exactly one of key_pem or key_file must be configured when a client certificate is configured".to_owned())
+                Err("exactly one of key_pem or key_file must be configured when a client certificate is configured".into())
             }
-            (false, true) => Err("exactly one of cert_pem or cert_file must be configured when a client key is configured".to_owned()),
+            (false, true) => Err("exactly one of cert_pem or cert_file must be configured when a client key is configured".into()),
             _ => Ok(()),
         }
     }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use error_kind::{ClassifiedError, Mistake};
 use syntax::{Block, Secret};
 
 use super::protocols::{GrpcServerConfig, Http2ServerConfig};
@@ -155,7 +156,7 @@ impl ServerTlsConfig {
     ///
     /// # Errors
     /// The message names the conflicting or missing arguments.
-    pub fn check(&self) -> Result<(), String> {
+    pub fn check(&self) -> Result<(), ClassifiedError> {
         let (has_ca, has_ca_file) = (!self.client_ca_text().is_empty(), !self.client_ca_file.is_empty());
         for (both_set, names) in [
             (!self.cert_pem.is_empty() && !self.cert_file.is_empty(), "cert_pem and cert_file"),
@@ -164,26 +165,28 @@ impl ServerTlsConfig {
             (has_ca && has_ca_file, "client_ca_pem and client_ca_file"),
         ] {
             if both_set {
-                return Err(format!("at most one of {names} must be configured"));
+                return Err(
+                    Mistake::ExclusiveSettings.error(format!("at most one of {names} must be configured"))
+                );
             }
         }
         if self.cert_pem.is_empty() && self.cert_file.is_empty() {
-            return Err("one of cert_pem or cert_file must be configured".to_owned());
+            return Err("one of cert_pem or cert_file must be configured".into());
         }
         if self.key_pem.is_empty() && self.key_file.is_empty() {
-            return Err("one of key_pem or key_file must be configured".to_owned());
+            return Err("one of key_pem or key_file must be configured".into());
         }
         self.policy.apply(crate::tls::provider(), versions(&self.min_version)?)?;
         match self.client_auth_type.unwrap_or(ClientAuth::None) {
             ClientAuth::None | ClientAuth::Empty if has_ca || has_ca_file => {
                 Err("a client CA is configured, but client_auth_type does not request certificates; set \
                      it to \"RequireAndVerifyClientCert\""
-                    .to_owned())
+                    .into())
             }
             ClientAuth::VerifyIfGiven | ClientAuth::RequireAndVerify if !has_ca && !has_ca_file => {
                 Err("client_auth_type needs a client CA to verify certificates; set client_ca_pem or \
                      client_ca_file"
-                    .to_owned())
+                    .into())
             }
             _ => Ok(()),
         }

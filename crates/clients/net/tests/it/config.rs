@@ -181,7 +181,8 @@ fn allows_at_most_one_authentication_method() {
         ("google_iam {\n}", "authorization {\n}", false),
     ] {
         let result = decode_cloud_auth(cloud_source).unwrap().check_with(&decode(http).unwrap());
-        assert_eq!(result, if is_valid { Ok(()) } else { Err(message.to_owned()) }, "{cloud_source} {http}");
+        let expected = if is_valid { Ok(()) } else { Err(syntax::Mistake::ExclusiveSettings.error(message)) };
+        assert_eq!(result, expected, "{cloud_source} {http}");
     }
 }
 

@@ -1,7 +1,7 @@
 //! The errors for references that name no block or no export, with their most likely correction.
 
 use syntax::ast::{Attribute, Body, Expr, ExprKind, LiteralKind, Stmt};
-use syntax::{Diagnostic, Fix, Reference, Span, closest, closest_dotted, may_hold_secret, quoted};
+use syntax::{Diagnostic, Fix, Mistake, Reference, Span, closest, closest_dotted, may_hold_secret, quoted};
 
 use super::IdKind;
 use super::links::VisibleNames;
@@ -47,7 +47,7 @@ pub(super) fn unknown_name(
     let component = catalog.names().find(|name| is_prefix(name, &written));
     let subject = if component.is_some() || reference.path.len() > 2 { "component" } else { "name" };
     let message = format!("{subject} {written:?} does not exist or is out of scope");
-    let error = Diagnostic::error(&reference.file, span, message);
+    let error = Diagnostic::error(&reference.file, span, message).with_mistake(Mistake::UnknownName);
 
     if let Some(corrected) = equivalent(&written).or_else(|| similar_reference(&written, names)) {
         return error.with_replacement(span, Some(&corrected));
