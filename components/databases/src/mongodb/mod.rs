@@ -142,8 +142,8 @@ impl Exporter for MongoDb {
                     .await
                     .is_err()
                 {
-                    metrics
-                        .report_error(format!("{}: some metrics are missing: timed out", self.uri.instance));
+                    let message = format!("{}: some metrics are missing: timed out", self.uri.instance);
+                    metrics.report_error(ErrorKind::Timeout.error(message));
                 }
                 Some(role)
             }

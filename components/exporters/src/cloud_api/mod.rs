@@ -139,8 +139,10 @@ impl CloudApi {
 
     /// Sends a request once, within the limits on concurrency and time.
     async fn attempt(&self, url: &Url, body: Option<&Value>, deadline: Instant) -> Result<Bytes, Failure> {
-        let timed_out =
-            || Failure::permanent("the request timed out; raise the timeout or select fewer metrics");
+        let timed_out = || {
+            let message = "the request timed out; raise the timeout or select fewer metrics";
+            Failure::permanent(ErrorKind::Timeout.error(message))
+        };
 
         // The semaphore is never closed.
         let permit = tokio::time::timeout_at(deadline.into(), self.permits.acquire()).await;

@@ -20,7 +20,7 @@ use std::time::Instant;
 
 use cluster::Cluster;
 use component::exporter::{Exporter, Families, Scrape};
-use component::{BuildError, ClassifiedError, Setup};
+use component::{BuildError, ClassifiedError, ErrorKind, Setup};
 use futures_util::{FutureExt as _, StreamExt as _};
 
 pub use arguments::Arguments;
@@ -111,7 +111,7 @@ impl CloudWatch {
         }
         let run = async |(job, scope): (&Job, RegionRole)| {
             let result = tokio::time::timeout_at(deadline.into(), job.run(&self.aws, &scope)).await;
-            let result = result.unwrap_or_else(|_| Err("job timed out".into()));
+            let result = result.unwrap_or_else(|_| Err(ErrorKind::Timeout.error("job timed out")));
             result.unwrap_or_else(|error| {
                 let error = error.context(format_args!("{} in {}", job.namespace, scope.region));
                 self.aws.errors.lock().push(error);

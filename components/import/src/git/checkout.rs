@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{fs, io};
 
-use component::ClassifiedError;
+use component::{ClassifiedError, ErrorKind};
 use gix::ObjectId;
 use tokio::time::{Instant, timeout_at};
 
@@ -73,7 +73,7 @@ impl Checkout<'_> {
             }
             let fetch = self.fetch_submodule(parent.as_deref().unwrap_or(self.repository), &submodule);
             let fetched = timeout_at(self.submodule_deadline, fetch).await;
-            match fetched.unwrap_or_else(|_| Err("fetch timed out".into())) {
+            match fetched.unwrap_or_else(|_| Err(ErrorKind::Timeout.error("fetch timed out"))) {
                 Ok((repository, objects)) => {
                     let (extended, nested) = add(tree, objects, submodule.commit, submodule.path).await?;
                     tree = extended;

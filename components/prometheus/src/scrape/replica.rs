@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use cluster::ownership::StartReason;
 use cluster::{ClaimEvent, Cluster, StopCause, domain_of_rank};
-use component::{BuildError, Setup, Targets};
+use component::{BuildError, ClassifiedError, Setup, Targets};
 use futures_util::future::select_all;
 use model::source_state::{self, SourceId};
 use scrape::fetch::Transport;
@@ -98,8 +98,8 @@ impl Replica {
         };
         let assigned = share.is_shared(arguments);
         share.set_assigned(assigned);
-        let engine =
-            Engine::start(job::config(arguments, setup, assigned, rank)?, deps).map_err(BuildError::new)?;
+        let engine = Engine::start(job::config(arguments, setup, assigned, rank)?, deps)
+            .map_err(ClassifiedError::from)?;
         let engine = Arc::new(engine);
 
         let admissions =
@@ -141,7 +141,7 @@ impl Replica {
         let assigned = self.share.is_shared(arguments);
         let config = job::config(arguments, setup, assigned, self.rank)?;
         self.share.set_assigned(assigned);
-        self.engine.reload(config, transport).map_err(BuildError::new)?;
+        self.engine.reload(config, transport).map_err(ClassifiedError::from)?;
         Ok(())
     }
 

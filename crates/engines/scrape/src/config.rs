@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use net::ClassifiedError;
+
 use crate::engine::Ownership;
 use crate::key::KeyLabels;
 use crate::protocol::{Escaping, ScrapeProtocol};
@@ -111,7 +113,7 @@ pub enum ConfigError {
         /// The file.
         path: PathBuf,
         /// The underlying error.
-        error: Box<str>,
+        error: ClassifiedError,
     },
     /// A job without a name.
     #[error("job_name must not be empty")]
@@ -119,6 +121,15 @@ pub enum ConfigError {
     /// The maximum body size is zero.
     #[error("--scrape.max-body-size must be at least 1 byte")]
     MaxBodySize,
+}
+
+impl From<ConfigError> for ClassifiedError {
+    fn from(error: ConfigError) -> Self {
+        match &error {
+            ConfigError::FailureLog { error: cause, .. } => cause.kind.error(error.to_string()),
+            _ => error.to_string().into(),
+        }
+    }
 }
 
 impl Config {

@@ -312,8 +312,10 @@ impl<'a> Subscriber<'a> {
     async fn exchange(&self, method: &str, request: Request<Full<Bytes>>) -> Result<Bytes, ClassifiedError> {
         let response = self.client.send(request).await.map_err(net::classified)?;
         let (parts, body) = response.into_parts();
+        let body = Limited::new(body, MAX_RESPONSE_BYTES).collect().await;
         let body =
-            Limited::new(body, MAX_RESPONSE_BYTES).collect().await.map_err(|error| error.to_string())?;
+            body.map_err(|error| net::BodyError::interrupted(&*error).kind().error(error.to_string()))?;
+
         let code = grpc::status_code(body.trailers().unwrap_or(&parts.headers));
         let remedy = match code {
             Some(0) => {

@@ -9,7 +9,7 @@ mod unsupported;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-use component::{BuildError, ClassifiedError, Fanout, Flush, HealthCell, Setup, Transform};
+use component::{BuildError, ClassifiedError, ErrorKind, Fanout, Flush, HealthCell, Setup, Transform};
 use kubernetes::{Access, Api, HostEnvironment};
 use model::flow::{Capacity, Consume as _};
 use otlp::{Level, Otlp, Telemetry, Value};
@@ -121,7 +121,7 @@ async fn detect(
                 arguments.timeout,
                 run_detector(*detector, arguments, link_local, google),
             );
-            match detection.await.unwrap_or_else(|_| Err("timed out".into())) {
+            match detection.await.unwrap_or_else(|_| Err(ErrorKind::Timeout.error("timed out"))) {
                 Ok(attributes) => {
                     let added = attributes
                         .into_iter()

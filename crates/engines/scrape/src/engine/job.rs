@@ -45,7 +45,7 @@ impl Job {
         );
         let failure_log = failure_log.map_err(|error| ConfigError::FailureLog {
             path: config.failure_log.clone().unwrap_or_default(),
-            error: error.to_string().into(),
+            error: error.into(),
         })?;
 
         Ok(Self { config, transport, headers, rules, failure_log })
