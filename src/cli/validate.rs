@@ -271,7 +271,7 @@ mod tests {
     fn write_queue_names_its_alternative() {
         let source = runtime::Source::text("c.alloy", "prometheus.write.queue \"q\" { }");
         let results = runtime::validate(&source, registry::families(), Stability::Experimental, "");
-        assert!(results.render(false).contains("help: use prometheus.remote_write"));
+        assert!(results.render_plain().contains("help: use prometheus.remote_write"));
     }
 
     #[test]

@@ -273,13 +273,20 @@ impl Cluster {
         self.command(Input::Join(JoinInput::Stale(StaleDomains(components))));
     }
 
-    /// Publishes whether a queue of this node is behind; see [`crate::Backlogs`].
-    pub fn set_backlog(&self, queue: QueueId, is_behind: bool) {
+    /// Publishes that a queue of this node is behind; see [`crate::Backlogs`].
+    pub fn publish_backlog(&self, queue: QueueId) {
         // The lock is held while the command is sent, so that the latest list arrives last.
         let mut backlogs = self.shared.backlogs.lock();
-        let has_changed = if is_behind { backlogs.insert(queue) } else { backlogs.remove(&queue) };
+        if backlogs.insert(queue) {
+            self.command(Input::Backlogs(backlogs.iter().copied().collect()));
+        }
+    }
 
-        if has_changed {
+    /// Publishes that a queue of this node is no longer behind.
+    pub fn clear_backlog(&self, queue: QueueId) {
+        // The lock is held for the same reason as in `publish_backlog`.
+        let mut backlogs = self.shared.backlogs.lock();
+        if backlogs.remove(&queue) {
             self.command(Input::Backlogs(backlogs.iter().copied().collect()));
         }
     }

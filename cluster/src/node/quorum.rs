@@ -84,7 +84,10 @@ impl QuorumGuard {
         if !self.enforced {
             return;
         }
-        cx.signal(Signal::NodeLease(Some(self.quorum.lease_ms(cx.clock.mono_ms))));
+        // Without a lease, the deadline is the start of the monotonic clock, which has always passed.
+        let deadline_ms = self.quorum.lease_ms(cx.clock.mono_ms).unwrap_or(0);
+        cx.signal(Signal::NodeLease(Some(deadline_ms)));
+
         let has_quorum = self.quorum.may_work(cx.clock.mono_ms, self.has_quorum);
         if std::mem::replace(&mut self.has_quorum, has_quorum) == has_quorum {
             return;

@@ -71,7 +71,7 @@ async fn run_case(
     records: &MockReceivers,
 ) -> Result<Vec<Mismatch>, String> {
     let source = Source::read(config).map_err(|error| error.to_string())?;
-    controller.load(source).await.map_err(|error| error.render(false))?;
+    controller.load(source).await.map_err(|error| error.render_plain())?;
     if let Some(id) = case.mocks.keys().find(|id| controller.exports(id).is_none()) {
         return Err(format!("`given` sets exports of {id}, which is not in the configuration"));
     }

@@ -224,27 +224,34 @@ impl Quorum {
         self.send_times.get(index).map(|(_, at)| *at)
     }
 
-    /// Returns the time until which this node may start slots, or 0 if it may not.
-    pub fn lease_ms(&self, now_ms: u64) -> u64 {
+    /// Returns the time until which this node may start slots, or `None` if a majority has not heard from it.
+    pub fn lease_ms(&self, now_ms: u64) -> Option<u64> {
         if self.mutant == Some(Mutant::NoLease) {
-            return u64::MAX;
+            return Some(u64::MAX);
         }
+
         let sets = self.electorate.sets_in_force();
-        let bounds = sets
-            .iter()
-            .map(|set| self.heard_by_majority(set, now_ms).map_or(0, |at| at.saturating_add(LEASE_MS)));
-        bounds.min().unwrap_or(0)
+        let bounds =
+            sets.iter().map(|set| self.heard_by_majority(set, now_ms).map(|at| at.saturating_add(LEASE_MS)));
+
+        // `None` is the minimum, so every set needs a majority.
+        bounds.min().flatten()
+    }
+
+    /// Returns whether the lease is valid at `now_ms`.
+    fn has_lease(&self, now_ms: u64) -> bool {
+        self.lease_ms(now_ms).is_some_and(|until_ms| until_ms > now_ms)
     }
 
     /// Returns whether this node may continue to work or, if it is not working, may resume.
     pub fn may_work(&self, now_ms: u64, is_working: bool) -> bool {
-        if is_working { self.lease_ms(now_ms) > now_ms } else { self.may_resume(now_ms) }
+        if is_working { self.has_lease(now_ms) } else { self.may_resume(now_ms) }
     }
 
     /// Returns whether a node that is not working may resume. It needs half a lease, so that echoes delayed
     /// by a partition do not start work that must stop again immediately.
     pub fn may_resume(&self, now_ms: u64) -> bool {
-        self.lease_ms(now_ms) > now_ms.saturating_add(LEASE_MS / 2)
+        self.lease_ms(now_ms).is_some_and(|until_ms| until_ms > now_ms.saturating_add(LEASE_MS / 2))
     }
 
     /// Returns the latest time at which a majority of a set had heard from this node.
@@ -279,7 +286,7 @@ impl Quorum {
         if self.mutant == Some(Mutant::UnilateralLoss) {
             return lost.iter().cloned().collect();
         }
-        let may_work = self.lease_ms(now_ms) > now_ms;
+        let may_work = self.has_lease(now_ms);
         let agreed = lost.iter().filter(|process| {
             let bound = if self.agreed.contains(*process) { AGREED_LOSS_TTL_MS } else { MAX_MESSAGE_AGE_MS };
             may_work && self.is_agreed(now_ms, process, bound)

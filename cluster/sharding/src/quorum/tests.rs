@@ -142,7 +142,7 @@ impl Cluster {
     fn working(&self) -> Vec<&str> {
         self.nodes
             .iter()
-            .filter(|(_, node)| node.quorum.lease_ms(self.now_ms) > self.now_ms)
+            .filter(|(_, node)| node.quorum.has_lease(self.now_ms))
             .map(|(name, _)| &**name)
             .collect()
     }

@@ -55,6 +55,12 @@ impl Output {
         self.push("health_status", &[("check", check), ("result", bool_text(result)), ("value", value)]);
     }
 
+    /// Adds the health check that reports the collector's version.
+    pub fn push_version(&mut self) {
+        let has_passed = true;
+        self.push_health("AlloyVersion", has_passed, env!("CARGO_PKG_VERSION"));
+    }
+
     /// Forwards the lines, and waits while the queues downstream have no capacity.
     pub async fn forward(self, labels: &[(&str, &str)], fanout: &Fanout<Logs>) {
         for batch in self.lines.chunks(LINES_PER_BATCH) {

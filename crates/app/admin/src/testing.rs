@@ -87,7 +87,7 @@ impl TestNode {
     pub async fn load(&self, config: &str) {
         let controller = &self.api.controller;
         if let Err(error) = controller.load(Source::text("config.alloy", config)).await {
-            panic!("{}", error.render(false));
+            panic!("{}", error.render_plain());
         }
 
         let is_starting =

@@ -8,6 +8,11 @@ use crate::open_window::Payload;
 use crate::rule::Rule;
 use crate::siblings::Divisible;
 
+/// The flag before each frame of a delivery.
+const FRAME_FOLLOWS: bool = true;
+/// The flag after the last frame of a delivery.
+pub(crate) const END_OF_FRAMES: bool = false;
+
 pub(crate) struct Frame {
     pub(crate) sequence: u64,
     payload: Payload,
@@ -51,7 +56,7 @@ impl Outbox {
         out.count(frame.payload.partition);
         out.varint(self.merged);
 
-        out.flag(true);
+        out.flag(FRAME_FOLLOWS);
         out.varint(frame.sequence);
         out.time(frame.payload.window);
         out.bytes(&frame.payload.bytes);
@@ -59,7 +64,7 @@ impl Outbox {
             out.bytes(&frame.payload.annotations);
             out.bytes(&frame.payload.members);
         }
-        out.flag(false);
+        out.flag(END_OF_FRAMES);
     }
 
     /// Applies the owner's progress. A lower mark than before means that the owner has lost its state.

@@ -5,6 +5,9 @@ use syntax::{Diagnostic, Diagnostics, Severity, Sources};
 
 use crate::source::SourceError;
 
+/// The `color` argument for text that is not written to a terminal.
+const NO_COLOR: bool = false;
+
 /// The result of a successful load.
 #[derive(Clone, Debug, Default)]
 pub struct LoadReport {
@@ -57,6 +60,12 @@ impl Findings {
     pub fn render(&self, color: bool) -> String {
         self.diagnostics.render(&self.sources, color)
     }
+
+    /// Returns the text of [`Self::render`] without color.
+    #[must_use]
+    pub fn render_plain(&self) -> String {
+        self.render(NO_COLOR)
+    }
 }
 
 /// Writes a diagnostic as one log record, at the level that corresponds to its severity.
@@ -101,6 +110,12 @@ impl LoadError {
             Self::Rejected(findings) | Self::Degraded(findings) => findings.render(color),
             other => format!("Error: {other}\n"),
         }
+    }
+
+    /// Returns the text of [`Self::render`] without color.
+    #[must_use]
+    pub fn render_plain(&self) -> String {
+        self.render(NO_COLOR)
     }
 
     /// Returns the kind of the run-time error that made the load fail, if one did.

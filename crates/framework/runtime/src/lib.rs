@@ -22,7 +22,7 @@
 //! })?;
 //! let source = runtime::Source::read("config.alloy".as_ref())?;
 //! if let Err(error) = controller.load(source.clone()).await {
-//!     eprintln!("{}", error.render(false));
+//!     eprintln!("{}", error.render_plain());
 //!     return Err("could not perform the initial load successfully".into());
 //! }
 //! let watching = runtime::watch(&controller, &source);

@@ -82,7 +82,7 @@ impl Harness {
     /// Returns the rendered load error.
     pub fn load(&self, text: &str) -> Result<(), String> {
         let loaded = self.runtime.block_on(self.controller.load(Source::text("example", text)));
-        loaded.map(drop).map_err(|error| error.render(false))
+        loaded.map(drop).map_err(|error| error.render_plain())
     }
 
     pub fn health(&self, id: &str) -> Option<component::Health> {

@@ -114,8 +114,10 @@ impl Node {
 
     /// Returns the time until which scrapes may start.
     pub(super) fn scrape_until_ms(&self, now_ms: u64) -> u64 {
-        let lease_ms =
-            self.quorum_view.as_ref().map_or(u64::MAX, |quorum_view| quorum_view.quorum.lease_ms(now_ms));
+        let lease_ms = self
+            .quorum_view
+            .as_ref()
+            .map_or(u64::MAX, |quorum_view| quorum_view.quorum.lease_ms(now_ms).unwrap_or(0));
         self.machine.scrape_until_ms().min(lease_ms)
     }
 

@@ -231,7 +231,7 @@ impl MysqlObservability {
     }
 
     async fn health_check(&self, connection: &mut Conn, out: &mut Output) -> Result<(), ClassifiedError> {
-        out.push_health("AlloyVersion", true, env!("CARGO_PKG_VERSION"));
+        out.push_version();
         let missing = missing_grants(&query_rows(connection, "SHOW GRANTS").await?);
         let value = if missing.is_empty() { String::new() } else { format!("missing grants: {missing}") };
         out.push_health("RequiredGrantsPresent", missing.is_empty(), &value);

@@ -222,7 +222,7 @@ impl PostgresObservability {
     }
 
     async fn health_check(&self, out: &mut Output) -> Result<(), ClassifiedError> {
-        out.push_health("AlloyVersion", true, env!("CARGO_PKG_VERSION"));
+        out.push_version();
         let mut connection = self.connect(None).await?;
         let settings = connection.query(SETTINGS).await?;
         for row in settings.iter() {

@@ -30,21 +30,21 @@ impl BacklogFlags {
         // The lock is held for the update, so that a concurrent expiry cannot undo it.
         let mut raised_at = self.raised_at.lock();
         raised_at.insert(queue, Instant::now());
-        self.cluster.set_backlog(queue, true);
+        self.cluster.publish_backlog(queue);
     }
 
     /// Lowers the flags that have not been raised lately.
     pub(super) fn lower_expired(&self) {
         let mut raised_at = self.raised_at.lock();
         for (queue, _) in raised_at.extract_if(.., |_, at| at.elapsed() >= LINGER) {
-            self.cluster.set_backlog(queue, false);
+            self.cluster.clear_backlog(queue);
         }
     }
 }
 
 impl Drop for BacklogFlags {
     fn drop(&mut self) {
-        self.raised_at.get_mut().keys().for_each(|queue| self.cluster.set_backlog(*queue, false));
+        self.raised_at.get_mut().keys().for_each(|queue| self.cluster.clear_backlog(*queue));
     }
 }
 

@@ -506,7 +506,7 @@ async fn handed_over_target_waits_for_a_silent_member_only_if_its_previous_owner
     // This node is behind, and sends heartbeats but no reports.
     let silent = nodes.start_cluster(1, &[2]);
     silent.on_request(&request_kind("x"), |_| std::future::pending::<Result<Bytes, String>>());
-    silent.set_backlog(QueueId::new("x", "e"), true);
+    silent.publish_backlog(QueueId::new("x", "e"));
     silent.participate();
     for node in [&b, &c] {
         node.wait_until_peer_is_behind("n1", true).await;

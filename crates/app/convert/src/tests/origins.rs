@@ -37,7 +37,7 @@ fn error_locations(files: &[(&str, &str)]) -> Vec<String> {
     let path = directory.path().join(files[0].0);
     let source = Source::read(&path).unwrap().converted(Arc::new(Converter(path))).unwrap();
     let findings = runtime::validate(&source, catalog::test_families(), Stability::GenerallyAvailable, "");
-    assert!(!findings.render(false).contains(" | "), "generated text is quoted");
+    assert!(!findings.render_plain().contains(" | "), "generated text is quoted");
 
     let location = |error: &syntax::Diagnostic| {
         format!("{}:{}", Path::new(&*error.file).file_name().unwrap().display(), error.start().line)

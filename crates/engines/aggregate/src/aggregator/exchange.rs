@@ -66,7 +66,7 @@ fn encode_announcement(rule: u64, mark: u64, out: &mut Writer) {
     out.fixed(rule);
     out.count(0);
     out.varint(mark);
-    out.flag(false);
+    out.flag(crate::outbox::END_OF_FRAMES);
 }
 
 impl Aggregator {

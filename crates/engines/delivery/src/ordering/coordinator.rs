@@ -7,7 +7,7 @@ use hashbrown::HashMap;
 use tokio::time::Instant;
 
 use super::{Activity, BacklogReport, Round};
-use crate::queue::{Release, keep_oldest};
+use crate::queue::{EARLIEST_TIME, Release, keep_oldest};
 
 /// The longest wait for an unresponsive member that is not behind. By then it has either sent the data of its
 /// last seconds, or been declared lost.
@@ -39,7 +39,7 @@ impl PeerState {
             // The list may lack the sources of the node's last second. In an outage, waiting costs nothing.
             Self::Missing(_, Some(sources)) if !is_outage => {
                 // The list has no times, so the data may be older than any other.
-                Some(sources.iter().map(|source| (*source, i64::MIN)).collect())
+                Some(sources.iter().map(|source| (*source, EARLIEST_TIME)).collect())
             }
             Self::Unresponsive | Self::UnresponsiveWithoutBacklog | Self::Missing(..) => None,
         }
@@ -171,10 +171,12 @@ impl Coordinator {
             }
 
             if !state.is_unavailable() {
+                // This wait has no timeout: fresh samples would make the receiver reject the node's backlog.
                 available.add(name, backlog);
             } else if is_outage || !self.has_timed_out(name, state) {
                 unavailable.add(name, backlog);
             } else if wait.previous.awaited.contains(name) {
+                // The node stays timed out in later rounds, but is reported only in the first.
                 decision.abandoned.insert(name.clone());
                 decision.expired_sources = round.sources.len();
             }

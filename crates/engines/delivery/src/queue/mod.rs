@@ -41,7 +41,7 @@ use holds::{HeldTotals, Holds};
 use item::{Item, ItemId};
 pub(crate) use item::{Position, Resolution, Slice, Storage};
 use lanes::Lanes;
-pub(crate) use release::{Coordination, keep_oldest};
+pub(crate) use release::{Coordination, EARLIEST_TIME, keep_oldest};
 use schedule::Schedule;
 pub(crate) use sending::Step;
 pub use states::Release;

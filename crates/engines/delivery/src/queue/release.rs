@@ -17,6 +17,10 @@ use crate::payload::Payload;
 /// Bounds the acquired sources that never produce data for this queue, as when relabeling drops it all.
 const MAX_ACQUIRED: usize = 50_000;
 
+/// The lower bound for data whose time is unknown. Such data may be older than any other, so the bound takes
+/// part in comparisons like a real time, and newer payloads stay held.
+pub(crate) const EARLIEST_TIME: i64 = i64::MIN;
+
 /// The part that a queue plays in the ordering between nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Coordination {
@@ -220,7 +224,7 @@ impl<P: Payload> Queue<P> {
 
     /// Any time is possible until the log is indexed.
     fn unread_times(&self, source: u64) -> impl Iterator<Item = i64> {
-        let unknown = (self.backlog == DiskBacklog::Unindexed).then_some(i64::MIN);
+        let unknown = (self.backlog == DiskBacklog::Unindexed).then_some(EARLIEST_TIME);
         self.index.time_bounds(source).chain(unknown)
     }
 

@@ -193,9 +193,9 @@ async fn imported_file_is_watched_and_bad_content_is_ignored() {
     assert!(message.contains("lib.alloy:14:2: cannot find the definition"), "{message}");
     let error = harness.load(&config).await.unwrap_err();
     assert!(
-        error.is_applied() && error.render(false).contains("14 |     fake.nodes"),
+        error.is_applied() && error.render_plain().contains("14 |     fake.nodes"),
         "{}",
-        error.render(false)
+        error.render_plain()
     );
     assert!(harness.director.events().is_empty(), "{:?}", harness.director.events());
 
@@ -224,7 +224,7 @@ async fn imported_file_is_watched_and_bad_content_is_ignored() {
 #[tokio::test]
 async fn import_errors_name_the_cause_and_fail_the_start() {
     let harness = Harness::new();
-    let load = async |config: &str| harness.load(config).await.unwrap_err().render(false);
+    let load = async |config: &str| harness.load(config).await.unwrap_err().render_plain();
     let missing = load("import.file \"lib\" { filename = \"/nowhere/lib.alloy\" }").await;
     assert!(missing.contains("/nowhere/lib.alloy: No such file"), "{missing}");
     let text = "import.string \"lib\" { content = `declare \"one\" { }` }\n";

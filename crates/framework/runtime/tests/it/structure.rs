@@ -188,7 +188,7 @@ async fn rendered_error_includes_the_location() {
     let error = harness.load("fake.nod \"a\" { }\n").await.unwrap_err();
     assert!(
         error
-            .render(false)
+            .render_plain()
             .contains("test.alloy:1:1: cannot find the definition of component name \"fake.nod\"")
     );
     assert!(!error.is_applied());

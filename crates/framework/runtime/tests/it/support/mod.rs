@@ -48,7 +48,7 @@ impl Harness {
     /// Creates a harness and loads `config`.
     pub async fn running(config: &str) -> Self {
         let harness = Self::new();
-        harness.load(config).await.unwrap_or_else(|error| panic!("{}", error.render(false)));
+        harness.load(config).await.unwrap_or_else(|error| panic!("{}", error.render_plain()));
         harness
     }
 
