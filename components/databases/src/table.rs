@@ -49,9 +49,9 @@ impl<'a> Row<'a> {
         number(self.get(name))
     }
 
-    /// Returns the space-separated columns with their values.
-    pub fn fields(self, names: &'a str) -> Vec<(&'a str, &'a str)> {
-        names.split(' ').map(|name| (name, self.get(name))).collect()
+    /// Returns the named columns with their values.
+    pub fn fields(self, names: &[&'a str]) -> Vec<(&'a str, &'a str)> {
+        names.iter().map(|&name| (name, self.get(name))).collect()
     }
 
     /// Copies the row into a result of its own.

@@ -33,9 +33,9 @@ struct Token<'a> {
 }
 
 impl Token<'_> {
-    /// Returns whether the token is one of the space-separated keywords.
-    fn is_any(self, keywords: &str) -> bool {
-        self.kind == Kind::Word && keywords.split(' ').any(|word| word.eq_ignore_ascii_case(self.text))
+    /// Returns whether the token is one of the keywords.
+    fn is_any(self, keywords: &[&str]) -> bool {
+        self.kind == Kind::Word && keywords.iter().any(|word| word.eq_ignore_ascii_case(self.text))
     }
 
     fn is_literal(self) -> bool {
@@ -172,9 +172,9 @@ pub fn clean_postgres(sql: &str, literals: Literals) -> String {
             continue;
         }
         let is_position = in_positions && token.kind == Kind::Number && token.text.len() <= 2;
-        let is_separator = token.text == "," || token.is_any("ASC DESC");
-        in_positions = follows_clause && token.is_any("BY") || is_position || in_positions && is_separator;
-        follows_clause = token.is_any("GROUP ORDER");
+        let is_separator = token.text == "," || token.is_any(&["ASC", "DESC"]);
+        in_positions = follows_clause && token.is_any(&["BY"]) || is_position || in_positions && is_separator;
+        follows_clause = token.is_any(&["GROUP", "ORDER"]);
 
         let is_redacted = literals == Literals::Redact && token.is_literal() && !is_position;
         cleaned.push_str(if is_redacted { "?" } else { token.text });
@@ -219,7 +219,7 @@ struct Level {
 /// Returns whether the name at `index` defines a common table expression: `name [(columns)] AS (`.
 fn defines_common_table(tokens: &[Token<'_>], index: usize) -> bool {
     let previous = tokens[..index].last();
-    if !previous.is_some_and(|token| token.text == "," || token.is_any("WITH RECURSIVE")) {
+    if !previous.is_some_and(|token| token.text == "," || token.is_any(&["WITH", "RECURSIVE"])) {
         return false;
     }
     let mut rest = &tokens[index + 1..];
@@ -228,30 +228,56 @@ fn defines_common_table(tokens: &[Token<'_>], index: usize) -> bool {
         rest = rest.get(columns + 2..).unwrap_or_default();
     }
     let [keyword, body, ..] = rest else { return false };
-    keyword.is_any("AS") && (body.text == "(" || body.is_any("MATERIALIZED NOT"))
+    keyword.is_any(&["AS"]) && (body.text == "(" || body.is_any(&["MATERIALIZED", "NOT"]))
 }
 
 /// Returns the tables of a statement as written, in order and without duplicates.
 pub fn tables(sql: &str, dialect: Dialect) -> Vec<String> {
-    const MODIFIERS: &str = "IF NOT EXISTS ONLY LATERAL IGNORE LOW_PRIORITY HIGH_PRIORITY DELAYED INTO TABLE";
-    const NOT_TABLES: &str = "SELECT WITH VALUES SET DUAL OUTFILE DUMPFILE STDIN STDOUT ON OF";
-    const CLAUSES: &str = "SELECT WHERE GROUP ORDER HAVING LIMIT SET WINDOW RETURNING VALUES FOR UPDATE";
+    const MODIFIERS: &[&str] = &[
+        "IF",
+        "NOT",
+        "EXISTS",
+        "ONLY",
+        "LATERAL",
+        "IGNORE",
+        "LOW_PRIORITY",
+        "HIGH_PRIORITY",
+        "DELAYED",
+        "INTO",
+        "TABLE",
+    ];
+    const NOT_TABLES: &[&str] =
+        &["SELECT", "WITH", "VALUES", "SET", "DUAL", "OUTFILE", "DUMPFILE", "STDIN", "STDOUT", "ON", "OF"];
+    const CLAUSES: &[&str] = &[
+        "SELECT",
+        "WHERE",
+        "GROUP",
+        "ORDER",
+        "HAVING",
+        "LIMIT",
+        "SET",
+        "WINDOW",
+        "RETURNING",
+        "VALUES",
+        "FOR",
+        "UPDATE",
+    ];
     let tokens = code(sql, dialect);
     let text = |index: usize| tokens.get(index).map_or("", |token| token.text);
-    let starts_with = |keywords: &str| tokens.first().is_some_and(|token| token.is_any(keywords));
+    let starts_with = |keywords: &[&str]| tokens.first().is_some_and(|token| token.is_any(keywords));
     // The keywords of these statements are names of privileges.
-    if starts_with("GRANT REVOKE") {
+    if starts_with(&["GRANT", "REVOKE"]) {
         return Vec::new();
     }
     let is_index_statement =
-        starts_with("CREATE DROP") && tokens.iter().take(3).any(|token| token.is_any("INDEX"));
+        starts_with(&["CREATE", "DROP"]) && tokens.iter().take(3).any(|token| token.is_any(&["INDEX"]));
     // `known` has the tables in `found` and the common table expressions.
     let (mut found, mut known) = (Vec::new(), HashSet::<String>::new());
     let (mut level, mut outer) = (Level::default(), Vec::new());
     // `Some(true)` if the next name is a table unless it is a function call.
     let mut expected: Option<bool> = None;
     for (index, token) in tokens.iter().copied().enumerate() {
-        let follows = |keywords: &str| index > 0 && tokens[index - 1].is_any(keywords);
+        let follows = |keywords: &[&str]| index > 0 && tokens[index - 1].is_any(keywords);
         if token.is_name() && defines_common_table(&tokens, index) {
             known.insert(token.text.to_owned());
         }
@@ -275,29 +301,34 @@ pub fn tables(sql: &str, dialect: Dialect) -> Vec<String> {
             level = Level { is_query: false, in_table_list: expected.is_some() };
         } else if token.text == ")" {
             level = outer.pop().unwrap_or_default();
-        } else if token.is_any("FROM") && level.is_query && !follows("DISTINCT")
-            || token.is_any("JOIN STRAIGHT_JOIN") && !follows("SELECT FOR")
-            || token.is_any("USING")
-                && starts_with("DELETE MERGE")
+        } else if token.is_any(&["FROM"]) && level.is_query && !follows(&["DISTINCT"])
+            || token.is_any(&["JOIN", "STRAIGHT_JOIN"]) && !follows(&["SELECT", "FOR"])
+            || token.is_any(&["USING"])
+                && starts_with(&["DELETE", "MERGE"])
                 && outer.is_empty()
                 && text(index + 1) != "("
             || token.text == "," && level.in_table_list
         {
             level.in_table_list = true;
             expected = Some(true);
-        } else if token.is_any("UPDATE") && !follows("FOR KEY DO ON") {
+        } else if token.is_any(&["UPDATE"]) && !follows(&["FOR", "KEY", "DO", "ON"]) {
             level = Level { is_query: true, in_table_list: true };
             expected = Some(false);
-        } else if token.is_any("INTO TABLE TRUNCATE REFERENCES")
-            || token.is_any("INSERT REPLACE") && index == 0
-            || token.is_any("TABLES") && follows("LOCK DROP")
-            || token.is_any("ON") && is_index_statement
-            || token.is_any("VIEW") && follows("CREATE REPLACE ALTER DROP MATERIALIZED DEFINER INVOKER")
+        } else if token.is_any(&["INTO", "TABLE", "TRUNCATE", "REFERENCES"])
+            || token.is_any(&["INSERT", "REPLACE"]) && index == 0
+            || token.is_any(&["TABLES"]) && follows(&["LOCK", "DROP"])
+            || token.is_any(&["ON"]) && is_index_statement
+            || token.is_any(&["VIEW"])
+                && follows(&["CREATE", "REPLACE", "ALTER", "DROP", "MATERIALIZED", "DEFINER", "INVOKER"])
         {
-            level.in_table_list = token.is_any("TRUNCATE") || follows("ANALYZE CHECK DROP LOCK OPTIMIZE");
+            level.in_table_list =
+                token.is_any(&["TRUNCATE"]) || follows(&["ANALYZE", "CHECK", "DROP", "LOCK", "OPTIMIZE"]);
             expected = Some(false);
-        } else if token.is_any(CLAUSES) || token.is_any("DELETE") {
-            level = Level { is_query: level.is_query || token.is_any("SELECT DELETE"), in_table_list: false };
+        } else if token.is_any(CLAUSES) || token.is_any(&["DELETE"]) {
+            level = Level {
+                is_query: level.is_query || token.is_any(&["SELECT", "DELETE"]),
+                in_table_list: false,
+            };
         }
     }
     found
@@ -331,26 +362,84 @@ pub fn explainable<'a>(
     dialect: Dialect,
     functions: &[String],
 ) -> Result<&'a str, &'static str> {
-    const RESERVED: &str = "INSERT UPDATE DELETE REPLACE MERGE UPSERT CREATE ALTER DROP RENAME TRUNCATE BEGIN \
-        COMMIT ROLLBACK SAVEPOINT TRANSACTION CALL DO USE DATABASE SCHEMA REINDEX ANALYZE OPTIMIZE GRANT REVOKE \
-        LOAD DELAYED IGNORE LOW_PRIORITY HIGH_PRIORITY QUICK SHOW KILL COPY VACUUM CLUSTER LISTEN NOTIFY DISCARD \
-        PREPARE EXECUTE DEALLOCATE RESET SET UNLISTEN DECLARE CLOSE EXPLAIN INTO";
+    const RESERVED: &[&str] = &[
+        "INSERT",
+        "UPDATE",
+        "DELETE",
+        "REPLACE",
+        "MERGE",
+        "UPSERT",
+        "CREATE",
+        "ALTER",
+        "DROP",
+        "RENAME",
+        "TRUNCATE",
+        "BEGIN",
+        "COMMIT",
+        "ROLLBACK",
+        "SAVEPOINT",
+        "TRANSACTION",
+        "CALL",
+        "DO",
+        "USE",
+        "DATABASE",
+        "SCHEMA",
+        "REINDEX",
+        "ANALYZE",
+        "OPTIMIZE",
+        "GRANT",
+        "REVOKE",
+        "LOAD",
+        "DELAYED",
+        "IGNORE",
+        "LOW_PRIORITY",
+        "HIGH_PRIORITY",
+        "QUICK",
+        "SHOW",
+        "KILL",
+        "COPY",
+        "VACUUM",
+        "CLUSTER",
+        "LISTEN",
+        "NOTIFY",
+        "DISCARD",
+        "PREPARE",
+        "EXECUTE",
+        "DEALLOCATE",
+        "RESET",
+        "SET",
+        "UNLISTEN",
+        "DECLARE",
+        "CLOSE",
+        "EXPLAIN",
+        "INTO",
+    ];
     // MySQL can evaluate these while it optimizes a query.
-    const SIDE_EFFECTS: &str = "SLEEP BENCHMARK GET_LOCK RELEASE_LOCK RELEASE_ALL_LOCKS LOAD_FILE \
-        MASTER_POS_WAIT SOURCE_POS_WAIT WAIT_FOR_EXECUTED_GTID_SET";
+    const SIDE_EFFECTS: &[&str] = &[
+        "SLEEP",
+        "BENCHMARK",
+        "GET_LOCK",
+        "RELEASE_LOCK",
+        "RELEASE_ALL_LOCKS",
+        "LOAD_FILE",
+        "MASTER_POS_WAIT",
+        "SOURCE_POS_WAIT",
+        "WAIT_FOR_EXECUTED_GTID_SET",
+    ];
     if sql.ends_with("...") {
         return Err("query is truncated");
     }
     let sql = sql.trim_end_matches(|character: char| character == ';' || character.is_ascii_whitespace());
     let tokens = code(sql, dialect);
     for (index, token) in tokens.iter().enumerate() {
-        let is_lock_clause = token.is_any("UPDATE") && index > 0 && tokens[index - 1].is_any("FOR KEY");
+        let is_lock_clause =
+            token.is_any(&["UPDATE"]) && index > 0 && tokens[index - 1].is_any(&["FOR", "KEY"]);
         if token.is_any(RESERVED) && !is_lock_clause {
             return Err("query contains reserved word");
         }
         if token.is_name() && tokens.get(index + 1).is_some_and(|next| next.text == "(") {
             let name = token.text.trim_matches('`');
-            let mut denied = SIDE_EFFECTS.split(' ').chain(functions.iter().map(String::as_str));
+            let mut denied = SIDE_EFFECTS.iter().copied().chain(functions.iter().map(String::as_str));
             if denied.any(|function| function.eq_ignore_ascii_case(name)) {
                 return Err("query calls a function that may have side effects");
             }
@@ -361,7 +450,7 @@ pub fn explainable<'a>(
     let may_hide_code = [";", "\0", "/*!", "/*M!"].iter().any(|marker| sql.contains(*marker));
     if may_hide_code
         || tokens.iter().any(|token| token.kind == Kind::Unterminated)
-        || !first.is_some_and(|token| token.is_any("SELECT WITH TABLE VALUES"))
+        || !first.is_some_and(|token| token.is_any(&["SELECT", "WITH", "TABLE", "VALUES"]))
     {
         return Err("query is not a single SELECT statement");
     }

@@ -240,7 +240,11 @@ impl TaskResources {
 impl Ec2Instance {
     fn from_instance(instance: Node<'_>) -> Self {
         let mut labels = TargetBuilder::new("__meta_ecs_");
-        let table = "type=instanceType private_ip=privateIpAddress public_ip=ipAddress";
+        let table = &[
+            fields::Field::Named("type", "instanceType"),
+            fields::Field::Named("private_ip", "privateIpAddress"),
+            fields::Field::Named("public_ip", "ipAddress"),
+        ];
         fields::set_labels(&mut labels, ("ec2_instance_", ""), table, instance);
         for tag in fields::items(instance, "tagSet") {
             let name = model::labels::sanitized(xml::text_at(tag, "key"));

@@ -6,39 +6,94 @@ use component::{ClassifiedError, Target};
 use net::xml::{self, Node};
 
 use super::ServiceClient;
-use super::fields::{items, set_labels, set_tag_labels};
+use super::fields::Field::{Derived, Named};
+use super::fields::{Field, items, set_labels, set_tag_labels};
 use crate::polled::PollResult;
 use crate::target_builder::TargetBuilder;
 
 const VERSION: &str = "2015-02-02";
-const SERVERLESS_FIELDS: &str = "\
-    ARN name=ServerlessCacheName Status Engine FullEngineVersion MajorEngineVersion Description CreateTime \
-    KmsKeyId UserGroupId DailySnapshotTime SnapshotRetentionLimit Endpoint/Address Endpoint/Port \
-    endpoint_reader_address=ReaderEndpoint/Address endpoint_reader_port=ReaderEndpoint/Port \
-    cache_usage_limit_data_storagemaximum=CacheUsageLimits/DataStorage/Maximum \
-    cache_usage_limit_data_storageminimum=CacheUsageLimits/DataStorage/Minimum \
-    cache_usage_limit_data_storageunit=CacheUsageLimits/DataStorage/Unit \
-    cache_usage_limit_ecpu_per_secondmaximum=CacheUsageLimits/ECPUPerSecond/Maximum \
-    cache_usage_limit_ecpu_per_secondminimum=CacheUsageLimits/ECPUPerSecond/Minimum";
-const CLUSTER_FIELDS: &str = "\
-    ARN CacheClusterId CacheClusterStatus AtRestEncryptionEnabled AuthTokenEnabled \
-    auth_token_last_modified=AuthTokenLastModifiedDate AutoMinorVersionUpgrade CacheClusterCreateTime \
-    CacheNodeType cache_parameter_group=CacheParameterGroup/CacheParameterGroupName CacheSubnetGroupName \
-    ClientDownloadLandingPage ConfigurationEndpoint/Address ConfigurationEndpoint/Port Engine \
-    EngineVersion IpDiscovery NetworkType notification_topic_arn=NotificationConfiguration/TopicArn \
-    notification_topic_status=NotificationConfiguration/TopicStatus NumCacheNodes \
-    PreferredAvailabilityZone PreferredMaintenanceWindow PreferredOutpostArn ReplicationGroupId \
-    ReplicationGroupLogDeliveryEnabled SnapshotRetentionLimit SnapshotWindow TransitEncryptionEnabled \
-    TransitEncryptionMode PendingModifiedValues/AuthTokenStatus PendingModifiedValues/CacheNodeType \
-    PendingModifiedValues/EngineVersion PendingModifiedValues/NumCacheNodes \
-    PendingModifiedValues/TransitEncryptionEnabled PendingModifiedValues/TransitEncryptionMode";
-const NODE_FIELDS: &str = "\
-    id=CacheNodeId status=CacheNodeStatus create_time=CacheNodeCreateTime \
-    availability_zone=CustomerAvailabilityZone CustomerOutpostArn SourceCacheNodeId ParameterGroupStatus \
-    Endpoint/Address Endpoint/Port";
-const LOG_DELIVERY_FIELDS: &str = "DestinationType LogFormat LogType Status Message \
-    log_group=DestinationDetails/CloudWatchLogsDetails/LogGroup \
-    delivery_stream=DestinationDetails/KinesisFirehoseDetails/DeliveryStream";
+const SERVERLESS_FIELDS: &[Field] = &[
+    Derived("ARN"),
+    Named("name", "ServerlessCacheName"),
+    Derived("Status"),
+    Derived("Engine"),
+    Derived("FullEngineVersion"),
+    Derived("MajorEngineVersion"),
+    Derived("Description"),
+    Derived("CreateTime"),
+    Derived("KmsKeyId"),
+    Derived("UserGroupId"),
+    Derived("DailySnapshotTime"),
+    Derived("SnapshotRetentionLimit"),
+    Derived("Endpoint/Address"),
+    Derived("Endpoint/Port"),
+    Named("endpoint_reader_address", "ReaderEndpoint/Address"),
+    Named("endpoint_reader_port", "ReaderEndpoint/Port"),
+    Named("cache_usage_limit_data_storagemaximum", "CacheUsageLimits/DataStorage/Maximum"),
+    Named("cache_usage_limit_data_storageminimum", "CacheUsageLimits/DataStorage/Minimum"),
+    Named("cache_usage_limit_data_storageunit", "CacheUsageLimits/DataStorage/Unit"),
+    Named("cache_usage_limit_ecpu_per_secondmaximum", "CacheUsageLimits/ECPUPerSecond/Maximum"),
+    Named("cache_usage_limit_ecpu_per_secondminimum", "CacheUsageLimits/ECPUPerSecond/Minimum"),
+];
+const CLUSTER_FIELDS: &[Field] = &[
+    Derived("ARN"),
+    Derived("CacheClusterId"),
+    Derived("CacheClusterStatus"),
+    Derived("AtRestEncryptionEnabled"),
+    Derived("AuthTokenEnabled"),
+    Named("auth_token_last_modified", "AuthTokenLastModifiedDate"),
+    Derived("AutoMinorVersionUpgrade"),
+    Derived("CacheClusterCreateTime"),
+    Derived("CacheNodeType"),
+    Named("cache_parameter_group", "CacheParameterGroup/CacheParameterGroupName"),
+    Derived("CacheSubnetGroupName"),
+    Derived("ClientDownloadLandingPage"),
+    Derived("ConfigurationEndpoint/Address"),
+    Derived("ConfigurationEndpoint/Port"),
+    Derived("Engine"),
+    Derived("EngineVersion"),
+    Derived("IpDiscovery"),
+    Derived("NetworkType"),
+    Named("notification_topic_arn", "NotificationConfiguration/TopicArn"),
+    Named("notification_topic_status", "NotificationConfiguration/TopicStatus"),
+    Derived("NumCacheNodes"),
+    Derived("PreferredAvailabilityZone"),
+    Derived("PreferredMaintenanceWindow"),
+    Derived("PreferredOutpostArn"),
+    Derived("ReplicationGroupId"),
+    Derived("ReplicationGroupLogDeliveryEnabled"),
+    Derived("SnapshotRetentionLimit"),
+    Derived("SnapshotWindow"),
+    Derived("TransitEncryptionEnabled"),
+    Derived("TransitEncryptionMode"),
+    Derived("PendingModifiedValues/AuthTokenStatus"),
+    Derived("PendingModifiedValues/CacheNodeType"),
+    Derived("PendingModifiedValues/EngineVersion"),
+    Derived("PendingModifiedValues/NumCacheNodes"),
+    Derived("PendingModifiedValues/TransitEncryptionEnabled"),
+    Derived("PendingModifiedValues/TransitEncryptionMode"),
+];
+const NODE_FIELDS: &[Field] = &[
+    Named("id", "CacheNodeId"),
+    Named("status", "CacheNodeStatus"),
+    Named("create_time", "CacheNodeCreateTime"),
+    Named("availability_zone", "CustomerAvailabilityZone"),
+    Derived("CustomerOutpostArn"),
+    Derived("SourceCacheNodeId"),
+    Derived("ParameterGroupStatus"),
+    Derived("Endpoint/Address"),
+    Derived("Endpoint/Port"),
+];
+const SECURITY_GROUP_FIELDS: &[Field] = &[Named("id", "SecurityGroupId"), Derived("Status")];
+const LOG_DELIVERY_FIELDS: &[Field] = &[
+    Derived("DestinationType"),
+    Derived("LogFormat"),
+    Derived("LogType"),
+    Derived("Status"),
+    Derived("Message"),
+    Named("log_group", "DestinationDetails/CloudWatchLogsDetails/LogGroup"),
+    Named("delivery_stream", "DestinationDetails/KinesisFirehoseDetails/DeliveryStream"),
+];
 
 pub async fn find(service: &mut ServiceClient, cluster_arns: &[String]) -> PollResult {
     let mut targets = Vec::new();
@@ -104,7 +159,7 @@ fn node_targets(mut builder: TargetBuilder, cluster: Node<'_>) -> Vec<Target> {
     set_labels(&mut builder, ("cache_cluster_", ""), CLUSTER_FIELDS, cluster);
     for (prefix, table, list) in [
         ("cache_cluster_log_delivery_configuration_", LOG_DELIVERY_FIELDS, "LogDeliveryConfigurations"),
-        ("cache_cluster_security_group_membership_", "id=SecurityGroupId Status", "SecurityGroups"),
+        ("cache_cluster_security_group_membership_", SECURITY_GROUP_FIELDS, "SecurityGroups"),
     ] {
         for (index, item) in items(cluster, list).enumerate() {
             set_labels(&mut builder, (prefix, &format!("_{index}")), table, item);

@@ -4,14 +4,26 @@ use net::xml::{self, Node};
 
 use crate::target_builder::TargetBuilder;
 
-/// Sets a label for each space-separated entry in `table`. The entry `Endpoint/HostedZoneId` produces the
-/// label `endpoint_hosted_zone_id`, and `arn=DBClusterArn` names the label explicitly. `prefix` and `suffix`
-/// are the prefix and suffix of each label name.
-pub fn set_labels(builder: &mut TargetBuilder, (prefix, suffix): (&str, &str), table: &str, node: Node<'_>) {
-    for entry in table.split(' ') {
-        let (name, path) = match entry.split_once('=') {
-            Some((name, path)) => (name.to_owned(), path),
-            None => (snake_case(entry), entry),
+/// A label, and the path of the XML element that has its value.
+#[derive(Clone, Copy)]
+pub enum Field {
+    /// A path from which the label name is derived: `Endpoint/HostedZoneId` gives `endpoint_hosted_zone_id`.
+    Derived(&'static str),
+    /// A label name and a path.
+    Named(&'static str, &'static str),
+}
+
+/// Sets a label for each field in `table`. `prefix` and `suffix` surround each label name.
+pub fn set_labels(
+    builder: &mut TargetBuilder,
+    (prefix, suffix): (&str, &str),
+    table: &[Field],
+    node: Node<'_>,
+) {
+    for field in table {
+        let (name, path) = match *field {
+            Field::Named(name, path) => (name.to_owned(), path),
+            Field::Derived(path) => (snake_case(path), path),
         };
         let value = xml::text_at(node, path);
         // Prometheus formats timestamps without fractional seconds.

@@ -5,46 +5,162 @@ use net::xml::{self, Node};
 
 use super::ServiceClient;
 use super::ec2::Filter;
-use super::fields::{items, set_labels, set_tag_labels};
+use super::fields::Field::{Derived, Named};
+use super::fields::{Field, items, set_labels, set_tag_labels};
 use crate::polled::PollResult;
 use crate::target_builder::TargetBuilder;
 
 const VERSION: &str = "2014-10-31";
-const CLUSTER_FIELDS: &str = "\
-    arn=DBClusterArn identifier=DBClusterIdentifier ActivityStreamKinesisStreamName ActivityStreamKmsKeyId \
-    ActivityStreamMode ActivityStreamStatus AllocatedStorage AutoMinorVersionUpgrade AutomaticRestartTime \
-    AwsBackupRecoveryPointArn BacktrackConsumedChangeRecords BacktrackWindow BackupRetentionPeriod \
-    Capacity CharacterSetName CloneGroupId ClusterCreateTime ClusterScalabilityType CopyTagsToSnapshot \
-    CrossAccountClone instance_class=DBClusterInstanceClass parameter_group=DBClusterParameterGroup \
-    subnet_group=DBSubnetGroup DBSystemId DatabaseInsightsMode DatabaseName \
-    resource_id=DbClusterResourceId DeletionProtection EarliestBacktrackTime EarliestRestorableTime \
-    Endpoint Engine EngineLifecycleSupport EngineMode EngineVersion GlobalClusterIdentifier \
-    GlobalWriteForwardingRequested GlobalWriteForwardingStatus HostedZoneId HttpEndpointEnabled \
-    IAMDatabaseAuthenticationEnabled IOOptimizedNextAllowedModificationTime Iops KmsKeyId \
-    LatestRestorableTime LocalWriteForwardingStatus MasterUsername MonitoringInterval MonitoringRoleArn \
-    MultiAZ NetworkType PercentProgress PerformanceInsightsEnabled PerformanceInsightsKMSKeyId \
-    PerformanceInsightsRetentionPeriod Port PreferredBackupWindow PreferredMaintenanceWindow \
-    PubliclyAccessible ReaderEndpoint ReplicationSourceIdentifier ServerlessV2PlatformVersion Status \
-    StorageEncrypted StorageEncryptionType StorageThroughput StorageType UpgradeRolloutOrder";
-const INSTANCE_FIELDS: &str = "\
-    arn=DBInstanceArn identifier=DBInstanceIdentifier ActivityStreamEngineNativeAuditFieldsIncluded \
-    ActivityStreamKinesisStreamName ActivityStreamKmsKeyId ActivityStreamMode ActivityStreamPolicyStatus \
-    ActivityStreamStatus AllocatedStorage AutoMinorVersionUpgrade AutomaticRestartTime AutomationMode \
-    AvailabilityZone AwsBackupRecoveryPointArn BackupRetentionPeriod BackupTarget CACertificateIdentifier \
-    CharacterSetName CopyTagsToSnapshot CustomIamInstanceProfile CustomerOwnedIpEnabled \
-    DBClusterIdentifier class=DBInstanceClass status=DBInstanceStatus DBName port=DbInstancePort \
-    resource_id=DbiResourceId DedicatedLogVolume DeletionProtection Endpoint/Address Endpoint/HostedZoneId \
-    Endpoint/Port Engine EngineLifecycleSupport EngineVersion EnhancedMonitoringResourceArn \
-    IAMDatabaseAuthenticationEnabled InstanceCreateTime Iops IsStorageConfigUpgradeAvailable KmsKeyId \
-    LatestRestorableTime LicenseModel ListenerEndpoint/Address ListenerEndpoint/HostedZoneId \
-    ListenerEndpoint/Port MasterUsername MaxAllocatedStorage MonitoringInterval MonitoringRoleArn MultiAZ \
-    MultiTenant NcharCharacterSetName NetworkType PercentProgress PerformanceInsightsEnabled \
-    PerformanceInsightsKMSKeyId PerformanceInsightsRetentionPeriod PreferredBackupWindow \
-    PreferredMaintenanceWindow PromotionTier PubliclyAccessible ReadReplicaSourceDBClusterIdentifier \
-    ReadReplicaSourceDBInstanceIdentifier ReplicaMode ResumeFullAutomationModeTime \
-    SecondaryAvailabilityZone StorageEncrypted StorageEncryptionType StorageThroughput StorageType \
-    StorageVolumeStatus TdeCredentialArn Timezone UpgradeRolloutOrder \
-    subnet_group=DBSubnetGroup/DBSubnetGroupName DBSystemId DatabaseInsightsMode";
+const CLUSTER_FIELDS: &[Field] = &[
+    Named("arn", "DBClusterArn"),
+    Named("identifier", "DBClusterIdentifier"),
+    Derived("ActivityStreamKinesisStreamName"),
+    Derived("ActivityStreamKmsKeyId"),
+    Derived("ActivityStreamMode"),
+    Derived("ActivityStreamStatus"),
+    Derived("AllocatedStorage"),
+    Derived("AutoMinorVersionUpgrade"),
+    Derived("AutomaticRestartTime"),
+    Derived("AwsBackupRecoveryPointArn"),
+    Derived("BacktrackConsumedChangeRecords"),
+    Derived("BacktrackWindow"),
+    Derived("BackupRetentionPeriod"),
+    Derived("Capacity"),
+    Derived("CharacterSetName"),
+    Derived("CloneGroupId"),
+    Derived("ClusterCreateTime"),
+    Derived("ClusterScalabilityType"),
+    Derived("CopyTagsToSnapshot"),
+    Derived("CrossAccountClone"),
+    Named("instance_class", "DBClusterInstanceClass"),
+    Named("parameter_group", "DBClusterParameterGroup"),
+    Named("subnet_group", "DBSubnetGroup"),
+    Derived("DBSystemId"),
+    Derived("DatabaseInsightsMode"),
+    Derived("DatabaseName"),
+    Named("resource_id", "DbClusterResourceId"),
+    Derived("DeletionProtection"),
+    Derived("EarliestBacktrackTime"),
+    Derived("EarliestRestorableTime"),
+    Derived("Endpoint"),
+    Derived("Engine"),
+    Derived("EngineLifecycleSupport"),
+    Derived("EngineMode"),
+    Derived("EngineVersion"),
+    Derived("GlobalClusterIdentifier"),
+    Derived("GlobalWriteForwardingRequested"),
+    Derived("GlobalWriteForwardingStatus"),
+    Derived("HostedZoneId"),
+    Derived("HttpEndpointEnabled"),
+    Derived("IAMDatabaseAuthenticationEnabled"),
+    Derived("IOOptimizedNextAllowedModificationTime"),
+    Derived("Iops"),
+    Derived("KmsKeyId"),
+    Derived("LatestRestorableTime"),
+    Derived("LocalWriteForwardingStatus"),
+    Derived("MasterUsername"),
+    Derived("MonitoringInterval"),
+    Derived("MonitoringRoleArn"),
+    Derived("MultiAZ"),
+    Derived("NetworkType"),
+    Derived("PercentProgress"),
+    Derived("PerformanceInsightsEnabled"),
+    Derived("PerformanceInsightsKMSKeyId"),
+    Derived("PerformanceInsightsRetentionPeriod"),
+    Derived("Port"),
+    Derived("PreferredBackupWindow"),
+    Derived("PreferredMaintenanceWindow"),
+    Derived("PubliclyAccessible"),
+    Derived("ReaderEndpoint"),
+    Derived("ReplicationSourceIdentifier"),
+    Derived("ServerlessV2PlatformVersion"),
+    Derived("Status"),
+    Derived("StorageEncrypted"),
+    Derived("StorageEncryptionType"),
+    Derived("StorageThroughput"),
+    Derived("StorageType"),
+    Derived("UpgradeRolloutOrder"),
+];
+const INSTANCE_FIELDS: &[Field] = &[
+    Named("arn", "DBInstanceArn"),
+    Named("identifier", "DBInstanceIdentifier"),
+    Derived("ActivityStreamEngineNativeAuditFieldsIncluded"),
+    Derived("ActivityStreamKinesisStreamName"),
+    Derived("ActivityStreamKmsKeyId"),
+    Derived("ActivityStreamMode"),
+    Derived("ActivityStreamPolicyStatus"),
+    Derived("ActivityStreamStatus"),
+    Derived("AllocatedStorage"),
+    Derived("AutoMinorVersionUpgrade"),
+    Derived("AutomaticRestartTime"),
+    Derived("AutomationMode"),
+    Derived("AvailabilityZone"),
+    Derived("AwsBackupRecoveryPointArn"),
+    Derived("BackupRetentionPeriod"),
+    Derived("BackupTarget"),
+    Derived("CACertificateIdentifier"),
+    Derived("CharacterSetName"),
+    Derived("CopyTagsToSnapshot"),
+    Derived("CustomIamInstanceProfile"),
+    Derived("CustomerOwnedIpEnabled"),
+    Derived("DBClusterIdentifier"),
+    Named("class", "DBInstanceClass"),
+    Named("status", "DBInstanceStatus"),
+    Derived("DBName"),
+    Named("port", "DbInstancePort"),
+    Named("resource_id", "DbiResourceId"),
+    Derived("DedicatedLogVolume"),
+    Derived("DeletionProtection"),
+    Derived("Endpoint/Address"),
+    Derived("Endpoint/HostedZoneId"),
+    Derived("Endpoint/Port"),
+    Derived("Engine"),
+    Derived("EngineLifecycleSupport"),
+    Derived("EngineVersion"),
+    Derived("EnhancedMonitoringResourceArn"),
+    Derived("IAMDatabaseAuthenticationEnabled"),
+    Derived("InstanceCreateTime"),
+    Derived("Iops"),
+    Derived("IsStorageConfigUpgradeAvailable"),
+    Derived("KmsKeyId"),
+    Derived("LatestRestorableTime"),
+    Derived("LicenseModel"),
+    Derived("ListenerEndpoint/Address"),
+    Derived("ListenerEndpoint/HostedZoneId"),
+    Derived("ListenerEndpoint/Port"),
+    Derived("MasterUsername"),
+    Derived("MaxAllocatedStorage"),
+    Derived("MonitoringInterval"),
+    Derived("MonitoringRoleArn"),
+    Derived("MultiAZ"),
+    Derived("MultiTenant"),
+    Derived("NcharCharacterSetName"),
+    Derived("NetworkType"),
+    Derived("PercentProgress"),
+    Derived("PerformanceInsightsEnabled"),
+    Derived("PerformanceInsightsKMSKeyId"),
+    Derived("PerformanceInsightsRetentionPeriod"),
+    Derived("PreferredBackupWindow"),
+    Derived("PreferredMaintenanceWindow"),
+    Derived("PromotionTier"),
+    Derived("PubliclyAccessible"),
+    Derived("ReadReplicaSourceDBClusterIdentifier"),
+    Derived("ReadReplicaSourceDBInstanceIdentifier"),
+    Derived("ReplicaMode"),
+    Derived("ResumeFullAutomationModeTime"),
+    Derived("SecondaryAvailabilityZone"),
+    Derived("StorageEncrypted"),
+    Derived("StorageEncryptionType"),
+    Derived("StorageThroughput"),
+    Derived("StorageType"),
+    Derived("StorageVolumeStatus"),
+    Derived("TdeCredentialArn"),
+    Derived("Timezone"),
+    Derived("UpgradeRolloutOrder"),
+    Named("subnet_group", "DBSubnetGroup/DBSubnetGroupName"),
+    Derived("DBSystemId"),
+    Derived("DatabaseInsightsMode"),
+];
 
 pub async fn find(service: &mut ServiceClient, cluster_arns: &[String], filters: &[Filter]) -> PollResult {
     let mut pages = Vec::new();

@@ -11,10 +11,30 @@ use crate::ProfilesReceiver;
 const VALUE_FLAGS: &[(&str, &str)] =
     &[("-e", "event"), ("-i", "interval"), ("-j", "jstackdepth"), ("-L", "loglevel"), ("-F", "features")];
 /// Agent options with a value whose flag is `--` and the same name.
-const VALUE_OPTIONS: &str = "alloc begin chunksize chunktime clock cstack end event filter interval jfropts \
-                             jfrsync jstackdepth lock loglevel memlimit nativemem signal target-cpu wall";
+const VALUE_OPTIONS: &[&str] = &[
+    "alloc",
+    "begin",
+    "chunksize",
+    "chunktime",
+    "clock",
+    "cstack",
+    "end",
+    "event",
+    "filter",
+    "interval",
+    "jfropts",
+    "jfrsync",
+    "jstackdepth",
+    "lock",
+    "loglevel",
+    "memlimit",
+    "nativemem",
+    "signal",
+    "target-cpu",
+    "wall",
+];
 /// Agent options without a value whose flag is `--` and the same name.
-const SWITCH_OPTIONS: &str = "all live nobatch nofree nostop sched threads tlab";
+const SWITCH_OPTIONS: &[&str] = &["all", "live", "nobatch", "nofree", "nostop", "sched", "threads", "tlab"];
 
 /// Collects CPU, allocation and lock profiles of Java processes on the local host with async-profiler.
 #[derive(Block, Clone, Debug, PartialEq)]
@@ -148,7 +168,9 @@ fn translate(flags: &[String]) -> Result<Vec<String>, String> {
     let mut options = Vec::new();
     let mut flags = flags.iter();
     while let Some(flag) = flags.next() {
-        let find = |names: &'static str| names.split(' ').find(|name| flag.strip_prefix("--") == Some(*name));
+        let find = |names: &[&'static str]| {
+            names.iter().copied().find(|name| flag.strip_prefix("--") == Some(*name))
+        };
         let short = VALUE_FLAGS.iter().find(|(short, _)| *short == flag.as_str()).map(|(_, name)| *name);
         if let Some(name) = short.or_else(|| find(VALUE_OPTIONS)) {
             let value = flags.next().ok_or_else(|| format!("custom_arguments: {flag} needs a value"))?;
@@ -167,7 +189,8 @@ fn translate(flags: &[String]) -> Result<Vec<String>, String> {
         let Some(switch) = switch else {
             return Err(format!(
                 "custom_arguments: {flag:?} is not supported; use -e, -i, -j, -t, -F, -L, --all-user, or -- \
-                 followed by one of: {VALUE_OPTIONS} {SWITCH_OPTIONS}"
+                 followed by one of: {}",
+                [VALUE_OPTIONS, SWITCH_OPTIONS].concat().join(" ")
             ));
         };
         options.push(switch.to_owned());

@@ -138,10 +138,21 @@ impl MysqlObservability {
         let controlled_memory = format!("{}b", row.get("max_controlled_memory"));
         let total_memory = format!("{}b", row.get("max_total_memory"));
         let (cpu, elapsed) = (milliseconds(row.get("cpu_time")), milliseconds(row.get("timer_wait")));
-        let mut fields = row.fields(
-            "schema user client_host thread_id event_id end_event_id digest rows_examined rows_sent \
-             rows_affected errors mysql_errno returned_sqlstate",
-        );
+        let mut fields = row.fields(&[
+            "schema",
+            "user",
+            "client_host",
+            "thread_id",
+            "event_id",
+            "end_event_id",
+            "digest",
+            "rows_examined",
+            "rows_sent",
+            "rows_affected",
+            "errors",
+            "mysql_errno",
+            "returned_sqlstate",
+        ]);
         fields.extend([
             ("max_controlled_memory", controlled_memory.as_str()),
             ("max_total_memory", total_memory.as_str()),
@@ -151,8 +162,9 @@ impl MysqlObservability {
         ]);
         fields.extend(sql::traceparent(row.get("sql_text"), Dialect::Mysql).map(|id| ("traceparent", id)));
         if self.arguments.query_samples.disable_query_redaction {
-            fields
-                .extend(row.fields("sql_text message_text").into_iter().filter(|(_, text)| !text.is_empty()));
+            fields.extend(
+                row.fields(&["sql_text", "message_text"]).into_iter().filter(|(_, text)| !text.is_empty()),
+            );
         }
         out.push_at("query_sample", time, &fields);
     }
@@ -160,9 +172,17 @@ impl MysqlObservability {
     fn push_wait(&self, row: Row<'_>, time: i64, out: &mut Output) {
         let is_classified = self.arguments.query_samples.enable_pre_classified_wait_events;
         let wait_time = milliseconds(row.get("wait_time"));
-        let mut fields = row.fields(
-            "schema user client_host thread_id digest event_id wait_event_id wait_end_event_id wait_event_name",
-        );
+        let mut fields = row.fields(&[
+            "schema",
+            "user",
+            "client_host",
+            "thread_id",
+            "digest",
+            "event_id",
+            "wait_event_id",
+            "wait_end_event_id",
+            "wait_event_name",
+        ]);
         if is_classified {
             fields.push(("wait_event_type", wait_category(row.get("wait_event_name"))));
             let key = (row.get("digest").to_owned(), row.get("schema").to_owned());
@@ -171,7 +191,7 @@ impl MysqlObservability {
                 *totals.entry(key).or_default() += row.number("wait_time").unwrap_or_default() / 1e12;
             }
         }
-        fields.extend(row.fields("wait_object_name wait_object_type"));
+        fields.extend(row.fields(&["wait_object_name", "wait_object_type"]));
         fields.push(("wait_time", wait_time.as_str()));
         out.push_at(if is_classified { "wait_event_v2" } else { "wait_event" }, time, &fields);
     }

@@ -138,7 +138,8 @@ impl Sample {
         let timestamp = time(row, "query_start").or(end).unwrap_or_default().saturating_mul(1000);
         let (xact_time, query_time) =
             (elapsed(time(row, "xact_start"), end), elapsed(time(row, "query_start"), end));
-        let mut fields = row.fields("datname pid leader_pid user app client backend_type");
+        let mut fields =
+            row.fields(&["datname", "pid", "leader_pid", "user", "app", "client", "backend_type"]);
         fields.extend([
             ("state", idle.map_or(row.get("state"), |idle| idle.get("state"))),
             ("xid", row.get("xid")),
@@ -164,7 +165,7 @@ impl Sample {
             };
             let (name, blocked_by) = (format!("{kind}:{event}"), format!("[{blocked_by}]"));
             let wait_time = elapsed(wait.start, wait.end);
-            let mut fields = row.fields("datname pid leader_pid user backend_type");
+            let mut fields = row.fields(&["datname", "pid", "leader_pid", "user", "backend_type"]);
             fields.extend([
                 ("state", wait.state.as_str()),
                 ("xid", row.get("xid")),
@@ -182,9 +183,20 @@ impl Sample {
 }
 
 fn wait_category(kind: &str, event: &str) -> &'static str {
-    const REPLICATION: &str = "SyncRep WalSender WalReceiver Recovery LogicalApply LogicalLauncher LogicalSync \
-        LogicalParallelApply LogicalRep ReplicationSlot ReplicationOrigin";
-    if REPLICATION.split(' ').any(|prefix| event.starts_with(prefix)) {
+    const REPLICATION: &[&str] = &[
+        "SyncRep",
+        "WalSender",
+        "WalReceiver",
+        "Recovery",
+        "LogicalApply",
+        "LogicalLauncher",
+        "LogicalSync",
+        "LogicalParallelApply",
+        "LogicalRep",
+        "ReplicationSlot",
+        "ReplicationOrigin",
+    ];
+    if REPLICATION.iter().any(|prefix| event.starts_with(*prefix)) {
         return "Replication Wait";
     }
     match kind {

@@ -9,20 +9,138 @@ use super::attributes::add;
 
 /// The procedures of RFC 1094, RFC 1813 and the kernel's client of version 4, in the order of their columns
 /// and in node_exporter's spelling.
-const V2_PROCEDURES: &str = "Null GetAttr SetAttr Root Lookup ReadLink Read WrCache Write Create Remove Rename Link \
-    SymLink MkDir RmDir ReadDir FsStat";
-const V3_PROCEDURES: &str = "Null GetAttr SetAttr Lookup Access ReadLink Read Write Create MkDir SymLink MkNod Remove \
-    RmDir Rename Link ReadDir ReadDirPlus FsStat FsInfo PathConf Commit";
-const V4_CLIENT_PROCEDURES: &str = "Null Read Write Commit Open OpenConfirm OpenNoattr OpenDowngrade Close Setattr FsInfo \
-    Renew SetClientID SetClientIDConfirm Lock Lockt Locku Access Getattr Lookup LookupRoot Remove Rename Link \
-    Symlink Create Pathconf StatFs ReadLink ReadDir ServerCaps DelegReturn GetACL SetACL FsLocations \
-    ReleaseLockowner Secinfo FsidPresent ExchangeID CreateSession DestroySession Sequence GetLeaseTime \
-    ReclaimComplete GetDeviceInfo LayoutGet LayoutCommit LayoutReturn SecinfoNoName TestStateID FreeStateID \
-    GetDeviceList BindConnToSession DestroyClientID Seek Allocate DeAllocate LayoutStats Clone";
+const V2_PROCEDURES: &[&str] = &[
+    "Null", "GetAttr", "SetAttr", "Root", "Lookup", "ReadLink", "Read", "WrCache", "Write", "Create",
+    "Remove", "Rename", "Link", "SymLink", "MkDir", "RmDir", "ReadDir", "FsStat",
+];
+const V3_PROCEDURES: &[&str] = &[
+    "Null",
+    "GetAttr",
+    "SetAttr",
+    "Lookup",
+    "Access",
+    "ReadLink",
+    "Read",
+    "Write",
+    "Create",
+    "MkDir",
+    "SymLink",
+    "MkNod",
+    "Remove",
+    "RmDir",
+    "Rename",
+    "Link",
+    "ReadDir",
+    "ReadDirPlus",
+    "FsStat",
+    "FsInfo",
+    "PathConf",
+    "Commit",
+];
+const V4_CLIENT_PROCEDURES: &[&str] = &[
+    "Null",
+    "Read",
+    "Write",
+    "Commit",
+    "Open",
+    "OpenConfirm",
+    "OpenNoattr",
+    "OpenDowngrade",
+    "Close",
+    "Setattr",
+    "FsInfo",
+    "Renew",
+    "SetClientID",
+    "SetClientIDConfirm",
+    "Lock",
+    "Lockt",
+    "Locku",
+    "Access",
+    "Getattr",
+    "Lookup",
+    "LookupRoot",
+    "Remove",
+    "Rename",
+    "Link",
+    "Symlink",
+    "Create",
+    "Pathconf",
+    "StatFs",
+    "ReadLink",
+    "ReadDir",
+    "ServerCaps",
+    "DelegReturn",
+    "GetACL",
+    "SetACL",
+    "FsLocations",
+    "ReleaseLockowner",
+    "Secinfo",
+    "FsidPresent",
+    "ExchangeID",
+    "CreateSession",
+    "DestroySession",
+    "Sequence",
+    "GetLeaseTime",
+    "ReclaimComplete",
+    "GetDeviceInfo",
+    "LayoutGet",
+    "LayoutCommit",
+    "LayoutReturn",
+    "SecinfoNoName",
+    "TestStateID",
+    "FreeStateID",
+    "GetDeviceList",
+    "BindConnToSession",
+    "DestroyClientID",
+    "Seek",
+    "Allocate",
+    "DeAllocate",
+    "LayoutStats",
+    "Clone",
+];
 /// The operations of RFC 7530. `-` marks a column that is not exposed.
-const V4_SERVER_OPERATIONS: &str = "- - - Access Close Commit Create DelegPurge DelegReturn GetAttr GetFH Link Lock Lockt \
-    Locku Lookup LookupRoot Nverify Open OpenAttr OpenConfirm OpenDgrd PutFH - - Read ReadDir ReadLink Remove \
-    Rename Renew RestoreFH SaveFH SecInfo SetAttr SetClientID SetClientIDConfirm Verify Write RelLockOwner";
+const V4_SERVER_OPERATIONS: &[&str] = &[
+    "-",
+    "-",
+    "-",
+    "Access",
+    "Close",
+    "Commit",
+    "Create",
+    "DelegPurge",
+    "DelegReturn",
+    "GetAttr",
+    "GetFH",
+    "Link",
+    "Lock",
+    "Lockt",
+    "Locku",
+    "Lookup",
+    "LookupRoot",
+    "Nverify",
+    "Open",
+    "OpenAttr",
+    "OpenConfirm",
+    "OpenDgrd",
+    "PutFH",
+    "-",
+    "-",
+    "Read",
+    "ReadDir",
+    "ReadLink",
+    "Remove",
+    "Rename",
+    "Renew",
+    "RestoreFH",
+    "SaveFH",
+    "SecInfo",
+    "SetAttr",
+    "SetClientID",
+    "SetClientIDConfirm",
+    "Verify",
+    "Write",
+    "RelLockOwner",
+];
 
 /// A line's first word, the index of a number in that line, the metric name and its labels.
 type Column = (&'static str, usize, &'static str, &'static [(&'static str, &'static str)]);
@@ -69,7 +187,7 @@ pub fn server(host: &mut Host, out: &mut Page) -> io::Result<()> {
 fn write_metrics(
     file: &str,
     columns: &[Column],
-    methods: [(&str, &str); 3],
+    methods: [(&str, &[&str]); 3],
     skipped_method: &str,
     host: &mut Host,
     out: &mut Page,
@@ -86,7 +204,7 @@ fn write_metrics(
     }
     for (version, (key, methods)) in ["2", "3", "4"].into_iter().zip(methods) {
         // The first number is the count of those that follow.
-        for (method, value) in methods.split(' ').zip(numbers(key).skip(1)) {
+        for (method, value) in methods.iter().copied().zip(numbers(key).skip(1)) {
             if method != "-" && method != skipped_method {
                 let labels = [("proto", version), ("method", method)];
                 add(format!("node_{file}_requests_total"), HELP, &labels, number(value)?, out);

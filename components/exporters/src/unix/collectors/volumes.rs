@@ -8,19 +8,35 @@ use super::super::host::{Host, names, number};
 use super::attributes::{Attribute, add, write_attributes};
 
 /// The lines of `/sys/fs/xfs/<device>/stats/stats`, with their metric prefix and column names.
-const XFS_LINES: [(&str, &str, &str); 8] = [
-    ("extent_alloc", "extent_allocation_", "extents_allocated blocks_allocated extents_freed blocks_freed"),
-    ("abt", "allocation_btree_", "lookups compares records_inserted records_deleted"),
+const XFS_LINES: [(&str, &str, &[&str]); 8] = [
+    (
+        "extent_alloc",
+        "extent_allocation_",
+        &["extents_allocated", "blocks_allocated", "extents_freed", "blocks_freed"],
+    ),
+    ("abt", "allocation_btree_", &["lookups", "compares", "records_inserted", "records_deleted"]),
     (
         "blk_map",
         "block_mapping_",
-        "reads writes unmaps extent_list_insertions extent_list_deletions extent_list_lookups extent_list_compares",
+        &[
+            "reads",
+            "writes",
+            "unmaps",
+            "extent_list_insertions",
+            "extent_list_deletions",
+            "extent_list_lookups",
+            "extent_list_compares",
+        ],
     ),
-    ("bmbt", "block_map_btree_", "lookups compares records_inserted records_deleted"),
-    ("dir", "directory_operation_", "lookup create remove getdents"),
-    ("ig", "inode_operation_", "attempts found recycled missed duplicates reclaims attribute_changes"),
-    ("rw", "", "write_calls read_calls"),
-    ("vnodes", "vnode_", "active allocate get hold release reclaim remove"),
+    ("bmbt", "block_map_btree_", &["lookups", "compares", "records_inserted", "records_deleted"]),
+    ("dir", "directory_operation_", &["lookup", "create", "remove", "getdents"]),
+    (
+        "ig",
+        "inode_operation_",
+        &["attempts", "found", "recycled", "missed", "duplicates", "reclaims", "attribute_changes"],
+    ),
+    ("rw", "", &["write_calls", "read_calls"]),
+    ("vnodes", "vnode_", &["active", "allocate", "get", "hold", "release", "reclaim", "remove"]),
 ];
 
 pub fn xfs(host: &mut Host, out: &mut Page) -> io::Result<()> {
@@ -31,7 +47,7 @@ pub fn xfs(host: &mut Host, out: &mut Page) -> io::Result<()> {
             let Some((_, prefix, columns)) = XFS_LINES.iter().find(|(line_key, ..)| *line_key == key) else {
                 continue;
             };
-            for (column, value) in columns.split(' ').zip(values.split(' ')) {
+            for (column, value) in columns.iter().zip(values.split(' ')) {
                 let name = format!("node_xfs_{prefix}{column}_total");
                 add(name, "XFS file system statistic.", &[("device", device)], number(value)?, out);
             }

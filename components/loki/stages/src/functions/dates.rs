@@ -63,8 +63,33 @@ pub(super) const TIME_FUNCTIONS: &[&str] =
     &["now", "toDate", "mustToDate", "dateModify", "date_modify", "mustDateModify", "must_date_modify"];
 
 /// The supported methods of Go's `time.Time`.
-pub(super) const METHODS: &str = "Format String UTC Local Unix UnixMilli UnixMicro UnixNano Year Month Day \
-    YearDay Weekday Hour Minute Second Nanosecond IsZero Add AddDate Sub Before After Equal Compare";
+pub(super) const METHODS: &[&str] = &[
+    "Format",
+    "String",
+    "UTC",
+    "Local",
+    "Unix",
+    "UnixMilli",
+    "UnixMicro",
+    "UnixNano",
+    "Year",
+    "Month",
+    "Day",
+    "YearDay",
+    "Weekday",
+    "Hour",
+    "Minute",
+    "Second",
+    "Nanosecond",
+    "IsZero",
+    "Add",
+    "AddDate",
+    "Sub",
+    "Before",
+    "After",
+    "Equal",
+    "Compare",
+];
 
 /// Calls a method. Argument 1 is the receiver.
 pub(super) fn method(name: &str, a: &Arguments<'_>) -> Outcome {

@@ -148,7 +148,7 @@ fn method_call(expression: &Expr) -> Option<Vec<Expr>> {
         Expr::Chain(_, inner, fields) => (Expr::clone(inner), fields),
         _ => return None,
     };
-    let mut methods = dates::METHODS.split(' ').chain(versions::METHODS.split(' '));
+    let mut methods = dates::METHODS.iter().chain(versions::METHODS).copied();
     if !methods.any(|method| fields.iter().any(|field| field.as_str() == method)) {
         return None;
     }

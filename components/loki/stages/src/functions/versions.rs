@@ -16,7 +16,8 @@ pub(super) const FUNCTIONS: &[Function] = &[
 ];
 
 /// The methods with an argument. The others are fields of the dictionary that represents a version.
-pub(super) const METHODS: &str = "Compare LessThan LessThanEqual GreaterThan GreaterThanEqual Equal";
+pub(super) const METHODS: &[&str] =
+    &["Compare", "LessThan", "LessThanEqual", "GreaterThan", "GreaterThanEqual", "Equal"];
 
 /// The key that marks a dictionary as a version.
 const MARKER: &str = "\0version";

@@ -30,38 +30,67 @@ pub(super) const START_TIME_ABSENT: &str = "otel.zipkin.absentField.startTime";
 const MAX_LINKS: usize = 128;
 
 /// The tags that become resource attributes: each prefix, with the suffixes that may follow it.
-const RESOURCE_TAGS: [(&str, &str); 16] = [
-    ("aws.ecs.", "cluster.arn container.arn launchtype task.arn task.family task.revision"),
-    ("aws.eks.", "cluster.arn"),
-    ("aws.log.", "group.arns group.names stream.arns stream.names"),
-    ("cloud.", "account.id availability_zone platform provider region"),
-    ("container.", "id image.name image.tag name runtime"),
-    ("deployment.", "environment"),
-    ("device.", "id manufacturer model.identifier model.name"),
-    ("faas.", "id instance max_memory name version"),
-    ("host.", "arch id image.id image.name image.version name type"),
+const RESOURCE_TAGS: [(&str, &[&str]); 16] = [
+    ("aws.ecs.", &["cluster.arn", "container.arn", "launchtype", "task.arn", "task.family", "task.revision"]),
+    ("aws.eks.", &["cluster.arn"]),
+    ("aws.log.", &["group.arns", "group.names", "stream.arns", "stream.names"]),
+    ("cloud.", &["account.id", "availability_zone", "platform", "provider", "region"]),
+    ("container.", &["id", "image.name", "image.tag", "name", "runtime"]),
+    ("deployment.", &["environment"]),
+    ("device.", &["id", "manufacturer", "model.identifier", "model.name"]),
+    ("faas.", &["id", "instance", "max_memory", "name", "version"]),
+    ("host.", &["arch", "id", "image.id", "image.name", "image.version", "name", "type"]),
     (
         "k8s.",
-        "cluster.name container.name container.restart_count cronjob.name cronjob.uid daemonset.name \
-         daemonset.uid deployment.name deployment.uid job.name job.uid namespace.name node.name node.uid \
-         pod.name pod.uid replicaset.name replicaset.uid statefulset.name statefulset.uid",
+        &[
+            "cluster.name",
+            "container.name",
+            "container.restart_count",
+            "cronjob.name",
+            "cronjob.uid",
+            "daemonset.name",
+            "daemonset.uid",
+            "deployment.name",
+            "deployment.uid",
+            "job.name",
+            "job.uid",
+            "namespace.name",
+            "node.name",
+            "node.uid",
+            "pod.name",
+            "pod.uid",
+            "replicaset.name",
+            "replicaset.uid",
+            "statefulset.name",
+            "statefulset.uid",
+        ],
     ),
-    ("opencensus.", "exporterversion resourcetype starttime"),
-    ("os.", "description name type version"),
+    ("opencensus.", &["exporterversion", "resourcetype", "starttime"]),
+    ("os.", &["description", "name", "type", "version"]),
     (
         "process.",
-        "command command_args command_line executable.name executable.path owner pid runtime.description \
-         runtime.name runtime.version",
+        &[
+            "command",
+            "command_args",
+            "command_line",
+            "executable.name",
+            "executable.path",
+            "owner",
+            "pid",
+            "runtime.description",
+            "runtime.name",
+            "runtime.version",
+        ],
     ),
-    ("service.", "instance.id name namespace version"),
-    ("telemetry.", "auto.version sdk.language sdk.name sdk.version"),
-    ("webengine.", "description name version"),
+    ("service.", &["instance.id", "name", "namespace", "version"]),
+    ("telemetry.", &["auto.version", "sdk.language", "sdk.name", "sdk.version"]),
+    ("webengine.", &["description", "name", "version"]),
 ];
 
 fn is_resource_tag(name: &str) -> bool {
-    RESOURCE_TAGS.iter().any(|(prefix, suffixes)| {
-        name.strip_prefix(*prefix).is_some_and(|rest| suffixes.split(' ').any(|suffix| suffix == rest))
-    })
+    RESOURCE_TAGS
+        .iter()
+        .any(|(prefix, suffixes)| name.strip_prefix(*prefix).is_some_and(|rest| suffixes.contains(&rest)))
 }
 
 /// Adds a span whose attributes are its tags. `duration` is in nanoseconds.

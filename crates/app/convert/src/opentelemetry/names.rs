@@ -27,34 +27,38 @@ const EXTENSIONS: [(&str, &str); 9] = [
 
 /// Common components without a counterpart: the section, the types, and the alternative. The scrapes are not
 /// converted automatically, because other metric names would break dashboards and alerts.
-const ALTERNATIVES: &[(&str, &str, &str)] = &[
-    ("receivers", "hostmetrics", "scrape prometheus.exporter.unix instead, whose metrics are named node_*"),
+const ALTERNATIVES: &[(&str, &[&str], &str)] = &[
     (
         "receivers",
-        "kubeletstats kubelet_stats",
+        &["hostmetrics"],
+        "scrape prometheus.exporter.unix instead, whose metrics are named node_*",
+    ),
+    (
+        "receivers",
+        &["kubeletstats", "kubelet_stats"],
         "scrape /metrics/cadvisor and /metrics/resource of each kubelet instead, with discovery.kubernetes \
          (role = \"node\") and prometheus.scrape; the metrics are named container_*, pod_* and node_*",
     ),
     (
         "receivers",
-        "k8s_cluster",
+        &["k8s_cluster"],
         "scrape kube-state-metrics with prometheus.scrape instead, whose metrics are named kube_*",
     ),
-    ("receivers", "docker_stats", "scrape cAdvisor with prometheus.scrape instead"),
+    ("receivers", &["docker_stats"], "scrape cAdvisor with prometheus.scrape instead"),
     (
         "receivers",
-        "apache elasticsearch memcached mongodb mysql postgresql redis statsd",
+        &["apache", "elasticsearch", "memcached", "mongodb", "mysql", "postgresql", "redis", "statsd"],
         "scrape the prometheus.exporter.* component of that service instead, whose metrics have other names",
     ),
-    ("receivers", "httpcheck http_check", "scrape prometheus.exporter.blackbox instead"),
-    ("receivers", "journald", "use loki.source.journal and otelcol.receiver.loki"),
-    ("receivers", "k8s_events", "use loki.source.kubernetes_events and otelcol.receiver.loki"),
-    ("receivers", "prometheusremotewrite", "use prometheus.receive_http and otelcol.receiver.prometheus"),
-    ("processors", "metricstransform", "express its operations as statements of the transform processor"),
-    ("processors", "spanmetrics", "use the spanmetrics connector"),
-    ("exporters", "jaeger", "use the otlp exporter: Jaeger accepts OTLP on port 4317"),
-    ("exporters", "zipkin", "use the otlphttp exporter, and enable OTLP in the backend"),
-    ("extensions", "alloyengine", "remove it, and load its Alloy configuration together with the result"),
+    ("receivers", &["httpcheck", "http_check"], "scrape prometheus.exporter.blackbox instead"),
+    ("receivers", &["journald"], "use loki.source.journal and otelcol.receiver.loki"),
+    ("receivers", &["k8s_events"], "use loki.source.kubernetes_events and otelcol.receiver.loki"),
+    ("receivers", &["prometheusremotewrite"], "use prometheus.receive_http and otelcol.receiver.prometheus"),
+    ("processors", &["metricstransform"], "express its operations as statements of the transform processor"),
+    ("processors", &["spanmetrics"], "use the spanmetrics connector"),
+    ("exporters", &["jaeger"], "use the otlp exporter: Jaeger accepts OTLP on port 4317"),
+    ("exporters", &["zipkin"], "use the otlphttp exporter, and enable OTLP in the backend"),
+    ("extensions", &["alloyengine"], "remove it, and load its Alloy configuration together with the result"),
 ];
 
 impl Kind {
@@ -88,7 +92,7 @@ pub(super) fn extension_component(id: &str) -> Option<&'static str> {
 
 /// Reports a component that has no counterpart, with an alternative.
 pub(super) fn reject_component(section: &str, id: &str, line: usize, report: &mut Report) {
-    let is_listed = |types: &str| types.split(' ').any(|name| name == canonical_type(id));
+    let is_listed = |types: &[&str]| types.contains(&canonical_type(id));
     let advice = match ALTERNATIVES.iter().find(|entry| entry.0 == section && is_listed(entry.1)) {
         Some(&(_, _, alternative)) => alternative,
         None if section == "exporters" => "use the otlp or otlphttp exporter if the destination accepts OTLP",

@@ -18,16 +18,30 @@ pub enum Names {
 impl Names {
     /// Returns the English names in order.
     pub(super) fn english(self) -> impl Iterator<Item = &'static str> {
-        let names = match self {
-            Self::ShortDays => "Sun Mon Tue Wed Thu Fri Sat",
-            Self::LongDays => "Sunday Monday Tuesday Wednesday Thursday Friday Saturday",
-            Self::ShortMonths => "Jan Feb Mar Apr May Jun Jul Aug Sep Oct Nov Dec",
-            Self::LongMonths => {
-                "January February March April May June July August September October November December"
+        let names: &'static [&'static str] = match self {
+            Self::ShortDays => &["Sun", "Mon", "Tue", "Wed", "Thu", "Fri", "Sat"],
+            Self::LongDays => &["Sunday", "Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday"],
+            Self::ShortMonths => {
+                &["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"]
             }
-            Self::DayPeriods => "AM PM",
+            Self::LongMonths => &[
+                "January",
+                "February",
+                "March",
+                "April",
+                "May",
+                "June",
+                "July",
+                "August",
+                "September",
+                "October",
+                "November",
+                "December",
+            ],
+            Self::DayPeriods => &["AM", "PM"],
         };
-        names.split_ascii_whitespace()
+
+        names.iter().copied()
     }
 }
 
