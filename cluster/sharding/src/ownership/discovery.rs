@@ -26,6 +26,9 @@ impl Domain {
                 Some(entry) if entry.discovered() && cx.may_own_key(&self.name, *key, entry) => {
                     entry.announced = true;
                     entry.undiscovered_by.retain(|peer| *peer != from);
+
+                    // `held` makes the requester stop its duplicate. If this node were about to give the key
+                    // up too, neither might scrape it.
                     let is_final_owner = matches!(entry.token, TokenState::Held(_))
                         && cx.candidate(*key, entry) == Candidate::Me;
                     if is_final_owner { &mut held } else { &mut known }

@@ -138,6 +138,7 @@ impl Domain {
                 (TokenState::Held(held), Some(clock), ReleaseMode::AllowHandover)
                     if cx.peers.ids().next().is_some() && !cx.mutant(Mutant::NoRetention) =>
                 {
+                    // A peer whose discovery lags may still take the key over and continue its series.
                     let until_ms = cx.now.mono_ms.saturating_add(RETENTION_MS);
                     let retained = Retained { first_slot: held.first_slot, clock, until_ms };
                     entry.token = TokenState::Retained(Box::new(retained));
@@ -160,6 +161,8 @@ impl Domain {
 
             entry.confirmed = None;
             entry.undiscovered_by.clear();
+
+            // Peers that claim the key later still need its last slot and its trail.
             entry.retain_until_ms = entry.retain_until_ms.max(cx.now.mono_ms.saturating_add(TRAIL_MS));
         }
 

@@ -162,6 +162,9 @@ impl Domain {
         for (key, claim) in taken {
             if let Some(entry) = self.keys.get_mut(key).filter(|entry| entry.is_granted_to(from, *claim)) {
                 entry.release(cx.now.wall_ms, Some(cx.name(from)));
+
+                // Later responses must name the new owner, or a node that does not know it could conclude
+                // that the key is free.
                 entry.add_to_trail(from, TrailReason::Taken, cx.now.mono_ms);
                 cx.counters.moves_out += 1;
                 self.process_key(cx, *key);

@@ -139,6 +139,7 @@ fn rebalanced_owners(
         table = plan.table;
         proposal = Proposal::new(proposal.ring().clone(), &proposal.zones(), &table);
         for (((_, key), owner), is_fallback) in keys.iter().zip(&mut owners).zip(&fallbacks) {
+            // A fallback key stays, because its proposed owner has not discovered it.
             if !is_fallback {
                 *owner = proposed_owner(&proposal, key);
             }

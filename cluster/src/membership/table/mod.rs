@@ -618,6 +618,8 @@ impl Entry {
                 self.set(Liveness::Left, now);
                 Some(Change::Left(identity))
             }
+
+            // A relayed record is no sign of life: gossip repeats the last record of a crashed process.
             Liveness::Lost if source == RecordSource::Direct => {
                 self.revive(now);
                 Some(Change::Joined(identity))

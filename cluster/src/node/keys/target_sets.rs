@@ -144,6 +144,8 @@ impl TargetSets {
 
             let name = record.identity.name.clone();
             let generation = record.identity.generation;
+
+            // A restarted peer runs its discovery again, so its previous process's mismatch does not count.
             let known = previous_peers.remove(&name).filter(|known| known.generation == generation);
             let mut peer = known.unwrap_or_else(|| PeerComparison {
                 generation,

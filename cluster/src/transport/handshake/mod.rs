@@ -101,6 +101,8 @@ async fn open_steps(
     let mode = Mode::try_from(mode).map_err(|_| protocol_error("challenge"))?;
 
     let transcript = auth::transcript(&hello, &challenge);
+
+    // A node of an earlier release may use the raw bytes of the key file instead of its decoded text.
     let (presented, is_raw_form) = match key.as_deref() {
         Some(key) if !textual_key => {
             let (presented, is_raw_form) = key.legacy_key();

@@ -156,6 +156,7 @@ impl Protocol for Sender {
 
         let mut current = [TemplateUsage::default(); 4];
         for (index, encoders) in std::iter::once(&self.encoders).chain(&self.tenant_encoders).enumerate() {
+            // Negotiation may have changed the version, and templates of the other one would only use memory.
             match encoding.message {
                 Message::V1 => encoders.v2.clear(),
                 Message::V2 => encoders.v1.clear(),

@@ -289,6 +289,7 @@ impl TargetJournal {
 
         self.problems.retain(|_, record| record.last_check == self.check_count);
 
+        // Only logged problems are marked, so those that the rate limit suppresses return in the next check.
         let mut events = Vec::new();
         if self.down.log(&down, &mut events, now, |targets, url, error| TargetEvent::Down {
             targets,

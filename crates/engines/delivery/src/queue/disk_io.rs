@@ -17,6 +17,7 @@ impl<P: Payload> Queue<P> {
     /// The whole front is due in [`Phase::Final`], or if the back is not empty. The caller must call
     /// [`Queue::finish_write`] afterwards.
     pub fn begin_write(&mut self, now: Instant, phase: Phase, max_bytes: usize) -> Vec<PendingWrite<P>> {
+        // The log is read in order, so the front must be written before the newer batches of the back.
         let all = phase == Phase::Final || !self.back.is_empty();
         let due = |item: &&Item<P>| all || self.schedule.spill_time(item, &self.limits) <= now;
         let lanes = self.lanes.iter().flat_map(|lane| lane.unwritten().take_while(due));
@@ -26,6 +27,7 @@ impl<P: Payload> Queue<P> {
         let mut writes = Vec::new();
         let mut bytes = 0;
         for (item, front) in front.chain(self.back.iter().map(|item| (item, None))) {
+            // The first batch is exempt, or one larger than `max_bytes` would never be written.
             if bytes > 0 && bytes + item.footprint > max_bytes {
                 break;
             }

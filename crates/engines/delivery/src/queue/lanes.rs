@@ -220,6 +220,8 @@ impl<P: Payload> Lanes<P> {
         let Some(count) = self.target_count.filter(|_| !self.is_sending()) else { return false };
 
         let mut items: Vec<Item<P>> = self.lanes.drain(..).flat_map(|lane| lane.items).collect();
+
+        // A new lane receives items from several old ones, and its binary searches need them in order.
         items.sort_unstable_by_key(|item| item.order);
 
         *self = Self { kept_fraction: self.kept_fraction, ..Self::new(count, self.max_samples) };

@@ -19,6 +19,8 @@ impl<P: Payload> Queue<P> {
     pub fn step(&self, lane: usize, now: Instant) -> Step {
         let Some(lane) = self.lanes.get(lane) else { return Step::Wait(None) };
         let Some(first) = lane.items.front() else { return Step::Wait(None) };
+
+        // Resharding needs a moment without requests in flight, so no lane may start another one.
         if self.lanes.target_count.is_some() || self.intake == Intake::Halted {
             return Step::Wait(None);
         }
@@ -50,6 +52,8 @@ impl<P: Payload> Queue<P> {
 
             self.subtract_pending(&item);
             self.acknowledged.extend(item.record);
+
+            // Moved rows are only in the memory of a partition, so a crash could still lose them.
             if P::NEEDS_ACK && !item.has_moved_rows {
                 self.ready_to_ack.push(item.payload);
             }

@@ -80,6 +80,7 @@ impl RetryState {
 
     /// Returns whether a probe should follow this failure.
     pub fn is_probe_due(&self, response: &Response, now: Instant) -> bool {
+        // Confirming the request as the cause takes consecutive probes, each directly after a failure.
         if self.is_suspect || self.successful_probes > 0 {
             return true;
         }

@@ -235,6 +235,7 @@ impl<R: Protocol> Shard<R> {
             return AttemptResult::Finished;
         }
 
+        // A success is evidence only against rows that were rejected before this request started.
         let kept_before_request = context.main.evidence.lock().kept_rows;
         let mut sending = pin!(context.protocol.send(&built.request, attempt));
         let response = match timeout(SLOW_RESPONSE, &mut sending).await {

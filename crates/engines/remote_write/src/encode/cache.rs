@@ -136,6 +136,8 @@ impl TemplateCache {
 
         if table.entries.len() >= table.sweep_at.max(MIN_SWEEP) {
             table.sweep();
+
+            // A sweep visits every entry, so doubling keeps its amortized cost per insertion constant.
             table.sweep_at = 2 * table.entries.len();
         }
         table.put(chunk, timestamp_mode, State::Seen(values.into()));

@@ -81,6 +81,7 @@ impl ScrapeTask {
             outcome = self.scrape() => outcome,
         };
 
+        // Reporting this timeout would write `up=0` and staleness markers for a target that may be healthy.
         if self.has_timed_out_in_stall(&outcome) {
             self.scrape_state.stalled_scrapes += 1;
             shared.deps.metrics.failures_discarded.inc();
@@ -212,12 +213,15 @@ impl ScrapeTask {
         }
 
         let key = self.scrape_state.target.claim_key();
+
+        // If this node is partitioned, another node may be writing valid samples for the target.
         if error.as_ref().is_some_and(may_be_network_failure) {
             let failure =
                 DeferredFailure { start, end: start + elapsed, batches: std::mem::take(&mut batches) };
             shared.deferred.push(&shared, key, failure);
             self.scrape_state.has_deferred = true;
         } else if std::mem::take(&mut self.scrape_state.has_deferred) {
+            // Deferred failures are older than this scrape, and receivers reject them once it is written.
             shared.deferred.flush(&shared, key);
         }
 

@@ -66,6 +66,8 @@ pub(super) fn commit(mut appender: Appender<'_>) -> ScrapeOutput {
     appender.target.last_time = ScrapeTime::from_millis(appender.timestamp);
 
     let main = (!main.is_empty()).then_some(main);
+
+    // Zero samples are at the start times of their series, so they must precede the scraped samples.
     output.batches.extend(zeros.into_iter().flat_map(timestamps::separate_late));
     output.zero_batches = output.batches.len();
     output.batches.extend([main, extras].into_iter().flatten().flat_map(timestamps::separate_late));

@@ -103,6 +103,8 @@ pub(super) fn deduplicate(
         .into_iter()
         .map(|(row, exemplar)| (row, LatestExemplar::new(&exemplar, time_of(row)), exemplar))
         .collect();
+
+    // The cache has only the latest exemplar of a row, so a newer one must not precede an older one.
     candidates.sort_by(|one, other| one.0.cmp(&other.0).then_with(|| one.1.cmp(&other.1)));
 
     let mut result = Deduplicated::default();

@@ -34,6 +34,9 @@ impl<P: Payload> Log<P> {
                     let error = files::with_path(&self.segments[index].path, &error);
                     let is_missing =
                         matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::UnexpectedEof);
+
+                    // Retrying cannot restore a deleted or truncated segment. Once `verify` has recorded the
+                    // damage, reading continues past it.
                     if !(is_missing && self.verify(losses).unwrap_or(false)) {
                         self.read_error = Some(error);
                         break;

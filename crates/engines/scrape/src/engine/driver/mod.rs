@@ -178,6 +178,8 @@ impl Driver {
         } = pending;
 
         let is_new_set = update.is_some();
+
+        // Targets come first, so that the commands below find the targets of their keys.
         if let Some(update) = update {
             self.apply_targets(update.job, update.targets);
         }
@@ -251,6 +253,8 @@ impl Driver {
                 self.shared.statuses.invalidate(key);
             }
         }
+
+        // A changed target is both removed and added under one ID, and must keep its entry.
         removed.retain(|id| self.entries.get(id).is_some_and(|entry| entry.last_sync != self.syncs));
         removed.into_iter().for_each(|id| self.remove_target(id));
         let entries = &self.entries;
@@ -379,6 +383,7 @@ impl Driver {
         let targets = self.targets.clone();
         let targets = targets.of_key(key);
         if targets.is_empty() {
+            // The state is the only record of these series, which must still be continued or marked stale.
             return self.leaving.add_orphans(key, handovers);
         }
 
@@ -417,6 +422,8 @@ impl Driver {
     /// Ends a key that has left the set and that no other node has taken over.
     fn retire(&mut self, key: ClaimKey) {
         self.shared.deferred.flush(&self.shared, key);
+
+        // This precedes `disown`, which would drop the leaving targets and orphans without markers.
         let leaving = self.leaving.take(key);
         self.end_orphans(key);
         self.disown(key);
@@ -498,6 +505,8 @@ impl Driver {
                 self.rewind(now);
             }
             let Some((id, generation)) = self.schedule.pop_due(now) else { return };
+
+            // Rescheduling leaves the old item in the schedule, with an outdated generation.
             let Some(entry) = self.entries.get(&id).filter(|entry| entry.generation == Some(generation))
             else {
                 continue;
@@ -512,6 +521,7 @@ impl Driver {
 
     /// Ends the series of a target that has left the set.
     fn end_series(&mut self, id: TargetId) {
+        // Markers must follow the samples of a running scrape. `on_scrape_finished` calls this again.
         let Some(entry) = self.entries.get_mut(&id).filter(|entry| entry.running_task.is_none()) else {
             return;
         };
@@ -525,6 +535,8 @@ impl Driver {
     /// Handles the start of a slot.
     fn on_slot(&mut self, id: TargetId, generation: Generation, now: i64) {
         let Some(entry) = self.entries.get_mut(&id) else { return };
+
+        // A scrape can only observe the present, so a late wakeup skips the slots that have ended.
         let slot = entry.timetable.slot_at(now).max(entry.next_slot);
         let mut skipped = slot.since(entry.next_slot);
         entry.next_slot = slot.next();

@@ -17,6 +17,8 @@ impl Driver {
             let new = self.targets.equivalent(old).filter(|new| new.id != old.id)?;
             Some((old.id, new.id))
         });
+
+        // Remove all entries before inserting any, because one target's new ID can be another's old ID.
         let moves: Vec<_> = moves.map(|(old, new)| (old, new, self.entries.remove(&old))).collect();
 
         let replaced = added.iter().filter(|target| self.replaces_sibling(target));
@@ -25,6 +27,7 @@ impl Driver {
 
         for id in taken {
             if let Some(entry) = self.entries.remove(&id) {
+                // The displaced target needs an entry until its staleness markers are sent.
                 let spare = id.spare(self.syncs);
                 self.insert_renumbered(entry, id, spare);
                 self.remove_target(spare);

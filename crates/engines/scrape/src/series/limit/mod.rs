@@ -206,6 +206,7 @@ impl Appender<'_> {
 
         let mut rejected = Vec::new();
         for group in groups {
+            // A part of a histogram or summary gives wrong query results, so it is rejected even if it fits.
             let is_complete = self.overflow.as_ref().is_none_or(|overflow| overflow.is_complete(group.hash));
             match capacity.checked_sub(group.members.len()).filter(|_| is_complete) {
                 Some(remaining) => capacity = remaining,
