@@ -1,50 +1,136 @@
-//! The sizes of the files that `ignore_older_than` hides.
+//! The offsets at which new content starts in the files that `ignore_older_than` hides.
 //!
 //! Such a file becomes a target only after a write. A reader that starts at the end of files needs its
-//! earlier size, or it would skip that write too.
+//! earlier size, or it would skip that write too. The sizes are stored, because the write can happen while
+//! the collector is stopped.
 
 use std::collections::HashMap;
-use std::path::{Path, PathBuf};
+use std::io;
+use std::path::Path;
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
+use tail::{Positions, Slot};
 
-/// How long a size is kept after the file was last ignored. A reader opens a new target much sooner. One that
+use super::file_end::FileEnd;
+
+/// How long an offset is kept after its first export. A reader stores its own position much sooner. One that
 /// is added later must start at the end.
-const RETENTION: Duration = Duration::from_secs(60);
-/// The maximum number of files whose size is kept, which takes about 15 MB.
+const EXPORTED_RETENTION: Duration = Duration::from_secs(60);
+/// How long an offset is kept while no search finds its file. A volume can return, and after a restart the
+/// patterns can be missing until their discovery succeeds.
+const MISSING_RETENTION: Duration = Duration::from_secs(24 * 3600);
+/// The maximum number of files whose offset is kept, which takes about 40 MB.
 const MAX_FILES: usize = 100_000;
 
-/// The latest search that ignored a file.
-struct Observation {
-    size: u64,
-    at: Instant,
+/// What the searches have last done with a file.
+#[derive(Clone, Copy)]
+enum Visibility {
+    /// It was last ignored, or loaded from disk, at this time.
+    Ignored(Instant),
+    /// It has been a target since this time.
+    Exported(Instant),
 }
 
-/// The files that recent searches have ignored.
-#[derive(Default)]
-pub struct IgnoredFiles(Mutex<HashMap<PathBuf, Observation>>);
+impl Visibility {
+    fn is_expired(self, now: Instant) -> bool {
+        match self {
+            Self::Ignored(at) => now - at >= MISSING_RETENTION,
+            Self::Exported(since) => now - since >= EXPORTED_RETENTION,
+        }
+    }
+}
+
+/// A file that a search has ignored.
+struct IgnoredFile {
+    /// The entry that stores `end`.
+    slot: Slot,
+    end: FileEnd,
+    visibility: Visibility,
+}
+
+/// The files that searches have ignored, also before a restart.
+pub(super) struct IgnoredFiles {
+    positions: Positions,
+    by_path: HashMap<Box<str>, IgnoredFile>,
+}
 
 impl IgnoredFiles {
-    /// Records that the search that started at `now` has ignored a file.
-    pub(super) fn record(&self, path: &Path, size: u64, now: Instant) {
-        let observation = Observation { size, at: now };
-        let mut files = self.0.lock();
+    /// Loads the offsets that are stored in `dir`.
+    pub fn open(dir: &Path, now: Instant) -> io::Result<Self> {
+        let mut positions = Positions::open(dir)?;
+        let mut by_path = HashMap::new();
+        let mut invalid_slots = Vec::new();
 
-        if let Some(known) = files.get_mut(path) {
-            *known = observation;
-        } else if files.len() < MAX_FILES {
-            files.insert(path.to_owned(), observation);
+        for (slot, entry) in positions.iter() {
+            match FileEnd::parse(&entry.value) {
+                Some(end) => {
+                    let file = IgnoredFile { slot, end, visibility: Visibility::Ignored(now) };
+                    by_path.insert(entry.key.clone(), file);
+                }
+                None => invalid_slots.push(slot),
+            }
+        }
+
+        // A crash can leave an entry without its value.
+        for slot in invalid_slots {
+            positions.remove(slot);
+        }
+        Ok(Self { positions, by_path })
+    }
+
+    /// Records that the search that started at `now` has ignored a file of `size` bytes.
+    pub fn record(&mut self, path: &str, size: u64, now: Instant) {
+        let visibility = Visibility::Ignored(now);
+        // The file may have grown since the search found it too old, so only its identity is read again.
+        let read_end = || platform::fs::stat(path).ok().map(|stat| FileEnd::new(&stat, size));
+
+        if let Some(file) = self.by_path.get_mut(path) {
+            let end = match file.visibility {
+                // This is the usual case, and needs no system call. An export verifies the identity.
+                Visibility::Ignored(_) if size == file.end.offset => None,
+                // A write during a long downtime is already too old. Its lines are read after the next write.
+                Visibility::Ignored(_) => read_end().map(|current| file.end.carry_over_to(current)),
+                Visibility::Exported(_) => read_end(),
+            };
+
+            if let Some(end) = end {
+                file.end = end;
+                self.positions.set(file.slot, &end.to_string());
+            }
+            file.visibility = visibility;
+        } else if self.by_path.len() < MAX_FILES
+            && let Some(current) = read_end()
+        {
+            let slot = self.positions.add(path, &current.to_string());
+            self.by_path.insert(path.into(), IgnoredFile { slot, end: current, visibility });
         }
     }
 
-    /// Returns the size that a file had when it was last ignored.
-    pub(super) fn size(&self, path: &Path) -> Option<u64> {
-        self.0.lock().get(path).map(|observation| observation.size)
+    /// Records that a file is a target. If it was ignored before, returns the offset of its new content.
+    pub fn export(&mut self, path: &str, now: Instant) -> Option<u64> {
+        let file = self.by_path.get_mut(path)?;
+
+        if let Visibility::Ignored(_) = file.visibility {
+            file.visibility = Visibility::Exported(now);
+        }
+
+        // The reader reports a file that is not accessible.
+        if let Ok(stat) = platform::fs::stat(path) {
+            file.end = file.end.carry_over_to(FileEnd::new(&stat, stat.len()));
+            self.positions.set(file.slot, &file.end.to_string());
+        }
+        Some(file.end.offset)
     }
 
-    /// Forgets the files that no recent search has ignored.
-    pub(super) fn remove_expired(&self, now: Instant) {
-        self.0.lock().retain(|_, observation| now - observation.at < RETENTION);
+    /// Forgets the offsets that no reader needs anymore.
+    pub fn remove_expired(&mut self, now: Instant) {
+        for (_, file) in self.by_path.extract_if(|_, file| file.visibility.is_expired(now)) {
+            self.positions.remove(file.slot);
+        }
+    }
+
+    /// Writes the changes, if there are any. After a failure, the next call writes them.
+    pub fn save(&mut self) -> io::Result<()> {
+        self.positions.save()
     }
 }

@@ -1,13 +1,19 @@
 //! `local.file_match`: discovers files by glob patterns and exports them as targets.
 
+mod file_end;
 mod ignored;
+#[cfg(test)]
+mod tests;
 
+use std::io;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use attribution::spawn_blocking;
 use component::discovery::{DiscoveredTargets, Discovery, RefreshResult};
 use component::{ClassifiedError, Target};
+use parking_lot::Mutex;
 use prometheus::Registry;
 use syntax::Block;
 use tail::{FileSearch, IGNORED_BYTES_LABEL};
@@ -36,6 +42,37 @@ impl Arguments {
     }
 }
 
+/// The state that all searches of a component share.
+#[derive(Default)]
+pub struct SearchState {
+    data_path: PathBuf,
+    /// `None` until it is loaded. A search locks it only briefly, because one that hangs in a network file
+    /// system must not block the search with the next arguments.
+    ignored: Mutex<Option<IgnoredFiles>>,
+}
+
+impl SearchState {
+    fn new(data_path: &Path) -> Self {
+        Self { data_path: data_path.to_owned(), ignored: Mutex::default() }
+    }
+
+    /// Loads the ignored files unless an earlier search has done so, and removes the expired ones.
+    fn begin_search(&self, now: Instant) -> io::Result<()> {
+        let mut ignored = self.ignored.lock();
+
+        match &mut *ignored {
+            Some(ignored) => ignored.remove_expired(now),
+            None => *ignored = Some(IgnoredFiles::open(&self.data_path, now)?),
+        }
+        Ok(())
+    }
+
+    /// Calls `update` with the ignored files, if they are loaded.
+    fn with_ignored<T>(&self, update: impl FnOnce(&mut IgnoredFiles) -> T) -> Option<T> {
+        self.ignored.lock().as_mut().map(update)
+    }
+}
+
 /// The `local.file_match` component.
 pub struct FileMatch(Arguments);
 
@@ -43,10 +80,14 @@ impl Discovery for FileMatch {
     const NAME: &'static str = "local.file_match";
     type Arguments = Arguments;
     // Only this value survives argument updates, which are frequent if another discovery feeds this one.
-    type Metrics = Arc<IgnoredFiles>;
+    type Metrics = Arc<SearchState>;
 
-    fn metrics(_: &Registry) -> Result<Arc<IgnoredFiles>, prometheus::Error> {
+    fn metrics(_: &Registry) -> Result<Arc<SearchState>, prometheus::Error> {
         Ok(Arc::default())
+    }
+
+    fn set_data_path(state: &mut Arc<SearchState>, data_path: &Path) {
+        *state = Arc::new(SearchState::new(data_path));
     }
 
     fn new(arguments: Arguments) -> Result<Self, ClassifiedError> {
@@ -62,18 +103,25 @@ impl Discovery for FileMatch {
         paths.collect::<Vec<_>>().join(", ")
     }
 
-    async fn refresh(&mut self, ignored: &Arc<IgnoredFiles>) -> RefreshResult {
+    async fn refresh(&mut self, state: &Arc<SearchState>) -> RefreshResult {
         let arguments = self.0.clone();
-        let ignored = ignored.clone();
+        let state = state.clone();
 
         // Directories may be on a network file system, so the search can block.
-        spawn_blocking(move || find(&arguments, &ignored, Instant::now()))
+        spawn_blocking(move || find(&arguments, &state, Instant::now()))
             .await
             .unwrap_or_else(|error| RefreshResult::failed(error.to_string()))
     }
 }
 
-fn find(arguments: &Arguments, ignored: &IgnoredFiles, now: Instant) -> RefreshResult {
+fn find(arguments: &Arguments, state: &SearchState, now: Instant) -> RefreshResult {
+    let loaded = state.begin_search(now);
+    let mut record_ignored = |path: &Path, size| {
+        if let Some(path) = path.to_str() {
+            state.with_ignored(|ignored| ignored.record(path, size, now));
+        }
+    };
+
     let (mut targets, mut failures, mut unmatched_patterns) = (Vec::new(), Vec::new(), Vec::new());
     for Target(labels) in &arguments.path_targets {
         let label = |name| labels.get(name).unwrap_or_default();
@@ -89,7 +137,7 @@ fn find(arguments: &Arguments, ignored: &IgnoredFiles, now: Instant) -> RefreshR
             }
         };
 
-        let result = search.find_with_ignored(&mut |path, size| ignored.record(path, size, now));
+        let result = search.find_with_ignored(&mut record_ignored);
         if result.files.is_empty() && result.errors.is_empty() {
             unmatched_patterns.push(label("__path__"));
         }
@@ -98,80 +146,25 @@ fn find(arguments: &Arguments, ignored: &IgnoredFiles, now: Instant) -> RefreshR
         for path in result.files.iter().filter_map(|path| path.to_str()) {
             let mut labels = labels.to_builder();
             labels.set("__path__", path);
-            if let Some(size) = ignored.size(path.as_ref()) {
-                labels.set(IGNORED_BYTES_LABEL, &size.to_string());
+            if let Some(offset) = state.with_ignored(|ignored| ignored.export(path, now)).flatten() {
+                labels.set(IGNORED_BYTES_LABEL, &offset.to_string());
             }
             targets.push(Target(labels.build()));
         }
     }
 
-    // This follows the search, so that a size is exported even if `sync_period` exceeds its retention.
-    ignored.remove_expired(now);
+    let stored = state.with_ignored(IgnoredFiles::save).unwrap_or(loaded);
+    let storage_error = stored.err().filter(|_| !arguments.ignore_older_than.is_zero());
 
-    let warning = match &unmatched_patterns[..] {
-        [] => String::new(),
-        [pattern] => format!("no files match {pattern}"),
-        [first, others @ ..] => format!("no files match {first} or {} other patterns", others.len()),
+    let warning = match (storage_error, &unmatched_patterns[..]) {
+        (Some(error), _) => format!(
+            "failed to store the sizes of ignored files in {}: {error}; tail_from_end may skip their new \
+             lines; make sure the collector's user owns the directory",
+            state.data_path.display()
+        ),
+        (None, []) => String::new(),
+        (None, [pattern]) => format!("no files match {pattern}"),
+        (None, [first, others @ ..]) => format!("no files match {first} or {} other patterns", others.len()),
     };
     RefreshResult { targets: Some(DiscoveredTargets::Listed(targets)), failures, warning }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::io::Write as _;
-    use std::time::SystemTime;
-
-    use super::*;
-
-    #[test]
-    fn file_that_was_too_old_is_exported_with_its_earlier_size_for_a_while() {
-        let dir = tempfile::tempdir().unwrap();
-        let path = dir.path().join("a.log");
-        let mut file = std::fs::File::create(&path).unwrap();
-        file.write_all(b"old\n").unwrap();
-        file.set_modified(SystemTime::now() - Duration::from_secs(7200)).unwrap();
-
-        let arguments = Arguments {
-            path_targets: vec![Target([("__path__", path.to_str().unwrap())].into_iter().collect())],
-            sync_period: Duration::from_secs(600),
-            ignore_older_than: Duration::from_secs(3600),
-        };
-        let ignored = IgnoredFiles::default();
-        let start = Instant::now();
-        let exported_sizes = |round: u32| -> Vec<Option<String>> {
-            let targets = find(&arguments, &ignored, start + arguments.sync_period * round).targets.unwrap();
-            let size = |Target(labels): &Target| labels.get(IGNORED_BYTES_LABEL).map(str::to_owned);
-            targets.to_vec().iter().map(size).collect()
-        };
-        assert!(exported_sizes(0).is_empty());
-
-        file.write_all(b"new\n").unwrap();
-        assert_eq!(exported_sizes(1), [Some("4".to_owned())]);
-        assert_eq!(exported_sizes(2), [None]);
-    }
-
-    #[test]
-    fn invalid_pattern_does_not_affect_other_patterns() {
-        let dir = tempfile::tempdir().unwrap();
-        std::fs::write(dir.path().join("a.log"), "").unwrap();
-        let pattern = |path: String| Target([("__path__", &*path), ("app", "a")].into_iter().collect());
-        let good = format!("{}/*.log", dir.path().display());
-        let unmatched_patterns = format!("{}/*.txt", dir.path().display());
-        let arguments = Arguments {
-            path_targets: vec![
-                pattern("/x/{".to_owned()),
-                pattern(good),
-                pattern(unmatched_patterns.clone()),
-            ],
-            sync_period: Duration::from_secs(1),
-            ignore_older_than: Duration::ZERO,
-        };
-        let result = find(&arguments, &IgnoredFiles::default(), Instant::now());
-        assert_eq!(
-            (result.failures.len(), result.warning),
-            (1, format!("no files match {unmatched_patterns}"))
-        );
-        let [Target(labels)] = &result.targets.unwrap().to_vec()[..] else { panic!("expected one file") };
-        assert!(labels.get("__path__").unwrap().ends_with("/a.log") && labels.get("app") == Some("a"));
-    }
 }

@@ -3,3 +3,4 @@
 #![allow(clippy::unwrap_used, clippy::expect_used)] // A panic fails the test.
 
 mod file;
+mod file_match;

@@ -6,6 +6,7 @@
 mod refreshes;
 
 use std::future::{Future, pending};
+use std::path::Path;
 use std::time::Duration;
 
 use error_kind::{ClassifiedError, ErrorKind};
@@ -47,6 +48,10 @@ pub trait Discovery: Sized + Send + 'static {
     /// # Errors
     /// Fails if the registry rejects a metric.
     fn metrics(registry: &Registry) -> Result<Self::Metrics, prometheus::Error>;
+
+    /// Passes the component's data directory, which may not exist yet, to a discovery that stores state. It
+    /// is called once, before the first refresh. Only `metrics` survives argument updates.
+    fn set_data_path(_metrics: &mut Self::Metrics, _data_path: &Path) {}
 
     /// See [`Component::permissions`].
     fn permissions(_arguments: Option<&Self::Arguments>) -> Vec<Permission> {
@@ -185,7 +190,9 @@ impl<D: Discovery> Component for DiscoveryComponent<D> {
 
     fn build(arguments: D::Arguments, setup: &Setup) -> Result<(Self, Exports), BuildError> {
         let discovery = D::new(arguments)?;
-        let metrics = D::metrics(setup.registry()).map_err(BuildError::new)?;
+        let mut metrics = D::metrics(setup.registry()).map_err(BuildError::new)?;
+        D::set_data_path(&mut metrics, setup.data_path());
+
         let mechanism = D::NAME.trim_start_matches("discovery.");
         let refreshes = RefreshMetrics::new(setup.registry(), mechanism).map_err(BuildError::new)?;
         Ok((
