@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use component::ClassifiedError;
 use net::server::{ClientAuth, HttpServerConfig, ServerTlsConfig};
 use syntax::{Block, ByteSize, Secret};
 
@@ -209,11 +210,11 @@ impl GrpcServer {
     /// # Errors
     ///
     /// Fails if `endpoint` is not `HOST:PORT`, or if `auth` cannot be used by receivers.
-    pub fn config(&self, endpoint: &str) -> Result<HttpServerConfig, String> {
+    pub fn config(&self, endpoint: &str) -> Result<HttpServerConfig, ClassifiedError> {
         self.auth.as_ref().map_or(Ok(()), |auth| auth.server().map(drop))?;
         let tls = self.tls.as_ref();
         let mut config = match (self.transport.as_str(), endpoint) {
-            ("unix", "") => return Err("endpoint must be the path of a socket".to_owned()),
+            ("unix", "") => return Err("endpoint must be the path of a socket".into()),
             ("unix", path) => {
                 HttpServerConfig { listen_address: format!("unix:{path}"), ..listener_config(":0", tls)? }
             }
@@ -252,7 +253,7 @@ impl HttpServer {
     /// # Errors
     ///
     /// Fails if `endpoint` is not `HOST:PORT`, or if `auth` cannot be used by receivers.
-    pub fn config(&self, endpoint: &str) -> Result<HttpServerConfig, String> {
+    pub fn config(&self, endpoint: &str) -> Result<HttpServerConfig, ClassifiedError> {
         self.auth.as_ref().map_or(Ok(()), |auth| auth.server().map(drop))?;
         let mut config = listener_config(endpoint, self.tls.as_ref())?;
         let mut set = |select_field: fn(&mut HttpServerConfig) -> &mut Duration, configured: Duration| {

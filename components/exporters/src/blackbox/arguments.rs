@@ -48,15 +48,16 @@ pub struct ProbeTarget {
 }
 
 impl Arguments {
-    fn check(&self) -> Result<(), String> {
+    fn check(&self) -> Result<(), ClassifiedError> {
         let has_inline_config = self.inline_config().is_some_and(|inline_config| !inline_config.is_empty());
         match (self.config_file.is_empty(), has_inline_config) {
-            (false, true) => return Err("config and config_file are mutually exclusive".to_owned()),
-            (true, false) => return Err("config or config_file must be set".to_owned()),
+            (false, true) => return Err("config and config_file are mutually exclusive".into()),
+            (true, false) => return Err("config or config_file must be set".into()),
             (true, true) => drop(Config::parse(self.inline_config().unwrap_or_default())?),
             (false, false) => {}
         }
-        multi_target::check(&self.targets, !self.target.is_empty())
+        multi_target::check(&self.targets, !self.target.is_empty())?;
+        Ok(())
     }
 
     fn inline_config(&self) -> Option<&str> {
@@ -65,13 +66,13 @@ impl Arguments {
 
     pub(super) fn load_modules(&self) -> Result<Config, ClassifiedError> {
         if self.config_file.is_empty() {
-            return Ok(Config::parse(self.inline_config().unwrap_or_default())?);
+            return Config::parse(self.inline_config().unwrap_or_default());
         }
         let inline_config = std::fs::read_to_string(&self.config_file);
         let inline_config = inline_config.map_err(|error| {
             net::classified(error).context(format_args!("config_file {}", self.config_file))
         })?;
-        Config::parse(&inline_config).map_err(|error| format!("{}: {error}", self.config_file).into())
+        Config::parse(&inline_config).map_err(|error| error.context(&self.config_file))
     }
 
     /// Builds one scrape target per endpoint. The exporter's base labels override the endpoint's labels.

@@ -287,3 +287,11 @@ fn inline_config_is_secret() {
     let rendered = format!("{arguments:?} {}", syntax::json::statements(&arguments.to_body()));
     assert!(!rendered.contains("hunter2"), "{rendered}");
 }
+
+#[test]
+fn invalid_inline_certificate_keeps_its_kind() {
+    let text = "modules:\n  a:\n    prober: http\n    http:\n      tls_config:\n        ca: nonsense\n";
+    let error = Config::parse(text).unwrap_err();
+
+    assert_eq!(error.kind, component::ErrorKind::Certificate, "{error}");
+}

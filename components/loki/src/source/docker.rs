@@ -118,9 +118,8 @@ impl Remote for Docker {
         &mut self,
         arguments: &Arguments,
         _: &mut Vec<ClassifiedError>,
-    ) -> Result<Vec<LogTarget<ContainerLog>>, String> {
-        let engine =
-            Engine::new(&arguments.host, &arguments.http_client_config).map_err(|error| error.message)?;
+    ) -> Result<Vec<LogTarget<ContainerLog>>, ClassifiedError> {
+        let engine = Engine::new(&arguments.host, &arguments.http_client_config)?;
         // A container has one target per port. The one with the lowest fingerprint is used, as in Alloy.
         let mut containers: BTreeMap<&str, &Labels> = BTreeMap::new();
         for Target(labels) in &arguments.targets {

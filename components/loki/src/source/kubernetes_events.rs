@@ -99,7 +99,7 @@ impl Remote for Events {
         &mut self,
         arguments: &Arguments,
         _: &mut Vec<ClassifiedError>,
-    ) -> Result<Vec<LogTarget<EventLog>>, String> {
+    ) -> Result<Vec<LogTarget<EventLog>>, ClassifiedError> {
         let api = Watches::shared().api(&arguments.client.access());
         let all_namespaces = [String::new()];
         let namespaces = match arguments.namespaces.as_slice() {

@@ -207,7 +207,7 @@ impl Remote for PodLogsSource {
         &mut self,
         arguments: &Arguments,
         target_errors: &mut Vec<ClassifiedError>,
-    ) -> Result<Vec<LogTarget<ContainerLog>>, String> {
+    ) -> Result<Vec<LogTarget<ContainerLog>>, ClassifiedError> {
         if *arguments != self.arguments {
             (self.views, self.arguments) = (Views::new(arguments), arguments.clone());
         }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use component::UnstableFeature;
+use component::{ClassifiedError, UnstableFeature};
 use net::{HttpClientConfig, HttpUrl};
 use sink::DiskQueue;
 use syntax::{Block, ByteSize, Secret};
@@ -105,7 +105,7 @@ pub struct Wal {
 }
 
 impl Arguments {
-    fn validate(&self) -> Result<(), String> {
+    fn validate(&self) -> Result<(), ClassifiedError> {
         crate::labels::check_argument("external_labels", &self.external_labels)?;
         sink::validate_endpoints(
             &self.endpoint,
@@ -131,14 +131,15 @@ impl Arguments {
 
 impl Endpoint {
     /// Runs the checks that do not depend on the host.
-    fn validate(&self) -> Result<(), String> {
+    fn validate(&self) -> Result<(), ClassifiedError> {
         if self.remote_timeout.is_zero() {
-            return Err("remote_timeout must be greater than zero".to_owned());
+            return Err("remote_timeout must be greater than zero".into());
         }
         http::HeaderValue::from_str(&self.tenant_id)
             .map_err(|_| "tenant_id is not a valid HTTP header value")?;
         self.disk_queue.validate()?;
-        self.http_client.check_tls()?;
-        sink::headers(&self.headers).map(drop)
+        self.http_client.validate_tls()?;
+        sink::headers(&self.headers)?;
+        Ok(())
     }
 }

@@ -96,12 +96,12 @@ impl Authenticate for Basic {
         })
     }
 
-    fn server(arguments: &Arguments) -> Result<Box<dyn RequestAuthenticator>, String> {
+    fn server(arguments: &Arguments) -> Result<Box<dyn RequestAuthenticator>, ClassifiedError> {
         let mut users = Users(Vec::new());
         if let Some(htpasswd) = &arguments.htpasswd {
             users.add(htpasswd.inline.expose())?;
             if !htpasswd.file.is_empty() {
-                users.add(net::secret_from_file(&htpasswd.file).map_err(|error| error.message)?.expose())?;
+                users.add(net::secret_from_file(&htpasswd.file)?.expose())?;
             }
         }
         if !arguments.username.is_empty() {
@@ -109,7 +109,7 @@ impl Authenticate for Basic {
         }
         if users.0.is_empty() {
             return Err(
-                "no users are configured for receivers: set username and password, or htpasswd".to_owned()
+                "no users are configured for receivers: set username and password, or htpasswd".into()
             );
         }
         Ok(Box::new(users))
@@ -186,6 +186,7 @@ mod tests {
     use super::*;
     use crate::auth::Handler;
     use crate::client::ClientTls;
+    use crate::server::HttpServer;
 
     fn arguments(source: &str) -> Arguments {
         syntax::decode_str(source, &syntax::Scope::new()).unwrap()
@@ -218,7 +219,7 @@ mod tests {
     #[test]
     fn unsupported_hashes_and_comment_lines_grant_no_access() {
         let rejected =
-            Basic::server(&arguments("htpasswd { inline = \"a:$apr1$salt$hash\" }")).err().unwrap();
+            Basic::server(&arguments("htpasswd { inline = \"a:$apr1$salt$hash\" }")).err().unwrap().message;
         assert!(rejected.contains("htpasswd -B") && !rejected.contains("salt"), "{rejected}");
         let authenticator = Basic::server(&arguments("htpasswd { inline = \"a:b\\n#c:d\" }")).unwrap();
         assert!(
@@ -252,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn unreadable_credential_file_keeps_its_kind_up_to_the_exporter() {
+    fn unreadable_credential_file_keeps_its_kind_up_to_exporters_and_receivers() {
         /// Stands for a file without read permission, which root could still read.
         struct Unreadable;
 
@@ -264,8 +265,8 @@ mod tests {
                 Err(ErrorKind::PermissionDenied.error("cannot read user"))
             }
 
-            fn server(arguments: &Arguments) -> Result<Box<dyn RequestAuthenticator>, String> {
-                Basic::server(arguments)
+            fn server(_: &Arguments) -> Result<Box<dyn RequestAuthenticator>, ClassifiedError> {
+                Err(ErrorKind::PermissionDenied.error("cannot read htpasswd"))
             }
         }
 
@@ -273,5 +274,11 @@ mod tests {
         let error = ClientTls::default().validate_client(Some(&handler), &BTreeMap::new()).unwrap_err();
 
         assert_eq!(error, ErrorKind::PermissionDenied.error("auth: a: cannot read user"));
+
+        let defaults: HttpServer = syntax::decode_str("", &syntax::Scope::new()).unwrap();
+        let server = HttpServer { auth: Some(handler), ..defaults };
+        let error = server.config("127.0.0.1:0").err().unwrap();
+
+        assert_eq!(error, ErrorKind::PermissionDenied.error("auth: a: cannot read htpasswd"));
     }
 }

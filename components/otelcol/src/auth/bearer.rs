@@ -53,7 +53,7 @@ impl Authenticate for Bearer {
         Ok(client)
     }
 
-    fn server(arguments: &Arguments) -> Result<Box<dyn RequestAuthenticator>, String> {
+    fn server(arguments: &Arguments) -> Result<Box<dyn RequestAuthenticator>, ClassifiedError> {
         let Arguments { scheme, token, header, .. } = arguments;
         Ok(Box::new(TokenAuthenticator {
             header: header.clone(),

@@ -75,10 +75,10 @@ impl Authenticate for Google {
         Ok(client)
     }
 
-    fn server(_: &Arguments) -> Result<Box<dyn RequestAuthenticator>, String> {
+    fn server(_: &Arguments) -> Result<Box<dyn RequestAuthenticator>, ClassifiedError> {
         Err("this handler supports only exporters; receivers can use otelcol.auth.basic or \
              otelcol.auth.bearer"
-            .to_owned())
+            .into())
     }
 }
 

@@ -216,8 +216,8 @@ impl Authenticate for Headers {
         Ok(Client { headers, from_origin, actions: arguments.header.clone(), ..Client::default() })
     }
 
-    fn server(_: &Arguments) -> Result<Box<dyn RequestAuthenticator>, String> {
-        Err("this handler supports only exporters; receivers cannot authenticate requests with it".to_owned())
+    fn server(_: &Arguments) -> Result<Box<dyn RequestAuthenticator>, ClassifiedError> {
+        Err("this handler supports only exporters; receivers cannot authenticate requests with it".into())
     }
 }
 

@@ -33,7 +33,7 @@ struct Auth {
     /// The ID of the component that exports the handler.
     owner: String,
     client: Result<Client, ClassifiedError>,
-    server: Result<Box<dyn RequestAuthenticator>, String>,
+    server: Result<Box<dyn RequestAuthenticator>, ClassifiedError>,
     arguments: Box<dyn Any + Send + Sync>,
     /// Returns whether the given arguments equal `arguments`.
     arguments_eq: ArgumentsEq,
@@ -85,7 +85,7 @@ pub trait Authenticate: Send + 'static {
     /// # Errors
     ///
     /// Fails if the component, with these arguments, cannot be used by receivers.
-    fn server(arguments: &Self::Arguments) -> Result<Box<dyn RequestAuthenticator>, String>;
+    fn server(arguments: &Self::Arguments) -> Result<Box<dyn RequestAuthenticator>, ClassifiedError>;
 }
 
 impl Handler {
@@ -115,9 +115,11 @@ impl Handler {
     /// # Errors
     ///
     /// Fails if the handler cannot be used by receivers.
-    pub fn server(&self) -> Result<&dyn RequestAuthenticator, String> {
+    pub fn server(&self) -> Result<&dyn RequestAuthenticator, ClassifiedError> {
         let server = self.0.server.as_ref();
-        server.map(|check| &**check).map_err(|error| format!("auth: {}: {error}", self.0.owner))
+        server
+            .map(|check| &**check)
+            .map_err(|error| error.clone().context(format_args!("auth: {}", self.0.owner)))
     }
 }
 

@@ -57,10 +57,10 @@ impl Authenticate for SigV4 {
         Ok(client)
     }
 
-    fn server(_: &Arguments) -> Result<Box<dyn RequestAuthenticator>, String> {
+    fn server(_: &Arguments) -> Result<Box<dyn RequestAuthenticator>, ClassifiedError> {
         Err("this handler supports only exporters; receivers can use otelcol.auth.basic or \
              otelcol.auth.bearer"
-            .to_owned())
+            .into())
     }
 }
 

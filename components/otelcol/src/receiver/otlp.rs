@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
 use arc_swap::ArcSwap;
-use component::{BuildError, Setup};
+use component::{BuildError, ClassifiedError, Setup};
 use futures_util::future::BoxFuture;
 use http::{HeaderValue, Method, Request, Response, StatusCode, header};
 use net::server::{HttpServerConfig, Reply, RequestBody};
@@ -87,18 +87,18 @@ impl Http {
 }
 
 impl Arguments {
-    fn validate(&self) -> Result<(), String> {
+    fn validate(&self) -> Result<(), ClassifiedError> {
         if self.grpc.is_none() && self.http.is_none() {
-            return Err("must specify at least one protocol: add a grpc or http block".to_owned());
+            return Err("must specify at least one protocol: add a grpc or http block".into());
         }
         if let Some(grpc) = &self.grpc {
-            grpc.server.config(&grpc.endpoint).map_err(|error| format!("grpc: {error}"))?;
+            grpc.server.config(&grpc.endpoint).map_err(|error| error.context("grpc"))?;
         }
         if let Some(http) = &self.http {
-            http.server.config(&http.endpoint).map_err(|error| format!("http: {error}"))?;
+            http.server.config(&http.endpoint).map_err(|error| error.context("http"))?;
             let paths = [&http.traces_url_path, &http.metrics_url_path, &http.logs_url_path];
             if paths.iter().any(|path| path.is_empty()) {
-                return Err("traces_url_path, metrics_url_path and logs_url_path cannot be empty".to_owned());
+                return Err("traces_url_path, metrics_url_path and logs_url_path cannot be empty".into());
             }
         }
         Ok(())

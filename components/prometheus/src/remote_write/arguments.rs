@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
-use component::{RuleBlock, UnstableFeature};
+use component::{ClassifiedError, RuleBlock, UnstableFeature};
 use net::{CloudAuthConfig, HttpClientConfig, HttpUrl};
 use remote_write::{Compression, Encoding, Message, Retention};
 use sink::DiskQueue;
@@ -162,20 +162,20 @@ impl Wal {
 }
 
 impl Arguments {
-    fn validate(&self) -> Result<(), String> {
+    fn validate(&self) -> Result<(), ClassifiedError> {
         let check = |endpoint: &Endpoint| self.validate_endpoint(endpoint);
         sink::validate_endpoints(&self.endpoint, |endpoint| (&endpoint.name, &endpoint.url), check)
     }
 
     /// Runs the checks that do not depend on the host.
-    fn validate_endpoint(&self, endpoint: &Endpoint) -> Result<(), String> {
+    fn validate_endpoint(&self, endpoint: &Endpoint) -> Result<(), ClassifiedError> {
         endpoint.cloud_auth.check_with(&endpoint.http_client)?;
-        endpoint.http_client.check_tls()?;
+        endpoint.http_client.validate_tls()?;
         endpoint.disk_queue.validate()?;
         sink::headers(&endpoint.headers)?;
         config("", endpoint, &self.external_labels, Path::new(""))?
             .validate()
-            .map_err(|error| error.to_string())
+            .map_err(|error| error.to_string().into())
     }
 }
 
@@ -226,6 +226,14 @@ mod tests {
         assert_eq!(endpoint.queue_config.max_samples_per_send, 2000);
         assert_eq!(endpoint.queue_config.min_backoff, Duration::from_millis(30));
         assert!(endpoint.send_exemplars && endpoint.queue_config.retry_on_http_429);
+    }
+
+    #[test]
+    fn invalid_inline_certificate_keeps_its_kind() {
+        let source = "endpoint {\nurl = \"https://localhost/\"\ntls_config {\nca_pem = \"nonsense\"\n}\n}";
+        let diagnostics = syntax::decode_str::<Arguments>(source, &Scope::new()).unwrap_err();
+
+        assert_eq!(diagnostics.error_kind(), component::ErrorKind::Certificate);
     }
 
     #[test]

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use component::ClassifiedError;
 use net::{HttpClientConfig, HttpUrl};
 use sink::DiskQueue;
 use syntax::{Block, Secret};
@@ -72,7 +73,7 @@ pub struct Tracing {
 }
 
 impl Arguments {
-    fn validate(&self) -> Result<(), String> {
+    fn validate(&self) -> Result<(), ClassifiedError> {
         sink::validate_endpoints(
             &self.endpoint,
             |endpoint| (&endpoint.name, &endpoint.url),
@@ -83,19 +84,20 @@ impl Arguments {
 
 impl Endpoint {
     /// Checks for errors that would prevent the endpoint from starting on any machine.
-    fn validate(&self) -> Result<(), String> {
+    fn validate(&self) -> Result<(), ClassifiedError> {
         let zero_checks = [
             (self.remote_timeout.is_zero(), "remote_timeout"),
             (self.min_backoff_period.is_zero(), "min_backoff_period"),
         ];
         if let Some((_, name)) = zero_checks.iter().find(|(is_zero, _)| *is_zero) {
-            return Err(format!("{name} must be greater than zero"));
+            return Err(format!("{name} must be greater than zero").into());
         }
         if self.min_backoff_period > self.max_backoff_period {
-            return Err("min_backoff_period must not be greater than max_backoff_period".to_owned());
+            return Err("min_backoff_period must not be greater than max_backoff_period".into());
         }
         self.disk_queue.validate()?;
-        self.http_client.check_tls()?;
-        sink::headers(&self.headers).map(drop)
+        self.http_client.validate_tls()?;
+        sink::headers(&self.headers)?;
+        Ok(())
     }
 }

@@ -4,7 +4,7 @@
 
 use bytes::{Buf as _, Bytes, BytesMut};
 use http_body_util::BodyExt as _;
-use net::ResponseBody;
+use net::{BodyError, ClassifiedError, ResponseBody};
 
 /// The size of a frame header.
 const HEADER_SIZE: usize = 8;
@@ -36,7 +36,7 @@ impl LogStream {
     ///
     /// # Errors
     /// Returns an error if the connection fails or the data is not a log stream.
-    pub async fn next(&mut self) -> Result<Option<Vec<LogChunk>>, String> {
+    pub async fn next(&mut self) -> Result<Option<Vec<LogChunk>>, ClassifiedError> {
         loop {
             let chunks = if self.has_terminal {
                 take_terminal_output(&mut self.buffer)
@@ -48,9 +48,12 @@ impl LogStream {
             }
             match self.body.frame().await {
                 None if self.buffer.is_empty() => return Ok(None),
-                None => return Err("the log stream ended in the middle of a frame".to_owned()),
+                None => return Err("the log stream ended in the middle of a frame".into()),
                 Some(frame) => {
-                    let frame = frame.map_err(|error| format!("failed to read the log stream: {error}"))?;
+                    let frame = frame.map_err(|error| {
+                        let kind = BodyError::interrupted(&error).kind();
+                        kind.error(format!("failed to read the log stream: {error}"))
+                    })?;
                     if let Ok(data) = frame.into_data() {
                         self.buffer.extend_from_slice(&data);
                     }

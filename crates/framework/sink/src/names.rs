@@ -2,6 +2,7 @@
 
 use std::collections::HashSet;
 
+use component::ClassifiedError;
 use model::Labels;
 use net::HttpUrl;
 
@@ -21,14 +22,16 @@ pub trait EndpointIdentity: Clone + PartialEq + Send + Sync + 'static {
 pub fn validate_endpoints<E>(
     endpoints: &[E],
     name_and_url: impl Fn(&E) -> (&str, &HttpUrl),
-    check: impl Fn(&E) -> Result<(), String>,
-) -> Result<(), String> {
+    check: impl Fn(&E) -> Result<(), ClassifiedError>,
+) -> Result<(), ClassifiedError> {
     let mut used = HashSet::new();
     for (index, endpoint) in endpoints.iter().enumerate() {
         let (name, url) = name_and_url(endpoint);
-        check(endpoint).map_err(|error| format!("endpoint {} ({url}): {error}", index + 1))?;
+        check(endpoint).map_err(|error| error.context(format_args!("endpoint {} ({url})", index + 1)))?;
         if !name.is_empty() && !used.insert(name) {
-            return Err(format!("multiple endpoints are named {name:?}; endpoint names must be unique"));
+            return Err(
+                format!("multiple endpoints are named {name:?}; endpoint names must be unique").into()
+            );
         }
     }
     Ok(())

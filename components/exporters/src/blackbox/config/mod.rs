@@ -8,6 +8,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use client::{Authorization, BasicAuth, ConnectHeaders, HeaderValues, OAuth2, SecretString, Tls};
+use component::ClassifiedError;
 use http::{HeaderMap, HeaderName, HeaderValue, Method};
 use model::re2;
 use regex::Regex;
@@ -24,15 +25,15 @@ pub struct Config {
 }
 
 impl Config {
-    pub fn parse(text: &str) -> Result<Self, String> {
+    pub fn parse(text: &str) -> Result<Self, ClassifiedError> {
         let text = text.trim_start_matches('\u{feff}');
         let config: Option<Self> = syntax::from_yaml_config(text, &["headers"])
             .map_err(|error| format!("invalid blackbox_exporter config: {error}"))?;
         let config = config.unwrap_or_default();
         for (name, module) in &config.modules {
-            module
-                .check()
-                .map_err(|error| format!("invalid blackbox_exporter config: module {name}: {error}"))?;
+            module.check().map_err(|error| {
+                error.context(format_args!("invalid blackbox_exporter config: module {name}"))
+            })?;
         }
         Ok(config)
     }
@@ -67,20 +68,20 @@ pub struct Module {
 }
 
 impl Module {
-    fn check(&self) -> Result<(), String> {
+    fn check(&self) -> Result<(), ClassifiedError> {
         let http = &self.http;
         if !http.body.is_empty() && !http.body_file.is_empty() {
-            return Err("body and body_file are mutually exclusive".to_owned());
+            return Err("body and body_file are mutually exclusive".into());
         }
         match self.prober {
             Prober::Http => http.check(),
-            Prober::Tcp => self.tcp.tls_config.check(),
+            Prober::Tcp => Ok(self.tcp.tls_config.check()?),
             Prober::Icmp if self.icmp.payload_size > MAX_ICMP_PAYLOAD => {
-                Err(format!("payload_size must not exceed {MAX_ICMP_PAYLOAD}"))
+                Err(format!("payload_size must not exceed {MAX_ICMP_PAYLOAD}").into())
             }
             Prober::Icmp => Ok(()),
-            Prober::Dns => super::dns::check(&self.dns),
-            Prober::Grpc => self.grpc.tls_config.check(),
+            Prober::Dns => Ok(super::dns::check(&self.dns)?),
+            Prober::Grpc => Ok(self.grpc.tls_config.check()?),
         }
     }
 }
@@ -161,7 +162,7 @@ impl Default for Http {
 }
 
 impl Http {
-    fn check(&self) -> Result<(), String> {
+    fn check(&self) -> Result<(), ClassifiedError> {
         self.request_method()?;
         let headers = self.request_headers()?;
         self.tls_config.check()?;
@@ -171,15 +172,18 @@ impl Http {
         if !matches!(&*compression.to_ascii_lowercase(), "" | "identity" | "gzip" | "deflate" | "br") {
             return Err(format!(
                 "unsupported compression {compression:?}; use br, deflate, gzip or identity"
-            ));
+            )
+            .into());
         }
         let accepted = headers.get(http::header::ACCEPT_ENCODING).and_then(|value| value.to_str().ok());
         if !compression.is_empty() && accepted.is_some_and(|accepted| !accepts(accepted, compression)) {
-            return Err(format!("the Accept-Encoding header must include the compression {compression:?}"));
+            return Err(
+                format!("the Accept-Encoding header must include the compression {compression:?}").into()
+            );
         }
         let mut rules = self.fail_if_header_matches.iter().chain(&self.fail_if_header_not_matches);
         if rules.any(|rule| rule.header.is_empty()) {
-            return Err("header name must be set for HTTP header matchers".to_owned());
+            return Err("header name must be set for HTTP header matchers".into());
         }
         Ok(())
     }

@@ -46,21 +46,81 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 const MAX_ERROR_BYTES: usize = 64 << 10;
 
 /// The fields that `default`, `minimal`, `extended` and `all` each add to the previous set.
-const FIELD_SETS: [&str; 4] = [
-    "ClientIP ClientRequestHost ClientRequestMethod ClientRequestURI EdgeEndTimestamp EdgeRequestHost \
-     EdgeResponseBytes EdgeResponseStatus EdgeStartTimestamp RayID",
-    "CacheCacheStatus CacheResponseStatus ClientCountry ClientRequestPath ClientRequestProtocol \
-     ClientRequestReferer ClientRequestUserAgent ClientSSLProtocol EdgeColoCode EdgeRateLimitAction \
-     EdgeRateLimitID EdgeResponseContentType SecurityLevel WAFAction WAFProfile WAFRuleID WAFRuleMessage \
-     ZoneID",
-    "CacheResponseBytes ClientASN ClientIPClass ClientSSLCipher EdgePathingOp EdgePathingSrc \
-     EdgePathingStatus OriginIP OriginResponseHTTPExpires OriginResponseHTTPLastModified \
-     OriginResponseStatus OriginSSLProtocol ParentRayID WorkerCPUTime WorkerStatus WorkerSubrequest \
-     WorkerSubrequestCount",
-    "BotScore BotScoreSrc BotTags CacheTieredFill ClientDeviceType ClientRequestBytes ClientRequestSource \
-     ClientSrcPort ClientXRequestedWith EdgeColoID EdgeResponseCompressionRatio EdgeServerIP \
-     FirewallMatchesActions FirewallMatchesRuleIDs FirewallMatchesSources OriginResponseBytes \
-     OriginResponseTime RequestHeaders ResponseHeaders WAFFlags WAFMatchedVar",
+const FIELD_SETS: [&[&str]; 4] = [
+    &[
+        "ClientIP",
+        "ClientRequestHost",
+        "ClientRequestMethod",
+        "ClientRequestURI",
+        "EdgeEndTimestamp",
+        "EdgeRequestHost",
+        "EdgeResponseBytes",
+        "EdgeResponseStatus",
+        "EdgeStartTimestamp",
+        "RayID",
+    ],
+    &[
+        "CacheCacheStatus",
+        "CacheResponseStatus",
+        "ClientCountry",
+        "ClientRequestPath",
+        "ClientRequestProtocol",
+        "ClientRequestReferer",
+        "ClientRequestUserAgent",
+        "ClientSSLProtocol",
+        "EdgeColoCode",
+        "EdgeRateLimitAction",
+        "EdgeRateLimitID",
+        "EdgeResponseContentType",
+        "SecurityLevel",
+        "WAFAction",
+        "WAFProfile",
+        "WAFRuleID",
+        "WAFRuleMessage",
+        "ZoneID",
+    ],
+    &[
+        "CacheResponseBytes",
+        "ClientASN",
+        "ClientIPClass",
+        "ClientSSLCipher",
+        "EdgePathingOp",
+        "EdgePathingSrc",
+        "EdgePathingStatus",
+        "OriginIP",
+        "OriginResponseHTTPExpires",
+        "OriginResponseHTTPLastModified",
+        "OriginResponseStatus",
+        "OriginSSLProtocol",
+        "ParentRayID",
+        "WorkerCPUTime",
+        "WorkerStatus",
+        "WorkerSubrequest",
+        "WorkerSubrequestCount",
+    ],
+    &[
+        "BotScore",
+        "BotScoreSrc",
+        "BotTags",
+        "CacheTieredFill",
+        "ClientDeviceType",
+        "ClientRequestBytes",
+        "ClientRequestSource",
+        "ClientSrcPort",
+        "ClientXRequestedWith",
+        "EdgeColoID",
+        "EdgeResponseCompressionRatio",
+        "EdgeServerIP",
+        "FirewallMatchesActions",
+        "FirewallMatchesRuleIDs",
+        "FirewallMatchesSources",
+        "OriginResponseBytes",
+        "OriginResponseTime",
+        "RequestHeaders",
+        "ResponseHeaders",
+        "WAFFlags",
+        "WAFMatchedVar",
+    ],
 ];
 
 syntax::text_enum! {
@@ -129,7 +189,7 @@ impl Arguments {
         };
         let mut fields: BTreeSet<&str> = self.additional_fields.iter().map(String::as_str).collect();
         for set in FIELD_SETS.into_iter().take(sets) {
-            fields.extend(set.split(' '));
+            fields.extend(set.iter().copied());
         }
         fields.into_iter().collect::<Vec<_>>().join(",")
     }
@@ -189,9 +249,9 @@ impl Remote for Cloudflare {
         &mut self,
         arguments: &Arguments,
         _: &mut Vec<ClassifiedError>,
-    ) -> Result<Vec<LogTarget<ZoneLog>>, String> {
+    ) -> Result<Vec<LogTarget<ZoneLog>>, ClassifiedError> {
         if arguments.api_token.expose().is_empty() {
-            return Err("api_token must not be empty".to_owned());
+            return Err("api_token must not be empty".into());
         }
         let config = HttpClientConfig {
             bearer_token: arguments.api_token.clone(),
@@ -201,7 +261,7 @@ impl Remote for Cloudflare {
         // Responses are read one at a time. On a shared HTTP/2 connection, the unread ones would fill the
         // flow control window and block the one that is being read.
         let options = ClientOptions { http2: Http2Use::Never, ..ClientOptions::default() };
-        let client = Client::new(&config, options).map_err(|error| error.to_string())?;
+        let client = Client::new(&config, options).map_err(net::classified)?;
         let labels: Labels =
             arguments.labels.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect();
         let zone = Zone {
@@ -380,7 +440,10 @@ impl Pull {
         let mut download = Download::new(self.zone.data_path.clone(), self.zone.oversized.clone());
         if let Some(mut body) = response? {
             while let Some(frame) = timeout(TIMEOUT, body.frame()).await.map_err(|_| timed_out())? {
-                let frame = frame.map_err(|error| format!("failed to read the response: {error}"))?;
+                let frame = frame.map_err(|error| {
+                    let kind = net::BodyError::interrupted(&error).kind();
+                    kind.error(format!("failed to read the response: {error}"))
+                })?;
                 let Ok(data) = frame.into_data() else { continue };
                 download = run_blocking(move || download.append(&data).map(|()| download)).await?;
             }

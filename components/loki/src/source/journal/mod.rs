@@ -111,7 +111,7 @@ impl Remote for Journal {
         &mut self,
         arguments: &Arguments,
         _: &mut Vec<ClassifiedError>,
-    ) -> Result<Vec<LogTarget<JournalLog>>, String> {
+    ) -> Result<Vec<LogTarget<JournalLog>>, ClassifiedError> {
         let reader = Reader::new(arguments, self)?;
         let streams = vec![reader.labels().clone()];
         Ok(vec![LogTarget { key: self.id.clone(), streams, log: JournalLog(Arc::new(reader)) }])

@@ -98,7 +98,7 @@ impl Remote for Kubernetes {
         &mut self,
         arguments: &Arguments,
         target_errors: &mut Vec<ClassifiedError>,
-    ) -> Result<Vec<LogTarget<ContainerLog>>, String> {
+    ) -> Result<Vec<LogTarget<ContainerLog>>, ClassifiedError> {
         let api = Watches::shared().api(&arguments.client.access());
         let mut targets: BTreeMap<String, LogTarget<ContainerLog>> = BTreeMap::new();
         for Target(labels) in &arguments.targets {

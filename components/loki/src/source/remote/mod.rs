@@ -180,7 +180,7 @@ pub trait Remote: Sized + Send + 'static {
         &mut self,
         arguments: &Self::Arguments,
         target_errors: &mut Vec<ClassifiedError>,
-    ) -> Result<Vec<LogTarget<Self::RemoteLog>>, String>;
+    ) -> Result<Vec<LogTarget<Self::RemoteLog>>, ClassifiedError>;
 
     /// Whether running followers can continue with the new arguments. The set of logs and their labels are
     /// compared separately.

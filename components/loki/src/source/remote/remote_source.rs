@@ -127,7 +127,7 @@ impl<R: Remote> Component for RemoteSource<R> {
 
     fn build(arguments: R::Arguments, setup: &Setup) -> Result<(Self, NoExports), BuildError> {
         let mut remote = R::new(&arguments, setup)?;
-        remote.logs(&arguments, &mut Vec::new()).map_err(BuildError::new)?;
+        remote.logs(&arguments, &mut Vec::new())?;
         let next = Fanout::new(R::outputs(&arguments), setup).map_err(BuildError::new)?;
         let lines = setup
             .metrics()
@@ -189,8 +189,11 @@ impl<R: Remote> RemoteSource<R> {
     fn update(&mut self, arguments: R::Arguments, setup: &Setup) {
         // The same check as in `build`, before anything changes.
         let logs = self.remote.logs(&arguments, &mut Vec::new());
-        match logs.and_then(|_| Fanout::new(R::outputs(&arguments), setup).map_err(|error| error.to_string()))
-        {
+        let outputs = logs.and_then(|_| {
+            Fanout::new(R::outputs(&arguments), setup).map_err(|error| error.to_string().into())
+        });
+
+        match outputs {
             Ok(next) => {
                 self.shared.outputs.store(Arc::new(next));
                 let can_reuse = R::can_reuse_followers(&self.arguments, &arguments);

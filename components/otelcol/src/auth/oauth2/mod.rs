@@ -178,10 +178,10 @@ impl Authenticate for OAuth2 {
         Ok(client)
     }
 
-    fn server(_: &Arguments) -> Result<Box<dyn RequestAuthenticator>, String> {
+    fn server(_: &Arguments) -> Result<Box<dyn RequestAuthenticator>, ClassifiedError> {
         Err("this handler supports only exporters; receivers can use otelcol.auth.basic or \
              otelcol.auth.bearer"
-            .to_owned())
+            .into())
     }
 }
 

@@ -130,12 +130,17 @@ pub struct BackendClientConfig {
 }
 
 impl Arguments {
-    fn validate(&self) -> Result<(), String> {
+    fn validate(&self) -> Result<(), ClassifiedError> {
         self.resolver.check()?;
         let client = &self.protocol.otlp.client;
         client.compression.check_grpc()?;
         super::otlp::check_authority(&client.authority)?;
-        client.tls.http_client(client.auth.as_ref(), &client.headers).map(drop)
+
+        // `http_client` would return only the message of a credential file that cannot be read.
+        client.auth.as_ref().map(Handler::client).transpose()?;
+
+        client.tls.http_client(client.auth.as_ref(), &client.headers)?;
+        Ok(())
     }
 }
 

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
-use component::{BuildError, Setup};
+use component::{BuildError, ClassifiedError, Setup};
 use delivery::{OpenedDelivery, Payload as _};
 use model::flow::Consume;
 use net::{CloudAuthConfig, Dialer, HttpClientConfig, HttpUrl};
@@ -103,14 +103,14 @@ pub struct Arguments {
 }
 
 impl Arguments {
-    fn validate(&self) -> Result<(), String> {
+    fn validate(&self) -> Result<(), ClassifiedError> {
         if self.port == 0 && self.network != Network::Unix {
-            return Err("port must be between 1 and 65535".to_owned());
+            return Err("port must be between 1 and 65535".into());
         }
         if self.enable_octet_counting && self.protocol != Format::Rfc5424 {
-            return Err("enable_octet_counting requires protocol = \"rfc5424\"".to_owned());
+            return Err("enable_octet_counting requires protocol = \"rfc5424\"".into());
         }
-        self.target()?.http.check_tls()
+        self.target()?.http.validate_tls()
     }
 
     fn host(&self) -> &str {

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use component::{BuildError, Setup};
+use component::{BuildError, ClassifiedError, Setup};
 use futures_util::future::BoxFuture;
 use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, header};
 use net::server::{HttpServerConfig, Reply, ReplyBody, RequestBody};
@@ -88,37 +88,31 @@ pub struct Http {
 }
 
 impl Arguments {
-    fn validate(&self) -> Result<(), String> {
+    fn validate(&self) -> Result<(), ClassifiedError> {
         if self.servers()?.is_empty() {
-            return Err("an http or grpc block is required to serve the strategies".to_owned());
+            return Err("an http or grpc block is required to serve the strategies".into());
         }
         let Source { content, file, remote, .. } = &self.source;
         match (content.is_empty(), file.is_empty(), remote) {
             (false, true, None) => Strategies::parse(content.as_bytes())
                 .map(drop)
-                .map_err(|error| format!("source: content: {error}")),
+                .map_err(|error| format!("source: content: {error}").into()),
             (true, false, None) => Ok(()),
-            (true, true, Some(remote)) => {
-                remote.validate().map_err(|error| format!("source: remote: {error}"))
-            }
-            _ => Err("source: set exactly one of content, file and remote".to_owned()),
+            (true, true, Some(remote)) => remote.validate().map_err(|error| error.context("source: remote")),
+            _ => Err("source: set exactly one of content, file and remote".into()),
         }
     }
 
     /// Returns each server with its authentication.
-    fn servers(&self) -> Result<Vec<(HttpServerConfig, Option<Handler>)>, String> {
+    fn servers(&self) -> Result<Vec<(HttpServerConfig, Option<Handler>)>, ClassifiedError> {
         let mut servers = Vec::new();
         if let Some(Grpc { endpoint, server }) = &self.grpc {
-            servers.push((
-                server.config(endpoint).map_err(|error| format!("grpc: {error}"))?,
-                server.auth.clone(),
-            ));
+            let config = server.config(endpoint).map_err(|error| error.context("grpc"))?;
+            servers.push((config, server.auth.clone()));
         }
         if let Some(Http { endpoint, server }) = &self.http {
-            servers.push((
-                server.config(endpoint).map_err(|error| format!("http: {error}"))?,
-                server.auth.clone(),
-            ));
+            let config = server.config(endpoint).map_err(|error| error.context("http"))?;
+            servers.push((config, server.auth.clone()));
         }
         Ok(servers)
     }
@@ -149,7 +143,10 @@ impl State {
             self.ports.get(listener.index).filter(matches).or_else(|| self.ports.iter().find(matches))
         });
         match port {
-            Some((_, Some(auth))) => auth.server()?.check(request.headers()).map(drop).map_err(str::to_owned),
+            Some((_, Some(auth))) => {
+                let authenticator = auth.server().map_err(|error| error.message)?;
+                authenticator.check(request.headers()).map(drop).map_err(str::to_owned)
+            }
             Some((_, None)) => Ok(()),
             None => Err("the server is being reloaded; retry the request".to_owned()),
         }

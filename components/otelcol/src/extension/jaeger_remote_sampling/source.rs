@@ -25,7 +25,7 @@ const ENTRY_BYTES: usize = 256;
 /// Provides the strategy of each service.
 pub(super) struct Provider {
     source: Source,
-    remote: Option<Result<Remote, String>>,
+    remote: Option<Result<Remote, ClassifiedError>>,
     cache: Mutex<Cache>,
 }
 
@@ -54,7 +54,7 @@ fn read_file(path: &str) -> Result<Strategies, ClassifiedError> {
 
 async fn download(url: &str) -> Result<Strategies, ClassifiedError> {
     let config = HttpClientConfig { proxy: ProxyConfig::from_environment(), ..HttpClientConfig::default() };
-    let client = Client::new(&config, ClientOptions::default()).map_err(|error| error.to_string())?;
+    let client = Client::new(&config, ClientOptions::default()).map_err(net::classified)?;
     let request = Request::get(url).body(Full::default()).map_err(|error| error.to_string())?;
     let response = client.fetch(request, TIMEOUT).await.map_err(net::classified)?;
     if response.body.len() > MAX_BYTES {
@@ -135,7 +135,11 @@ impl Provider {
             .ok_or_else(|| "the sampling strategies are unavailable; see the component's health".to_owned())
     }
 
-    async fn remote_strategy(&self, remote: &Result<Remote, String>, service: &str) -> Option<Strategy> {
+    async fn remote_strategy(
+        &self,
+        remote: &Result<Remote, ClassifiedError>,
+        service: &str,
+    ) -> Option<Strategy> {
         let cached = self.cache.lock().responses.get(service).cloned();
         if cached.is_some() {
             return cached;
@@ -144,7 +148,7 @@ impl Provider {
             Ok(remote) => tokio::time::timeout(TIMEOUT, remote.request(service))
                 .await
                 .unwrap_or_else(|_| Err(ErrorKind::Timeout.error(format!("no response within {TIMEOUT:?}")))),
-            Err(error) => Err(error.into()),
+            Err(error) => Err(error.clone()),
         };
         let mut cache = self.cache.lock();
         cache.error = result.as_ref().err().cloned();
@@ -166,11 +170,10 @@ struct Remote {
 }
 
 impl Remote {
-    fn new(arguments: &RemoteArguments) -> Result<Self, String> {
+    fn new(arguments: &RemoteArguments) -> Result<Self, ClassifiedError> {
         let (config, auth) = arguments.http_client()?;
         let options = ClientOptions { http2: Http2Use::Always, ..ClientOptions::default() };
-        let client =
-            Client::with_cloud_auth(&config, &auth.cloud, options).map_err(|error| error.to_string())?;
+        let client = Client::with_cloud_auth(&config, &auth.cloud, options).map_err(net::classified)?;
         let mut headers = sink::headers(&auth.headers)?;
         headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
         headers.insert(header::TE, HeaderValue::from_static("trailers"));
@@ -186,7 +189,9 @@ impl Remote {
         let (mut parts, mut body) = response.into_parts();
         let mut data = Vec::new();
         while let Some(frame) = body.frame().await {
-            match frame.map_err(|error| error.to_string())?.into_data() {
+            let frame =
+                frame.map_err(|error| net::BodyError::interrupted(&error).kind().error(error.to_string()))?;
+            match frame.into_data() {
                 Ok(chunk) if data.len() + chunk.len() <= MAX_BYTES => data.extend_from_slice(&chunk),
                 Ok(_) => return Err("the response is larger than 4 MiB".into()),
                 Err(frame) => parts.headers.extend(frame.into_trailers().unwrap_or_default()),

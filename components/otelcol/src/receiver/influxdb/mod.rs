@@ -6,6 +6,7 @@ mod tags;
 
 use std::sync::Arc;
 
+use component::ClassifiedError;
 use http::{HeaderValue, Request, Response, StatusCode};
 use net::server::{Reply, ReplyBody, RequestBody};
 use otlp::Kind;
@@ -42,7 +43,7 @@ pub struct Arguments {
 }
 
 impl Arguments {
-    fn validate(&self) -> Result<(), String> {
+    fn validate(&self) -> Result<(), ClassifiedError> {
         self.server.config(&self.endpoint).map(drop)
     }
 }

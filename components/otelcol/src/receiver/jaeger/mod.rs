@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use arc_swap::ArcSwap;
-use component::{BuildError, Setup};
+use component::{BuildError, ClassifiedError, Setup};
 use futures_util::future::BoxFuture;
 use http::{Request, Response, StatusCode};
 use net::server::{HttpServerConfig, Reply, RequestBody};
@@ -120,16 +120,16 @@ datagrams! {
 }
 
 impl Arguments {
-    fn validate(&self) -> Result<(), String> {
+    fn validate(&self) -> Result<(), ClassifiedError> {
         let Protocols { grpc, thrift_http, thrift_binary, thrift_compact } = &self.protocols;
         if grpc.is_none() && thrift_http.is_none() && thrift_binary.is_none() && thrift_compact.is_none() {
-            return Err("at least one protocol must be enabled".to_owned());
+            return Err("at least one protocol must be enabled".into());
         }
         if let Some(grpc) = grpc {
-            grpc.server.config(&grpc.endpoint).map_err(|error| format!("grpc: {error}"))?;
+            grpc.server.config(&grpc.endpoint).map_err(|error| error.context("grpc"))?;
         }
         if let Some(http) = thrift_http {
-            http.server.config(&http.endpoint).map_err(|error| format!("thrift_http: {error}"))?;
+            http.server.config(&http.endpoint).map_err(|error| error.context("thrift_http"))?;
         }
         Ok(())
     }

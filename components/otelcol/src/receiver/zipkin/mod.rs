@@ -8,6 +8,7 @@ mod v1;
 
 use std::sync::Arc;
 
+use component::ClassifiedError;
 use http::{Method, Request, Response, StatusCode};
 use net::server::{Reply, ReplyBody, RequestBody};
 use otlp::{Kind, Telemetry};
@@ -44,7 +45,7 @@ pub struct Arguments {
 }
 
 impl Arguments {
-    fn validate(&self) -> Result<(), String> {
+    fn validate(&self) -> Result<(), ClassifiedError> {
         self.server.config(&self.endpoint).map(drop)
     }
 }

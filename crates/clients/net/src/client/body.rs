@@ -39,7 +39,8 @@ pub enum BodyError {
 
 impl BodyError {
     /// Creates the error for a connection that failed in the middle of a response body.
-    fn interrupted(error: &(dyn StdError + 'static)) -> Self {
+    #[must_use]
+    pub fn interrupted(error: &(dyn StdError + 'static)) -> Self {
         let kind = match crate::classify(error) {
             // The advice for these kinds assumes that the server sent no response, but the head has arrived.
             ErrorKind::ConnectionClosed | ErrorKind::WrongProtocol | ErrorKind::NotTls => ErrorKind::Other,

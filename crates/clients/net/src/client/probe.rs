@@ -7,6 +7,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use bytes::Bytes;
+use error_kind::ClassifiedError;
 use futures_util::future::BoxFuture;
 use http::header::{AUTHORIZATION, CONNECTION, CONTENT_LENGTH, HOST, PROXY_AUTHORIZATION};
 use http::uri::Authority;
@@ -253,7 +254,7 @@ impl ProbeClient {
 ///
 /// # Errors
 /// The message names the invalid setting.
-pub fn validate(config: &HttpClientConfig) -> Result<(), String> {
+pub fn validate(config: &HttpClientConfig) -> Result<(), ClassifiedError> {
     config.validate()?;
     config.proxy.validate()?;
     config.tls_config.validate()?;
@@ -264,7 +265,7 @@ pub fn validate(config: &HttpClientConfig) -> Result<(), String> {
         oauth2.proxy.validate()?;
         oauth2.tls_config.validate()?;
     }
-    config.check_tls()
+    config.validate_tls()
 }
 
 /// Returns the next request if `response` is a redirect.

@@ -8,7 +8,7 @@ mod tls;
 
 use std::collections::BTreeMap;
 
-use error_kind::ClassifiedError;
+use error_kind::{ClassifiedError, Mistake};
 use syntax::{Block, Secret};
 
 pub use cloud::{
@@ -79,7 +79,7 @@ impl Default for HttpClientConfig {
 }
 
 impl HttpClientConfig {
-    pub(crate) fn validate(&self) -> Result<(), String> {
+    pub(crate) fn validate(&self) -> Result<(), ClassifiedError> {
         let methods = [
             self.basic_auth.is_some(),
             self.authorization.is_some(),
@@ -88,9 +88,11 @@ impl HttpClientConfig {
             !self.bearer_token_file.is_empty(),
         ];
         if methods.into_iter().filter(|is_set| *is_set).count() > 1 {
-            return Err("at most one of basic_auth, authorization, oauth2, bearer_token & bearer_token_file must be configured".to_owned());
+            return Err(Mistake::ExclusiveSettings.error("at most one of basic_auth, authorization, oauth2, bearer_token & bearer_token_file must be configured"));
         }
-        headers::parse(&self.http_headers).map(drop)
+
+        headers::parse(&self.http_headers)?;
+        Ok(())
     }
 
     /// Runs [`TlsConfig::check_for_client`] on the TLS settings for the server and for the OAuth 2.0 token
@@ -103,14 +105,6 @@ impl HttpClientConfig {
             oauth2.tls_config.check_for_client().map_err(|error| error.context("oauth2"))?;
         }
         self.tls_config.check_for_client()
-    }
-
-    /// Like [`HttpClientConfig::validate_tls`], for a caller that returns only a message.
-    ///
-    /// # Errors
-    /// The message names the unusable argument.
-    pub fn check_tls(&self) -> Result<(), String> {
-        self.validate_tls().map_err(|error| error.message)
     }
 
     /// Whether an authentication method is configured.
@@ -134,9 +128,10 @@ pub struct BasicAuth {
 }
 
 impl BasicAuth {
-    pub(crate) fn validate(&self) -> Result<(), String> {
+    pub(crate) fn validate(&self) -> Result<(), ClassifiedError> {
         if !self.password.is_empty() && !self.password_file.is_empty() {
-            return Err("at most one of basic_auth password & password_file must be configured".to_owned());
+            return Err(Mistake::ExclusiveSettings
+                .error("at most one of basic_auth password & password_file must be configured"));
         }
         Ok(())
     }
@@ -156,15 +151,14 @@ pub struct Authorization {
 }
 
 impl Authorization {
-    pub(crate) fn validate(&self) -> Result<(), String> {
+    pub(crate) fn validate(&self) -> Result<(), ClassifiedError> {
         if !self.credentials.is_empty() && !self.credentials_file.is_empty() {
-            return Err(
-                "at most one of authorization credentials & credentials_file must be configured".to_owned()
-            );
+            return Err(Mistake::ExclusiveSettings
+                .error("at most one of authorization credentials & credentials_file must be configured"));
         }
         if self.scheme.trim().eq_ignore_ascii_case("basic") {
             return Err(
-                "authorization type cannot be set to \"basic\", use \"basic_auth\" block instead".to_owned()
+                "authorization type cannot be set to \"basic\", use \"basic_auth\" block instead".into()
             );
         }
         Ok(())

@@ -338,7 +338,7 @@ fn invalid_inline_pem_error_names_argument() {
         let error = Client::new(&config(&source), ClientOptions::default()).unwrap_err();
         assert_eq!(error.argument, argument, "{error}");
         assert!(!format!("{error:?}").contains("hunter2"));
-        assert_eq!(config(&source).check_tls(), Err(error.to_string()));
+        assert_eq!(config(&source).validate_tls(), Err(error.kind.error(error.to_string())));
     }
 }
 
