@@ -315,10 +315,60 @@ impl Writer for Syslog {
 
 #[cfg(test)]
 mod tests {
+    use component::Services;
+    use otlp::Telemetry;
+    use serde_json::json;
+    use sink::RunningDelivery as _;
+    use testkit::TEST_TIMEOUT;
+    use tokio::io::AsyncReadExt as _;
+    use tokio::net::TcpListener;
+    use tokio::time::{sleep, timeout};
+
+    use super::sender::STOP_CHECKPOINT_INTERVAL;
     use super::*;
 
     fn arguments(source: &str) -> Option<Arguments> {
         syntax::decode_str(source, &syntax::Scope::new()).ok()
+    }
+
+    /// Returns one log record, whose message has about 1 kB.
+    fn log_record() -> Telemetry {
+        let attribute = json!({"key": "message", "value": {"stringValue": "x".repeat(1000)}});
+        let logs = json!({"resourceLogs": [{"scopeLogs": [{"logRecords": [{"attributes": [attribute]}]}]}]});
+
+        let request = otlp::from_json(Kind::Logs, logs.to_string().as_bytes()).unwrap();
+        Telemetry::validate(Kind::Logs, request.into()).unwrap()
+    }
+
+    #[tokio::test]
+    async fn stop_keeps_only_the_batches_that_have_not_arrived() {
+        const RECORDS: u64 = 2000;
+
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let port = listener.local_addr().unwrap().port();
+        let source = format!("endpoint = \"127.0.0.1\"\nport = {port}\ntls {{ insecure = true }}");
+        let server = Syslog::endpoints(&arguments(&source).unwrap()).remove(0);
+
+        let dir = tempfile::tempdir().unwrap();
+        let setup = Setup::detached("otelcol.exporter.syslog.x", dir.path(), Services::default());
+        let started = Syslog { transfers: None }.start("logs", &server, dir.path(), &setup).unwrap();
+        for _ in 0..RECORDS {
+            started.consumer.consume(log_record());
+        }
+
+        // The server is slow to read the first batch of the request, and never reads another one.
+        let (mut stream, _) = timeout(TEST_TIMEOUT, listener.accept()).await.unwrap().unwrap();
+        sleep(STOP_CHECKPOINT_INTERVAL).await;
+
+        let read_batch = async move {
+            let mut text = String::new();
+            stream.read_to_string(&mut text).await.unwrap();
+            text.lines().count() as u64
+        };
+        let (drained, received) = tokio::join!(started.delivery.shutdown(Duration::ZERO), read_batch);
+
+        assert!(received > 0);
+        assert_eq!(drained.on_disk + drained.lost, RECORDS - received);
     }
 
     #[test]

@@ -8,6 +8,7 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use component::ProbeEffect;
 use delivery::{BuiltRequest, ClassifiedError, Endpoint, Outcome, Payload as _, Protocol, Response};
@@ -26,6 +27,9 @@ use crate::exporter::queue::MAX_REQUEST_BYTES;
 
 /// The maximum payload of a UDP datagram over IPv4.
 const MAX_DATAGRAM_BYTES: usize = 65_507;
+/// While the endpoint stops, a request reports its progress to the queue after this time. It leaves most of
+/// [`delivery::FINAL_RESPONSE_TIMEOUT`] for the last batch, and makes rebuilding the rest of a request rare.
+pub(super) const STOP_CHECKPOINT_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The counters that only this exporter has.
 pub(super) struct SyslogCounters {
@@ -177,8 +181,16 @@ impl Sender {
             return Ok(self.probe_stream().await?);
         }
 
+        let started = Instant::now();
         let mut arrived = 0;
+
         while arrived < messages.len() {
+            // A stop cancels a slow request, and the next start would repeat its finished batches. The queue
+            // removes those if the request ends early, and sends the rest at once if there is still time.
+            if arrived > 0 && started.elapsed() >= STOP_CHECKPOINT_INTERVAL && !self.endpoint.is_open() {
+                return Err(SendFailure { error: "the exporter is stopping".into(), arrived });
+            }
+
             match self.send_batch(&messages[arrived..]).await {
                 Ok(count) => arrived += count,
                 Err(error) => return Err(SendFailure { error, arrived }),
