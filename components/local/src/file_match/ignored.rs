@@ -25,7 +25,9 @@ const MAX_FILES: usize = 100_000;
 /// What the searches have last done with a file.
 #[derive(Clone, Copy)]
 enum Visibility {
-    /// It was last ignored, or loaded from disk, at this time.
+    /// It was loaded from disk at this time, and no search has found it since.
+    Loaded(Instant),
+    /// It was last ignored at this time.
     Ignored(Instant),
     /// It has been a target since this time.
     Exported(Instant),
@@ -34,7 +36,7 @@ enum Visibility {
 impl Visibility {
     fn is_expired(self, now: Instant) -> bool {
         match self {
-            Self::Ignored(at) => now - at >= MISSING_RETENTION,
+            Self::Loaded(at) | Self::Ignored(at) => now - at >= MISSING_RETENTION,
             Self::Exported(since) => now - since >= EXPORTED_RETENTION,
         }
     }
@@ -48,7 +50,8 @@ struct IgnoredFile {
     visibility: Visibility,
 }
 
-/// The files that searches have ignored, also before a restart.
+/// The files that searches have ignored, also before a restart. It never accesses those files, so a hanging
+/// file system cannot block the holder of its lock.
 pub(super) struct IgnoredFiles {
     positions: Positions,
     by_path: HashMap<Box<str>, IgnoredFile>,
@@ -64,7 +67,7 @@ impl IgnoredFiles {
         for (slot, entry) in positions.iter() {
             match FileEnd::parse(&entry.value) {
                 Some(end) => {
-                    let file = IgnoredFile { slot, end, visibility: Visibility::Ignored(now) };
+                    let file = IgnoredFile { slot, end, visibility: Visibility::Loaded(now) };
                     by_path.insert(entry.key.clone(), file);
                 }
                 None => invalid_slots.push(slot),
@@ -78,45 +81,58 @@ impl IgnoredFiles {
         Ok(Self { positions, by_path })
     }
 
-    /// Records that the search that started at `now` has ignored a file of `size` bytes.
-    pub fn record(&mut self, path: &str, size: u64, now: Instant) {
+    /// Records that the search that started at `now` has ignored a file of `size` bytes, if that needs no
+    /// identity. Otherwise returns false, and the caller must use [`Self::record`].
+    pub fn record_unchanged(&mut self, path: &str, size: u64, now: Instant) -> bool {
+        let is_full = self.is_full();
+        let Some(file) = self.by_path.get_mut(path) else { return is_full };
+
+        // This is the usual case, and needs no system call. An export verifies the identity.
+        let is_unchanged = matches!(file.visibility, Visibility::Ignored(_)) && size == file.end.offset;
+        if is_unchanged {
+            file.visibility = Visibility::Ignored(now);
+        }
+        is_unchanged
+    }
+
+    /// Records that the search that started at `now` has ignored a file that ends at `current`.
+    pub fn record(&mut self, path: &str, current: FileEnd, now: Instant) {
         let visibility = Visibility::Ignored(now);
-        // The file may have grown since the search found it too old, so only its identity is read again.
-        let read_end = || platform::fs::stat(path).ok().map(|stat| FileEnd::new(&stat, size));
+        let is_full = self.is_full();
 
         if let Some(file) = self.by_path.get_mut(path) {
-            let end = match file.visibility {
-                // This is the usual case, and needs no system call. An export verifies the identity.
-                Visibility::Ignored(_) if size == file.end.offset => None,
+            file.end = match file.visibility {
+                // A volume that was copied or mounted again has the same files with other identities.
+                Visibility::Loaded(_) if current.offset == file.end.offset => current,
                 // A write during a long downtime is already too old. Its lines are read after the next write.
-                Visibility::Ignored(_) => read_end().map(|current| file.end.carry_over_to(current)),
-                Visibility::Exported(_) => read_end(),
+                Visibility::Loaded(_) | Visibility::Ignored(_) => file.end.carry_over_to(current),
+                Visibility::Exported(_) => current,
             };
-
-            if let Some(end) = end {
-                file.end = end;
-                self.positions.set(file.slot, &end.to_string());
-            }
             file.visibility = visibility;
-        } else if self.by_path.len() < MAX_FILES
-            && let Some(current) = read_end()
-        {
+            self.positions.set(file.slot, &file.end.to_string());
+        } else if !is_full {
             let slot = self.positions.add(path, &current.to_string());
             self.by_path.insert(path.into(), IgnoredFile { slot, end: current, visibility });
         }
     }
 
-    /// Records that a file is a target. If it was ignored before, returns the offset of its new content.
-    pub fn export(&mut self, path: &str, now: Instant) -> Option<u64> {
+    /// Returns whether a file has an offset.
+    pub fn contains(&self, path: &str) -> bool {
+        self.by_path.contains_key(path)
+    }
+
+    /// Records that a file is a target, which ends at `current` if it is accessible. If it was ignored
+    /// before, returns the offset of its new content.
+    pub fn export(&mut self, path: &str, current: Option<FileEnd>, now: Instant) -> Option<u64> {
         let file = self.by_path.get_mut(path)?;
 
-        if let Visibility::Ignored(_) = file.visibility {
+        if !matches!(file.visibility, Visibility::Exported(_)) {
             file.visibility = Visibility::Exported(now);
         }
 
         // The reader reports a file that is not accessible.
-        if let Ok(stat) = platform::fs::stat(path) {
-            file.end = file.end.carry_over_to(FileEnd::new(&stat, stat.len()));
+        if let Some(current) = current {
+            file.end = file.end.carry_over_to(current);
             self.positions.set(file.slot, &file.end.to_string());
         }
         Some(file.end.offset)
@@ -124,9 +140,19 @@ impl IgnoredFiles {
 
     /// Forgets the offsets that no reader needs anymore.
     pub fn remove_expired(&mut self, now: Instant) {
-        for (_, file) in self.by_path.extract_if(|_, file| file.visibility.is_expired(now)) {
+        // Each start renews the retention, so with frequent restarts, deleted files would displace new ones.
+        let is_full = self.is_full();
+        let removed = self.by_path.extract_if(|_, file| {
+            file.visibility.is_expired(now) || (is_full && matches!(file.visibility, Visibility::Loaded(_)))
+        });
+
+        for (_, file) in removed {
             self.positions.remove(file.slot);
         }
+    }
+
+    fn is_full(&self) -> bool {
+        self.by_path.len() >= MAX_FILES
     }
 
     /// Writes the changes, if there are any. After a failure, the next call writes them.

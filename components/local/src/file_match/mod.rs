@@ -18,6 +18,7 @@ use prometheus::Registry;
 use syntax::Block;
 use tail::{FileSearch, IGNORED_BYTES_LABEL};
 
+use file_end::FileEnd;
 use ignored::IgnoredFiles;
 
 /// Discovers files that match glob patterns, and exports one target per file. Patterns support `*`, `?`,
@@ -65,6 +66,28 @@ impl SearchState {
             None => *ignored = Some(IgnoredFiles::open(&self.data_path, now)?),
         }
         Ok(())
+    }
+
+    /// Records that a search has ignored a file of `size` bytes.
+    fn record_ignored(&self, path: &str, size: u64, now: Instant) {
+        if self.with_ignored(|ignored| ignored.record_unchanged(path, size, now)) != Some(false) {
+            return;
+        }
+
+        // The file may have grown since the search found it too old, so only its identity is read again.
+        if let Ok(stat) = platform::fs::stat(path) {
+            self.with_ignored(|ignored| ignored.record(path, FileEnd::new(&stat, size), now));
+        }
+    }
+
+    /// Records that a file is a target. If it was ignored before, returns the offset of its new content.
+    fn export(&self, path: &str, now: Instant) -> Option<u64> {
+        if !self.with_ignored(|ignored| ignored.contains(path))? {
+            return None;
+        }
+
+        let current = platform::fs::stat(path).ok().map(|stat| FileEnd::new(&stat, stat.len()));
+        self.with_ignored(|ignored| ignored.export(path, current, now))?
     }
 
     /// Calls `update` with the ignored files, if they are loaded.
@@ -118,7 +141,7 @@ fn find(arguments: &Arguments, state: &SearchState, now: Instant) -> RefreshResu
     let loaded = state.begin_search(now);
     let mut record_ignored = |path: &Path, size| {
         if let Some(path) = path.to_str() {
-            state.with_ignored(|ignored| ignored.record(path, size, now));
+            state.record_ignored(path, size, now);
         }
     };
 
@@ -146,7 +169,7 @@ fn find(arguments: &Arguments, state: &SearchState, now: Instant) -> RefreshResu
         for path in result.files.iter().filter_map(|path| path.to_str()) {
             let mut labels = labels.to_builder();
             labels.set("__path__", path);
-            if let Some(offset) = state.with_ignored(|ignored| ignored.export(path, now)).flatten() {
+            if let Some(offset) = state.export(path, now) {
                 labels.set(IGNORED_BYTES_LABEL, &offset.to_string());
             }
             targets.push(Target(labels.build()));
@@ -156,15 +179,22 @@ fn find(arguments: &Arguments, state: &SearchState, now: Instant) -> RefreshResu
     let stored = state.with_ignored(IgnoredFiles::save).unwrap_or(loaded);
     let storage_error = stored.err().filter(|_| !arguments.ignore_older_than.is_zero());
 
-    let warning = match (storage_error, &unmatched_patterns[..]) {
-        (Some(error), _) => format!(
+    let mut warnings = Vec::new();
+    if let Some(error) = storage_error {
+        warnings.push(format!(
             "failed to store the sizes of ignored files in {}: {error}; tail_from_end may skip their new \
              lines; make sure the collector's user owns the directory",
             state.data_path.display()
-        ),
-        (None, []) => String::new(),
-        (None, [pattern]) => format!("no files match {pattern}"),
-        (None, [first, others @ ..]) => format!("no files match {first} or {} other patterns", others.len()),
-    };
+        ));
+    }
+    match &unmatched_patterns[..] {
+        [] => {}
+        [pattern] => warnings.push(format!("no files match {pattern}")),
+        [first, others @ ..] => {
+            warnings.push(format!("no files match {first} or {} other patterns", others.len()));
+        }
+    }
+
+    let warning = warnings.join("; ");
     RefreshResult { targets: Some(DiscoveredTargets::Listed(targets)), failures, warning }
 }

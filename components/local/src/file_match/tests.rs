@@ -127,6 +127,40 @@ fn replaced_file_has_no_old_content() {
 }
 
 #[test]
+fn copied_volume_keeps_the_old_content() {
+    let mut file = HiddenFile::new();
+    let original = file.path.with_extension("1");
+
+    file.restart();
+    fs::rename(&file.path, &original).unwrap();
+    fs::copy(&original, &file.path).unwrap();
+    file.make_old();
+    assert!(file.search().is_empty());
+
+    file.append("new\n");
+    assert_eq!(file.search(), [Some(4)]);
+}
+
+#[test]
+fn deleted_files_of_earlier_runs_make_room_for_new_ones() {
+    let mut file = HiddenFile::new();
+    let data_path = file.dir.path().join("full");
+
+    let mut positions = tail::Positions::open(&data_path).unwrap();
+    for number in 0..100_000 {
+        positions.add(&format!("/deleted/{number}.log"), "1 0 4");
+    }
+    positions.save().unwrap();
+
+    file.state = SearchState::new(&data_path);
+    assert!(file.search().is_empty());
+    assert!(file.search().is_empty());
+
+    file.append("new\n");
+    assert_eq!(file.search(), [Some(4)]);
+}
+
+#[test]
 fn truncated_file_has_no_old_content_after_it_has_grown() {
     let mut file = HiddenFile::new();
 
@@ -173,6 +207,10 @@ fn unusable_storage_is_a_warning_only_with_ignore_older_than() {
         assert_eq!(result.warning.starts_with("failed to store"), has_warning);
         assert_eq!(result.targets.unwrap().to_vec().len(), 1);
     }
+
+    file.arguments.ignore_older_than = HOUR;
+    fs::remove_file(&file.path).unwrap();
+    assert!(find(&file.arguments, &file.state, file.now).warning.contains("; no files match"));
 }
 
 #[test]
