@@ -178,7 +178,7 @@ impl<'a> Assignment<'a> {
     fn process(&mut self, id: &TopicPartition, fetched: Fetched) -> Option<Range<i64>> {
         let partition = self.partitions.get_mut(id)?;
         if let Fetched::Failed(error) = fetched {
-            partition.error = Some(error);
+            partition.record_failure(error);
             return None;
         }
         partition.record_fetch();
@@ -291,7 +291,7 @@ impl<'a> Assignment<'a> {
             // If a large batch remains, the library repeats its error.
             Ok(Probed::Nothing) | Err(_) => partition.probe = None,
             Ok(Probed::OutOfMemory(error)) => {
-                partition.error = Some(Error::unavailable(error.to_string()));
+                partition.record_failure(Error::unavailable(error.to_string()));
                 partition.probe = Some(Probe { due: again.due + PROBE_DELAY, ..probe });
             }
             Ok(Probed::TooLarge { response_bytes, .. }) if response_bytes <= limits.max_response_bytes() => {
@@ -447,8 +447,8 @@ impl<'a> Assignment<'a> {
         }
     }
 
-    /// Applies the library's statistics, and updates the metrics.
-    pub(super) fn observe(&mut self, statistics: &Statistics) {
+    /// Applies the library's statistics from `taken_at` or later, and updates the metrics.
+    pub(super) fn observe(&mut self, statistics: &Statistics, taken_at: Instant) {
         let max_silence = self.source.config.max_fetch_wait + RESPONSE_MARGIN;
         let brokers =
             statistics.brokers.values().filter(|broker| broker.nodeid >= 0 && broker.source != "logical");
@@ -457,7 +457,7 @@ impl<'a> Assignment<'a> {
         for (id, partition) in &mut self.partitions {
             let topic = statistics.topics.get(&*id.topic);
             if let Some(state) = topic.and_then(|topic| topic.partitions.get(&id.partition)) {
-                partition.observe(state, brokers.get(&state.broker).copied(), max_silence);
+                partition.observe(state, brokers.get(&state.broker).copied(), max_silence, taken_at);
             }
             self.source.metrics.update_partition(id, partition.lag(), partition.last_fetch);
         }
@@ -467,14 +467,14 @@ impl<'a> Assignment<'a> {
     pub(super) fn failure(&self, reading_since: Instant) -> Option<Health> {
         let timeout = FETCH_TIMEOUT + self.source.config.max_fetch_wait;
         let mut failing = self.partitions.iter().filter(|(_, partition)| {
-            partition.error.is_some() || partition.last_fetch.max(reading_since).elapsed() > timeout
+            partition.failure.is_some() || partition.last_fetch.max(reading_since).elapsed() > timeout
         });
         let Some((id, partition)) = failing.next() else {
             return self.commit_error.clone().map(|error| Health::Unhealthy(error.into()));
         };
 
-        let cause = match (&partition.error, &partition.broker) {
-            (Some(error), _) => error.to_string(),
+        let cause = match (&partition.failure, &partition.broker) {
+            (Some(failure), _) => failure.error.to_string(),
             (None, Some(broker)) => format!("no successful fetch from {broker}; check that broker"),
             (None, None) => "it has no leader; check the brokers that hold its replicas".to_owned(),
         };

@@ -46,6 +46,8 @@ pub(super) struct Session<'a> {
     assignment: Assignment<'a>,
     client: Client<NativeConsumer>,
     events: mpsc::Receiver<Event>,
+    /// A time just before the client was created, from which its statistics count their age.
+    opened_at: Instant,
 
     limits: Limits,
     response_limit: ResponseLimit,
@@ -82,6 +84,8 @@ impl<'a> Session<'a> {
 
         let mut properties = config.properties(strategies, &limits)?;
         TopicIds::configure(&mut properties);
+
+        let opened_at = Instant::now();
         let client = Client::new(&config.connection, properties, context)?;
 
         let now = Instant::now();
@@ -92,6 +96,7 @@ impl<'a> Session<'a> {
             response_limit: ResponseLimit::new(Arc::clone(&client.native), limits),
             client,
             events,
+            opened_at,
             limits,
             queued: MemoryCharge::new(0),
             lister: Lister::WaitingUntil(now),
@@ -229,7 +234,8 @@ impl<'a> Session<'a> {
     }
 
     fn observe(&mut self, statistics: &Statistics) {
-        self.assignment.observe(statistics);
+        let age = Duration::from_micros(statistics.age.try_into().unwrap_or(0));
+        self.assignment.observe(statistics, self.opened_at + age);
 
         let group = statistics.cgrp.as_ref();
         if group.is_some_and(|group| group.state == "up" && group.join_state == "steady") {
