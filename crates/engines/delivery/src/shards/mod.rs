@@ -117,12 +117,10 @@ pub(crate) struct Shard<R: Protocol> {
     first_failures: HashMap<(u64, i64), Instant>,
 }
 
-/// How the next request of a shard depends on the previous one.
+/// Whether the next request of a shard starts with a retry state of its own.
 #[derive(PartialEq, Eq)]
 enum NextRequest {
     New,
-    /// Like `New`, but it has only one payload, because that is likely to be rejected too.
-    SinglePayload,
     /// It continues the count of failures and the backoff.
     Retry,
 }
@@ -187,13 +185,11 @@ impl<R: Protocol> Shard<R> {
             return;
         }
 
-        let next_request = std::mem::replace(&mut self.next_request, NextRequest::New);
-        let end = if next_request == NextRequest::SinglePayload { first.end() } else { end };
         let request = self.build(first, end);
         let BuiltRequest { kept_rows, rows, .. } = request.built;
         self.context.queue.with_queue(|queue| queue.lanes.record_kept_rows(kept_rows, rows));
 
-        if next_request != NextRequest::Retry {
+        if std::mem::replace(&mut self.next_request, NextRequest::New) == NextRequest::New {
             let is_part_of_failure = part.is_some_and(|part| part.cause == SplitCause::Failure);
             let has_isolated_recently = self.isolated_at.is_some_and(|at| at.elapsed() < SUSPECT_PERIOD);
 

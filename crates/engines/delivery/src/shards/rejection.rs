@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::request::Request;
 use super::splits::SplitCause;
-use super::{AttemptResult, NextRequest, Shard, ShardContext};
+use super::{AttemptResult, Shard, ShardContext};
 use crate::endpoint::SERVED_WINDOW;
 use crate::partition_key::QueueRole;
 use crate::payload::Payload as _;
@@ -39,8 +39,7 @@ const SEARCH_INTERVAL: Duration = Duration::from_millis(10);
 const MAX_MISSES: u64 = 1000;
 /// The [`SEARCH_INTERVAL`] of a fruitless search.
 const FRUITLESS_INTERVAL: Duration = Duration::from_millis(200);
-/// A search is spread over all shards if the queue is behind, and its requests are slower than this or have
-/// exhausted the budget.
+/// A search with slower requests than this is spread over all shards, if the queue is behind.
 const SLOW_REJECTION: Duration = Duration::from_millis(100);
 
 impl<R: Protocol> Shard<R> {
@@ -59,8 +58,8 @@ impl<R: Protocol> Shard<R> {
 
         // After a crash, a node resends many scrapes, and each takes a request of its own. Only the scrapes
         // of one target must be tried one after the other.
-        let is_long_search = elapsed >= SLOW_REJECTION || !self.splits.has_budget(now);
-        if is_long_search && rejection.is_about_time() && queue.with_queue(|queue| queue.is_behind(now)) {
+        let is_slow_search = rejection.is_about_time() && elapsed >= SLOW_REJECTION;
+        if is_slow_search && queue.with_queue(|queue| queue.is_behind(now)) {
             needs_shards.notify_waiters();
         }
 
@@ -99,9 +98,6 @@ impl<R: Protocol> Shard<R> {
         }
 
         if rejection.is_about_time() {
-            // The following scrapes are probably outdated too, and halving their requests would take two per
-            // scrape. None can be skipped: if it is valid, a later one that is accepted would invalidate it.
-            self.next_request = NextRequest::SinglePayload;
             return self.keep_rejected(request, &rejection).await;
         }
 

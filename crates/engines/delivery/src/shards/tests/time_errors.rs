@@ -24,20 +24,6 @@ fn rejecting(message: &'static str, is_invalid: fn(&u32) -> bool) -> impl FnMut(
     }
 }
 
-/// Rejects each request that has a row older than the `newest` round of its series, and then stores nothing.
-/// The IDs rotate over this many `series`, once per round.
-fn requiring_order(series: u32, mut newest: HashMap<u32, u32>) -> impl FnMut(&Items) -> Response + Send {
-    move |request| {
-        let rows = request.ids.iter().map(|id| (id % series, id / series));
-        if rows.clone().any(|(series, round)| newest.get(&series).is_some_and(|newest| round < *newest)) {
-            return Response::new(Outcome::Rejected, 400, "out of order sample".to_owned());
-        }
-
-        newest.extend(rows);
-        respond(200)
-    }
-}
-
 #[tokio::test(start_paused = true)]
 async fn valid_rows_arrive_although_time_errors_exceed_the_search_budget() {
     let is_invalid = |id: &u32| id.is_multiple_of(3);
@@ -106,39 +92,6 @@ async fn resent_scrapes_delay_the_valid_ones_only_briefly() {
     // The search ends behind the fresh data.
     sleep(HOUR).await;
     assert_eq!(harness.dropped().len(), FIRST_VALID as usize);
-}
-
-/// A crashed node returns after the backlog wait, and its peers have continued most of its targets.
-#[tokio::test(start_paused = true)]
-async fn overtaken_backlog_delays_fresh_scrapes_briefly_and_keeps_its_valid_ones() {
-    const TARGETS: u32 = 20;
-    const CONTINUED_TARGETS: u32 = 18;
-    const SERIES: u8 = 50;
-    const OLD_ROUNDS: u32 = 100;
-    const ROUND_ROWS: u32 = TARGETS * SERIES as u32;
-    const CONTINUED_ROWS: u32 = CONTINUED_TARGETS * SERIES as u32;
-
-    // The peers have delivered the round between the backlog and the fresh scrapes.
-    let newest = (0..CONTINUED_ROWS).map(|series| (series, OLD_ROUNDS)).collect();
-    let harness = Harness::start(
-        |config| config.queue.max_shards = QueueConfig::default().max_shards,
-        requiring_order(ROUND_ROWS, newest),
-    );
-    harness.set_latency(Duration::from_millis(20));
-
-    let scrape = |number: u32| Items { source: (number % TARGETS) as u8, ..Items::scrape(number, SERIES) };
-    harness.endpoint().adopt((0..OLD_ROUNDS * TARGETS).map(scrape).collect()).unwrap();
-    let fresh = (OLD_ROUNDS + 1) * TARGETS..(OLD_ROUNDS + 2) * TARGETS;
-    fresh.for_each(|number| harness.send(scrape(number)));
-
-    let old_rows = (0..OLD_ROUNDS * ROUND_ROWS).filter(|id| id % ROUND_ROWS >= CONTINUED_ROWS);
-    let fresh_rows = (OLD_ROUNDS + 1) * ROUND_ROWS..(OLD_ROUNDS + 2) * ROUND_ROWS;
-    let valid = Vec::from_iter(old_rows.chain(fresh_rows));
-
-    // A search that halves every request and waits for the next sizing of the shards takes 20 s.
-    sleep(14 * SECOND).await;
-    assert_eq!(harness.stored().len(), valid.len());
-    assert_eq!(harness.stored_sorted(), valid);
 }
 
 #[tokio::test(start_paused = true)]
