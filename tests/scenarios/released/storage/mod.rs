@@ -1,17 +1,19 @@
 //! The storage directories that released versions wrote are fully recovered.
 //!
 //! Each is an [`archive`] in `tests/released`. Since 1.0.0, a `.received` file next to the archive
-//! lists every item that the receiver must get, in the notation of `ReceivedData::listing`.
+//! lists every item that the receiver must get, in the notation of `ReceivedData::listing`. This file has the
+//! tests of the releases up to 1.0.0, and each later release has a module.
 
 pub mod archive;
+mod expected;
 mod received;
 mod restored;
+mod version_1_1;
 
 use std::collections::BTreeSet;
 
+use expected::assert_listed_items_arrive;
 use restored::RestoredCollector;
-
-use super::fixture;
 
 /// The archive holds a queue of each signal, the caches of a module and of a remote configuration, and a
 /// position in `app.log`. That file has 110 lines, of which the first 100 are in the queue already.
@@ -89,33 +91,4 @@ async fn queues_stored_by_a0983012_are_fully_recovered() {
     let collector = RestoredCollector::start("a0983012-queues", &flags).await;
 
     assert_listed_items_arrive(collector).await;
-}
-
-/// Asserts that the receiver gets each item of the archive's `.received` file once, and no other item.
-async fn assert_listed_items_arrive(mut collector: RestoredCollector) {
-    let file = format!("{}.received", collector.archive_name());
-    let text = std::fs::read_to_string(fixture(&file)).unwrap();
-    let expected: Vec<String> = text.lines().map(str::to_owned).collect();
-    assert!(!expected.is_empty(), "{file} is empty");
-
-    collector.receive_until(|data| data.listing().len() >= expected.len()).await;
-    let received = collector.stop().await.listing();
-
-    let missing = subtract(&expected, &received);
-    let unexpected = subtract(&received, &expected);
-    assert!(
-        missing.is_empty() && unexpected.is_empty(),
-        "{file}: missing items: {missing:#?}\nunexpected or repeated items: {unexpected:#?}"
-    );
-}
-
-/// Returns `items` without one occurrence of each element of `removed`.
-fn subtract<'a>(items: &'a [String], removed: &[String]) -> Vec<&'a String> {
-    let mut remaining: Vec<&String> = items.iter().collect();
-    for item in removed {
-        if let Some(index) = remaining.iter().position(|candidate| *candidate == item) {
-            remaining.remove(index);
-        }
-    }
-    remaining
 }

@@ -1,11 +1,13 @@
-//! Decodes the requests that a mock has received into single items.
+//! Decodes the requests that a mock has received, and the files that were exported, into single items.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::io::Read as _;
+use std::path::Path;
 
 use bytes::Bytes;
 use model::stale::is_stale;
+use otlp::Kind;
 use prost::Message as _;
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
 use proto::prometheus::WriteRequest;
@@ -16,16 +18,21 @@ const SPAN_NAME: &[u32] = &[1, 2, 2, 5];
 const METRIC_NAME: &[u32] = &[1, 2, 2, 1];
 const LOG_RECORD_BODY: &[u32] = &[1, 2, 2, 5, 1];
 
-/// What the mock has received.
+/// The directory of the files that `otelcol.exporter.file` writes, relative to the working directory.
+const EXPORT_DIRECTORY: &str = "exported";
+
+/// What the collector has delivered.
 #[derive(Default)]
 pub struct ReceivedData {
     /// The samples of remote write requests.
     pub samples: Vec<Sample>,
     /// The items of all other signals.
     pub texts: Vec<Text>,
+    /// The items in the files of [`EXPORT_DIRECTORY`].
+    exported: Vec<Text>,
 }
 
-/// The path and the tenant of a request.
+/// The path and the tenant of a request, or the path of a file.
 #[derive(Clone)]
 struct Destination {
     path: String,
@@ -37,7 +44,8 @@ pub struct Sample {
     destination: Destination,
     /// The labels of the series, including its name.
     pub labels: BTreeMap<String, String>,
-    timestamp: i64,
+    /// The time in milliseconds since the epoch.
+    pub timestamp: i64,
     /// The value, which can be a staleness marker.
     pub value: f64,
 }
@@ -71,12 +79,41 @@ impl ReceivedData {
         }
     }
 
-    /// Returns one line per item: the path of its request, its tenant or `-`, and its content. The content of
-    /// a sample is its labels, followed by its timestamp and value, or by `stale`.
+    /// Replaces the exported items with those that are now in the files of a working directory.
+    pub fn read_exported_files(&mut self, root: &Path) {
+        self.exported.clear();
+
+        // Most archives have no such directory.
+        let Ok(files) = std::fs::read_dir(root.join(EXPORT_DIRECTORY)) else { return };
+
+        for file in files {
+            let file = file.unwrap();
+            let path = format!("{EXPORT_DIRECTORY}/{}", file.file_name().display());
+            let destination = Destination { path, tenant: None };
+
+            // The last line may still be incomplete.
+            let text = std::fs::read_to_string(file.path()).unwrap();
+            let lines = text.split_inclusive('\n').filter(|line| line.ends_with('\n'));
+
+            for content in lines.flat_map(json_texts) {
+                self.exported.push(Text { destination: destination.clone(), content });
+            }
+        }
+    }
+
+    /// Returns one line per item: the path of its request or file, its tenant or `-`, and its content. The
+    /// content of a sample is its labels, followed by its timestamp and value, or by `stale`.
     pub fn listing(&self) -> Vec<String> {
         let samples = self.samples.iter().map(ToString::to_string);
-        let texts = self.texts.iter().map(|text| format!("{} {}", text.destination, text.content));
-        samples.chain(texts).collect()
+        let texts = self.texts.iter().chain(&self.exported);
+
+        samples.chain(texts.map(|text| format!("{} {}", text.destination, text.content))).collect()
+    }
+
+    /// Returns one line per series: that of its samples in [`Self::listing`], up to the end of the labels.
+    pub fn series_listing(&self) -> Vec<String> {
+        let distinct: BTreeSet<String> = self.samples.iter().map(Sample::series).collect();
+        distinct.into_iter().collect()
     }
 
     fn add_samples(&mut self, destination: &Destination, message: &[u8]) {
@@ -93,6 +130,14 @@ impl ReceivedData {
     }
 }
 
+impl Sample {
+    /// Returns the destination and the labels.
+    fn series(&self) -> String {
+        let labels: Vec<String> = self.labels.iter().map(|(name, value)| format!("{name}={value}")).collect();
+        format!("{} {}", self.destination, labels.join(","))
+    }
+}
+
 impl fmt::Display for Destination {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {}", self.path, self.tenant.as_deref().unwrap_or("-"))
@@ -101,8 +146,7 @@ impl fmt::Display for Destination {
 
 impl fmt::Display for Sample {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let labels: Vec<String> = self.labels.iter().map(|(name, value)| format!("{name}={value}")).collect();
-        write!(f, "{} {} ", self.destination, labels.join(","))?;
+        write!(f, "{} ", self.series())?;
 
         // The marker that ends a restored aggregate has the time of the test run, which no file can list.
         if is_stale(self.value) {
@@ -133,6 +177,18 @@ fn profile_names(body: &[u8]) -> Vec<String> {
     let body = String::from_utf8_lossy(body);
     let digits = body.split("profile").skip(1).filter_map(|rest| rest.chars().next()?.to_digit(10));
     digits.map(|digit| format!("profile{digit}")).collect()
+}
+
+/// Returns the names or bodies of the items in an OTLP export request in JSON.
+fn json_texts(request: &str) -> Vec<String> {
+    let (kind, path) = match request.split('"').nth(1) {
+        Some("resourceSpans") => (Kind::Traces, SPAN_NAME),
+        Some("resourceMetrics") => (Kind::Metrics, METRIC_NAME),
+        Some("resourceLogs") => (Kind::Logs, LOG_RECORD_BODY),
+        _ => panic!("not an export request: {request}"),
+    };
+
+    texts(&otlp::from_json(kind, request.as_bytes()).unwrap(), path)
 }
 
 /// The strings of a protobuf message at a path of field numbers.

@@ -1,6 +1,8 @@
 //! Runs the collector on an extracted archive, with one mock in place of all its servers.
 //!
-//! In the archive's `config.alloy`, `RECEIVER` is the mock's address and `LISTENER` is a free address.
+//! In the archive's `config.alloy`, `RECEIVER` is the mock's address and `LISTENER` is a free address. A
+//! server whose address is part of the stored data has a name in `.invalid`, with the mock as its proxy.
+//! `otelcol.exporter.file` writes to `exported/`.
 
 use std::path::Path;
 use std::time::Duration;
@@ -26,22 +28,23 @@ pub struct RestoredCollector {
     api: String,
     mock: Server,
     received: ReceivedData,
-    _directory: TempDir,
+    directory: TempDir,
 }
 
 impl RestoredCollector {
     /// Extracts an archive and starts the collector in it, with additional flags.
     pub async fn start(archive_name: &'static str, flags: &[&str]) -> Self {
-        let directory = archive::extract(archive_name).await;
+        Self::start_in(archive::extract(archive_name).await, archive_name, flags).await
+    }
+
+    /// Like [`Self::start`], for an archive that the caller has extracted and prepared.
+    pub async fn start_in(directory: TempDir, archive_name: &'static str, flags: &[&str]) -> Self {
         let root = directory.path();
         let served = root.join("served");
         let mock = Server::start(move |request| respond(request, &served)).await;
 
-        let config = std::fs::read_to_string(root.join("config.alloy"))
-            .unwrap()
-            .replace("RECEIVER", &mock.address().to_string())
-            .replace("LISTENER", &format!("127.0.0.1:{}", free_port()));
-        std::fs::write(root.join("config.alloy"), config).unwrap();
+        archive::fill_placeholder(root, "RECEIVER", &mock.address().to_string());
+        archive::fill_placeholder(root, "LISTENER", &format!("127.0.0.1:{}", free_port()));
 
         let api = format!("127.0.0.1:{}", free_port());
         let mut command = Command::new(collector());
@@ -53,7 +56,7 @@ impl RestoredCollector {
         command.envs(["NO_PROXY", "no_proxy"].map(|name| (name, "127.0.0.1")));
         let process = Process::spawn("collector", command, &root.join("log")).unwrap();
 
-        Self { archive_name, process, api, mock, received: ReceivedData::default(), _directory: directory }
+        Self { archive_name, process, api, mock, received: ReceivedData::default(), directory }
     }
 
     /// The name of the archive, without its extension.
@@ -68,7 +71,7 @@ impl RestoredCollector {
         while !is_complete(&self.received) && Instant::now() < deadline {
             assert!(self.process.exit_status().is_none(), "{}", self.process.log_tail());
             tokio::time::sleep(Duration::from_millis(100)).await;
-            self.decode_requests();
+            self.collect_output();
         }
     }
 
@@ -94,7 +97,7 @@ impl RestoredCollector {
         // The shutdown flushes all queues, so duplicates have arrived after it.
         let stopped = self.process.stop(TIMEOUT).await.unwrap();
         assert!(stopped.status.success(), "{}", self.process.log_tail());
-        self.decode_requests();
+        self.collect_output();
 
         let log = std::fs::read_to_string(self.process.log()).unwrap();
         assert!(!log.contains("corrupt"), "{log}");
@@ -102,10 +105,12 @@ impl RestoredCollector {
         self.received
     }
 
-    fn decode_requests(&mut self) {
+    fn collect_output(&mut self) {
         for request in self.mock.take() {
             self.received.add(&request);
         }
+
+        self.received.read_exported_files(self.directory.path());
     }
 }
 
