@@ -1,4 +1,4 @@
-//! Upgrades three nodes of release 1.0.0 or 2fdb45e4 that have backlogs of samples, log lines and OTLP data
+//! Upgrades three nodes of release 2fdb45e4 or later that have backlogs of samples, log lines and OTLP data
 //! on disk.
 //!
 //! The test tolerates no loss. It avoids these faults of 2fdb45e4, which the changelog lists:
