@@ -17,12 +17,14 @@ use model::logs::Logs;
 use crate::bundle::Bundle;
 use crate::content::Buffer;
 use crate::follow::{Follower, TargetLabels, unix_nanos};
+use crate::generations::has_compressed_name;
 use crate::lines::TextProblem;
 use crate::options::Options;
 use crate::position_index::PositionIndex;
 use crate::positions::Positions;
 use crate::reader::PollRound;
 use crate::skipped::ReadProblem;
+use crate::unseen::UnseenFiles;
 
 /// The retry interval under backpressure.
 const BACKPRESSURE_RETRY: Duration = Duration::from_millis(50);
@@ -81,9 +83,13 @@ struct DrainingTarget {
 pub struct TailedFiles {
     index: PositionIndex,
     options: Options,
+    /// When the options were last set. The caller's patterns have not changed since.
+    configured_at: SystemTime,
     /// By path and labels.
     followers: HashTable<Box<Follower>>,
     hasher: DefaultHashBuilder,
+    /// Whether followers were added since the last round.
+    has_new_followers: bool,
     /// Removed targets that are still read until a deadline. A path is briefly missing during a rotation.
     draining: HashMap<Target, DrainingTarget>,
     buffer: Buffer,
@@ -110,9 +116,11 @@ impl TailedFiles {
     pub fn new(positions: Positions, options: Options) -> Self {
         Self {
             index: PositionIndex::new(positions, options.started_at),
+            configured_at: options.started_at,
             options,
             followers: HashTable::new(),
             hasher: DefaultHashBuilder::default(),
+            has_new_followers: false,
             draining: HashMap::new(),
             buffer: Buffer::default(),
             bundle: Bundle::default(),
@@ -143,6 +151,7 @@ impl TailedFiles {
             && options.encoding == self.options.encoding
             && options.code_page == self.options.code_page;
         self.options = Options { started_at: self.options.started_at, ..options };
+        self.configured_at = SystemTime::now();
         if !is_same {
             // Removed targets finish with their old options.
             let draining = std::mem::take(&mut self.draining);
@@ -177,12 +186,13 @@ impl TailedFiles {
     /// Applies [`Options::from_end`] to a file that is not followed yet, by storing its current end as its
     /// position. If a later write makes it a target, exactly the new lines are read.
     pub fn skip_existing(&mut self, path: &str, labels: &Labels, now: Instant) {
-        if !self.options.from_end || self.options.format_of(path).is_some() {
+        // An archive gets no position, so each call would open it again.
+        if !self.options.from_end || self.options.format_of(path).is_some() || has_compressed_name(path) {
             return;
         }
 
         let key = (self.options.format_key)(labels);
-        if !self.index.marks(&key, path).is_empty() {
+        if self.index.contains(&key, path) {
             return;
         }
 
@@ -216,7 +226,7 @@ impl TailedFiles {
         now: Instant,
     ) {
         let is_full = self.followers.len() >= self.max_followers;
-        let Self { index, followers, draining, hasher, options, omitted, .. } = self;
+        let Self { index, followers, draining, hasher, options, omitted, has_new_followers, .. } = self;
         let entry = followers.entry(
             hasher.hash_one((path, labels)),
             |follower| &*follower.path == path && follower.target_labels.labels == *labels,
@@ -240,7 +250,27 @@ impl TailedFiles {
         let follower = entry.or_insert_with(create_follower).into_mut();
         follower.is_targeted = true;
         follower.recheck_skipped(index);
+        *has_new_followers |= follower.is_new;
         *last_labels = Some(follower.target_labels.clone());
+    }
+
+    /// Gives new targets the positions that lead to the lines which were written before they were found. This
+    /// precedes all polls, because a rotated file can be a target of its own.
+    fn import_unseen(&mut self) {
+        let Self { index, followers, hasher, options, configured_at, .. } = self;
+        let mut unseen = UnseenFiles::new(index, options, *configured_at);
+
+        for follower in followers.iter().filter(|follower| follower.is_new) {
+            let labels = &follower.target_labels.labels;
+            let is_target = |path: &str| {
+                let is_same =
+                    |other: &Follower| &*other.path == path && other.target_labels.labels == *labels;
+                followers.find(hasher.hash_one((path, labels)), |other| is_same(other)).is_some()
+            };
+            unseen.import(&follower.path, &follower.target_labels.key, &is_target);
+        }
+
+        followers.iter_mut().for_each(|follower| follower.is_new = false);
     }
 
     /// Polls the files that are due and forwards their new lines. Returns the delay until the next round.
@@ -252,6 +282,9 @@ impl TailedFiles {
     ) -> Duration {
         if self.omitted > 0 {
             memory::budget().restrict(memory::Restriction::Rejecting);
+        }
+        if std::mem::take(&mut self.has_new_followers) {
+            self.import_unseen();
         }
 
         let Self { index, options, followers, draining, buffer, bundle, .. } = self;
@@ -336,6 +369,8 @@ impl TailedFiles {
         }
         if self.last_cleanup + CLEANUP_INTERVAL <= now {
             self.last_cleanup = now;
+            self.index.positions.touch();
+
             let skipped_inodes = self.followers.iter().filter_map(|follower| follower.skipped_inode());
             self.index.remove_expired(now, &skipped_inodes.collect());
         }

@@ -61,6 +61,8 @@ pub(crate) struct Follower {
     pub has_more: bool,
     /// Whether the path was in the last target update.
     pub is_targeted: bool,
+    /// Whether no round has run since the path became a target.
+    pub is_new: bool,
 }
 
 impl Follower {
@@ -78,6 +80,7 @@ impl Follower {
             next_poll: now,
             has_more: false,
             is_targeted: true,
+            is_new: true,
         }
     }
 
@@ -623,7 +626,7 @@ fn move_to_copy(mark: &mut Mark, copy: &mut FileContent, id: FileId, match_kind:
     }
 }
 
-fn modified(metadata: &Stat) -> i64 {
+pub(crate) fn modified(metadata: &Stat) -> i64 {
     metadata.modified().map_or(0, unix_nanos)
 }
 

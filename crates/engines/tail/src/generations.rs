@@ -239,7 +239,8 @@ fn scheme(name: &str) -> String {
 }
 
 /// Returns the logs of which this path could be a rotated file.
-pub(crate) fn possible_origins(path: &Path) -> Vec<String> {
+#[must_use]
+pub fn possible_origins(path: &Path) -> Vec<String> {
     let Some(name) = path.file_name().and_then(|name| name.to_str()) else { return Vec::new() };
     let without_number = |text: &str| {
         let rest = text.trim_end_matches(|char: char| char.is_ascii_digit() || ".-_:T".contains(char));
@@ -263,16 +264,21 @@ pub(crate) fn log_names(path: &str) -> Vec<String> {
 
 /// Whether `other` is the name of `name` with a number or a date in it: `app.log.1`, `app.log-20260131.gz`,
 /// `app-2026-01-31.log`.
-fn is_generation_name(name: &str, other: &str) -> bool {
+pub(crate) fn is_generation_name(name: &str, other: &str) -> bool {
     let other = strip_compression(other);
     let is_number = |text: &str| {
         text.starts_with(['.', '-', '_'])
             && text.bytes().any(|byte| byte.is_ascii_digit())
             && text.bytes().all(|byte| byte.is_ascii_digit() || b".-_:T".contains(&byte))
     };
-    let (stem, extension) = name.rfind('.').filter(|at| *at > 0).map_or((name, ""), |at| name.split_at(at));
+    let (stem, extension) = split_extension(name);
     let infix = other.strip_prefix(stem).and_then(|rest| rest.strip_suffix(extension));
     other.strip_prefix(name).is_some_and(is_number) || infix.is_some_and(is_number)
+}
+
+/// Splits a file name before its last dot. The names of its rotated files start with the first part.
+pub(crate) fn split_extension(name: &str) -> (&str, &str) {
+    name.rfind('.').filter(|at| *at > 0).map_or((name, ""), |at| name.split_at(at))
 }
 
 /// Whether `other` is `name` followed by a counter (`.1`) or a date (`-20260131`, `.2026-01-31`).

@@ -5,6 +5,7 @@
 //! files that are due and forwards their new lines.
 
 mod archive;
+mod bookmark;
 mod bundle;
 mod code_page;
 mod content;
@@ -28,11 +29,14 @@ mod skipped;
 mod slots;
 mod split_characters;
 mod start;
+mod unseen;
 
+pub use bookmark::{BOOKMARK_LABEL, Bookmark};
 pub use code_page::CodePage;
 pub use content::Format;
 pub use encoding_rs::Encoding;
 pub use files::{FileState, Observer, TailedFiles, Target};
+pub use generations::possible_origins;
 pub use glob::{FileSearch, IGNORED_BYTES_LABEL, Matches};
 pub use ledger::Ledger;
 pub use lines::TextProblem;

@@ -1,11 +1,13 @@
 //! The options for reading files.
 
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use encoding_rs::{Encoding, UTF_8};
 use model::Labels;
 
+use crate::bookmark::Bookmark;
 use crate::code_page::CodePage;
 use crate::content::Format;
 
@@ -64,6 +66,10 @@ pub struct Options {
     pub max_files: usize,
     /// Looks up the positions that another program has stored.
     pub legacy_positions: LegacyPositions,
+    /// The bookmarks of the targets that a search has ignored until now, by path.
+    pub bookmarks: Arc<HashMap<String, Bookmark>>,
+    /// The interval of the search for new files. A file can be written and rotated within it.
+    pub search_interval: Duration,
 }
 
 /// Returns the process's value for [`Options::max_files`]. A quarter of its descriptors is reserved for
@@ -102,6 +108,8 @@ impl Default for Options {
             max_poll_interval: Duration::from_millis(250),
             max_files: usize::MAX,
             legacy_positions: Arc::new(|_, _| None),
+            bookmarks: Arc::default(),
+            search_interval: Duration::ZERO,
         }
     }
 }

@@ -108,6 +108,17 @@ impl PositionIndex {
         self.claim(slot)
     }
 
+    /// Adds a position for a file that no reader has opened, as if an earlier run had stored it.
+    pub fn import(&mut self, path: &str, labels: &str, mark: &Mark) {
+        let slot = self.positions.add(&format!("{path}\n{labels}"), &mark.encode());
+        self.register(slot, mark.inode, None);
+    }
+
+    /// Returns whether any position was created under a path.
+    pub fn contains(&self, labels: &str, path: &str) -> bool {
+        self.slots(key(labels, path)).next().is_some()
+    }
+
     /// Records that a position's content is now in another file.
     pub fn record_move(&mut self, slot: Slot, labels: &str, id: FileId) {
         let Some(record) = self.records.get_mut(slot) else { return };

@@ -44,6 +44,8 @@ pub struct Positions {
     corrupt_lines: usize,
     /// When the loaded file was created. `None` if there was no file.
     created_at: Option<SystemTime>,
+    /// When the loaded file was last written or touched.
+    modified_at: Option<SystemTime>,
 }
 
 impl Positions {
@@ -66,6 +68,7 @@ impl Positions {
             compact_threshold: MIN_COMPACT_BYTES,
             corrupt_lines: 0,
             created_at: creation_time(&dir.join(FILE_NAME)),
+            modified_at: fs::metadata(dir.join(FILE_NAME)).and_then(|metadata| metadata.modified()).ok(),
         };
         for line in text.split(|byte| *byte == b'\n').filter(|line| !line.is_empty()) {
             if positions.apply_line(line).is_none() {
@@ -103,6 +106,18 @@ impl Positions {
     /// Returns when the file that was loaded had been created, or `None` if there was none.
     pub(crate) fn created_at(&self) -> Option<SystemTime> {
         self.created_at
+    }
+
+    /// Returns the last time at which the previous run is known to have used these positions.
+    pub(crate) fn last_used_at(&self) -> Option<SystemTime> {
+        self.modified_at
+    }
+
+    /// Records that the positions are in use, even if none changes.
+    pub(crate) fn touch(&self) {
+        // After a failure, the next start only assumes a longer downtime.
+        let file = OpenOptions::new().write(true).open(self.dir.join(FILE_NAME));
+        let _ = file.and_then(|file| file.set_modified(SystemTime::now()));
     }
 
     /// How many lines of the file could not be read.

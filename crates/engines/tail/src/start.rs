@@ -43,7 +43,9 @@ pub(crate) fn start_position(
     }
 
     let is_plain = options.format_of(path).is_none();
-    let skips_existing = is_plain && options.from_end && !is_created_since(metadata, first_start);
+    // The old content of a file with a bookmark has a position, so a file without one is entirely new.
+    let is_new = is_created_since(metadata, first_start) || options.bookmarks.contains_key(path);
+    let skips_existing = is_plain && options.from_end && !is_new;
     match (options.legacy_positions)(path, labels) {
         Some(StartPosition::At(offset)) if is_plain && offset > metadata.len() => StartPosition::At(0),
         Some(start_position) if is_plain || start_position != StartPosition::End => start_position,

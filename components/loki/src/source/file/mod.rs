@@ -18,7 +18,9 @@ use model::Labels;
 use model::flow::Downstream as _;
 use model::logs::Logs;
 use syntax::Block;
-use tail::{FileSearch, IGNORED_BYTES_LABEL, Options, ReadProblem, TailedFiles, TextProblem};
+use tail::{
+    BOOKMARK_LABEL, Bookmark, FileSearch, IGNORED_BYTES_LABEL, Options, ReadProblem, TailedFiles, TextProblem,
+};
 
 pub use arguments::Arguments;
 use arguments::PositionError;
@@ -57,8 +59,8 @@ struct Tailer {
     /// The positions error found at startup, and until when health reports it.
     corruption: Option<(String, Instant)>,
     has_logged_split: bool,
-    /// Whether the arguments have changed since the last round.
-    has_new_arguments: bool,
+    /// Whether the targets were resolved since the last round.
+    has_new_targets: bool,
     last_discovery: Instant,
     last_report: Option<Instant>,
 }
@@ -156,7 +158,7 @@ impl Tailer {
             target_errors: BTreeSet::new(),
             corruption: corruption.map(|corruption| (corruption, Instant::now() + CORRUPTION_REPORT_TIME)),
             has_logged_split: false,
-            has_new_arguments: true,
+            has_new_targets: false,
             last_discovery: Instant::now(),
             last_report: None,
         };
@@ -173,7 +175,6 @@ impl Tailer {
                 self.outputs = outputs;
                 self.files.set_options(options, Instant::now());
                 self.arguments = arguments;
-                self.has_new_arguments = true;
                 self.discover();
             }
             (Err(error), _) | (_, Err(error)) => {
@@ -186,6 +187,7 @@ impl Tailer {
     fn discover(&mut self) {
         self.last_discovery = Instant::now();
         self.last_report = None;
+        self.has_new_targets = true;
         let previous_errors = std::mem::take(&mut self.target_errors);
         self.files.follow_each(self.last_discovery, |add_file| {
             for Target(labels) in &self.arguments.targets {
@@ -221,7 +223,7 @@ impl Tailer {
             self.discover();
         }
         let delay = self.files.poll_round(Instant::now(), &self.outputs, &mut self.metrics);
-        if std::mem::take(&mut self.has_new_arguments) {
+        if std::mem::take(&mut self.has_new_targets) {
             self.skip_ignored_files();
         }
 
@@ -390,12 +392,21 @@ fn options(arguments: &Arguments, imported: ImportedPositions) -> Result<Options
             Some(offset) => Some(offset.map_or(fallback, tail::StartPosition::At)),
             None => earlier_ends.get(path).copied().map(tail::StartPosition::At),
         }),
+        bookmarks: Arc::new(arguments.targets.iter().filter_map(bookmark).collect()),
+        search_interval: arguments.file_match.sync_period,
         ..Options::default()
     })
 }
 
-/// Returns where `tail_from_end` starts in the files that `local.file_match` has hidden until a write, by
-/// path. Their current end is after the lines of that write.
+/// Returns the path and the bookmark of a target that `local.file_match` has hidden until a write.
+fn bookmark(Target(labels): &Target) -> Option<(String, Bookmark)> {
+    let bookmark = Bookmark::parse(labels.get(BOOKMARK_LABEL)?)?;
+
+    Some((labels.get("__path__")?.to_owned(), bookmark))
+}
+
+/// Returns where `tail_from_end` starts in the files that were hidden but have no bookmark, by path. Their
+/// current end is after the lines of the write that has revealed them.
 fn earlier_ends(arguments: &Arguments) -> HashMap<String, u64> {
     // Archives are always read from their start.
     if !arguments.tail_from_end || arguments.format().is_some() {
@@ -406,7 +417,7 @@ fn earlier_ends(arguments: &Arguments) -> HashMap<String, u64> {
         let size = labels.get(IGNORED_BYTES_LABEL)?.parse().ok()?;
         Some((labels.get("__path__")?.to_owned(), size))
     };
-    arguments.targets.iter().filter_map(earlier_end).collect()
+    arguments.targets.iter().filter(|target| bookmark(target).is_none()).filter_map(earlier_end).collect()
 }
 
 /// Formats the health suffix for missing files. They are not errors, because they may appear later.

@@ -369,6 +369,7 @@ fn options(arguments: &Arguments, format: &Format) -> Options {
         min_poll_interval: poll_interval,
         max_poll_interval: poll_interval,
         max_files: tail::max_open_files(),
+        search_interval: poll_interval.max(SEARCH_INTERVAL),
         ..Options::default()
     };
 

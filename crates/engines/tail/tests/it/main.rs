@@ -10,3 +10,4 @@ mod recovery;
 mod rotation;
 mod support;
 mod text;
+mod unseen;

@@ -42,6 +42,7 @@ fn rotate_unobserved(cases: &[(usize, usize)], rotate: impl Fn(&mut Fixture)) {
             let mut fixture = Fixture::new();
             fixture.append("old\n");
             rotate(&mut fixture);
+            fixture.start_now();
             fixture.wait_for_mtime_change();
             fixture.write(read_lines);
             read_and_acknowledge(&mut fixture);
@@ -124,6 +125,7 @@ fn rotated_files_are_not_read_without_a_saved_position() {
         fixture.rotate_by_rename();
         fixture.compress(1);
     }
+    fixture.start_now();
     fixture.write(30);
     read_and_acknowledge(&mut fixture);
     fixture.copy_and_truncate();

@@ -134,6 +134,7 @@ fn files_rotated_before_first_start_are_ignored() {
     let mut fixture = Fixture::new();
     fixture.append("old\n");
     fixture.rotate_by_rename();
+    fixture.start_now();
     fixture.append("new\n");
     fixture.poll_until_idle();
     assert_eq!(fixture.sink.lines(), ["new"]);

@@ -5,7 +5,7 @@ use std::fs::{self, File, OpenOptions};
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use model::flow::{Capacity, Consume, QueueControl};
 use model::logs::{Lines, Logs};
@@ -305,6 +305,18 @@ impl Fixture {
         let targets = self.targets();
         if let Some(files) = &mut self.files {
             files.follow(targets, self.now);
+        }
+    }
+
+    /// Dates the start of the next reader after all writes so far. By default, it precedes them.
+    pub fn start_now(&mut self) {
+        self.options.started_at = SystemTime::now();
+    }
+
+    /// Applies the options again, as a change of the configuration does.
+    pub fn reload(&mut self) {
+        if let Some(files) = &mut self.files {
+            files.set_options(self.options.clone(), self.now);
         }
     }
 

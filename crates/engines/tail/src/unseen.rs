@@ -1,0 +1,148 @@
+//! Finds the lines that were written to a path before it became a target.
+//!
+//! A file can be written and rotated while a search ignores it, between two searches, or while the collector
+//! is stopped. Such a path gets the position that a reader would have stored, and its follower then recovers
+//! the rotated files as it does after a restart.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use hashbrown::HashMap;
+use platform::fs::stat;
+
+use crate::bookmark::Bookmark;
+use crate::content::Fingerprint;
+use crate::follow::{modified, unix_nanos};
+use crate::generations::{is_generation_name, resolve_links, split_extension};
+use crate::mark::Mark;
+use crate::options::{Options, StartPosition};
+use crate::position_index::PositionIndex;
+use crate::start::start_position;
+
+/// How long other components may take to discover a file. A target that arrives with new options may instead
+/// come from a change of the configuration, which is no reason to read older rotated files.
+const DISCOVERY_TIME: Duration = Duration::from_secs(60);
+/// Files that were rotated longer ago may have been read, because positions expire after a day.
+const MAX_ROTATION_AGE: Duration = Duration::from_secs(12 * 3600);
+
+/// Imports positions for the new targets of one round.
+pub(crate) struct UnseenFiles<'a> {
+    index: &'a mut PositionIndex,
+    options: &'a Options,
+    /// The time since which a new target may have been written without being noticed.
+    unobserved_since: SystemTime,
+    /// The sorted names in each directory, which may have thousands of new targets.
+    listings: HashMap<PathBuf, Vec<String>>,
+}
+
+impl<'a> UnseenFiles<'a> {
+    /// `configured_at` is when the patterns may last have changed.
+    pub fn new(index: &'a mut PositionIndex, options: &'a Options, configured_at: SystemTime) -> Self {
+        let delay = DISCOVERY_TIME.saturating_add(options.search_interval);
+        let wanted_since = configured_at.max(SystemTime::now() - MAX_ROTATION_AGE);
+
+        // The targets that a run starts with may date from the downtime.
+        let is_from_startup = wanted_since.duration_since(options.started_at).unwrap_or_default() < delay;
+        let last_run = index.positions.last_used_at().filter(|_| is_from_startup);
+        let last_observed = last_run.unwrap_or(wanted_since);
+
+        let unobserved_since = last_observed.checked_sub(delay).unwrap_or(UNIX_EPOCH).max(index.first_start);
+        Self { index, options, unobserved_since, listings: HashMap::new() }
+    }
+
+    /// Imports a position for a new target, if it needs one. `labels` is the key of its labels, and
+    /// `is_target` returns whether another path is followed with the same labels.
+    pub fn import(&mut self, path: &str, labels: &str, is_target: &dyn Fn(&str) -> bool) {
+        let options = self.options;
+        if options.format_of(path).is_some() {
+            return;
+        }
+
+        // The position of another agent is more exact than a bookmark.
+        let bookmark = options.bookmarks.get(path);
+        let bookmark = bookmark.filter(|_| (options.legacy_positions)(path, labels).is_none());
+        let path = bookmark.map_or(path.into(), |bookmark| bookmark.origin(path));
+        if self.index.contains(labels, &path) {
+            return;
+        }
+
+        let mark = match bookmark {
+            Some(bookmark) => self.mark_of_ignored(&path, bookmark, is_target),
+            None => self.mark_of_new(&path, labels, is_target),
+        };
+        if let Some(mark) = mark {
+            self.index.import(&path, labels, &mark);
+        }
+    }
+
+    fn mark_of_ignored(
+        &mut self,
+        path: &str,
+        bookmark: &Bookmark,
+        is_target: &dyn Fn(&str) -> bool,
+    ) -> Option<Mark> {
+        let stored = &bookmark.mark;
+        if self.options.from_end && stored.head.length > 0 {
+            return Some(stored.clone());
+        }
+
+        // A file that was rotated without a write stays ignored. Any other is read from its beginning, like
+        // one that was empty when it was last seen.
+        let mut mark = Mark::new(stored.inode, Fingerprint::default(), 0, stored.newest_time);
+        mark.modified = stored.modified;
+        self.has_unread_rotation(path, stored.newest_time, is_target).then_some(mark)
+    }
+
+    fn mark_of_new(&mut self, path: &str, labels: &str, is_target: &dyn Fn(&str) -> bool) -> Option<Mark> {
+        let since = unix_nanos(self.unobserved_since);
+        if !self.has_unread_rotation(path, since, is_target) {
+            return None;
+        }
+
+        // If the start of the current file is skipped, so are the files before it.
+        let current = stat(path).ok();
+        let first_start = self.index.first_start;
+        let start =
+            current.as_ref().map(|file| start_position(path, labels, file, first_start, self.options));
+        if start.is_some_and(|start| start != StartPosition::At(0)) {
+            return None;
+        }
+
+        // The inode identifies a copy whose original is not truncated yet.
+        let mut mark = Mark::new(current.map_or(0, |file| file.ino()), Fingerprint::default(), 0, since);
+        if self.options.from_end {
+            // This excludes the rotated files that existed at the first start.
+            mark.modified = unix_nanos(first_start);
+        }
+        Some(mark)
+    }
+
+    /// Returns whether a path has a rotated file that was written after `since` and is no target itself.
+    fn has_unread_rotation(&mut self, path: &str, since: i64, is_target: &dyn Fn(&str) -> bool) -> bool {
+        let log = resolve_links(Path::new(path));
+        let Some(directory) = log.parent() else { return false };
+        let Some(name) = log.file_name().and_then(|name| name.to_str()) else { return false };
+
+        let names = self.listings.entry(directory.to_owned()).or_insert_with(|| sorted_names(directory));
+        let (stem, _) = split_extension(name);
+        let first = names.partition_point(|other| other.as_str() < stem);
+
+        names[first..]
+            .iter()
+            .take_while(|other| other.starts_with(stem))
+            .filter(|other| is_generation_name(name, other))
+            .filter(|other| !Path::new(path).with_file_name(other).to_str().is_some_and(is_target))
+            .any(|other| stat(directory.join(other)).is_ok_and(|file| modified(&file) > since))
+    }
+}
+
+/// Returns the names in a directory. The follower reports a directory that cannot be read.
+fn sorted_names(directory: &Path) -> Vec<String> {
+    let entries = fs::read_dir(directory).into_iter().flatten();
+    let mut names: Vec<String> =
+        entries.filter_map(|entry| entry.ok()?.file_name().into_string().ok()).collect();
+
+    names.sort_unstable();
+    names
+}
