@@ -27,6 +27,7 @@ mod equal_labels;
 mod examples;
 mod explain;
 mod guarantees;
+mod ignored_files;
 mod impaired_node;
 mod kubernetes;
 mod kubernetes_examples;

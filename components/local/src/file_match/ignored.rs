@@ -1,13 +1,13 @@
-//! The offsets at which new content starts in the files that `ignore_older_than` hides.
+//! The ends of the files that `ignore_older_than` hides.
 //!
-//! Such a file becomes a target only after a write. A reader that starts at the end of files needs its
-//! earlier size, or it would skip that write too. The sizes are stored, because the write can happen while
-//! the collector is stopped.
+//! Such a file becomes a target only after a write, and may have been rotated by then. A reader needs its
+//! earlier end to find the lines of that write. The ends are stored, because the write can happen while the
+//! collector is stopped.
 
 use std::collections::HashMap;
 use std::io;
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use tail::{Positions, Slot};
 
@@ -19,7 +19,7 @@ const EXPORTED_RETENTION: Duration = Duration::from_secs(60);
 /// How long an offset is kept while no search finds its file. A volume can return, and after a restart the
 /// patterns can be missing until their discovery succeeds.
 const MISSING_RETENTION: Duration = Duration::from_secs(24 * 3600);
-/// The maximum number of files whose offset is kept, which takes about 40 MB.
+/// The maximum number of files whose offset is kept, which takes about 50 MB.
 const MAX_FILES: usize = 100_000;
 
 /// What the searches have last done with a file.
@@ -44,10 +44,21 @@ impl Visibility {
 
 /// A file that a search has ignored.
 struct IgnoredFile {
-    /// The entry that stores `end`.
+    /// The entry that stores its [`FileEnd`].
     slot: Slot,
-    end: FileEnd,
+    /// Whether that entry has a bookmark. Each search needs this, and should not parse all entries.
+    has_bookmark: bool,
     visibility: Visibility,
+}
+
+/// What remains to be done for a file that a search has ignored.
+pub(super) enum Recording {
+    /// Nothing, which is the usual case and needs no system call.
+    Done,
+    /// Its current end must be recorded.
+    NeedsEnd,
+    /// It has this end, but was unreadable or was recorded by release 1.1.0.
+    NeedsBookmark(FileEnd),
 }
 
 /// The files that searches have ignored, also before a restart. It never accesses those files, so a hanging
@@ -55,6 +66,8 @@ struct IgnoredFile {
 pub(super) struct IgnoredFiles {
     positions: Positions,
     by_path: HashMap<Box<str>, IgnoredFile>,
+    /// Set while ignored files may lack an entry. They were last written before this time.
+    overflow: Option<SystemTime>,
 }
 
 impl IgnoredFiles {
@@ -67,7 +80,8 @@ impl IgnoredFiles {
         for (slot, entry) in positions.iter() {
             match FileEnd::parse(&entry.value) {
                 Some(end) => {
-                    let file = IgnoredFile { slot, end, visibility: Visibility::Loaded(now) };
+                    let has_bookmark = end.has_bookmark();
+                    let file = IgnoredFile { slot, has_bookmark, visibility: Visibility::Loaded(now) };
                     by_path.insert(entry.key.clone(), file);
                 }
                 None => invalid_slots.push(slot),
@@ -78,64 +92,73 @@ impl IgnoredFiles {
         for slot in invalid_slots {
             positions.remove(slot);
         }
-        Ok(Self { positions, by_path })
+        Ok(Self { positions, by_path, overflow: None })
     }
 
-    /// Records that the search that started at `now` has ignored a file of `size` bytes, if that needs no
-    /// identity. Otherwise returns false, and the caller must use [`Self::record`].
-    pub fn record_unchanged(&mut self, path: &str, size: u64, now: Instant) -> bool {
+    /// Records that the search that started at `now` has ignored a file.
+    pub fn mark_ignored(&mut self, path: &str, now: Instant) -> Recording {
         let is_full = self.is_full();
-        let Some(file) = self.by_path.get_mut(path) else { return is_full };
+        let Some(file) = self.by_path.get_mut(path) else {
+            return if is_full { Recording::Done } else { Recording::NeedsEnd };
+        };
 
-        // This is the usual case, and needs no system call. An export verifies the identity.
-        let is_unchanged = matches!(file.visibility, Visibility::Ignored(_)) && size == file.end.offset;
-        if is_unchanged {
-            file.visibility = Visibility::Ignored(now);
+        // The readers have had the lines up to the current end.
+        if matches!(file.visibility, Visibility::Exported(_)) {
+            return Recording::NeedsEnd;
         }
-        is_unchanged
-    }
 
-    /// Records that the search that started at `now` has ignored a file that ends at `current`.
-    pub fn record(&mut self, path: &str, current: FileEnd, now: Instant) {
-        let visibility = Visibility::Ignored(now);
-        let is_full = self.is_full();
-
-        if let Some(file) = self.by_path.get_mut(path) {
-            file.end = match file.visibility {
-                // A volume that was copied or mounted again has the same files with other identities.
-                Visibility::Loaded(_) if current.offset == file.end.offset => current,
-                // A write during a long downtime is already too old. Its lines are read after the next write.
-                Visibility::Loaded(_) | Visibility::Ignored(_) => file.end.carry_over_to(current),
-                Visibility::Exported(_) => current,
-            };
-            file.visibility = visibility;
-            self.positions.set(file.slot, &file.end.to_string());
-        } else if !is_full {
-            let slot = self.positions.add(path, &current.to_string());
-            self.by_path.insert(path.into(), IgnoredFile { slot, end: current, visibility });
+        // The bookmark stays even if the file has changed, as after a write during a long downtime. The
+        // reader identifies the content, and reads those lines after the next write.
+        file.visibility = Visibility::Ignored(now);
+        if file.has_bookmark {
+            return Recording::Done;
         }
+        self.end(path).map_or(Recording::NeedsEnd, Recording::NeedsBookmark)
     }
 
-    /// Returns whether a file has an offset.
-    pub fn contains(&self, path: &str) -> bool {
-        self.by_path.contains_key(path)
+    /// Records the end of a file that the search that started at `now` has ignored.
+    pub fn record(&mut self, path: &str, end: &FileEnd, now: Instant) {
+        let slot = match self.by_path.get(path) {
+            Some(file) => {
+                self.positions.set(file.slot, &end.to_string());
+                file.slot
+            }
+            None if self.is_full() => return,
+            None => self.positions.add(path, &end.to_string()),
+        };
+
+        let file =
+            IgnoredFile { slot, has_bookmark: end.has_bookmark(), visibility: Visibility::Ignored(now) };
+        self.by_path.insert(path.into(), file);
     }
 
-    /// Records that a file is a target, which ends at `current` if it is accessible. If it was ignored
-    /// before, returns the offset of its new content.
-    pub fn export(&mut self, path: &str, current: Option<FileEnd>, now: Instant) -> Option<u64> {
+    /// Returns the end of a file that was ignored.
+    pub fn end(&self, path: &str) -> Option<FileEnd> {
+        let slot = self.by_path.get(path)?.slot;
+
+        FileEnd::parse(&self.positions.get(slot)?.value)
+    }
+
+    /// Records that a file is a target. If it was ignored before, returns its earlier end.
+    pub fn export(&mut self, path: &str, now: Instant) -> Option<FileEnd> {
         let file = self.by_path.get_mut(path)?;
 
         if !matches!(file.visibility, Visibility::Exported(_)) {
             file.visibility = Visibility::Exported(now);
         }
+        self.end(path)
+    }
 
-        // The reader reports a file that is not accessible.
-        if let Some(current) = current {
-            file.end = file.end.carry_over_to(current);
-            self.positions.set(file.slot, &file.end.to_string());
-        }
-        Some(file.end.offset)
+    /// Notes whether the previous search may have ignored more files than it could record. The next one
+    /// ignores the files that were last written before `hidden_before`.
+    pub fn check_overflow(&mut self, hidden_before: SystemTime) {
+        // The time stays the same, or the targets would change with each search.
+        self.overflow = self.is_full().then_some(self.overflow.unwrap_or(hidden_before));
+    }
+
+    /// If ignored files may lack an entry, returns the time after which writes to them are new.
+    pub fn overflow(&self) -> Option<SystemTime> {
+        self.overflow
     }
 
     /// Forgets the offsets that no reader needs anymore.

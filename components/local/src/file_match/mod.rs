@@ -8,7 +8,7 @@ mod tests;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use attribution::spawn_blocking;
 use component::discovery::{DiscoveredTargets, Discovery, RefreshResult};
@@ -16,10 +16,10 @@ use component::{ClassifiedError, Target};
 use parking_lot::Mutex;
 use prometheus::Registry;
 use syntax::Block;
-use tail::{FileSearch, IGNORED_BYTES_LABEL};
+use tail::{BOOKMARK_LABEL, Bookmark, FileSearch, IGNORED_BYTES_LABEL};
 
-use file_end::FileEnd;
-use ignored::IgnoredFiles;
+use file_end::{FileEnd, NewContent};
+use ignored::{IgnoredFiles, Recording};
 
 /// Discovers files that match glob patterns, and exports one target per file. Patterns support `*`, `?`,
 /// `[a-z]`, `{a,b}`, and `**` for any number of directories.
@@ -58,36 +58,52 @@ impl SearchState {
     }
 
     /// Loads the ignored files unless an earlier search has done so, and removes the expired ones.
-    fn begin_search(&self, now: Instant) -> io::Result<()> {
+    fn begin_search(&self, max_age: Duration, now: Instant) -> io::Result<()> {
         let mut ignored = self.ignored.lock();
+        let hidden_before = SystemTime::now().checked_sub(max_age).unwrap_or(SystemTime::UNIX_EPOCH);
 
         match &mut *ignored {
-            Some(ignored) => ignored.remove_expired(now),
-            None => *ignored = Some(IgnoredFiles::open(&self.data_path, now)?),
+            Some(ignored) => {
+                ignored.check_overflow(hidden_before);
+                ignored.remove_expired(now);
+            }
+            None => ignored.insert(IgnoredFiles::open(&self.data_path, now)?).check_overflow(hidden_before),
         }
         Ok(())
     }
 
     /// Records that a search has ignored a file of `size` bytes.
     fn record_ignored(&self, path: &str, size: u64, now: Instant) {
-        if self.with_ignored(|ignored| ignored.record_unchanged(path, size, now)) != Some(false) {
-            return;
-        }
+        let end = match self.with_ignored(|ignored| ignored.mark_ignored(path, now)) {
+            Some(Recording::NeedsEnd) => FileEnd::read(path, size),
+            Some(Recording::NeedsBookmark(stored)) => stored.read_again(path, size),
+            Some(Recording::Done) | None => return,
+        };
 
-        // The file may have grown since the search found it too old, so only its identity is read again.
-        if let Ok(stat) = platform::fs::stat(path) {
-            self.with_ignored(|ignored| ignored.record(path, FileEnd::new(&stat, size), now));
+        // A file that has disappeared needs no entry.
+        if let Ok(end) = end {
+            self.with_ignored(|ignored| ignored.record(path, &end, now));
         }
     }
 
-    /// Records that a file is a target. If it was ignored before, returns the offset of its new content.
-    fn export(&self, path: &str, now: Instant) -> Option<u64> {
-        if !self.with_ignored(|ignored| ignored.contains(path))? {
-            return None;
+    /// Records that a file is a target. If it was ignored before, returns where its new content starts.
+    fn export(&self, path: &str, now: Instant) -> Option<NewContent> {
+        let own_end = self.with_ignored(|ignored| ignored.export(path, now))?;
+
+        // If the pattern matches rotated files too, this may be a file that was ignored under another name.
+        let origins = tail::possible_origins(Path::new(path));
+        let rotated = origins.iter().find_map(|origin| {
+            let end = self.with_ignored(|ignored| ignored.end(origin))??;
+            end.into_rotated_content(origin, path)
+        });
+
+        if let Some(content) = rotated.or_else(|| Some(own_end?.into_content(path))) {
+            return Some(content);
         }
 
-        let current = platform::fs::stat(path).ok().map(|stat| FileEnd::new(&stat, stat.len()));
-        self.with_ignored(|ignored| ignored.export(path, current, now))?
+        // It is better to read the old lines of a file that exceeded the limit than to skip its new ones.
+        let hidden_before = self.with_ignored(|ignored| ignored.overflow())??;
+        Some(NewContent { offset: 0, bookmark: Some(Bookmark::unknown(Path::new(path), hidden_before)) })
     }
 
     /// Calls `update` with the ignored files, if they are loaded.
@@ -138,7 +154,7 @@ impl Discovery for FileMatch {
 }
 
 fn find(arguments: &Arguments, state: &SearchState, now: Instant) -> RefreshResult {
-    let loaded = state.begin_search(now);
+    let loaded = state.begin_search(arguments.ignore_older_than, now);
     let mut record_ignored = |path: &Path, size| {
         if let Some(path) = path.to_str() {
             state.record_ignored(path, size, now);
@@ -169,8 +185,12 @@ fn find(arguments: &Arguments, state: &SearchState, now: Instant) -> RefreshResu
         for path in result.files.iter().filter_map(|path| path.to_str()) {
             let mut labels = labels.to_builder();
             labels.set("__path__", path);
-            if let Some(offset) = state.export(path, now) {
+            if let Some(NewContent { offset, bookmark }) = state.export(path, now) {
                 labels.set(IGNORED_BYTES_LABEL, &offset.to_string());
+
+                if let Some(bookmark) = bookmark {
+                    labels.set(BOOKMARK_LABEL, &bookmark.to_string());
+                }
             }
             targets.push(Target(labels.build()));
         }

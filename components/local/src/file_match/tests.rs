@@ -161,6 +161,48 @@ fn deleted_files_of_earlier_runs_make_room_for_new_ones() {
 }
 
 #[test]
+fn file_that_is_truncated_and_grows_past_its_size_has_no_old_content() {
+    let mut file = HiddenFile::new();
+
+    fs::write(&file.path, "longer than the old file\n").unwrap();
+    assert_eq!(file.search(), [Some(0)]);
+}
+
+#[test]
+fn file_beyond_the_limit_is_read_from_its_start() {
+    let mut file = HiddenFile::new();
+    let data_path = file.dir.path().join("full");
+
+    let mut positions = tail::Positions::open(&data_path).unwrap();
+    for number in 0..100_000 {
+        positions.add(&format!("/other/{number}.log"), "1 0 4");
+    }
+    positions.save().unwrap();
+
+    file.state = SearchState::new(&data_path);
+    assert!(file.search().is_empty());
+
+    file.append("new\n");
+    assert_eq!(file.search(), [Some(0)]);
+}
+
+#[test]
+fn size_that_was_stored_without_a_bookmark_still_applies() {
+    let mut file = HiddenFile::new();
+
+    let mut positions = tail::Positions::open(&file.dir.path().join("data")).unwrap();
+    let (slot, entry) = positions.iter().next().unwrap();
+    let released_fields: Vec<&str> = entry.value.split(' ').take(3).collect();
+    let released_value = released_fields.join(" ");
+    positions.set(slot, &released_value);
+    positions.save().unwrap();
+
+    file.restart();
+    file.append("new\n");
+    assert_eq!(file.search(), [Some(4)]);
+}
+
+#[test]
 fn truncated_file_has_no_old_content_after_it_has_grown() {
     let mut file = HiddenFile::new();
 
