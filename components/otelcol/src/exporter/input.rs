@@ -50,6 +50,15 @@ pub(super) struct QueueInput {
     /// A round-robin counter. Traces and logs need no ordering between requests, so they rotate over the
     /// lanes.
     pub(super) next_source: AtomicU64,
+    /// Set if the exporter delivers a request in parts. A stop keeps or removes only whole payloads.
+    pub(super) payload_limit: Option<PayloadLimit>,
+}
+
+/// The maximum size of a payload, if it is below that of a request.
+#[derive(Clone, Copy)]
+pub(super) struct PayloadLimit {
+    pub(super) items: usize,
+    pub(super) bytes: usize,
 }
 
 impl Consume<Otlp> for QueueInput {
@@ -68,9 +77,17 @@ impl Consume<Otlp> for QueueInput {
                 let is_ordered = self.target.kind == Kind::Metrics;
                 let source =
                     if is_ordered { ORDERED } else { self.next_source.fetch_add(1, Ordering::Relaxed) };
-                // The queue counts rejected items itself.
-                let _is_accepted =
-                    self.queue.enqueue(QueuedTelemetry::new(piece, source, headers.clone(), acknowledge));
+
+                // The payloads of a piece share their source, which keeps them in order.
+                let payloads = match self.payload_limit {
+                    Some(limit) => piece.split(limit.items, limit.bytes),
+                    None => vec![piece],
+                };
+                for payload in payloads {
+                    let payload = QueuedTelemetry::new(payload, source, headers.clone(), acknowledge);
+                    // The queue counts rejected items itself.
+                    let _is_accepted = self.queue.enqueue(payload);
+                }
             }
         }
     }

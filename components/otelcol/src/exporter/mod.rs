@@ -280,6 +280,7 @@ impl<E: OtlpExporter> Writer for ExportWriter<E> {
             limit: QueueLimit::new(&target.queue),
             target: target.clone(),
             next_source: AtomicU64::new(ORDERED + 1),
+            payload_limit: None,
         };
         Ok(StartedEndpoint { delivery, consumer: Arc::new(input), connection_check })
     }

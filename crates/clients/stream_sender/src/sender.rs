@@ -1,23 +1,21 @@
-//! Sends one batch, watches its progress, and determines whether it has arrived.
+//! Watches the progress of one connection, and determines whether its data has arrived.
 
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::server::{SHORT_CLOSE_TIMEOUT, ServerState, Stall};
+use crate::server::{OVERDUE_AFTER, SHORT_CLOSE_TIMEOUT, ServerState, Stall};
 use crate::socket::{Backlog, Transport};
+use crate::transfer::{Batch, CHECK_INTERVAL, LaterBatches, Phase, Remainder, Written};
+use crate::transfer::{read_until_closed, transfer};
 
-/// How often the progress of a batch is checked.
-const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// How long a probe keeps its connection open. A proxy without a backend resets the connection in this time,
 /// whereas a working server waits for its end.
 const PROBE_OPEN_TIME: Duration = Duration::from_millis(500);
-/// The size of one write, and of one TLS record. It bounds the data that the TLS layer holds back.
-const CHUNK_BYTES: usize = 16 << 10;
 /// A host that acknowledges nothing for this long has vanished. The kernel would take 15 minutes to give up.
 const ACKNOWLEDGMENT_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a batch waits for a server that does not read. It outlasts a pause of the server, and keeps a
@@ -33,15 +31,6 @@ pub enum Receipt {
     Unconfirmed,
 }
 
-/// Whether more data of the same request follows a batch.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Remainder {
-    /// The batch is the last one.
-    None,
-    /// Further batches cannot be written until this one has ended.
-    Waiting,
-}
-
 /// A batch whose connection has failed. All of it must be sent again, because a server may not have read even
 /// the data that its host has acknowledged.
 #[derive(Debug)]
@@ -55,18 +44,9 @@ pub struct BrokenBatch {
     pub is_reset_at_end: bool,
 }
 
-/// How far a batch has been written.
-#[derive(Clone, Copy, Default, PartialEq, Eq)]
-struct Written {
-    /// The bytes that the stream has accepted.
-    accepted: usize,
-    /// Whether the end of the stream is written too.
-    is_complete: bool,
-}
-
-/// Sends batches to one server.
+/// Sends batches to one server, and learns how it ends connections.
 pub struct StreamSender {
-    server: ServerState,
+    pub(crate) server: ServerState,
     stall_timeout: Duration,
 }
 
@@ -81,13 +61,6 @@ impl StreamSender {
     #[must_use]
     pub fn stall(&self) -> Option<Stall> {
         self.server.stall()
-    }
-
-    /// Returns the size up to which a batch should be sent over a new connection.
-    #[must_use]
-    pub fn max_batch_bytes(&self, transport: &Transport) -> usize {
-        // Small batches gain nothing without a confirmation, and only a large one proves reading.
-        if self.server.leaves_connections_open() { usize::MAX } else { transport.part_bytes() }
     }
 
     /// Returns whether a probe has shown that a reset is the server's normal way to end a connection.
@@ -109,7 +82,8 @@ impl StreamSender {
         let has_stayed_open = early_end.transpose()?.is_none();
 
         let written = Mutex::default();
-        match timeout(SHORT_CLOSE_TIMEOUT, transfer(stream, &transport, &[], &written)).await {
+        let ending = transfer(stream, &transport, Batch::default(), None, &written);
+        match timeout(SHORT_CLOSE_TIMEOUT, ending).await {
             Ok(Ok(())) => self.server.record_closed(),
             // Unread data cannot be the cause of this reset.
             Ok(Err(error)) if has_stayed_open && is_reset(&error) => self.server.record_reset_of_probe(),
@@ -121,35 +95,42 @@ impl StreamSender {
         Ok(())
     }
 
-    /// Sends a batch over a new connection, and waits until the server has read it.
+    /// Sends a batch and any `later` ones over a new connection, and waits until the server has read them.
+    /// While the server is in doubt, `release` gets the number of bytes that have reached its host.
     ///
     /// A stall does not end the connection, because a server that resumes would read its data in addition to
     /// that of a retry.
     ///
     /// # Errors
     /// Fails if the connection breaks, or if it makes no progress for minutes.
-    pub async fn send(
+    pub(crate) async fn send_all(
         &self,
         stream: impl AsyncRead + AsyncWrite + Unpin,
         transport: Transport,
-        batch: &[u8],
-        remainder: Remainder,
+        batch: Batch,
+        later: Option<LaterBatches<'_>>,
+        release: impl Fn(usize),
     ) -> Result<Receipt, BrokenBatch> {
         let written = Mutex::default();
         let is_stalled = AtomicBool::new(false);
 
         let result = tokio::select! {
             biased;
-            result = transfer(stream, &transport, batch, &written) => result.map(|()| Receipt::Confirmed),
-            result = self.watch(&transport, &written, remainder, &is_stalled) => {
+            result = transfer(stream, &transport, batch, later, &written) => {
+                result.map(|()| Receipt::Confirmed)
+            }
+            result = self.watch(&transport, &written, &is_stalled, release) => {
                 result.map(|()| Receipt::Unconfirmed)
             }
         };
+        let written = written.into_inner();
 
         let receipt = match result {
             Ok(receipt) => receipt,
             Err(error) => {
-                let mut broken = describe_failure(error, &transport, *written.lock());
+                self.server.record_broken();
+
+                let mut broken = describe_failure(error, &transport, written);
                 // After a stall, a reset is more likely to come from the kill of a frozen server.
                 broken.is_reset_at_end &= !is_stalled.into_inner();
 
@@ -163,7 +144,7 @@ impl StreamSender {
             Receipt::Confirmed if self.resets_connections() => {}
             Receipt::Confirmed => self.server.record_closed(),
             Receipt::Unconfirmed => {
-                let acknowledged_bytes = transport.backlog().map_or(0, |_| batch.len());
+                let acknowledged_bytes = transport.backlog().map_or(0, |_| written.accepted);
                 self.server.record_left_open(acknowledged_bytes);
             }
         }
@@ -177,8 +158,8 @@ impl StreamSender {
         &self,
         transport: &Transport,
         written: &Mutex<Written>,
-        remainder: Remainder,
         stall_flag: &AtomicBool,
+        release: impl Fn(usize),
     ) -> io::Result<()> {
         let mut progress = (Written::default(), None);
         let mut progressed_at = Instant::now();
@@ -195,13 +176,23 @@ impl StreamSender {
             }
 
             let idle = progressed_at.elapsed();
-            let has_arrived = written.is_complete && backlog.is_none_or(Backlog::is_empty);
-            if has_arrived && self.server.close_timeout().is_some_and(|limit| idle >= limit) {
+            let has_arrived = written.phase != Phase::Writing && backlog.is_none_or(Backlog::is_empty);
+            let awaits_close = has_arrived && written.phase == Phase::Complete;
+            if awaits_close && self.server.close_timeout().is_some_and(|limit| idle >= limit) {
                 return Ok(());
             }
 
-            let is_stalled = idle >= self.stall_timeout;
-            let is_all_written = written.is_complete && remainder == Remainder::None;
+            if awaits_close && idle >= OVERDUE_AFTER {
+                self.server.record_overdue();
+            }
+            if has_arrived && self.server.is_in_doubt() {
+                release(written.accepted);
+            }
+
+            // The server has nothing to do while a connection waits for its next batch.
+            let awaits_batch = has_arrived && written.phase == Phase::AwaitingBatch;
+            let is_stalled = idle >= self.stall_timeout && !awaits_batch;
+            let is_all_written = written.phase != Phase::Writing && written.remainder == Remainder::None;
             let stall = if is_all_written { Stall::Unconfirmed } else { Stall::Blocked };
             _stall_guard = is_stalled.then(|| self.server.record_stall(stall));
             stall_flag.store(is_stalled, Ordering::Relaxed);
@@ -217,56 +208,13 @@ impl StreamSender {
     }
 }
 
-/// Writes a batch, and waits until the server closes the connection.
-async fn transfer(
-    mut stream: impl AsyncRead + AsyncWrite + Unpin,
-    transport: &Transport,
-    batch: &[u8],
-    written: &Mutex<Written>,
-) -> io::Result<()> {
-    let mut offset = 0;
-    while offset < batch.len() {
-        let chunk = &batch[offset..batch.len().min(offset + CHUNK_BYTES)];
-        match stream.write(chunk).await? {
-            0 => return Err(io::ErrorKind::WriteZero.into()),
-            length => offset += length,
-        }
-        written.lock().accepted = offset;
-
-        stream.flush().await?;
-    }
-
-    stream.shutdown().await?;
-    written.lock().is_complete = true;
-
-    read_until_closed(&mut stream).await?;
-
-    // A server can close before the data arrives, as a proxy without a backend does. The reset follows later.
-    loop {
-        transport.check()?;
-        if batch.is_empty() || transport.backlog().is_none_or(Backlog::is_empty) {
-            return Ok(());
-        }
-        sleep(CHECK_INTERVAL).await;
-    }
-}
-
-/// Discards the server's data until it closes the connection.
-async fn read_until_closed(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<()> {
-    match tokio::io::copy(stream, &mut tokio::io::sink()).await {
-        // Many servers close a TLS connection without a notification.
-        Err(error) if error.kind() != io::ErrorKind::UnexpectedEof => Err(error),
-        _ => Ok(()),
-    }
-}
-
 fn is_reset(error: &io::Error) -> bool {
     error.kind() == io::ErrorKind::ConnectionReset
 }
 
 fn describe_failure(error: io::Error, transport: &Transport, written: Written) -> BrokenBatch {
     let unsent = transport.backlog().map_or(0, |backlog| backlog.unsent);
-    let is_reset_at_end = is_reset(&error) && written.is_complete && unsent == 0;
+    let is_reset_at_end = is_reset(&error) && written.phase == Phase::Complete && unsent == 0;
 
     BrokenBatch { error, sent_bytes: written.accepted.saturating_sub(unsent), is_reset_at_end }
 }

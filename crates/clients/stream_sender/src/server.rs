@@ -8,6 +8,9 @@ use parking_lot::Mutex;
 /// How long a batch waits for a server that has never closed a connection. Such a server is far more often
 /// frozen than one that leaks its connections, and only a large batch can distinguish the two.
 pub(crate) const FIRST_CLOSE_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long a batch delays the next ones if the server has never closed a connection. A server that is merely
+/// busy closes it sooner, and then gets the batches in order.
+pub(crate) const OVERDUE_AFTER: Duration = Duration::from_secs(5);
 /// How long a batch waits for a server that is known to leave its connections open. It reveals early errors,
 /// such as a rejected client certificate.
 pub(crate) const SHORT_CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -28,6 +31,8 @@ pub enum Stall {
 enum CloseBehavior {
     #[default]
     Unknown,
+    /// It has never closed a connection, and one is open for longer than [`OVERDUE_AFTER`].
+    Overdue,
     /// It has left a small batch open, and has never closed a connection.
     PossiblyFrozen,
     /// It closes a connection when it has read it.
@@ -51,15 +56,22 @@ impl ServerState {
     /// it never does.
     pub fn close_timeout(&self) -> Option<Duration> {
         match *self.close_behavior.lock() {
-            CloseBehavior::Unknown | CloseBehavior::PossiblyFrozen => Some(FIRST_CLOSE_TIMEOUT),
+            CloseBehavior::Unknown | CloseBehavior::Overdue | CloseBehavior::PossiblyFrozen => {
+                Some(FIRST_CLOSE_TIMEOUT)
+            }
             CloseBehavior::LeavesOpen => Some(SHORT_CLOSE_TIMEOUT),
             CloseBehavior::Closes | CloseBehavior::Resets => None,
         }
     }
 
-    /// Returns whether the server has left a connection open, and has never closed one.
+    /// Returns whether the server is known to read although it leaves its connections open.
     pub fn leaves_connections_open(&self) -> bool {
-        matches!(*self.close_behavior.lock(), CloseBehavior::PossiblyFrozen | CloseBehavior::LeavesOpen)
+        *self.close_behavior.lock() == CloseBehavior::LeavesOpen
+    }
+
+    /// Returns whether the server leaves its connections open, and is not known to read.
+    pub fn is_in_doubt(&self) -> bool {
+        matches!(*self.close_behavior.lock(), CloseBehavior::Overdue | CloseBehavior::PossiblyFrozen)
     }
 
     /// Returns whether a reset is the server's normal way to end a connection.
@@ -76,11 +88,29 @@ impl ServerState {
         *self.close_behavior.lock() = CloseBehavior::Resets;
     }
 
+    /// Records that a complete batch has been on the server's host for [`OVERDUE_AFTER`].
+    pub fn record_overdue(&self) {
+        let mut behavior = self.close_behavior.lock();
+
+        if *behavior == CloseBehavior::Unknown {
+            *behavior = CloseBehavior::Overdue;
+        }
+    }
+
+    /// Records that a connection has failed. A server in doubt may have been replaced by one that closes.
+    pub fn record_broken(&self) {
+        let mut behavior = self.close_behavior.lock();
+
+        if let CloseBehavior::Overdue | CloseBehavior::PossiblyFrozen = *behavior {
+            *behavior = CloseBehavior::Unknown;
+        }
+    }
+
     /// Records that a connection has stayed open after the server's host acknowledged `bytes`.
     pub fn record_left_open(&self, bytes: usize) {
         let mut behavior = self.close_behavior.lock();
 
-        if let CloseBehavior::Unknown | CloseBehavior::PossiblyFrozen = *behavior {
+        if let CloseBehavior::Unknown | CloseBehavior::Overdue | CloseBehavior::PossiblyFrozen = *behavior {
             let is_reading = bytes >= PROOF_OF_READING_BYTES;
             *behavior = if is_reading { CloseBehavior::LeavesOpen } else { CloseBehavior::PossiblyFrozen };
         }

@@ -7,7 +7,7 @@ use socket2::{SockRef, Socket, TcpKeepalive};
 use tokio::net::TcpStream;
 
 /// The size of a batch on a fast TCP link. It fits into a socket with Linux's default settings (`tcp_rmem`).
-const TCP_BUFFER_BYTES: usize = 128 << 10;
+pub(crate) const TCP_BUFFER_BYTES: usize = 128 << 10;
 /// The same for a Unix socket (`wmem_default`), rounded up.
 const UNIX_BUFFER_BYTES: usize = 256 << 10;
 /// A connection may carry this many bytes per second of its round-trip time, which keeps the time for opening

@@ -4,16 +4,29 @@ use std::pin::pin;
 use std::time::Duration;
 
 use socket2::SockRef;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, duplex};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, duplex};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::{sleep, timeout};
 
 use crate::sender::ABANDON_TIMEOUT;
 use crate::server::{FIRST_CLOSE_TIMEOUT, PROOF_OF_READING_BYTES};
-use crate::{Receipt, Remainder, Stall, StreamSender, TcpMonitor, Transport};
+use crate::{Batch, BrokenBatch, Receipt, Remainder, Stall, StreamSender, TcpMonitor, Transport};
 
 const STALL_TIMEOUT: Duration = Duration::from_secs(2);
 const BUFFER_BYTES: usize = 1000;
+
+impl StreamSender {
+    /// Sends one batch over a connection of its own.
+    async fn send(
+        &self,
+        stream: impl AsyncRead + AsyncWrite + Unpin,
+        transport: Transport,
+        bytes: &[u8],
+        remainder: Remainder,
+    ) -> Result<Receipt, BrokenBatch> {
+        self.send_all(stream, transport, Batch { bytes: bytes.to_vec(), remainder }, None, |_| {}).await
+    }
+}
 
 /// Returns a sender whose server has closed a connection.
 async fn sender_after_probe() -> StreamSender {

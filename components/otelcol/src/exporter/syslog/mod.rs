@@ -2,7 +2,11 @@
 
 mod format;
 mod framing;
+mod request;
 mod sender;
+mod sent_rows;
+#[cfg(test)]
+mod tests;
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -19,7 +23,7 @@ use sink::{
     ConnectionCheck, EndpointIdentity, EndpointState, Outputs, ProbeCoverage, ProbeStart, StartedEndpoint,
     TransferScope, Transfers, Writer,
 };
-use stream_sender::StreamSender;
+use stream_sender::Connections;
 use syntax::{Block, Stability};
 use tokio::runtime::Handle;
 
@@ -38,6 +42,7 @@ use crate::{Consumer, Exports};
 use framing::Framing;
 pub(super) use sender::Sender;
 use sender::SyslogCounters;
+use sent_rows::SentRows;
 
 /// The timeout that stands in for a disabled one.
 const NO_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
@@ -273,7 +278,8 @@ impl Writer for Syslog {
         let sender = Sender {
             arguments: arguments.clone(),
             dialer,
-            streams: StreamSender::new(arguments.effective_timeout()),
+            connections: Connections::new(arguments.effective_timeout()),
+            sent_rows: SentRows::default(),
             endpoint: queue.clone(),
             metrics: metrics.clone(),
             counters: syslog_counters,
@@ -304,101 +310,12 @@ impl Writer for Syslog {
             limit: QueueLimit::new(&target.queue),
             target: target.clone(),
             next_source: AtomicU64::new(ORDERED + 1),
+            payload_limit: Some(request::PAYLOAD_LIMIT),
         };
         Ok(StartedEndpoint { delivery, consumer: Arc::new(input), connection_check })
     }
 
     fn debug(endpoints: Vec<EndpointState>) -> DebugInfo {
         DebugInfo { endpoint: endpoints.into_iter().map(EndpointInfo::from).collect() }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use component::Services;
-    use otlp::Telemetry;
-    use serde_json::json;
-    use sink::RunningDelivery as _;
-    use testkit::TEST_TIMEOUT;
-    use tokio::io::AsyncReadExt as _;
-    use tokio::net::TcpListener;
-    use tokio::time::{sleep, timeout};
-
-    use super::sender::STOP_CHECKPOINT_INTERVAL;
-    use super::*;
-
-    fn arguments(source: &str) -> Option<Arguments> {
-        syntax::decode_str(source, &syntax::Scope::new()).ok()
-    }
-
-    /// Returns one log record, whose message has about 1 kB.
-    fn log_record() -> Telemetry {
-        let attribute = json!({"key": "message", "value": {"stringValue": "x".repeat(1000)}});
-        let logs = json!({"resourceLogs": [{"scopeLogs": [{"logRecords": [{"attributes": [attribute]}]}]}]});
-
-        let request = otlp::from_json(Kind::Logs, logs.to_string().as_bytes()).unwrap();
-        Telemetry::validate(Kind::Logs, request.into()).unwrap()
-    }
-
-    #[tokio::test]
-    async fn stop_keeps_only_the_batches_that_have_not_arrived() {
-        const RECORDS: u64 = 2000;
-
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let port = listener.local_addr().unwrap().port();
-        let source = format!("endpoint = \"127.0.0.1\"\nport = {port}\ntls {{ insecure = true }}");
-        let server = Syslog::endpoints(&arguments(&source).unwrap()).remove(0);
-
-        let dir = tempfile::tempdir().unwrap();
-        let setup = Setup::detached("otelcol.exporter.syslog.x", dir.path(), Services::default());
-        let started = Syslog { transfers: None }.start("logs", &server, dir.path(), &setup).unwrap();
-        for _ in 0..RECORDS {
-            started.consumer.consume(log_record());
-        }
-
-        // The server is slow to read the first batch of the request, and never reads another one.
-        let (mut stream, _) = timeout(TEST_TIMEOUT, listener.accept()).await.unwrap().unwrap();
-        sleep(STOP_CHECKPOINT_INTERVAL).await;
-
-        let read_batch = async move {
-            let mut text = String::new();
-            stream.read_to_string(&mut text).await.unwrap();
-            text.lines().count() as u64
-        };
-        let (drained, received) = tokio::join!(started.delivery.shutdown(Duration::ZERO), read_batch);
-
-        assert!(received > 0);
-        assert_eq!(drained.on_disk + drained.lost, RECORDS - received);
-    }
-
-    #[test]
-    fn endpoint_is_a_host_without_a_port() {
-        for (endpoint, expected) in [
-            ("logs", Some("logs:514")),
-            ("::1", Some("[::1]:514")),
-            ("logs:514", None),
-            ("tcp://logs", None),
-            ("", None),
-        ] {
-            let address = arguments(&format!("endpoint = {endpoint:?}")).map(|arguments| arguments.address());
-            assert_eq!(address.as_deref(), expected, "{endpoint}");
-        }
-    }
-
-    #[test]
-    fn url_names_the_network() {
-        let target = arguments("endpoint = \"logs\"\nnetwork = \"udp\"").unwrap().target().unwrap();
-        assert_eq!(target.url.as_written(), "udp://logs:514");
-    }
-
-    #[test]
-    fn tls_uses_octet_counting_only_if_it_is_enabled() {
-        for (settings, expected) in [
-            ("port = 6514", Framing::Newline),
-            ("port = 6514\nenable_octet_counting = true", Framing::OctetCounting),
-        ] {
-            let arguments = arguments(&format!("endpoint = \"logs\"\n{settings}")).unwrap();
-            assert_eq!(arguments.framing(), expected, "{settings}");
-        }
     }
 }

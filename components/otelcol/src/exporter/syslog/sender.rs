@@ -11,15 +11,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use component::ProbeEffect;
-use delivery::{BuiltRequest, ClassifiedError, Endpoint, Outcome, Payload as _, Protocol, Response};
+use delivery::{BuiltRequest, ClassifiedError, Endpoint, Outcome, Protocol, Response};
 use net::{BoxedStream, Dialer};
 use otlp::{Kind, LogRecord};
 use prometheus::IntCounter;
 use sink::EndpointError;
-use stream_sender::{BrokenBatch, Receipt, Remainder, Stall, StreamSender, TcpMonitor, Transport};
+use stream_sender::{Batch, BatchState, Connections, Receipt, Stall, TcpMonitor, Transport};
 use tokio::net::UdpSocket;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
+use super::request::{Request, Row};
+use super::sent_rows::{Delivery, SentRows};
 use super::{Arguments, Format, Network, format};
 use crate::exporter::QueuedTelemetry;
 use crate::exporter::metrics::Metrics;
@@ -27,9 +29,8 @@ use crate::exporter::queue::MAX_REQUEST_BYTES;
 
 /// The maximum payload of a UDP datagram over IPv4.
 const MAX_DATAGRAM_BYTES: usize = 65_507;
-/// While the endpoint stops, a request reports its progress to the queue after this time. It leaves most of
-/// [`delivery::FINAL_RESPONSE_TIMEOUT`] for the last batch, and makes rebuilding the rest of a request rare.
-pub(super) const STOP_CHECKPOINT_INTERVAL: Duration = Duration::from_millis(500);
+/// How often a shard whose messages are all in doubt checks for their result, and for new messages.
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The counters that only this exporter has.
 pub(super) struct SyslogCounters {
@@ -45,7 +46,8 @@ pub(super) struct SyslogCounters {
 pub(in crate::exporter) struct Sender {
     pub(super) arguments: Arguments,
     pub(super) dialer: Dialer,
-    pub(super) streams: StreamSender,
+    pub(super) connections: Connections,
+    pub(super) sent_rows: SentRows,
     pub(super) endpoint: Arc<Endpoint<QueuedTelemetry>>,
     pub(super) metrics: Metrics,
     pub(super) counters: SyslogCounters,
@@ -53,22 +55,16 @@ pub(in crate::exporter) struct Sender {
     pub(super) capacity: u64,
 }
 
-/// A request that was not sent completely.
-struct SendFailure {
-    error: ClassifiedError,
-    /// The number of messages at its start that must not be sent again.
+/// The result of an attempt.
+struct Attempt {
+    /// The number of messages at the start of the request that must not be sent again.
     arrived: usize,
-}
-
-impl From<ClassifiedError> for SendFailure {
-    fn from(error: ClassifiedError) -> Self {
-        Self { error, arrived: 0 }
-    }
+    error: Option<ClassifiedError>,
 }
 
 impl Protocol for Sender {
     type Payload = QueuedTelemetry;
-    type Request = Vec<String>;
+    type Request = Request;
     type Shard = ();
 
     fn build(
@@ -76,54 +72,42 @@ impl Protocol for Sender {
         payloads: &mut dyn Iterator<Item = (QueuedTelemetry, usize)>,
         max_bytes: usize,
         (): &mut (),
-    ) -> BuiltRequest<Vec<String>> {
-        let limit = max_bytes.min(MAX_REQUEST_BYTES);
-        let mut messages = Vec::new();
-        let mut rows = 0;
-        let mut bytes = 0;
+    ) -> BuiltRequest<Request> {
+        // A stop cancels a request as a whole, so it has at most one batch.
+        let limit = match self.arguments.network {
+            Network::Udp => max_bytes,
+            Network::Tcp | Network::Unix => max_bytes.min(self.connections.max_batch_bytes()),
+        };
+        let limit = limit.min(MAX_REQUEST_BYTES);
 
-        'payloads: for (payload, first_row) in payloads {
-            let telemetry = payload.telemetry(Kind::Logs);
-            for (index, record) in telemetry.log_records().skip(first_row).enumerate() {
-                let message = self.format(&record);
-                if bytes + message.len() > limit && !messages.is_empty() {
-                    rows += index;
-                    break 'payloads;
-                }
-                bytes += message.len();
-                messages.push(message);
-            }
-            rows += payload.rows() - first_row;
-        }
-
-        BuiltRequest {
-            rows,
-            kept_rows: messages.len(),
-            is_empty: messages.is_empty(),
-            request: messages,
-            bytes,
-        }
+        let request = Request::build(payloads, limit, &self.sent_rows, &|record| self.format(record));
+        let rows = request.rows.len();
+        BuiltRequest { rows, kept_rows: rows, is_empty: rows == 0, bytes: request.bytes, request }
     }
 
     fn slice(&self, payload: &QueuedTelemetry, rows: Range<usize>) -> QueuedTelemetry {
         payload.slice(Kind::Logs, rows)
     }
 
-    async fn send(&self, messages: &Self::Request, _: u32) -> Response {
+    async fn send(&self, request: &Request, _: u32) -> Response {
         let _in_flight = self.metrics.start_request();
-        let result = match self.arguments.network {
-            Network::Udp => self.send_datagrams(messages).await,
-            Network::Tcp | Network::Unix => self.send_stream(messages).await,
+        let Attempt { arrived, error } = match self.arguments.network {
+            Network::Udp => self.send_datagrams(request).await,
+            Network::Tcp | Network::Unix => self.send_stream(request).await,
         };
-
-        let Err(SendFailure { error, arrived }) = result else {
-            self.metrics.sent.inc_by(messages.len() as u64);
-            return Response::new(Outcome::Accepted, 200, String::new());
-        };
-
         self.metrics.sent.inc_by(arrived as u64);
-        let outcome = if arrived == 0 { Outcome::Failed } else { Outcome::Interrupted(arrived) };
-        Response { outcome, ..Response::transport_error(error) }
+
+        let outcome = match (arrived, &error) {
+            (_, None) if arrived == request.rows.len() => Outcome::Accepted,
+            (0, Some(_)) => Outcome::Failed,
+            // The messages in doubt stay queued. The next request has them and the ones that follow.
+            (0, None) => Outcome::Renegotiated,
+            _ => Outcome::Interrupted(arrived),
+        };
+        match error {
+            Some(error) => Response { outcome, ..Response::transport_error(error) },
+            None => Response::new(outcome, 200, String::new()),
+        }
     }
 
     /// Syslog has no responses, so the queue has no rejection to verify.
@@ -134,8 +118,9 @@ impl Protocol for Sender {
     /// The OpenTelemetry Collector has no metric for retries.
     fn count_retry(&self, _: &Self::Request) {}
 
-    fn count_drop(&self, messages: &Self::Request, _: &Response) {
-        self.metrics.failed.inc_by(messages.len() as u64);
+    fn count_drop(&self, request: &Request, _: &Response) {
+        self.metrics.failed.inc_by(request.rows.len() as u64);
+        self.sent_rows.remove(&request.rows);
     }
 
     fn tick(&self) {
@@ -146,12 +131,12 @@ impl Protocol for Sender {
 impl Sender {
     /// Connects without sending a message.
     pub async fn probe(self: Arc<Self>) -> Response {
-        self.send(&Vec::new(), 0).await
+        self.send(&Request::default(), 0).await
     }
 
     /// Returns the error of a server that does not read. No request fails for that, because its batch waits.
     pub fn stall(&self) -> Option<EndpointError> {
-        let (cause, probe) = match self.streams.stall()? {
+        let (cause, probe) = match self.connections.sender().stall()? {
             Stall::Blocked => ("has stopped reading", ProbeEffect::Fails),
             Stall::Unconfirmed => {
                 ("does not seem to read: it has not closed the connection of a batch", ProbeEffect::Passes)
@@ -175,61 +160,73 @@ impl Sender {
         ClassifiedError::from(error).context(format_args!("failed to send to {}", self.arguments.address()))
     }
 
-    /// Sends a request in as many connections as it needs.
-    async fn send_stream(&self, messages: &[String]) -> Result<(), SendFailure> {
-        if messages.is_empty() {
-            return Ok(self.probe_stream().await?);
+    /// Sends the messages of a request that are not on a connection yet, and collects the results of all.
+    async fn send_stream(&self, request: &Request) -> Attempt {
+        let result =
+            if request.rows.is_empty() { self.probe_stream().await } else { self.advance(request).await };
+
+        // Only an accepted request ends a failure of the queue, so arrived rows wait for one of their own.
+        if result.is_ok() && self.sent_rows.count_arrived(&request.rows) < request.rows.len() {
+            return Attempt { arrived: 0, error: None };
         }
 
-        let started = Instant::now();
-        let mut arrived = 0;
+        let arrived = self.sent_rows.take_arrived(&request.rows);
+        self.counters.unconfirmed.inc_by(arrived.unconfirmed as u64);
+        Attempt { arrived: arrived.rows, error: result.err() }
+    }
 
-        while arrived < messages.len() {
-            // A stop cancels a slow request, and the next start would repeat its finished batches. The queue
-            // removes those if the request ends early, and sends the rest at once if there is still time.
-            if arrived > 0 && started.elapsed() >= STOP_CHECKPOINT_INTERVAL && !self.endpoint.is_open() {
-                return Err(SendFailure { error: "the exporter is stopping".into(), arrived });
-            }
-
-            match self.send_batch(&messages[arrived..]).await {
-                Ok(count) => arrived += count,
-                Err(error) => return Err(SendFailure { error, arrived }),
-            }
+    /// Reports the failure of an earlier batch, or sends the next one, or waits briefly for a result.
+    async fn advance(&self, request: &Request) -> Result<(), ClassifiedError> {
+        let broken = self.sent_rows.take_broken(&request.rows);
+        self.counters.repeated.inc_by(broken.rows as u64);
+        if let Some(error) = broken.error {
+            return Err(self.describe(error));
         }
+
+        // A retry can contain a row that the queue has sent as a probe meanwhile.
+        let is_unsent = |row: &&Row| row.message.is_some() && self.sent_rows.state(row.id).is_none();
+        let unsent: Vec<&Row> = request.rows.iter().filter(is_unsent).collect();
+        if unsent.is_empty() {
+            if self.sent_rows.state(request.rows[0].id) == Some(BatchState::InDoubt) {
+                sleep(POLL_INTERVAL).await;
+            }
+            return Ok(());
+        }
+
+        let messages: Vec<&str> = unsent.iter().filter_map(|row| row.message.as_deref()).collect();
+        let batch = Batch { bytes: messages.concat().into_bytes(), remainder: request.remainder };
+        let delivery = self.send_batch(batch, &messages).await?;
+
+        self.sent_rows.insert(&unsent, delivery);
         Ok(())
     }
 
-    /// Sends the first messages over one connection, and returns their number.
-    async fn send_batch(&self, messages: &[String]) -> Result<usize, ClassifiedError> {
-        let (stream, transport) = self.connect().await?;
-        let count = count_complete(messages, self.streams.max_batch_bytes(&transport)).max(1);
-        let batch = &messages[..count];
-        let remainder = if count < messages.len() { Remainder::Waiting } else { Remainder::None };
+    /// Sends the batch of `messages`, and waits until it has arrived or is in doubt.
+    async fn send_batch(&self, batch: Batch, messages: &[&str]) -> Result<Delivery, ClassifiedError> {
+        let sent = match self.connections.append(batch).await {
+            Ok(sent) => sent,
+            Err(batch) => {
+                let (stream, transport) = self.connect().await?;
+                self.connections.send(stream, transport, batch).await
+            }
+        };
+        let Some(broken) = sent.take_failure() else { return Ok(Delivery::Tracked(sent)) };
 
-        let mut result = self.streams.send(stream, transport, batch.concat().as_bytes(), remainder).await;
-
-        let is_reset_at_end = result.as_ref().is_err_and(|broken| broken.is_reset_at_end);
-        if is_reset_at_end && self.probe_stream().await.is_ok() && self.streams.resets_connections() {
-            result = Ok(Receipt::Unconfirmed);
+        let is_normal_end = broken.is_reset_at_end
+            && self.probe_stream().await.is_ok()
+            && self.connections.sender().resets_connections();
+        if is_normal_end {
+            return Ok(Delivery::Ended(Receipt::Unconfirmed));
         }
 
-        match result {
-            Ok(Receipt::Confirmed) => Ok(count),
-            Ok(Receipt::Unconfirmed) => {
-                self.counters.unconfirmed.inc_by(count as u64);
-                Ok(count)
-            }
-            Err(BrokenBatch { error, sent_bytes, .. }) => {
-                self.counters.repeated.inc_by(count_complete(batch, sent_bytes) as u64);
-                Err(self.describe(error))
-            }
-        }
+        self.counters.repeated.inc_by(count_complete(messages, broken.sent_bytes) as u64);
+        Err(self.describe(broken.error))
     }
 
     /// Opens a connection and ends it without a message.
     async fn probe_stream(&self) -> Result<(), ClassifiedError> {
         let (stream, transport) = self.connect().await?;
-        self.streams.probe(stream, transport).await.map_err(|error| self.describe(error))
+        self.connections.sender().probe(stream, transport).await.map_err(|error| self.describe(error))
     }
 
     async fn connect(&self) -> Result<(BoxedStream, Transport), ClassifiedError> {
@@ -254,9 +251,11 @@ impl Sender {
         }
     }
 
-    async fn send_datagrams(&self, messages: &[String]) -> Result<(), SendFailure> {
+    async fn send_datagrams(&self, request: &Request) -> Attempt {
+        let messages: Vec<&str> = request.rows.iter().filter_map(|row| row.message.as_deref()).collect();
+
         let mut sent = 0;
-        let sending = timeout(self.arguments.effective_timeout(), self.write_datagrams(messages, &mut sent));
+        let sending = timeout(self.arguments.effective_timeout(), self.write_datagrams(&messages, &mut sent));
         let result = sending.await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
 
         // A rejection of an earlier datagram shows that the server is down, but not since when.
@@ -267,11 +266,11 @@ impl Sender {
         self.counters.truncated.inc_by(truncated.count() as u64);
         self.counters.repeated.inc_by((sent - arrived) as u64);
 
-        result.map_err(|error| SendFailure { error: self.describe(error), arrived })
+        Attempt { arrived, error: result.err().map(|error| self.describe(error)) }
     }
 
     /// Sends each message as a datagram, and counts them in `sent`.
-    async fn write_datagrams(&self, messages: &[String], sent: &mut usize) -> io::Result<()> {
+    async fn write_datagrams(&self, messages: &[&str], sent: &mut usize) -> io::Result<()> {
         // Prefer IPv4, as Go does, because UDP cannot detect which address a server listens on.
         let addresses = net::lookup_host(self.arguments.host(), self.arguments.port).await?;
         let address = addresses.min_by_key(SocketAddr::is_ipv6);
@@ -293,7 +292,7 @@ impl Sender {
 }
 
 /// Returns the number of messages that end within the first `bytes` of a batch.
-fn count_complete(messages: &[String], bytes: usize) -> usize {
+fn count_complete(messages: &[&str], bytes: usize) -> usize {
     let ends = messages.iter().scan(0, |end, message| {
         *end += message.len();
         Some(*end)
