@@ -8,6 +8,7 @@ import kafka.server.KafkaConfig;
 import kafka.server.KafkaRaftServer;
 import kafka.tools.StorageTool;
 import org.apache.kafka.clients.admin.*;
+import org.apache.kafka.clients.consumer.OffsetAndMetadata;
 import org.apache.kafka.clients.producer.*;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.acl.*;
@@ -95,6 +96,9 @@ public class Cluster {
                     Thread.sleep(100);
                 }
             }
+            // populate PREFIX TOPICS PARTITIONS GROUPS: creates the topics PREFIX-0, PREFIX-1 and so on.
+            // Each group has the name of a topic, and offsets for it.
+            case "populate" -> populate(name, Integer.parseInt(words[2]), Integer.parseInt(words[3]), Integer.parseInt(words[4]));
             // delete TOPIC
             case "delete" -> admin.deleteTopics(List.of(name)).all().get();
             // grow TOPIC PARTITIONS
@@ -120,6 +124,31 @@ public class Cluster {
             default -> throw new IllegalArgumentException("unknown command");
         }
         return "";
+    }
+
+    static void populate(String prefix, int topics, int partitions, int groups) throws Exception {
+        // A broker that creates thousands of logs at once misses its heartbeats.
+        for (int first = 0; first < topics; first += 50) {
+            List<NewTopic> batch = new ArrayList<>();
+            for (int number = first; number < Math.min(first + 50, topics); number++) {
+                batch.add(new NewTopic(prefix + "-" + number, partitions, (short) 1));
+            }
+            admin.createTopics(batch).all().get();
+
+            for (NewTopic topic : batch) {
+                while (!hasLeaders(topic.name())) {
+                    Thread.sleep(100);
+                }
+            }
+        }
+
+        for (int number = 0; number < groups; number++) {
+            Map<TopicPartition, OffsetAndMetadata> offsets = new HashMap<>();
+            for (int partition = 0; partition < partitions; partition++) {
+                offsets.put(new TopicPartition(prefix + "-" + number, partition), new OffsetAndMetadata(0));
+            }
+            admin.alterConsumerGroupOffsets(prefix + "-" + number, offsets).all().get();
+        }
     }
 
     // The messages consist of one repeated character. They share a batch if the settings allow it.

@@ -1,4 +1,4 @@
-//! Faults and settings on three real brokers. The cases share one cluster, so they are one test.
+//! Faults and settings on three real brokers. Cases that share a cluster are one test.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -57,6 +57,30 @@ async fn client_copes_with_the_faults_of_three_brokers() {
     // These faults affect every client of the cluster.
     frozen_broker_stops_only_its_partitions(&cluster).await;
     killed_broker_is_replaced_by_a_replica(&cluster).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn large_cluster_is_inspected_although_the_first_address_is_unresponsive() {
+    let Some(cluster) = Cluster::start() else { return };
+    cluster.run("populate wide 500 12 100");
+
+    // The kernel accepts its connections, and nothing reads from them.
+    let unresponsive = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let addresses = vec![unresponsive.local_addr().unwrap().to_string(), cluster.address().to_owned()];
+    let inspector = Inspector::new(Connection::new(addresses));
+
+    // Each inspection has a new client, which chooses its first address at random.
+    for _ in 0..4 {
+        let deadline = Instant::now() + Duration::from_secs(120);
+        let state = inspector.inspect(Arc::new(Everything), deadline).await.unwrap();
+
+        let partitions = state.partitions.iter().filter(|(id, _)| id.topic.starts_with("wide-"));
+        let ends: Vec<_> = partitions.map(|(_, partition)| partition.newest_offset).collect();
+        assert_eq!(state.errors, []);
+        assert_eq!(ends, [Some(0); 6000]);
+        assert_eq!((state.brokers.len(), state.groups.len()), (3, 100));
+        assert!(state.groups.values().all(|group| group.committed.len() == 12));
+    }
 }
 
 async fn inspect(cluster: &Cluster, timeout: Duration) -> ClusterState {
