@@ -136,7 +136,7 @@ fn receipt() -> (Receipt, Arc<Mutex<Option<bool>>>) {
 }
 
 #[tokio::test]
-async fn retryable_failures_are_retried_and_a_verified_rejection_is_not() {
+async fn line_is_retried_after_failures_and_after_a_rejection_that_no_success_has_followed() {
     // The fifth request has no lines.
     let (_server, receiver, url) = receiver(&[500, 429, 401, 400, 204, 400]);
     let dir = tempfile::tempdir().unwrap();
@@ -146,9 +146,12 @@ async fn retryable_failures_are_retried_and_a_verified_rejection_is_not() {
     receipt.acknowledge();
     assert_eq!(*outcome.lock(), None, "the block still holds the receipt");
 
+    component.flush();
+    let is_sent = |line: &str| line.starts_with("loki_write_sent_entries_total") && line.ends_with(" 1");
+    testkit::until("the line is sent", || setup.metrics().text().lines().any(is_sent)).await;
+
     assert_eq!(shut_down(component).await, (0, 0));
-    assert_eq!((receiver.request_count.load(Ordering::SeqCst), *outcome.lock()), (6, Some(true)));
-    drop(setup);
+    assert_eq!((receiver.request_count.load(Ordering::SeqCst), *outcome.lock()), (7, Some(true)));
 }
 
 #[tokio::test]

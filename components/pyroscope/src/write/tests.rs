@@ -67,37 +67,38 @@ async fn profiles_arrive_with_labels_and_upload_parameters() {
 }
 
 #[tokio::test]
-async fn retryable_failures_are_retried_and_rejections_are_dropped() {
+async fn retryable_failures_are_retried_and_rejections_are_dropped_after_a_success() {
     let responses = AtomicUsize::new(0);
-    let server = Server::start(move |_| match responses.fetch_add(1, Ordering::SeqCst) {
+    let server = Server::start(move |request| match responses.fetch_add(1, Ordering::SeqCst) {
         0 => build_response(503, "{\"code\":\"unavailable\"}"),
-        // The fourth request has no profile.
-        1 | 3 => build_response(200, ""),
-        _ => build_response(400, "{\"code\":\"invalid_argument\",\"message\":\"no\"}"),
+        _ if request.body().windows(3).any(|bytes| bytes == b"bad") => {
+            build_response(400, "{\"code\":\"invalid_argument\",\"message\":\"no\"}")
+        }
+        _ => build_response(200, ""),
     })
     .await;
     let dir = tempfile::tempdir().unwrap();
-    let (component, receiver, setup) = write(dir.path(), &server.url("/base"), "");
-    receiver.consume(profile(&[("__name__", "a")], None));
-    let is_sent =
-        |line: &str| line.starts_with("pyroscope_write_sent_profiles_total") && line.ends_with(" 1");
-    testkit::until("the profile is sent", || setup.metrics().text().lines().any(is_sent)).await;
-    let requests = server.take();
+    let (_component, receiver, setup) = write(dir.path(), &server.url("/base"), "");
+    let has_count = |name: &str, count: u64| {
+        let line = format!("pyroscope_write_{name}{{endpoint=\"{}\"}} {count}\n", server.url("/base"));
+        setup.metrics().text().contains(&line)
+    };
 
-    receiver.consume(profile(&[("__name__", "b")], None));
-    component.shutdown(Duration::from_secs(10)).await;
+    receiver.consume(profile(&[("__name__", "a")], None));
+    testkit::until("the profile is sent", || has_count("sent_profiles_total", 1)).await;
+    assert!(has_count("retries_total", 1));
+
+    let requests = server.take();
     assert_eq!(requests[0].uri().path(), "/base/push.v1.PusherService/Push");
     assert_eq!(requests[0].headers()["content-type"], "application/proto");
-    let text = setup.metrics().text();
-    for (line, count) in [("sent_profiles_total", 1), ("dropped_profiles_total", 1), ("retries_total", 2)] {
-        assert!(
-            text.contains(&format!(
-                "pyroscope_write_{line}{{endpoint=\"{}\"}} {count}\n",
-                server.url("/base")
-            )),
-            "{text}"
-        );
-    }
+
+    receiver.consume(profile(&[("__name__", "bad")], None));
+    let is_isolated = |line: &str| line.starts_with("collector_queue_isolated_total") && line.ends_with(" 1");
+    testkit::until("the profile is kept", || setup.metrics().text().lines().any(is_isolated)).await;
+
+    receiver.consume(profile(&[("__name__", "b")], None));
+    testkit::until("the profile is dropped", || has_count("dropped_profiles_total", 1)).await;
+    assert!(has_count("sent_profiles_total", 2));
 }
 
 #[tokio::test]

@@ -16,7 +16,7 @@ use memory::Budget;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use crate::config::{SendOrder, WhenFull};
+use crate::config::SendOrder;
 use crate::endpoint::Endpoint;
 use crate::partition_key::{DIRECTORY, PartitionKey, QueueRole, directories};
 use crate::payload::Payload;
@@ -76,7 +76,6 @@ fn open_partition<P: Payload>(main: &Endpoint<P>, key: PartitionKey, others: usi
     if key == PartitionKey::Isolation {
         config.queue.max_shards = 1;
         config.queue.order = SendOrder::Strict;
-        config.when_full = WhenFull::DropOldest;
     }
 
     let front = if log.is_some() { (FRONT_BYTES / (others + 1)).max(MIN_FRONT_BYTES) } else { MEMORY_BYTES };
@@ -208,6 +207,10 @@ impl<P: Payload> Partitions<P> {
         let workers = self.workers.lock().await;
         for (key, payload) in payloads {
             let Some(partition) = workers.get(&key).map(|worker| &worker.endpoint) else { break };
+            if key == PartitionKey::Isolation {
+                self.main.evidence.lock().kept_rows += payload.rows() as u64;
+            }
+
             if is_memory_full && !partition.disk_is_usable() || partition.try_enqueue(payload).is_err() {
                 break;
             }

@@ -41,8 +41,8 @@ pub struct Status {
     pub slow_at: Option<Instant>,
     /// The last permanent rejection. A later success clears it, unless rejections keep recurring.
     pub rejected: Option<Failure>,
-    /// The last time error that dropped isolated data. It shows nothing about the delivery of new data.
-    pub outdated: Option<Failure>,
+    /// The last error of isolated data, if it shows nothing about the delivery of new data.
+    pub isolated: Option<Failure>,
     /// Set while the disk is failing, with the start time and the latest error.
     pub disk: Option<Failure>,
     /// Set while samples are dropped for lack of capacity, with the start time, the count and the cause.
@@ -128,11 +128,9 @@ pub(crate) struct Evidence {
     pub accepted_time: i64,
     /// When it last rejected a request of this queue, not of a partition.
     pub rejected_at: Option<Instant>,
-    /// The rejected rows that were dropped since the last success.
-    pub dropped_rows: u64,
-    /// All rejected rows that have moved to the isolation queue.
+    /// All rows that have moved to the back of the isolation queue.
     pub kept_rows: u64,
-    /// Those of them that were rejected before an accepted request began.
+    /// Those of them that had moved before an accepted request began.
     pub kept_before_success: u64,
 }
 
@@ -141,9 +139,19 @@ impl Evidence {
     pub fn record_accepted(&mut self, time: i64, kept_before_request: u64) {
         self.accepted_at = Some(Instant::now());
         self.accepted_time = self.accepted_time.max(time);
-        self.dropped_rows = 0;
         self.kept_before_success = self.kept_before_success.max(kept_before_request);
     }
+}
+
+/// The likely cause of the rejections in an isolation queue.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Diagnosis {
+    /// The receiver has accepted other data since the first row was rejected, so that row may be dropped.
+    InvalidRows,
+    /// Too few rows were rejected since the last success, or since the start.
+    Unknown,
+    /// The receiver rejects all data.
+    WrongSetting,
 }
 
 /// A log rate limiter that counts the suppressed messages.

@@ -115,11 +115,12 @@ impl<W: Writer> RunningEndpoint<W> {
             return Some(EndpointError { error: cause, probe: ProbeEffect::Fails });
         }
 
-        // The search in an outdated backlog can last for an hour, in which new data arrives normally.
-        let outdated = status.outdated.as_ref().map(|failure| failure.kind.error(&*failure.message));
+        // An invalid item waits for the next success, and the search in an outdated backlog can last for an
+        // hour. New data arrives normally meanwhile.
+        let isolated = status.isolated.as_ref().map(|failure| failure.kind.error(&*failure.message));
 
         self.delivery.stall().or_else(|| {
-            let error = self.idle_probe.failure().or(outdated)?;
+            let error = self.idle_probe.failure().or(isolated)?;
             Some(EndpointError { error, probe: ProbeEffect::Passes })
         })
     }

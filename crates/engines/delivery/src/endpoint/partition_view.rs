@@ -1,12 +1,17 @@
 //! The main queue's view of an endpoint's partitions. The `partitions` module runs them.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::Endpoint;
+use super::{Endpoint, SERVED_WINDOW};
 use crate::config::WhenFull;
 use crate::partition_key::PartitionKey;
 use crate::payload::Payload;
-use crate::status::Status;
+use crate::status::{Diagnosis, Status};
+
+/// A burst of invalid rows may be the last data for a long time. More rejected rows than this without a
+/// success suggest a wrong setting. The rows are kept either way.
+const MAX_INVALID_BURST: u64 = 10;
 
 impl<P: Payload> Endpoint<P> {
     pub(crate) fn has_partition(&self, key: PartitionKey) -> bool {
@@ -24,33 +29,55 @@ impl<P: Payload> Endpoint<P> {
     }
 
     /// Returns whether a full partition requires sources to wait. Sources cannot wait for one tenant only, so
-    /// while others are being served, a full partition drops its oldest data instead.
+    /// while others are being served, a full partition drops its oldest data instead. So does the isolation
+    /// queue, unless its data only waits for a correct setting.
     pub(super) fn must_wait_for_partition(&self) -> bool {
-        let is_any_full = self.partitions.read().values().any(|partition| partition.must_wait_for_disk());
-        is_any_full && (self.config.when_full == WhenFull::StopAll || !self.serves_other_tenants())
+        let partitions = self.partitions.read();
+
+        partitions.iter().filter(|(_, queue)| queue.must_wait_for_disk()).any(|(key, queue)| match key {
+            PartitionKey::Isolation => self.diagnose(queue) == Diagnosis::WrongSetting,
+            _ => self.config.when_full == WhenFull::StopAll || !self.serves_other_tenants(&partitions),
+        })
     }
 
     /// Returns whether the receiver seems to accept the data of tenants without a partition.
-    fn serves_other_tenants(&self) -> bool {
-        let partitions = self.partitions.read();
-
+    fn serves_other_tenants(&self, partitions: &BTreeMap<PartitionKey, Arc<Self>>) -> bool {
         // A denied tenant may never recover, so it must not hold up tenants that have yet to send.
         let mut named = partitions.range(..PartitionKey::Isolation).filter(|(key, _)| key.is_named());
         named.any(|(_, partition)| partition.denied_for().is_some())
             || self.health.lock().served_tenants.keys().any(|tenant| !partitions.contains_key(tenant))
     }
 
+    /// Returns what the receiver's successes show about the rejected rows in the `isolation` queue.
+    pub(crate) fn diagnose(&self, isolation: &Self) -> Diagnosis {
+        // Rows are counted before they enter the isolation queue, so its backlog must be read first.
+        let backlog = isolation.backlog_rows();
+        let evidence = *self.evidence.lock();
+        let is_working = evidence.accepted_at.is_some_and(|at| at.elapsed() < SERVED_WINDOW);
+
+        // The queue is in order of arrival, so the rows that no success has followed are its last.
+        match backlog.min(evidence.kept_rows - evidence.kept_before_success) {
+            awaiting_success if is_working && awaiting_success < backlog => Diagnosis::InvalidRows,
+            0..=MAX_INVALID_BURST => Diagnosis::Unknown,
+            _ => Diagnosis::WrongSetting,
+        }
+    }
+
     /// Returns the status of the endpoint, including its partitions.
     pub fn status(&self) -> Status {
         let mut status = self.own_status();
-        for partition in self.partitions.read().values() {
-            let other = partition.own_status();
+        for (key, partition) in self.partitions.read().iter() {
+            let mut other = partition.own_status();
+            if *key == PartitionKey::Isolation && self.diagnose(partition) != Diagnosis::WrongSetting {
+                status.isolated = other.retrying.take();
+            }
+
             status.pending_samples += other.pending_samples;
             status.queue_bytes += other.queue_bytes;
             status.disk_samples += other.disk_samples;
             status.disk_bytes += other.disk_bytes;
             status.retrying = status.retrying.or(other.retrying);
-            status.outdated = status.outdated.or(other.rejected);
+            status.isolated = status.isolated.or(other.rejected);
             status.disk = status.disk.or(other.disk);
             status.dropping = status.dropping.or(other.dropping);
             status.crashed = status.crashed.or(other.crashed);

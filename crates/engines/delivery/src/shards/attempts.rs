@@ -28,8 +28,10 @@ const ORDER_TIMEOUT: Duration = Duration::from_secs(15 * 60);
 const MAX_OVERTAKEN: u32 = 8;
 
 /// The retry state of one request.
+#[derive(Clone)]
 pub(super) struct RetryState {
-    failures: u32,
+    /// The failed attempts.
+    pub failures: u32,
     started: Instant,
     backoff: Backoff,
     /// Whether the request is a part of one that failed while others succeeded, or follows such a request.
@@ -55,14 +57,6 @@ impl RetryState {
             failed_probes: 0,
             failures_at_last_probe: None,
         }
-    }
-
-    pub const fn failures(&self) -> u32 {
-        self.failures
-    }
-
-    pub const fn record_failure(&mut self) {
-        self.failures = self.failures.saturating_add(1);
     }
 
     /// Returns whether the configuration forbids another attempt.

@@ -95,7 +95,7 @@ impl<R: Protocol> ShardContext<R> {
             worker.start_spool(read_gate, &handle);
 
             for lane in 0..context.config.max_shards {
-                worker.spawn(Shard::new(lane, context.clone()).run(), &handle);
+                worker.spawn(Shard::run(lane, context.clone()), &handle);
             }
             worker.spawn(maintenance::maintain(context), &handle);
         })
@@ -110,19 +110,12 @@ pub(crate) struct Shard<R: Protocol> {
     splits: SplitStack,
     /// The retry state of the current request, or of the previous one between requests.
     retry_state: RetryState,
-    next_request: NextRequest,
+    /// The state that the next request continues, with its count of failures and its backoff.
+    carried_retry_state: Option<RetryState>,
     /// When this shard last isolated rows that failed while probes succeeded.
     isolated_at: Option<Instant>,
     /// In the isolation queue, when each payload first failed there, by source and time.
     first_failures: HashMap<(u64, i64), Instant>,
-}
-
-/// Whether the next request of a shard starts with a retry state of its own.
-#[derive(PartialEq, Eq)]
-enum NextRequest {
-    New,
-    /// It continues the count of failures and the backoff.
-    Retry,
 }
 
 /// The result of an attempt, once the policy has handled every final outcome.
@@ -136,50 +129,47 @@ enum AttemptResult {
 }
 
 impl<R: Protocol> Shard<R> {
-    pub fn new(lane: usize, context: Arc<ShardContext<R>>) -> Self {
-        Self {
+    /// Runs the shard of `lane`.
+    async fn run(lane: usize, context: Arc<ShardContext<R>>) {
+        let queue = context.queue.clone();
+        let mut shard = Self {
             lane,
             retry_state: RetryState::new(&context.config, Instant::now()),
-            next_request: NextRequest::New,
+            carried_retry_state: None,
             context,
             state: R::Shard::default(),
             splits: SplitStack::new(Instant::now()),
             isolated_at: None,
             first_failures: HashMap::new(),
-        }
-    }
+        };
 
-    pub async fn run(mut self) {
-        let queue = self.context.queue.clone();
-        if let Some(at) = self.context.resume_at {
+        if let Some(at) = shard.context.resume_at {
             // A new partition has one lane, and its first request has already failed once.
-            self.retry_state.record_failure();
-            self.next_request = if self.lane == 0 { NextRequest::Retry } else { NextRequest::New };
+            shard.retry_state.failures = 1;
+            shard.carried_retry_state = (lane == 0).then(|| shard.retry_state.clone());
 
             sleep_until(at).await;
         }
 
         loop {
             // The parts of a split request are due, because the request was.
-            let is_splitting = self.splits.current().is_some();
-            let head_start =
-                if is_splitting { self.context.config.batch_send_deadline } else { Duration::ZERO };
+            let head_start = shard.splits.current_end().map(|_| shard.context.config.batch_send_deadline);
+            let due_by = Instant::now() + head_start.unwrap_or_default();
 
-            match queue.with_queue(|queue| queue.step(self.lane, Instant::now() + head_start)) {
+            match queue.with_queue(|queue| queue.step(lane, due_by)) {
                 Step::Send => {
-                    self.send().await;
-                    queue.update_queue(|queue| queue.release(self.lane));
+                    shard.send().await;
+                    queue.update_queue(|queue| queue.release(lane));
                 }
-                Step::Wait(None) => queue.lanes[self.lane].notified().await,
-                Step::Wait(Some(until)) => drop(timeout_at(until, queue.lanes[self.lane].notified()).await),
+                Step::Wait(None) => queue.lanes[lane].notified().await,
+                Step::Wait(Some(until)) => drop(timeout_at(until, queue.lanes[lane].notified()).await),
             }
         }
     }
 
     /// Works on the head of the lane until a request is resolved, split or moved.
     async fn send(&mut self) {
-        let part = self.splits.current();
-        let end = part.map_or(Position::END, |part| part.end);
+        let end = self.splits.current_end().unwrap_or(Position::END);
         let Some(first) = self.slices(Position::START, end).next() else { return self.splits.finish_part() };
         if self.forward_to_partition(&first).await {
             return;
@@ -189,13 +179,11 @@ impl<R: Protocol> Shard<R> {
         let BuiltRequest { kept_rows, rows, .. } = request.built;
         self.context.queue.with_queue(|queue| queue.lanes.record_kept_rows(kept_rows, rows));
 
-        if std::mem::replace(&mut self.next_request, NextRequest::New) == NextRequest::New {
-            let is_part_of_failure = part.is_some_and(|part| part.cause == SplitCause::Failure);
-            let has_isolated_recently = self.isolated_at.is_some_and(|at| at.elapsed() < SUSPECT_PERIOD);
+        let has_isolated_recently = self.isolated_at.is_some_and(|at| at.elapsed() < SUSPECT_PERIOD);
+        let new_state = || RetryState::new(&self.context.config, Instant::now());
 
-            self.retry_state = RetryState::new(&self.context.config, Instant::now());
-            self.retry_state.is_suspect = is_part_of_failure || has_isolated_recently;
-        }
+        self.retry_state = self.carried_retry_state.take().unwrap_or_else(new_state);
+        self.retry_state.is_suspect = self.splits.is_split_for(SplitCause::Failure) || has_isolated_recently;
         self.deliver(request).await;
     }
 
@@ -291,6 +279,8 @@ impl<R: Protocol> Shard<R> {
         }
 
         main.evidence.lock().record_accepted(request.first().time(), kept_before_request);
+        self.splits.follows_success |= self.splits.is_split_for(SplitCause::Rejection);
+
         if !response.message.is_empty() {
             main.warn("the receiver accepted a request with a warning", &request.describe(response).message);
         }

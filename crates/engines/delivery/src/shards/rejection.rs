@@ -3,8 +3,9 @@
 //! 1. **Data is dropped only if it is rejected before and after a request without data gets another
 //!    response.** That request cannot be invalid and overtakes nothing. If it is rejected like the data, the
 //!    data is not the cause, and the rejection is a failure like that of a wrong URL.
-//! 2. **The receiver must also accept a later request.** It may check a setting only in the rows, and reject
-//!    all of them. Until then, rejected rows are kept in the isolation queue, where they delay nothing.
+//! 2. **It must also be rejected before and after a success,** first in any request that contains it. The
+//!    receiver may check a setting only in the rows, and reject all of them. Until that success, rejected
+//!    rows are kept in the isolation queue, where they delay nothing, or else in their lane.
 //!
 //! No setting causes an error about a sample's time, so those rules do not apply to it. A search that
 //! exceeds its budget continues in the isolation queue. It is paced there while that queue is long.
@@ -16,17 +17,14 @@ use tokio::time::{Instant, sleep, timeout};
 use super::request::Request;
 use super::splits::SplitCause;
 use super::{AttemptResult, Shard, ShardContext};
-use crate::endpoint::SERVED_WINDOW;
 use crate::partition_key::QueueRole;
-use crate::payload::Payload as _;
+use crate::payload::Payload;
 use crate::protocol::Protocol;
 use crate::response::{OUT_OF_BOUNDS, Outcome, Response, TOO_OLD};
+use crate::status::Diagnosis;
 
 /// How long a shard waits for the response to a request without data, if the protocol sets no lower limit.
 const EMPTY_REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
-/// After a success, this many rows may be dropped if nothing else is queued. The last invalid rows of a burst
-/// would otherwise wait for data that may never come. It bounds the loss when a setting becomes wrong.
-const MAX_TRAILING_ROWS: u64 = 10;
 /// Prometheus appends no sample in order that is this many milliseconds older than its newest one
 /// (`appendableMinValidTime` in `tsdb/head_append.go`).
 const APPENDABLE_MS: i64 = 3_600_000;
@@ -98,13 +96,11 @@ impl<R: Protocol> Shard<R> {
         }
 
         if rejection.is_about_time() {
-            return self.keep_rejected(request, &rejection).await;
+            return self.keep_rejected(request, rejection).await;
         }
 
-        let sending = self.context.protocol.send_empty(request.first());
-        let Ok(reference) = timeout(EMPTY_REQUEST_TIMEOUT, sending).await else {
-            return AttemptResult::Failed(Response::transport_error("no response".to_owned()));
-        };
+        let sending = timeout(EMPTY_REQUEST_TIMEOUT, self.context.protocol.send_empty(request.first()));
+        let reference = sending.await.unwrap_or_else(|_| Response::transport_error("no response".to_owned()));
         if reference.has_same_cause(&rejection) {
             return AttemptResult::Failed(rejection);
         }
@@ -117,49 +113,42 @@ impl<R: Protocol> Shard<R> {
 
         // The setting may have been corrected since the rejection.
         self.context.protocol.count_retry(&request.built.request);
-        let rejection = match self.attempt(request, self.retry_state.failures().saturating_add(1)).await {
+        let rejection = match self.attempt(request, self.retry_state.failures.saturating_add(1)).await {
             AttemptResult::Failed(again) if again.outcome == Outcome::Rejected => again,
             result => return result,
         };
 
         // With several rows, the search has run out of budget, and some of them may be valid.
         if may_drop && request.built.rows == 1 {
-            self.context.main.evidence.lock().dropped_rows += 1;
             return self.discard(request, &rejection);
         }
+
+        self.keep_rejected(request, rejection).await
+    }
+
+    /// Moves rejected rows that may be valid to the isolation queue.
+    async fn keep_rejected(&mut self, request: &Request<R>, rejection: Response) -> AttemptResult {
         if self.context.role == QueueRole::Isolation {
             return AttemptResult::Failed(rejection);
         }
 
-        self.keep_rejected(request, &rejection).await
+        // Rows that are only in the memory of that queue are never acknowledged, so their source would resend
+        // them again and again.
+        let may_isolate = !R::Payload::NEEDS_ACK || self.context.main.disk_is_usable();
+        let is_isolated = may_isolate && self.isolate(request, &rejection).await;
+
+        // Otherwise the search continues here, and a single row is retried as after any failure.
+        let is_done = is_isolated || self.splits.split(&request.slices, SplitCause::Limit, Instant::now());
+        if is_done { AttemptResult::Finished } else { AttemptResult::Failed(rejection) }
     }
 
-    /// Moves rejected rows that may be valid to the isolation queue.
-    async fn keep_rejected(&mut self, request: &Request<R>, rejection: &Response) -> AttemptResult {
-        self.context.main.evidence.lock().kept_rows += request.built.rows as u64;
-        let is_isolated = self.isolate(request, rejection).await;
-
-        // Without capacity there, the search continues here. Only a single row must not block the lane.
-        if is_isolated || self.splits.split(&request.slices, SplitCause::Limit, Instant::now()) {
-            return AttemptResult::Finished;
-        }
-        self.discard(request, rejection)
-    }
-
-    /// Returns whether a rejection of the next row of this queue shows that the row is invalid.
+    /// Returns whether a success has followed an earlier rejection of the next row of this queue.
     fn may_drop_rejected(&self) -> bool {
-        // Rows are counted before they enter the isolation queue, so the backlogs must be read first.
-        let own_backlog = self.context.queue.backlog_rows();
-        let status = self.context.main.status();
-        let evidence = *self.context.main.evidence.lock();
+        let ShardContext { queue, main, role, .. } = &*self.context;
 
-        // The isolation queue is in order of arrival, so the rows that no success has followed are its last.
-        let awaiting_success = evidence.kept_rows - evidence.kept_before_success;
-        let precedes_success = self.context.role == QueueRole::Isolation && own_backlog > awaiting_success;
-
-        let is_working = evidence.accepted_at.is_some_and(|at| at.elapsed() < SERVED_WINDOW);
-        let rows_at_stake = evidence.dropped_rows + status.pending_samples as u64 + status.disk_samples;
-        rows_at_stake <= 1 || is_working && (precedes_success || rows_at_stake <= MAX_TRAILING_ROWS)
+        self.splits.follows_success
+            || self.retry_state.is_confirmed_cause()
+            || *role == QueueRole::Isolation && main.diagnose(queue) == Diagnosis::InvalidRows
     }
 
     /// Returns whether a request is so outdated that the receiver accepts no row of it. This ends the search

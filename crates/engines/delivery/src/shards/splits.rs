@@ -17,13 +17,6 @@ const MIN_COST: Duration = Duration::from_millis(125);
 /// It covers at least 20, which is enough to find one invalid row on any link.
 const MAX_COST: Duration = Duration::from_millis(800);
 
-/// A part of a split request: all unresolved rows before `end`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Part {
-    pub end: Position,
-    pub cause: SplitCause,
-}
-
 /// Why a request is split. Inside a payload, the search for invalid rows needs budget.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SplitCause {
@@ -37,27 +30,36 @@ pub(super) enum SplitCause {
 
 /// The parts that a shard has yet to send. Parts are sent in order, so splitting never reorders data.
 pub(super) struct SplitStack {
-    /// The next part is last. The depth is logarithmic in the rows of a request.
-    parts: Vec<Part>,
+    /// Each part has all unresolved rows before its position. The next part is last. The depth is logarithmic
+    /// in the rows of a request.
+    parts: Vec<(Position, SplitCause)>,
     /// When the budget is full again.
     refilled_at: Instant,
     /// The rejected requests of a paced search since the last accepted request.
     pub misses: u64,
+    /// Whether the parts belong to a rejected request, and the receiver has since accepted one of them.
+    pub follows_success: bool,
 }
 
 impl SplitStack {
     pub const fn new(now: Instant) -> Self {
-        Self { parts: Vec::new(), refilled_at: now, misses: 0 }
+        Self { parts: Vec::new(), refilled_at: now, misses: 0, follows_success: false }
     }
 
-    /// Returns the part to send next, if a split is in progress.
-    pub fn current(&self) -> Option<Part> {
-        self.parts.last().copied()
+    /// Returns the end of the part to send next, if a split is in progress.
+    pub fn current_end(&self) -> Option<Position> {
+        self.parts.last().map(|(end, _)| *end)
+    }
+
+    /// Returns whether the part to send next results from a split for `cause`.
+    pub fn is_split_for(&self, cause: SplitCause) -> bool {
+        self.parts.last().is_some_and(|(_, own)| *own == cause)
     }
 
     /// Discards the current part, which has no unresolved rows.
     pub fn finish_part(&mut self) {
         self.parts.pop();
+        self.follows_success &= !self.parts.is_empty();
     }
 
     /// Refunds a request because a part was accepted, so that a search for a few rows costs little.
@@ -89,8 +91,8 @@ impl SplitStack {
             }
             [.., last] => (request[request.len() / 2 - 1].end(), last),
         };
-        self.parts.pop_if(|part| part.end == last.end());
-        self.parts.extend([last.end(), middle].map(|end| Part { end, cause }));
+        self.parts.pop_if(|(end, _)| *end == last.end());
+        self.parts.extend([last.end(), middle].map(|end| (end, cause)));
         true
     }
 }

@@ -138,6 +138,16 @@ impl Case {
         let [lost, unconfirmed, pending] = self.writer.metrics();
         let may_keep_rejected = self.behavior.may_be_caused_by_settings() && self.scope == Scope::Everything;
         let is_permanent_rejection = self.behavior.is_rejection() && !may_keep_rejected;
+        if is_permanent_rejection && self.behavior.may_be_caused_by_settings() {
+            // The last rejected items wait until the receiver accepts later data.
+            wait("rejected items were kept although later data was accepted", &|| {
+                let is_done = sum(lost) >= affected.len() as u64;
+                if !is_done {
+                    let _ = self.writer.send_valid_row(&exports);
+                }
+                is_done
+            })?;
+        }
         if is_permanent_rejection {
             wait("rejected items were retried", &|| self.receiver.requests() > 0 && sum(pending) == 0)?;
         } else if self.scope == Scope::Everything {

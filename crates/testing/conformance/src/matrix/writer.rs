@@ -200,6 +200,12 @@ impl Writer {
         })
     }
 
+    /// Sends a valid row that is no item of the matrix.
+    pub(super) fn send_valid_row(self, exports: &Value) -> Result<(), String> {
+        let payload = Payload { markers: vec!["valid".to_owned()], ..Payload::new(1) };
+        self.send_payloads(exports, std::iter::once(payload), Flush::Now)
+    }
+
     /// Sends payloads to the receiver among `exports`, and flushes it.
     pub(super) fn send(self, exports: &Value, payloads: Range<usize>) -> Result<(), String> {
         self.send_payloads(exports, payloads.map(Payload::new), Flush::Now)

@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use super::probe::{self, ProbePlan};
 use super::request::Request;
 use super::splits::SplitCause;
-use super::{AttemptResult, NextRequest, Shard, ShardContext};
+use super::{AttemptResult, Shard, ShardContext};
 use crate::endpoint::SERVED_WINDOW;
 use crate::partition_key::{PartitionKey, QueueRole};
 use crate::payload::Payload;
@@ -41,7 +41,7 @@ impl<R: Protocol> Shard<R> {
 
         loop {
             let started = Instant::now();
-            let result = match self.attempt(&request, self.retry_state.failures()).await {
+            let result = match self.attempt(&request, self.retry_state.failures).await {
                 AttemptResult::Failed(response) if response.outcome == Outcome::Rejected => {
                     self.verify_rejection(&request, response).await
                 }
@@ -55,7 +55,7 @@ impl<R: Protocol> Shard<R> {
                 context.size_limit.lower(request.built.bytes, Some(elapsed), Instant::now());
             }
 
-            self.retry_state.record_failure();
+            self.retry_state.failures = self.retry_state.failures.saturating_add(1);
             if self.must_drop(&request, &response) {
                 self.discard(&request, &response);
                 return;
@@ -72,7 +72,7 @@ impl<R: Protocol> Shard<R> {
                 return;
             }
 
-            context.queue.report_retry(self.retry_state.failures(), &request.describe(&response));
+            context.queue.report_retry(self.retry_state.failures, &request.describe(&response));
 
             // The timeout has already delayed the next attempt, so a smaller request needs no backoff.
             if response.is_timeout(elapsed) {
@@ -153,10 +153,8 @@ impl<R: Protocol> Shard<R> {
             main.expire_served(Duration::ZERO); // the failure may be the start of an outage
         }
 
-        if !self.needs_partition(request.first()) {
-            return false;
-        }
-        let Some(partitions) = partitions.upgrade() else { return false };
+        let partitions = partitions.upgrade().filter(|_| self.needs_partition(request.first()));
+        let Some(partitions) = partitions else { return false };
 
         // A denial may last forever. After other failures, waiting costs less than evicting data.
         if !response.is_denied() && !partitions.can_move_backlog() {
@@ -172,7 +170,7 @@ impl<R: Protocol> Shard<R> {
         };
 
         main.clear_retrying();
-        partition.report_retry(self.retry_state.failures(), &request.describe(response));
+        partition.report_retry(self.retry_state.failures, &request.describe(response));
         self.move_to_partitions().await
     }
 
@@ -227,10 +225,9 @@ impl<R: Protocol> Shard<R> {
 
     fn payload_of(&self, slice: &Slice<R::Payload>) -> R::Payload {
         if slice.is_whole() {
-            slice.payload.clone()
-        } else {
-            self.context.protocol.slice(&slice.payload, slice.rows.clone())
+            return slice.payload.clone();
         }
+        self.context.protocol.slice(&slice.payload, slice.rows.clone())
     }
 
     /// Splits or isolates a request that seems to fail because of its content. Returns whether it did.
@@ -261,9 +258,8 @@ impl<R: Protocol> Shard<R> {
     pub(super) async fn isolate(&mut self, request: &Request<R>, response: &Response) -> bool {
         let Some(partitions) = self.context.partitions.upgrade() else { return false };
         let resume_at = Instant::now() + response.retry_after.unwrap_or(self.context.config.min_backoff);
-        let Some(isolation) = partitions.open(PartitionKey::Isolation, resume_at).await else {
-            return false;
-        };
+        let isolation = partitions.open(PartitionKey::Isolation, resume_at).await;
+        let Some(isolation) = isolation else { return false };
 
         let moved = self.move_out(&request.slices, |_| PartitionKey::Isolation).await;
         if moved > 0 {
@@ -282,8 +278,8 @@ impl<R: Protocol> Shard<R> {
     /// Moves a failed request of the isolation queue to the back of that queue, in halves if it has several
     /// rows, and backs off. Every isolated row thus gets its turn.
     async fn requeue_isolated(&mut self, request: &Request<R>, response: &Response) {
-        let ShardContext { protocol, queue, .. } = &*self.context;
-        queue.report_retry(self.retry_state.failures(), &isolation_error(request, response));
+        let ShardContext { protocol, queue, main, .. } = &*self.context;
+        queue.report_retry(self.retry_state.failures, &isolation_error(request, response));
 
         let slice = &request.slices[0];
         let middle = slice.rows.start + slice.rows.len() / 2;
@@ -296,6 +292,9 @@ impl<R: Protocol> Shard<R> {
             Vec::new()
         };
 
+        // The rows move behind those that no success has followed, so they must wait for one too.
+        main.evidence.lock().kept_rows += payloads.iter().map(Payload::rows).sum::<usize>() as u64;
+
         // Data that is on disk must not lose its only stored copy.
         let may_move = !payloads.is_empty() && (queue.disk_is_usable() || slice.storage == Storage::Memory);
         if may_move && queue.update_queue(|queue| queue.adopt(payloads, Instant::now())).is_ok() {
@@ -306,7 +305,7 @@ impl<R: Protocol> Shard<R> {
         let backoff = self.retry_state.delay(response);
         let delay = if response.retry_after.is_some() { backoff } else { backoff.min(MAX_ISOLATION_BACKOFF) };
         sleep(delay).await;
-        self.next_request = NextRequest::Retry;
+        self.carried_retry_state = Some(self.retry_state.clone());
     }
 
     /// Probes, and backs off unless the receiver accepts the probe.

@@ -338,7 +338,7 @@ async fn single_rows_of_alternating_tenants_are_kept() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn invalid_row_is_dropped_without_waiting_for_another() {
+async fn lone_invalid_row_is_dropped_after_the_next_success() {
     let validators: [Validator; 2] = [
         |request| invalid_below(request, 1),
         |request| invalid_below(request, 1).or(Some("no rows".to_owned())),
@@ -346,8 +346,11 @@ async fn invalid_row_is_dropped_without_waiting_for_another() {
     for validator in validators {
         let pipeline = Pipeline::start(validator);
         pipeline.send("", 0..1);
-        sleep(SECOND).await;
+        sleep(MINUTE).await;
+        assert!(pipeline.state().dropped.is_empty());
 
+        pipeline.send("", 1..2);
+        sleep(MINUTE).await;
         assert_eq!(pipeline.state().dropped, [0]);
         assert!(pipeline.delivery.endpoint().status().retrying.is_none());
     }

@@ -91,11 +91,11 @@ async fn failing_row_is_isolated_and_delivered_after_recovery() {
         sleep(10 * MINUTE).await;
         assert_eq!(harness.stored_sorted(), (1..500).collect::<Vec<_>>(), "{status}");
         assert_eq!(harness.counters().isolated.get(), 1, "{status}");
-        assert!(harness.status().retrying.unwrap().message.starts_with("isolated data"), "{status}");
+        assert!(harness.status().isolated.unwrap().message.starts_with("isolated data"), "{status}");
         harness.set_script(|_| respond(200));
         sleep(MINUTE).await;
         assert_eq!((harness.stored().last(), harness.dropped()), (Some(&0), vec![]), "{status}");
-        assert!(harness.status().retrying.is_none() && directories(harness.directory()).unwrap().is_empty());
+        assert!(harness.status().isolated.is_none() && directories(harness.directory()).unwrap().is_empty());
     }
 }
 

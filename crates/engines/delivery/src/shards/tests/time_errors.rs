@@ -185,7 +185,7 @@ async fn search_in_a_large_outdated_backlog_is_paced_and_is_no_error_of_the_endp
 
     let status = harness.status();
     assert_eq!(status.error().message, "");
-    assert_eq!(&*status.outdated.unwrap().message, "out of order sample");
+    assert_eq!(&*status.isolated.unwrap().message, "out of order sample");
 }
 
 #[tokio::test(start_paused = true)]

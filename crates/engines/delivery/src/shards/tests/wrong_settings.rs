@@ -1,9 +1,10 @@
 //! Receivers that accept requests without data, and reject every row.
 
+use model::flow::{Capacity, QueueControl as _};
 use tokio::time::sleep;
 
 use super::mock::{Harness, Items, respond};
-use super::{HOUR, MINUTE, SECOND, failing_on};
+use super::{HOUR, MINUTE, SECOND, failing_on, flood, small_disk};
 use crate::{Outcome, RejectedRows, Response};
 
 fn reject_rows(request: &Items) -> Response {
@@ -56,8 +57,8 @@ async fn rows_are_kept_directly_after_a_success_and_across_a_restart() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn only_the_first_rows_that_arrive_singly_are_dropped() {
-    for (has_succeeded, dropped) in [(false, 1), (true, 10)] {
+async fn rows_that_arrive_singly_are_kept() {
+    for has_succeeded in [false, true] {
         let harness = Harness::start(|_| {}, |_| respond(200));
         if has_succeeded {
             harness.send(Items::new("", 1000..1001));
@@ -72,9 +73,111 @@ async fn only_the_first_rows_that_arrive_singly_are_dropped() {
         harness.set_script(|_| respond(200));
         sleep(MINUTE).await;
 
-        assert_eq!(harness.dropped(), Vec::from_iter(0..dropped));
-        assert!(harness.stored_sorted().starts_with(&Vec::from_iter(dropped..30)));
+        assert!(harness.dropped().is_empty());
+        assert!(harness.stored_sorted().starts_with(&Vec::from_iter(0..30)));
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn last_row_of_a_request_is_dropped_at_once_if_the_others_are_accepted() {
+    let harness = Harness::start(|_| {}, failing_on(99, 400));
+    send_payloads(&harness, "", 1);
+    sleep(SECOND).await;
+
+    assert_eq!(harness.dropped(), [99]);
+    assert_eq!(harness.counters().isolated.get(), 0);
+
+    // That success shows nothing about later rows.
+    harness.set_script(reject_rows);
+    harness.send(Items::new("", 100..102));
+    sleep(MINUTE).await;
+    assert_eq!(harness.dropped(), [99]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn lone_invalid_row_waits_for_a_success_and_is_no_error_of_the_endpoint() {
+    let mut harness = Harness::start(small_disk, failing_on(0, 400));
+    harness.send(Items::new("", 0..1));
+
+    for _ in 0..2 {
+        sleep(10 * MINUTE).await;
+
+        let status = harness.status();
+        assert_eq!(status.error().message, "");
+        assert!(status.isolated.unwrap().message.starts_with("rejected data is kept"));
+        assert!(harness.dropped().is_empty() && !harness.endpoint().is_behind());
+        assert_eq!(harness.endpoint().capacity(), Capacity::Available);
+
+        (_, harness) = harness.restart(failing_on(0, 400)).await;
+    }
+
+    harness.send(Items::new("", 1..2));
+    sleep(MINUTE).await;
+    assert_eq!((harness.stored(), harness.dropped()), (vec![1], vec![0]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn full_isolation_queue_applies_backpressure_and_loses_nothing() {
+    let harness = Harness::start(small_disk, |_| respond(200));
+    harness.send(Items::new("a", 0..1));
+    sleep(SECOND).await;
+
+    harness.set_script(reject_rows);
+    assert!(!flood(&harness).await);
+    sleep(10 * MINUTE).await;
+
+    harness.set_script(|_| respond(200));
+    sleep(10 * MINUTE).await;
+
+    let stored = harness.stored_sorted();
+    assert!(stored.len() > 100_000 && stored[1..].iter().copied().eq((2500..).take(stored.len() - 1)));
+    assert_eq!((harness.counters().disk_full.get(), harness.dropped().len()), (0, 0));
+    assert_eq!(harness.endpoint().capacity(), Capacity::Available);
+}
+
+#[tokio::test(start_paused = true)]
+async fn full_isolation_queue_does_not_block_sources_while_other_data_is_accepted() {
+    let script = |request: &Items| respond(if request.ids.iter().any(|id| *id >= 2500) { 400 } else { 200 });
+    let harness = Harness::start(small_disk, script);
+    harness.set_latency(SECOND / 100);
+
+    for round in 1..=300 {
+        harness.send(Items::new("", round * 2500..(round + 1) * 2500));
+        harness.send(Items::new("", round..round + 1));
+        sleep(2 * SECOND).await;
+        assert_eq!(harness.endpoint().capacity(), Capacity::Available);
+    }
+
+    assert!(harness.counters().disk_full.get() > 0);
+    assert_eq!(harness.stored_sorted(), Vec::from_iter(1..=300));
+}
+
+#[tokio::test(start_paused = true)]
+async fn rows_that_cannot_be_isolated_wait_in_their_lane() {
+    let harness = Harness::start(|config| config.buffer.disk = None, reject_rows);
+    send_payloads(&harness, "", 3);
+    sleep(HOUR).await;
+    assert!(harness.dropped().is_empty() && harness.status().retrying.is_some());
+
+    // Probes show that the first row is invalid.
+    harness.set_script(failing_on(0, 400));
+    sleep(MINUTE).await;
+
+    assert_eq!(harness.stored_sorted(), Vec::from_iter(1..300));
+    assert_eq!((harness.counters().isolated.get(), harness.dropped()), (0, vec![0]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn rows_are_kept_beside_a_row_that_was_isolated_earlier() {
+    let harness = Harness::start(|_| {}, failing_on(1000, 500));
+    harness.send(Items::new("", 1000..1010));
+    sleep(MINUTE).await;
+    assert_eq!(harness.counters().isolated.get(), 1);
+
+    harness.set_script(|request| if request.ids == [1000] { respond(500) } else { reject_rows(request) });
+    harness.send(Items::new("", 0..1));
+    sleep(MINUTE).await;
+    assert!(harness.dropped().is_empty());
 }
 
 #[tokio::test(start_paused = true)]
