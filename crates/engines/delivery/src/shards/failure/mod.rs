@@ -16,6 +16,7 @@ use crate::payload::Payload;
 use crate::protocol::Protocol;
 use crate::queue::{Position, Slice, Storage};
 use crate::response::{Outcome, Response};
+use crate::status::Diagnosis;
 
 /// Isolated rows are dropped if they still fail after this long.
 const ISOLATION_RETENTION: Duration = Duration::from_secs(3600);
@@ -292,8 +293,10 @@ impl<R: Protocol> Shard<R> {
             Vec::new()
         };
 
-        // The rows move behind those that no success has followed, so they must wait for one too.
-        main.evidence.lock().kept_rows += payloads.iter().map(Payload::rows).sum::<usize>() as u64;
+        // Rows that move behind those that no success has followed must wait for one too.
+        if main.diagnose(queue) == Diagnosis::InvalidRows {
+            main.evidence.lock().kept_rows += slice.rows.len() as u64;
+        }
 
         // Data that is on disk must not lose its only stored copy.
         let may_move = !payloads.is_empty() && (queue.disk_is_usable() || slice.storage == Storage::Memory);

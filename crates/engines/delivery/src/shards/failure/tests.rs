@@ -341,7 +341,7 @@ async fn single_rows_of_alternating_tenants_are_kept() {
 async fn lone_invalid_row_is_dropped_after_the_next_success() {
     let validators: [Validator; 2] = [
         |request| invalid_below(request, 1),
-        |request| invalid_below(request, 1).or(Some("no rows".to_owned())),
+        |request| invalid_below(request, 1).or(request.ids.is_empty().then(|| "no rows".to_owned())),
     ];
     for validator in validators {
         let pipeline = Pipeline::start(validator);

@@ -139,17 +139,18 @@ async fn full_isolation_queue_applies_backpressure_and_loses_nothing() {
 async fn full_isolation_queue_does_not_block_sources_while_other_data_is_accepted() {
     let script = |request: &Items| respond(if request.ids.iter().any(|id| *id >= 2500) { 400 } else { 200 });
     let harness = Harness::start(small_disk, script);
-    harness.set_latency(SECOND / 100);
+    harness.set_latency(SECOND / 5);
 
-    for round in 1..=300 {
-        harness.send(Items::new("", round * 2500..(round + 1) * 2500));
+    for round in 1..=30 {
+        harness.send(Items::new("", round * 25_000..(round + 1) * 25_000));
         harness.send(Items::new("", round..round + 1));
-        sleep(2 * SECOND).await;
+        sleep(30 * SECOND).await;
         assert_eq!(harness.endpoint().capacity(), Capacity::Available);
     }
 
-    assert!(harness.counters().disk_full.get() > 0);
-    assert_eq!(harness.stored_sorted(), Vec::from_iter(1..=300));
+    // Each row takes 4 bytes of the 2 MiB.
+    assert!(harness.counters().isolated.get() - harness.dropped().len() as u64 > 700_000);
+    assert_eq!(harness.stored_sorted(), Vec::from_iter(1..=30));
 }
 
 #[tokio::test(start_paused = true)]
