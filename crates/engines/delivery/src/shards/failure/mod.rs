@@ -16,7 +16,6 @@ use crate::payload::Payload;
 use crate::protocol::Protocol;
 use crate::queue::{Position, Slice, Storage};
 use crate::response::{Outcome, Response};
-use crate::status::Diagnosis;
 
 /// Isolated rows are dropped if they still fail after this long.
 const ISOLATION_RETENTION: Duration = Duration::from_secs(3600);
@@ -293,10 +292,9 @@ impl<R: Protocol> Shard<R> {
             Vec::new()
         };
 
-        // Rows that move behind those that no success has followed must wait for one too.
-        if main.diagnose(queue) == Diagnosis::InvalidRows {
-            main.evidence.lock().kept_rows += slice.rows.len() as u64;
-        }
+        // The rows move behind those that no success has followed, so they must wait for one too. They also
+        // count twice in the backlog, for as long as the rest of their payload is queued.
+        main.evidence.lock().kept_rows += payloads.iter().map(Payload::rows).sum::<usize>() as u64;
 
         // Data that is on disk must not lose its only stored copy.
         let may_move = !payloads.is_empty() && (queue.disk_is_usable() || slice.storage == Storage::Memory);

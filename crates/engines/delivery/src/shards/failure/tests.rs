@@ -393,11 +393,15 @@ async fn invalid_rows_at_the_head_of_a_new_queue_are_dropped() {
         let first = 1000 + valid - rows;
         pipeline.send("", first..first + rows);
         sleep(10 * MINUTE).await;
+        assert_eq!(pipeline.stored_sorted(), all(1000..1000 + valid));
+
+        // A row that had its turn during the last success waits for another one.
+        pipeline.send("", 2000..2001);
+        sleep(MINUTE).await;
 
         // Rows take turns in the isolation queue, so they are dropped in any order.
         pipeline.state().dropped.sort_unstable();
         assert_eq!(pipeline.state().dropped, all(first..1000));
-        assert_eq!(pipeline.stored_sorted(), all(1000..1000 + valid));
     }
 }
 

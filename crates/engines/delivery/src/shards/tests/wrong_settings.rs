@@ -129,9 +129,10 @@ async fn full_isolation_queue_applies_backpressure_and_loses_nothing() {
     harness.set_script(|_| respond(200));
     sleep(10 * MINUTE).await;
 
+    assert_eq!((harness.counters().disk_full.get(), harness.dropped().len()), (0, 0));
+
     let stored = harness.stored_sorted();
     assert!(stored.len() > 100_000 && stored[1..].iter().copied().eq((2500..).take(stored.len() - 1)));
-    assert_eq!((harness.counters().disk_full.get(), harness.dropped().len()), (0, 0));
     assert_eq!(harness.endpoint().capacity(), Capacity::Available);
 }
 
