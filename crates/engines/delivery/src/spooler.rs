@@ -278,6 +278,9 @@ impl<P: Payload> Spool<P> {
             queue.mark_written(written);
             queue.push_replayed(read, now);
             queue.finish_write(self.log.backlog(), now);
+
+            // A shard must not count the rows both here and on disk when it decides to drop isolated ones.
+            counters.disk_rows.set(self.log.unread_samples() as i64);
         });
     }
 
