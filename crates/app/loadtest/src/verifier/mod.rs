@@ -357,7 +357,7 @@ fn classify_anomaly(
         }
         (SampleOrder::Conflict, _) | (SampleOrder::Older, Some(SampleMatch::Conflicting)) => {
             totals.conflicts += 1;
-            Some("conflicting value for timestamp")
+            Some("duplicate sample for timestamp")
         }
         (SampleOrder::Older, _) => {
             totals.disorders += 1;

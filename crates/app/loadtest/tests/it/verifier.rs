@@ -227,7 +227,7 @@ fn conflicting_value_rejects_the_whole_request() {
             series("other", "a", START_MS + 2 * INTERVAL_MS, 6.0),
         ])
         .unwrap_err();
-    assert!(rejected.to_string().contains("conflicting value for timestamp: a series of a at"), "{rejected}");
+    assert!(rejected.to_string().contains("duplicate sample for timestamp: a series of a at"), "{rejected}");
     let totals = script.verifier.totals();
     assert_eq!((totals.conflicts, totals.refused_requests, totals.refused_samples), (1, 1, 2));
     assert_eq!(totals.samples, 9, "no sample of a rejected request is stored");
