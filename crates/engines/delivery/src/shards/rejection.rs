@@ -132,9 +132,8 @@ impl<R: Protocol> Shard<R> {
             return AttemptResult::Failed(rejection);
         }
 
-        // Rows that are only in the memory of that queue are never acknowledged, so their source would resend
-        // them again and again.
-        let may_isolate = !R::Payload::NEEDS_ACK || self.context.main.disk_is_usable();
+        // While the disk fails, isolated rows are not acknowledged, so their source would resend them.
+        let may_isolate = !R::Payload::NEEDS_ACK || self.context.main.own_status().disk.is_none();
         let is_isolated = may_isolate && self.isolate(request, &rejection).await;
 
         // Otherwise the search continues here, and a single row is retried as after any failure.

@@ -39,7 +39,6 @@ impl Items {
 
 impl Payload for Items {
     const ROW_NAME: &'static str = "items";
-    const NEEDS_ACK: bool = true;
     type Counts = usize;
     type Codec = ItemCodec;
 

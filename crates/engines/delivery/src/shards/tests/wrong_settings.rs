@@ -156,7 +156,9 @@ async fn full_isolation_queue_does_not_block_sources_while_other_data_is_accepte
 
 #[tokio::test(start_paused = true)]
 async fn rows_that_cannot_be_isolated_wait_in_their_lane() {
-    let harness = Harness::start(|config| config.buffer.disk = None, reject_rows);
+    let harness = Harness::start(|_| {}, reject_rows);
+    std::fs::write(harness.directory().join(crate::partition_key::DIRECTORY), "not a directory").unwrap();
+
     send_payloads(&harness, "", 3);
     sleep(HOUR).await;
     assert!(harness.dropped().is_empty() && harness.status().retrying.is_some());
