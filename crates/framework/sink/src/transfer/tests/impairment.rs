@@ -141,6 +141,11 @@ impl Node {
 /// Gives each of three nodes one row per second for a minute. Returns the cause of the first node's
 /// impairment, after checking that exactly the impaired nodes have given up their targets.
 async fn first_node_impairment(latencies: [Duration; 3]) -> Option<String> {
+    first_node_impairment_after(60, latencies).await
+}
+
+/// Like [`first_node_impairment`], with this number of rows.
+async fn first_node_impairment_after(rows: u64, latencies: [Duration; 3]) -> Option<String> {
     let network = Network::new();
     let clock = Clock::virtual_from(Duration::from_secs(1_700_000_000));
     let nodes: Vec<Node> = (1..)
@@ -150,7 +155,7 @@ async fn first_node_impairment(latencies: [Duration; 3]) -> Option<String> {
     sleep(10 * SECOND).await;
     assert!(nodes.iter().all(Node::is_participant));
 
-    for number in 0..60 {
+    for number in 0..rows {
         nodes.iter().for_each(|node| assert!(node.delivery.endpoint().enqueue(Row(number))));
         sleep(SECOND).await;
     }
@@ -212,8 +217,10 @@ async fn receiver_that_is_slow_or_hangs_for_all_nodes_impairs_none() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn node_whose_data_is_all_invalid_keeps_its_targets() {
-    assert_eq!(first_node_impairment([REJECTING, PROMPT, PROMPT]).await, None);
+async fn node_whose_data_is_all_invalid_keeps_its_targets_while_it_can_isolate_the_data() {
+    // Without a disk, the isolation queue holds 32 rows.
+    assert_eq!(first_node_impairment_after(30, [REJECTING, PROMPT, PROMPT]).await, None);
+    assert_eq!(first_node_impairment([REJECTING, PROMPT, PROMPT]).await.as_deref(), Some("invalid"));
 }
 
 #[tokio::test(start_paused = true)]
