@@ -45,6 +45,7 @@ impl Node {
             internal_keys: 2,
             has_stalled: true,
             side: crate::membership::Side::Minority,
+            is_seed: true,
             backlogs: [crate::QueueId::new("a", "b")].into_iter().collect(),
             policy: PartitionPolicy::Majority,
             ..Record::named(name)

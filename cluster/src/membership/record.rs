@@ -128,6 +128,8 @@ pub(crate) struct Record {
     /// Whether the process has stalled so recently that it may well stall again.
     pub(crate) has_stalled: bool,
     pub(crate) side: Side,
+    /// Whether its join addresses list no peer, so that it would start alone after losing its storage.
+    pub(crate) is_seed: bool,
 }
 
 impl Record {
@@ -149,6 +151,7 @@ impl Record {
             internal_keys: 0,
             has_stalled: false,
             side: Side::default(),
+            is_seed: false,
             policy: PartitionPolicy::default(),
             backlogs: Backlogs::default(),
         }

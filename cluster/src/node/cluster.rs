@@ -227,6 +227,12 @@ impl Cluster {
         self.shared.node.majority.voters()
     }
 
+    /// Returns the [`Self::voters`] whose [`JoinScope`] has no peers. A majority must include all of them.
+    #[must_use]
+    pub fn seeds(&self) -> Vec<String> {
+        self.shared.node.majority.seeds()
+    }
+
     /// Returns whether the configuration leads this node to its peers, or they only found it.
     #[must_use]
     pub fn join_scope(&self) -> JoinScope {
@@ -234,7 +240,7 @@ impl Cluster {
 
         if config.sources().is_empty() {
             JoinScope::Unconfigured
-        } else if self.shared.node.majority.lists_only_this_node() {
+        } else if self.shared.node.majority.is_seed() {
             JoinScope::OnlyThisNode(config.rejoin_interval)
         } else {
             JoinScope::Peers
@@ -245,6 +251,11 @@ impl Cluster {
     /// [`Self::participate`]. It has no effect once the node has participated in a majority.
     pub fn recall_voters(&self, names: &[String]) {
         self.shared.node.majority.recall(names);
+    }
+
+    /// Like [`Self::recall_voters`], but makes the node wait for all [`Self::seeds`] of its previous process.
+    pub fn recall_seeds(&self, names: &[String]) {
+        self.shared.node.majority.recall_seeds(names);
     }
 
     /// Subscribes to join events. The first caller receives all events since the start; later callers receive

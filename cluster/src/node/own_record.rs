@@ -6,7 +6,7 @@
 //! | `identity.generation`, the name conflict | `join::name_conflict` |
 //! | `state`, `ready`, `has_stalled` | `join::readiness` |
 //! | `placement`, `load`, `targets`, `internal_keys` | `keys` |
-//! | `side` | `majority` |
+//! | `side`, `is_seed` | `majority` |
 //! | `left` | `leave` |
 //! | `config_hash`, `backlogs` | The application |
 

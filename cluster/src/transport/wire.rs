@@ -66,6 +66,9 @@ pub(crate) struct Node {
     /// [`Side`]. Older releases omit it.
     #[prost(uint32, tag = "24")]
     pub(crate) side: u32,
+    /// Older releases omit it.
+    #[prost(bool, tag = "25")]
+    pub(crate) is_seed: bool,
 }
 
 /// A list of [`QueueId`].
@@ -357,6 +360,7 @@ impl Node {
             internal_keys: self.internal_keys,
             has_stalled: self.has_stalled,
             side: Side::from_number(self.side),
+            is_seed: self.is_seed,
             policy: PartitionPolicy::from_number(self.policy),
             backlogs: match &self.backlogs {
                 Some(queues) => queues.ids.iter().copied().map(QueueId).collect(),
@@ -387,6 +391,7 @@ impl From<&Record> for Node {
             internal_keys: record.internal_keys,
             has_stalled: record.has_stalled,
             side: record.side.number(),
+            is_seed: record.is_seed,
             policy: record.policy.number(),
             backlogs: match &record.backlogs {
                 Backlogs::Listed(queues) => {
@@ -431,6 +436,7 @@ mod tests {
             internal_keys: 2,
             has_stalled: true,
             side: Side::Minority.number(),
+            is_seed: true,
             policy: PartitionPolicy::Majority.number(),
             backlogs: Some(Queues { ids: vec![6] }),
         }

@@ -328,3 +328,44 @@ async fn nodes_that_are_killed_while_they_leave_do_not_count() {
     nodes.vanish("bcd");
     nodes.assert_writers("e", 30).await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn node_whose_discovery_lists_only_itself_is_a_seed_until_the_next_lookup() {
+    let mut nodes = Nodes::start("a").await;
+    let peer = MemoryNode::start_with(&nodes.network, &nodes.clock, "b", addr('b'), &[addr('a')], |_| {});
+    nodes.running.insert('b', peer);
+
+    nodes.wait(5).await;
+    assert_eq!(nodes.running[&'b'].cluster.seeds(), ["a"]);
+    assert!(nodes.running[&'a'].cluster.seeds().is_empty());
+
+    nodes.list("ab");
+    nodes.wait(15).await;
+    assert!(nodes.running[&'b'].cluster.seeds().is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn majority_needs_every_seed() {
+    let mut nodes = Nodes::start("abc").await;
+
+    // Both seeds are found by a node that lists them.
+    for (name, seeds) in [('d', vec![]), ('e', vec![]), ('f', "ade".chars().map(addr).collect())] {
+        let node = MemoryNode::start_with(
+            &nodes.network,
+            &nodes.clock,
+            &name.to_string(),
+            addr(name),
+            &seeds,
+            |_| {},
+        );
+        nodes.running.insert(name, node);
+    }
+    nodes.assert_recovery("abcdef", 70).await;
+
+    nodes.leave('d').await;
+    nodes.assert_writers("abcef", 20).await;
+
+    nodes.vanish("e");
+    nodes.wait(DETECTION_SECS).await;
+    nodes.assert_writers("", 60).await;
+}

@@ -76,6 +76,7 @@ fn record(name: &str, generation: u64, counter: u64) -> Record {
         internal_keys: 0,
         has_stalled: false,
         side: crate::membership::Side::Undecided,
+        is_seed: false,
         backlogs: Backlogs::default(),
         policy: crate::quorum::PartitionPolicy::Majority,
     }

@@ -103,6 +103,8 @@ pub(in crate::node) struct JoinAddresses {
     pub(in crate::node) listed: Option<BTreeSet<SocketAddr>>,
     /// The number of addresses and unresolved names at which no peer was found, although one may be running.
     pub(in crate::node) unreached: usize,
+    /// Whether no address can lead to a peer, so that a new process would expect none.
+    pub(in crate::node) list_no_peer: bool,
 }
 
 /// A node's search for its cluster.
@@ -307,19 +309,26 @@ impl Bootstrap {
         // A name can have an address of each family for the same node.
         let is_dual_stack =
             targets.iter().any(SocketAddr::is_ipv4) && targets.iter().any(SocketAddr::is_ipv6);
-        let others = targets.iter().filter(|addr| **addr != own && !members.contains(addr));
-        let unreached =
-            others.filter(|addr| !is_dual_stack || addr.is_ipv4() == own.is_ipv4()).filter(|addr| {
-                let outcome = self.last_outcome(**addr);
-                !matches!(outcome, Some(DialOutcome::Reached | DialOutcome::Own | DialOutcome::Foreign))
+        let of_peers = targets
+            .iter()
+            .filter(|addr| **addr != own && (!is_dual_stack || addr.is_ipv4() == own.is_ipv4()))
+            .filter(|addr| {
+                !matches!(self.last_outcome(**addr), Some(DialOutcome::Own | DialOutcome::Foreign))
             });
+
         let unresolved = resolutions.clone().filter(|resolution| !matches!(resolution, Resolution::Addrs(_)));
-        let unreached = unreached.count() + unresolved.count();
+        let unresolved = unresolved.count();
+        let list_no_peer = unresolved == 0 && of_peers.clone().next().is_none();
+
+        let unreached = of_peers.filter(|addr| {
+            !members.contains(addr) && self.last_outcome(**addr) != Some(DialOutcome::Reached)
+        });
+        let unreached = unreached.count() + unresolved;
 
         let has_failure =
             resolutions.any(|resolution| matches!(resolution, Resolution::Unknown | Resolution::Failed));
         let is_complete = !has_failure && targets.contains(&own);
-        JoinAddresses { listed: is_complete.then_some(targets), unreached }
+        JoinAddresses { listed: is_complete.then_some(targets), unreached, list_no_peer }
     }
 
     /// Returns the unresolved sources, and the addresses whose outcome is missing or matches the predicate.

@@ -1,7 +1,11 @@
 //! Rounds of the search for the cluster. Each round resolves all join addresses, dials some of the results
 //! and is followed by a backoff.
 
-use std::{collections::HashSet, net::SocketAddr, time::Duration};
+use std::{
+    collections::{BTreeSet, HashSet},
+    net::SocketAddr,
+    time::Duration,
+};
 
 use tokio::time::Instant;
 
@@ -35,6 +39,8 @@ pub(super) struct Lookup {
     may_have_missed_peers: bool,
     /// Whether a member has had one of the join addresses, which is never true for a load balancer.
     has_seen_seed: bool,
+    /// The join addresses at which the last member has reported that it has none for its peers.
+    known_seeds: HashSet<SocketAddr>,
     next_seed_check: Instant,
 }
 
@@ -45,19 +51,30 @@ impl Lookup {
             next: cx.now,
             may_have_missed_peers: false,
             has_seen_seed: false,
+            known_seeds: HashSet::new(),
             next_seed_check: cx.now,
         }
     }
 
-    /// Makes a round due once per [`SEED_INTERVAL`] while all seed nodes are gone.
+    /// Makes a round due once per [`SEED_INTERVAL`] while a known seed or all nodes at the join addresses
+    /// are gone, and sooner than usual on a seed that has peers.
     fn watch_seeds(&mut self, cx: &Context, bootstrap: &Bootstrap) {
         if cx.now < self.next_seed_check {
             return;
         }
         self.next_seed_check = cx.now + SEED_INTERVAL;
 
-        // Join addresses that include this node are shared by the cluster, so a restarted node uses them too.
+        // DNS may list the new peers by now. Until then, they depend on this node for their majority.
+        if cx.me().is_seed && cx.members.summary().count > 1 {
+            self.next = self.next.min(cx.now + MISSED_PEERS_INTERVAL);
+        }
+
         let addrs = bootstrap.targets();
+        if self.misses_known_seed(cx, &addrs) {
+            return self.schedule_now(cx);
+        }
+
+        // Join addresses that include this node are shared by the cluster, so a restarted node uses them too.
         if addrs.contains(&cx.me().identity.addr) {
             return;
         }
@@ -67,6 +84,19 @@ impl Lookup {
         } else if self.has_seen_seed {
             self.schedule_now(cx);
         }
+    }
+
+    /// Updates the known seeds among `addrs`, and returns whether one is not a member.
+    fn misses_known_seed(&mut self, cx: &Context, addrs: &BTreeSet<SocketAddr>) -> bool {
+        self.known_seeds.retain(|addr| addrs.contains(addr));
+        for record in cx.members.alive() {
+            self.known_seeds.remove(&record.identity.addr);
+        }
+        let is_missing = !self.known_seeds.is_empty();
+
+        let seeds = cx.members.alive().filter(|record| record.is_seed);
+        self.known_seeds.extend(seeds.map(|record| record.identity.addr));
+        is_missing
     }
 
     /// Starts a round if one is due. Returns whether it did.

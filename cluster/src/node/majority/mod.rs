@@ -1,8 +1,8 @@
 //! Determines which side of a network partition may do work that must never be done twice, under any policy.
 //!
-//! A node has the majority if it hears most of its `voters`. That count alone misleads a node that was not
-//! part of the last majority, such as one that has just started or was cut off earlier. Nodes therefore
-//! publish their [`Side`], and such a node follows its peers:
+//! A node has the majority if it hears most of its `voters`, and all seeds among them. That count alone
+//! misleads a node that was not part of the last majority, such as one that has just started or was cut off
+//! earlier. Nodes therefore publish their [`Side`], and such a node follows its peers:
 //!
 //! - It has the majority together with a peer on the majority side, its *sponsor*.
 //! - Without a sponsor, it has none while any peer is on the minority side, or while it misses most of the
@@ -47,7 +47,7 @@ pub enum Majority {
 }
 
 /// Which nodes a process would expect if it started without [recalled voters](crate::Cluster::recall_voters).
-/// One that expects no peers is a majority by itself, even in a network partition.
+/// One that expects no peers is a *seed*: a majority by itself, even in a network partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum JoinScope {
     /// The node has neither join addresses nor peer discovery.
@@ -104,21 +104,31 @@ impl MajorityTracker {
         let tracking = self.0.lock();
         let recalled = tracking.expected.iter().flat_map(ExpectedNodes::recalled);
 
-        let mut names: Vec<String> = tracking.voters.names().chain(recalled).map(Name::to_string).collect();
-        names.sort_unstable();
-        names.dedup();
-        names
+        sorted_names(tracking.voters.names().chain(recalled))
     }
 
-    /// Returns whether the join addresses resolve to this node and no other.
-    pub(super) fn lists_only_this_node(&self) -> bool {
-        // A complete list includes this node.
-        self.0.lock().addresses.listed.as_ref().is_some_and(|listed| listed.len() == 1)
+    /// Returns the seeds among the [`Self::voters`].
+    pub(super) fn seeds(&self) -> Vec<String> {
+        let tracking = self.0.lock();
+        let recalled = tracking.expected.iter().flat_map(ExpectedNodes::seeds);
+
+        sorted_names(tracking.voters.seeds().chain(recalled))
+    }
+
+    /// Returns whether the join addresses of this node list no peer.
+    pub(super) fn is_seed(&self) -> bool {
+        self.0.lock().addresses.list_no_peer
     }
 
     pub(super) fn recall(&self, names: &[String]) {
         if let Some(expected) = &mut self.0.lock().expected {
             expected.recall(names);
+        }
+    }
+
+    pub(super) fn recall_seeds(&self, names: &[String]) {
+        if let Some(expected) = &mut self.0.lock().expected {
+            expected.recall_seeds(names);
         }
     }
 
@@ -133,11 +143,16 @@ impl MajorityTracker {
         tracking.addresses = addresses;
     }
 
-    /// Counts the voters and publishes this node's side.
+    /// Counts the voters, and publishes this node's side and whether it is a seed.
     pub(super) fn update(&self, cx: &mut Context) {
         let side = self.0.lock().update(cx);
-        if cx.me().side != side {
-            cx.change_record(|record| record.side = side);
+        let is_seed = self.is_seed();
+
+        if cx.me().side != side || cx.me().is_seed != is_seed {
+            cx.change_record(|record| {
+                record.side = side;
+                record.is_seed = is_seed;
+            });
         }
     }
 }
@@ -196,6 +211,13 @@ impl Tracking {
         let held_since = *self.held_since.get_or_insert(cx.now);
         if cx.now - held_since >= CONFIRMATION_TIME { Side::Majority } else { Side::Undecided }
     }
+}
+
+fn sorted_names<'a>(names: impl Iterator<Item = &'a Name>) -> Vec<String> {
+    let mut names: Vec<String> = names.map(Name::to_string).collect();
+    names.sort_unstable();
+    names.dedup();
+    names
 }
 
 /// Returns when a sponsor was last heard, if there is one.

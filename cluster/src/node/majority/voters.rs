@@ -4,6 +4,9 @@
 //! gains nothing from new nodes. A refused connection removes no voter, because a firewall can cause it too.
 //! Without a majority, a voter is removed only if it has announced its departure, if the join addresses no
 //! longer list it, or after `--cluster.forget-after`.
+//!
+//! A *seed* has no join address for its peers. If it restarts without storage, it is a majority by itself, so
+//! any other majority must include it.
 
 use std::{collections::BTreeMap, net::SocketAddr, time::Duration};
 
@@ -55,6 +58,7 @@ struct Voter {
     lost_at: Option<Instant>,
     /// Whether the join addresses have listed `addr`.
     was_listed: bool,
+    is_seed: bool,
 }
 
 impl Voter {
@@ -63,6 +67,11 @@ impl Voter {
     fn is_disputed(&self, now: Instant) -> bool {
         let was_heard_since = self.lost_at.is_some_and(|lost_at| self.heard_at >= lost_at + LATE_GOSSIP);
         was_heard_since && now - self.heard_at < REMOVAL_DELAY
+    }
+
+    /// Returns the count of a set in which only this voter matters.
+    fn count_alone(&self) -> Count {
+        if self.lost_at.is_some() { Count::Short } else { Count::Heard(self.heard_at) }
     }
 }
 
@@ -75,12 +84,17 @@ impl Voters {
         self.0.keys()
     }
 
+    pub(super) fn seeds(&self) -> impl Iterator<Item = &Name> {
+        self.0.iter().filter(|(_, voter)| voter.is_seed).map(|(name, _)| name)
+    }
+
     /// Follows the member table. A voter outlasts its entry there, which ends minutes after its loss.
     pub(super) fn observe(&mut self, cx: &Context) {
         for (record, liveness, heard_at) in cx.members.contacts() {
             let name = &record.identity.name;
             let addr = record.identity.addr;
             let is_alive = liveness == Liveness::Alive;
+            let is_seed = record.is_seed;
 
             if has_departed(record) {
                 self.0.remove(name);
@@ -88,12 +102,13 @@ impl Voters {
                 voter.was_listed &= voter.addr == addr;
                 voter.addr = addr;
                 voter.heard_at = heard_at;
+                voter.is_seed = is_seed;
                 voter.lost_at = if is_alive { None } else { voter.lost_at.or(Some(cx.now)) };
             } else if is_alive && self.0.len() < MAX_NODES {
                 let admission = Admission::Pending(cx.now);
                 self.0.insert(
                     name.clone(),
-                    Voter { addr, admission, heard_at, lost_at: None, was_listed: false },
+                    Voter { addr, admission, heard_at, lost_at: None, was_listed: false, is_seed },
                 );
             }
         }
@@ -136,7 +151,9 @@ impl Voters {
 
         // Peers stop counting a node as soon as it begins to leave.
         let me = (!has_departed(me)).then_some(&me.identity.name);
-        count_among(me, &all).min(count_among(me, &admitted))
+        let count = count_among(me, &all).min(count_among(me, &admitted));
+
+        self.0.values().filter(|voter| voter.is_seed).map(Voter::count_alone).fold(count, Count::min)
     }
 }
 
