@@ -37,7 +37,7 @@ struct Roster {
     combined: MemberIndex,
     /// The isolated partials by series and observer.
     isolated: HashMap<u64, BTreeMap<Observer, HeldPartial>>,
-    /// The groups of which a combined partial was omitted.
+    /// The groups of which a partial was omitted or rejected.
     incomplete: Vec<u64>,
 }
 
@@ -110,14 +110,16 @@ impl Duplicates {
         Screening::Accepted(partial)
     }
 
+    /// Records that groups lack samples in an unwritten window, even if they do not exist yet.
+    pub(crate) fn record_incomplete(&mut self, window: i64, groups: impl IntoIterator<Item = u64>) {
+        self.rosters.entry(window).or_default().incomplete.extend(groups);
+    }
+
     /// Adds the isolated partials that count to the windows up to `end`, which are about to be written.
     pub(crate) fn resolve(&mut self, end: i64, output: &mut OutputGroups) {
         while let Some(entry) = self.rosters.first_entry().filter(|entry| *entry.key() <= end) {
             let (window, roster) = entry.remove_entry();
 
-            for group in roster.incomplete {
-                output.merge(group, window, Partial::incomplete());
-            }
             for (series, candidates) in roster.isolated {
                 let group = candidates.values().next().map(|held| held.group);
                 let combined = group.and_then(|group| roster.combined.observers_in(group)(series));
@@ -125,6 +127,9 @@ impl Duplicates {
                 if let Some(held) = self.select(series, window, combined, candidates) {
                     output.merge(held.group, window, held.partial);
                 }
+            }
+            for group in roster.incomplete {
+                output.mark_incomplete(group, window);
             }
         }
     }

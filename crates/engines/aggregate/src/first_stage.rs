@@ -93,6 +93,7 @@ impl FirstStage {
 
         let mut current = windows.current;
         target.list_members(input, &mut current.listing);
+        target.list_rejections(input, &mut current.rejections);
         self.windows.insert(window, current);
     }
 
@@ -104,7 +105,7 @@ impl FirstStage {
     fn add_pushed(&mut self, input: &Input<'_>, interval: i64, report: &mut RuleReport) {
         let mut omitted_shares = 0;
 
-        self.pushed.read(input, interval, &mut self.table, report, |pushed| {
+        let rejected = self.pushed.read(input, interval, &mut self.table, report, |pushed| {
             let PushedSample { contributor, sample, time, period, reserved_until } = pushed;
             let open = self.windows.entry(window_end(time, interval)).or_default();
             let partial = open.partial_of(contributor, input.isolated);
@@ -121,6 +122,9 @@ impl FirstStage {
             }
         });
 
+        for (time, group) in rejected {
+            self.windows.entry(window_end(time, interval)).or_default().rejections.add_pushed(group);
+        }
         report.counters.omitted_gaps += omitted_shares;
     }
 
@@ -219,6 +223,11 @@ impl FirstStage {
     /// Whether the series with this hash has recently been pushed.
     pub(crate) fn has_pushed(&self, series: u64) -> bool {
         self.pushed.contains(series)
+    }
+
+    /// See [`PushedState::awaits_second_sample`].
+    pub(crate) fn awaits_second_push(&self) -> bool {
+        self.pushed.awaits_second_sample()
     }
 
     pub(crate) fn has_source(&self, source: SourceId) -> bool {

@@ -64,6 +64,22 @@ impl GaugeRecord {
         out.0
     }
 
+    /// Returns the results as separate records of about `piece_bytes` each.
+    #[must_use]
+    pub fn encode_results(&self, piece_bytes: usize) -> Vec<Vec<u8>> {
+        let mut pieces: Vec<Writer> = Vec::new();
+
+        for results in &self.results {
+            if pieces.last().is_none_or(|piece| piece.0.len() >= piece_bytes) {
+                pieces.push(Writer(Self::default().encode()));
+            }
+            if let Some(piece) = pieces.last_mut() {
+                results.encode(piece);
+            }
+        }
+        pieces.into_iter().map(|piece| piece.0).collect()
+    }
+
     /// Returns `None` if the bytes are malformed. Ignores the last results if a crash has truncated them.
     #[must_use]
     pub fn decode(bytes: &[u8]) -> Option<Self> {

@@ -31,7 +31,7 @@ pub(crate) struct GroupKey {
 impl GroupKey {
     /// Returns the index of the group's partition.
     pub(crate) fn partition(&self) -> usize {
-        (self.family % PARTITIONS as u64) as usize
+        partition_of(self.family)
     }
 }
 
@@ -93,7 +93,7 @@ impl GroupTable {
         }
 
         let labels = || series.iter().filter(|(name, _)| input.keeps_label(name));
-        let hash = hash_pairs(labels());
+        let hash = group_hash(input, series);
         let distinguished = input.has_identity_of_total(series).then(|| distinguish(labels()));
 
         if let Some(&number) = self.by_hash.get(&hash) {
@@ -110,11 +110,7 @@ impl GroupTable {
         if (input.is_taken)(hash) {
             return Err(Problem::Conflict);
         }
-        let family = hash_pairs(
-            labels()
-                .filter(|(name, _)| *name != "le")
-                .map(|(name, value)| (name, if name == METRIC_NAME { family_name(value) } else { value })),
-        );
+        let family = family_hash(input, series);
         let labels = distinguished.unwrap_or_else(|| encode_labels(labels()));
         admission.admit(family, &labels, self.count())?;
         self.bytes += group_bytes(&labels);
@@ -139,6 +135,24 @@ impl GroupTable {
             }
         }
     }
+}
+
+/// Returns the [`GroupKey::hash`] of a series' group.
+pub(crate) fn group_hash(input: &Input<'_>, series: SeriesRef<'_>) -> u64 {
+    hash_pairs(series.iter().filter(|(name, _)| input.keeps_label(name)))
+}
+
+/// Returns the [`GroupKey::family`] of a series' group.
+pub(crate) fn family_hash(input: &Input<'_>, series: SeriesRef<'_>) -> u64 {
+    let labels = series.iter().filter(|(name, _)| input.keeps_label(name) && *name != "le");
+    hash_pairs(
+        labels.map(|(name, value)| (name, if name == METRIC_NAME { family_name(value) } else { value })),
+    )
+}
+
+/// Returns the index of the partition of a family.
+pub(crate) fn partition_of(family: u64) -> usize {
+    (family % PARTITIONS as u64) as usize
 }
 
 /// Encodes the labels together with [`DISTINGUISHING_LABEL`].

@@ -34,6 +34,7 @@ mod partial;
 mod partition;
 mod plan;
 mod pushed;
+mod rejections;
 mod replacement;
 mod rule;
 mod rules;

@@ -9,9 +9,10 @@ use crate::group_table::{GroupKey, GroupTable};
 use crate::listing::Listing;
 use crate::member::{IsolatedSeries, Member, SentMembers, SharedLists};
 use crate::partial::Partial;
+use crate::rejections::Rejections;
 
 /// A frame is completed when it reaches this size.
-const FRAME_BYTES: usize = 1 << 20;
+pub(crate) const FRAME_BYTES: usize = 1 << 20;
 
 /// A series that adds to a window.
 #[derive(Clone, Copy)]
@@ -30,6 +31,7 @@ pub(crate) struct OpenWindow {
     /// The members of `combined`.
     pub(crate) listing: Listing,
     isolated: HashMap<(u32, Member), Partial>,
+    pub(crate) rejections: Rejections,
 }
 
 impl OpenWindow {
@@ -93,8 +95,11 @@ impl OpenWindow {
             .collect();
         entries.sort_unstable_by_key(|entry| (entry.key.partition(), entry.key.family));
 
+        let mut payloads = self.rejections.encode(window, lists);
         let mut remaining = entries.as_slice();
-        std::iter::from_fn(|| Payload::take_from(&mut remaining, window, lists)).collect()
+
+        payloads.extend(std::iter::from_fn(|| Payload::take_from(&mut remaining, window, lists)));
+        payloads
     }
 }
 
@@ -112,7 +117,7 @@ pub(crate) struct Payload {
     pub(crate) samples: u64,
     /// For each entry, the group's hash, family and labels, followed by the partial.
     pub(crate) bytes: Vec<u8>,
-    /// The [`SentMembers`] of each entry.
+    /// The [`SentMembers`] of each entry. Without entries, it lists [`Rejections`].
     pub(crate) members: Bytes,
     /// See [`annotations`].
     pub(crate) annotations: Vec<u8>,

@@ -66,7 +66,7 @@ pub(crate) struct Window {
     pub(crate) zero_at: Option<i64>,
     /// Whether samples are known to be missing. Only totals are written, because omitting one hides nothing.
     pub(crate) is_incomplete: bool,
-    /// Whether some counters may have had their first scrape after a loss, which only sets their baselines.
+    /// Whether some counters may have had no sample since a loss or a restart, or only their first.
     pub(crate) lacks_baselines: bool,
     /// Set if some targets may not have been scraped yet at the end of the window.
     pub(crate) start: Option<Start>,
@@ -294,6 +294,13 @@ impl OutputGroups {
         group.seen = group.seen.max(window);
         self.open.entry(window).or_default().entry(hash).or_default().merge(&partial);
         true
+    }
+
+    /// Records that a group lacks samples in an unwritten window, if it has any.
+    pub(crate) fn mark_incomplete(&mut self, hash: u64, window: i64) {
+        if let Some(partial) = self.open.get_mut(&window).and_then(|partials| partials.get_mut(&hash)) {
+            partial.omission = Omission::AllButTotal;
+        }
     }
 
     /// Writes the windows up to this one as one sample per series, and marks series without data as stale.

@@ -78,11 +78,6 @@ pub(crate) enum SamplePosition {
 }
 
 impl Partial {
-    /// Returns a partial that marks its group as lacking samples.
-    pub(crate) fn incomplete() -> Self {
-        Self { omission: Omission::AllButTotal, ..Self::default() }
-    }
-
     /// Removes the increase, but keeps the layout of a histogram.
     pub(crate) fn without_increase(self) -> Self {
         let histogram_increase = self.histogram_increase.map(|increase| Box::new(increase.cleared()));

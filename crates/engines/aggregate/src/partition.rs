@@ -17,7 +17,7 @@ use crate::partial::Partial;
 use crate::rule::{Output, Rule};
 use crate::siblings::Divisible;
 use crate::stats::{Problem, RuleReport};
-use crate::{LOOKBACK, MIN_RETENTION, Settings, annotations, retention, window_end};
+use crate::{LOOKBACK, MIN_RETENTION, Settings, annotations, rejections, retention, window_end};
 
 /// How long the mark of an idle sender is kept. It exceeds the time for which a sender keeps a frame.
 const MARK_RETENTION: i64 = 3_600_000;
@@ -34,6 +34,10 @@ pub(crate) struct Merge<'a> {
     pub(crate) admission: Admission<'a>,
     /// The nodes have selected the same series since this time.
     pub(crate) agreed_since: i64,
+    /// The longest one that is known.
+    pub(crate) scrape_interval: i64,
+    /// The windows that end in this period may be omitted because this node has just started.
+    pub(crate) reunion: Range<i64>,
     /// The rule's number of groups in all partitions of this node.
     pub(crate) groups: usize,
     /// Returns whether another rule writes the group with this hash. The first stage only detects conflicts
@@ -106,6 +110,8 @@ pub(crate) struct Partition {
     lost_until: i64,
     /// The windows that end in this period may lack targets that were not scraped since the start.
     starting: Range<i64>,
+    /// The windows that overlap this period may lack increases because of a restart.
+    interruption: Option<Range<i64>>,
     start: Start,
     pub(crate) output: OutputGroups,
     pub(crate) duplicates: Duplicates,
@@ -124,6 +130,7 @@ impl Partition {
             lost_until: 0,
             duplicates: Duplicates::default(),
             starting: 0..now + interval.min(LOOKBACK),
+            interruption: None,
             start: Start::Empty,
             output: OutputGroups::starting_after(floor),
         }
@@ -153,7 +160,9 @@ impl Partition {
         for entry in entries {
             let samples = entry.partial.samples();
 
-            if !is_in_range {
+            if !is_in_range && context.reunion.contains(&window) {
+                context.report.count(Problem::Transition, samples);
+            } else if !is_in_range {
                 context.report.count(Problem::Undelivered, samples);
             } else if window <= self.output.written {
                 // An entry without samples is the share of missed scrapes, which is often late.
@@ -164,6 +173,11 @@ impl Partition {
                 context.report.count(Problem::Late, samples);
             } else if let Err(problem) = self.admit(&entry, window, context) {
                 context.report.count(problem, samples);
+
+                // The partial of another sender may still be admitted.
+                if problem.is_limit() && context.rule.omits_partial_windows() {
+                    self.duplicates.record_incomplete(window, [entry.hash]);
+                }
             } else {
                 let screening = self.duplicates.screen(frame, entry.hash, entry.members, entry.partial);
                 let partial = match screening {
@@ -179,6 +193,9 @@ impl Partition {
             }
         }
 
+        if frame.entries.is_empty() && is_in_range && window > self.output.written {
+            self.duplicates.record_incomplete(window, rejections::decode(&frame.members));
+        }
         self.annotate(frame.annotations);
     }
 
@@ -187,7 +204,12 @@ impl Partition {
         if self.output.update_labels(entry.hash, entry.labels) {
             return Ok(());
         }
-        if !context.rule.may_produce(entry.labels) || window - self.interval < context.agreed_since {
+
+        // The first scrape of a series only sets its baseline.
+        let warm_up =
+            if context.rule.has_increase() { context.scrape_interval.min(self.interval) } else { 0 };
+        if !context.rule.may_produce(entry.labels) || window - self.interval < context.agreed_since + warm_up
+        {
             return Err(Problem::Transition);
         }
         if (context.is_taken)(entry.hash) {
@@ -200,18 +222,33 @@ impl Partition {
         Ok(())
     }
 
-    /// Records that the partition continues after a clean stop. The windows before the one that ends at
-    /// `interrupted` are complete.
+    /// Records that the partition continues after a clean stop. That has not affected the windows before the
+    /// one that ends at `interrupted`.
     pub(crate) fn record_restart(&mut self, interrupted: i64, start: Start, now: i64) {
+        // The previous start may have affected them.
+        let has_partial_window = self.next_open().is_some_and(|window| window < self.starting.end);
+
         self.start = start;
-        self.starting.start = interrupted;
+        self.starting.start = if has_partial_window { 0 } else { interrupted };
         self.record_first_scrape(now, LOOKBACK);
+        self.record_interruption(self.starting.start - self.interval..now);
+    }
+
+    /// Records that increases from a period may be missing, or arrive after their window is written.
+    pub(crate) fn record_interruption(&mut self, period: Range<i64>) {
+        let known = self.interruption.take().unwrap_or_else(|| period.clone());
+        self.interruption = Some(known.start.min(period.start)..known.end.max(period.end));
     }
 
     /// Records that this node has scraped no target before `time`, and that some have this interval.
     pub(crate) fn record_first_scrape(&mut self, time: i64, scrape_interval: i64) {
+        let all_scraped_at = time + scrape_interval.min(self.interval);
+
         if self.start != Start::HandedOver {
-            self.starting.end = self.starting.end.max(time + scrape_interval.min(self.interval));
+            self.starting.end = self.starting.end.max(all_scraped_at);
+        }
+        if let Some(interruption) = &mut self.interruption {
+            interruption.end = interruption.end.max(all_scraped_at);
         }
     }
 
@@ -248,6 +285,7 @@ impl Partition {
             self.floor = last;
             self.last_timestamp = last;
             self.starting.end = last;
+            self.interruption = None;
             self.lost_until = 0;
         }
 
@@ -272,12 +310,14 @@ impl Partition {
                 report.count(Problem::Incomplete, self.output.samples_in(end));
             }
 
+            let is_interrupted =
+                self.interruption.as_ref().is_some_and(|period| start < period.end && end > period.start);
             let zero_at = Some(start + ZERO_OFFSET);
             let window = Window {
                 end,
                 zero_at,
                 is_incomplete,
-                lacks_baselines: start < lost_until + scrape_interval.min(self.interval),
+                lacks_baselines: is_interrupted || start < lost_until + scrape_interval.min(self.interval),
                 start: self.starting.contains(&end).then_some(self.start),
             };
             if !is_incomplete && emit.rule.outputs.iter().any(|output| window.omits(*output)) {
@@ -380,6 +420,7 @@ impl Partition {
             lost_until: 0,
             duplicates: Duplicates::default(),
             starting: 0..0,
+            interruption: None,
             start: Start::HandedOver,
             output,
         };
@@ -403,6 +444,9 @@ impl Divisible for Partition {
         self.last_timestamp = self.last_timestamp.max(sibling.last_timestamp);
         self.starting.end = self.starting.end.max(sibling.starting.end);
         self.record_loss(sibling.lost_until);
+        if let Some(interruption) = sibling.interruption {
+            self.record_interruption(interruption);
+        }
         self.duplicates.absorb(sibling.duplicates);
 
         for (sender, mark) in sibling.marks {
@@ -418,6 +462,7 @@ impl Divisible for Partition {
             marks: self.marks.clone(),
             duplicates: self.duplicates.clone(),
             starting: self.starting.clone(),
+            interruption: self.interruption.clone(),
             output,
             ..*self
         }

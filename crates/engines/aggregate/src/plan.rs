@@ -9,6 +9,7 @@ use crate::admission::Admission;
 use crate::counters::UNKNOWN;
 use crate::group_table::GroupTable;
 use crate::input::Input;
+use crate::rejections::RejectedGroup;
 use crate::series_type::BatchTypes;
 use crate::stats::Problem;
 
@@ -33,6 +34,8 @@ pub(crate) struct Plan {
     pub(crate) dips: Box<[u8]>,
     /// The number of series that have no row because their group was rejected, and the reason.
     pub(crate) rejection: Option<(u64, Problem)>,
+    /// The groups of those series, as far as their owners must know. Shared with the windows.
+    pub(crate) rejected_groups: Arc<[RejectedGroup]>,
     /// The problem of each series whose type does not suit the rule.
     pub(crate) warnings: Box<[Problem]>,
 }
@@ -62,6 +65,7 @@ impl<'a> Planner<'a> {
         let mut rows = Vec::new();
         let mut warnings = Vec::new();
         let mut rejection = None;
+        let mut rejected_groups = Vec::new();
         let mut id = Some(chunk.id());
 
         for (row, series) in (0..).zip(chunk.iter()) {
@@ -79,7 +83,10 @@ impl<'a> Planner<'a> {
             warnings.extend(rule.contradiction(series));
             match table.resolve(self.input, series, &mut self.admission) {
                 Ok(group) => rows.push(Row { hash, group, row }),
-                Err(problem) => rejection.get_or_insert((0, problem)).0 += 1,
+                Err(problem) => {
+                    rejection.get_or_insert((0, problem)).0 += 1;
+                    rejected_groups.extend(RejectedGroup::of(self.input, series, problem));
+                }
             }
         }
 
@@ -90,6 +97,8 @@ impl<'a> Planner<'a> {
             baselines: baselines.into(),
             dips: Box::default(),
             rejection,
+            // The empty default needs no allocation.
+            rejected_groups: if rejected_groups.is_empty() { Arc::default() } else { rejected_groups.into() },
             warnings: warnings.into(),
         }
     }

@@ -15,6 +15,7 @@ use crate::input::Input;
 use crate::member::Member;
 use crate::open_window::Contributor;
 use crate::partial::Sample;
+use crate::rejections::RejectedGroup;
 use crate::rule::Rule;
 use crate::share::MAX_WINDOWS;
 use crate::siblings::Divisible;
@@ -68,6 +69,11 @@ impl PushedState {
         self.series.contains_key(&series)
     }
 
+    /// Whether some counter has had no increase yet. It visits all series.
+    pub(crate) fn awaits_second_sample(&self) -> bool {
+        self.series.values().any(|series| series.lag == 0)
+    }
+
     /// Takes the hashes of groups and the ends of their restored windows. Those may already hold increases of
     /// the pushed series, whose lags are not restored, so further shares would overlap them.
     pub(crate) fn reserve_windows(&mut self, windows: impl Iterator<Item = (u64, i64)>) {
@@ -77,7 +83,8 @@ impl PushedState {
         }
     }
 
-    /// Calls `add` with each matching row. `interval` is the rule's.
+    /// Calls `add` with each matching row. `interval` is the rule's. Returns the groups that lack a rejected
+    /// sample, each with the time at which that would count.
     pub(crate) fn read(
         &mut self,
         input: &Input<'_>,
@@ -85,7 +92,8 @@ impl PushedState {
         table: &mut GroupTable,
         report: &mut RuleReport,
         mut add: impl FnMut(PushedSample<'_>),
-    ) {
+    ) -> Vec<(i64, RejectedGroup)> {
+        let mut rejected = Vec::new();
         let now = input.slot.start;
         let max_age = counters::max_gap(interval).max(MIN_AGE_LIMIT);
         let types = input.types();
@@ -112,6 +120,7 @@ impl PushedState {
                 continue;
             }
 
+            let counts_at = if has_counters { time.min(now) } else { now };
             let mut period = None;
             let hash = labels.stable_hash();
             let series = match self.series.entry(hash) {
@@ -136,6 +145,9 @@ impl PushedState {
                 }),
                 Entry::Vacant(_) => {
                     report.count(Problem::Memory, 1);
+                    rejected.extend(
+                        RejectedGroup::of(input, labels, Problem::Memory).map(|group| (counts_at, group)),
+                    );
                     continue;
                 }
             };
@@ -168,7 +180,13 @@ impl PushedState {
                 Ok(group) if !has_counters => {
                     // Other nodes may receive other samples of the series.
                     let contributor = Contributor { group, member: None, is_listed: false };
-                    add(PushedSample { contributor, sample, time: now, period: None, reserved_until: 0 });
+                    add(PushedSample {
+                        contributor,
+                        sample,
+                        time: counts_at,
+                        period: None,
+                        reserved_until: 0,
+                    });
                 }
                 Ok(group) => {
                     let reserved = table.get(group as usize).and_then(|key| self.reserved.get(&key.hash));
@@ -178,11 +196,16 @@ impl PushedState {
 
                     let member = Member { series: hash, observer: input.new_observer };
                     let contributor = Contributor { group, member: Some(member), is_listed: false };
-                    add(PushedSample { contributor, sample, time: time.min(now), period, reserved_until });
+                    add(PushedSample { contributor, sample, time: counts_at, period, reserved_until });
                 }
-                Err(problem) => report.count(problem, 1),
+                Err(problem) => {
+                    report.count(problem, 1);
+                    rejected
+                        .extend(RejectedGroup::of(input, labels, problem).map(|group| (counts_at, group)));
+                }
             }
         }
+        rejected
     }
 
     pub(crate) fn expire(&mut self, now: i64) {

@@ -80,6 +80,11 @@ impl Replacement {
         self.sources.insert(source, KnownSource::new(self.inherited.clone(), now));
     }
 
+    /// Whether this aggregator or one that has handed the source over may have had its previous scrape.
+    pub(crate) fn may_have_had(&self, source: SourceId, slot: Slot) -> bool {
+        self.sources.contains_key(&source) || slot.start <= self.old_peers_until
+    }
+
     /// Forgets a source, and returns the coverage of its last scrape.
     pub(crate) fn remove(&mut self, source: SourceId) -> Option<Arc<Coverage>> {
         self.sources.remove(&source)?.latest

@@ -249,6 +249,16 @@ impl Rule {
         self.outputs.contains(&Output::Total)
     }
 
+    /// Whether the rule has windows, and an output that is omitted if they lack samples.
+    pub(crate) fn omits_partial_windows(&self) -> bool {
+        matches!(self.kind, Kind::Window(_)) && self.outputs != [Output::Total]
+    }
+
+    /// Whether an output is too low in a window in which a series has no baseline.
+    pub(crate) fn has_increase(&self) -> bool {
+        self.outputs.contains(&Output::Increase)
+    }
+
     /// Whether the rule has a total that belongs to a target.
     pub(crate) fn has_scrape_total(&self) -> bool {
         self.kind == Kind::Scrape && self.has_total()

@@ -78,6 +78,11 @@ impl Problem {
         self == Self::Transition
     }
 
+    /// Whether a group or a series was rejected for lack of capacity.
+    pub(crate) fn is_limit(self) -> bool {
+        matches!(self, Self::GroupLimit | Self::Memory)
+    }
+
     /// Returns the cause and the remedy, as a phrase that follows the name of a rule.
     #[must_use]
     pub fn description(self) -> &'static str {

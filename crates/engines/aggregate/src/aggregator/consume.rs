@@ -19,13 +19,6 @@ const PUSHED_SOURCES: u64 = 256;
 /// The age above which a scrape forwards samples in a separate batch.
 const OLD_SAMPLE_AGE: i64 = 3_600_000;
 
-/// What the scrapes since the start show about the windows that lack targets.
-#[derive(Clone, Copy)]
-pub(super) struct FirstScrapes {
-    time: i64,
-    pub(super) longest_interval: i64,
-}
-
 impl Aggregator {
     /// Applies the rules to a batch, and returns the outputs that need no second stage. The caller must also
     /// forward [`Rules::remainder`](crate::Rules::remainder).
@@ -37,7 +30,7 @@ impl Aggregator {
             return Vec::new();
         }
 
-        self.record_scrape(slot);
+        self.record_scrape(batch, slot);
         self.rivals.record_scrape(slot);
         let mut outputs = Vec::from_iter(self.end_replaced_series(batch, now));
 
@@ -61,27 +54,6 @@ impl Aggregator {
             let mut states = self.states.iter().filter(|state| state.rule.id == rule.id);
             !states.any(|state| state.first.has_pushed(series.stable_hash()))
         })
-    }
-
-    /// Omits the windows that end before each target can have had its first scrape. Discovery can take long.
-    fn record_scrape(&mut self, slot: Slot) {
-        let longest_interval = self.first_scrapes.map_or(0, |first| first.longest_interval);
-        if slot.interval <= longest_interval {
-            return;
-        }
-
-        let time = self.first_scrapes.map_or(slot.start, |first| first.time);
-        self.first_scrapes = Some(FirstScrapes { time, longest_interval: slot.interval });
-
-        // Without peers that take over, the gap after a crash lasts until the targets are discovered again.
-        if self.predecessor_lost_until > 0 && self.peers.is_empty() {
-            self.predecessor_lost_until = self.predecessor_lost_until.max(time);
-        }
-
-        for partition in self.states.iter_mut().flat_map(|state| state.partitions.values_mut()) {
-            partition.record_first_scrape(time, slot.interval);
-            partition.record_own_loss(self.predecessor_lost_until);
-        }
     }
 
     /// Returns the observer for a target that has none yet, or for pushed series.

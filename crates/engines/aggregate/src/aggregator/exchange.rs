@@ -324,6 +324,7 @@ impl Aggregator {
         self.peers.retain(|name, _| is_member(name));
 
         self.attendance.set_peers(peers, now);
+        self.rivals.has_peers = !peers.is_empty();
     }
 
     /// Returns whether the owners have merged all partials that they can merge.

@@ -1,12 +1,9 @@
 //! Ends the gauges that have the names of their inputs, where the next process or owner may forward those.
 
-use std::collections::BTreeMap;
-
 use model::Batch;
 use model::source_state::SourceId;
 
 use super::{Aggregator, RuleState};
-use crate::LOOKBACK;
 use crate::codec::Writer;
 use crate::gauge_record::{GaugeRecord, RecordedResults};
 use crate::partition::Emit;
@@ -39,37 +36,6 @@ impl Aggregator {
     pub fn interrupt_gauges_of(&mut self, source: SourceId, now: i64) {
         for state in self.states.iter_mut().filter(|state| state.rule.replaces_gauges()) {
             self.markers.extend(state.first.interrupt(&state.rule, source, now));
-        }
-    }
-
-    /// Ends the gauges that the new rules no longer produce, in partitions whose owner has recently crashed.
-    /// That node may have lost its record, and the new owner knows only the series that it has written. The
-    /// states must still be those of the previous rules. The next tick returns the markers.
-    pub(super) fn end_gauges_of_lost_owners(&mut self, now: i64) {
-        for RuleState { rule, first, .. } in &self.states {
-            if !rule.replaces_gauges() || !matches!(rule.kind, Kind::Window(_)) {
-                continue;
-            }
-
-            let orphaned = self.attendance.orphaned_since(now - LOOKBACK);
-            let mut ended: BTreeMap<usize, Vec<_>> = orphaned.map(|index| (index, Vec::new())).collect();
-
-            for group in first.table.iter() {
-                let mut successors = self.rules.rules.iter().filter(|other| other.shares_windows(rule));
-                if let Some(series) = ended.get_mut(&group.partition())
-                    && !successors.any(|successor| successor.may_produce(&group.labels))
-                {
-                    series.push(group.labels.clone());
-                }
-            }
-
-            let results = ended.into_iter().map(|(index, series)| RecordedResults {
-                rule: rule.id.hash,
-                source: SourceId { key: self.keys[index], replica: 0 },
-                series,
-            });
-            let record = GaugeRecord { results: results.collect(), ..GaugeRecord::default() };
-            self.markers.extend(record.markers(now));
         }
     }
 

@@ -123,8 +123,16 @@ impl Aggregator {
         free_bytes: &Cell<usize>,
         now: i64,
     ) {
+        // A frame without entries lists rejected groups, which any sibling may have.
+        if entries.is_empty() && !frame.entries.is_empty() {
+            return;
+        }
+
+        let reunion = self.reunion();
+        let scrape_interval = self.scrape_interval();
+
         let (before, rest) = self.states.split_at_mut(position);
-        let Some((state, after)) = rest.split_first_mut().filter(|_| !entries.is_empty()) else { return };
+        let Some((state, after)) = rest.split_first_mut() else { return };
 
         let groups = state.partition_groups();
         let Some(partition) = state.partitions.get_mut(&index) else { return };
@@ -141,6 +149,8 @@ impl Aggregator {
             now,
             admission: Admission::new(self.settings.max_groups, free_bytes),
             agreed_since: state.agreed_since,
+            scrape_interval,
+            reunion,
             groups,
             is_taken: &is_taken,
             report: &mut state.report,

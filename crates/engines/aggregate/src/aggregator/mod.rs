@@ -4,9 +4,11 @@ mod configure;
 mod consume;
 mod exchange;
 mod gauges;
+mod lost_gauges;
 mod merge;
 mod ownership;
 mod response;
+mod restart;
 mod state;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -26,11 +28,12 @@ use crate::replacement::Replacement;
 use crate::rule::{Kind, Rule};
 use crate::rules::{Rules, Scope};
 use crate::stats::{Problem, RuleReport};
-use crate::{LOOKBACK, MIN_RETENTION, PARTITIONS, Settings, window_end};
+use crate::{MIN_RETENTION, PARTITIONS, Settings, window_end};
 use configure::PROPAGATION_TIME;
-use consume::FirstScrapes;
 use exchange::Peer;
+use lost_gauges::LostResults;
 use ownership::Rivals;
+use restart::FirstScrapes;
 
 /// How often unused state is removed.
 const EXPIRY_INTERVAL: i64 = 60_000;
@@ -102,6 +105,7 @@ pub struct Aggregator {
     participation: Participation,
     rivals: Rivals,
     replacement: Replacement,
+    lost_results: Vec<LostResults>,
     /// Staleness markers that the next tick returns.
     markers: Vec<Batch>,
     /// The time of the last tick.
@@ -123,6 +127,8 @@ pub struct Aggregator {
     started_at: i64,
     /// The previous process of this node has lost samples from before this time, unless it handed them over.
     predecessor_lost_until: i64,
+    /// Whether the state is that of a clean stop.
+    is_restored: bool,
     /// The memory for the groups of all rules, in each stage.
     group_memory: usize,
     next_expiry: i64,
@@ -156,6 +162,7 @@ impl Aggregator {
             departed_as: None,
             started_at: now,
             predecessor_lost_until: 0,
+            is_restored: false,
             group_memory: usize::MAX,
             peers: BTreeMap::new(),
             announced_rules: BTreeMap::new(),
@@ -163,6 +170,7 @@ impl Aggregator {
             participation: Participation::Active,
             rivals: Rivals::default(),
             replacement: Replacement::new(now),
+            lost_results: Vec::new(),
             markers: Vec::new(),
             now,
             next_expiry: now + EXPIRY_INTERVAL,
@@ -261,6 +269,7 @@ impl Aggregator {
         self.record_deliveries();
         self.now = now;
         self.follow_peers(now);
+        self.await_pushed_baselines(now);
 
         self.seal(now);
         self.exchange_locally(now);
@@ -276,6 +285,7 @@ impl Aggregator {
         self.next_expiry = now + EXPIRY_INTERVAL;
         self.replacement.expire(now);
         self.isolated.expire(now);
+        self.expire_lost_results(now);
         if self.attendance.lost_until() > now + MIN_RETENTION {
             // The clock was corrected.
             self.attendance.reset_loss(now);
@@ -338,7 +348,7 @@ impl Aggregator {
         }
 
         let complete = self.attendance.complete_period(index, self.settings.delay);
-        let scrape_interval = self.first_scrapes.map_or(LOOKBACK, |first| first.longest_interval);
+        let scrape_interval = self.scrape_interval();
         let mut outputs = Vec::new();
 
         for state in &mut self.states {

@@ -1,7 +1,10 @@
-//! Gives the totals of rules without interval one writer.
+//! Gives totals one writer where the lease of a partition does not. A total that starts from zero would
+//! otherwise alternate with the one that continues.
 //!
-//! They belong to their target instead of a partition. In a network split, both sides can scrape that target,
-//! and a total that starts from zero would alternate with the one that continues.
+//! The totals of rules without interval belong to their target, which both sides of a network split can
+//! scrape. And a seed node that restarts without storage takes all targets and partitions at once.
+
+use std::ops::Range;
 
 use model::source_state::SourceId;
 use model::{Batch, Slot};
@@ -11,9 +14,9 @@ use crate::MIN_RETENTION;
 use crate::first_stage::FirstStage;
 use crate::stats::Problem;
 
-/// The time in which its peers find a seed node that has restarted, and each target has one owner again.
-/// Until then, a seed without join addresses and storage takes all targets.
-const REUNION_TIME: i64 = 5000;
+/// The time in which the peers of a seed node that has restarted either find it, so that each key has one
+/// owner again, or miss it and stop writing.
+const REUNION_TIME: i64 = 7000;
 
 /// What a node knows about other owners of the targets that the cluster has assigned to it.
 #[derive(Clone, Copy, Default)]
@@ -24,6 +27,8 @@ pub(super) struct Rivals {
     lost_node_stops_at: i64,
     /// Whether the cluster has ever assigned a target to this node. Other targets have no rivals.
     has_assigned_targets: bool,
+    /// Whether the cluster has other members.
+    pub(super) has_peers: bool,
 }
 
 impl Rivals {
@@ -34,6 +39,19 @@ impl Rivals {
 }
 
 impl Aggregator {
+    /// Returns the period in which the peers of a previous process may still write its totals.
+    pub(super) fn reunion(&self) -> Range<i64> {
+        self.started_at..self.started_at + REUNION_TIME
+    }
+
+    /// Returns the time from which the totals of a partition without state have no other writer.
+    pub(super) fn totals_start_at(&self, now: i64) -> i64 {
+        let is_alone = self.settings.has_cluster && self.settings.is_clustered && !self.rivals.has_peers;
+        let reunion = self.reunion();
+
+        if is_alone && reunion.contains(&now) { reunion.end } else { now }
+    }
+
     /// Returns why a rule must omit the totals of a scrape, if another node may write them.
     pub(super) fn rival_for(&self, state: &RuleState, source: SourceId, batch: &Batch) -> Option<Problem> {
         if !state.rule.has_scrape_total() || batch.slot.is_none_or(|slot| !slot.is_assigned) {
@@ -46,7 +64,7 @@ impl Aggregator {
 
         if self.rivals.is_cut_off || starts_before(self.rivals.lost_node_stops_at) {
             Some(Problem::Incomplete)
-        } else if self.settings.has_cluster && starts_before(self.started_at + REUNION_TIME) {
+        } else if self.settings.has_cluster && starts_before(self.reunion().end) {
             Some(Problem::Transition)
         } else {
             None

@@ -9,13 +9,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use model::Batch;
 use model::source_state::SourceId;
 
+use super::configure::PROPAGATION_TIME;
 use super::{Aggregator, RuleState};
 use crate::PARTITIONS;
 use crate::codec::{Reader, Writer};
 use crate::directory::{Directory, RuleId};
 use crate::ending::Ending;
 use crate::first_stage::decode_targets;
-use crate::output::Start;
 use crate::partition::{Emit, Partition};
 use crate::rule::{Kind, Rule};
 use crate::siblings::{self, Divisible};
@@ -113,9 +113,13 @@ impl Aggregator {
             Kind::Window(interval) => Partition::decode(bytes, interval),
             _ => None,
         });
+
+        let totals_start_at = self.totals_start_at(now);
         for (inherited, state) in parts.into_iter().zip(&mut self.states) {
             let Kind::Window(interval) = state.rule.kind else { continue };
-            let mut partition = inherited.unwrap_or_else(|| Partition::new(interval, now, self.settings));
+            let start = if state.rule.has_total() { totals_start_at } else { now };
+
+            let mut partition = inherited.unwrap_or_else(|| Partition::new(interval, start, self.settings));
             partition.record_loss(lost_until);
 
             self.markers.extend(partition.reselect(&Emit {
@@ -208,19 +212,7 @@ impl Aggregator {
         // Old baselines would put the increase of a long downtime into one window.
         self.expire(now);
 
-        for state in &mut self.states {
-            let last_windows = state.partitions.values().filter_map(|partition| partition.output.last_open());
-            let interrupted = last_windows.max().unwrap_or(0);
-            let start = if state.first.sources().next().is_some() { Start::Restored } else { Start::Empty };
-
-            for partition in state.partitions.values_mut() {
-                partition.record_restart(interrupted, start, now);
-
-                if state.rule.has_counters() && state.rule.accepts_pushed() {
-                    state.first.reserve_windows(partition.output.open_windows());
-                }
-            }
-        }
+        self.resume_windows(now);
         result
     }
 
@@ -264,14 +256,20 @@ impl Aggregator {
         out.bytes(&ids.0);
 
         let header_bytes = out.0.len();
+        let mut lacks_increases = false;
         for state in &mut self.states {
             let Some(bytes) = take(state) else { continue };
             if out.0.len() + ENTRY_BYTES + bytes.len() > max_bytes {
                 state.report.count(Problem::StateTooLarge, 1);
+                lacks_increases |= state.rule.has_increase();
                 continue;
             }
             out.fixed(state.rule.id.hash);
             out.bytes(&bytes);
+        }
+
+        if lacks_increases {
+            self.record_discard(self.now + PROPAGATION_TIME);
         }
         (out.0.len() > header_bytes).then_some(out.0)
     }

@@ -21,6 +21,7 @@ use crate::open_window::Contributor;
 use crate::output::OutputGroups;
 use crate::partial::Sample;
 use crate::plan::{Plan, Planner};
+use crate::rejections::Rejections;
 use crate::rule::{Kind, Rule};
 use crate::stats::{Problem, RuleReport};
 use crate::{retention, window_end};
@@ -274,6 +275,13 @@ impl Target {
                 });
             }
             offset += chunk.len();
+        }
+    }
+
+    /// Lists the groups of the series that [`Target::read`] has just rejected.
+    pub(crate) fn list_rejections(&self, input: &Input<'_>, rejections: &mut Rejections) {
+        for plan in &self.lanes[usize::from(input.is_report())].plans {
+            rejections.add_plan(&plan.rejected_groups);
         }
     }
 

@@ -164,3 +164,40 @@ fn peers_do_not_end_the_gauges_of_a_crashed_node_that_another_rule_continues() {
     let markers = survivor_of_crash(now).configure(Rules::new(&[wider], false).unwrap(), SETTINGS, now);
     assert!(marked(&markers).is_empty());
 }
+
+/// Returns a node that holds the copy of a crashed peer's record, and has none of its targets.
+fn holder_of_copy(config: RuleConfig) -> Aggregator {
+    let mut holder = new_aggregator(std::slice::from_ref(&config), 2, START);
+
+    for piece in record_after_crash(config).encode_results(1) {
+        holder.inherit_gauges(GaugeRecord::decode(&piece).unwrap(), START + 3000);
+    }
+    assert!(holder.tick(START + 3000).is_empty());
+    holder
+}
+
+#[test]
+fn peer_ends_the_gauges_that_only_the_targets_of_a_crashed_node_have_added_to() {
+    let wider = RuleConfig { selector: r#"{__name__=~"m|n"}"#.to_owned(), ..replacing("sum") };
+
+    for (config, expected) in [(rule(&["total"]), &["m cpu=0"][..]), (wider, &[])] {
+        let rules = Rules::new(&[config], false).unwrap();
+        let markers = holder_of_copy(replacing("sum")).configure(rules, SETTINGS, START + 4000);
+
+        assert_eq!(marked(&markers), expected);
+    }
+}
+
+#[test]
+fn peer_ends_the_gauges_within_a_scrape_of_a_crashed_node_unless_it_has_their_target() {
+    let within_scrape =
+        RuleConfig { interval: String::new(), without: vec!["cpu".to_owned()], ..replacing("sum") };
+
+    for (target, expected) in [(2, &["m instance=1"][..]), (1, &[])] {
+        let mut holder = holder_of_copy(within_scrape.clone());
+        feed(&mut holder, target, 4000, &[("m cpu=0", 1.0)]);
+
+        holder.end_gauges_of_lost_targets(START + 4000);
+        assert_eq!(marked(&holder.tick(START + 4000)), expected);
+    }
+}

@@ -108,7 +108,7 @@ fn total_within_a_scrape_starts_only_when_a_lost_owner_has_stopped() {
 #[test]
 fn total_within_a_scrape_starts_only_when_peers_can_have_found_a_restarted_seed() {
     let mut previous_owner = standalone(&[total_without_cpu("")]);
-    scrape_assigned(&mut previous_owner, 2);
+    scrape_assigned(&mut previous_owner, 4);
 
     let [mut seed, mut successor] = [(); 2].map(|()| {
         let rules = Rules::new(&[total_without_cpu("")], false).unwrap();
@@ -118,9 +118,24 @@ fn total_within_a_scrape_starts_only_when_peers_can_have_found_a_restarted_seed(
     successor.import_source(source, previous_owner.export_source(source, usize::MAX).as_deref());
 
     for (aggregator, expected) in [(&mut successor, &[1.0, 2.0, 3.0][..]), (&mut seed, &[0.0])] {
-        assert_eq!([3, 4, 5].map(|second| scrape_assigned(aggregator, second)).concat(), expected);
+        assert_eq!([5, 6, 7].map(|second| scrape_assigned(aggregator, second)).concat(), expected);
     }
     assert_eq!(Vec::from_iter(seed.take_reports()[0].problems.keys()), [&Problem::Transition]);
+}
+
+#[test]
+fn lone_node_starts_totals_only_when_the_peers_of_its_predecessor_have_stopped() {
+    for (peers, first_window) in [(&[][..], 6000), (&[peer_process(1)], 2000)] {
+        let rules = Rules::new(&[rule(&["total"])], false).unwrap();
+        let mut node = Aggregator::new("test", 2, rules, Settings { has_cluster: true, ..SETTINGS }, START);
+        node.set_peers(peers, START);
+        node.acquire_all(START);
+
+        (0..8).for_each(|second| drop(feed(&mut node, 1, 1000 * second, &[("m", second as f64)])));
+
+        assert_eq!(series(&write_until(&mut node, 8000), TOTAL)[1].0, first_window);
+        assert!(node.take_reports()[0].problems.keys().all(|problem| problem.is_expected()));
+    }
 }
 
 #[test]
