@@ -118,7 +118,10 @@ async fn send_to(cluster: Cluster, peer: Peer, kind: String, request: Vec<u8>) -
 
 /// Returns whether the peer has never had the component, or runs it without clustering.
 fn lacks_clustered_component(error: &RequestError) -> bool {
-    matches!(error.rejection_kind(), Some(RejectionKind::NoHandler | RejectionKind::NotClustered))
+    matches!(
+        error.rejection_kind(),
+        Some(RejectionKind::NoHandler | RejectionKind::LegacyNoHandler | RejectionKind::NotClustered)
+    )
 }
 
 /// Returns whether the same process has participated since `before`. A starting node has no handlers yet.
@@ -137,4 +140,21 @@ fn respond(shared: &Weak<Shared>, request: &[u8]) -> Result<Bytes, String> {
 
     let response = aggregator.respond(request, shared.now());
     response.map(Bytes::from).ok_or_else(|| "the request is malformed".to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn peer_of_any_release_without_the_handler_lacks_the_component() {
+        for (message, expected) in [
+            ("this node has no handler for requests of kind \"aggregate.partials a\"", true),
+            ("this node answers no questions of kind \"aggregate.partials a\"", true),
+            ("the request is malformed", false),
+        ] {
+            let error = RequestError::Failed(message.to_owned());
+            assert_eq!(lacks_clustered_component(&error), expected, "{message}");
+        }
+    }
 }
