@@ -1,4 +1,5 @@
-//! Keeps copies of a node's admitted series on its peers, and replaces them periodically.
+//! Keeps copies of a node's admitted series or aggregated gauges on its peers, and replaces them
+//! periodically.
 //!
 //! A request is `node name │ index │ count │ validity │ digest │ piece`. The name starts with its length, the
 //! digest is the piece's XXH3 hash (u64), and the other numbers are u32. All are big-endian, and the validity
@@ -106,7 +107,7 @@ impl Copies {
     }
 
     /// Returns the pieces of the processes that are no longer members.
-    pub(super) fn pieces_of_lost_peers(&self) -> Vec<(ProcessId, Vec<Bytes>)> {
+    pub(crate) fn pieces_of_lost_peers(&self) -> Vec<(ProcessId, Vec<Bytes>)> {
         if self.held.lock().is_empty() {
             return Vec::new();
         }
@@ -122,7 +123,7 @@ impl Copies {
     }
 
     /// Removes the copy of a process.
-    pub(super) fn remove(&self, process: &ProcessId) {
+    pub(crate) fn remove(&self, process: &ProcessId) {
         self.held.lock().remove(process);
     }
 
@@ -238,7 +239,7 @@ impl CopySender {
             let header = Header { index, count, valid_seconds, digest: xxh3_64(piece) };
 
             if let Err(error) = self.send_piece(peer, header, piece).await {
-                tracing::debug!(%peer, %error, "failed to copy admitted series to a peer");
+                tracing::debug!(%peer, %error, "failed to copy series to a peer");
                 return;
             }
         }

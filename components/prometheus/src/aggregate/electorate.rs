@@ -24,6 +24,7 @@ pub(super) struct Census {
     has_joined: bool,
     majority: Majority,
     voters: BTreeSet<String>,
+    seeds: BTreeSet<String>,
     present: BTreeSet<String>,
     /// The nodes that have disappeared without leaving.
     lost: BTreeSet<String>,
@@ -34,6 +35,7 @@ impl Census {
         // The fields are read in this order, so that a node that disappears meanwhile counts as lost.
         let majority = cluster.majority();
         let voters = cluster.voters().into_iter().collect();
+        let seeds = cluster.seeds().into_iter().collect();
         let peers = cluster.peers();
 
         Self {
@@ -41,10 +43,20 @@ impl Census {
             has_joined: peers.iter().any(|peer| peer.is_self && peer.state != State::Viewer),
             majority,
             voters,
+            seeds,
             present: peers.iter().filter(|peer| !peer.is_self).map(|peer| peer.name.clone()).collect(),
             lost: cluster.lost_nodes().into_iter().map(|node| node.name).collect(),
         }
     }
+}
+
+/// The peers that a process passes on to the next one.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub(super) struct Roll {
+    pub(super) voters: BTreeSet<String>,
+    /// The voters without a join address for their peers. One that is missing may have restarted without its
+    /// storage, and is then a majority by itself.
+    pub(super) seeds: BTreeSet<String>,
 }
 
 /// How far a node has come since its start.
@@ -64,6 +76,9 @@ pub(super) struct Electorate {
     voters: BTreeSet<String>,
     /// Those that may be running beyond a partition.
     missing: BTreeSet<String>,
+    /// See [`Roll::seeds`].
+    seeds: BTreeSet<String>,
+    missing_seeds: BTreeSet<String>,
     /// The number of peers at the last update.
     peer_count: usize,
     phase: Phase,
@@ -73,18 +88,25 @@ pub(super) struct Electorate {
 
 impl Electorate {
     /// Starts with the voters of the previous process.
-    pub(super) fn new(recalled: Vec<String>) -> Self {
+    pub(super) fn new(recalled: Roll) -> Self {
         Self {
-            missing: recalled.iter().cloned().collect(),
-            voters: recalled.into_iter().collect(),
+            missing: recalled.voters.clone(),
+            voters: recalled.voters,
+            missing_seeds: recalled.seeds.clone(),
+            seeds: recalled.seeds,
             peer_count: 0,
             phase: Phase::Starting,
             stranded_since: None,
         }
     }
 
-    pub(super) fn voters(&self) -> Vec<String> {
-        self.voters.iter().cloned().collect()
+    pub(super) fn roll(&self) -> Roll {
+        let seeds = self.seeds.intersection(&self.voters).cloned().collect();
+        Roll { voters: self.voters.clone(), seeds }
+    }
+
+    pub(super) fn missing_seeds(&self) -> impl Iterator<Item = &str> {
+        self.missing_seeds.iter().map(String::as_str)
     }
 
     pub(super) fn missing(&self) -> impl Iterator<Item = &str> {
@@ -99,6 +121,7 @@ impl Electorate {
     /// changed while this node was cut off.
     pub(super) fn update(&mut self, census: &Census, has_sponsor: bool, now: Instant) {
         self.track_absences(census);
+        self.track_seeds(census);
         self.track_join(census, now);
 
         let is_sponsored =
@@ -117,6 +140,10 @@ impl Electorate {
         self.voters.clone_from(&census.voters);
         self.missing = census.voters.difference(&census.present).cloned().collect();
         self.stranded_since = None;
+
+        self.seeds.clear();
+        self.missing_seeds.retain(|name| census.seeds.contains(name));
+        self.track_seeds(census);
 
         // Until it has found its peers, a starting node is a majority by itself.
         if census.majority != Majority::Missing
@@ -140,6 +167,15 @@ impl Electorate {
         }
     }
 
+    fn track_seeds(&mut self, census: &Census) {
+        // The cluster can forget a seed as soon as it has lost it, so the previous ones count too.
+        let lost = self.seeds.union(&census.seeds).filter(|name| census.lost.contains(*name));
+        self.missing_seeds.extend(lost.cloned());
+        self.missing_seeds.retain(|name| !census.present.contains(name));
+
+        self.seeds = census.seeds.union(&self.missing_seeds).cloned().collect();
+    }
+
     fn track_join(&mut self, census: &Census, now: Instant) {
         let has_new_peer =
             census.present.len() > std::mem::replace(&mut self.peer_count, census.present.len());
@@ -161,6 +197,7 @@ impl Electorate {
         let first = self.voters.first().filter(|first| first.as_str() < own_name);
         let wins_tie = self.phase == Phase::Joined && first.is_none_or(|first| !self.missing.contains(first));
 
-        self.phase != Phase::Abandoned && present + usize::from(wins_tie) > self.missing.len()
+        let has_most_votes = present + usize::from(wins_tie) > self.missing.len();
+        has_most_votes && self.missing_seeds.is_empty() && self.phase != Phase::Abandoned
     }
 }

@@ -47,13 +47,20 @@ impl GaugeFile {
         Instant::now() >= self.next_write && !self.file.is_busy()
     }
 
-    /// Starts to write the result of `current_record` if it differs from the file. `None` removes the file.
-    pub(super) fn update(&mut self, current_record: impl FnOnce() -> Option<GaugeRecord>) {
+    /// Returns the record of the last rewrite.
+    pub(super) fn stored(&self) -> Option<&GaugeRecord> {
+        self.stored.as_ref()
+    }
+
+    /// Starts to write the result of `current_record` if it differs from the file, and returns whether it
+    /// does. `None` removes the file.
+    pub(super) fn update(&mut self, current_record: impl FnOnce() -> Option<GaugeRecord>) -> bool {
         let has_grown = self.journal.begin_rewrite();
         let record = current_record();
 
         if !std::mem::take(&mut self.is_outdated) && !has_grown && record == self.stored {
-            return self.journal.cancel_rewrite();
+            self.journal.cancel_rewrite();
+            return false;
         }
 
         let series = record.as_ref().map_or(0, GaugeRecord::result_count);
@@ -62,6 +69,7 @@ impl GaugeFile {
 
         let journal = self.journal.clone();
         self.file.start(move |_| journal.rewrite(record.as_ref()));
+        true
     }
 
     /// Writes the final record, and waits for that.

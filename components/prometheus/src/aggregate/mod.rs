@@ -7,16 +7,20 @@ mod background_file;
 mod crash_tests;
 mod electorate;
 mod exchange;
+mod gauge_backup;
 mod gauge_file;
 mod gauge_journal;
 mod orphans;
 mod partitions;
 mod run_marker;
 mod seed_check;
+#[cfg(test)]
+mod seed_tests;
 mod shared;
 #[cfg(test)]
 mod split_tests;
 mod standing;
+mod standing_poll;
 mod status;
 #[cfg(test)]
 mod tests;
@@ -36,6 +40,7 @@ use tokio::time::{Instant, Interval, MissedTickBehavior};
 
 pub use arguments::{Arguments, Clustering, Exports, Rule};
 use exchange::{Exchange, PeerResponse};
+use gauge_backup::GaugeBackup;
 use gauge_file::GaugeFile;
 pub use gauge_journal::FinalReceivers;
 use gauge_journal::GaugeJournal;
@@ -45,6 +50,7 @@ use run_marker::RunMarker;
 use seed_check::SeedCheck;
 use shared::{Input, Shared};
 use standing::{PeerReports, Standing};
+use standing_poll::StandingPoll;
 use status::Status;
 use voter_file::VoterFile;
 
@@ -80,8 +86,10 @@ pub struct Aggregate {
     status: Status,
     standing: Standing,
     seed_check: SeedCheck,
-    /// `None` without a cluster.
+    /// These three are `None` without a cluster.
+    standing_poll: Option<StandingPoll>,
     voter_file: Option<VoterFile>,
+    gauge_backup: Option<GaugeBackup>,
     gauge_file: GaugeFile,
     run_marker: RunMarker,
     ticks: Interval,
@@ -134,6 +142,9 @@ impl Component for Aggregate {
         let mut standing = Standing::new(voter_file.as_ref().map(VoterFile::stored).unwrap_or_default());
         standing.forgets_lost_nodes = arguments.forgets_lost_nodes();
 
+        let standing_poll = cluster.as_ref().map(|cluster| StandingPoll::start(cluster, setup.id()));
+        let gauge_backup = cluster.as_ref().map(|cluster| GaugeBackup::start(cluster, setup));
+
         let shared = Arc::new(Shared {
             id: setup.id().to_owned(),
             aggregator: Mutex::new(aggregator),
@@ -162,7 +173,9 @@ impl Component for Aggregate {
             status,
             standing,
             seed_check: SeedCheck::default(),
+            standing_poll,
             voter_file,
+            gauge_backup,
             gauge_file,
             run_marker,
             ticks,
@@ -270,6 +283,7 @@ impl Aggregate {
         let is_slow_tick = self.tick_count.is_multiple_of(SLOW_TICKS);
         let now = self.shared.now();
         self.shared.follow_members();
+        self.follow_lost_gauges(now);
         self.update_standing(now);
 
         let mut aggregator = self.shared.aggregator.lock();
@@ -282,16 +296,41 @@ impl Aggregate {
             self.exchange.send();
         }
         if is_slow_tick && self.gauge_file.is_due() {
-            self.gauge_file.update(|| self.shared.aggregator.lock().gauge_record());
+            self.store_gauges();
         }
         if self.standing.may_write() || !self.partitions.is_clustered() {
             self.partitions.write(now);
         }
         if is_slow_tick {
             if let Some(voter_file) = &mut self.voter_file {
-                voter_file.update(self.standing.electorate.voters());
+                voter_file.update(self.standing.electorate.roll());
             }
             self.report();
+        }
+    }
+
+    /// Updates the file of the gauges, and its copy on a peer.
+    fn store_gauges(&mut self) {
+        let has_changed = self.gauge_file.update(|| self.shared.aggregator.lock().gauge_record());
+
+        // Without clustering, the results of the peer may get other external labels.
+        if let Some(backup) = self.gauge_backup.as_ref().filter(|_| has_changed) {
+            backup.replace(self.gauge_file.stored().filter(|_| self.partitions.is_clustered()));
+        }
+    }
+
+    /// Takes over the gauges of lost peers. This must precede a change of the rules that ends them.
+    fn follow_lost_gauges(&self, now: i64) {
+        let Some(backup) = &self.gauge_backup else { return };
+        let records = backup.take_lost();
+        let may_lose_rules = self.shared.has_differing_peer();
+
+        let mut aggregator = self.shared.aggregator.lock();
+        for record in records {
+            aggregator.inherit_gauges(record, now);
+        }
+        if may_lose_rules {
+            aggregator.end_gauges_of_lost_targets(now);
         }
     }
 
@@ -299,13 +338,20 @@ impl Aggregate {
     fn update_standing(&mut self, now: i64) {
         let is_clustered = self.partitions.is_clustered();
         let rules = self.shared.aggregator.lock().rules();
-        let peers = PeerReports::of(&self.shared.aggregator.lock());
+        let peers = match &self.standing_poll {
+            Some(poll) if !is_clustered => poll.reports(),
+            _ => PeerReports::of(&self.shared.aggregator.lock()),
+        };
 
         // The totals of a rule without interval move with their targets, even without `clustering`.
         let needs_majority = is_clustered || rules.has_scrape_totals();
         let cluster = self.shared.cluster.as_ref().filter(|_| needs_majority);
         let was_excluded = self.standing.participation().is_excluded();
         self.standing.update(cluster, peers);
+
+        if let Some(poll) = &self.standing_poll {
+            poll.publish((needs_majority && !is_clustered).then(|| self.standing.participation()));
+        }
 
         let participation = if is_clustered { self.standing.participation() } else { Participation::Active };
         let mut aggregator = self.shared.aggregator.lock();
@@ -316,6 +362,13 @@ impl Aggregate {
         if !is_clustered || participation.is_excluded() == was_excluded {
             return;
         }
+
+        // The partitions may get no other owner that knows their gauges when the rule ends.
+        let mut aggregator = self.shared.aggregator.lock();
+        if let Some(record) = aggregator.gauge_record() {
+            aggregator.inherit_gauges(record, now);
+        }
+        drop(aggregator);
 
         self.partitions.discard_all();
         if was_excluded {
@@ -371,9 +424,13 @@ impl Aggregate {
         if !matches!(stop, Stop::Restart) && !self.shared.is_test {
             let record = self.shared.aggregator.lock().gauge_record();
             self.gauge_file.close(record.map(GaugeRecord::without_results)).await;
+
+            if let Some(backup) = self.gauge_backup.take() {
+                backup.close().await;
+            }
         }
         if let Some(voter_file) = self.voter_file.take() {
-            voter_file.close(self.standing.electorate.voters()).await;
+            voter_file.close(self.standing.electorate.roll()).await;
         }
     }
 

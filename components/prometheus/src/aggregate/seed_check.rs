@@ -1,7 +1,7 @@
 //! Reports a seed node: one that has peers, but no join address that leads to them.
 //!
 //! If it restarts without its storage while it is cut off, it observes the same as the first node of a new
-//! cluster, and becomes a second writer of all totals. Only its configuration can prevent that.
+//! cluster, and writes all totals. Its peers therefore stop aggregating while it is missing.
 
 use std::time::Duration;
 
@@ -11,8 +11,8 @@ use tokio::time::Instant;
 /// How long DNS may take to list a new peer, as for the first pod of a StatefulSet.
 const DNS_DELAY: Duration = Duration::from_secs(60);
 
-const WARNING: &str = "this node has peers, but no join address for them, so totals would be far too high if \
-    it restarted without its storage during a network split; list all nodes in --cluster.join-addresses";
+const WARNING: &str = "this node has peers, but no join address for them, so they will stop aggregating \
+    while it is crashed or cut off; list all nodes in --cluster.join-addresses";
 
 /// Follows whether this node is a seed.
 #[derive(Default)]
@@ -29,9 +29,7 @@ impl SeedCheck {
         let grace_period = match scope {
             Some(JoinScope::Unconfigured) => Duration::ZERO,
             // Only a later lookup shows that the peers are not listed.
-            Some(JoinScope::OnlyThisNode(interval)) if !interval.is_zero() => {
-                DNS_DELAY.saturating_add(interval.saturating_mul(2))
-            }
+            Some(JoinScope::OnlyThisNode(interval)) => DNS_DELAY.saturating_add(interval.saturating_mul(2)),
             _ => {
                 *self = Self::default();
                 return None;

@@ -93,7 +93,7 @@ impl Shared {
     }
 
     /// Whether another node has a different configuration, as during a rollout.
-    fn has_differing_peer(&self) -> bool {
+    pub(super) fn has_differing_peer(&self) -> bool {
         let Some(cluster) = &self.cluster else { return false };
         let members = cluster.peers();
         let mut hashes = members.iter().map(|peer| &peer.config_hash).filter(|hash| !hash.is_empty());

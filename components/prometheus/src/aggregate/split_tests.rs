@@ -18,7 +18,7 @@ use tokio::time::sleep;
 use super::tests::{arguments, samples_of_target};
 use super::{Aggregate, shared};
 
-const BODY: &str = r#"
+pub(super) const BODY: &str = r#"
     delay = "2s"
     clustering { enabled = true }
     rule {
@@ -28,17 +28,17 @@ const BODY: &str = r#"
         outputs  = ["total"]
     }"#;
 /// Enough series for both nodes to own some.
-const SERIES: usize = 20;
-const FORGET_AFTER: Duration = Duration::from_secs(40);
+pub(super) const SERIES: usize = 20;
+pub(super) const FORGET_AFTER: Duration = Duration::from_secs(40);
 
-fn addr(number: u8) -> SocketAddr {
+pub(super) fn addr(number: u8) -> SocketAddr {
     SocketAddr::from(([10, 0, 0, number], 1))
 }
 
 /// A node that scrapes a target of its own, whose counters grow by 1 per second. Dropping it is a crash.
-struct Node {
-    cluster: Cluster,
-    health: HealthCell,
+pub(super) struct Node {
+    pub(super) cluster: Cluster,
+    pub(super) health: HealthCell,
     task: JoinHandle<()>,
 }
 
@@ -49,20 +49,28 @@ impl Drop for Node {
     }
 }
 
-struct Fixture {
-    network: Network,
+pub(super) struct Fixture {
+    pub(super) network: Network,
     clock: Clock,
-    receiver: MockQueue,
+    pub(super) receiver: MockQueue,
     forget_after: Duration,
+    /// The arguments of the nodes that start from now on.
+    pub(super) body: String,
 }
 
 impl Fixture {
-    fn new() -> Self {
+    pub(super) fn new() -> Self {
         let clock = Clock::virtual_from(Duration::from_secs(1_700_000_000));
-        Self { network: Network::new(), clock, receiver: MockQueue::default(), forget_after: FORGET_AFTER }
+        Self {
+            network: Network::new(),
+            clock,
+            receiver: MockQueue::default(),
+            forget_after: FORGET_AFTER,
+            body: BODY.to_owned(),
+        }
     }
 
-    fn start(&self, number: u8, join_addresses: &[&str], storage: &Path) -> Node {
+    pub(super) fn start(&self, number: u8, join_addresses: &[&str], storage: &Path) -> Node {
         let config = Config::new(format!("node-{number}").as_str(), addr(number));
         let mut config = config.joining(join_addresses.iter().copied()).unwrap();
         config.forget_after = self.forget_after;
@@ -76,7 +84,7 @@ impl Fixture {
         to.fill(self.receiver.clone());
         let setup =
             Setup::detached("prometheus.aggregate.x", storage, Services::default().with(cluster.clone()));
-        let (mut component, exports) = Aggregate::build(arguments(&to, BODY).unwrap(), &setup).unwrap();
+        let (mut component, exports) = Aggregate::build(arguments(&to, &self.body).unwrap(), &setup).unwrap();
         cluster.participate();
 
         let clock = self.clock.clone();
@@ -93,7 +101,7 @@ impl Fixture {
     }
 
     /// Returns the timestamps and values of each total, as a database would order them.
-    fn totals(&self) -> BTreeMap<String, Vec<(i64, f64)>> {
+    pub(super) fn totals(&self) -> BTreeMap<String, Vec<(i64, f64)>> {
         let mut totals = BTreeMap::<String, Vec<(i64, f64)>>::new();
         for batch in self.receiver.batches() {
             for (series, timestamp, value) in batch.iter().filter(|(.., value)| !is_stale(*value)) {
@@ -105,8 +113,14 @@ impl Fixture {
         totals
     }
 
-    /// Checks that all totals are current, and that none has ever grown faster than both targets together.
+    /// Checks that all totals are current, and that none has ever grown faster than two targets together.
     fn assert_totals_are_never_too_high(&self) {
+        self.assert_totals_of_targets(2);
+    }
+
+    /// Checks that all totals are current, and that none has ever grown faster than this many targets.
+    #[track_caller]
+    pub(super) fn assert_totals_of_targets(&self, targets: u8) {
         let totals = self.totals();
         assert_eq!(totals.len(), SERIES);
 
@@ -114,7 +128,10 @@ impl Fixture {
             for (&(before_ms, before), &(after_ms, after)) in samples.iter().zip(&samples[1..]) {
                 let increase = if after < before { after } else { after - before };
                 let windows = ((after_ms - before_ms) as f64 / 1000.0).ceil();
-                assert!(before_ms < after_ms && increase <= 2.0 * windows, "{name}: {samples:?}");
+                assert!(
+                    before_ms < after_ms && increase <= f64::from(targets) * windows,
+                    "{name}: {samples:?}"
+                );
             }
 
             let age_ms = shared::now_ms(&self.clock) - samples.last().unwrap().0;
@@ -124,7 +141,7 @@ impl Fixture {
 }
 
 fn scrape(target: u8, now: i64) -> Batch {
-    let slot = Some(Slot { start: now, interval: 1000, ..Slot::default() });
+    let slot = Some(Slot { start: now, interval: 1000, is_assigned: true, ..Slot::default() });
     Batch { slot, ..samples_of_target(target.into(), now, (now / 1000) as f64, SERIES) }
 }
 
@@ -191,12 +208,12 @@ async fn new_node_keeps_waiting_for_the_nodes_at_its_join_addresses() {
 async fn node_that_restarts_without_join_addresses_remembers_its_peer() {
     let fixture = Fixture::new();
     let storage = tempfile::tempdir().unwrap();
-    let seed = fixture.start(2, &[], &storage.path().join("2"));
+    let second = fixture.start(2, &["10.0.0.1:1"], &storage.path().join("2"));
     let _first = fixture.start(1, &["10.0.0.2:1"], &storage.path().join("1"));
     sleep(Duration::from_secs(60)).await;
 
     fixture.network.refuse(addr(1), addr(2));
-    drop(seed);
+    drop(second);
     sleep(Duration::from_secs(1)).await;
 
     let _restarted = fixture.start(2, &[], &storage.path().join("2"));

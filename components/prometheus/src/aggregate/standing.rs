@@ -7,7 +7,7 @@ use aggregate::{Aggregator, Participation};
 use cluster::{Cluster, Majority};
 use tokio::time::Instant;
 
-use super::electorate::{Census, Electorate};
+use super::electorate::{Census, Electorate, Roll};
 
 /// Writes pause when no majority was heard for this long. Heartbeats are at most 3 s apart.
 const DOUBT_AFTER: Duration = Duration::from_secs(4);
@@ -31,10 +31,10 @@ enum Relation {
 }
 
 /// What the peers have recently reported.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default)]
 pub(super) struct PeerReports {
-    has_established: bool,
-    has_stranded: bool,
+    pub(super) has_established: bool,
+    pub(super) has_stranded: bool,
 }
 
 impl PeerReports {
@@ -56,7 +56,7 @@ pub(super) struct Standing {
 
 impl Standing {
     /// Starts with the voters of the previous process.
-    pub(super) fn new(recalled: Vec<String>) -> Self {
+    pub(super) fn new(recalled: Roll) -> Self {
         Self {
             relation: Relation::Connected(Instant::now()),
             electorate: Electorate::new(recalled),
@@ -124,22 +124,32 @@ impl Standing {
             );
         }
 
-        let missing: Vec<&str> = self.electorate.missing().take(MAX_LISTED_NODES).collect();
-        let nodes = if missing.is_empty() {
-            "the nodes at its join addresses, or those that its peers miss".to_owned()
-        } else {
-            missing.join(", ")
-        };
         let remedy = if self.forgets_lost_nodes {
             "Nodes that are gone stop counting when peer discovery drops them, or after --cluster.forget-after"
         } else {
             "If they are gone for good, set forget_lost_nodes = true in the clustering block"
         };
 
-        Some(format!(
-            "not aggregating, because this node has lost contact with the majority of its cluster; start or \
-             reconnect {nodes}. {remedy}"
-        ))
+        Some(format!("not aggregating, because {}. {remedy}", self.describe_missing_nodes()))
+    }
+
+    fn describe_missing_nodes(&self) -> String {
+        let seeds: Vec<&str> = self.electorate.missing_seeds().take(MAX_LISTED_NODES).collect();
+        if !seeds.is_empty() {
+            return format!(
+                "nodes without a join address for their peers are missing, and may have restarted alone; start or \
+                 reconnect {}, and list all nodes in their --cluster.join-addresses",
+                seeds.join(", ")
+            );
+        }
+
+        let missing: Vec<&str> = self.electorate.missing().take(MAX_LISTED_NODES).collect();
+        let nodes = if missing.is_empty() {
+            "the nodes at its join addresses, or those that its peers miss".to_owned()
+        } else {
+            missing.join(", ")
+        };
+        format!("this node has lost contact with the majority of its cluster; start or reconnect {nodes}")
     }
 }
 

@@ -1,6 +1,7 @@
 //! Stores the voters of this node, so that a restart in a network partition does not make it a majority.
 //!
-//! The file has one name per line: first that of the node, and then those of its voters.
+//! The file has one name per line: first that of the node, and then those of its voters. A seed is listed
+//! twice, which 1.1.0 reads as once.
 
 use std::io;
 use std::path::Path;
@@ -8,6 +9,7 @@ use std::path::Path;
 use cluster::Cluster;
 
 use super::background_file::BackgroundFile;
+use super::electorate::Roll;
 
 const FILE_NAME: &str = "aggregate.voters";
 
@@ -15,7 +17,7 @@ const FILE_NAME: &str = "aggregate.voters";
 pub(super) struct VoterFile {
     file: BackgroundFile,
     node_name: String,
-    stored: Vec<String>,
+    stored: Roll,
 }
 
 impl VoterFile {
@@ -28,44 +30,55 @@ impl VoterFile {
             if !matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) {
                 tracing::warn!(path = %path.display(), %error, "failed to read the voters; starting without them");
             }
-            Vec::new()
+            Roll::default()
         });
-        cluster.recall_voters(&stored);
+        cluster.recall_voters(&Vec::from_iter(stored.voters.clone()));
+        cluster.recall_seeds(&Vec::from_iter(stored.seeds.clone()));
 
         Self { file: BackgroundFile::new(path), node_name, stored }
     }
 
     /// Returns the voters of the last read or write.
-    pub(super) fn stored(&self) -> Vec<String> {
+    pub(super) fn stored(&self) -> Roll {
         self.stored.clone()
     }
 
     /// Starts to write the voters if they have changed, unless a write is in progress.
-    pub(super) fn update(&mut self, voters: Vec<String>) {
-        if voters == self.stored || self.file.is_busy() {
+    pub(super) fn update(&mut self, roll: Roll) {
+        if roll == self.stored || self.file.is_busy() {
             return;
         }
 
-        let text = format!("{}\n{}", self.node_name, voters.join("\n"));
-        self.stored = voters;
+        let names: Vec<&str> = roll.voters.iter().chain(&roll.seeds).map(String::as_str).collect();
+        let text = format!("{}\n{}", self.node_name, names.join("\n"));
+
+        self.stored = roll;
         self.file.replace(|| Ok(text.into_bytes()));
     }
 
     /// Writes the final voters, and waits for that.
-    pub(super) async fn close(mut self, voters: Vec<String>) {
+    pub(super) async fn close(mut self, roll: Roll) {
         self.file.wait().await;
-        self.update(voters);
+        self.update(roll);
         self.file.wait().await;
     }
 }
 
-fn read(path: &Path, node_name: &str) -> io::Result<Vec<String>> {
+fn read(path: &Path, node_name: &str) -> io::Result<Roll> {
     let text = std::fs::read_to_string(path)?;
     let mut lines = text.lines();
+    let mut roll = Roll::default();
 
     // Where names change with each start, the old ones never return.
     if lines.next() != Some(node_name) {
-        return Ok(Vec::new());
+        return Ok(roll);
     }
-    Ok(lines.map(str::to_owned).collect())
+
+    for name in lines {
+        let is_repeated = !roll.voters.insert(name.to_owned());
+        if is_repeated {
+            roll.seeds.insert(name.to_owned());
+        }
+    }
+    Ok(roll)
 }
