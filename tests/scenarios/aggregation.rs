@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use loadtest::aggregation::{AggregateCheck, Periods, RECEIVER};
 use loadtest::clock::now_ms;
-use loadtest::local_cluster::{ClusterOptions, LocalCluster};
+use loadtest::local_cluster::{ClusterOptions, LocalCluster, Startup};
 use loadtest::targets::{TargetOptions, Targets};
 
 use crate::support::deadlines::{expect_on_time, with_deadlines};
@@ -41,9 +41,8 @@ prometheus.scrape "probe" {{
 }
 
 async fn start_two_nodes(config: String) -> LocalCluster {
-    LocalCluster::start(ClusterOptions { nodes: 2, ..ClusterOptions::new(collector(), config) })
-        .await
-        .unwrap()
+    let options = ClusterOptions::new(collector(), config);
+    LocalCluster::start(ClusterOptions { nodes: 2, startup: Startup::Together, ..options }).await.unwrap()
 }
 
 async fn stop(cluster: &LocalCluster, node: usize) {

@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use loadtest::clock::now_ms;
-use loadtest::local_cluster::{ClusterOptions, LocalCluster};
+use loadtest::local_cluster::{ClusterOptions, LocalCluster, Startup};
 use loadtest::process::Process;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
@@ -86,6 +86,7 @@ impl Rig {
         let options = ClusterOptions {
             nodes,
             relays: true,
+            startup: Startup::Together,
             arguments: arguments.iter().map(ToString::to_string).collect(),
             environment: rig.environment(replicas),
             ..ClusterOptions::new(collector(), config(pipeline))

@@ -14,7 +14,7 @@ use super::screen::Screen;
 use super::timeline::{Checkpoint, CheckpointKind, Timeline};
 use super::{EngineError, EngineOptions};
 use crate::clock::{millis, now_ms};
-use crate::local_cluster::{ClusterError, ClusterOptions, LocalCluster, State};
+use crate::local_cluster::{ClusterError, ClusterOptions, LocalCluster, Startup, State};
 use crate::logs::flow::LogFlow;
 use crate::otlp::OtlpFlow;
 use crate::process::Stopped;
@@ -363,6 +363,7 @@ fn cluster(options: EngineOptions, scenario: &Scenario, config: String) -> Clust
         upgrade_from: options.upgrade_from,
         runner: options.runner,
         launch: options.launch,
+        startup: if scenario.aggregate { Startup::Together } else { Startup::FirstAlone },
         relays: scenario.has_partitions(),
         arguments: [options.arguments, memory_limit, scenario.cluster.arguments.clone()].concat(),
         environment: scenario.cluster.environment.clone(),

@@ -33,6 +33,15 @@ pub enum Launch {
     Join,
 }
 
+/// How the initial nodes find each other.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Startup {
+    /// The first starts without join addresses, and the others join it. Aggregation stops while it is lost.
+    FirstAlone,
+    /// All start at once, and each lists the others.
+    Together,
+}
+
 /// Options for a cluster.
 #[derive(Clone, Debug)]
 pub struct ClusterOptions {
@@ -50,8 +59,10 @@ pub struct ClusterOptions {
     pub relays: bool,
     /// The cluster's name.
     pub cluster_name: String,
-    /// How further nodes are started; the first is always `run`.
+    /// How nodes with join addresses are started; the others use `run`.
     pub launch: Launch,
+    /// How the initial nodes find each other.
+    pub startup: Startup,
     /// Additional arguments for every node.
     pub arguments: Vec<String>,
     /// Additional environment variables for every node. `COLLECTOR_*` variables are not inherited.
@@ -78,6 +89,7 @@ impl ClusterOptions {
             relays: false,
             cluster_name: "loadtest".to_owned(),
             launch: Launch::Join,
+            startup: Startup::FirstAlone,
             arguments: Vec::new(),
             environment: Vec::new(),
             ready_timeout: Duration::from_secs(30),
@@ -140,7 +152,7 @@ pub(crate) struct SharedState {
 }
 
 impl LocalCluster {
-    /// Starts the first node, then the others concurrently, and waits until all are ready.
+    /// Starts the initial nodes, and waits until all are ready.
     ///
     /// # Errors
     ///
@@ -158,6 +170,13 @@ impl LocalCluster {
         });
         let cluster =
             Self { shared, nodes: Mutex::default(), started: AtomicUsize::new(0), _temporary: temporary };
+
+        if cluster.shared.options.startup == Startup::Together {
+            let nodes: Vec<_> = (0..requested).map(|_| cluster.add()).collect::<Result<_, _>>()?;
+            start_together(&nodes).await?;
+            return Ok(cluster);
+        }
+
         if requested > 0 {
             cluster.join().await?;
         }
@@ -300,6 +319,20 @@ impl Drop for LocalCluster {
     fn drop(&mut self) {
         self.nodes.lock().iter().for_each(|node| node.kill());
     }
+}
+
+/// Starts nodes concurrently, each with the others as its peers, and waits until all are ready.
+pub(crate) async fn start_together(nodes: &[Arc<Node>]) -> Result<(), ClusterError> {
+    let mut starts = JoinSet::new();
+    for node in nodes {
+        let peers = nodes.iter().filter(|peer| peer.name() != node.name()).map(|peer| peer.advertised());
+        starts.spawn(Arc::clone(node).start(peers.collect()));
+    }
+
+    while let Some(started) = starts.join_next().await {
+        started??;
+    }
+    Ok(())
 }
 
 fn directory(requested: Option<&Path>) -> Result<(PathBuf, Option<TempDir>), ClusterError> {

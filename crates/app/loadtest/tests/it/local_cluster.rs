@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use crate::mock::{BEHAVIOR, binary};
-use loadtest::local_cluster::{ClusterError, ClusterOptions, Launch, LocalCluster, State};
+use loadtest::local_cluster::{ClusterError, ClusterOptions, Launch, LocalCluster, Startup, State};
 use loadtest::process::ProcessError;
 
 fn options(dir: &Path, nodes: usize) -> ClusterOptions {
@@ -41,6 +41,21 @@ async fn nodes_start_with_cluster_flags_and_respond() {
         "/api/v1/targets?state=active&scope=cluster"
     );
     assert_eq!(second.metrics().await.unwrap(), "prometheus_remote_storage_samples_total 0\n");
+}
+
+#[tokio::test]
+async fn nodes_that_start_together_list_each_other() {
+    let dir = tempfile::tempdir().unwrap();
+    let options = ClusterOptions { startup: Startup::Together, ..options(dir.path(), 2) };
+    let cluster = LocalCluster::start(options).await.unwrap();
+
+    for (node, peer) in [(0, 1), (1, 0)] {
+        let log = log(&cluster, node);
+        assert!(
+            log.contains(&format!("join\n--peers\n{}\n", cluster.node(peer).unwrap().address())),
+            "{log}"
+        );
+    }
 }
 
 #[tokio::test]

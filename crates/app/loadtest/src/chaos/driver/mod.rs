@@ -20,7 +20,7 @@ use super::{Options, allowance, config, freshness, seed_dir, stalls};
 use crate::aggregation::{AggregateCheck, Setup};
 use crate::clock::{millis, now_ms};
 use crate::http::Client;
-use crate::local_cluster::{ClusterOptions, LocalCluster, Node, State};
+use crate::local_cluster::{ClusterOptions, LocalCluster, Node, State, start_together};
 use crate::receiver::{FaultDuration, InjectedFailure, Receiver};
 use crate::targets::{TargetOptions, Targets};
 pub use workload::{Workload, WorkloadRun};
@@ -229,9 +229,14 @@ impl Driver {
 
     /// Starts the nodes that exist before the first step, and waits until they deliver.
     async fn start_initial_nodes(&self) -> Result<(), Error> {
-        for number in 1..=self.schedule.nodes {
-            self.start(number).await?;
-        }
+        // A node without join addresses would stop the aggregation while it is lost.
+        let count = self.schedule.nodes;
+        self.observe(format!("the first {count} nodes start"));
+        start_together(&self.cluster.nodes()[..count]).await?;
+
+        let since_ms = self.observe(format!("the first {count} nodes are ready"));
+        self.status.lock()[..count].fill(Status::Ready { since_ms });
+
         if !self.delivered_since(0).await {
             return Err(format!("not all targets were delivered within {TIMEOUT:?} of the start").into());
         }
