@@ -41,29 +41,10 @@ pub(super) fn violations(history: &History) -> Vec<Violation> {
     violations
 }
 
-/// Returns when the backlog of an outage that ended at `recovered_ms` must be delivered.
-fn replayed_ms(history: &History, recovered_ms: i64, stale: TimeRange) -> i64 {
-    if history.replay_ms == 0 {
-        return recovered_ms;
-    }
-
-    // The replay of a large backlog is limited by CPU time, and all nodes wait for the slowest one.
-    let replay = TimeRange::new(recovered_ms, stale.to_ms);
-    let mut waits: BTreeMap<&str, i64> = BTreeMap::new();
-    for stall in history.stalls.iter().filter(|stall| stall.span.overlaps(replay)) {
-        if let Some(node) = &stall.node {
-            *waits.entry(node).or_default() += stall.waited_ms;
-        }
-    }
-
-    recovered_ms + history.replay_ms + waits.into_values().max().unwrap_or_default()
-}
-
 /// Returns when the sample was due that ended the period `stale`.
 fn deadline_ms(history: &History, stale: TimeRange) -> i64 {
     let outages = history.outages.iter().filter(|outage| outage.from_ms < stale.to_ms);
-    let deliverable_ms =
-        outages.map(|outage| replayed_ms(history, outage.to_ms, stale)).fold(stale.from_ms, i64::max);
+    let deliverable_ms = outages.map(|outage| outage.to_ms + history.replay_ms).fold(stale.from_ms, i64::max);
     let mut deadline_ms = deliverable_ms + history.interval_ms + history.latency_ms + DELIVERY_MS;
 
     let impairments = [&history.partition, &history.suspension, &history.denial];

@@ -246,7 +246,7 @@ fn failed_scrape_that_was_transferred_is_excused_by_a_stall_of_its_scraper() {
 }
 
 #[test]
-fn replay_may_take_longer_by_the_cpu_wait_of_one_node() {
+fn cpu_waits_of_nodes_do_not_extend_the_replay_limit() {
     // The replay limit and the age of an ordinary delivery end 16.6 s after the outage.
     let late_samples = |stalled_nodes: &[&str]| {
         let mut run =
@@ -259,7 +259,7 @@ fn replay_may_take_longer_by_the_cpu_wait_of_one_node() {
         freshness::violations(&run.0).len()
     };
 
-    assert_eq!(late_samples(&["a"; 4]), 0);
+    assert_eq!(late_samples(&["a"; 4]), 1);
     assert_eq!(late_samples(&["a", "a", "b", "b"]), 1);
 }
 
