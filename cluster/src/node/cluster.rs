@@ -473,8 +473,8 @@ impl Cluster {
         report.unwrap_or(LeaveReport { drained: false, keys_left: 0 })
     }
 
-    /// Returns the next owner of each key that this node handed over. This is a snapshot from the end of
-    /// [`Self::drain`], because the claims may be gone by now. Empty before the drain.
+    /// Returns the next owner of each key that this node handed over or never held. This is a snapshot from
+    /// the end of [`Self::drain`], because the claims may be gone by now. Empty before the drain.
     #[must_use]
     pub fn next_owners(&self) -> Arc<HashMap<u64, NextOwner>> {
         self.shared.next_owners.load_full()

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 
 use crate::ownership::{Move, Name, Owner};
 
-/// The destination of a key that this node released.
+/// The destination of a key that this node does not hold.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NextOwner {
     /// The node that took it.
@@ -14,14 +14,18 @@ pub struct NextOwner {
     pub proposed: Option<Name>,
 }
 
-/// Returns the next owners of the keys that this node released. For a key in several domains, the latest move
-/// is used.
+/// Returns the next owners of the keys that this node released or never held. For a key in several domains,
+/// the latest move is used.
 pub(in crate::node) fn next_owners(owners: Vec<Owner>) -> HashMap<u64, NextOwner> {
     let mut released = Vec::new();
     for owner in owners {
-        if let Some(Move { arrived: false, at_ms, peer }) = owner.last_move {
-            released.push((at_ms, owner.key, NextOwner { new_owner: peer, proposed: owner.proposed }));
-        }
+        let (at_ms, new_owner) = match owner.last_move {
+            Some(Move { arrived: false, at_ms, peer }) => (Some(at_ms), peer),
+            Some(Move { arrived: true, .. }) => continue,
+            // The queues may still have data of the key from an earlier process.
+            None => (None, None),
+        };
+        released.push((at_ms, owner.key, NextOwner { new_owner, proposed: owner.proposed }));
     }
 
     // A later move replaces an earlier one in the map.
@@ -53,6 +57,7 @@ mod tests {
             [owner(1, None), owner(2, moved(true, 9, "a"))].into_iter().chain(released).collect(),
         );
         let expected = NextOwner { new_owner: Some("a".into()), proposed: Some("b".into()) };
-        assert_eq!(actual, HashMap::from([(3, expected)]));
+        let never_held = NextOwner { new_owner: None, proposed: Some("b".into()) };
+        assert_eq!(actual, HashMap::from([(1, never_held), (3, expected)]));
     }
 }

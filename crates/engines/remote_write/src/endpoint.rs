@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use delivery::{DrainResult, Endpoint, OpenedDelivery, StartError, Status};
+use delivery::{DrainResult, Endpoint, OpenedDelivery, SendOrder, StartError, Status};
 use model::Batch;
 use model::flow::{Consume, QueueControl, Samples};
 use parking_lot::Mutex;
@@ -12,6 +12,7 @@ use tokio::task::JoinSet;
 use tracing::error;
 use transfer::Adapter;
 
+use crate::accepted::AcceptedScrapes;
 use crate::backlog::BacklogAdapter;
 use crate::batch::{QueuedBatch, validate_batch};
 use crate::config::Config;
@@ -141,8 +142,7 @@ impl Delivery {
     /// Returns the adapter for exchanging backlogs with other nodes.
     #[must_use]
     pub fn backlog_adapter(&self) -> Arc<dyn Adapter<QueuedBatch>> {
-        let external_labels = self.route.0.config.external_labels.clone();
-        Arc::new(BacklogAdapter::new(self.input.clone(), external_labels))
+        Arc::new(BacklogAdapter::new(self.input.clone(), &self.route.0, self.queue.isolation.clone()))
     }
 
     /// Returns the way to the receiver.
@@ -189,7 +189,11 @@ fn sender(
         None => (new_encoders(&config, config.relabel.clone()), None),
     };
 
+    let is_ordered = config.is_clustered && config.queue.order == SendOrder::Strict;
+    let accepted = is_ordered.then(|| Arc::new(AcceptedScrapes::new(config.external_labels.clone())));
+
     Sender {
+        accepted,
         encoders,
         tenant_encoders,
         router,

@@ -5,6 +5,7 @@
 //! [`Config`] and an implementation of [`Post`], and passes [`Delivery::consumer`] to the producers of
 //! batches.
 
+mod accepted;
 mod backlog;
 mod batch;
 mod classify;

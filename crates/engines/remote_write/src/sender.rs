@@ -14,6 +14,7 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 use tracing::Instrument as _;
 
+use crate::accepted::{AcceptedScrapes, Scrape};
 use crate::batch::QueuedBatch;
 use crate::classify::{Classification, RequestInfo, classify, describe, error_kind, unwritten};
 use crate::config::Config;
@@ -42,6 +43,8 @@ pub(crate) struct Sender {
     pub negotiation: Negotiation,
     pub reporter: Arc<Reporter>,
     pub families: Arc<FamilyTracker>,
+    /// Exists if the endpoint can adopt a backlog that depends on its order.
+    pub accepted: Option<Arc<AcceptedScrapes>>,
     /// The endpoint's own client.
     pub direct: BoxedPost,
     /// Replaces that client while it cannot reach the receiver.
@@ -85,6 +88,8 @@ pub(crate) struct EncodedRequest {
     tenant: Option<Arc<str>>,
     /// The series of a request with one sample, for messages.
     series: Option<Box<str>>,
+    /// The scrapes that begin in the request, for [`AcceptedScrapes`].
+    scrapes: Vec<Scrape>,
 }
 
 impl Protocol for Sender {
@@ -110,6 +115,9 @@ impl Protocol for Sender {
         let mut response = self.classify(&result, request.counts.sent, request.encoding);
         if let (Ok(result), Outcome::Accepted | Outcome::Partial(_)) = (&result, response.outcome) {
             self.count_stored(request, result, response.outcome);
+        }
+        if let (Some(accepted), Outcome::Accepted) = (&self.accepted, response.outcome) {
+            accepted.record(&request.scrapes);
         }
 
         if let (Some(series), Outcome::Rejected | Outcome::TooLarge) = (&request.series, response.outcome) {
@@ -152,6 +160,9 @@ impl Protocol for Sender {
         let (encoding, _) = self.negotiation.current(Instant::now());
         if let Some(router) = &self.router {
             router.sweep();
+        }
+        if let Some(accepted) = &self.accepted {
+            accepted.sweep();
         }
 
         let mut current = [TemplateUsage::default(); 4];
@@ -198,16 +209,27 @@ impl Sender {
 
         let mut rows = 0;
         let mut first = None;
-        for (QueuedBatch(batch, envelope), from) in payloads {
+        let mut scrapes = Vec::new();
+        for (queued, from) in payloads {
+            let accepted = self.accepted.as_ref().filter(|_| from == 0);
+            let scrape = accepted.and_then(|accepted| accepted.identify(&queued));
+
+            let QueuedBatch(batch, envelope) = queued;
             let min_timestamp = self.min_timestamp(envelope.arrival_time, now);
             let to = encoder.add(&mut request, &batch, from, min_timestamp, scratch);
             rows += to - from;
+            scrapes.extend(scrape.filter(|_| to > from));
 
             let is_full = to < batch.len();
             first.get_or_insert((batch.layout, from));
             if is_full {
                 break;
             }
+        }
+
+        // A probe overtakes the other rows of its scrape, so it shows nothing about those.
+        if rows == 1 {
+            scrapes.clear();
         }
 
         let series = match first {
@@ -230,7 +252,7 @@ impl Sender {
         };
 
         BuiltRequest {
-            request: EncodedRequest { body, counts, encoding, tenant, series },
+            request: EncodedRequest { body, counts, encoding, tenant, series, scrapes },
             rows,
             kept_rows: rows.saturating_sub(counts.dropped.samples + counts.dropped.histograms),
             is_empty: counts.sent.total() == 0,

@@ -1,0 +1,126 @@
+//! Remembers the newest scrape of each target that the receiver has accepted from this node.
+//!
+//! A node that returns too late can transfer older scrapes. Their order is lost already, and finding out
+//! which of their samples the receiver rejects must not delay the fresh ones.
+
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+
+use delivery::Payload as _;
+use hashbrown::HashMap;
+use model::Labels;
+use parking_lot::Mutex;
+
+use crate::batch::QueuedBatch;
+
+/// A scrape is forgotten after this many milliseconds, the longest interval that queries cover by default.
+const RETENTION_MS: i64 = 300_000;
+/// The maximum number of entries, which take about 4 MiB. Each target has one for its series, and one for its
+/// report.
+const MAX_ENTRIES: usize = 200_000;
+
+/// Identifies the batches that begin with the same series of the receiver.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+struct SeriesId(u64);
+
+/// The first series of a batch, and the time of its scrape.
+#[derive(Clone, Copy)]
+pub(crate) struct Scrape {
+    series: SeriesId,
+    time: i64,
+}
+
+/// The newest accepted scrapes of one endpoint.
+pub(crate) struct AcceptedScrapes {
+    external_labels: Labels,
+    newest: Mutex<HashMap<SeriesId, i64>>,
+}
+
+impl AcceptedScrapes {
+    pub fn new(external_labels: Labels) -> Self {
+        Self { external_labels, newest: Mutex::default() }
+    }
+
+    /// Identifies a batch, unless it is empty or pushed. The source alone would not do, because the replicas
+    /// of a target share it.
+    pub fn identify(&self, queued: &QueuedBatch) -> Option<Scrape> {
+        let first = queued.0.layout.iter().next().filter(|_| QueuedBatch::can_move(queued.source()))?;
+
+        let mut hasher = DefaultHasher::new();
+        (queued.source(), queued.partition()).hash(&mut hasher);
+
+        // A transferred batch has the external labels of its node, and a local one gets them in the request.
+        for (name, value) in first.iter() {
+            if self.external_labels.get(name) != Some(value) {
+                (name, value).hash(&mut hasher);
+            }
+        }
+
+        Some(Scrape { series: SeriesId(hasher.finish()), time: queued.time() })
+    }
+
+    /// Records the scrapes of an accepted request.
+    pub fn record(&self, scrapes: &[Scrape]) {
+        let mut newest = self.newest.lock();
+
+        for &Scrape { series, time } in scrapes {
+            if let Some(known) = newest.get_mut(&series) {
+                *known = time.max(*known);
+            } else if newest.len() < MAX_ENTRIES {
+                newest.insert(series, time);
+            }
+        }
+    }
+
+    /// Returns whether the receiver has accepted a newer scrape of the same series.
+    pub fn has_newer_than(&self, queued: &QueuedBatch) -> bool {
+        let Some(Scrape { series, time }) = self.identify(queued) else { return false };
+        self.newest.lock().get(&series).is_some_and(|newest| *newest > time)
+    }
+
+    /// Forgets the targets that this node has stopped delivering. Their age is relative to the newest scrape,
+    /// so that they outlast an outage.
+    pub fn sweep(&self) {
+        let mut newest = self.newest.lock();
+        let Some(latest) = newest.values().copied().max() else { return };
+
+        newest.retain(|_, time| latest.saturating_sub(*time) < RETENTION_MS);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use model::{Batch, LayoutBuilder};
+
+    use super::*;
+
+    fn scrape(source: u64, time: i64, labels: &[(&str, &str)]) -> QueuedBatch {
+        let mut builder = LayoutBuilder::default();
+        builder.push([("__name__", "up")].iter().chain(labels).copied()).unwrap();
+        Batch::new(source, Arc::new(builder.finish()), time, vec![1.0]).into()
+    }
+
+    #[test]
+    fn only_an_older_scrape_of_the_same_series_is_overtaken() {
+        let accepted = AcceptedScrapes::new([("node", "a")].into_iter().collect());
+        accepted.record(&[accepted.identify(&scrape(1, 10, &[])).unwrap()]);
+
+        assert!(accepted.has_newer_than(&scrape(1, 9, &[("node", "a")])));
+        assert!(!accepted.has_newer_than(&scrape(1, 10, &[("node", "a")])), "the rest of that scrape");
+        assert!(!accepted.has_newer_than(&scrape(1, 9, &[("node", "b")])), "other external labels");
+        assert!(!accepted.has_newer_than(&scrape(1, 9, &[("replica", "r1")])), "another replica");
+        assert!(!accepted.has_newer_than(&scrape(2, 9, &[])), "another target");
+    }
+
+    #[test]
+    fn target_is_forgotten_once_others_are_far_ahead() {
+        let accepted = AcceptedScrapes::new(Labels::empty());
+        let scrapes = [scrape(1, 10, &[]), scrape(2, 10 + RETENTION_MS, &[])];
+        accepted.record(&scrapes.map(|scrape| accepted.identify(&scrape).unwrap()));
+        accepted.sweep();
+
+        assert!(!accepted.has_newer_than(&scrape(1, 0, &[])));
+        assert!(accepted.has_newer_than(&scrape(2, 0, &[])));
+    }
+}
