@@ -31,6 +31,7 @@ mod ignored_files;
 mod impaired_node;
 mod kubernetes;
 mod kubernetes_examples;
+mod late_return;
 mod loadtest;
 mod log_durability;
 mod logs;

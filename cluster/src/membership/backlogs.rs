@@ -31,7 +31,7 @@ impl QueueId {
 }
 
 /// The queues of a node that have more than the data of the last seconds.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Backlogs {
     /// Exactly these queues are behind.
     Listed(BTreeSet<QueueId>),

@@ -14,7 +14,7 @@ use super::{
     quorum::QuorumGuard,
 };
 use crate::{
-    membership::{Record, State},
+    membership::{LaggingNodes, Record, State},
     ownership::{Node, NodeState, StaleDomains, View},
 };
 
@@ -46,11 +46,12 @@ struct Versions {
 pub(super) struct ViewPublisher {
     published: Option<Versions>,
     next: Instant,
+    lagging: LaggingNodes,
 }
 
 impl ViewPublisher {
     pub(super) fn new(cx: &Context) -> Self {
-        Self { published: None, next: cx.now }
+        Self { published: None, next: cx.now, lagging: LaggingNodes::default() }
     }
 
     pub(super) fn poll(&mut self, cx: &mut Context, parts: Parts<'_>) {
@@ -63,12 +64,14 @@ impl ViewPublisher {
             quorum: parts.quorum.version(),
         });
 
-        let mut is_outdated = self.published != versions;
+        let mut is_outdated = self.published != versions || self.lagging.has_expired(cx.now);
         if is_outdated && cx.now >= self.next {
             is_outdated = false;
             self.published = versions;
             self.next = cx.now + MIN_VIEW_INTERVAL;
-            cx.signal(Signal::View(parts.view(cx)));
+
+            self.lagging.update(&Vec::from_iter(live_nodes(cx)), cx.now);
+            cx.signal(Signal::View(parts.view(cx, &self.lagging)));
             parts.publish_status(cx);
         }
 
@@ -77,7 +80,7 @@ impl ViewPublisher {
 }
 
 impl Parts<'_> {
-    fn view(self, cx: &Context) -> View {
+    fn view(self, cx: &Context, lagging: &LaggingNodes) -> View {
         let zoned = live_nodes(cx).filter(|record| !record.zone.is_empty());
         let stalled = live_nodes(cx).filter(|record| record.has_stalled);
 
@@ -88,6 +91,7 @@ impl Parts<'_> {
             ready: cx.me().ready,
             stale: self.join.stale().clone(),
             stalled: stalled.map(|record| record.identity.name.clone()).collect(),
+            lagging: lagging.names(),
         }
     }
 

@@ -68,6 +68,7 @@ pub(super) struct Context<'a> {
     pub(super) status: NodeStatus,
     pub(super) stale: &'a StaleDomains,
     pub(super) stalled: &'a BTreeSet<Name>,
+    pub(super) lagging: &'a BTreeSet<Name>,
     pub(super) peers: &'a Peers,
     pub(super) placement: &'a Placement,
     pub(super) out: &'a mut Outbox,
@@ -100,10 +101,31 @@ impl Context<'_> {
         self.may_own() && self.stalled.contains(&self.name(peer)) && !self.stalled.contains(&self.settings.me)
     }
 
+    /// Returns whether new data would wait behind a backlog on this node, but not on others.
+    pub(super) fn is_lagging(&self) -> bool {
+        self.lagging.contains(&self.settings.me)
+    }
+
+    /// Returns the peer to which this node leaves a key for as long as it lags.
+    pub(super) fn substitute(&self, key: u64, entry: &Entry) -> Option<PeerId> {
+        if !self.is_lagging() || !matches!(entry.token, TokenState::Idle | TokenState::Wanting(_)) {
+            return None;
+        }
+
+        let Placement { proposal, ids } = self.placement;
+        let index = proposal.first_accepted(key, &entry.key_placement, |index| {
+            let is_lagging = self.lagging.contains(&proposal.ring().nodes()[index]);
+            !is_lagging && ids[index].is_some_and(|peer| !entry.undiscovered_by.contains(&peer))
+        })?;
+        ids[index]
+    }
+
     /// Returns whether this node may claim this key and report it as discovered.
     pub(super) fn may_own_key(&self, domain: &str, key: u64, entry: &Entry) -> bool {
         let is_held = matches!(entry.token, TokenState::Held(_));
-        self.may_own() && (is_held || !self.is_beyond_stale_share(domain, key, entry))
+        let is_excluded = !is_held && self.is_beyond_stale_share(domain, key, entry);
+
+        self.may_own() && !is_excluded && self.substitute(key, entry).is_none()
     }
 
     /// Returns whether a held key was probably deleted: this node took it over from one that has dropped it,
@@ -112,7 +134,9 @@ impl Context<'_> {
         let TokenState::Held(held) = &entry.token else { return false };
         let StartReason::Handover { from } = &held.reason else { return false };
 
-        entry.undiscovered_by.iter().any(|peer| self.name(*peer) == *from)
+        // A lagging node also reports the keys as unknown that it leaves to others.
+        !self.lagging.contains(from)
+            && entry.undiscovered_by.iter().any(|peer| self.name(*peer) == *from)
             && self.is_beyond_stale_share(domain, key, entry)
     }
 
@@ -141,10 +165,11 @@ impl Context<'_> {
         self.placement.proposal.key_placement(domain, key)
     }
 
-    /// Returns the first node in the key's order of preference that is not known to lack the key.
+    /// Returns the first node in the key's order of preference that is not known to lack the key, or the
+    /// [`Self::substitute`] for this node.
     pub(super) fn candidate(&self, key: u64, entry: &Entry) -> Candidate {
         match self.placement.first_candidate(key, entry).map(|index| self.placement.ids[index]) {
-            Some(None) => Candidate::Me,
+            Some(None) => self.substitute(key, entry).map_or(Candidate::Me, Candidate::Peer),
             Some(Some(peer)) => Candidate::Peer(peer),
             None => Candidate::Unassigned,
         }

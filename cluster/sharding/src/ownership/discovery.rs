@@ -5,6 +5,9 @@
 //! is not first in that order queries the first node, continues along the order while the response is
 //! "unknown", and remembers the node that confirmed. An owner that is not the proposed owner keeps querying
 //! the proposed owner until that node takes the key or reports that it holds it too.
+//!
+//! A lagging node uses the same responses to leave keys to others: it reports a key as unknown for as long as
+//! a node that does not lag has discovered it.
 
 use super::action::{Action, StopReason};
 use super::context::{Candidate, Context};
@@ -25,7 +28,11 @@ impl Domain {
             let list = match self.keys.get_mut(key) {
                 Some(entry) if entry.discovered() && cx.may_own_key(&self.name, *key, entry) => {
                     entry.announced = true;
-                    entry.undiscovered_by.retain(|peer| *peer != from);
+
+                    // A requester with stale discovery cannot be a substitute, and must not cancel the claim.
+                    if !cx.is_lagging() {
+                        entry.undiscovered_by.retain(|peer| *peer != from);
+                    }
 
                     // `held` makes the requester stop its duplicate. If this node were about to give the key
                     // up too, neither might scrape it.

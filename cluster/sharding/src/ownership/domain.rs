@@ -276,6 +276,13 @@ impl Domain {
     }
 }
 
+/// Makes all peers skip this node in the order of preference of a key.
+fn announce_forgotten(cx: &mut Context<'_>, domain: &Name, key: u64) {
+    for peer in cx.peers.ids() {
+        cx.out.to(peer, domain).forgot.push(key);
+    }
+}
+
 impl Entry {
     /// Performs the due work for this key. Returns whether more is pending.
     pub(super) fn advance(&mut self, cx: &mut Context<'_>, domain: &Name, key: u64) -> bool {
@@ -309,6 +316,13 @@ impl Entry {
         if !self.discovered() || !cx.status.synced {
             return !matches!(self.token, TokenState::Idle);
         }
+
+        // Peers that rely on this node would not claim the key when it becomes free.
+        if self.announced && cx.substitute(key, self).is_some() {
+            self.announced = false;
+            announce_forgotten(cx, domain, key);
+        }
+
         match (&self.token, cx.candidate(key, self)) {
             (TokenState::Idle, Candidate::Me) if cx.may_own_key(domain, key, self) => {
                 self.begin_claim(cx, domain, key);
@@ -327,9 +341,7 @@ impl Entry {
                 self.end_series(cx, domain, key);
 
                 // A node that still discovers the key can then claim it.
-                for peer in cx.peers.ids() {
-                    cx.out.to(peer, domain).forgot.push(key);
-                }
+                announce_forgotten(cx, domain, key);
                 false
             }
             (TokenState::Held(_), _) => cx.terminating(),

@@ -37,7 +37,7 @@ pub struct Ownership {
     pub(super) status: NodeStatus,
     /// Latest readings of the clocks.
     last_input: Now,
-    view: View,
+    pub(super) view: View,
     sequence: u64,
     next_audit_ms: u64,
     next_prune_ms: u64,
@@ -73,7 +73,7 @@ impl Ownership {
         let fences = self.counters.fences;
         let mut out = self.begin_input(now);
         let before = (self.status.state, self.status.synced, self.status.ready);
-        let have_impairments_changed = self.view.stale != view.stale || self.view.stalled != view.stalled;
+        let have_impairments_changed = self.view.has_other_impairments(&view, &self.settings.me);
 
         // A view passed in the call that detects a stall predates the fence.
         self.status.synced = view.synced && self.counters.fences == fences;
@@ -308,6 +308,7 @@ impl Ownership {
             status: self.status,
             stale: &self.view.stale,
             stalled: &self.view.stalled,
+            lagging: &self.view.lagging,
             peers: &self.peers,
             placement: &self.placement,
             out,

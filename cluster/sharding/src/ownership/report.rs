@@ -1,5 +1,7 @@
 //! Introspection of a machine: the status of each key, and counters.
 
+use std::collections::BTreeSet;
+
 use super::action::{CandidateInfo, Counters, MAX_CANDIDATES, Owner};
 use super::entry::{Entry, TokenState};
 use super::machine::Ownership;
@@ -33,7 +35,14 @@ impl Ownership {
         keys.into_iter().filter_map(move |key| {
             let entry = entries?.get(&key).filter(|entry| matches!(entry.token, TokenState::Held(_)))?;
             let first = self.placement.first_candidate(key, entry);
-            let is_proposed_owner = first.is_some_and(|index| self.placement.ids[index].is_none());
+            let is_first = first.is_some_and(|index| self.placement.ids[index].is_none());
+
+            // The planner would otherwise conclude that a lagging node lacks the key for good.
+            let nodes = self.placement.proposal.ring().nodes();
+            let proposed = entry.key_placement.owner.map(|index| &nodes[index as usize]);
+            let is_substitute =
+                proposed.is_some_and(|name| *name != self.settings.me && self.view.lagging.contains(name));
+            let is_proposed_owner = is_first && !is_substitute;
 
             Some(WeightedKey { domain: domain.clone(), key, weight: None, is_proposed_owner, zone: None })
         })
@@ -59,6 +68,12 @@ impl Ownership {
                 },
             })
             .collect()
+    }
+
+    /// Returns the nodes that lag in the current view.
+    #[must_use]
+    pub fn lagging(&self) -> &BTreeSet<Name> {
+        &self.view.lagging
     }
 
     /// Totals since the start.

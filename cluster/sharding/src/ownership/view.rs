@@ -56,9 +56,24 @@ pub struct View {
     /// The nodes that have stalled recently. They claim free keys, but a participant that has not stalled
     /// keeps its own.
     pub stalled: BTreeSet<Name>,
+    /// The nodes that are behind with their delivery while others are not. They keep their keys, but claim
+    /// only those that no other node can hold.
+    pub lagging: BTreeSet<Name>,
     /// The domains whose discovery is older on this node than on others. In those, it claims no key that is
     /// proposed for another node, because that node lacks the key if it was deleted.
     pub stale: StaleDomains,
+}
+
+impl View {
+    /// Returns whether the node `me` may decide differently on a key under the impairments of `other`.
+    pub(super) fn has_other_impairments(&self, other: &Self, me: &Name) -> bool {
+        // The other nodes learn from a lagging node's responses which keys it leaves to them.
+        let is_lagging = self.lagging.contains(me) || other.lagging.contains(me);
+
+        self.stale != other.stale
+            || self.stalled != other.stalled
+            || is_lagging && self.lagging != other.lagging
+    }
 }
 
 /// A set of component IDs. Each stands for the domains of that component, its replicas and its children.

@@ -1,6 +1,6 @@
 //! What the table author has learned from earlier reports.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 
 use super::table::MAX_ASSIGNMENTS;
 use crate::{ClaimKey, Name};
@@ -14,6 +14,8 @@ pub struct PlannerState {
     weights: HashMap<Name, HashMap<ClaimKey, u64>>,
     /// The number of keys that each node reported as discovered, as of its last significant increase.
     discovered: HashMap<Name, u64>,
+    /// The nodes that would leave a new key to another node; see [`crate::ownership::View::lagging`].
+    lagging: BTreeSet<Name>,
     /// An injected fault that the simulation must detect: use the mean load as the share.
     #[cfg(test)]
     pub(super) shares_by_mean: bool,
@@ -49,6 +51,13 @@ impl PlannerState {
         has_first_keys
     }
 
+    /// Records the nodes that lag. Returns whether one has caught up, and can now share the load.
+    pub fn set_lagging(&mut self, lagging: &BTreeSet<Name>) -> bool {
+        let has_caught_up = !self.lagging.is_subset(lagging);
+        self.lagging.clone_from(lagging);
+        has_caught_up
+    }
+
     /// Returns whether a node reported that it has discovered no keys.
     pub(super) fn has_no_keys(&self, node: &Name) -> bool {
         self.discovered.get(node) == Some(&0)
@@ -72,7 +81,12 @@ impl PlannerState {
         }
     }
 
+    /// Returns whether a node would not claim a key that is assigned to it.
     pub(super) fn lacks_key(&self, domain: &Name, key: ClaimKey, node: &Name) -> bool {
+        if self.lagging.contains(node) {
+            return true;
+        }
+
         !self.missing.is_empty()
             && self.missing.get(&(domain.clone(), key)).is_some_and(|nodes| nodes.contains(node))
     }
@@ -129,6 +143,19 @@ mod tests {
             !planner_state.set_discovered(counts([200, 120]))
                 && !planner_state.lacks_key(&domain, ClaimKey(2), &node)
         );
+    }
+
+    #[test]
+    fn node_can_be_assigned_keys_once_it_has_caught_up() {
+        let domain = Name::from("pods");
+        let node = Name::from("b");
+        let mut planner_state = PlannerState::default();
+
+        assert!(!planner_state.set_lagging(&[node.clone()].into()));
+        assert!(planner_state.lacks_key(&domain, ClaimKey(1), &node));
+
+        assert!(planner_state.set_lagging(&BTreeSet::new()));
+        assert!(!planner_state.lacks_key(&domain, ClaimKey(1), &node));
     }
 
     #[test]

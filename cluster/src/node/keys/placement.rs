@@ -104,7 +104,7 @@ impl PlacementCoordinator {
         }
 
         if !self.planning
-            && self.track_participants(cx)
+            && self.track_participants(cx, leases.machine())
             && cx.now >= self.next_plan.max(self.stable_since + STABILIZATION_DELAY)
         {
             self.planning = true;
@@ -154,7 +154,7 @@ impl PlacementCoordinator {
     }
 
     /// Tracks the participants. Returns whether this node is the author.
-    fn track_participants(&mut self, cx: &Context) -> bool {
+    fn track_participants(&mut self, cx: &Context, machine: &Ownership) -> bool {
         if !participant_names(cx).eq(&self.participants) {
             self.participants = participant_names(cx).cloned().collect();
             self.stable_since = cx.now;
@@ -167,7 +167,9 @@ impl PlacementCoordinator {
 
         let discovered =
             participants(cx).filter_map(|record| Some((record.identity.name.clone(), record.targets?.count)));
-        if self.planner_state.set_discovered(discovered) {
+        let has_first_keys = self.planner_state.set_discovered(discovered);
+        let has_caught_up = self.planner_state.set_lagging(machine.lagging());
+        if has_first_keys || has_caught_up {
             // Let the node first claim the keys that the ring assigns to it.
             self.next_plan = cx.now + STABILIZATION_DELAY;
         }

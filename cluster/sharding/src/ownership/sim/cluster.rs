@@ -55,6 +55,8 @@ pub(super) enum NodeEvent {
     Connected(usize),
     /// The newest table arrives.
     Table,
+    /// Pass the current view to the machine.
+    View,
     Scrape {
         domain: Name,
         key: u64,
@@ -212,6 +214,7 @@ impl Cluster {
                 self.input(node, |machine, now| machine.peer_connected(now, &name));
             }
             NodeEvent::Table => self.apply_table(node),
+            NodeEvent::View => self.update_view(node),
             NodeEvent::Scrape { domain, key, generation } => self.scrape(node, domain, key, generation),
             NodeEvent::Stopped { domain, key, generation } => self.stopped(node, &domain, key, generation),
             NodeEvent::Exit => self.exit(node),

@@ -49,6 +49,8 @@ pub(super) struct Node {
     pub(super) discovered: bool,
     pub(super) loops: BTreeMap<(Name, u64), Loop>,
     pub(super) stalled: bool,
+    /// A bit mask of the nodes that lag in this node's view.
+    pub(super) lagging: u32,
     pub(super) leave_started_at: Option<u64>,
     /// When to start again after having left.
     pub(super) restart_after: Option<u64>,
@@ -95,6 +97,7 @@ impl Node {
             discovered: false,
             loops: BTreeMap::new(),
             stalled: false,
+            lagging: 0,
             leave_started_at: None,
             restart_after: None,
             quorum_view: None,
@@ -123,7 +126,11 @@ impl Node {
 
     /// The view for the machine.
     pub(super) fn view(&self) -> View {
-        View { nodes: self.membership.nodes(), synced: self.synced, ready: true, ..View::default() }
+        let nodes = self.membership.nodes();
+        let names = nodes.iter().map(|node| node.name.clone());
+        let lagging = names.filter(|name| (self.lagging >> node_of(name)) & 1 == 1).collect();
+
+        View { nodes, lagging, synced: self.synced, ready: true, ..View::default() }
     }
 
     /// The discovered keys of a domain.

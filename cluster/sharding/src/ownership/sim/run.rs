@@ -32,7 +32,14 @@ impl Cluster {
             }
             Op::Discover(node, key, is_discovered) => self.rediscover(node, key, is_discovered),
             Op::WriteTable(number) => self.write_table(number),
+            Op::LearnLagging(node, lagging) => self.learn_lagging(node, lagging),
         }
+    }
+
+    fn learn_lagging(&mut self, node: usize, lagging: u32) {
+        let Some(running) = self.nodes.get_mut(&node) else { return };
+        running.lagging = lagging;
+        self.schedule_after(0, node, NodeEvent::View);
     }
 
     fn start(&mut self, node: usize) {

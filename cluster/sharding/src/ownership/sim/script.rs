@@ -55,6 +55,8 @@ pub(super) enum Op {
     Discover(usize, usize, bool),
     /// Write a placement table that moves some keys, generated from this seed.
     WriteTable(u64),
+    /// Let a node learn that the nodes whose bits are set lag.
+    LearnLagging(usize, u32),
 }
 
 impl Op {
@@ -98,6 +100,8 @@ pub(super) struct Script {
 const WARM_UP_MS: u64 = 18_000;
 /// The time that the cluster has to converge after the last operation.
 const CONVERGENCE_MS: u64 = 22_000;
+/// The longest time until a node learns which nodes lag.
+const LAG_PROPAGATION_MS: u64 = 500;
 
 /// Returns true for half of the planned runs.
 fn has_replicas(seed: u64) -> bool {
@@ -363,6 +367,28 @@ impl Script {
         for _ in 0..rng.random_range(1..=4) {
             self.ops.push((rng.random_range(2_000..45_000), Op::WriteTable(rng.random())));
         }
+    }
+
+    /// Lets changing sets of nodes lag until the last operation. Each change reaches the nodes with a delay.
+    pub(super) fn with_lagging_nodes(mut self) -> Self {
+        let mut rng = StdRng::seed_from_u64(self.seed ^ 0x1a6);
+        let last_ms = self.end_ms - CONVERGENCE_MS;
+
+        let mut changes = Vec::new();
+        let mut at = 0;
+        while at < last_ms {
+            changes.push((at, rng.random()));
+            at += rng.random_range(2_000..12_000);
+        }
+        changes.push((last_ms + LAG_PROPAGATION_MS, 0));
+
+        for (at, lagging) in changes {
+            for node in 0..self.nodes {
+                let delay = rng.random_range(0..LAG_PROPAGATION_MS);
+                self.ops.push((at + delay, Op::LearnLagging(node, lagging)));
+            }
+        }
+        self
     }
 
     fn generate_stream_breaks(&mut self, rng: &mut StdRng) {

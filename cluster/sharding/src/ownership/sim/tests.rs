@@ -10,6 +10,8 @@ use crate::quorum;
 const SEEDS: u64 = 3_000;
 /// The default number of seeds for the `majority` policy.
 const MAJORITY_RUNS: u64 = 200;
+/// The default number of seeds with lagging nodes.
+const LAGGING_RUNS: u64 = 600;
 
 fn run(seed: u64, mutant: Option<Mutant>, verbose: bool) -> Result<Summary, String> {
     run_with(seed, |script| Cluster::new(script, mutant, verbose))
@@ -71,6 +73,18 @@ fn every_key_is_scraped_once_per_slot_under_all_faults() {
         failures.len(),
         failures[..failures.len().min(20)].join("\n")
     );
+}
+
+#[test]
+fn lagging_nodes_cause_no_missed_or_duplicate_scrape() {
+    let replayed = env_number("SIM_SEED");
+    let all_seeds = 0..env_number("SIM_SEEDS").unwrap_or(LAGGING_RUNS);
+    let seeds = replayed.map_or(all_seeds, |seed| seed..seed + 1);
+    let lagging_cluster =
+        |script: Script| Cluster::new(script.with_lagging_nodes(), None, replayed.is_some());
+
+    let failures: Vec<String> = seeds.filter_map(|seed| run_with(seed, lagging_cluster).err()).collect();
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
 #[test]

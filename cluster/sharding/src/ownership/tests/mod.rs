@@ -7,4 +7,5 @@ mod fence;
 mod granting;
 mod harness;
 mod incremental;
+mod lagging;
 mod leaving;

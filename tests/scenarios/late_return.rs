@@ -1,0 +1,247 @@
+//! A node that crashes in an outage, and returns with its backlog after the others have stopped waiting.
+//!
+//! The receiver does not respond to outdated samples until a test lets it, so a fresh sample that is queued
+//! behind them never arrives.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+
+use bytes::Bytes;
+use futures_util::future::join_all;
+use http::Request;
+use http_body_util::{BodyExt as _, Full};
+use hyper::body::Incoming;
+use loadtest::process::{Process, Signal};
+use parking_lot::Mutex;
+use prost::Message as _;
+use proto::prometheus::WriteRequest;
+use testkit::server::{Server, build_response, serve};
+use tokio::net::TcpListener;
+use tokio::sync::watch;
+
+use crate::rollouts::{counting_target, wait_until_ready};
+use crate::support::node::{counter, start_node_in_dir};
+use crate::support::{TIMEOUT, wait_until};
+
+/// Enough for each node to own some.
+const TARGETS: usize = 24;
+const RETURNING: &str = "returning";
+
+const CONFIG: &str = r#"
+prometheus.scrape "all" {
+    targets         = encoding.from_json(sys.env("TARGETS"))
+    scrape_interval = "2s"
+    scrape_timeout  = "2s"
+    forward_to      = [prometheus.remote_write.out.receiver]
+    clustering {
+        enabled = true
+    }
+}
+
+prometheus.remote_write "out" {
+    endpoint {
+        url            = sys.env("URL")
+        headers        = {"X-Node" = sys.env("NODE")}
+        remote_timeout = "10m"
+        queue_config {
+            batch_send_deadline = "100ms"
+            max_backoff         = "500ms"
+        }
+    }
+}
+"#;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Mode {
+    Down,
+    /// A request with an outdated sample waits for the next mode.
+    Blocking,
+    Rejecting,
+}
+
+/// The newest stored sample of a series.
+struct Head {
+    timestamp: i64,
+    value: f64,
+    sender: String,
+}
+
+/// A receiver that needs the samples of each series in order.
+struct Receiver {
+    mode: watch::Sender<Mode>,
+    /// By metric name and instance.
+    heads: Mutex<BTreeMap<(String, String), Head>>,
+    outdated_requests: AtomicU64,
+}
+
+impl Receiver {
+    async fn respond(&self, request: Request<Incoming>) -> (u16, &'static str) {
+        let sender = request.headers()["x-node"].to_str().unwrap().to_owned();
+        let Ok(body) = request.into_body().collect().await else { return (400, "incomplete request") };
+        let body = snap::raw::Decoder::new().decompress_vec(&body.to_bytes()).unwrap();
+
+        if *self.mode.borrow() == Mode::Down {
+            return (503, "down");
+        }
+        if self.store(&WriteRequest::decode(&body[..]).unwrap(), &sender) {
+            return (204, "");
+        }
+
+        self.outdated_requests.fetch_add(1, Relaxed);
+        self.mode.subscribe().wait_for(|mode| *mode != Mode::Blocking).await.unwrap();
+        (400, "out of order sample")
+    }
+
+    /// Stores all samples of a request, unless one is outdated.
+    fn store(&self, request: &WriteRequest, sender: &str) -> bool {
+        let mut samples = Vec::new();
+        for series in &request.timeseries {
+            let id = (series.labels[0].value.clone(), series.labels[1].value.clone());
+            samples.extend(series.samples.iter().map(|sample| (id.clone(), sample)));
+        }
+
+        let mut heads = self.heads.lock();
+        if samples
+            .iter()
+            .any(|(id, sample)| heads.get(id).is_some_and(|head| head.timestamp > sample.timestamp))
+        {
+            return false;
+        }
+
+        for (id, sample) in samples {
+            heads.insert(
+                id,
+                Head { timestamp: sample.timestamp, value: sample.value, sender: sender.to_owned() },
+            );
+        }
+        true
+    }
+}
+
+/// Three nodes with their targets and their receiver.
+struct Rig<'a> {
+    dir: &'a Path,
+    url: String,
+    receiver: Arc<Receiver>,
+    targets: Vec<(Server, Arc<AtomicU64>)>,
+    /// The nodes that keep running.
+    staying: Vec<(Process, String)>,
+}
+
+impl<'a> Rig<'a> {
+    /// Starts everything but the returning node.
+    async fn start(dir: &'a Path) -> Self {
+        std::fs::write(dir.join("config.alloy"), CONFIG).unwrap();
+        let receiver = Arc::new(Receiver {
+            mode: watch::Sender::new(Mode::Rejecting),
+            heads: Mutex::default(),
+            outdated_requests: AtomicU64::new(0),
+        });
+
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}/write", listener.local_addr().unwrap());
+        let handler = receiver.clone();
+        tokio::spawn(serve(listener, move |request| {
+            let receiver = handler.clone();
+            async move {
+                let (status, text) = receiver.respond(request).await;
+                Ok::<_, Infallible>(build_response(status, text).map(Full::<Bytes>::new))
+            }
+        }));
+
+        let targets = join_all((0..TARGETS).map(|_| counting_target(0))).await;
+        let mut rig = Self { dir, url, receiver, targets, staying: Vec::new() };
+        for name in ["first", "second"] {
+            let node = rig.start_node(name).await;
+            rig.staying.push(node);
+        }
+        rig
+    }
+
+    async fn start_node(&self, name: &str) -> (Process, String) {
+        let addresses = self.targets.iter().map(|(target, _)| target.address().to_string());
+        let list = addresses.map(|address| serde_json::json!({"__address__": address}));
+        let list = serde_json::Value::from_iter(list).to_string();
+
+        let environment = [("URL", self.url.clone()), ("NODE", name.into()), ("TARGETS", list)];
+        let seed = self.staying.first().map(|(_, address)| address.as_str());
+        let node =
+            start_node_in_dir(self.dir, name, seed, &["--cluster.backlog-wait=2s".into()], &environment);
+
+        wait_until_ready(&node.1).await;
+        node
+    }
+
+    /// Lets a node crash with a backlog and return too late. The receiver then blocks that backlog.
+    async fn crash_and_return(&self) -> Process {
+        let (crashing, address) = self.start_node(RETURNING).await;
+        self.wait_for_samples_from(RETURNING).await;
+
+        self.receiver.mode.send_replace(Mode::Down);
+        wait_until("the node has a backlog", TIMEOUT, async || {
+            counter(&address, "collector_remote_write_spilled_samples_total|").await >= 100.0
+        })
+        .await;
+        crashing.signal(Signal::Kill);
+        crashing.exited().await;
+
+        self.receiver.mode.send_replace(Mode::Blocking);
+        self.wait_for_fresh_scrapes().await;
+
+        let (returned, _) = self.start_node(RETURNING).await;
+        wait_until("the node sends its backlog", TIMEOUT, async || {
+            self.receiver.outdated_requests.load(Relaxed) > 0
+        })
+        .await;
+        returned
+    }
+
+    /// Waits until the receiver has stored a scrape of each target that is three intervals in the future.
+    async fn wait_for_fresh_scrapes(&self) {
+        let numbers: Vec<u64> = self.targets.iter().map(|(_, scrapes)| scrapes.load(Relaxed) + 2).collect();
+
+        for ((target, _), number) in self.targets.iter().zip(numbers) {
+            let id = ("scrape_number".to_owned(), target.address().to_string());
+            wait_until("a fresh scrape is stored", TIMEOUT, async || {
+                self.receiver.heads.lock().get(&id).is_some_and(|head| head.value >= number as f64)
+            })
+            .await;
+        }
+    }
+
+    async fn wait_for_samples_from(&self, node: &str) {
+        wait_until("the node delivers the samples of a target", TIMEOUT, async || {
+            self.receiver.heads.lock().values().any(|head| head.sender == node)
+        })
+        .await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn node_takes_its_targets_back_only_after_its_outdated_backlog() {
+    let dir = tempfile::tempdir().unwrap();
+    let rig = Rig::start(dir.path()).await;
+
+    let _returned = rig.crash_and_return().await;
+    rig.wait_for_fresh_scrapes().await;
+
+    rig.receiver.mode.send_replace(Mode::Rejecting);
+    rig.wait_for_samples_from(RETURNING).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn outdated_backlog_of_a_leaving_node_delays_no_other_node() {
+    let dir = tempfile::tempdir().unwrap();
+    let rig = Rig::start(dir.path()).await;
+
+    let returned = rig.crash_and_return().await;
+    assert!(returned.stop(TIMEOUT).await.unwrap().status.success());
+
+    let series = "collector_remote_write_backlog_taken_samples_total|";
+    let taken = join_all(rig.staying.iter().map(|(_, address)| counter(address, series))).await;
+    assert!(taken.iter().sum::<f64>() > 0.0, "the backlog was not transferred");
+    rig.wait_for_fresh_scrapes().await;
+}
