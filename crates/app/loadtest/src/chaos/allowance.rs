@@ -181,7 +181,10 @@ pub(super) fn lost_scrape(
         if kill.span.from_ms <= acquired_ms + UNSYNCED_MS + waited {
             return Some(Allowance::Unsynced);
         }
-        kill.storage_lost.then_some(Allowance::StorageLost)
+
+        // A node need not send every sample of a backlog that the receiver rejects.
+        let late_return = history.has_late_return.then_some(Allowance::LateReturn);
+        kill.storage_lost.then_some(Allowance::StorageLost).or(late_return)
     };
     history.kills.iter().filter_map(allowed_by).min().or_else(|| freeze(history, scrape.at_ms))
 }

@@ -155,6 +155,8 @@ pub(super) struct History {
     pub(super) detection_ms: i64,
     /// The time that the nodes may need to deliver the backlog of an outage.
     pub(super) replay_ms: i64,
+    /// Whether the schedule keeps its only killed node down for longer than the backlog wait.
+    pub(super) has_late_return: bool,
     pub(super) slow_targets: Vec<TimeRange>,
     pub(super) stalls: Vec<Stall>,
     /// The scrapes that each target served.

@@ -27,7 +27,7 @@ pub use workload::{Workload, WorkloadRun};
 
 /// Released versions do not have this flag.
 pub(super) const BACKLOG_WAIT_FLAG: &str = "--cluster.backlog-wait";
-/// Longer than any scheduled downtime, and short enough to wait out after a permanent kill.
+/// Longer than any downtime but a late return, and short enough to wait out after a permanent kill.
 const BACKLOG_WAIT: Duration = Duration::from_secs(15);
 const TARGETS: usize = 12;
 /// `up` and the four `scrape_*` series.
@@ -207,6 +207,7 @@ impl Driver {
             samples_per_scrape: REPORT_SERIES + if is_large { 1 } else { SERIES },
             detection_ms: if relays { millis(SILENT_FAILURE_DETECTION) } else { 0 },
             replay_ms: if is_large { millis(LARGE_REPLAY) } else { 0 },
+            has_late_return: schedule.impairment == Impairment::LateReturn,
             backlog_wait_ms: has_backlog_wait.then(|| millis(BACKLOG_WAIT)),
             start_ms: now_ms(),
             ..History::default()

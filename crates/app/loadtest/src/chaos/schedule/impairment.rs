@@ -8,6 +8,10 @@ use super::{Event, Schedule, SeededRng, Step};
 const LARGE_TARGET_SERIES: usize = 100_000;
 /// How long a large backlog grows before the ordinary events begin.
 const BACKLOG_GROWTH_MS: u64 = 90_000;
+/// When a node is killed that returns late. The receiver has been down until then.
+const LATE_KILL_MS: u64 = 20_000;
+/// Its downtime covers the rest of the outage, the detection of the loss, and `--cluster.backlog-wait`.
+const LATE_DOWNTIME_MS: u64 = 30_000;
 
 /// A condition of a real cluster under which the events of a schedule happen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, clap::ValueEnum)]
@@ -31,6 +35,8 @@ pub enum Impairment {
     SlowLink,
     /// The nodes have hundreds of MB of backlog
     LargeBacklog,
+    /// A crashed node returns with a backlog after the others have stopped waiting for it
+    LateReturn,
 }
 
 impl Impairment {
@@ -41,7 +47,7 @@ impl Impairment {
             return Self::LargeBacklog;
         }
 
-        random.pick(&[
+        let impairment = random.pick(&[
             Self::None,
             Self::Partition,
             Self::Stalls,
@@ -50,13 +56,16 @@ impl Impairment {
             Self::RepeatedLosses,
             Self::ChangedUrl,
             Self::SlowLink,
-        ])
+        ]);
+
+        // A separate draw keeps the impairments of the other seeds as they were in earlier releases.
+        if random.one_in(9) { Self::LateReturn } else { impairment }
     }
 
     /// Whether the traffic between nodes passes through relays. The address of a killed node then does not
     /// refuse connections, as if its machine had vanished.
     pub(in crate::chaos) fn needs_relays(self) -> bool {
-        matches!(self, Self::Partition | Self::RepeatedLosses | Self::SlowLink)
+        matches!(self, Self::Partition | Self::RepeatedLosses | Self::SlowLink | Self::LateReturn)
     }
 
     /// Whether it occupies a node, so that other events overlap it only in a larger cluster.
@@ -73,6 +82,7 @@ impl Impairment {
             Self::None => return,
             Self::RepeatedLosses => return add_losses(schedule, random),
             Self::LargeBacklog => return add_backlog(schedule),
+            Self::LateReturn => return add_late_return(schedule, random),
             Self::Partition => Event::Partition { node, for_ms: random.millis(3_000, 14_000) },
             Self::Stalls => Event::Stalls { node, count: random.pick(&[1, 2, 4]) },
             Self::StaleDiscovery => Event::StaleDiscovery { node, for_ms: random.millis(15_000, 22_000) },
@@ -110,4 +120,26 @@ fn add_backlog(schedule: &mut Schedule) {
     let outage = Event::Outage { refuse_connections: false, for_ms: BACKLOG_GROWTH_MS + super::LENGTH_MS };
     schedule.steps.push(Step { at_ms: 0, event: outage });
     schedule.steps.push(Step { at_ms: 10_000, event: Event::Restart { node: 1, keep_storage: false } });
+}
+
+/// Replaces the events with a crash in an outage, and a return that is too late. The receiver is slow then,
+/// so that it takes long to reject the backlog. In half of the schedules, the node is replaced meanwhile.
+fn add_late_return(schedule: &mut Schedule, random: &mut SeededRng) {
+    schedule
+        .steps
+        .retain(|step| matches!(step.event, Event::SlowTargets { .. } | Event::SlowDiscovery { .. }));
+
+    let node = 1 + random.below(schedule.nodes as u64) as usize;
+    let outage = Event::Outage { refuse_connections: random.one_in(2), for_ms: LATE_KILL_MS + 1_000 };
+    let crash = Event::KillAndRestart { node, down_ms: LATE_DOWNTIME_MS, keep_storage: true };
+    let return_ms = LATE_KILL_MS + LATE_DOWNTIME_MS;
+
+    schedule.steps.push(Step { at_ms: 0, event: outage });
+    schedule.steps.push(Step { at_ms: LATE_KILL_MS, event: crash });
+    schedule.steps.push(Step { at_ms: return_ms, event: Event::SlowLink { for_ms: 25_000 } });
+
+    if random.one_in(2) {
+        let at_ms = return_ms + random.millis(1_000, 8_000);
+        schedule.steps.push(Step { at_ms, event: Event::Restart { node, keep_storage: false } });
+    }
 }
