@@ -6,7 +6,7 @@
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
 use delivery::Payload as _;
-use hashbrown::HashMap;
+use hashbrown::{HashMap, HashSet};
 use model::Labels;
 use parking_lot::Mutex;
 
@@ -14,13 +14,20 @@ use crate::batch::QueuedBatch;
 
 /// A scrape is forgotten after this many milliseconds, the longest interval that queries cover by default.
 const RETENTION_MS: i64 = 300_000;
-/// The maximum number of entries, which take about 4 MiB. Each target has one for its series, and one for its
+/// The maximum number of entries, which take about 6 MiB. Each target has one for its series, and one for its
 /// report.
 const MAX_ENTRIES: usize = 200_000;
 
 /// Identifies the batches that begin with the same series of the receiver.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
-struct SeriesId(u64);
+struct SeriesId {
+    source: u64,
+    /// Nodes whose hash functions differ merely fail to recognize each other's series.
+    hash: u64,
+}
+
+/// An accepted scrape in a message to another node: its source, the hash of its first series, and its time.
+pub type SharedScrape = (u64, u64, i64);
 
 /// The first series of a batch, and the time of its scrape.
 #[derive(Clone, Copy)]
@@ -30,23 +37,28 @@ pub(crate) struct Scrape {
 }
 
 /// The newest accepted scrapes of one endpoint.
-pub(crate) struct AcceptedScrapes {
+pub struct AcceptedScrapes {
     external_labels: Labels,
+    external_labels_hash: u64,
     newest: Mutex<HashMap<SeriesId, i64>>,
 }
 
 impl AcceptedScrapes {
-    pub fn new(external_labels: Labels) -> Self {
-        Self { external_labels, newest: Mutex::default() }
+    pub(crate) fn new(external_labels: Labels) -> Self {
+        Self {
+            external_labels_hash: external_labels.stable_hash(),
+            external_labels,
+            newest: Mutex::default(),
+        }
     }
 
     /// Identifies a batch, unless it is empty or pushed. The source alone would not do, because the replicas
     /// of a target share it.
-    pub fn identify(&self, queued: &QueuedBatch) -> Option<Scrape> {
+    pub(crate) fn identify(&self, queued: &QueuedBatch) -> Option<Scrape> {
         let first = queued.0.layout.iter().next().filter(|_| QueuedBatch::can_move(queued.source()))?;
 
         let mut hasher = DefaultHasher::new();
-        (queued.source(), queued.partition()).hash(&mut hasher);
+        (self.external_labels_hash, queued.partition()).hash(&mut hasher);
 
         // A transferred batch has the external labels of its node, and a local one gets them in the request.
         for (name, value) in first.iter() {
@@ -55,11 +67,12 @@ impl AcceptedScrapes {
             }
         }
 
-        Some(Scrape { series: SeriesId(hasher.finish()), time: queued.time() })
+        let series = SeriesId { source: queued.source(), hash: hasher.finish() };
+        Some(Scrape { series, time: queued.time() })
     }
 
     /// Records the scrapes of an accepted request.
-    pub fn record(&self, scrapes: &[Scrape]) {
+    pub(crate) fn record(&self, scrapes: &[Scrape]) {
         let mut newest = self.newest.lock();
 
         for &Scrape { series, time } in scrapes {
@@ -71,15 +84,32 @@ impl AcceptedScrapes {
         }
     }
 
+    /// Returns the newest accepted scrapes of `sources`, for a node that has a backlog of them.
+    #[must_use]
+    pub fn share(&self, sources: &[u64]) -> Vec<SharedScrape> {
+        let sources: HashSet<u64> = sources.iter().copied().collect();
+        let newest = self.newest.lock();
+
+        let requested = newest.iter().filter(|(series, _)| sources.contains(&series.source));
+        requested.map(|(series, time)| (series.source, series.hash, *time)).collect()
+    }
+
+    /// Records what the receiver has accepted from another node.
+    pub fn merge(&self, shared: Vec<SharedScrape>) {
+        let scrapes =
+            shared.into_iter().map(|(source, hash, time)| Scrape { series: SeriesId { source, hash }, time });
+        self.record(&Vec::from_iter(scrapes));
+    }
+
     /// Returns whether the receiver has accepted a newer scrape of the same series.
-    pub fn has_newer_than(&self, queued: &QueuedBatch) -> bool {
+    pub(crate) fn has_newer_than(&self, queued: &QueuedBatch) -> bool {
         let Some(Scrape { series, time }) = self.identify(queued) else { return false };
         self.newest.lock().get(&series).is_some_and(|newest| *newest > time)
     }
 
     /// Forgets the targets that this node has stopped delivering. Their age is relative to the newest scrape,
     /// so that they outlast an outage.
-    pub fn sweep(&self) {
+    pub(crate) fn sweep(&self) {
         let mut newest = self.newest.lock();
         let Some(latest) = newest.values().copied().max() else { return };
 
@@ -111,6 +141,21 @@ mod tests {
         assert!(!accepted.has_newer_than(&scrape(1, 9, &[("node", "b")])), "other external labels");
         assert!(!accepted.has_newer_than(&scrape(1, 9, &[("replica", "r1")])), "another replica");
         assert!(!accepted.has_newer_than(&scrape(2, 9, &[])), "another target");
+    }
+
+    #[test]
+    fn scrapes_of_a_peer_count_if_it_has_the_same_external_labels() {
+        let node = |name| AcceptedScrapes::new([("node", name)].into_iter().collect());
+        let peer = node("a");
+        peer.record(&[1, 2].map(|source| peer.identify(&scrape(source, 10, &[])).unwrap()));
+
+        for (name, is_overtaken) in [("a", true), ("b", false)] {
+            let leaving = node(name);
+            leaving.merge(peer.share(&[1]));
+
+            assert_eq!(leaving.has_newer_than(&scrape(1, 9, &[])), is_overtaken);
+            assert!(!leaving.has_newer_than(&scrape(2, 9, &[])), "it was not requested");
+        }
     }
 
     #[test]

@@ -145,6 +145,12 @@ impl Delivery {
         Arc::new(BacklogAdapter::new(self.input.clone(), &self.route.0, self.queue.isolation.clone()))
     }
 
+    /// Returns what the receiver has accepted lately, if it needs samples in order across a cluster.
+    #[must_use]
+    pub fn accepted_scrapes(&self) -> Option<Arc<AcceptedScrapes>> {
+        self.route.0.accepted.clone()
+    }
+
     /// Returns the way to the receiver.
     #[must_use]
     pub fn route(&self) -> Route {

@@ -25,6 +25,7 @@ mod send;
 mod sender;
 mod tenants;
 
+pub use accepted::{AcceptedScrapes, SharedScrape};
 pub use batch::{FIRST_PUSH_SOURCE, QueuedBatch};
 pub use config::{Config, ConfigError, MetadataConfig};
 pub use delivery::MalformedRecord;

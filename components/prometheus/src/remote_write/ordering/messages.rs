@@ -32,6 +32,13 @@ pub(super) enum Request {
         address: Address,
         sources: Vec<u64>,
     },
+    /// Requests the newest accepted scrapes of these sources, as a list of [`remote_write::SharedScrape`].
+    /// Releases up to 1.1.0 reject it.
+    Accepted {
+        #[serde(flatten)]
+        address: Address,
+        sources: Vec<u64>,
+    },
     /// `node` leaves with undelivered samples on its disk. The response is empty.
     KeepsBacklog {
         #[serde(flatten)]

@@ -22,7 +22,8 @@ use futures_util::future::join_all;
 use model::flow::QueueControl as _;
 use parking_lot::Mutex;
 use remote_write::{
-    Adapter, BacklogReport, Delivery, DrainResult, EndpointQueue, MAX_ROUND_SOURCES, QueuedBatch,
+    AcceptedScrapes, Adapter, BacklogReport, Delivery, DrainResult, EndpointQueue, MAX_ROUND_SOURCES,
+    QueuedBatch,
 };
 use sink::{EndpointKey, Impairment};
 use tokio::runtime::Handle;
@@ -42,6 +43,8 @@ use witness::Witness;
 const STOPPED_REPORT_RETENTION: Duration = Duration::from_secs(30);
 /// How long a leaving node waits for its peers to acknowledge that it keeps a backlog.
 const ANNOUNCE_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long a leaving node waits for the scrapes that its peers have delivered. It delays the transfer.
+const ACCEPTED_TIMEOUT: Duration = Duration::from_secs(2);
 /// How often an endpoint checks whether it is behind.
 const BACKLOG_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -134,6 +137,7 @@ struct Endpoints(Mutex<HashMap<String, Arc<BacklogReporter>>>);
 struct BacklogReporter {
     destination: Destination,
     backlog: Mutex<BacklogSource>,
+    accepted: Option<Arc<AcceptedScrapes>>,
     absent: Mutex<AbsentNodes>,
     witness: Arc<Mutex<Witness>>,
     /// The sources that were held when the endpoint stopped for its replacement.
@@ -210,6 +214,7 @@ impl SampleOrdering {
         let reporter = Arc::new(BacklogReporter {
             destination,
             backlog: Mutex::new(BacklogSource::Live(queue.clone(), peers.clone())),
+            accepted: delivery.accepted_scrapes(),
             absent: Mutex::new(absent),
             witness: endpoints.get(name).map(|replaced| replaced.witness.clone()).unwrap_or_default(),
             held_sources: Mutex::default(),
@@ -280,7 +285,9 @@ impl Endpoints {
 
     fn respond(&self, body: &[u8]) -> Result<Bytes, String> {
         match messages::decode(body)? {
-            Request::Oldest { sources, .. } | Request::Waiting { sources, .. }
+            Request::Oldest { sources, .. }
+            | Request::Waiting { sources, .. }
+            | Request::Accepted { sources, .. }
                 if sources.len() > MAX_ROUND_SOURCES =>
             {
                 Err("the request has too many sources".to_owned())
@@ -300,6 +307,11 @@ impl Endpoints {
                 let waiting = self.find(&address)?.waiting_sources().ok_or("the holds are unknown")?;
                 sources.retain(|source| waiting.contains(source));
                 Ok(messages::encode(&sources))
+            }
+            Request::Accepted { address, sources } => {
+                let reporter = self.find(&address)?;
+                let scrapes = reporter.accepted.as_ref().map(|accepted| accepted.share(&sources));
+                Ok(messages::encode(&scrapes.unwrap_or_default()))
             }
             Request::KeepsBacklog { address, node, sources } => {
                 let reporter = self.find(&address)?;
@@ -435,6 +447,28 @@ impl OrderingRegistration {
         sources.dedup();
 
         *self.reporter.held_sources.lock() = sources;
+    }
+
+    /// Learns which part of the backlog the peers have overtaken. The recipient of a transfer knows that only
+    /// for its own targets, and it may own another replica or none.
+    pub(super) async fn fetch_accepted_scrapes(&self) {
+        let Some(accepted) = &self.reporter.accepted else { return };
+        let Some(sources) = self.reporter.backlog_sources().filter(|sources| !sources.is_empty()) else {
+            return;
+        };
+
+        let body = &messages::encode(&Request::Accepted { address: self.peers.address(), sources });
+        let members = self.peers.cluster.peers();
+        let others = members.iter().filter(|peer| !peer.is_self);
+        let requests =
+            others.map(|peer| timeout(ACCEPTED_TIMEOUT, self.peers.request(&peer.name, body.clone())));
+
+        // Without a response, as from release 1.1.0, the samples go to the recipient's main queue.
+        for response in join_all(requests).await.into_iter().flatten().flatten() {
+            if let Ok(scrapes) = messages::decode(&response) {
+                accepted.merge(scrapes);
+            }
+        }
     }
 
     /// Notifies the peers that this node leaves with samples on its disk, so that they wait for its return.
