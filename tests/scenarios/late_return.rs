@@ -1,13 +1,14 @@
 //! A node that crashes in an outage, and returns with its backlog after the others have stopped waiting.
 //!
-//! The receiver does not respond to outdated samples until a test lets it, so a fresh sample that is queued
-//! behind them never arrives.
+//! The receiver responds to outdated samples slowly or not at all, so a fresh sample that stays queued behind
+//! them does not arrive within a test.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::join_all;
@@ -29,6 +30,8 @@ use crate::support::{TIMEOUT, wait_until};
 /// Enough for each node to own some.
 const TARGETS: usize = 24;
 const RETURNING: &str = "returning";
+/// The backlog has about 50 scrapes and reports, so rejecting each of them would take minutes.
+const SLOW_REJECTION: Duration = Duration::from_secs(2);
 
 const CONFIG: &str = r#"
 prometheus.scrape "all" {
@@ -49,6 +52,7 @@ prometheus.remote_write "out" {
         queue_config {
             batch_send_deadline = "100ms"
             max_backoff         = "500ms"
+            max_shards          = 1
         }
     }
 }
@@ -59,6 +63,7 @@ enum Mode {
     Down,
     /// A request with an outdated sample waits for the next mode.
     Blocking,
+    /// Such a request is rejected after [`SLOW_REJECTION`].
     Rejecting,
 }
 
@@ -92,6 +97,7 @@ impl Receiver {
 
         self.outdated_requests.fetch_add(1, Relaxed);
         self.mode.subscribe().wait_for(|mode| *mode != Mode::Blocking).await.unwrap();
+        tokio::time::sleep(SLOW_REJECTION).await;
         (400, "out of order sample")
     }
 
@@ -182,7 +188,7 @@ impl<'a> Rig<'a> {
 
         self.receiver.mode.send_replace(Mode::Down);
         wait_until("the node has a backlog", TIMEOUT, async || {
-            counter(&address, "collector_remote_write_spilled_samples_total|").await >= 100.0
+            counter(&address, "collector_remote_write_spilled_samples_total|").await >= 150.0
         })
         .await;
         crashing.signal(Signal::Kill);
@@ -221,7 +227,7 @@ impl<'a> Rig<'a> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn node_takes_its_targets_back_only_after_its_outdated_backlog() {
+async fn node_takes_its_targets_back_when_it_has_isolated_its_outdated_backlog() {
     let dir = tempfile::tempdir().unwrap();
     let rig = Rig::start(dir.path()).await;
 
@@ -233,7 +239,7 @@ async fn node_takes_its_targets_back_only_after_its_outdated_backlog() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn outdated_backlog_of_a_leaving_node_delays_no_other_node() {
+async fn recipient_isolates_the_outdated_backlog_of_a_leaving_node() {
     let dir = tempfile::tempdir().unwrap();
     let rig = Rig::start(dir.path()).await;
 
@@ -243,5 +249,7 @@ async fn outdated_backlog_of_a_leaving_node_delays_no_other_node() {
     let series = "collector_remote_write_backlog_taken_samples_total|";
     let taken = join_all(rig.staying.iter().map(|(_, address)| counter(address, series))).await;
     assert!(taken.iter().sum::<f64>() > 0.0, "the backlog was not transferred");
+
+    rig.receiver.mode.send_replace(Mode::Rejecting);
     rig.wait_for_fresh_scrapes().await;
 }

@@ -262,10 +262,6 @@ impl RunningDelivery for RunningEndpoint {
     }
 
     async fn exit(self) -> DrainResult {
-        if let Some(ordering) = &self.ordering {
-            ordering.fetch_accepted_scrapes().await;
-        }
-
         let (queue, _metrics) = self.delivery.into_queue();
         let remaining = Transfer::exit(self.transfer, queue).await;
 

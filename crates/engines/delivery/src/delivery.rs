@@ -11,7 +11,7 @@ use tokio::time::Instant;
 use crate::config::{Config, MAX_SHARDS, SendOrder};
 use crate::counters::Counters;
 use crate::endpoint::Endpoint;
-use crate::partitions::{Isolation, Partitions, Workers, open_existing};
+use crate::partitions::{Partitions, Workers, open_existing};
 use crate::payload::Payload;
 use crate::protocol::Protocol;
 use crate::queue::{Coordination, DiskBacklog, Limits, Queue};
@@ -36,8 +36,6 @@ const FRONT_BYTES_WHILE_FAILING: usize = 2 << 20;
 pub struct Delivery<P: Payload> {
     main: Worker<P>,
     partitions: Arc<Partitions<P>>,
-    /// The input for outdated data from other nodes.
-    pub isolation: Arc<Isolation<P>>,
 }
 
 /// An endpoint whose queues are open, and that does not send yet.
@@ -98,9 +96,11 @@ impl<P: Payload> OpenedDelivery<P> {
     /// Makes the endpoint keep each source in order across a cluster. The caller must then run the rounds
     /// that release held data; see [`Endpoint::begin_round`]. It has no effect with [`SendOrder::LiveFirst`].
     pub fn enable_coordination(&self) {
-        if self.endpoint().config.queue.order == SendOrder::Strict {
-            self.main.endpoint.with_queue(|queue| queue.set_coordination(Coordination::Holds));
+        if self.endpoint().config.queue.order == SendOrder::LiveFirst {
+            return;
         }
+
+        self.main.endpoint.with_queue(|queue| queue.set_coordination(Coordination::Holds));
     }
 
     /// Returns the main queue.
@@ -113,7 +113,7 @@ impl<P: Payload> OpenedDelivery<P> {
     pub fn start<R: Protocol<Payload = P>>(mut self, protocol: Arc<R>, handle: &Handle) -> Delivery<P> {
         let start = ShardContext::starter(protocol, self.endpoint().clone(), handle.clone());
         let partitions = Partitions::start(start, self.partitions, &mut self.main);
-        Delivery { main: self.main, isolation: Arc::new(Isolation(partitions.clone())), partitions }
+        Delivery { main: self.main, partitions }
     }
 }
 
@@ -162,10 +162,11 @@ fn limits(config: &Config, max_memory: usize) -> Limits {
 
     let total = config.buffer.memory_bytes.max(min_bytes);
     let front = if disk { (config.buffer.memory_bytes / FRONT_DIVISOR).max(min_bytes) } else { total };
+    let front_while_failing = front.min(FRONT_BYTES_WHILE_FAILING);
 
     Limits {
         front,
-        front_while_failing: front.min(FRONT_BYTES_WHILE_FAILING),
+        front_while_failing,
         total,
         deadline: config.queue.batch_send_deadline,
         spill_after: SPILL_AFTER,

@@ -43,7 +43,6 @@ pub use endpoint::Endpoint;
 pub use error_kind::{ClassifiedError, ErrorKind};
 pub use files::create_private_directory;
 pub use ordering::{Activity, BacklogReport, Coordinator, Decision, MAX_ROUND_SOURCES, PeerState, Round};
-pub use partitions::Isolation;
 pub use payload::{Codec, MalformedRecord, OrderRequirement, Payload, RecordHeader};
 pub use protocol::{BuiltRequest, Protocol};
 pub use queue::{EnqueueError, Release};

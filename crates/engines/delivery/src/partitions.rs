@@ -241,19 +241,6 @@ impl<P: Payload> Partitions<P> {
     }
 }
 
-/// Adds data to the isolation queue of an endpoint, where it delays no other data.
-pub struct Isolation<P: Payload>(pub(crate) Arc<Partitions<P>>);
-
-impl<P: Payload> Isolation<P> {
-    /// Adds the first of `payloads` that fit, and waits until they are on disk. Returns their number.
-    pub async fn store(&self, payloads: &[P]) -> usize {
-        self.0.open(PartitionKey::Isolation, Instant::now()).await;
-
-        let payloads = payloads.iter().map(|payload| (PartitionKey::Isolation, payload.clone()));
-        self.0.store(payloads.collect(), Storage::Memory).await.0
-    }
-}
-
 /// Stops a partition, and deletes its directory if nothing remains. Without a log, the partition could not
 /// read its directory, which may hold data.
 async fn stop_partition<P: Payload>(mut worker: Worker<P>, timeout: Duration) -> Undelivered<P> {

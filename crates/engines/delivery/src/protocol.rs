@@ -45,6 +45,11 @@ pub trait Protocol: Send + Sync + 'static {
     /// Called once when the rows of a request leave the queue: delivered, dropped or filtered out.
     fn on_complete(&self, _request: &Self::Request) {}
 
+    /// Returns whether the receiver has accepted newer data in place of a payload, possibly from another node.
+    fn is_outdated(&self, _payload: &Self::Payload) -> bool {
+        false
+    }
+
     /// Returns whether rows can expire while they wait, so that a request must be built again for each retry.
     fn has_retention_limit(&self) -> bool {
         false

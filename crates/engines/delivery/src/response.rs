@@ -7,6 +7,8 @@ use std::time::Duration;
 
 use error_kind::{ClassifiedError, ErrorKind};
 
+use crate::payload::Payload;
+
 /// The result of one attempt.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Response {
@@ -98,6 +100,15 @@ impl Response {
     /// Whether the failure probably applies to all data of one tenant, and not to other tenants.
     pub(crate) fn may_be_specific_to_tenant(&self) -> bool {
         self.is_denied() || self.is_throttled() || self.outcome == Outcome::Rejected
+    }
+
+    /// Returns the reported cause, with the tenant of the `payload` that it concerns.
+    pub(crate) fn describe(&self, payload: &impl Payload) -> ClassifiedError {
+        let error = self.error_kind.error(&self.message);
+        match payload.tenant() {
+            Some(tenant) => error.context(format_args!("tenant {tenant:?}")),
+            None => error,
+        }
     }
 
     /// Whether a rejection is about the time of the data.

@@ -1,9 +1,10 @@
-//! Remembers the newest scrape of each target that the receiver has accepted from this node.
+//! Remembers the newest scrape of each target that the receiver has accepted, from this node or its peers.
 //!
-//! A node that returns too late can transfer older scrapes. Their order is lost already, and finding out
-//! which of their samples the receiver rejects must not delay the fresh ones.
+//! A node that was lost for too long has older scrapes, and may transfer them. Their order is lost already,
+//! and finding out which of their samples the receiver rejects must not delay the fresh ones.
 
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use delivery::Payload as _;
 use hashbrown::{HashMap, HashSet};
@@ -41,6 +42,7 @@ pub struct AcceptedScrapes {
     external_labels: Labels,
     external_labels_hash: u64,
     newest: Mutex<HashMap<SeriesId, i64>>,
+    has_new_rejection: AtomicBool,
 }
 
 impl AcceptedScrapes {
@@ -49,6 +51,7 @@ impl AcceptedScrapes {
             external_labels_hash: external_labels.stable_hash(),
             external_labels,
             newest: Mutex::default(),
+            has_new_rejection: false.into(),
         }
     }
 
@@ -82,6 +85,16 @@ impl AcceptedScrapes {
                 newest.insert(series, time);
             }
         }
+    }
+
+    /// Notes that the receiver has rejected a whole request, perhaps because a peer has overtaken it.
+    pub(crate) fn record_rejection(&self) {
+        self.has_new_rejection.store(true, Relaxed);
+    }
+
+    /// Returns whether the receiver has rejected a request since the last call.
+    pub fn take_rejection(&self) -> bool {
+        self.has_new_rejection.swap(false, Relaxed)
     }
 
     /// Returns the newest accepted scrapes of `sources`, for a node that has a backlog of them.

@@ -2,30 +2,24 @@
 
 use std::sync::{Arc, Weak};
 
-use delivery::{Isolation, MalformedRecord, Payload as _};
-use futures_util::future::BoxFuture;
+use delivery::MalformedRecord;
 use hashbrown::HashMap;
 use model::{Batch, Chunk, Labels, Layout, LayoutBuilder};
 use parking_lot::Mutex;
 use transfer::Adapter;
 
-use crate::accepted::AcceptedScrapes;
 use crate::batch::{QueuedBatch, validate_batch};
 use crate::endpoint::EndpointInput;
-use crate::sender::Sender;
 
 /// The [`Adapter`] of one endpoint.
 pub(crate) struct BacklogAdapter {
     input: Arc<EndpointInput>,
     labeler: Mutex<ExternalLabeler>,
-    accepted: Option<Arc<AcceptedScrapes>>,
-    isolation: Arc<Isolation<QueuedBatch>>,
 }
 
 impl BacklogAdapter {
-    pub fn new(input: Arc<EndpointInput>, sender: &Sender, isolation: Arc<Isolation<QueuedBatch>>) -> Self {
-        let labeler = Mutex::new(ExternalLabeler::new(sender.config.external_labels.clone()));
-        Self { input, labeler, accepted: sender.accepted.clone(), isolation }
+    pub fn new(input: Arc<EndpointInput>, external_labels: Labels) -> Self {
+        Self { input, labeler: Mutex::new(ExternalLabeler::new(external_labels)) }
     }
 }
 
@@ -48,19 +42,6 @@ impl Adapter<QueuedBatch> for BacklogAdapter {
             self.input.record_arrival(queued);
         }
         Ok(())
-    }
-
-    fn is_outdated(&self, batch: &QueuedBatch) -> bool {
-        self.accepted.as_ref().is_some_and(|accepted| accepted.has_newer_than(batch))
-    }
-
-    fn isolate<'a>(&'a self, batches: &'a [QueuedBatch]) -> BoxFuture<'a, usize> {
-        Box::pin(async move {
-            let samples: usize = batches.iter().map(QueuedBatch::rows).sum();
-            self.input.metrics.backlog_received.inc_by(samples as u64);
-
-            self.isolation.store(batches).await
-        })
     }
 
     fn count_shipped(&self, samples: u64) {

@@ -142,7 +142,8 @@ impl Delivery {
     /// Returns the adapter for exchanging backlogs with other nodes.
     #[must_use]
     pub fn backlog_adapter(&self) -> Arc<dyn Adapter<QueuedBatch>> {
-        Arc::new(BacklogAdapter::new(self.input.clone(), &self.route.0, self.queue.isolation.clone()))
+        let external_labels = self.route.0.config.external_labels.clone();
+        Arc::new(BacklogAdapter::new(self.input.clone(), external_labels))
     }
 
     /// Returns what the receiver has accepted lately, if it needs samples in order across a cluster.

@@ -43,7 +43,7 @@ pub(crate) struct Sender {
     pub negotiation: Negotiation,
     pub reporter: Arc<Reporter>,
     pub families: Arc<FamilyTracker>,
-    /// Exists if the endpoint can adopt a backlog that depends on its order.
+    /// Exists if other nodes can overtake samples that depend on their order.
     pub accepted: Option<Arc<AcceptedScrapes>>,
     /// The endpoint's own client.
     pub direct: BoxedPost,
@@ -116,8 +116,11 @@ impl Protocol for Sender {
         if let (Ok(result), Outcome::Accepted | Outcome::Partial(_)) = (&result, response.outcome) {
             self.count_stored(request, result, response.outcome);
         }
-        if let (Some(accepted), Outcome::Accepted) = (&self.accepted, response.outcome) {
-            accepted.record(&request.scrapes);
+
+        match (&self.accepted, response.outcome) {
+            (Some(accepted), Outcome::Accepted) => accepted.record(&request.scrapes),
+            (Some(accepted), Outcome::Rejected) => accepted.record_rejection(),
+            _ => {}
         }
 
         if let (Some(series), Outcome::Rejected | Outcome::TooLarge) = (&request.series, response.outcome) {
@@ -149,6 +152,10 @@ impl Protocol for Sender {
         if request.counts.unsupported > 0 {
             self.reporter.report_unsupported_histograms();
         }
+    }
+
+    fn is_outdated(&self, batch: &QueuedBatch) -> bool {
+        self.accepted.as_ref().is_some_and(|accepted| accepted.has_newer_than(batch))
     }
 
     fn has_retention_limit(&self) -> bool {

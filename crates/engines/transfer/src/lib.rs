@@ -22,7 +22,6 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use delivery::MalformedRecord;
-use futures_util::future::BoxFuture;
 
 pub use confirmation::confirm_earlier_transfer;
 #[doc(hidden)]
@@ -33,15 +32,6 @@ pub use shipment::{Shipped, ship};
 
 /// The name of a node.
 pub type NodeName = Arc<str>;
-
-/// What the sending node knows about all payloads of a frame.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum FrameKind {
-    /// The receiver may still accept them in order.
-    Backlog,
-    /// See [`Adapter::is_outdated`].
-    Outdated,
-}
 
 /// The nodes that can accept a backlog.
 pub trait Peers: Sync {
@@ -69,16 +59,6 @@ pub trait Peers: Sync {
         route: &Self::Route,
         frame: Bytes,
     ) -> impl Future<Output = Result<Reply, SendError>> + Send;
-
-    /// Passes a frame of [`FrameKind::Outdated`] to [`Receiver::receive_as`], if the node supports that.
-    fn send_outdated(
-        &self,
-        node: &str,
-        route: &Self::Route,
-        frame: Bytes,
-    ) -> impl Future<Output = Result<Reply, SendError>> + Send {
-        self.send(node, route, frame)
-    }
 }
 
 /// Why a node did not accept data.
@@ -103,17 +83,6 @@ pub trait Adapter<P>: Send + Sync {
     /// Fails if a payload is invalid.
     fn admit(&self, _payloads: &mut [P]) -> Result<(), MalformedRecord> {
         Ok(())
-    }
-
-    /// Returns whether the receiver has accepted newer data in place of a payload, which would only delay
-    /// fresh data. If either node reports this, the payload goes to [`Adapter::isolate`].
-    fn is_outdated(&self, _payload: &P) -> bool {
-        false
-    }
-
-    /// Adds the first of `payloads` to the isolation queue, and returns their number.
-    fn isolate<'a>(&'a self, _payloads: &'a [P]) -> BoxFuture<'a, usize> {
-        Box::pin(std::future::ready(0))
     }
 
     /// Counts rows that another node has accepted.

@@ -8,7 +8,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::deadline::Deadline;
 use crate::frame::{self, Format, FrameId, Reply};
-use crate::{FrameKind, NodeName, Peers, SendError};
+use crate::{NodeName, Peers, SendError};
 
 /// The range of sizes at which a frame is full. The size follows the speed of the link, so that a frame
 /// arrives within the timeout of a request.
@@ -85,7 +85,6 @@ impl<P: Payload, T: Peers> Link<P, T> {
         &mut self,
         peers: &T,
         payloads: &[P],
-        kind: FrameKind,
         deadline: Deadline,
     ) -> Result<Progress, SendError> {
         while self.has_time_for_frame(deadline) {
@@ -95,7 +94,7 @@ impl<P: Payload, T: Peers> Link<P, T> {
                 return Ok(Progress::TooLarge(count));
             }
 
-            match self.deliver(peers, frame, kind, deadline).await {
+            match self.deliver(peers, frame, deadline).await {
                 Ok(Reply::Accepted) => {
                     self.next.number += 1;
                     return Ok(Progress::Accepted(count));
@@ -153,26 +152,13 @@ impl<P: Payload, T: Peers> Link<P, T> {
     }
 
     /// Sends a frame until the node accepts it or requests a new stream.
-    async fn deliver(
-        &mut self,
-        peers: &T,
-        frame: Bytes,
-        kind: FrameKind,
-        deadline: Deadline,
-    ) -> Result<Reply, Failure> {
+    async fn deliver(&mut self, peers: &T, frame: Bytes, deadline: Deadline) -> Result<Reply, Failure> {
         let started = Instant::now();
         let mut failure: fn(SendError) -> Failure = Failure::Rejected;
 
         loop {
             let sent_at = Instant::now();
-            let node = &self.node;
-            let route = &self.route;
-            let result = match kind {
-                FrameKind::Backlog => deadline.wait_for(peers.send(node, route, frame.clone())).await,
-                FrameKind::Outdated => {
-                    deadline.wait_for(peers.send_outdated(node, route, frame.clone())).await
-                }
-            };
+            let result = deadline.wait_for(peers.send(&self.node, &self.route, frame.clone())).await;
 
             let (cause, may_retry) = match result {
                 Ok(Reply::NoCapacity) => {

@@ -10,8 +10,8 @@ use model::flow::{Capacity, QueueControl as _};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
+use crate::Adapter;
 use crate::frame::{self, Format, FrameId, Reply};
-use crate::{Adapter, FrameKind};
 
 /// How many streams a receiver remembers. A leaving node has one at a time.
 const MAX_STREAMS: usize = 1024;
@@ -49,19 +49,6 @@ impl<C> Stream<C> {
     }
 }
 
-/// The result of a frame.
-struct Receipt<P> {
-    reply: Reply,
-    /// The accepted payloads that have yet to enter the isolation queue.
-    outdated: Vec<P>,
-}
-
-impl<P> From<Reply> for Receipt<P> {
-    fn from(reply: Reply) -> Self {
-        Self { reply, outdated: Vec::new() }
-    }
-}
-
 /// Accepts the frames for one endpoint.
 pub struct Receiver<P: Payload> {
     queue: Weak<Endpoint<P>>,
@@ -78,51 +65,30 @@ impl<P: Payload> Receiver<P> {
         Arc::new(Self { queue: Arc::downgrade(queue), adapter, streams: Mutex::default() })
     }
 
-    /// Like [`Receiver::receive_as`], for a frame of [`FrameKind::Backlog`].
-    ///
-    /// # Errors
-    /// See [`ReceiveError`].
-    pub async fn receive(self: Arc<Self>, format: Format, frame: Bytes) -> Result<Reply, ReceiveError> {
-        self.receive_as(FrameKind::Backlog, format, frame).await
-    }
-
     /// Accepts a frame unless it is a duplicate, or replies to a query. Returns when the payloads of the
     /// frame would survive a crash.
     ///
     /// # Errors
     /// See [`ReceiveError`].
-    pub async fn receive_as(
-        self: Arc<Self>,
-        kind: FrameKind,
-        format: Format,
-        frame: Bytes,
-    ) -> Result<Reply, ReceiveError> {
+    pub async fn receive(self: Arc<Self>, format: Format, frame: Bytes) -> Result<Reply, ReceiveError> {
         let receiver = Arc::downgrade(&self);
         let queue = self.queue.clone();
-        let adapter = self.adapter.clone();
         let now = Instant::now();
-        let result = attribution::spawn_blocking(move || self.accept(kind, format, &frame, now)).await;
+        let result = attribution::spawn_blocking(move || self.accept(format, &frame, now)).await;
 
         drop(attribution::spawn(async move {
             sleep(IDLE_TIMEOUT).await;
             receiver.upgrade().inspect(|receiver| receiver.free_idle_codecs());
         }));
 
-        let Receipt { reply, outdated } = result.unwrap_or(Err(ReceiveError::Stopped))?;
+        let reply = result.unwrap_or(Err(ReceiveError::Stopped))?;
         if let Some(queue) = queue.upgrade().filter(|_| reply == Reply::Accepted) {
-            isolate(&queue, &*adapter, outdated).await;
             queue.persist_adopted().await;
         }
         Ok(reply)
     }
 
-    fn accept(
-        &self,
-        kind: FrameKind,
-        format: Format,
-        frame: &[u8],
-        now: Instant,
-    ) -> Result<Receipt<P>, ReceiveError> {
+    fn accept(&self, format: Format, frame: &[u8], now: Instant) -> Result<Reply, ReceiveError> {
         let (id, records) = format.split(frame).map_err(|error| self.reject(error))?;
 
         let mut streams = self.streams.lock();
@@ -131,40 +97,39 @@ impl<P: Payload> Receiver<P> {
         let mut stream = known.unwrap_or(Stream::new(id.stream, now));
         stream.active_at = now;
 
-        let receipt = self.add_to_queue(&mut stream, kind, format, id, records);
+        let reply = self.add_to_queue(&mut stream, format, id, records);
 
         streams.push_back(stream);
         enforce_limits(&mut streams);
-        receipt
+        reply
     }
 
     fn add_to_queue(
         &self,
         stream: &mut Stream<P::Codec>,
-        kind: FrameKind,
         format: Format,
         id: FrameId,
         records: &[u8],
-    ) -> Result<Receipt<P>, ReceiveError> {
+    ) -> Result<Reply, ReceiveError> {
         if id.number < stream.next.number {
-            return Ok(Reply::Accepted.into());
+            return Ok(Reply::Accepted);
         }
 
         stream.has_ended |= format == Format::Stream && records == frame::QUERY;
         if stream.has_ended {
-            return Ok(Reply::Restart.into());
+            return Ok(Reply::Restart);
         }
 
         let lacks_earlier_records = id.number > stream.next.number || id.number > 0 && stream.codec.is_none();
         if format == Format::Stream && lacks_earlier_records {
-            return Ok(Reply::Restart.into());
+            return Ok(Reply::Restart);
         }
 
         // Under backpressure, the frame would displace data that the queue has already accepted. A closed
         // queue has no capacity either, but the sender must not wait for it.
         let queue = self.queue.upgrade().filter(|queue| queue.is_open()).ok_or(ReceiveError::Stopped)?;
         if queue.capacity() != Capacity::Available {
-            return Ok(Reply::NoCapacity.into());
+            return Ok(Reply::NoCapacity);
         }
 
         let mut codec = stream.codec.take().unwrap_or_else(P::Codec::for_peer);
@@ -172,15 +137,12 @@ impl<P: Payload> Receiver<P> {
         stream.codec = Some(codec).filter(|_| format == Format::Stream);
         self.adapter.admit(&mut payloads).map_err(|error| self.reject(error))?;
 
-        let is_outdated = |payload: &mut P| kind == FrameKind::Outdated || self.adapter.is_outdated(payload);
-        let outdated = payloads.extract_if(.., is_outdated).collect();
-
         match queue.adopt(payloads) {
             Ok(()) => {
                 stream.next.number = id.number.saturating_add(1);
-                Ok(Receipt { reply: Reply::Accepted, outdated })
+                Ok(Reply::Accepted)
             }
-            Err(EnqueueError::Full) => Ok(Reply::NoCapacity.into()),
+            Err(EnqueueError::Full) => Ok(Reply::NoCapacity),
             Err(EnqueueError::Closed) => Err(ReceiveError::Stopped),
         }
     }
@@ -196,19 +158,6 @@ impl<P: Payload> Receiver<P> {
         for stream in streams.iter_mut().filter(|stream| stream.active_at.elapsed() >= IDLE_TIMEOUT) {
             stream.codec = None;
         }
-    }
-}
-
-/// Adds `outdated` to the isolation queue. What does not fit there goes to the main queue.
-async fn isolate<P: Payload>(queue: &Endpoint<P>, adapter: &dyn Adapter<P>, outdated: Vec<P>) {
-    if outdated.is_empty() {
-        return;
-    }
-
-    // A stopped endpoint must not open a partition again.
-    let isolated = if queue.is_open() { adapter.isolate(&outdated).await } else { 0 };
-    for payload in outdated.into_iter().skip(isolated) {
-        queue.enqueue(payload);
     }
 }
 

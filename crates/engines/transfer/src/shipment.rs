@@ -16,7 +16,7 @@ use crate::confirmation::Unconfirmed;
 use crate::deadline::Deadline;
 use crate::link::{Link, Progress};
 use crate::window::WindowProgress;
-use crate::{Adapter, FrameKind, NodeName, Peers, SendError, unconfirmed_file};
+use crate::{Adapter, NodeName, Peers, SendError, unconfirmed_file};
 
 /// The bytes of payloads that are read at a time. Two windows are in memory.
 const WINDOW_BYTES: usize = 8 << 20;
@@ -205,13 +205,11 @@ impl<P: Payload, T: Peers> Shipment<'_, P, T> {
 
     /// Divides the pending payloads among `nodes`, and sends until each node has its share or has failed.
     async fn send_pending(&mut self, window: &mut WindowProgress, payloads: &[P], nodes: &[NodeName]) {
-        let kinds: Vec<FrameKind> = payloads.iter().map(|payload| self.frame_kind(payload)).collect();
-
-        // A frame has one kind. Self-contained frames are smaller if the payloads of a source are adjacent.
-        window.pending.sort_unstable_by_key(|&index| (kinds[index], payloads[index].source(), index));
+        // Self-contained frames are smaller if the payloads of a source are adjacent.
+        window.pending.sort_unstable_by_key(|&index| (payloads[index].source(), index));
         let mut shares = self.divide(std::mem::take(&mut window.pending), payloads, nodes);
-        let sending = shares.iter_mut().map(|share| share.send(self.peers, payloads, &kinds, self.deadline));
-        let results = join_all(sending).await;
+        let results =
+            join_all(shares.iter_mut().map(|share| share.send(self.peers, payloads, self.deadline))).await;
 
         for (share, result) in shares.into_iter().zip(results) {
             window.accepted.extend(share.accepted);
@@ -226,10 +224,6 @@ impl<P: Payload, T: Peers> Shipment<'_, P, T> {
                 Err(error) => self.record_failure(share.node, &error),
             }
         }
-    }
-
-    fn frame_kind(&self, payload: &P) -> FrameKind {
-        if self.adapter.is_outdated(payload) { FrameKind::Outdated } else { FrameKind::Backlog }
     }
 
     /// Returns the nodes to send to. There are none once the transfer must end.
@@ -299,24 +293,16 @@ impl<P: Payload, T: Peers> Shipment<'_, P, T> {
 
 impl<P: Payload, T: Peers> Share<P, T> {
     /// Sends the pending payloads. After an error, those that the node did not accept are still pending.
-    async fn send(
-        &mut self,
-        peers: &T,
-        window: &[P],
-        kinds: &[FrameKind],
-        deadline: Deadline,
-    ) -> Result<ShareOutcome, SendError> {
+    async fn send(&mut self, peers: &T, window: &[P], deadline: Deadline) -> Result<ShareOutcome, SendError> {
         let mut link = match self.link.take() {
             Some(link) => link,
             None => Link::connect(peers, self.node.clone(), deadline).await?,
         };
 
         let payloads: Vec<P> = self.pending.iter().map(|&index| window[index].clone()).collect();
-        while let Some(kind) = self.pending.first().map(|&index| kinds[index]) {
-            let of_kind = self.pending.partition_point(|&index| kinds[index] == kind);
-            let rest = &payloads[payloads.len() - self.pending.len()..][..of_kind];
-
-            match link.send_frame(peers, rest, kind, deadline).await? {
+        while !self.pending.is_empty() {
+            let rest = &payloads[payloads.len() - self.pending.len()..];
+            match link.send_frame(peers, rest, deadline).await? {
                 Progress::Accepted(count) => self.accepted.extend(self.pending.drain(..count)),
                 Progress::TooLarge(count) => {
                     let rows: usize = rest[..count].iter().map(P::rows).sum();

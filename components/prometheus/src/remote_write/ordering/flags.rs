@@ -6,7 +6,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cluster::{Cluster, QueueId};
-use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use remote_write::{Adapter, MalformedRecord, QueuedBatch};
 use tokio::time::Instant;
@@ -66,14 +65,6 @@ impl Adapter<QueuedBatch> for FlaggingAdapter {
         self.inner.admit(batches)?;
         self.flags.raise(self.queue);
         Ok(())
-    }
-
-    fn is_outdated(&self, batch: &QueuedBatch) -> bool {
-        self.inner.is_outdated(batch)
-    }
-
-    fn isolate<'a>(&'a self, batches: &'a [QueuedBatch]) -> BoxFuture<'a, usize> {
-        self.inner.isolate(batches)
     }
 
     fn count_shipped(&self, samples: u64) {

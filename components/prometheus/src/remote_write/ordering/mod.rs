@@ -6,6 +6,7 @@ mod fetch;
 mod flags;
 mod handover;
 mod messages;
+mod overtaken;
 mod rounds;
 #[cfg(test)]
 mod tests;
@@ -43,8 +44,6 @@ use witness::Witness;
 const STOPPED_REPORT_RETENTION: Duration = Duration::from_secs(30);
 /// How long a leaving node waits for its peers to acknowledge that it keeps a backlog.
 const ANNOUNCE_TIMEOUT: Duration = Duration::from_secs(1);
-/// How long a leaving node waits for the scrapes that its peers have delivered. It delays the transfer.
-const ACCEPTED_TIMEOUT: Duration = Duration::from_secs(2);
 /// How often an endpoint checks whether it is behind.
 const BACKLOG_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -226,7 +225,8 @@ impl SampleOrdering {
 
         let rounds = OrderingTask::new(peers.clone(), delivery, reporter.clone(), directory, self.wait);
         let fetching = fetch::fetch_backlogs(peers.clone(), reporter.witness.clone());
-        let task = async move { tokio::join!(rounds.run(), fetching) };
+        let comparing = overtaken::fetch_accepted_scrapes(peers.clone(), reporter.clone());
+        let task = async move { tokio::join!(rounds.run(), fetching, comparing) };
         let task = attribution::spawn(task.in_current_span()).abort_handle();
         OrderingRegistration { peers, reporter, task }
     }
@@ -447,28 +447,6 @@ impl OrderingRegistration {
         sources.dedup();
 
         *self.reporter.held_sources.lock() = sources;
-    }
-
-    /// Learns which part of the backlog the peers have overtaken. The recipient of a transfer knows that only
-    /// for its own targets, and it may own another replica or none.
-    pub(super) async fn fetch_accepted_scrapes(&self) {
-        let Some(accepted) = &self.reporter.accepted else { return };
-        let Some(sources) = self.reporter.backlog_sources().filter(|sources| !sources.is_empty()) else {
-            return;
-        };
-
-        let body = &messages::encode(&Request::Accepted { address: self.peers.address(), sources });
-        let members = self.peers.cluster.peers();
-        let others = members.iter().filter(|peer| !peer.is_self);
-        let requests =
-            others.map(|peer| timeout(ACCEPTED_TIMEOUT, self.peers.request(&peer.name, body.clone())));
-
-        // Without a response, as from release 1.1.0, the samples go to the recipient's main queue.
-        for response in join_all(requests).await.into_iter().flatten().flatten() {
-            if let Ok(scrapes) = messages::decode(&response) {
-                accepted.merge(scrapes);
-            }
-        }
     }
 
     /// Notifies the peers that this node leaves with samples on its disk, so that they wait for its return.

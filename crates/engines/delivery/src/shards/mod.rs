@@ -268,7 +268,7 @@ impl<R: Protocol> Shard<R> {
 
         if let Outcome::Partial(rejected) = response.outcome {
             let (lost, unconfirmed) = rejected.split_counts(request.built.kept_rows);
-            let error = request.describe(response);
+            let error = response.describe(request.first());
             main.report_loss("the receiver rejected part of a request", lost, unconfirmed, &error);
 
             // The response does not identify the rejected rows, so no sender can be sure of a success.
@@ -282,13 +282,14 @@ impl<R: Protocol> Shard<R> {
         self.splits.follows_success |= self.splits.is_split_for(SplitCause::Rejection);
 
         if !response.message.is_empty() {
-            main.warn("the receiver accepted a request with a warning", &request.describe(response).message);
+            let warning = response.describe(request.first());
+            main.warn("the receiver accepted a request with a warning", &warning.message);
         }
     }
 
     /// Drops the rows of a request, reports the loss, and passes the status to senders that wait for it.
     fn discard(&mut self, request: &Request<R>, response: &Response) -> AttemptResult {
-        let error = request.describe(response);
+        let error = response.describe(request.first());
         let event = match response.outcome {
             Outcome::Unsendable => "failed to build a request; dropping its data",
             Outcome::Failed => "retry limit reached; dropping the request",

@@ -20,6 +20,7 @@ use super::{AttemptResult, Shard, ShardContext};
 use crate::partition_key::QueueRole;
 use crate::payload::Payload;
 use crate::protocol::Protocol;
+use crate::queue::Position;
 use crate::response::{OUT_OF_BOUNDS, Outcome, Response, TOO_OLD};
 use crate::status::Diagnosis;
 
@@ -41,18 +42,29 @@ const FRUITLESS_INTERVAL: Duration = Duration::from_millis(200);
 const SLOW_REJECTION: Duration = Duration::from_millis(100);
 
 impl<R: Protocol> Shard<R> {
-    /// Splits a request that was rejected after `elapsed`. Returns false if the search cannot continue here.
+    /// Splits a request that was rejected after `elapsed`, or isolates the outdated payloads of the lane.
+    /// Returns false if the search cannot continue here.
     pub(super) async fn split_rejected(
         &mut self,
         request: &Request<R>,
         rejection: &Response,
         elapsed: Duration,
     ) -> bool {
-        let ShardContext { queue, role, needs_shards, .. } = &*self.context;
+        let ShardContext { protocol, queue, role, needs_shards, .. } = &*self.context.clone();
         let now = Instant::now();
         self.splits.record_rejected(elapsed, now);
         queue.evidence.lock().rejected_at = Some(now);
         queue.record_processed(0, elapsed);
+
+        // Payloads that have lost their order would each cost requests, while fresh ones wait behind them.
+        if rejection.is_about_time() && *role != QueueRole::Isolation {
+            let lane = self.slices(Position::START, Position::END);
+            let outdated = Vec::from_iter(lane.filter(|slice| protocol.is_outdated(&slice.payload)));
+
+            if !outdated.is_empty() && self.isolate(&outdated, rejection).await {
+                return true;
+            }
+        }
 
         // After a crash, a node resends many scrapes, and each takes a request of its own. Only the scrapes
         // of one target must be tried one after the other.
@@ -134,7 +146,7 @@ impl<R: Protocol> Shard<R> {
 
         // While the disk fails, isolated rows are not acknowledged, so their source would resend them.
         let may_isolate = !R::Payload::NEEDS_ACK || self.context.main.own_status().disk.is_none();
-        let is_isolated = may_isolate && self.isolate(request, &rejection).await;
+        let is_isolated = may_isolate && self.isolate(&request.slices, &rejection).await;
 
         // Otherwise the search continues here, and a single row is retried as after any failure.
         let is_done = is_isolated || self.splits.split(&request.slices, SplitCause::Limit, Instant::now());

@@ -1,13 +1,11 @@
 //! A request together with the rows of the lane that it covers.
 
-use error_kind::ClassifiedError;
 use hashbrown::HashSet;
 use model::Rejection;
 
 use crate::payload::Payload;
 use crate::protocol::{BuiltRequest, Protocol};
 use crate::queue::{Position, Slice};
-use crate::response::Response;
 
 /// The maximum number of payloads that a request skips while searching for more of its group.
 const MAX_SKIPPED: usize = 2048;
@@ -53,15 +51,6 @@ impl<R: Protocol> Request<R> {
     /// Returns its first payload, which stands for the partition of all of them.
     pub fn first(&self) -> &R::Payload {
         &self.slices[0].payload
-    }
-
-    /// Returns the cause that a response to it reports, with the tenant that it concerns.
-    pub fn describe(&self, response: &Response) -> ClassifiedError {
-        let error = response.error_kind.error(&response.message);
-        match self.first().tenant() {
-            Some(tenant) => error.context(format_args!("tenant {tenant:?}")),
-            None => error,
-        }
     }
 
     /// Passes a failure on to the senders that wait for its payloads.

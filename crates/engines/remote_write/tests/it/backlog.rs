@@ -12,7 +12,7 @@ use model::flow::{Downstream as _, QueueControl as _};
 use parking_lot::Mutex;
 use remote_write::{Config, Delivery, DrainResult, QueuedBatch};
 use tokio::time::{Instant, sleep};
-use transfer::{Adapter, Format, FrameKind, NodeName, Peers, ReceiveError, Receiver, Reply, SendError};
+use transfer::{Adapter, Format, NodeName, Peers, ReceiveError, Receiver, Reply, SendError};
 
 const SECOND: Duration = Duration::from_secs(1);
 const SHIPPED: &str = "collector_remote_write_backlog_shipped_samples_total";
@@ -129,28 +129,12 @@ impl Peers for MockCluster {
     }
 
     async fn send(&self, node: &str, format: &Format, frame: Bytes) -> Result<Reply, SendError> {
-        self.pass(node, FrameKind::Backlog, *format, frame).await
-    }
-
-    async fn send_outdated(&self, node: &str, format: &Format, frame: Bytes) -> Result<Reply, SendError> {
-        self.pass(node, FrameKind::Outdated, *format, frame).await
-    }
-}
-
-impl MockCluster {
-    async fn pass(
-        &self,
-        node: &str,
-        kind: FrameKind,
-        format: Format,
-        frame: Bytes,
-    ) -> Result<Reply, SendError> {
         self.frames.lock().push((node.into(), frame.clone()));
         let Node::Accepts(receiver) = &self.nodes[node] else {
             return Err(SendError::Permanent("unknown endpoint".into()));
         };
 
-        let reply = receiver.clone().receive_as(kind, format, frame).await;
+        let reply = receiver.clone().receive(*format, frame).await;
         sleep(self.latency).await;
         if std::mem::replace(&mut *self.responses_to_drop.lock(), 0) > 0 {
             return Err(SendError::Temporary("no response".into()));
@@ -436,28 +420,4 @@ async fn samples_that_are_held_in_an_outage_are_a_backlog_at_once() {
         assert_eq!(queue.is_behind(), is_outage);
         assert_eq!(queue.backlog_sources(), Some(sources));
     }
-}
-
-#[tokio::test(start_paused = true)]
-async fn scrapes_that_either_node_has_overtaken_bypass_the_main_queue() {
-    let [leaving_dir, staying_dir] = [(); 2].map(|()| tempfile::tempdir().unwrap());
-    let clustered = |config: &mut Config| config.is_clustered = true;
-    let receiver = MockReceiver::default();
-    let (leaving, _) = start(with_disk(leaving_dir.path(), clustered), &receiver);
-    let (staying, metrics) = start(with_disk(staying_dir.path(), clustered), &receiver);
-
-    let [of_leaving, of_staying, in_order] = [1, 2, 3].map(|source| Target::new(source, 10));
-    enqueue_scrapes(&leaving, &[&of_leaving], 100..101).await;
-    enqueue_scrapes(&staying, &[&of_staying], 100..101).await;
-    receiver.wait_for_samples(20).await;
-
-    receiver.set_default_response(MockResponse::Status(503));
-    enqueue_scrapes(&leaving, &[&of_leaving, &of_staying, &in_order], 0..5).await;
-    assert_eq!(transfer_backlog(leaving, &staying).await, 150);
-    assert_eq!(metric(&metrics, RECEIVED, ""), 150.0);
-
-    // No node waits for the outdated scrapes, but they still reach a receiver that accepts them.
-    assert_eq!(staying.queue().report(&[1, 2, 3]).oldest, [(3, NOW)]);
-    receiver.set_default_response(MockResponse::Status(200));
-    receiver.wait_for_samples(120).await;
 }

@@ -23,7 +23,7 @@ use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
-use transfer::{Adapter, Format, FrameKind, NodeName, Peers as _, ReceiveError, Receiver, Reply, Unchanged};
+use transfer::{Adapter, Format, NodeName, Peers as _, ReceiveError, Receiver, Reply, Unchanged};
 
 use crate::endpoint_key::{EndpointKey, TransferScope};
 use crate::writer::EXIT_DEADLINE;
@@ -87,13 +87,7 @@ impl<P: Payload> Transfers<P> {
         let weak = Arc::downgrade(&transfers);
         transfers.cluster.on_request(&transfers.kinds.samples(), move |message: Bytes| {
             let (name, frame) = peers::split_name(message).unwrap_or_default();
-            receive(
-                weak.clone(),
-                move |endpoint| endpoint.name == name,
-                FrameKind::Backlog,
-                Format::Samples,
-                frame,
-            )
+            receive(weak.clone(), move |endpoint| endpoint.name == name, Format::Samples, frame)
         });
         Some(transfers)
     }
@@ -165,10 +159,9 @@ impl<P: Payload> Transfers<P> {
         });
         self.registry.lock().endpoints.push(endpoint.clone());
 
-        self.accept_frames(&self.kinds.stream(key), key, FrameKind::Backlog, Format::Stream);
-        self.accept_frames(&self.kinds.outdated(key), key, FrameKind::Outdated, Format::Stream);
+        self.accept_frames(&self.kinds.stream(key), key, Format::Stream);
         if self.earlier_format == Format::Logs {
-            self.accept_frames(&self.kinds.logs(key), key, FrameKind::Backlog, Format::Logs);
+            self.accept_frames(&self.kinds.logs(key), key, Format::Logs);
         }
 
         let registration = Transfer {
@@ -196,10 +189,10 @@ impl<P: Payload> Transfers<P> {
         impairment
     }
 
-    fn accept_frames(self: &Arc<Self>, kind: &str, key: EndpointKey, frame_kind: FrameKind, format: Format) {
+    fn accept_frames(self: &Arc<Self>, kind: &str, key: EndpointKey, format: Format) {
         let weak = Arc::downgrade(self);
         self.cluster.on_request(kind, move |frame: Bytes| {
-            receive(weak.clone(), move |endpoint| endpoint.key == key, frame_kind, format, frame)
+            receive(weak.clone(), move |endpoint| endpoint.key == key, format, frame)
         });
     }
 
@@ -212,7 +205,6 @@ impl<P: Payload> Transfers<P> {
 async fn receive<P: Payload>(
     transfers: Weak<Transfers<P>>,
     is_addressed: impl Fn(&Registered<P>) -> bool,
-    frame_kind: FrameKind,
     format: Format,
     frame: Bytes,
 ) -> Result<Bytes, String> {
@@ -222,7 +214,7 @@ async fn receive<P: Payload>(
     let endpoint = endpoint.ok_or("the component has no such endpoint on this node")?;
 
     // This runs on the runtime that sends heartbeats.
-    let task = transfers.runtime.spawn(endpoint.receiver.clone().receive_as(frame_kind, format, frame));
+    let task = transfers.runtime.spawn(endpoint.receiver.clone().receive(format, frame));
     let result = task.await.unwrap_or(Err(ReceiveError::Stopped));
 
     if let Err(error @ ReceiveError::Malformed) = result {

@@ -38,11 +38,6 @@ impl RequestKinds {
         format!("queue.stream {} {:016x}", self.component, key.identity)
     }
 
-    /// Like [`RequestKinds::stream`], for a frame of [`transfer::FrameKind::Outdated`].
-    pub fn outdated(&self, key: EndpointKey) -> String {
-        format!("queue.outdated {} {:016x}", self.component, key.identity)
-    }
-
     /// Carries a frame of [`Format::Logs`].
     pub fn logs(&self, key: EndpointKey) -> String {
         format!("queue.transfer {} {:016x}", self.component, key.identity)
@@ -65,8 +60,6 @@ pub(super) fn split_name(mut message: Bytes) -> Option<(String, Bytes)> {
 /// The requests that reach an endpoint on one node.
 pub(super) struct Route {
     kind: String,
-    /// The kind for outdated frames, unless the node is too old to have it.
-    outdated_kind: Option<String>,
     /// Precedes each frame.
     prefix: Vec<u8>,
 }
@@ -88,14 +81,14 @@ impl ClusterPeers {
     /// Returns the route to a node that cannot list its endpoints.
     fn earlier_route(&self) -> Route {
         if self.earlier_format == Format::Logs {
-            return Route { kind: self.kinds.logs(self.key), outdated_kind: None, prefix: Vec::new() };
+            return Route { kind: self.kinds.logs(self.key), prefix: Vec::new() };
         }
 
         // The node does not find a name that is too long.
         let mut prefix = Vec::new();
         prefix.put_u16_le(u16::try_from(self.name.len()).unwrap_or(0));
         prefix.put_slice(self.name.as_bytes());
-        Route { kind: self.kinds.samples(), outdated_kind: None, prefix }
+        Route { kind: self.kinds.samples(), prefix }
     }
 }
 
@@ -138,30 +131,16 @@ impl Peers for ClusterPeers {
                 "the node has no corresponding endpoint; give the endpoint the same `name` on all nodes";
             return Err(SendError::Permanent(cause.to_owned()));
         };
-
-        let outdated_kind = Some(self.kinds.outdated(key));
-        Ok((Route { kind: self.kinds.stream(key), outdated_kind, prefix: Vec::new() }, Format::Stream))
+        Ok((Route { kind: self.kinds.stream(key), prefix: Vec::new() }, Format::Stream))
     }
 
     async fn send(&self, node: &str, route: &Route, frame: Bytes) -> Result<Reply, SendError> {
         let body = if route.prefix.is_empty() { frame } else { [&route.prefix, &frame[..]].concat().into() };
-        decode_reply(self.cluster.request(node, &route.kind, body).await)
+        let response =
+            self.cluster.request(node, &route.kind, body).await.map_err(|error| send_error(&error))?;
+        Reply::decode(&response)
+            .ok_or_else(|| SendError::Permanent("the node sent an invalid response".to_owned()))
     }
-
-    async fn send_outdated(&self, node: &str, route: &Route, frame: Bytes) -> Result<Reply, SendError> {
-        let Some(kind) = &route.outdated_kind else { return self.send(node, route, frame).await };
-
-        match self.cluster.request(node, kind, frame.clone()).await {
-            // Release 1.1.0 lacks this kind. Any other failure occurs again with the ordinary one.
-            Err(RequestError::Failed(_)) => self.send(node, route, frame).await,
-            response => decode_reply(response),
-        }
-    }
-}
-
-fn decode_reply(response: Result<Bytes, RequestError>) -> Result<Reply, SendError> {
-    let body = response.map_err(|error| send_error(&error))?;
-    Reply::decode(&body).ok_or_else(|| SendError::Permanent("the node sent an invalid response".to_owned()))
 }
 
 fn send_error(error: &RequestError) -> SendError {

@@ -72,7 +72,7 @@ impl<R: Protocol> Shard<R> {
                 return;
             }
 
-            context.queue.report_retry(self.retry_state.failures, &request.describe(&response));
+            context.queue.report_retry(self.retry_state.failures, &response.describe(request.first()));
 
             // The timeout has already delayed the next attempt, so a smaller request needs no backoff.
             if response.is_timeout(elapsed) {
@@ -166,11 +166,11 @@ impl<R: Protocol> Shard<R> {
         let Some(partition) = partitions.open(key, resume_at).await else {
             // All partitions are in use. A failure that is specific to the tenant still must not block
             // others.
-            return response.may_be_specific_to_tenant() && self.isolate(request, response).await;
+            return response.may_be_specific_to_tenant() && self.isolate(&request.slices, response).await;
         };
 
         main.clear_retrying();
-        partition.report_retry(self.retry_state.failures, &request.describe(response));
+        partition.report_retry(self.retry_state.failures, &response.describe(request.first()));
         self.move_to_partitions().await
     }
 
@@ -243,7 +243,7 @@ impl<R: Protocol> Shard<R> {
         let is_split = may_split && self.splits.split(&request.slices, cause, Instant::now());
 
         // Isolated rows lose their order, so they are isolated only after probes have confirmed the cause.
-        let is_handled = is_split || is_confirmed && self.isolate(request, response).await;
+        let is_handled = is_split || is_confirmed && self.isolate(&request.slices, response).await;
         if is_handled && !is_split {
             self.isolated_at = Some(Instant::now());
         }
@@ -254,22 +254,22 @@ impl<R: Protocol> Shard<R> {
         is_handled
     }
 
-    /// Moves the rows of a request to the isolation queue. Returns whether any were moved.
-    pub(super) async fn isolate(&mut self, request: &Request<R>, response: &Response) -> bool {
+    /// Moves `slices` to the isolation queue because of a `response`. Returns whether any were moved.
+    pub(super) async fn isolate(&mut self, slices: &[Slice<R::Payload>], response: &Response) -> bool {
         let Some(partitions) = self.context.partitions.upgrade() else { return false };
         let resume_at = Instant::now() + response.retry_after.unwrap_or(self.context.config.min_backoff);
         let isolation = partitions.open(PartitionKey::Isolation, resume_at).await;
         let Some(isolation) = isolation else { return false };
 
-        let moved = self.move_out(&request.slices, |_| PartitionKey::Isolation).await;
+        let moved = self.move_out(slices, |_| PartitionKey::Isolation).await;
         if moved > 0 {
             let ShardContext { main, queue, .. } = &*self.context;
-            let message = request.describe(response).message;
-            let rows = request.slices[..moved].iter().map(|slice| slice.rows.len() as u64).sum();
+            let message = response.describe(&slices[0].payload).message;
+            let rows = slices[..moved].iter().map(|slice| slice.rows.len() as u64).sum();
             main.counters.isolated.inc_by(rows);
             main.warn("isolated data that keeps failing; it is retried separately", &message);
 
-            isolation.record_failure(&isolation_error(request, response));
+            isolation.record_failure(&isolation_error(&slices[0].payload, response));
             queue.clear_retrying();
         }
         moved > 0
@@ -279,7 +279,7 @@ impl<R: Protocol> Shard<R> {
     /// rows, and backs off. Every isolated row thus gets its turn.
     async fn requeue_isolated(&mut self, request: &Request<R>, response: &Response) {
         let ShardContext { protocol, queue, main, .. } = &*self.context;
-        queue.report_retry(self.retry_state.failures, &isolation_error(request, response));
+        queue.report_retry(self.retry_state.failures, &isolation_error(request.first(), response));
 
         let slice = &request.slices[0];
         let middle = slice.rows.start + slice.rows.len() / 2;
@@ -377,12 +377,12 @@ impl<R: Protocol> Shard<R> {
 }
 
 /// Describes a failure as one of the isolation queue.
-fn isolation_error<R: Protocol>(request: &Request<R>, response: &Response) -> ClassifiedError {
+fn isolation_error(payload: &impl Payload, response: &Response) -> ClassifiedError {
     let state = match response.outcome {
         Outcome::Rejected => "rejected data is kept until other data is accepted; check the settings",
         _ => "isolated data keeps failing while other data is delivered",
     };
-    request.describe(response).context(state)
+    response.describe(payload).context(state)
 }
 
 #[cfg(test)]

@@ -131,6 +131,8 @@ struct MockProtocol {
     max_rows: usize,
     script: Mutex<Script>,
     latency: Mutex<Duration>,
+    /// The IDs of the rows that another node has overtaken.
+    outdated: Mutex<Range<u32>>,
     recorded: Mutex<RequestLog>,
 }
 
@@ -193,6 +195,10 @@ impl Protocol for MockProtocol {
         self.script.lock()(&Items::new(&items.tenant, 0..0))
     }
 
+    fn is_outdated(&self, items: &Items) -> bool {
+        self.outdated.lock().contains(&items.ids[0])
+    }
+
     fn count_retry(&self, _: &Items) {}
 
     fn count_drop(&self, request: &Items, _: &Response) {
@@ -236,6 +242,7 @@ impl Harness {
             max_rows,
             script: Mutex::new(script),
             latency: Mutex::default(),
+            outdated: Mutex::default(),
             recorded: Mutex::default(),
         });
         let opened = OpenedDelivery::new(&config, |_| Counters::unregistered()).unwrap();
@@ -257,6 +264,10 @@ impl Harness {
 
     pub fn set_latency(&self, latency: Duration) {
         *self.mock.latency.lock() = latency;
+    }
+
+    pub fn set_outdated(&self, ids: Range<u32>) {
+        *self.mock.outdated.lock() = ids;
     }
 
     pub fn send(&self, items: Items) {

@@ -95,6 +95,35 @@ async fn resent_scrapes_delay_the_valid_ones_only_briefly() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn outdated_scrapes_delay_fresh_ones_for_one_request() {
+    // The first row belongs to a series that has ended, so it is still valid.
+    let script = rejecting("out of order sample", |id| (1..2000).contains(id));
+    let harness = Harness::start(|config| config.queue.max_shards = 1, script);
+    harness.set_latency(LATENCY);
+    harness.set_outdated(0..2000);
+
+    harness.endpoint().adopt((0..=200).map(|scrape| Items::scrape(scrape, 10)).collect()).unwrap();
+    sleep(3 * LATENCY).await;
+    assert_eq!(harness.stored(), Vec::from_iter(2000..2010));
+
+    sleep(HOUR).await;
+    assert!(harness.stored().contains(&0));
+    assert_eq!(harness.dropped().len(), 1999);
+}
+
+#[tokio::test(start_paused = true)]
+async fn outdated_scrapes_stay_in_order_if_the_receiver_accepts_them() {
+    let harness = Harness::start(|config| config.queue.max_shards = 1, |_| respond(200));
+    harness.set_outdated(0..2000);
+
+    harness.endpoint().adopt((0..=200).map(|scrape| Items::scrape(scrape, 10)).collect()).unwrap();
+    sleep(MINUTE).await;
+
+    assert_eq!(harness.stored(), Vec::from_iter(0..2010));
+    assert_eq!(harness.counters().isolated.get(), 0);
+}
+
+#[tokio::test(start_paused = true)]
 async fn peers_get_a_timeout_for_a_node_whose_requests_are_all_rejected() {
     let script = rejecting("out of order sample", |id| *id < 10_000);
     let harness = Harness::start(|config| config.queue.max_shards = 1, script);
