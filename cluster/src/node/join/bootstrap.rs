@@ -111,6 +111,8 @@ pub(in crate::node) struct JoinAddresses {
 pub(super) struct Bootstrap {
     addresses: Vec<(PeerSource, Resolution)>,
     outcomes: BTreeMap<SocketAddr, (DialOutcome, Instant)>,
+    /// The resolved addresses that have led to a peer at least once.
+    reached: BTreeSet<SocketAddr>,
     /// Whether all addresses are accounted for, or `None` if this must be recomputed.
     accounted: Option<bool>,
     max_peers: usize,
@@ -131,6 +133,7 @@ impl Bootstrap {
         Self {
             addresses: addresses.into_iter().map(|address| (address, Resolution::Unknown)).collect(),
             outcomes: BTreeMap::new(),
+            reached: BTreeSet::new(),
             accounted: None,
             max_peers: if max_peers == 0 { usize::MAX } else { max_peers },
             require_majority: false,
@@ -212,6 +215,7 @@ impl Bootstrap {
         if matches!(previous, Resolution::Addrs(_)) {
             let wanted = self.targets();
             self.outcomes.retain(|addr, _| wanted.contains(addr));
+            self.reached.retain(|addr| wanted.contains(addr));
         }
     }
 
@@ -251,9 +255,15 @@ impl Bootstrap {
 
     /// Records the result of dialling an address.
     pub(super) fn record_dialed(&mut self, addr: SocketAddr, outcome: DialOutcome, now: Instant) {
-        if self.is_target(addr) {
-            self.outcomes.insert(addr, (outcome, now));
-            self.accounted = None;
+        if !self.is_target(addr) {
+            return;
+        }
+
+        self.outcomes.insert(addr, (outcome, now));
+        self.accounted = None;
+
+        if outcome == DialOutcome::Reached {
+            self.reached.insert(addr);
         }
     }
 
@@ -318,7 +328,10 @@ impl Bootstrap {
 
         let unresolved = resolutions.clone().filter(|resolution| !matches!(resolution, Resolution::Addrs(_)));
         let unresolved = unresolved.count();
-        let list_no_peer = unresolved == 0 && of_peers.clone().next().is_none();
+
+        // A load balancer leads to this node in one round, and to a peer in the next.
+        let has_balancer = self.reached.iter().any(|addr| self.last_outcome(*addr) == Some(DialOutcome::Own));
+        let list_no_peer = unresolved == 0 && !has_balancer && of_peers.clone().next().is_none();
 
         let unreached = of_peers.filter(|addr| {
             !members.contains(addr) && self.last_outcome(**addr) != Some(DialOutcome::Reached)
@@ -586,6 +599,20 @@ mod tests {
         let (mut join, now) = with_outcomes(&[DialOutcome::Reached, DialOutcome::Silent]);
         join.record_resolved(0, Resolution::Addrs(vec![addr(1)]));
         assert_eq!(join.phase(PeerCounts { joined: 0, searching: 0, alive: 1 }, now), Phase::Joined);
+    }
+
+    #[test]
+    fn load_balancer_that_has_led_to_a_peer_makes_no_seed() {
+        let (mut join, now) = with_outcomes(&[DialOutcome::Own]);
+        let is_seed = |join: &Bootstrap| join.summarize(addr(9), &BTreeSet::new()).list_no_peer;
+        assert!(is_seed(&join), "the address may be an alias of this node");
+
+        join.record_dialed(addr(1), DialOutcome::Reached, now);
+        join.record_dialed(addr(1), DialOutcome::Own, now);
+        assert!(!is_seed(&join));
+
+        join.record_resolved(0, Resolution::Addrs(vec![addr(9)]));
+        assert!(is_seed(&join), "the name now lists only this node");
     }
 
     #[test]
