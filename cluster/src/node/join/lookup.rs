@@ -65,7 +65,7 @@ impl Lookup {
         self.next_seed_check = cx.now + SEED_INTERVAL;
 
         // DNS may list the new peers by now. Until then, they depend on this node for their majority.
-        if cx.me().is_seed && cx.members.summary().count > 1 {
+        if is_seed_with_peers(cx) {
             self.next = self.next.min(cx.now + MISSED_PEERS_INTERVAL);
         }
 
@@ -105,8 +105,8 @@ impl Lookup {
             self.watch_seeds(cx, bootstrap);
         }
 
-        let rejoin_disabled =
-            cx.has_joined() && cx.config.rejoin_interval.is_zero() && !self.may_have_missed_peers;
+        let needs_lookups = !cx.has_joined() || self.may_have_missed_peers || is_seed_with_peers(cx);
+        let rejoin_disabled = cx.config.rejoin_interval.is_zero() && !needs_lookups;
         if self.round != Round::Idle || cx.now < self.next || rejoin_disabled {
             return false;
         }
@@ -150,8 +150,8 @@ impl Lookup {
         self.may_have_missed_peers = self.may_have_missed_peers && bootstrap.may_lack_peers();
         let delay = match cx.config.rejoin_interval {
             _ if !cx.has_joined() => bootstrap.backoff(),
-            interval if !self.may_have_missed_peers => interval,
             Duration::ZERO => MISSED_PEERS_INTERVAL,
+            interval if !self.may_have_missed_peers => interval,
             interval => interval.min(MISSED_PEERS_INTERVAL),
         };
         self.next = cx.now + delay;
@@ -165,6 +165,11 @@ impl Lookup {
         self.may_have_missed_peers = new_cluster;
         self.schedule(cx, bootstrap);
     }
+}
+
+/// Returns whether other nodes depend on this one for their majority. Only a lookup can end that.
+fn is_seed_with_peers(cx: &Context) -> bool {
+    cx.me().is_seed && cx.members.summary().count > 1
 }
 
 /// Returns the addresses to dial in this round. A node that has lost its name also dials the known members.
