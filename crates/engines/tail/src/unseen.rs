@@ -26,6 +26,30 @@ const DISCOVERY_TIME: Duration = Duration::from_secs(60);
 /// Files that were rotated longer ago may have been read, because positions expire after a day.
 const MAX_ROTATION_AGE: Duration = Duration::from_secs(12 * 3600);
 
+/// The names under which a follower can recognize the rotated files of an imported position.
+#[derive(Clone, Copy)]
+enum RotatedNames {
+    /// Those that start with the log's name, such as `app.log.1`. Any other may be a separate log.
+    Suffixed,
+    /// Also those such as `app-1.log`, because the position has the inode of the rotated file.
+    Any,
+}
+
+impl RotatedNames {
+    /// Returns the part of the sorted `names` that contains the rotated files of the log `name`.
+    fn candidates<'a>(self, names: &'a [String], name: &str) -> &'a [String] {
+        // All files of a directory can share a stem, as in `job.1234`. Searching by stem for each of them
+        // would take quadratic time.
+        let prefix = match self {
+            Self::Suffixed => name,
+            Self::Any => split_extension(name).0,
+        };
+
+        let rest = &names[names.partition_point(|other| other.as_str() < prefix)..];
+        &rest[..rest.partition_point(|other| other.starts_with(prefix))]
+    }
+}
+
 /// Imports positions for the new targets of one round.
 pub(crate) struct UnseenFiles<'a> {
     index: &'a mut PositionIndex,
@@ -91,12 +115,12 @@ impl<'a> UnseenFiles<'a> {
         // one that was empty when it was last seen.
         let mut mark = Mark::new(stored.inode, Fingerprint::default(), 0, stored.newest_time);
         mark.modified = stored.modified;
-        self.has_unread_rotation(path, stored.newest_time, is_target).then_some(mark)
+        self.has_unread_rotation(path, RotatedNames::Any, stored.newest_time, is_target).then_some(mark)
     }
 
     fn mark_of_new(&mut self, path: &str, labels: &str, is_target: &dyn Fn(&str) -> bool) -> Option<Mark> {
         let since = unix_nanos(self.unobserved_since);
-        if !self.has_unread_rotation(path, since, is_target) {
+        if !self.has_unread_rotation(path, RotatedNames::Suffixed, since, is_target) {
             return None;
         }
 
@@ -119,18 +143,22 @@ impl<'a> UnseenFiles<'a> {
     }
 
     /// Returns whether a path has a rotated file that was written after `since` and is no target itself.
-    fn has_unread_rotation(&mut self, path: &str, since: i64, is_target: &dyn Fn(&str) -> bool) -> bool {
+    fn has_unread_rotation(
+        &mut self,
+        path: &str,
+        rotated_names: RotatedNames,
+        since: i64,
+        is_target: &dyn Fn(&str) -> bool,
+    ) -> bool {
         let log = resolve_links(Path::new(path));
         let Some(directory) = log.parent() else { return false };
         let Some(name) = log.file_name().and_then(|name| name.to_str()) else { return false };
 
         let names = self.listings.entry(directory.to_owned()).or_insert_with(|| sorted_names(directory));
-        let (stem, _) = split_extension(name);
-        let first = names.partition_point(|other| other.as_str() < stem);
 
-        names[first..]
+        rotated_names
+            .candidates(names, name)
             .iter()
-            .take_while(|other| other.starts_with(stem))
             .filter(|other| is_generation_name(name, other))
             .filter(|other| !Path::new(path).with_file_name(other).to_str().is_some_and(is_target))
             .any(|other| stat(directory.join(other)).is_ok_and(|file| modified(&file) > since))
@@ -145,4 +173,19 @@ fn sorted_names(directory: &Path) -> Vec<String> {
 
     names.sort_unstable();
     names
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn search_for_a_new_target_skips_the_other_files_with_its_stem() {
+        let names =
+            ["a.log", "job-1.200", "job.100", "job.200", "job.200.1", "job.300", "z.log"].map(String::from);
+
+        assert_eq!(RotatedNames::Suffixed.candidates(&names, "job.200"), ["job.200", "job.200.1"]);
+        assert_eq!(RotatedNames::Any.candidates(&names, "job.200"), &names[1..6]);
+        assert!(RotatedNames::Suffixed.candidates(&names, "zz.log").is_empty());
+    }
 }
