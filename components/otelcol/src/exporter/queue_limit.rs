@@ -57,7 +57,10 @@ impl QueueLimit {
     /// Returns the capacity of a queue with this status. A backlog from an earlier run counts as soon as the
     /// first request provides an average.
     pub fn capacity(&self, status: &Status) -> Capacity {
-        let queued_items = status.pending_samples as u128 + u128::from(status.disk_samples);
+        // Invalid items leave the isolation queue only after other data is accepted, so they must not block it.
+        let all_items = status.pending_samples as u128 + u128::from(status.disk_samples);
+        let queued_items = all_items.saturating_sub(status.isolated_samples.into());
+
         let scaled = queued_items.saturating_mul(u128::from(self.total_units.load(Relaxed)));
         let queued_units = scaled.checked_div(u128::from(self.total_items.load(Relaxed))).unwrap_or(0);
         if queued_units >= u128::from(self.size) { self.when_reached } else { Capacity::Available }

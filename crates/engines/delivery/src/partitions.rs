@@ -16,7 +16,7 @@ use memory::Budget;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use crate::config::SendOrder;
+use crate::config::{SendOrder, WhenFull};
 use crate::endpoint::Endpoint;
 use crate::partition_key::{DIRECTORY, PartitionKey, QueueRole, directories};
 use crate::payload::Payload;
@@ -76,6 +76,9 @@ fn open_partition<P: Payload>(main: &Endpoint<P>, key: PartitionKey, others: usi
     if key == PartitionKey::Isolation {
         config.queue.max_shards = 1;
         config.queue.order = SendOrder::Strict;
+
+        // Only new data can show that these rows are invalid, so they must never stop the sources.
+        config.when_full = WhenFull::DropOldest;
     }
 
     let front = if log.is_some() { (FRONT_BYTES / (others + 1)).max(MIN_FRONT_BYTES) } else { MEMORY_BYTES };

@@ -57,6 +57,8 @@ pub struct Status {
     pub queue_bytes: usize,
     /// Samples on disk that are not in memory.
     pub disk_samples: u64,
+    /// The part of the samples in memory and on disk that is in the isolation queue.
+    pub isolated_samples: u64,
     /// Bytes on disk.
     pub disk_bytes: u64,
 }

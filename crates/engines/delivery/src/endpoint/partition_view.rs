@@ -1,6 +1,5 @@
 //! The main queue's view of an endpoint's partitions. The `partitions` module runs them.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::{Endpoint, SERVED_WINDOW};
@@ -29,19 +28,16 @@ impl<P: Payload> Endpoint<P> {
     }
 
     /// Returns whether a full partition requires sources to wait. Sources cannot wait for one tenant only, so
-    /// while others are being served, a full partition drops its oldest data instead. So does the isolation
-    /// queue, unless its data only waits for a correct setting.
+    /// while others are being served, a full partition drops its oldest data instead.
     pub(super) fn must_wait_for_partition(&self) -> bool {
-        let partitions = self.partitions.read();
-
-        partitions.iter().filter(|(_, queue)| queue.must_wait_for_disk()).any(|(key, queue)| match key {
-            PartitionKey::Isolation => self.diagnose(queue) == Diagnosis::WrongSetting,
-            _ => self.config.when_full == WhenFull::StopAll || !self.serves_other_tenants(&partitions),
-        })
+        let is_any_full = self.partitions.read().values().any(|partition| partition.must_wait_for_disk());
+        is_any_full && (self.config.when_full == WhenFull::StopAll || !self.serves_other_tenants())
     }
 
     /// Returns whether the receiver seems to accept the data of tenants without a partition.
-    fn serves_other_tenants(&self, partitions: &BTreeMap<PartitionKey, Arc<Self>>) -> bool {
+    fn serves_other_tenants(&self) -> bool {
+        let partitions = self.partitions.read();
+
         // A denied tenant may never recover, so it must not hold up tenants that have yet to send.
         let mut named = partitions.range(..PartitionKey::Isolation).filter(|(key, _)| key.is_named());
         named.any(|(_, partition)| partition.denied_for().is_some())
@@ -68,8 +64,10 @@ impl<P: Payload> Endpoint<P> {
         let mut status = self.own_status();
         for (key, partition) in self.partitions.read().iter() {
             let mut other = partition.own_status();
-            if *key == PartitionKey::Isolation && self.diagnose(partition) != Diagnosis::WrongSetting {
-                status.isolated = other.retrying.take();
+            if *key == PartitionKey::Isolation {
+                status.isolated_samples = other.pending_samples as u64 + other.disk_samples;
+                status.isolated =
+                    other.retrying.take_if(|_| self.diagnose(partition) != Diagnosis::WrongSetting);
             }
 
             status.pending_samples += other.pending_samples;

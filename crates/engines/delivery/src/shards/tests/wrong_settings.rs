@@ -4,7 +4,7 @@ use model::flow::{Capacity, QueueControl as _};
 use tokio::time::sleep;
 
 use super::mock::{Harness, Items, respond};
-use super::{HOUR, MINUTE, SECOND, failing_on, flood, small_disk};
+use super::{HOUR, MINUTE, SECOND, failing_on, small_disk};
 use crate::{Outcome, RejectedRows, Response};
 
 fn reject_rows(request: &Items) -> Response {
@@ -117,23 +117,23 @@ async fn lone_invalid_row_waits_for_a_success_and_is_no_error_of_the_endpoint() 
 }
 
 #[tokio::test(start_paused = true)]
-async fn full_isolation_queue_applies_backpressure_and_loses_nothing() {
-    let harness = Harness::start(small_disk, |_| respond(200));
-    harness.send(Items::new("a", 0..1));
-    sleep(SECOND).await;
+async fn valid_rows_arrive_after_invalid_ones_have_filled_the_isolation_queue() {
+    let script = |request: &Items| respond(if request.ids.iter().any(|id| *id >= 2500) { 400 } else { 200 });
+    let harness = Harness::start(small_disk, script);
 
-    harness.set_script(reject_rows);
-    assert!(!flood(&harness).await);
-    sleep(10 * MINUTE).await;
+    // Each row takes 4 bytes of the 2 MiB.
+    for round in 1..=30 {
+        harness.send(Items::new("", round * 25_000..(round + 1) * 25_000));
+        sleep(30 * SECOND).await;
+        assert_eq!(harness.endpoint().capacity(), Capacity::Available);
+    }
 
-    harness.set_script(|_| respond(200));
-    sleep(10 * MINUTE).await;
+    let status = harness.status();
+    assert!(status.isolated_samples > 0 && status.isolated_samples < 750_000);
 
-    assert_eq!((harness.counters().disk_full.get(), harness.dropped().len()), (0, 0));
-
-    let stored = harness.stored_sorted();
-    assert!(stored.len() > 100_000 && stored[1..].iter().copied().eq((2500..).take(stored.len() - 1)));
-    assert_eq!(harness.endpoint().capacity(), Capacity::Available);
+    harness.send(Items::new("", 0..1));
+    sleep(MINUTE).await;
+    assert_eq!(harness.stored(), [0]);
 }
 
 #[tokio::test(start_paused = true)]
