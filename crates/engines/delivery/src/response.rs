@@ -112,7 +112,8 @@ impl Response {
     }
 
     /// Whether a rejection is about the time of the data.
-    pub(crate) fn is_about_time(&self) -> bool {
+    #[must_use]
+    pub fn is_about_time(&self) -> bool {
         TIME_ERRORS.iter().any(|marker| self.mentions(marker))
     }
 

@@ -43,6 +43,8 @@ pub struct AcceptedScrapes {
     external_labels_hash: u64,
     newest: Mutex<HashMap<SeriesId, i64>>,
     has_new_rejection: AtomicBool,
+    /// The last scrape whose first series the receiver has rejected on its own, because of its time.
+    last_rejected: Mutex<Option<Scrape>>,
 }
 
 impl AcceptedScrapes {
@@ -52,6 +54,7 @@ impl AcceptedScrapes {
             external_labels,
             newest: Mutex::default(),
             has_new_rejection: false.into(),
+            last_rejected: Mutex::default(),
         }
     }
 
@@ -87,8 +90,13 @@ impl AcceptedScrapes {
         }
     }
 
-    /// Notes that the receiver has rejected a whole request, perhaps because a peer has overtaken it.
-    pub(crate) fn record_rejection(&self) {
+    /// Notes that the receiver has rejected a request because of a sample's time. `only_series` is set if the
+    /// request had nothing but the first series of that scrape.
+    pub(crate) fn record_rejection(&self, only_series: Option<Scrape>) {
+        if only_series.is_some() {
+            *self.last_rejected.lock() = only_series;
+        }
+
         self.has_new_rejection.store(true, Relaxed);
     }
 
@@ -114,10 +122,22 @@ impl AcceptedScrapes {
         self.record(&Vec::from_iter(scrapes));
     }
 
-    /// Returns whether the receiver has accepted a newer scrape of the same series.
-    pub(crate) fn has_newer_than(&self, queued: &QueuedBatch) -> bool {
-        let Some(Scrape { series, time }) = self.identify(queued) else { return false };
-        self.newest.lock().get(&series).is_some_and(|newest| *newest > time)
+    /// Returns whether the receiver has accepted a newer scrape of the same series, and needs them in order.
+    pub(crate) fn is_outdated(&self, queued: &QueuedBatch) -> bool {
+        // With other relabeling or another receiver, a peer's scrapes overtake nothing. So the receiver must
+        // have confirmed one of them.
+        let last_rejected = *self.last_rejected.lock();
+        let is_confirmed = last_rejected.is_some_and(|scrape| self.is_overtaken(scrape));
+
+        is_confirmed && self.has_newer_than(queued)
+    }
+
+    fn has_newer_than(&self, queued: &QueuedBatch) -> bool {
+        self.identify(queued).is_some_and(|scrape| self.is_overtaken(scrape))
+    }
+
+    fn is_overtaken(&self, scrape: Scrape) -> bool {
+        self.newest.lock().get(&scrape.series).is_some_and(|newest| *newest > scrape.time)
     }
 
     /// Forgets the targets that this node has stopped delivering. Their age is relative to the newest scrape,
@@ -169,6 +189,23 @@ mod tests {
             assert_eq!(leaving.has_newer_than(&scrape(1, 9, &[])), is_overtaken);
             assert!(!leaving.has_newer_than(&scrape(2, 9, &[])), "it was not requested");
         }
+    }
+
+    #[test]
+    fn scrapes_are_outdated_only_after_the_receiver_has_rejected_an_overtaken_series() {
+        let accepted = AcceptedScrapes::new(Labels::empty());
+        let identify = |source, time| accepted.identify(&scrape(source, time, &[]));
+        accepted.record(&[1, 2].map(|source| identify(source, 10).unwrap()));
+
+        // Neither another series of a request nor another target confirms anything.
+        for only_series in [None, identify(3, 9)] {
+            accepted.record_rejection(only_series);
+            assert!(!accepted.is_outdated(&scrape(2, 9, &[])));
+        }
+
+        accepted.record_rejection(identify(1, 9));
+        assert!(accepted.is_outdated(&scrape(2, 9, &[])));
+        assert!(!accepted.is_outdated(&scrape(3, 9, &[])));
     }
 
     #[test]

@@ -117,10 +117,17 @@ impl Protocol for Sender {
             self.count_stored(request, result, response.outcome);
         }
 
-        match (&self.accepted, response.outcome) {
-            (Some(accepted), Outcome::Accepted) => accepted.record(&request.scrapes),
-            (Some(accepted), Outcome::Rejected) => accepted.record_rejection(),
-            _ => {}
+        if let Some(accepted) = &self.accepted {
+            let has_one_row = request.series.is_some();
+
+            match response.outcome {
+                // A probe overtakes the other rows of its scrape, so it shows nothing about those.
+                Outcome::Accepted if !has_one_row => accepted.record(&request.scrapes),
+                Outcome::Rejected if response.is_about_time() => {
+                    accepted.record_rejection(request.scrapes.first().copied().filter(|_| has_one_row));
+                }
+                _ => {}
+            }
         }
 
         if let (Some(series), Outcome::Rejected | Outcome::TooLarge) = (&request.series, response.outcome) {
@@ -155,7 +162,7 @@ impl Protocol for Sender {
     }
 
     fn is_outdated(&self, batch: &QueuedBatch) -> bool {
-        self.accepted.as_ref().is_some_and(|accepted| accepted.has_newer_than(batch))
+        self.accepted.as_ref().is_some_and(|accepted| accepted.is_outdated(batch))
     }
 
     fn has_retention_limit(&self) -> bool {
@@ -232,11 +239,6 @@ impl Sender {
             if is_full {
                 break;
             }
-        }
-
-        // A probe overtakes the other rows of its scrape, so it shows nothing about those.
-        if rows == 1 {
-            scrapes.clear();
         }
 
         let series = match first {
