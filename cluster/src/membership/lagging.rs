@@ -1,5 +1,5 @@
-//! Finds the nodes that are behind with their delivery while others are not. The samples of a new target
-//! would wait behind their backlog, so they leave such targets to the others.
+//! Finds the nodes that have started with a backlog while others keep up. The samples of a new target would
+//! wait behind that backlog, so they leave such targets to the others.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -12,6 +12,9 @@ use crate::ownership::Name;
 /// A node keeps lagging for this long after the others have fallen behind too. A single failed request puts
 /// them behind for seconds, and a node does not return the targets that it has taken.
 const HOLD_TIME: Duration = Duration::from_secs(15);
+/// A node lags for at most this long after its start, in which it replays hundreds of megabytes. A backlog
+/// that lasts longer usually belongs to a dead endpoint or a failing tenant, and delays no other target.
+const MAX_UPTIME: Duration = Duration::from_secs(120);
 
 /// Why a node counts as lagging.
 #[derive(Clone, Copy)]
@@ -28,13 +31,19 @@ pub(crate) struct LaggingNodes {
 }
 
 impl LaggingNodes {
-    /// Compares the `records` of all live nodes.
-    pub(crate) fn update(&mut self, records: &[&Record], now: Instant) {
+    /// Compares the `records` of all live nodes. `wall_ms` is `now` as Unix time.
+    pub(crate) fn update(&mut self, records: &[&Record], now: Instant, wall_ms: u64) {
         let observed = compare(records.iter().copied());
         let previous = std::mem::take(&mut self.nodes);
         let mut expiries = Vec::new();
 
         for record in records.iter().filter(|record| record.backlogs != Backlogs::default()) {
+            // The generation is the time of the start.
+            let uptime = Duration::from_millis(wall_ms.saturating_sub(record.identity.generation));
+            if uptime >= MAX_UPTIME {
+                continue;
+            }
+
             let name = &record.identity.name;
             let lag = match previous.get(name) {
                 _ if observed.contains(name) => Lag::Observed,
@@ -43,6 +52,7 @@ impl LaggingNodes {
                 _ => continue,
             };
 
+            expiries.push(now + MAX_UPTIME.saturating_sub(uptime));
             if let Lag::HeldUntil(until) = lag {
                 expiries.push(until);
             }
@@ -95,6 +105,9 @@ fn is_lagging(backlogs: &Backlogs, groups: &Groups<'_>) -> bool {
 mod tests {
     use super::*;
 
+    /// The generation of [`Record::named`].
+    const STARTED_MS: u64 = 1;
+
     /// Returns a participant that is behind with these endpoints of one component.
     fn node(name: &str, endpoints: &[&str]) -> Record {
         let backlogs = endpoints.iter().map(|endpoint| QueueId::new("writer", endpoint)).collect();
@@ -117,14 +130,28 @@ mod tests {
         let start = Instant::now();
         let behind = node("a", &["x"]);
         let mut nodes = LaggingNodes::default();
-        nodes.update(&[&behind, &node("b", &[])], start);
+        nodes.update(&[&behind, &node("b", &[])], start, STARTED_MS);
 
-        nodes.update(&[&behind, &node("b", &["x"])], start);
+        nodes.update(&[&behind, &node("b", &["x"])], start, STARTED_MS);
         assert_eq!(nodes.names(), ["a".into()].into());
         assert!(!nodes.has_expired(start) && nodes.has_expired(start + HOLD_TIME));
 
-        nodes.update(&[&behind, &node("b", &["x"])], start + HOLD_TIME);
+        nodes.update(&[&behind, &node("b", &["x"])], start + HOLD_TIME, STARTED_MS);
         assert!(nodes.names().is_empty() && !nodes.has_expired(start + HOLD_TIME));
+    }
+
+    #[test]
+    fn lasting_backlog_does_not_keep_a_node_from_its_share() {
+        let start = Instant::now();
+        let records = [&node("a", &["dead"]), &node("b", &[])];
+        let mut nodes = LaggingNodes::default();
+
+        nodes.update(&records, start, STARTED_MS);
+        assert_eq!(nodes.names(), ["a".into()].into());
+        assert!(nodes.has_expired(start + MAX_UPTIME));
+
+        nodes.update(&records, start + MAX_UPTIME, STARTED_MS + MAX_UPTIME.as_millis() as u64);
+        assert!(nodes.names().is_empty() && !nodes.has_expired(start + MAX_UPTIME));
     }
 
     #[test]

@@ -70,7 +70,7 @@ impl ViewPublisher {
             self.published = versions;
             self.next = cx.now + MIN_VIEW_INTERVAL;
 
-            self.lagging.update(&Vec::from_iter(live_nodes(cx)), cx.now);
+            self.lagging.update(&Vec::from_iter(live_nodes(cx)), cx.now, cx.clock.wall_ms);
             cx.signal(Signal::View(parts.view(cx, &self.lagging)));
             parts.publish_status(cx);
         }
