@@ -205,8 +205,11 @@ async fn unreachable_brokers_fail_the_consumer_and_the_probe() {
     let (cluster, address) = cluster(1);
     cluster.broker_down(-1).unwrap();
 
+    // librdkafka reports the system's message, which on Windows is a sentence in the user's language.
+    let cause = if cfg!(windows) { "" } else { "Connection refused" };
+
     let consumer = TestConsumer::start(consumer_config(&address, "logs"));
-    consumer.until_health("Connection refused; check the brokers' advertised addresses").await;
+    consumer.until_health(&format!("{cause}; check the brokers' advertised addresses")).await;
     let error = Producer::new(producer_config(&address)).probe().await.unwrap_err();
     assert_eq!(error.kind(), ErrorKind::Unavailable);
 
