@@ -66,3 +66,23 @@ impl QueueLimit {
         if queued_units >= u128::from(self.size) { self.when_reached } else { Capacity::Available }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn isolated_items_do_not_count() {
+        let limit = QueueLimit {
+            size: 20,
+            unit: Unit::Items,
+            when_reached: Capacity::Full,
+            total_items: AtomicU64::new(20),
+            total_units: AtomicU64::new(20),
+        };
+        let status = |isolated_samples| Status { disk_samples: 20, isolated_samples, ..Status::default() };
+
+        assert_eq!(limit.capacity(&status(0)), Capacity::Full);
+        assert_eq!(limit.capacity(&status(20)), Capacity::Available);
+    }
+}

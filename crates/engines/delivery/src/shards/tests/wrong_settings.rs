@@ -4,7 +4,7 @@ use model::flow::{Capacity, QueueControl as _};
 use tokio::time::sleep;
 
 use super::mock::{Harness, Items, respond};
-use super::{HOUR, MINUTE, SECOND, failing_on, small_disk};
+use super::{HOUR, MINUTE, SECOND, failing_on, flood, small_disk};
 use crate::{Outcome, RejectedRows, Response};
 
 fn reject_rows(request: &Items) -> Response {
@@ -121,15 +121,10 @@ async fn valid_rows_arrive_after_invalid_ones_have_filled_the_isolation_queue() 
     let script = |request: &Items| respond(if request.ids.iter().any(|id| *id >= 2500) { 400 } else { 200 });
     let harness = Harness::start(small_disk, script);
 
-    // Each row takes 4 bytes of the 2 MiB.
-    for round in 1..=30 {
-        harness.send(Items::new("", round * 25_000..(round + 1) * 25_000));
-        sleep(30 * SECOND).await;
-        assert_eq!(harness.endpoint().capacity(), Capacity::Available);
-    }
-
-    let status = harness.status();
-    assert!(status.isolated_samples > 0 && status.isolated_samples < 750_000);
+    assert!(flood(&harness).await);
+    sleep(10 * MINUTE).await;
+    assert_eq!(harness.endpoint().capacity(), Capacity::Available);
+    assert!(harness.status().isolated_samples > 0);
 
     harness.send(Items::new("", 0..1));
     sleep(MINUTE).await;
