@@ -57,7 +57,7 @@ impl QueueLimit {
     /// Returns the capacity of a queue with this status. A backlog from an earlier run counts as soon as the
     /// first request provides an average.
     pub fn capacity(&self, status: &Status) -> Capacity {
-        // Invalid items leave the isolation queue only after other data is accepted, so they must not block it.
+        // Invalid items are dropped only after other data is accepted, so they must not block it.
         let all_items = status.pending_samples as u128 + u128::from(status.disk_samples);
         let queued_items = all_items.saturating_sub(status.isolated_samples.into());
 

@@ -45,7 +45,7 @@ pub trait Protocol: Send + Sync + 'static {
     /// Called once when the rows of a request leave the queue: delivered, dropped or filtered out.
     fn on_complete(&self, _request: &Self::Request) {}
 
-    /// Returns whether the receiver has accepted newer data in place of a payload, possibly from another node.
+    /// Returns whether the receiver has accepted newer data in place of a payload, from any node.
     fn is_outdated(&self, _payload: &Self::Payload) -> bool {
         false
     }
