@@ -107,12 +107,20 @@ mod tests {
         for address in [":0", "0.0.0.0:0", "[::]:0", ":::0"] {
             assert_eq!(reachable_families(address), (true, has_ipv6), "{address}");
         }
+    }
+
+    /// Another process may listen on the same port in the other family, so this test does not connect.
+    #[test]
+    fn specific_address_binds_only_itself() {
+        let bound_ip = |address| listen(address).unwrap().local_addr().unwrap().ip();
+
         for address in ["127.0.0.1:0", "localhost:0"] {
-            assert_eq!(reachable_families(address), (true, false), "{address}");
+            assert_eq!(bound_ip(address), Ipv4Addr::LOCALHOST, "{address}");
         }
-        if has_ipv6 {
-            assert_eq!(reachable_families("[::1]:0"), (false, true));
-            assert_eq!(reachable_families("::1:0"), (false, true));
+
+        if TcpListener::bind((Ipv6Addr::LOCALHOST, 0)).is_ok() {
+            assert_eq!(bound_ip("[::1]:0"), Ipv6Addr::LOCALHOST);
+            assert_eq!(bound_ip("::1:0"), Ipv6Addr::LOCALHOST);
         }
     }
 
