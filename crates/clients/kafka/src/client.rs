@@ -9,7 +9,9 @@ use rdkafka::client::OAuthToken;
 use rdkafka::config::{FromClientConfigAndContext, RDKafkaLogLevel};
 use rdkafka::consumer::{BaseConsumer, ConsumerContext};
 use rdkafka::error::{KafkaError, RDKafkaErrorCode as Code};
-use rdkafka::producer::{DeliveryResult, PARTITION_UA, Producer as _, ProducerContext, ThreadedProducer};
+use rdkafka::producer::{
+    DeliveryResult, PARTITION_UA, Producer as _, ProducerContext, PurgeConfig, ThreadedProducer,
+};
 use rdkafka::types::RDKafkaRespErr;
 use rdkafka::{ClientConfig, ClientContext, Statistics, TopicPartitionList};
 use tokio::runtime::Handle;
@@ -262,6 +264,14 @@ impl Detached {
 
     pub(crate) fn to_any(&self) -> Arc<dyn AnyClient> {
         Arc::<NativeProducer>::clone(&self.client.native)
+    }
+}
+
+impl Drop for Detached {
+    /// No caller waits for the remaining messages, so their queue will send them again. The library would
+    /// keep sending them until the other thread has destroyed it.
+    fn drop(&mut self) {
+        self.native().purge(PurgeConfig::default().queue().inflight().non_blocking());
     }
 }
 

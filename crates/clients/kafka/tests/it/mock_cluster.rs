@@ -2,17 +2,18 @@
 
 use std::net::TcpListener;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use futures_util::FutureExt as _;
 use kafka::{
     Compression, ErrorKind, Inspector, KeyPolicy, Message, Partitioner, Producer, ProducerConfig, Selection,
 };
 use rdkafka::mocking::MockCluster;
 use rdkafka::producer::DefaultProducerContext;
 use rdkafka::types::{RDKafkaApiKey, RDKafkaRespErr};
-use testkit::kafka_mock::{MockBroker, encode_batch, encode_records};
+use testkit::kafka_mock::{MockBroker, ProduceReply, encode_batch, encode_records};
 
 use crate::support::{Recorder, TestConsumer, consumer_config, message, producer_config};
 
@@ -175,6 +176,28 @@ async fn failure_names_the_messages_that_were_delivered() {
 
     assert_eq!((failure.error.kind(), failure.delivered), (ErrorKind::MissingTopic, vec![0, 2]));
     assert!(failure.error.to_string().starts_with("topic missing: "), "{}", failure.error);
+}
+
+#[tokio::test]
+async fn dropped_producer_sends_no_remaining_message() {
+    let batches = Arc::new(AtomicUsize::new(0));
+    let received = Arc::clone(&batches);
+    let broker = MockBroker::with_produce_handler(move |_| {
+        received.fetch_add(1, Ordering::Relaxed);
+        ProduceReply::Code(0)
+    });
+
+    let config = ProducerConfig { linger: Duration::ZERO, ..producer_config(&broker.address().to_string()) };
+    let producer = Producer::new(config);
+    producer.send(&[message("known", "tea")]).await.unwrap();
+
+    // The library has this message after one poll, and waits for the partitions of its topic.
+    let metadata = broker.hold_metadata();
+    assert!(producer.send(&[message("new", "tea")]).now_or_never().is_none());
+    drop((producer, metadata));
+
+    testkit::until("the producer has disconnected", || broker.open_connections() == 0).await;
+    assert_eq!(batches.load(Ordering::Relaxed), 1);
 }
 
 #[tokio::test]

@@ -37,6 +37,7 @@ pub struct MockBroker(Arc<Broker>);
 struct Broker {
     address: SocketAddr,
     on_produce: Box<ProduceHandler>,
+    metadata_gate: Mutex<()>,
     state: Mutex<State>,
 }
 
@@ -65,6 +66,7 @@ struct State {
     connections: Vec<TcpStream>,
     transferred_bytes: usize,
     holds_coordinator_lookups: bool,
+    open_connections: usize,
     denies_describing_configs: bool,
     is_unreachable: bool,
     is_stopped: bool,
@@ -84,6 +86,7 @@ impl MockBroker {
         let broker = Arc::new(Broker {
             address: listener.local_addr().unwrap(),
             on_produce: Box::new(handler),
+            metadata_gate: Mutex::default(),
             state: Mutex::default(),
         });
 
@@ -164,6 +167,18 @@ impl MockBroker {
         self.0.state.lock().transferred_bytes
     }
 
+    /// Returns the number of connections that may still have a request.
+    #[must_use]
+    pub fn open_connections(&self) -> usize {
+        self.0.state.lock().open_connections
+    }
+
+    /// Blocks all queries for metadata until the guard is dropped.
+    #[must_use]
+    pub fn hold_metadata(&self) -> impl Drop {
+        self.0.metadata_gate.lock()
+    }
+
     /// Sets whether a connection blocks at a lookup of a group's coordinator.
     pub fn hold_coordinator_lookups(&self, holds: bool) {
         self.0.state.lock().holds_coordinator_lookups = holds;
@@ -205,12 +220,14 @@ impl Broker {
                 continue;
             }
             state.connections.push(stream.try_clone().unwrap());
+            state.open_connections += 1;
 
             let broker = Arc::clone(&self);
             std::thread::spawn(move || {
                 // A client that disconnects is not an error.
                 drop(broker.serve(&stream));
                 drop(stream.shutdown(Shutdown::Both));
+                broker.state.lock().open_connections -= 1;
             });
         }
     }

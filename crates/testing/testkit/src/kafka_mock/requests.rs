@@ -103,6 +103,8 @@ impl Broker {
     }
 
     fn metadata(&self, request: &mut Bytes, out: &mut Vec<u8>) {
+        drop(self.metadata_gate.lock());
+
         out.put_i32(1); // Number of brokers
         self.put_node(out);
         out.put_string(""); // Rack
