@@ -374,10 +374,7 @@ impl RotatedFiles {
             None => {
                 let newest_line_time =
                     self.marks.iter().map(|mark| mark.newest_time).max().unwrap_or(i64::MAX);
-                self.files
-                    .iter()
-                    .filter(|file| file.has_rotated_name && file.modified > newest_line_time)
-                    .collect()
+                self.written_after(newest_line_time, last_seen)
             }
         };
         // A file that existed while another one was at the path is a separate log. The exception is a file
@@ -397,6 +394,22 @@ impl RotatedFiles {
             }
         }
         missed
+    }
+
+    /// Returns the files with a rotated name that were written after `time`. An archive may have the time of
+    /// its compression, so it is excluded if a later file dates from before `time` or `last_seen`.
+    fn written_after(&self, time: i64, last_seen: i64) -> Vec<&Generation> {
+        let mut written: Vec<&Generation> = Vec::new();
+
+        for file in self.files.iter().filter(|file| file.has_rotated_name) {
+            if file.modified <= time || file.is_created_before(last_seen) {
+                written.retain(|earlier| earlier.format.is_none() || earlier.scheme != file.scheme);
+            }
+            if file.modified > time {
+                written.push(file);
+            }
+        }
+        written
     }
 }
 

@@ -155,6 +155,21 @@ impl PositionIndex {
         })
     }
 
+    /// Returns until when each path has been followed with any labels, in nanoseconds since the epoch.
+    pub fn observed_until(&self) -> HashMap<Box<str>, i64> {
+        let mut paths = HashMap::new();
+
+        for (slot, record) in self.records.iter() {
+            let is_from_disk = record.device.is_none();
+            let stored = self.mark(slot).filter(|_| is_from_disk);
+            let until = stored.map_or(i64::MAX, |mark| mark.newest_time.max(mark.modified));
+
+            let latest = paths.entry(self.path(slot).into()).or_insert(until);
+            *latest = until.max(*latest);
+        }
+        paths
+    }
+
     pub fn mark(&self, slot: Slot) -> Option<Mark> {
         Mark::parse(&self.positions.get(slot)?.value)
     }

@@ -58,6 +58,8 @@ pub(crate) struct UnseenFiles<'a> {
     unobserved_since: SystemTime,
     /// The sorted names in each directory, which may have thousands of new targets.
     listings: HashMap<PathBuf, Vec<String>>,
+    /// See [`PositionIndex::observed_until`]. It is computed on first use, before the import that needs it.
+    observed_until: Option<HashMap<Box<str>, i64>>,
 }
 
 impl<'a> UnseenFiles<'a> {
@@ -72,7 +74,7 @@ impl<'a> UnseenFiles<'a> {
         let last_observed = last_run.unwrap_or(wanted_since);
 
         let unobserved_since = last_observed.checked_sub(delay).unwrap_or(UNIX_EPOCH).max(index.first_start);
-        Self { index, options, unobserved_since, listings: HashMap::new() }
+        Self { index, options, unobserved_since, listings: HashMap::new(), observed_until: None }
     }
 
     /// Imports a position for a new target, if it needs one. `labels` is the key of its labels, and
@@ -120,6 +122,13 @@ impl<'a> UnseenFiles<'a> {
 
     fn mark_of_new(&mut self, path: &str, labels: &str, is_target: &dyn Fn(&str) -> bool) -> Option<Mark> {
         let since = unix_nanos(self.unobserved_since);
+        if !self.has_unread_rotation(path, RotatedNames::Suffixed, since, is_target) {
+            return None;
+        }
+
+        // A path whose labels have changed is no new path.
+        let observed_until = self.observed_until.get_or_insert_with(|| self.index.observed_until());
+        let since = observed_until.get(path).map_or(since, |until| since.max(*until));
         if !self.has_unread_rotation(path, RotatedNames::Suffixed, since, is_target) {
             return None;
         }

@@ -127,6 +127,8 @@ pub struct Fixture {
     pub headers_written: usize,
     /// The names of further targets in the log's directory.
     pub extra_targets: Vec<&'static str>,
+    /// The value of the targets' only label.
+    pub app: &'static str,
     files: Option<TailedFiles>,
     writer: Option<File>,
     now: Instant,
@@ -148,6 +150,7 @@ impl Fixture {
             header,
             headers_written: 0,
             extra_targets,
+            app: "a",
             files: None,
             writer: None,
             now,
@@ -291,7 +294,7 @@ impl Fixture {
     }
 
     fn targets(&self) -> Vec<Target> {
-        let labels = [("app", "a")].into_iter().collect::<Labels>();
+        let labels = [("app", self.app)].into_iter().collect::<Labels>();
         let rotated_paths = (1..20).filter(|_| self.includes_rotated).map(|number| self.rotated(number));
         let paths = rotated_paths
             .chain([self.log()])

@@ -165,3 +165,53 @@ fn file_that_was_rotated_long_before_its_path_appears_is_read_unless_the_path_ma
         assert_eq!(read(&mut log), expected);
     }
 }
+
+#[test]
+fn change_of_labels_repeats_no_rotated_file() {
+    for is_restarted in [false, true] {
+        for (rotation, rotate) in ROTATIONS.into_iter().enumerate() {
+            let mut log = Fixture::new();
+            log.options.started_at = SystemTime::now() - HOUR;
+            log.append("old\n");
+            log.poll_until_idle();
+
+            rotate(&mut log);
+            log.append("current\n");
+            assert_eq!(read(&mut log), ["old", "current"]);
+
+            if is_restarted {
+                log.kill();
+            }
+            log.app = "b";
+            log.discover();
+
+            assert_eq!(read(&mut log)[2..], ["current"], "restarted: {is_restarted}, rotation {rotation}");
+        }
+    }
+}
+
+#[test]
+fn file_from_before_the_first_start_is_not_read_after_its_compression() {
+    let mut log = Fixture::new();
+    log.append_to("app.log.2", "oldest\n");
+    log.append_to("app.log.1", "old\n");
+    log.wait_for_mtime_change();
+
+    log.options.from_end = true;
+    log.options.started_at = SystemTime::now();
+    log.poll_until_idle();
+    log.wait_for_mtime_change();
+
+    // The kubelet gives an archive the time of its compression.
+    log.compress(2);
+    File::options()
+        .write(true)
+        .open(log.file("app.log.2.gz"))
+        .unwrap()
+        .set_modified(SystemTime::now())
+        .unwrap();
+    log.append("new\n");
+    log.discover();
+
+    assert_eq!(read(&mut log), ["new"]);
+}
