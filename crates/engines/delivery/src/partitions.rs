@@ -81,10 +81,9 @@ fn open_partition<P: Payload>(main: &Endpoint<P>, key: PartitionKey, others: usi
         config.when_full = WhenFull::DropOldest;
     }
 
-    let front = if log.is_some() { (FRONT_BYTES / (others + 1)).max(MIN_FRONT_BYTES) } else { MEMORY_BYTES };
     // The payloads have already waited in the main queue, so they are due and are written at once.
     let limits = Limits {
-        front,
+        front: (FRONT_BYTES / (others + 1)).max(MIN_FRONT_BYTES),
         front_while_failing: front_while_failing(memory::budget()),
         total: MEMORY_BYTES,
         deadline: Duration::ZERO,

@@ -164,7 +164,6 @@ impl<P: Payload> Queue<P> {
     /// Switches to memory-only operation, because the disk is unusable.
     pub fn disable_disk(&mut self, now: Instant) {
         self.disk = Disk::Absent;
-        self.limits.front = self.limits.total;
         self.mark_unwritten(|_| true);
 
         // Like unread records, they stay on disk for the next start.

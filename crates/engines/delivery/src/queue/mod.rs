@@ -308,7 +308,7 @@ impl<P: Payload> Queue<P> {
     /// Under memory pressure the limit is always low, so that a backlog moves to disk.
     fn front_limit(&self) -> usize {
         if !self.has_disk() {
-            return self.limits.front;
+            return self.limits.total;
         }
 
         let has_empty_lane = self.lanes.iter().any(|lane| lane.items.is_empty());
