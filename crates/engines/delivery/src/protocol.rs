@@ -32,6 +32,12 @@ pub trait Protocol: Send + Sync + 'static {
     /// accepted and partially rejected rows in its metrics here.
     fn send(&self, request: &Self::Request, attempt: u32) -> impl Future<Output = Response> + Send;
 
+    /// Sends a request that was rejected for a time again, in a form of which the receiver stores the valid
+    /// rows. Returns `None` if there is no such form.
+    fn send_valid_rows(&self, _request: &Self::Request) -> impl Future<Output = Option<Response>> + Send {
+        async { None }
+    }
+
     /// Sends a request without rows, with the tenant and the credentials of `payload`. The response shows
     /// whether a rejection of the payload is about its data.
     fn send_empty(&self, payload: &Self::Payload) -> impl Future<Output = Response> + Send;

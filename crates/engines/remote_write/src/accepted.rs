@@ -43,7 +43,7 @@ pub struct AcceptedScrapes {
     external_labels_hash: u64,
     newest: Mutex<HashMap<SeriesId, i64>>,
     has_new_rejection: AtomicBool,
-    /// The last scrape whose first series the receiver has rejected on its own, because of its time.
+    /// The last scrape that the receiver has rejected on its own, because of its time.
     last_rejected: Mutex<Option<Scrape>>,
 }
 
@@ -90,11 +90,11 @@ impl AcceptedScrapes {
         }
     }
 
-    /// Notes that the receiver has rejected a request because of a sample's time. `only_series` is set if the
-    /// request had nothing but the first series of that scrape.
-    pub(crate) fn record_rejection(&self, only_series: Option<Scrape>) {
-        if only_series.is_some() {
-            *self.last_rejected.lock() = only_series;
+    /// Notes that the receiver has rejected a request because of a sample's time. `scrape` is set if the
+    /// receiver has rejected its first series alone, or most of its series.
+    pub(crate) fn record_rejection(&self, scrape: Option<Scrape>) {
+        if scrape.is_some() {
+            *self.last_rejected.lock() = scrape;
         }
 
         self.has_new_rejection.store(true, Relaxed);

@@ -205,6 +205,7 @@ fn sender(
         tenant_encoders,
         router,
         negotiation: Negotiation::new(config.encoding),
+        partial_writes: Mutex::default(),
         reporter,
         families,
         direct: post,

@@ -17,6 +17,7 @@ mod endpoint;
 mod metadata;
 mod metrics;
 mod negotiation;
+mod partial_write;
 mod replica;
 mod reports;
 mod retention;

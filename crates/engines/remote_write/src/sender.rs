@@ -22,6 +22,7 @@ use crate::encode::{Encoder, Message, RowCounts, Scratch, Tally, TemplateUsage};
 use crate::metadata::FamilyTracker;
 use crate::metrics::{EndpointMetrics, TenantCounts};
 use crate::negotiation::{Compression, Encoding, Negotiation, NegotiationAction};
+use crate::partial_write::{PartialWrites, convert_to_v2};
 use crate::reports::Reporter;
 use crate::retention::{millis, now_millis};
 use crate::send::{self, BoxedPost, PostError, Response};
@@ -41,6 +42,7 @@ pub(crate) struct Sender {
     pub tenant_encoders: Option<Encoders>,
     pub router: Option<Arc<Router>>,
     pub negotiation: Negotiation,
+    pub partial_writes: Mutex<PartialWrites>,
     pub reporter: Arc<Reporter>,
     pub families: Arc<FamilyTracker>,
     /// Exists if other nodes can overtake samples that depend on their order.
@@ -81,6 +83,7 @@ pub(crate) struct ShardState {
 }
 
 /// An encoded request.
+#[derive(Clone)]
 pub(crate) struct EncodedRequest {
     body: Bytes,
     counts: RowCounts,
@@ -134,6 +137,33 @@ impl Protocol for Sender {
             response.message = format!("{} (series {series})", response.message);
         }
         response
+    }
+
+    async fn send_valid_rows(&self, rejected: &EncodedRequest) -> Option<delivery::Response> {
+        if rejected.encoding != PROBE_ENCODING || !self.partial_writes.lock().is_allowed(Instant::now()) {
+            return None;
+        }
+
+        let encoding = Encoding { message: Message::V2, compression: Compression::Snappy };
+        let request = EncodedRequest { body: convert_to_v2(&rejected.body)?, encoding, ..rejected.clone() };
+        self.count_retry(rejected);
+
+        let result = self.attempt(&request, 1).await;
+        let response = self.classify(&result, request.counts.sent, encoding);
+
+        match (&result, response.outcome) {
+            (Ok(result), Outcome::Accepted | Outcome::Partial(_)) if result.written.is_reported() => {
+                self.count_stored(&request, result, response.outcome);
+                self.record_partial_write(&request, response.outcome);
+                Some(response)
+            }
+            // A receiver without 2.0 might fail in this way every time, whereas this one has an outage.
+            (_, Outcome::Failed) if self.partial_writes.lock().is_supported() => Some(response),
+            _ => {
+                self.partial_writes.lock().record_unsupported(Instant::now());
+                None
+            }
+        }
     }
 
     async fn send_empty(&self, batch: &QueuedBatch) -> delivery::Response {
@@ -312,6 +342,21 @@ impl Sender {
 
     fn count_for_tenant(&self, request: &EncodedRequest, counts: TenantCounts) {
         self.reporter.metrics.tenants.count(request.tenant.as_ref(), counts);
+    }
+
+    /// Records the outcome of a request with one batch that was resent as 2.0.
+    fn record_partial_write(&self, request: &EncodedRequest, outcome: Outcome) {
+        let sent = request.counts.sent.samples + request.counts.sent.histograms;
+        let rejected = match outcome {
+            Outcome::Partial(rejected) => rejected.split_counts(sent).0,
+            _ => 0,
+        };
+        self.partial_writes.lock().record_result(sent, rejected, Instant::now());
+
+        // A scrape that a newer one has overtaken may still have some series that have ended since.
+        if let Some(accepted) = self.accepted.as_ref().filter(|_| rejected > sent / 2) {
+            accepted.record_rejection(request.scrapes.first().copied());
+        }
     }
 
     /// Counts a request of which the receiver stored all or part.

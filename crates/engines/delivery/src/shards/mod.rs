@@ -229,6 +229,7 @@ impl<R: Protocol> Shard<R> {
                 sending.await
             }
         };
+        let response = self.resend_valid_rows(request, &response).await.unwrap_or(response);
         context.queue.set_denied(response.is_denied());
 
         let now = Instant::now();

@@ -7,8 +7,9 @@
 //!    receiver may check a setting only in the rows, and reject all of them. Until that success, rejected
 //!    rows are kept in the isolation queue, where they delay nothing, or else in their lane.
 //!
-//! No setting causes an error about a sample's time, so those rules do not apply to it. A search that
-//! exceeds its budget continues in the isolation queue. It is paced there while that queue is long.
+//! No setting causes an error about a sample's time, so those rules do not apply to it. The protocol may be
+//! able to avoid the search within a payload. A search that exceeds its budget continues in the isolation
+//! queue. It is paced there while that queue is long.
 
 use std::time::Duration;
 
@@ -42,6 +43,27 @@ const FRUITLESS_INTERVAL: Duration = Duration::from_millis(200);
 const SLOW_REJECTION: Duration = Duration::from_millis(100);
 
 impl<R: Protocol> Shard<R> {
+    /// Lets the receiver select the valid rows of a payload, if `response` would start a search for them.
+    pub(super) async fn resend_valid_rows(
+        &mut self,
+        request: &Request<R>,
+        response: &Response,
+    ) -> Option<Response> {
+        let ShardContext { protocol, role, .. } = &*self.context;
+        let is_time_error = response.outcome == Outcome::Rejected && response.is_about_time();
+        let is_one_payload = request.slices.len() == 1 && request.built.rows > 1;
+        if !is_time_error || !is_one_payload || *role == QueueRole::Isolation {
+            return None;
+        }
+
+        // The receiver logs each rejected row, so an outdated backlog is left to the paced search.
+        if protocol.is_outdated(request.first()) || self.has_expired(request, response) {
+            return None;
+        }
+
+        protocol.send_valid_rows(&request.built.request).await
+    }
+
     /// Splits a request that was rejected after `elapsed`, or isolates the outdated payloads of the lane.
     /// Returns false if the search cannot continue here.
     pub(super) async fn split_rejected(

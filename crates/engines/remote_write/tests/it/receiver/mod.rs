@@ -45,6 +45,8 @@ pub enum MockResponse {
     SizeLimit(usize),
     /// 400 if a series with this text is in it, as Prometheus does it, else 200.
     RejectSeries(&'static str),
+    /// Like `RejectSeries` after 50 ms. Of a 2.0 message, it stores the other series, like Prometheus 3.
+    RejectSeriesInPart(&'static str),
     /// 429 to this tenant, else 200.
     ThrottleTenant(&'static str),
     /// 400 to a message of 2.0, else 200.
@@ -92,6 +94,11 @@ impl ReceivedRequest {
         } else {
             WriteRequest::decode(&decompressed[..]).unwrap()
         }
+    }
+
+    /// Counts the samples whose series contains `text`.
+    pub fn count_samples(&self, text: &str) -> usize {
+        samples_of(self.message()).iter().filter(|(series, ..)| series.contains(text)).count()
     }
 
     pub fn tally(&self) -> Tally {
@@ -255,10 +262,17 @@ impl Post for MockReceiver {
             MockResponse::OnlyV1 => (200, None, ""),
             MockResponse::SizeLimit(bytes) => (if received.body.len() > bytes { 413 } else { 200 }, None, ""),
             MockResponse::RejectSeries(rejected_series) => {
-                let is_rejected = samples_of(received.message())
-                    .iter()
-                    .any(|(series, ..)| series.contains(rejected_series));
+                let is_rejected = received.count_samples(rejected_series) > 0;
                 (if is_rejected { 400 } else { 200 }, None, "out of order sample\n")
+            }
+            MockResponse::RejectSeriesInPart(rejected_series) => {
+                sleep(Duration::from_millis(50)).await;
+                let rejected = received.count_samples(rejected_series);
+                if received.is_v2() {
+                    written.samples = Some(received.tally().samples - rejected);
+                }
+
+                (if rejected > 0 { 400 } else { 200 }, None, "out of order sample\n")
             }
             MockResponse::ThrottleTenant(tenant) => {
                 (if received.header("x-scope-orgid") == tenant { 429 } else { 200 }, None, "")
@@ -321,7 +335,8 @@ pub fn decode(body: &[u8]) -> Vec<Sample> {
     samples_of(message(body))
 }
 
-fn samples_of(request: WriteRequest) -> Vec<Sample> {
+/// The samples of a message.
+pub fn samples_of(request: WriteRequest) -> Vec<Sample> {
     let all = request.timeseries.into_iter().flat_map(|series| {
         let name: Vec<String> =
             series.labels.iter().map(|label| format!("{}={}", label.name, label.value)).collect();
