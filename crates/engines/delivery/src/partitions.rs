@@ -16,7 +16,7 @@ use memory::Budget;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use crate::config::{SendOrder, WhenFull};
+use crate::config::SendOrder;
 use crate::endpoint::Endpoint;
 use crate::partition_key::{DIRECTORY, PartitionKey, QueueRole, directories};
 use crate::payload::Payload;
@@ -76,9 +76,6 @@ fn open_partition<P: Payload>(main: &Endpoint<P>, key: PartitionKey, others: usi
     if key == PartitionKey::Isolation {
         config.queue.max_shards = 1;
         config.queue.order = SendOrder::Strict;
-
-        // Only new data can show that these rows are invalid, so they must never stop the sources.
-        config.when_full = WhenFull::DropOldest;
     }
 
     // The payloads have already waited in the main queue, so they are due and are written at once.
@@ -202,7 +199,11 @@ impl<P: Payload> Partitions<P> {
 
     /// Adds payloads to their partitions in order, and waits until they are on disk. Returns how many were
     /// added. See [`Endpoint::wait_until_written`] for `previous`.
-    pub async fn store(&self, payloads: Vec<(PartitionKey, P)>, previous: Storage) -> (usize, Resolution) {
+    pub async fn store(
+        &self,
+        payloads: Vec<(PartitionKey, P)>,
+        previous: impl Fn() -> Storage,
+    ) -> (usize, Resolution) {
         let is_memory_full = self.main.partition_bytes() > self.main.config.buffer.memory_bytes;
         let mut recipients = Vec::new();
 
@@ -222,7 +223,7 @@ impl<P: Payload> Partitions<P> {
 
         let mut resolution = Resolution::Final;
         for partition in &recipients {
-            resolution = resolution.min(partition.wait_until_written(previous).await);
+            resolution = resolution.min(partition.wait_until_written(&previous).await);
         }
         (recipients.len(), resolution)
     }

@@ -130,6 +130,8 @@ pub(crate) struct Evidence {
     pub accepted_time: i64,
     /// When it last rejected a request of this queue, not of a partition.
     pub rejected_at: Option<Instant>,
+    /// When rows last entered the isolation queue from another one.
+    pub isolated_at: Option<Instant>,
     /// All rows that have moved to the back of the isolation queue.
     pub kept_rows: u64,
     /// Those of them that had moved before an accepted request began.

@@ -205,18 +205,18 @@ impl<P: Payload> Endpoint<P> {
     /// Waits until the adopted payloads are on disk or delivered, so that their node can delete its copy.
     pub async fn persist_adopted(&self) {
         // The payloads stay in this queue in any case.
-        let _ = timeout(ADOPTION_WRITE_TIMEOUT, self.wait_until_written(Storage::Memory)).await;
+        let _ = timeout(ADOPTION_WRITE_TIMEOUT, self.wait_until_written(|| Storage::Memory)).await;
     }
 
     /// Waits until everything that is due for writing is on disk or delivered, unless the disk is not usable.
     ///
-    /// Data whose `previous` storage was a disk must not lose its only stored copy, so for it the wait
+    /// Data whose `previous` storage is a disk must not lose its only stored copy, so for it the wait
     /// outlasts disk errors.
-    pub(crate) async fn wait_until_written(&self, previous: Storage) -> Resolution {
+    pub(crate) async fn wait_until_written(&self, previous: impl Fn() -> Storage) -> Resolution {
         loop {
             let is_usable = self.disk_is_usable();
             let may_wait =
-                is_usable || previous == Storage::Disk && self.with_queue(|queue| queue.has_disk());
+                is_usable || previous() == Storage::Disk && self.with_queue(|queue| queue.has_disk());
             if !may_wait {
                 return Resolution::Moved;
             }

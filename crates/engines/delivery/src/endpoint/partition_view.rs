@@ -1,6 +1,7 @@
 //! The main queue's view of an endpoint's partitions. The `partitions` module runs them.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::{Endpoint, SERVED_WINDOW};
 use crate::config::WhenFull;
@@ -11,6 +12,11 @@ use crate::status::{Diagnosis, Status};
 /// A burst of invalid rows may be the last data for a long time. More rejected rows than this without a
 /// success suggest a wrong setting. The rows are kept either way.
 const MAX_INVALID_BURST: u64 = 10;
+/// The minimum time between two admissions of data while rejected rows fill the isolation queue.
+const MIN_TRIAL_INTERVAL: Duration = Duration::from_secs(10);
+/// The interval grows to the duration of the failure divided by this. A month then has about 50 admissions,
+/// which fit into the part of the quota that backpressure leaves free.
+const TRIAL_INTERVAL_DIVISOR: u32 = 4;
 
 impl<P: Payload> Endpoint<P> {
     pub(crate) fn has_partition(&self, key: PartitionKey) -> bool {
@@ -30,8 +36,26 @@ impl<P: Payload> Endpoint<P> {
     /// Returns whether a full partition requires sources to wait. Sources cannot wait for one tenant only, so
     /// while others are being served, a full partition drops its oldest data instead.
     pub(super) fn must_wait_for_partition(&self) -> bool {
-        let is_any_full = self.partitions.read().values().any(|partition| partition.must_wait_for_disk());
-        is_any_full && (self.config.when_full == WhenFull::StopAll || !self.serves_other_tenants())
+        let is_any_tenant_full = self.tenant_partitions().iter().any(|tenant| tenant.must_wait_for_disk());
+        if is_any_tenant_full && (self.config.when_full == WhenFull::StopAll || !self.serves_other_tenants())
+        {
+            return true;
+        }
+
+        let isolation = self.partitions.read().get(&PartitionKey::Isolation).cloned();
+        isolation.is_some_and(|isolation| self.must_wait_for_setting(&isolation))
+    }
+
+    /// Returns whether the `isolation` queue is full of rows that wait for a correct setting. They may instead
+    /// be invalid, which only new data can show, so one payload is admitted from time to time.
+    fn must_wait_for_setting(&self, isolation: &Self) -> bool {
+        if !isolation.must_wait_for_disk() || self.diagnose(isolation) != Diagnosis::WrongSetting {
+            return false;
+        }
+
+        let interval = MIN_TRIAL_INTERVAL.max(isolation.failing_for() / TRIAL_INTERVAL_DIVISOR);
+        let is_too_early = self.evidence.lock().isolated_at.is_some_and(|at| at.elapsed() < interval);
+        is_too_early || self.backlog_rows() > 0
     }
 
     /// Returns whether the receiver seems to accept the data of tenants without a partition.

@@ -58,11 +58,10 @@ pub(crate) struct Slice<P> {
     pub(super) order: u64,
     pub payload: P,
     pub rows: Range<usize>,
-    pub storage: Storage,
 }
 
-/// Where a payload is kept until its last row is resolved. A greater value is safer.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+/// Where a payload is kept until its last row is resolved.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Storage {
     Memory,
     /// It also has a record.

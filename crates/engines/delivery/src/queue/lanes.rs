@@ -172,8 +172,17 @@ impl<P: Payload> Lanes<P> {
         }
 
         lane.is_sending = true;
-        let storage = if item.record.is_some() { Storage::Disk } else { Storage::Memory };
-        Some(Slice { order: item.order, payload: item.payload.clone(), rows, storage })
+        Some(Slice { order: item.order, payload: item.payload.clone(), rows })
+    }
+
+    /// Returns the safest storage among the payloads of `slices`. They can be written during their request.
+    pub fn storage(&self, lane: usize, slices: &[Slice<P>]) -> Storage {
+        let items = &self.lanes[lane].items;
+        let mut indexes = slices
+            .iter()
+            .filter_map(|slice| items.binary_search_by_key(&slice.order, |item| item.order).ok());
+
+        if indexes.any(|index| items[index].record.is_some()) { Storage::Disk } else { Storage::Memory }
     }
 
     /// Marks rows as resolved. Removes and returns their item if they were its last ones.

@@ -16,7 +16,6 @@ impl<P: Payload> Queue<P> {
             order: item.order,
             payload: item.payload.clone(),
             rows: 0..if nth < whole { item.payload.rows() } else { part },
-            storage: Storage::Memory,
         };
         let items = self.lanes[lane].items.iter().enumerate().take(whole + usize::from(part > 0));
         let slices: Vec<_> = items.map(slice).collect();

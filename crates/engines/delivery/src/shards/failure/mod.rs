@@ -217,7 +217,7 @@ impl<R: Protocol> Shard<R> {
         let Some(partitions) = self.context.partitions.upgrade() else { return 0 };
         let payloads = slices.iter().map(|slice| (key_of(&slice.payload), self.payload_of(slice))).collect();
 
-        let storage = slices.iter().map(|slice| slice.storage).fold(Storage::Memory, Storage::max);
+        let storage = || self.context.queue.with_queue(|queue| queue.lanes.storage(self.lane, slices));
         let (moved, resolution) = partitions.store(payloads, storage).await;
         self.resolve(&slices[..moved], resolution);
         moved
@@ -267,6 +267,7 @@ impl<R: Protocol> Shard<R> {
             let message = response.describe(&slices[0].payload).message;
             let rows = slices[..moved].iter().map(|slice| slice.rows.len() as u64).sum();
             main.counters.isolated.inc_by(rows);
+            main.evidence.lock().isolated_at = Some(Instant::now());
             main.warn("isolated data that keeps failing; it is retried separately", &message);
 
             isolation.record_failure(&isolation_error(&slices[0].payload, response));
@@ -297,9 +298,10 @@ impl<R: Protocol> Shard<R> {
         main.evidence.lock().kept_rows += payloads.iter().map(Payload::rows).sum::<usize>() as u64;
 
         // Data that is on disk must not lose its only stored copy.
-        let may_move = !payloads.is_empty() && (queue.disk_is_usable() || slice.storage == Storage::Memory);
+        let storage = || queue.with_queue(|queue| queue.lanes.storage(self.lane, &request.slices));
+        let may_move = !payloads.is_empty() && (queue.disk_is_usable() || storage() == Storage::Memory);
         if may_move && queue.update_queue(|queue| queue.adopt(payloads, Instant::now())).is_ok() {
-            let resolution = queue.wait_until_written(slice.storage).await;
+            let resolution = queue.wait_until_written(storage).await;
             self.resolve(&request.slices, resolution);
         }
 

@@ -1,10 +1,12 @@
 //! Receivers that accept requests without data, and reject every row.
 
 use model::flow::{Capacity, QueueControl as _};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep, timeout};
 
 use super::mock::{Harness, Items, respond};
 use super::{HOUR, MINUTE, SECOND, failing_on, flood, small_disk};
+use crate::partition_key::DIRECTORY;
+use crate::spool::tests::faults::{ERRORS, Fault, FaultyDisk};
 use crate::{Outcome, RejectedRows, Response};
 
 fn reject_rows(request: &Items) -> Response {
@@ -116,19 +118,53 @@ async fn lone_invalid_row_waits_for_a_success_and_is_no_error_of_the_endpoint() 
     assert_eq!((harness.stored(), harness.dropped()), (vec![1], vec![0]));
 }
 
+/// Waits like a source until the endpoint has capacity.
+async fn wait_for_capacity(harness: &Harness) {
+    let available = async {
+        while harness.endpoint().capacity() != Capacity::Available {
+            sleep(SECOND).await;
+        }
+    };
+    timeout(2 * HOUR, available).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn full_isolation_queue_applies_backpressure_and_loses_nothing() {
+    let harness = Harness::start(small_disk, reject_rows);
+    let started = Instant::now();
+
+    // Each row takes 4 bytes of the 2 MiB.
+    let mut rows = 0;
+    while started.elapsed() < HOUR && rows < 1_000_000 {
+        wait_for_capacity(&harness).await;
+        harness.send(Items::new("", rows..rows + 1250));
+        rows += 1250;
+        sleep(SECOND / 10).await;
+    }
+
+    harness.set_script(|_| respond(200));
+    sleep(10 * MINUTE).await;
+
+    assert_eq!((harness.counters().disk_full.get(), harness.dropped().len()), (0, 0));
+    assert!(harness.stored_sorted().into_iter().eq(0..rows));
+    assert_eq!(harness.endpoint().capacity(), Capacity::Available);
+}
+
 #[tokio::test(start_paused = true)]
 async fn valid_rows_arrive_after_invalid_ones_have_filled_the_isolation_queue() {
     let script = |request: &Items| respond(if request.ids.iter().any(|id| *id >= 2500) { 400 } else { 200 });
     let harness = Harness::start(small_disk, script);
 
-    assert!(flood(&harness).await);
+    assert!(!flood(&harness).await);
     sleep(10 * MINUTE).await;
-    assert_eq!(harness.endpoint().capacity(), Capacity::Available);
     assert!(harness.status().isolated_samples > 0);
 
+    wait_for_capacity(&harness).await;
     harness.send(Items::new("", 0..1));
     sleep(MINUTE).await;
+
     assert_eq!(harness.stored(), [0]);
+    assert_eq!(harness.endpoint().capacity(), Capacity::Available);
 }
 
 #[tokio::test(start_paused = true)]
@@ -152,7 +188,7 @@ async fn full_isolation_queue_does_not_block_sources_while_other_data_is_accepte
 #[tokio::test(start_paused = true)]
 async fn rows_that_cannot_be_isolated_wait_in_their_lane() {
     let harness = Harness::start(|_| {}, reject_rows);
-    std::fs::write(harness.directory().join(crate::partition_key::DIRECTORY), "not a directory").unwrap();
+    std::fs::write(harness.directory().join(DIRECTORY), "not a directory").unwrap();
 
     send_payloads(&harness, "", 3);
     sleep(HOUR).await;
@@ -164,6 +200,26 @@ async fn rows_that_cannot_be_isolated_wait_in_their_lane() {
 
     assert_eq!(harness.stored_sorted(), Vec::from_iter(1..300));
     assert_eq!((harness.counters().isolated.get(), harness.dropped()), (0, vec![0]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn row_that_is_written_during_its_request_keeps_its_record_until_its_isolation_is_written() {
+    let harness = Harness::start(|_| {}, reject_rows);
+    let partitions = tempfile::Builder::new().prefix(DIRECTORY).rand_bytes(0).tempdir_in(harness.directory());
+    let disk = FaultyDisk::with_root(partitions.unwrap(), 0);
+
+    harness.send(Items::new("", 0..1));
+    sleep(MINUTE).await;
+
+    disk.set(Fault::Always(ERRORS[0]));
+    harness.set_latency(5 * SECOND);
+    harness.send(Items::new("", 1..2));
+    sleep(MINUTE).await;
+    assert_eq!(harness.counters().isolated.get(), 1, "the row has left the main queue");
+
+    disk.set(Fault::None);
+    sleep(MINUTE).await;
+    assert_eq!(harness.counters().isolated.get(), 2);
 }
 
 #[tokio::test(start_paused = true)]

@@ -40,7 +40,10 @@ pub struct FaultyDisk(TempDir);
 
 impl FaultyDisk {
     pub fn new(seed: u64) -> Self {
-        let root = tempfile::tempdir().unwrap();
+        Self::with_root(tempfile::tempdir().unwrap(), seed)
+    }
+
+    pub fn with_root(root: TempDir, seed: u64) -> Self {
         let plan = FaultPlan { fault: Fault::None, rng: StdRng::seed_from_u64(seed), injected: 0 };
         PLANS.lock().insert(root.path().to_owned(), plan);
         Self(root)
