@@ -8,6 +8,7 @@ use parking_lot::Mutex;
 use prometheus::{GaugeVec, IntCounterVec};
 
 use super::Arguments;
+use super::holders::{Holders, SeriesId};
 use super::ledger::{self, Grant, Report, Usage, initial_allowance};
 
 /// The account of the label values that exceed `max_label_values` or [`MAX_VALUE_BYTES`].
@@ -30,7 +31,9 @@ pub(super) struct Account {
 struct Balance {
     /// The maximum number of series; 0 is no limit.
     budget: u64,
+    /// The series that have a holder, and those that are about to get one.
     used: u64,
+    holders: Holders,
     /// The number of series that this node may still admit, or `None` if it has the whole budget.
     allowance: Option<u64>,
     excess: u64,
@@ -60,7 +63,7 @@ impl Account {
         self.balance.lock().budget
     }
 
-    /// Admits all of these series or none.
+    /// Admits all of these series or none. The caller must pass each one to [`Account::hold_admitted`].
     pub(super) fn try_admit(&self, series: u64) -> bool {
         let mut balance = self.balance.lock();
         let fits = series <= balance.available();
@@ -71,15 +74,41 @@ impl Account {
         fits
     }
 
-    /// Counts a series that another node admitted.
-    pub(super) fn adopt(&self) {
-        self.balance.lock().used += 1;
+    /// Holds a series that [`Account::try_admit`] has counted.
+    pub(super) fn hold_admitted(&self, series: SeriesId) {
+        let mut balance = self.balance.lock();
+
+        // Another source can have admitted the same series concurrently.
+        if !balance.holders.add(series) {
+            balance.used = balance.used.saturating_sub(1);
+        }
     }
 
-    /// Stops counting a series. In a cluster, the next round distributes its part of the budget.
-    pub(super) fn release(&self) {
+    /// Holds a series if another source has its admission, which needs no capacity. Returns whether it did.
+    pub(super) fn try_share(&self, series: SeriesId) -> bool {
+        self.balance.lock().holders.add_if_held(series)
+    }
+
+    /// Holds a series that another node admitted.
+    pub(super) fn adopt(&self, series: SeriesId) {
         let mut balance = self.balance.lock();
-        balance.used = balance.used.saturating_sub(1);
+        if balance.holders.add(series) {
+            balance.used += 1;
+        }
+    }
+
+    /// Ends a hold. The series stops counting with its last one. In a cluster, the next round then
+    /// distributes its part of the budget.
+    pub(super) fn release(&self, series: SeriesId) {
+        let mut balance = self.balance.lock();
+        if balance.holders.remove(series) {
+            balance.used = balance.used.saturating_sub(1);
+        }
+    }
+
+    /// Ends a hold if another source keeps the series admitted. Returns whether it did.
+    pub(super) fn release_if_shared(&self, series: SeriesId) -> bool {
+        self.balance.lock().holders.remove_if_shared(series)
     }
 
     /// Records that series are moving to another node.
@@ -248,6 +277,7 @@ impl Accounts {
                 self.metrics.remove(value);
                 return false;
             }
+            balance.holders.shrink();
             balance.in_transit.retain(|(expiry, _)| *expiry > now);
             balance.excess = excess.get(value).copied().unwrap_or(0);
             self.metrics.publish(value, &mut balance);

@@ -58,7 +58,7 @@ impl Limiter {
     /// See [`Source::admit`].
     pub(super) fn admit(&self, batch: &Batch, is_enforced: bool, now: u64) -> Option<Rejection> {
         let id = batch.slot.map(|slot| SourceId { key: batch.source, replica: slot.replica });
-        let new_source = || Arc::new(Mutex::new(Source::new(self.state_limit.charge(0), now)));
+        let new_source = || Arc::new(Mutex::new(Source::new(id, self.state_limit.charge(0), now)));
         let source = self.sources.lock().entry(id).or_insert_with(new_source).clone();
         source.lock().admit(batch, self, is_enforced, now)
     }
@@ -66,6 +66,8 @@ impl Limiter {
     /// Releases idle series and updates the accounts.
     pub(super) fn refresh(&self, idle_timeout: u64, now: u64) -> Summary {
         let sources: Vec<SharedSource> = self.sources.lock().values().cloned().collect();
+        release_continued(&sources, now);
+
         let mut excess = HashMap::new();
         for source in sources {
             let mut source = source.lock();
@@ -110,7 +112,7 @@ impl Limiter {
 
     /// Adds the series of a record to those that are admitted.
     pub(super) fn restore(&self, record: &Record) {
-        let mut created = self.new_source();
+        let mut created = self.new_source(record.origin.source());
         if matches!(record.origin, Origin::Local(_)) {
             created.placement = Placement::Local;
         }
@@ -166,8 +168,8 @@ impl Limiter {
         }
     }
 
-    fn new_source(&self) -> Source {
-        Source::new(self.state_limit.charge(0), self.now())
+    fn new_source(&self, id: Option<SourceId>) -> Source {
+        Source::new(id, self.state_limit.charge(0), self.now())
     }
 
     fn encode(&self, admitted: &[(&Account, Vec<u64>)]) -> Vec<u8> {
@@ -202,6 +204,19 @@ impl Limiter {
             rest = after_hashes;
         }
         Some(())
+    }
+}
+
+/// Leaves the series of silent sources to the sources that continue them.
+fn release_continued(sources: &[SharedSource], now: u64) {
+    let mut has_new_silence = false;
+    for source in sources {
+        has_new_silence |= source.lock().release_continued(now);
+    }
+
+    // A successor can have rejected a series before the silent source got its admission.
+    if has_new_silence {
+        sources.iter().for_each(|source| source.lock().reconsider_rejections());
     }
 }
 
@@ -243,7 +258,7 @@ impl SourceState for Limiter {
             return;
         };
 
-        let source = stored.unwrap_or_else(|| Arc::new(Mutex::new(self.new_source())));
+        let source = stored.unwrap_or_else(|| Arc::new(Mutex::new(self.new_source(Some(id)))));
         source.lock().placement = Placement::Assigned;
         if self.decode_into(&mut source.lock(), state).is_none() {
             tracing::warn!(

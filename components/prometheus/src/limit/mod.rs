@@ -2,11 +2,12 @@
 //!
 //! `source` decides which series pass, `accounts` tracks the budgets on this node, and `ledger` and `rounds`
 //! divide them between nodes (ADR 44). `admissions` and `pushed` keep the admitted series when their
-//! source changes its node.
+//! source changes its node, and `holders` when they change their source.
 
 mod accounts;
 mod admissions;
 mod arguments;
+mod holders;
 mod ledger;
 mod limiter;
 mod peer_series;

@@ -5,15 +5,18 @@ use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, Weak};
 
 use component::StateCharge;
+use model::source_state::SourceId;
 use model::stale::is_stale;
 use model::{Batch, Chunk, Layout, LayoutBuilder};
 use scrape::series::{MetricSizes, group_hash, is_report_series};
 
 use super::accounts::Account;
+use super::holders::SeriesId;
 use super::limiter::Limiter;
 
-/// The estimated memory of an admitted series: its table entry with spare capacity, and its hash in a plan.
-const SERIES_BYTES: usize = 72;
+/// The estimated memory of an admitted series: its entries in the tables of the source and the account, with
+/// spare capacity, and its hash in a plan.
+const SERIES_BYTES: usize = 104;
 /// The minimum number of plans at which those of dropped chunks are removed before the next sweep.
 const MIN_PURGE_PLANS: usize = 64;
 /// The assumed interval of series that are not scraped.
@@ -134,9 +137,22 @@ pub(super) enum Placement {
     Local,
 }
 
+/// Whether a source still sends batches.
+#[derive(Clone, Copy)]
+enum Activity {
+    /// It last received a batch or adopted series at this time.
+    Active { last_seen: u64 },
+    /// It has had neither for two intervals, so another source may have replaced it.
+    Silent { last_check: u64 },
+}
+
 /// The admitted series of a target, or of all senders that push. Dropping it releases them.
 pub(super) struct Source {
+    /// Each entry is one hold in its account.
     series: HashMap<u64, AdmittedSeries>,
+    /// The rank of the replica, or 0 for pushed series.
+    replica: u32,
+    activity: Activity,
     /// Keyed by chunk ID.
     plans: HashMap<u64, Plan>,
     /// Changes whenever series are admitted.
@@ -153,9 +169,11 @@ pub(super) struct Source {
 }
 
 impl Source {
-    pub(super) fn new(charge: StateCharge, now: u64) -> Self {
+    pub(super) fn new(id: Option<SourceId>, charge: StateCharge, now: u64) -> Self {
         Self {
             series: HashMap::new(),
+            replica: id.map_or(0, |id| id.replica),
+            activity: Activity::Active { last_seen: now },
             plans: HashMap::new(),
             generation: 0,
             interval: None,
@@ -181,6 +199,7 @@ impl Source {
     ) -> Option<Rejection> {
         let is_assigned = batch.slot.is_some_and(|slot| slot.is_assigned);
         self.placement = if is_assigned { Placement::Assigned } else { Placement::Local };
+        self.activity = Activity::Active { last_seen: now };
 
         // The rules of an aggregation share a source, and can have different intervals.
         self.interval = self.interval.max(batch.slot.map(|slot| slot.interval.unsigned_abs()));
@@ -214,17 +233,63 @@ impl Source {
 
     /// Releases the series whose last sample was a staleness marker.
     fn release_stale(&mut self) {
-        // A cached plan would let a released series pass without counting it.
-        for plan in std::mem::take(&mut self.plans).into_values() {
-            plan.touch(&mut self.series);
-        }
-        self.series.retain(|_, admitted| {
+        self.discard_plans();
+
+        self.series.retain(|hash, admitted| {
             if admitted.is_stale {
-                admitted.account.release();
+                admitted.account.release(SeriesId::new(*hash, self.replica));
             }
             !admitted.is_stale
         });
         self.charge.resize(SERIES_BYTES * self.series.len());
+    }
+
+    /// Releases the series that another source holds too, once per interval while this one is silent. They
+    /// would otherwise count here after the other source has been removed or has moved to another node.
+    ///
+    /// Returns whether the source has just become silent and still has series.
+    pub(super) fn release_continued(&mut self, now: u64) -> bool {
+        let interval = self.interval.unwrap_or(DEFAULT_INTERVAL_MS);
+        let due = match self.activity {
+            Activity::Active { last_seen } => last_seen.saturating_add(interval.saturating_mul(2)),
+            Activity::Silent { last_check } => last_check.saturating_add(interval),
+        };
+        if now <= due {
+            return false;
+        }
+
+        let was_active = matches!(self.activity, Activity::Active { .. });
+        self.activity = Activity::Silent { last_check: now };
+
+        let held = self.series.len();
+        self.series
+            .retain(|hash, admitted| !admitted.account.release_if_shared(SeriesId::new(*hash, self.replica)));
+        if self.series.len() < held {
+            self.discard_plans();
+            self.charge.resize(SERIES_BYTES * self.series.len());
+        }
+
+        was_active && !self.series.is_empty()
+    }
+
+    /// Removes all plans, because a cached one would let a released series pass without counting it.
+    fn discard_plans(&mut self) {
+        for plan in std::mem::take(&mut self.plans).into_values() {
+            plan.touch(&mut self.series);
+        }
+    }
+
+    /// Adds a series if another source holds it. Returns whether it did.
+    fn try_continue(&mut self, account: &Arc<Account>, hash: u64, value: f64, now: u64) -> bool {
+        if !account.try_share(SeriesId::new(hash, self.replica)) {
+            return false;
+        }
+
+        let admitted = AdmittedSeries { is_stale: is_stale(value), ..AdmittedSeries::new(account, now) };
+        self.series.insert(hash, admitted);
+        self.has_decided = true;
+        self.reconsider_rejections();
+        true
     }
 
     /// Decides on the chunks that are new or have rejected rows. A group can span several chunks.
@@ -265,6 +330,14 @@ impl Source {
                 if let Some(admitted) = self.series.get_mut(&hash) {
                     (admitted.last_seen, admitted.is_stale) = (now, is_stale(values[row]));
                     plan.admitted.push(hash);
+                    continue;
+                }
+
+                let account = accounts.entry(value).or_insert_with(|| limiter.accounts.get(value));
+
+                // A series that is already a candidate of this batch is decided with its group.
+                if !new_hashes.contains(&hash) && self.try_continue(account, hash, values[row], now) {
+                    plan.admitted.push(hash);
                 } else if is_stale(values[row]) {
                     let is_rejected = self.has_decided || batch.slot.is_none();
                     plan.rejected.extend(is_rejected.then_some(row as u16));
@@ -272,8 +345,6 @@ impl Source {
                     let rank = batch.layout.ranks().map(|ranks| ranks[start + row]);
                     let group =
                         *group_indexes.entry((value, group_hash(series.iter()))).or_insert_with(|| {
-                            let account =
-                                accounts.entry(value).or_insert_with(|| limiter.accounts.get(value));
                             groups.push(Group {
                                 account: account.clone(),
                                 value,
@@ -298,7 +369,9 @@ impl Source {
         for Candidate { plan, row, hash, group } in candidates {
             let (plan, group) = (&mut plans[plan], &groups[group]);
             if group.is_admitted {
-                self.series.insert(hash, AdmittedSeries::new(&group.account, now));
+                if self.series.insert(hash, AdmittedSeries::new(&group.account, now)).is_none() {
+                    group.account.hold_admitted(SeriesId::new(hash, self.replica));
+                }
                 plan.admitted.push(hash);
             } else {
                 plan.rejected.push(row);
@@ -344,9 +417,9 @@ impl Source {
             plan.touch(series);
             plan.chunk.strong_count() > 0 && !is_idle(plan.last_seen)
         });
-        series.retain(|_, admitted| {
+        series.retain(|hash, admitted| {
             if is_idle(admitted.last_seen) {
-                admitted.account.release();
+                admitted.account.release(SeriesId::new(*hash, self.replica));
             }
             !is_idle(admitted.last_seen)
         });
@@ -378,11 +451,12 @@ impl Source {
     pub(super) fn adopt(&mut self, account: &Arc<Account>, hashes: impl Iterator<Item = u64>, now: u64) {
         for hash in hashes {
             self.series.entry(hash).or_insert_with(|| {
-                account.adopt();
+                account.adopt(SeriesId::new(hash, self.replica));
                 AdmittedSeries::new(account, now)
             });
         }
 
+        self.activity = Activity::Active { last_seen: now };
         self.has_decided = true;
         self.reconsider_rejections();
         self.charge.resize(SERIES_BYTES * self.series.len());
@@ -396,7 +470,9 @@ impl Source {
 
 impl Drop for Source {
     fn drop(&mut self) {
-        self.series.values().for_each(|admitted| admitted.account.release());
+        for (hash, admitted) in &self.series {
+            admitted.account.release(SeriesId::new(*hash, self.replica));
+        }
     }
 }
 

@@ -395,3 +395,99 @@ async fn target_that_the_cluster_does_not_assign_is_not_offered_after_a_restart(
     assert_eq!(restarted.limiter().waiting_sources(), [SourceId { key: 8, replica: 0 }]);
     assert_eq!(restarted.send(local("c/x a/x")), "a");
 }
+
+/// Returns a scrape of the target with this key, whose interval is one second.
+fn scraped_by(key: u64, text: &str) -> Batch {
+    let slot = Slot { interval: 1000, ..Slot::default() };
+    Batch { source: key, slot: Some(slot), ..scraped(text) }
+}
+
+/// Returns staleness markers of the same target as [`scraped_by`].
+fn ended_by(key: u64, text: &str) -> Batch {
+    Batch { slot: scraped_by(key, text).slot, ..Batch::markers(key, layout(text), 2000) }
+}
+
+fn admitted_count(limiter: &Limiter, now: u64) -> u64 {
+    limiter.refresh(600_000, now).series
+}
+
+#[tokio::test]
+async fn series_keep_their_admission_under_another_key() {
+    let harness = Harness::new("max_series = 3");
+    assert_eq!(harness.send(scraped_by(1, "a/x b/x")), "a b");
+
+    assert_eq!(harness.send(scraped_by(2, "c/x d/x a/x b/x")), "c a b");
+    assert_eq!(harness.send(scraped_by(3, "d/x c/x a/x b/x")), "c a b", "the budget is full");
+    assert_eq!(admitted_count(&harness.limiter(), 0), 3);
+}
+
+#[tokio::test]
+async fn new_key_ends_only_the_admitted_series_of_the_old_one() {
+    let harness = Harness::new("max_series = 2");
+    assert_eq!(harness.send(scraped_by(1, "a/x b/x c/x")), "a b");
+
+    assert_eq!(harness.send(scraped_by(2, "a/x")), "a");
+    assert_eq!(harness.send(ended_by(2, "b/x c/x")), "b");
+}
+
+#[tokio::test]
+async fn shared_series_counts_until_its_last_target_is_removed() {
+    let harness = Harness::new("max_series = 1");
+    let offender = scraped_by(3, "b/x");
+    assert_eq!([1, 2].map(|key| harness.send(scraped_by(key, "a/x"))), ["a", "a"]);
+
+    harness.send(ended_by(1, "a/x up/x"));
+    assert_eq!(harness.send(offender.clone()), "");
+
+    harness.send(ended_by(2, "a/x up/x"));
+    assert_eq!(harness.send(offender), "b");
+}
+
+#[tokio::test]
+async fn replaced_key_holds_no_budget_after_its_successor_is_removed() {
+    let limiter = Harness::new("max_series = 1").limiter();
+    let replaced = scraped_by(1, "a/x");
+    assert!(limiter.admit(&replaced, true, 0).is_none());
+    assert!(limiter.admit(&scraped_by(2, "a/x"), true, 2000).is_none());
+    assert_eq!(admitted_count(&limiter, 3000), 1);
+
+    assert!(limiter.admit(&ended_by(2, "a/x up/x"), true, 3000).is_none());
+    assert!(limiter.admit(&scraped_by(3, "b/x"), true, 3000).is_none());
+    assert!(limiter.admit(&replaced, true, 3000).is_some(), "no cached decision exceeds the budget");
+}
+
+#[tokio::test]
+async fn successor_gets_a_series_that_it_rejected_earlier() {
+    let limiter = Harness::new("max_series = 1").limiter();
+    let successor = scraped_by(2, "a/x");
+    assert!(limiter.admit(&scraped_by(3, "b/x"), true, 0).is_none());
+    assert!(limiter.admit(&successor, true, 0).is_some());
+
+    assert!(limiter.admit(&ended_by(3, "b/x up/x"), true, 0).is_none());
+    assert!(limiter.admit(&scraped_by(1, "a/x"), true, 0).is_none());
+
+    assert_eq!(admitted_count(&limiter, 3000), 1);
+    assert!(limiter.admit(&successor, true, 3000).is_none());
+}
+
+#[tokio::test]
+async fn stored_series_keep_their_admission_under_another_key() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut stopped = Harness::storing_in(directory.path(), "max_series = 1");
+    stopped.send(scraped_by(1, "a/x"));
+    stopped.send(scraped_by(2, "a/x"));
+    stopped.limit.checkpoints.close().await;
+
+    let restarted = Harness::storing_in(directory.path(), "max_series = 1");
+    assert_eq!(restarted.send(scraped_by(3, "b/x a/x")), "a");
+    assert_eq!(admitted_count(&restarted.limiter(), 0), 1);
+}
+
+#[tokio::test]
+async fn replicas_with_equal_labels_count_separately() {
+    let harness = Harness::new("max_series = 1");
+    let second_replica = Batch { slot: Some(Slot { replica: 1, ..Slot::default() }), ..scraped("a/x") };
+
+    assert_eq!(harness.send(scraped("a/x")), "a");
+    assert_eq!(harness.send(second_replica), "");
+}
