@@ -18,7 +18,7 @@ use crate::engine::ids::TargetId;
 use crate::fetch::FailureKind;
 use crate::inventory::Inventory;
 use crate::key::KeyParts;
-use crate::series::{HistogramForms, NameValidation};
+use crate::series::{HistogramForms, LimitState, NameValidation};
 use model::duration;
 
 pub(crate) const ADDRESS: &str = "__address__";
@@ -140,6 +140,8 @@ pub struct TargetStatus {
     pub backpressure: Option<Capacity>,
     /// The series and their churn, from the first scrape here until this node stops scraping the target.
     pub inventory: Option<Arc<Inventory>>,
+    /// The admitted series of a target that this one has replaced, until the next scrape uses them.
+    pub inherited_admissions: Option<Arc<LimitState>>,
 }
 
 /// The fixed cost of a scrape (request, response and bookkeeping), expressed in samples.
@@ -150,6 +152,7 @@ impl TargetStatus {
     pub(crate) fn disown(&mut self) {
         self.owned = false;
         self.inventory = None;
+        self.inherited_admissions = None;
     }
 
     /// The samples per scrape that count towards this node's load. A moving target counts on one node at a

@@ -41,7 +41,7 @@ pub(super) struct Snapshot {
 
 impl Snapshot {
     /// Replaces the layout with its hashes, which frees the labels.
-    fn into_hashed(mut self) -> Self {
+    pub(super) fn into_hashed(mut self) -> Self {
         let layout = std::mem::take(&mut self.layout);
         self.state.admitted.extend(layout.iter().map(|series| series.stable_hash()));
         self

@@ -22,6 +22,7 @@ mod release;
 mod schedule;
 mod set;
 mod statuses;
+mod succession;
 mod target_list;
 mod task;
 #[cfg(test)]

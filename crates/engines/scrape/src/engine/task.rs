@@ -96,8 +96,8 @@ impl ScrapeTask {
         self.scrape_state
     }
 
-    /// Continues from the series that another node or process has admitted. Without them, the limits of this
-    /// scrape and of later components would reject known series.
+    /// Continues from the series that another node, process or job has admitted. Without them, the limits of
+    /// this scrape and of later components would reject known series.
     async fn restore_admissions(&mut self) {
         if self.scrape_state.last_start.is_none()
             && let Some(pending) =
@@ -110,6 +110,11 @@ impl ScrapeTask {
             && let Some(state) = self.shared.admissions.take(self.scrape_state.target.id)
         {
             self.scrape_state.restore_admissions(state);
+        }
+
+        let inherited = self.scrape_state.target.status.lock().inherited_admissions.take();
+        if let Some(state) = inherited {
+            self.scrape_state.restore_admissions(Arc::unwrap_or_clone(state));
         }
     }
 

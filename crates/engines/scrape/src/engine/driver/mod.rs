@@ -23,6 +23,7 @@ use crate::engine::new_targets::NewTargets;
 use crate::engine::owned::OwnedTargets;
 use crate::engine::release::{PendingRelease, PendingReleases};
 use crate::engine::schedule::Schedule;
+use crate::engine::succession::pass_on_admissions;
 use crate::engine::target_list::{TargetChanges, TargetList};
 use crate::engine::task::{ScrapeTask, admits_concurrent_scrape, forward_batches};
 use crate::engine::{Ownership, Shared, StopReason};
@@ -685,6 +686,8 @@ impl Driver {
 
 /// Sends the staleness markers of a target, unless its series continue.
 fn mark_stale(shared: &Arc<Shared>, entry: &mut ScheduleEntry, timestamp: i64, job: &Arc<Job>) {
+    pass_on_admissions(shared, entry, job);
+
     let markers = entry.end(timestamp, job);
     forward_markers(shared, &EndedTarget::new(&entry.target), markers);
 }

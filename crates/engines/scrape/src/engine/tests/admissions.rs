@@ -15,6 +15,10 @@ impl Node {
         config.rules.series_limit = series_limit;
         config.rules.new_series_per_hour_limit = new_series_per_hour_limit;
 
+        Self::with_config(config)
+    }
+
+    fn with_config(config: Config) -> Self {
         let body = Arc::new(Mutex::new(String::new()));
         let served = body.clone();
         let harness = Harness::new(config, move |_| respond(&served.lock()));
@@ -33,6 +37,12 @@ impl Node {
         for record in records {
             self.harness.engine.admissions().restore(record.key, &record.state).unwrap();
         }
+    }
+
+    /// Removes the job, while `other` has a target with the same labels.
+    async fn remove_beside(&self, other: &Self) {
+        *self.harness.slots.continuing.lock() = other.harness.engine.targets().to_vec();
+        self.harness.engine.stop(StopReason::Removed).await;
     }
 
     fn records(&self) -> Vec<AdmissionRecord> {
@@ -155,4 +165,48 @@ async fn target_that_moves_during_its_fetch_leaves_its_series_for_the_next_owner
     let store = node.harness.engine.admissions();
     assert!(store.active_keys().is_empty());
     assert_eq!(store.waiting_keys(), [key("t")]);
+}
+
+/// Returns the configuration of a job without clustering that admits two series from this path.
+fn limited_at(path: &str) -> Config {
+    let mut config = Config { metrics_path: path.to_owned(), ..config() };
+    config.rules.series_limit = 2;
+    config
+}
+
+#[tokio::test(start_paused = true)]
+async fn target_keeps_its_series_when_a_reload_changes_its_key() {
+    let node = Node::with_config(limited_at("/old"));
+    assert_eq!(node.scrape("a b").await, "a b");
+
+    node.harness.engine.reload(limited_at("/new"), None).unwrap();
+    assert_eq!(node.scrape("x y a b").await, "a b");
+}
+
+#[tokio::test(start_paused = true)]
+async fn job_that_replaces_another_keeps_its_series() {
+    for path in ["/old", "/new"] {
+        let removed = Node::with_config(limited_at("/old"));
+        assert_eq!(removed.scrape("a b").await, "a b");
+
+        let successor = Node::with_config(limited_at(path));
+        removed.remove_beside(&successor).await;
+        assert_eq!(successor.scrape("x y a b").await, "a b", "{path}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn removed_job_displaces_only_the_series_of_the_same_url() {
+    for (path, expected) in [("/old", "a b"), ("/other", "x y")] {
+        let removed = Node::with_config(limited_at("/old"));
+        assert_eq!(removed.scrape("a b").await, "a b");
+
+        // Each clock starts at the epoch, but this job must have the later admissions.
+        let other = Node::with_config(limited_at(path));
+        other.harness.clock.offset.store(10_000, Ordering::Relaxed);
+        assert_eq!(other.scrape("x y a b").await, "x y");
+
+        removed.remove_beside(&other).await;
+        assert_eq!(other.scrape("x y a b").await, expected);
+    }
 }

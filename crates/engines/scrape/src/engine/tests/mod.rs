@@ -139,6 +139,8 @@ struct QuarterPhaseSlots {
     network: Mutex<NetworkState>,
     /// How long a first scrape waits for admitted series.
     fetch_time: Mutex<Option<Duration>>,
+    /// The targets of other jobs that have the same labels.
+    continuing: Mutex<Vec<Arc<Target>>>,
 }
 
 impl Slots for QuarterPhaseSlots {
@@ -153,6 +155,10 @@ impl Slots for QuarterPhaseSlots {
 
     fn network_state(&self, _start: Instant, _end: Instant) -> NetworkState {
         *self.network.lock()
+    }
+
+    fn continuing_targets(&self, _target: &EndedTarget<'_>) -> Vec<Arc<Target>> {
+        self.continuing.lock().clone()
     }
 
     fn pending_admissions(&self, _key: ClaimKey) -> Option<crate::PendingAdmissions> {
