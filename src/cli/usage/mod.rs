@@ -108,6 +108,7 @@ impl Recommend {
             );
         }
 
+        plan.choose_delay();
         let rules = plan.render();
         let report = json!({
             "queries": usage.queries, "loggedDays": logged_days, "unparsed": usage.unparsed, "broad": usage.broad,
@@ -115,7 +116,10 @@ impl Recommend {
         });
         print!("{}", self.client.format_output(&report, |_| rules)?);
 
-        summarize(plan.savings, logged_days);
+        summarize(&plan, logged_days);
+        for (name, reason) in &plan.delay_conflicts {
+            eprintln!("Warning: {} is not aggregated: {reason}.", name.escape_debug());
+        }
         if let Some(first) = plan.untyped_metrics.first() {
             eprintln!(
                 "Warning: {} metrics, such as {first}, are not aggregated because their types are unknown; set \
@@ -155,8 +159,8 @@ impl Recommend {
     }
 }
 
-fn summarize(savings: Savings, logged_days: u64) {
-    let Savings { series, by_metric, by_value, by_aggregation } = savings;
+fn summarize(plan: &Plan, logged_days: u64) {
+    let Savings { series, by_metric, by_value, by_aggregation } = plan.savings;
     let saved = by_metric + by_value + by_aggregation;
     eprintln!(
         "The rules save {saved} of {series} series ({}%): {by_metric} of unused metrics, {by_value} with unused \
@@ -170,9 +174,9 @@ fn summarize(savings: Savings, logged_days: u64) {
              dropped data cannot be recovered; pass --query-log with at least {MIN_LOGGED_DAYS} days."
         );
     }
-    if by_aggregation > 0 {
+    if let Some(delay) = &plan.delay {
         eprintln!(
-            "Warning: aggregates lag by up to 15 s plus a scrape interval. Separate collectors or clusters that \
+            "Warning: aggregates lag by up to {delay} plus a scrape interval. Separate collectors or clusters that \
              write them to one database need distinct external_labels."
         );
     }
@@ -182,7 +186,15 @@ impl Check {
     async fn run(self) -> Result<ExitCode> {
         let rules = sources::read_text(&self.file)?;
         let usage = self.sources.analyze(self.sources.read().await?)?;
-        let findings = usage::check(&usage, &self.file.to_string_lossy(), &rules).map_err(Error::msg)?;
+        let file_name = self.file.to_string_lossy();
+        let findings = usage::check(&usage, &file_name, &rules).map_err(Error::msg)?;
+
+        if usage::may_lose_slow_scrapes(&file_name, &rules).map_err(Error::msg)? {
+            eprintln!(
+                "Warning: prometheus.aggregate in {file_name} has no delay, so it can lose scrapes that take \
+                 more than 10s; set delay to the longest scrape_timeout plus 5s."
+            );
+        }
 
         findings.iter().for_each(|finding| println!("{finding}"));
         ensure!(findings.is_empty(), "the rules remove data that is in use; edit {}", self.file.display());

@@ -106,6 +106,7 @@ async fn aggregation_keeps_the_allowed_forms_and_check_rejects_the_others() {
     })
     .await;
     let report = recommend(&rig, &queries, &["--aggregate"]).await;
+    assert!(report["plan"]["delay"].is_string(), "{report:#}");
 
     apply(&rig, &report).await;
     rig.wait_for_agreement(&queries).await;

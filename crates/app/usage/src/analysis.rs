@@ -61,6 +61,14 @@ impl Need {
         self.selector.filters_on(label) || self.form.as_ref().is_none_or(|form| form.groups_by(label))
     }
 
+    /// Returns the longest delay of an aggregate that the query allows, or `None` if it allows any.
+    pub(crate) fn longest_delay(&self, interval: Duration) -> Option<Duration> {
+        match self.query.consumer {
+            Consumer::Rule { offset } => Some(offset.saturating_sub(interval)),
+            Consumer::Viewer | Consumer::Explorer => None,
+        }
+    }
+
     /// Returns why an aggregate would change the result, even if it has the labels.
     pub(crate) fn objection(
         &self,
@@ -76,7 +84,7 @@ impl Need {
                 Some("has too short a range for the aggregate")
             }
             Consumer::Explorer => Some("needs the raw series for exemplars or ad hoc filters"),
-            Consumer::Rule { offset } if offset < delay + interval => {
+            _ if self.longest_delay(interval).is_some_and(|longest| delay > longest) => {
                 Some("has too short a query_offset for the aggregate")
             }
             Consumer::Rule { .. } | Consumer::Viewer => None,

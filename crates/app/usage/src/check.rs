@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::analysis::{Finding, Need, Usage};
+use crate::delay::{DEFAULT_DELAY, DEFAULT_TIMEOUT};
 use crate::removals::{self, Removal};
 
 /// Returns the queries whose results the rules in `text` change.
@@ -21,6 +22,19 @@ pub fn check(usage: &Usage, file_name: &str, text: &str) -> Result<BTreeSet<Find
     Ok(findings)
 }
 
+/// Returns whether the rules in `text` leave `delay` at its default, although their intervals allow scrapes
+/// that outlast it. Only a server knows whether the scrape timeouts do.
+///
+/// # Errors
+/// See [`check`].
+pub fn may_lose_slow_scrapes(file_name: &str, text: &str) -> Result<bool, String> {
+    let removals = removals::parse(file_name, text)?;
+
+    Ok(removals.iter().any(|(_, removal)| {
+        matches!(removal, Removal::Labels { interval, delay: None, .. } if *interval > DEFAULT_TIMEOUT)
+    }))
+}
+
 /// Describes how a removal affects a selector of its metric, if it does.
 pub(crate) fn conflict(need: &Need, name: &str, removal: &Removal) -> Option<String> {
     match removal {
@@ -36,7 +50,8 @@ pub(crate) fn conflict(need: &Need, name: &str, removal: &Removal) -> Option<Str
                     .find(|label| need.needs_label(label))
                     .map(|label| format!("needs the label {label}"))
             };
-            let problem = need.objection(*output, *interval, *delay).map(str::to_owned).or_else(label)?;
+            let delay = delay.unwrap_or(DEFAULT_DELAY);
+            let problem = need.objection(*output, *interval, delay).map(str::to_owned).or_else(label)?;
             Some(format!("{problem}, but {name} is aggregated"))
         }
     }

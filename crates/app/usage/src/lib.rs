@@ -6,6 +6,7 @@
 
 mod analysis;
 mod check;
+mod delay;
 mod forms;
 mod links;
 mod plan;
@@ -23,7 +24,7 @@ mod variable_query;
 mod variables;
 
 pub use analysis::{Finding, Usage};
-pub use check::check;
+pub use check::{check, may_lose_slow_scrapes};
 pub use metric_inventory::{Inventory, Request};
 pub use plan::{Plan, Savings};
 pub use sources::Sources;

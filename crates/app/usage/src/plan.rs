@@ -8,8 +8,9 @@ use serde::Serialize;
 
 use crate::analysis::{Need, Usage};
 use crate::check::conflict;
+use crate::delay::{self, DelayRange};
 use crate::forms::Output;
-use crate::removals::{self, DEFAULT_DELAY, Removal};
+use crate::removals::{self, Removal};
 
 /// An aggregation must save this many series, and a tenth of its metric.
 const MIN_SAVED_SERIES: u64 = 100;
@@ -36,6 +37,10 @@ pub struct Plan {
     pub(crate) reduced_metrics: BTreeMap<String, ReducedMetric>,
     /// The metrics whose queries would allow an aggregation, but whose type is unknown.
     pub untyped_metrics: Names,
+    /// The `delay` of the aggregation rules, if there are any. [`Plan::choose_delay`] sets it.
+    pub delay: Option<String>,
+    /// The metrics that are not aggregated because that delay does not suit them, each with the reason.
+    pub delay_conflicts: BTreeMap<String, String>,
     /// The effect of the rules. [`Plan::measure`] sets it.
     pub savings: Savings,
 }
@@ -60,6 +65,9 @@ pub struct Savings {
 pub(crate) struct ReducedMetric {
     pub(crate) dropped_values: BTreeMap<String, Names>,
     pub(crate) aggregation: Option<Aggregation>,
+    /// The delays that suit the aggregation.
+    #[serde(skip)]
+    pub(crate) delays: DelayRange,
     pub(crate) savings: Savings,
     /// The origins of its queries.
     pub(crate) used_by: Names,
@@ -96,6 +104,8 @@ impl Plan {
             dropped_metrics: BTreeMap::new(),
             reduced_metrics: BTreeMap::new(),
             untyped_metrics: Names::new(),
+            delay: None,
+            delay_conflicts: BTreeMap::new(),
             savings: Savings::default(),
         };
 
@@ -125,11 +135,12 @@ impl Plan {
     pub fn aggregate(&mut self, usage: &Usage, inventory: &Inventory) {
         for (name, reduced) in &mut self.reduced_metrics {
             let Some(metric) = inventory.metrics.get(name) else { continue };
-            let candidate = aggregation(&usage.of(name), metric, inventory);
+            let Some((candidate, delays)) = aggregation(&usage.of(name), metric, inventory) else { continue };
 
             if declared_type(metric).is_some() {
-                reduced.aggregation = candidate;
-            } else if candidate.is_some() && metric.series > MIN_SAVED_SERIES {
+                reduced.aggregation = Some(candidate);
+                reduced.delays = delays;
+            } else if metric.series > MIN_SAVED_SERIES {
                 self.untyped_metrics.insert(name.clone());
             }
         }
@@ -190,7 +201,8 @@ impl Plan {
     /// See [`check`](crate::check()).
     pub fn keep_previous(&mut self, usage: &Usage, file_name: &str, text: &str) -> Result<(), String> {
         for (name, removal) in removals::parse(file_name, text)? {
-            if usage.of(&name).iter().any(|need| conflict(need, &name, &removal).is_some()) {
+            let needs = usage.of(&name);
+            if needs.iter().any(|need| conflict(need, &name, &removal).is_some()) {
                 continue;
             }
 
@@ -207,13 +219,18 @@ impl Plan {
                         .or_default()
                         .insert(value);
                 }
-                Removal::Labels { without, output, interval, .. } => {
-                    let aggregation = Aggregation {
+                Removal::Labels { without, output, interval, delay } => {
+                    let reduced = self.reduced_metrics.entry(name).or_default();
+                    reduced.aggregation = Some(Aggregation {
                         output,
                         interval: model::duration::format(interval),
                         without: without.into_iter().collect(),
-                    };
-                    self.reduced_metrics.entry(name).or_default().aggregation = Some(aggregation);
+                    });
+
+                    // The inventory lacks the timeouts of series that are already aggregated. Release 1.1.0
+                    // printed no delay, so the scrapes behind such a rule may take a whole interval.
+                    let previous = delay.unwrap_or_else(|| delay::for_timeout(interval));
+                    reduced.delays = DelayRange::new(previous.max(reduced.delays.shortest), &needs, interval);
                 }
             }
         }
@@ -222,7 +239,8 @@ impl Plan {
 }
 
 impl ReducedMetric {
-    fn has_effect(&self) -> bool {
+    /// Whether any rule applies to the metric.
+    pub(crate) fn has_effect(&self) -> bool {
         self.aggregation.is_some() || !self.dropped_values.is_empty()
     }
 }
@@ -257,8 +275,9 @@ fn declared_type(metric: &Metric) -> Option<Trait> {
     declared.next().filter(|only| *only != Trait::Untyped && declared.next().is_none())
 }
 
-/// Returns the aggregation that suits all queries of a metric and does not contradict its type, if any.
-fn aggregation(needs: &[&Need], metric: &Metric, inventory: &Inventory) -> Option<Aggregation> {
+/// Returns the aggregation that suits all queries of a metric and does not contradict its type, if any, and
+/// the delays that suit it.
+fn aggregation(needs: &[&Need], metric: &Metric, inventory: &Inventory) -> Option<(Aggregation, DelayRange)> {
     let has = |wanted: Trait| metric.traits.contains(&wanted);
     let is_scraped_once = !(has(Trait::Unscheduled)
         || has(Trait::Replicated)
@@ -273,7 +292,8 @@ fn aggregation(needs: &[&Need], metric: &Metric, inventory: &Inventory) -> Optio
     let output = output.unwrap_or(if has(Trait::Counter) { Output::Total } else { Output::Sum });
 
     let contradicts_type = has(if output == Output::Total { Trait::Gauge } else { Trait::Counter });
-    if contradicts_type || needs.iter().any(|need| need.objection(output, interval, DEFAULT_DELAY).is_some())
+    let default_delay = delay::default_for(interval);
+    if contradicts_type || needs.iter().any(|need| need.objection(output, interval, default_delay).is_some())
     {
         return None;
     }
@@ -285,10 +305,12 @@ fn aggregation(needs: &[&Need], metric: &Metric, inventory: &Inventory) -> Optio
             || needs.iter().any(|need| need.needs_label(label))
     };
     let without: Names = metric.labels.keys().filter(|label| !is_needed(label)).cloned().collect();
+    if without.is_empty() {
+        return None;
+    }
 
-    (!without.is_empty()).then(|| Aggregation {
-        output,
-        interval: model::duration::format(interval),
-        without,
-    })
+    let timeout = Duration::from_millis(metric.timeout_bound()?.unsigned_abs());
+    let delays = DelayRange::new(delay::for_timeout(timeout).max(default_delay), needs, interval);
+
+    Some((Aggregation { output, interval: model::duration::format(interval), without }, delays))
 }

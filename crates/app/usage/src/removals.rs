@@ -9,15 +9,12 @@ use syntax::{Block, Scope, ast};
 
 use crate::forms::Output;
 
-/// The longest default `delay` of `prometheus.aggregate`.
-pub(crate) const DEFAULT_DELAY: Duration = Duration::from_secs(15);
-
 /// What a rule removes from one metric.
 #[derive(Clone)]
 pub(crate) enum Removal {
     Metric,
     Series { label: String, value: String },
-    Labels { without: Vec<String>, output: Output, interval: Duration, delay: Duration },
+    Labels { without: Vec<String>, output: Output, interval: Duration, delay: Option<Duration> },
 }
 
 /// Removals, with the names of their metrics.
@@ -111,7 +108,7 @@ fn parse_aggregation(body: &ast::Body, component: &ast::Body) -> Option<Removals
     timing.statements.retain(
         |statement| matches!(statement, ast::Stmt::Attribute(attribute) if &*attribute.name.name == "delay"),
     );
-    let delay = Timing::decode(&timing, &Scope::new()).ok()?.delay.unwrap_or(DEFAULT_DELAY);
+    let delay = Timing::decode(&timing, &Scope::new()).ok()?.delay;
 
     let removal = Removal::Labels { without: rule.without, output, interval, delay };
     Some(selected_names(&rule.selector)?.into_iter().map(|name| (name, removal.clone())).collect())

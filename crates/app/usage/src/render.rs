@@ -59,6 +59,12 @@ impl Plan {
         let mut text = format!(
             "\nprometheus.aggregate \"usage\" {{\nforward_to = [{writer}.receiver]\ntimestamps = \"output\"\n"
         );
+        if let Some(delay) = &self.delay {
+            text += &format!(
+                "\n// Keep this 5s above the longest scrape_timeout of these metrics.\ndelay = \"{delay}\"\n"
+            );
+        }
+
         for (Aggregation { output, interval, without }, metrics) in by_rule {
             text.push('\n');
             text.extend(

@@ -62,6 +62,9 @@ pub struct Metric {
     pub remaining_series: u64,
     /// The scrape intervals in milliseconds.
     pub intervals: BTreeSet<i64>,
+    /// The longest scrape timeout in milliseconds. Release 1.1.0 does not report it, so use
+    /// [`Metric::timeout_bound`].
+    pub max_timeout: Option<i64>,
     /// What is true of at least one series.
     pub traits: BTreeSet<Trait>,
     /// The labels. Those of [`Request::listed_labels`] have their values, up to one more than [`MAX_VALUES`].
@@ -92,6 +95,15 @@ pub enum Trait {
     Renamed,
 }
 
+impl Metric {
+    /// Returns the longest time in milliseconds that a scrape can take, or `None` if no series is scraped.
+    #[must_use]
+    pub fn timeout_bound(&self) -> Option<i64> {
+        // A timeout cannot exceed its interval.
+        self.max_timeout.or(self.intervals.last().copied())
+    }
+}
+
 impl Inventory {
     /// Adds the inventory of another node, except for [`Metric::remaining_series`].
     pub fn merge(&mut self, other: Self) {
@@ -102,6 +114,7 @@ impl Inventory {
 
         for (name, theirs) in other.metrics {
             let metric = self.metrics.entry(name).or_default();
+            metric.max_timeout = metric.timeout_bound().max(theirs.timeout_bound());
             metric.series += theirs.series;
             metric.kept_series += theirs.kept_series;
             metric.intervals.extend(theirs.intervals);

@@ -215,6 +215,7 @@ fn record_origin(metric: &mut Metric, series: SeriesRef<'_>, sent: &SentLayout) 
         return;
     };
     metric.intervals.insert(slot.interval);
+    metric.max_timeout = metric.max_timeout.max(Some(slot.timeout));
     metric.traits.extend(slot.replica_label.map(|_| Trait::Replicated));
     metric.traits.extend((!slot.is_assigned).then_some(Trait::Unassigned));
 }

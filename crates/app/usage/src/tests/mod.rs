@@ -1,5 +1,7 @@
 //! Tests from documents to rules, on a fixed inventory. `tests/scenarios/promql` verifies the results.
 
+mod slow_targets;
+
 use metric_inventory::{Metric, Names, Trait};
 use serde_json::{Value, json};
 
@@ -13,6 +15,7 @@ fn inventory() -> Inventory {
         kept_series: 900,
         remaining_series: 10,
         intervals: [15_000].into(),
+        max_timeout: Some(10_000),
         traits: [Trait::Counter].into(),
         ..Metric::default()
     };
@@ -42,6 +45,7 @@ fn plan_for(usage: &Usage, inventory: &Inventory) -> Plan {
     let mut plan = Plan::new(usage, inventory);
     plan.aggregate(usage, inventory);
     plan.measure(inventory);
+    plan.choose_delay();
 
     assert_eq!(check(usage, "usage.alloy", &plan.render()), Ok([].into()));
     plan
@@ -376,6 +380,7 @@ fn previous_rules_stay_unless_a_query_needs_their_series() {
 
     let mut next = Plan::new(&usage, &Inventory::default());
     next.keep_previous(&usage, "usage.alloy", &previous.render()).unwrap();
+    next.choose_delay();
 
     assert_eq!((kept(&next).as_str(), aggregation(&next)), ("app_total db_total", aggregation(&previous)));
     assert_eq!(next.reduced_metrics["app_total"].dropped_values["mode"].len(), 1);
