@@ -108,11 +108,11 @@ pub struct Usage {
 
 impl Usage {
     /// Analyzes the queries. `keep` lists selectors whose series must stay as they are. `ignore` lists
-    /// selectors, whole queries and library panels that do not count.
+    /// selectors, whole queries, library panels and listed dashboards that do not count.
     ///
     /// # Errors
     /// Fails if the sources do not reveal which metrics they use.
-    pub fn new(sources: Sources, keep: &[String], ignore: &[String]) -> Result<Self, String> {
+    pub fn new(mut sources: Sources, keep: &[String], ignore: &[String]) -> Result<Self, String> {
         let mut usage = Self::default();
         let mut patterns = Patterns::default();
 
@@ -129,7 +129,9 @@ impl Usage {
             usage.add(Need { query: Arc::new(query), selector, form: None });
         }
 
-        let mut errors = sources.missing_library_panels(&ignored);
+        sources.read_remaining_library_panels(&ignored)?;
+
+        let mut errors = sources.missing(&ignored);
         let mut distinct = HashSet::new();
         for query in sources.queries.into_iter().filter(|query| !ignored.contains(&one_line(&query.text))) {
             let query = Arc::new(query);

@@ -1,5 +1,6 @@
 //! Tests from documents to rules, on a fixed inventory. `tests/scenarios/promql` verifies the results.
 
+mod complete_reading;
 mod slow_targets;
 
 use metric_inventory::{Metric, Names, Trait};

@@ -1,0 +1,152 @@
+//! Finds the files with queries inside an object, such as a ConfigMap, a Secret or the values of a chart.
+
+use std::borrow::Cow;
+use std::sync::LazyLock;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use regex::Regex;
+use serde_json::Value;
+
+use super::{entries, items};
+use crate::variables::pattern;
+
+/// The field of a ConfigMap whose files are encoded as Base64.
+pub(super) const BINARY_DATA: &str = "binaryData";
+
+/// Parts of the names of files that may have queries. They matter if the content cannot be inspected.
+const DOCUMENT_NAMES: [&str; 5] = [".json", ".yaml", ".yml", "rule", "dashboard"];
+const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
+/// The start of a value that SOPS has encrypted.
+const SOPS_PREFIX: &str = "ENC[";
+
+// These match the keys of JSON, of YAML with or without quotes, and of JSON inside a JSON string.
+static EXPR_KEY: LazyLock<Regex> = LazyLock::new(|| pattern(r#"expr[\\"']*\s*:"#));
+/// The key of a list in which `expr` is a query. Other configurations also have `expr`.
+static LIST_KEY: LazyLock<Regex> = LazyLock::new(|| pattern(r#"(?:rules|panels)[\\"']*\s*:"#));
+/// The kind of an object that has or refers to queries without `expr`.
+static QUERY_KIND: LazyLock<Regex> =
+    LazyLock::new(|| pattern(r#"\bkind[\\"']*\s*:\s*[\\"']*(?:ScaledObject|ScaledJob|GrafanaDashboard)\b"#));
+/// A part of a JSON dashboard that has or refers to a query.
+static DASHBOARD_PART: LazyLock<Regex> =
+    LazyLock::new(|| pattern(r#""(?:expr|templating|libraryPanel|QueryVariable)""#));
+
+/// A JSON or YAML text that may have queries.
+pub(super) struct File<'a> {
+    /// The origin of the object, followed by the name of the file.
+    pub(super) origin: String,
+    pub(super) text: Cow<'a, str>,
+}
+
+/// What a field contains.
+enum Content<'a> {
+    Text(Cow<'a, str>),
+    Compressed,
+    /// Encrypted or binary data, or invalid Base64.
+    Opaque,
+}
+
+impl<'a> Content<'a> {
+    fn of_text(text: &'a str) -> Self {
+        if text.starts_with(SOPS_PREFIX) { Self::Opaque } else { Self::Text(Cow::Borrowed(text)) }
+    }
+
+    fn of_base64(encoded: &str) -> Self {
+        let unwrapped: String = encoded.split_whitespace().collect();
+        let Ok(bytes) = STANDARD.decode(unwrapped) else { return Self::Opaque };
+        if bytes.starts_with(&GZIP_MAGIC) {
+            return Self::Compressed;
+        }
+
+        match syntax::decode_text(&bytes) {
+            Ok(text) => Self::Text(Cow::Owned(text.into_owned())),
+            Err(_) => Self::Opaque,
+        }
+    }
+
+    /// Whether a file with this name and content may have queries.
+    fn may_have_queries(&self, name: &str) -> bool {
+        match self {
+            Self::Text(text) => has_query_keys(name, text),
+            Self::Compressed => true,
+            Self::Opaque => DOCUMENT_NAMES.iter().any(|part| name.contains(part)),
+        }
+    }
+}
+
+/// Returns the files in the fields of an object and in its `binaryData`.
+///
+/// # Errors
+/// Fails if a file may have queries, but is not text.
+pub(super) fn files<'a>(object: &'a Value, origin: &str) -> Result<Vec<File<'a>>, String> {
+    let plain = strings(object).map(|(name, text)| (name, Content::of_text(text)));
+    let binary = strings(&object[BINARY_DATA]).map(|(name, encoded)| (name, Content::of_base64(encoded)));
+    let mut files = Vec::new();
+
+    for (name, content) in plain.chain(binary) {
+        // A truncated dashboard may have no keys left.
+        if !name.ends_with(".json") && !content.may_have_queries(name) {
+            continue;
+        }
+
+        let origin = format!("{origin} > {name}");
+        let Content::Text(text) = content else {
+            return Err(format!(
+                "{origin}: it is compressed, encrypted or not text; pass it as a plain file"
+            ));
+        };
+        files.push(File { origin, text });
+    }
+    Ok(files)
+}
+
+/// Returns the Secrets that an object consists of, or `None` for any other object.
+pub(super) fn secrets(object: &Value) -> Option<&[Value]> {
+    match object["kind"].as_str()? {
+        "Secret" | "SealedSecret" => Some(std::slice::from_ref(object)),
+        // The items of a response of the Kubernetes API have no kind.
+        "SecretList" => Some(items(&object["items"])),
+        _ => None,
+    }
+}
+
+/// Fails if a Secret may have queries. They are not read, because warnings and findings quote queries.
+pub(super) fn check_secret(secret: &Value, origin: &str) -> Result<(), String> {
+    let encoded = strings(&secret["data"]).map(|(name, encoded)| (name, Content::of_base64(encoded)));
+    let plain = strings(&secret["stringData"]).map(|(name, text)| (name, Content::of_text(text)));
+    let sealed = strings(&secret["spec"]["encryptedData"]).map(|(name, _)| (name, Content::Opaque));
+
+    for (name, content) in encoded.chain(plain).chain(sealed) {
+        // Encoded JSON is not parsed, so only its name can reveal a truncated dashboard.
+        let is_encoded_json = name.contains(".json") && secret["data"][name].is_string();
+
+        if is_encoded_json || content.may_have_queries(name) {
+            let secret_name = secret["metadata"]["name"].as_str().unwrap_or_default();
+            return Err(format!(
+                "{origin}: {name:?} in the Secret {secret_name:?} may have queries, and Secrets are not read; \
+                 pass it as a plain file instead of the Secret"
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// Returns the fields of an object that are strings.
+fn strings(object: &Value) -> impl Iterator<Item = (&str, &str)> {
+    entries(object).filter_map(|(name, value)| Some((name.as_str(), value.as_str()?)))
+}
+
+/// Whether the text of a field looks like a dashboard, a rule file or an autoscaler.
+fn has_query_keys(name: &str, text: &str) -> bool {
+    let is_json = text.trim_start_matches('\u{feff}').trim_start().starts_with('{');
+    if is_json && DASHBOARD_PART.is_match(text) {
+        return true;
+    }
+
+    // Text panels and descriptions can quote examples.
+    if matches!(name, "content" | "description") {
+        return false;
+    }
+
+    EXPR_KEY.is_match(text) && LIST_KEY.is_match(text) || QUERY_KIND.is_match(text)
+}
