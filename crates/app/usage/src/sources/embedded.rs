@@ -110,13 +110,12 @@ pub(super) fn secrets(object: &Value) -> Option<&[Value]> {
     }
 }
 
-/// Fails if a Secret may have queries. They are not read, because warnings and findings quote queries.
+/// Fails if the encoded part of a Secret may have queries. It is not read, because findings quote queries.
 pub(super) fn check_secret(secret: &Value, origin: &str) -> Result<(), String> {
     let encoded = strings(&secret["data"]).map(|(name, encoded)| (name, Content::of_base64(encoded)));
-    let plain = strings(&secret["stringData"]).map(|(name, text)| (name, Content::of_text(text)));
     let sealed = strings(&secret["spec"]["encryptedData"]).map(|(name, _)| (name, Content::Opaque));
 
-    for (name, content) in encoded.chain(plain).chain(sealed) {
+    for (name, content) in encoded.chain(sealed) {
         // Encoded JSON is not parsed, so only its name can reveal a truncated dashboard.
         let is_encoded_json = name.contains(".json") && secret["data"][name].is_string();
 

@@ -144,9 +144,12 @@ impl Sources {
             return items(value).iter().try_for_each(|item| self.visit(item, outer));
         };
 
-        // No part of a Secret may reach an origin or a finding, so none is visited.
+        // Only what is plain text in a Secret may reach an origin or a finding.
         if let Some(secrets) = embedded::secrets(value) {
-            return secrets.iter().try_for_each(|secret| embedded::check_secret(secret, &outer.query.origin));
+            return secrets.iter().try_for_each(|secret| {
+                embedded::check_secret(secret, &outer.query.origin)?;
+                self.visit(&secret["stringData"], outer)
+            });
         }
 
         let context = outer.within(value);

@@ -41,14 +41,20 @@ fn secrets_with_queries_are_errors_that_quote_no_content() {
         json!({"kind": "SecretList", "items": [{"data": data}]}),
         json!({"kind": "Secret", "data": {"shop": STANDARD.encode(dashboard("app_total").to_string())}}),
         json!({"kind": "Secret", "data": {"bundle": STANDARD.encode(GZIP_HEADER)}}),
-        json!({"kind": "Secret", "stringData": {"alerts": RULE_FILE}}),
-        json!({"kind": "Secret", "stringData": {"alerts.yaml": "ENC[AES256_GCM,data:app_total]"}}),
         json!({"kind": "SealedSecret", "spec": {"encryptedData": {"alerts.yaml": "app_total"}}}),
     ] {
         let error = error_of(&secret);
 
         assert!(error.contains("Secrets are not read") && !error.contains("app_total"), "{error}");
     }
+}
+
+#[test]
+fn string_data_of_a_secret_is_read_unless_it_is_encrypted() {
+    let secret = |text| json!({"kind": "Secret", "stringData": {"alerts.yaml": text}});
+
+    assert_eq!(kept(&plan(secret(RULE_FILE))), "app_total");
+    assert!(error_of(&secret("ENC[AES256_GCM,data:app_total]")).contains("encrypted"));
 }
 
 #[test]
