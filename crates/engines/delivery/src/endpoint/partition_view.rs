@@ -14,9 +14,10 @@ use crate::status::{Diagnosis, Status};
 const MAX_INVALID_BURST: u64 = 10;
 /// The minimum time between two admissions of data while rejected rows fill the isolation queue.
 const MIN_TRIAL_INTERVAL: Duration = Duration::from_secs(10);
-/// The interval grows to the duration of the failure divided by this. A month then has about 50 admissions,
-/// which fit into the part of the quota that backpressure leaves free.
+/// The interval grows to the duration of the failure divided by this. A month then has about 50 admissions.
 const TRIAL_INTERVAL_DIVISOR: u32 = 4;
+/// Such rows may fill this part of the quota. The rest is for data that sources have already sent.
+const MAX_PERCENT: u64 = 96;
 
 impl<P: Payload> Endpoint<P> {
     pub(crate) fn has_partition(&self, key: PartitionKey) -> bool {
@@ -42,20 +43,35 @@ impl<P: Payload> Endpoint<P> {
             return true;
         }
 
-        let isolation = self.partitions.read().get(&PartitionKey::Isolation).cloned();
-        isolation.is_some_and(|isolation| self.must_wait_for_setting(&isolation))
+        self.isolation().is_some_and(|isolation| {
+            self.waits_for_setting(&isolation) && !self.is_trial_due(isolation.failing_for())
+        })
     }
 
-    /// Returns whether the `isolation` queue is full of rows that wait for a correct setting. They may instead
-    /// be invalid, which only new data can show, so one payload is admitted from time to time.
-    fn must_wait_for_setting(&self, isolation: &Self) -> bool {
-        if !isolation.must_wait_for_disk() || self.diagnose(isolation) != Diagnosis::WrongSetting {
-            return false;
-        }
+    fn isolation(&self) -> Option<Arc<Self>> {
+        self.partitions.read().get(&PartitionKey::Isolation).cloned()
+    }
 
-        let interval = MIN_TRIAL_INTERVAL.max(isolation.failing_for() / TRIAL_INTERVAL_DIVISOR);
-        let is_too_early = self.evidence.lock().isolated_at.is_some_and(|at| at.elapsed() < interval);
-        is_too_early || self.backlog_rows() > 0
+    /// Returns whether the `isolation` queue is full of rows that may only need a correct setting.
+    pub(crate) fn waits_for_setting(&self, isolation: &Self) -> bool {
+        isolation.must_wait_for_disk() && self.diagnose(isolation) != Diagnosis::InvalidRows
+    }
+
+    /// Returns whether one more payload is admitted, because only new data can show that rows are invalid.
+    fn is_trial_due(&self, failing_for: Duration) -> bool {
+        let interval = MIN_TRIAL_INTERVAL.max(failing_for / TRIAL_INTERVAL_DIVISOR);
+        let isolated_at = self.evidence.lock().isolated_at;
+
+        isolated_at.is_none_or(|at| at.elapsed() >= interval) && self.backlog_rows() == 0
+    }
+
+    /// Returns whether isolating `bytes` evicts no rows that wait for a correct setting. Rows that move take
+    /// twice their space until their segment is deleted.
+    pub(crate) fn can_isolate(&self, bytes: usize) -> bool {
+        let has_space =
+            self.quota().is_none_or(|quota| quota.used() + bytes as u64 <= quota.limit() / 100 * MAX_PERCENT);
+
+        has_space || self.isolation().is_none_or(|isolation| !self.waits_for_setting(&isolation))
     }
 
     /// Returns whether the receiver seems to accept the data of tenants without a partition.

@@ -167,7 +167,8 @@ impl<R: Protocol> Shard<R> {
         }
 
         // While the disk fails, isolated rows are not acknowledged, so their source would resend them.
-        let may_isolate = !R::Payload::NEEDS_ACK || self.context.main.own_status().disk.is_none();
+        let is_safe = !R::Payload::NEEDS_ACK || self.context.main.own_status().disk.is_none();
+        let may_isolate = is_safe && self.context.main.can_isolate(request.built.bytes);
         let is_isolated = may_isolate && self.isolate(&request.slices, &rejection).await;
 
         // Otherwise the search continues here, and a single row is retried as after any failure.

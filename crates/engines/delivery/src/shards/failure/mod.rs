@@ -284,7 +284,9 @@ impl<R: Protocol> Shard<R> {
 
         let slice = &request.slices[0];
         let middle = slice.rows.start + slice.rows.len() / 2;
-        let payloads = if slice.rows.len() > 1 && !response.may_be_specific_to_tenant() {
+        let payloads = if main.waits_for_setting(queue) {
+            Vec::new() // A copy would evict other rows.
+        } else if slice.rows.len() > 1 && !response.may_be_specific_to_tenant() {
             let halves = [slice.rows.start..middle, middle..slice.rows.end];
             halves.map(|rows| protocol.slice(&slice.payload, rows)).to_vec()
         } else if queue.backlog_rows() > slice.payload.rows() as u64 {

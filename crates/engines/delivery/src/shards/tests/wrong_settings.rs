@@ -1,5 +1,7 @@
 //! Receivers that accept requests without data, and reject every row.
 
+use std::time::Duration;
+
 use model::flow::{Capacity, QueueControl as _};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -118,36 +120,48 @@ async fn lone_invalid_row_waits_for_a_success_and_is_no_error_of_the_endpoint() 
     assert_eq!((harness.stored(), harness.dropped()), (vec![1], vec![0]));
 }
 
-/// Waits like a source until the endpoint has capacity.
-async fn wait_for_capacity(harness: &Harness) {
+/// Waits like a source until the endpoint has capacity. Returns false after an hour.
+async fn wait_for_capacity(harness: &Harness) -> bool {
     let available = async {
         while harness.endpoint().capacity() != Capacity::Available {
             sleep(SECOND).await;
         }
     };
-    timeout(2 * HOUR, available).await.unwrap();
+    timeout(HOUR, available).await.is_ok()
 }
 
 #[tokio::test(start_paused = true)]
 async fn full_isolation_queue_applies_backpressure_and_loses_nothing() {
-    let harness = Harness::start(small_disk, reject_rows);
-    let started = Instant::now();
+    // A slow receiver leaves most rows in the main queue.
+    for latency in [Duration::ZERO, SECOND] {
+        let mut harness = Harness::start(small_disk, reject_rows);
+        let mut rows = 0;
 
-    // Each row takes 4 bytes of the 2 MiB.
-    let mut rows = 0;
-    while started.elapsed() < HOUR && rows < 1_000_000 {
-        wait_for_capacity(&harness).await;
-        harness.send(Items::new("", rows..rows + 1250));
-        rows += 1250;
-        sleep(SECOND / 10).await;
+        for _ in 0..2 {
+            harness.set_latency(latency);
+            let started = Instant::now();
+
+            while started.elapsed() < HOUR && wait_for_capacity(&harness).await {
+                harness.send(Items::new("", rows..rows + 1250));
+                rows += 1250;
+                sleep(SECOND / 10).await;
+
+                // Each row takes 4 bytes of the 2 MiB.
+                assert!(rows < 600_000, "the source was not stopped");
+            }
+            assert_eq!((harness.counters().disk_full.get(), harness.dropped().len()), (0, 0));
+
+            (_, harness) = harness.restart(reject_rows).await;
+        }
+
+        harness.set_script(|_| respond(200));
+        sleep(10 * MINUTE).await;
+
+        let mut stored = harness.stored_sorted();
+        stored.dedup();
+        assert!(stored.iter().copied().eq(0..rows), "{} of {rows} rows, latency {latency:?}", stored.len());
+        assert_eq!(harness.endpoint().capacity(), Capacity::Available);
     }
-
-    harness.set_script(|_| respond(200));
-    sleep(10 * MINUTE).await;
-
-    assert_eq!((harness.counters().disk_full.get(), harness.dropped().len()), (0, 0));
-    assert!(harness.stored_sorted().into_iter().eq(0..rows));
-    assert_eq!(harness.endpoint().capacity(), Capacity::Available);
 }
 
 #[tokio::test(start_paused = true)]
@@ -159,7 +173,7 @@ async fn valid_rows_arrive_after_invalid_ones_have_filled_the_isolation_queue() 
     sleep(10 * MINUTE).await;
     assert!(harness.status().isolated_samples > 0);
 
-    wait_for_capacity(&harness).await;
+    assert!(wait_for_capacity(&harness).await);
     harness.send(Items::new("", 0..1));
     sleep(MINUTE).await;
 
