@@ -1,6 +1,7 @@
 //! Handles samples with explicit timestamps, and repeated samples. Receivers reject a whole request for one
 //! out-of-order or conflicting sample, so such samples are dropped here.
 
+use model::stale::{STALE_NAN_BITS, is_stale};
 use model::{Batch, Counts, Histogram};
 
 use super::appender::Appender;
@@ -14,6 +15,9 @@ pub(super) const MAX_AGE_MS: i64 = 365 * 24 * 60 * 60 * 1000;
 /// Older samples are late: Prometheus rejects them by default (`appendableMinValidTime` in
 /// `tsdb/head_append.go`), but other receivers accept them.
 const LATE_AFTER_MS: i64 = 60 * 60 * 1000;
+
+/// Queries return the last sample of a series for this long by default.
+const LOOKBACK_MS: i64 = 5 * 60 * 1000;
 
 /// Returns the reason if `timestamp` is out of bounds for a scrape at `now`.
 fn out_of_bounds(timestamp: i64, now: i64) -> Option<&'static str> {
@@ -64,6 +68,12 @@ impl SampleStamp {
         self.timestamp != Self::NONE.timestamp
     }
 
+    /// Returns the value of a float sample, if queries at `now` still return it.
+    fn current_value(&self, now: i64) -> Option<f64> {
+        let value = f64::from_bits(self.bits);
+        (self.timestamp >= now.saturating_sub(LOOKBACK_MS) && !is_stale(value)).then_some(value)
+    }
+
     /// Returns the explicit timestamp, or else the time of the scrape.
     pub(super) fn timestamp_or(&self, scrape_time: i64) -> i64 {
         if self.is_explicit() { self.timestamp } else { scrape_time }
@@ -105,12 +115,18 @@ impl Appender<'_> {
 
         *counter += 1;
         columns.stamps[index] = if last.is_explicit() { last } else { SampleStamp::REJECTED };
-        columns.omitted.push(row);
+
+        // Queries still return the last sample. A scrape without it would give an aggregate a partial sum.
+        let is_float = columns.values[index].to_bits() == bits;
+        match last.current_value(self.timestamp).filter(|_| is_float) {
+            Some(value) => columns.values[index] = value,
+            None => columns.omitted.push(row),
+        }
         self.record_dropped(row, reason);
     }
 
     /// Returns the last timestamp of a row. A known series without an explicit one has the time of the last
-    /// scrape.
+    /// scrape, and no value.
     fn last_stamp(&self, index: usize) -> SampleStamp {
         let explicit = self
             .target
@@ -123,7 +139,7 @@ impl Appender<'_> {
         match explicit {
             Some(stamp) => stamp,
             None if index < self.rows => {
-                SampleStamp { timestamp: self.target.last_time.to_millis(), bits: 0 }
+                SampleStamp { timestamp: self.target.last_time.to_millis(), bits: STALE_NAN_BITS }
             }
             None => SampleStamp::NONE,
         }

@@ -57,7 +57,7 @@ fn samples_with_distinct_timestamps_are_all_kept() {
     assert_eq!(lines(&scraped.batches), ["a @100 1", "b @1000 5", "a @200 2", "a @300 3"]);
     // In the next scrape, timestamps before the last one are out of order.
     let scraped = target.scrape("a 1 250\nb 5\na 4 400\n");
-    assert_eq!(lines(&scraped.batches), ["b @2000 5", "a @400 4"]);
+    assert_eq!(lines(&scraped.batches), ["a @300 3", "b @2000 5", "a @400 4"]);
     assert_eq!(scraped.counts.out_of_order, 1);
 }
 
@@ -66,7 +66,7 @@ fn out_of_order_timestamps_are_dropped() {
     let mut target = Target::new(Rules::default());
     let first = target.scrape("a 1 500\nb 2\nc 3 500\n");
     let scraped = target.scrape("a 1 499\nb 2\nc 3 501\n");
-    assert_eq!(lines(&scraped.batches), ["b @2000 2", "c @501 3"]);
+    assert_eq!(lines(&scraped.batches), ["a @500 1", "b @2000 2", "c @501 3"], "the last sample is repeated");
     assert_eq!((scraped.counts.out_of_order, scraped.counts.scraped), (1, 3));
     let again = target.scrape("a 1 500\nb 2\nc 3 502\n");
     assert_eq!(
@@ -108,9 +108,9 @@ fn timestamps_follow_rows_into_new_layout() {
     let mut target = Target::new(Rules::default());
     target.scrape("a 1 10\nb 2\nd 4 40\n");
     let scraped = target.scrape("a 1 11\nc 3 30\nb 2\nd 4 39\nd 5 50\n");
-    assert_eq!(lines(&scraped.batches), ["a @11 1", "c @30 3", "b @2000 2", "d @50 5"]);
+    assert_eq!(lines(&scraped.batches), ["a @11 1", "c @30 3", "b @2000 2", "d @40 4", "d @50 5"]);
     let scraped = target.scrape("a 1 11\nc 3 29\nb 2\nd 5 50\n");
-    assert_eq!(lines(&scraped.batches), ["a @11 1", "b @3000 2", "d @50 5"]);
+    assert_eq!(lines(&scraped.batches), ["a @11 1", "c @30 3", "b @3000 2", "d @50 5"]);
 }
 
 #[test]
@@ -119,11 +119,8 @@ fn duplicate_timestamp_with_new_value_is_dropped() {
     target.scrape("odd 1 500\ngood 1\n");
     let first = target.scrape("odd 2 500\ngood 1\n");
     let second = target.scrape("odd 3 500\ngood 1\n");
-    assert_eq!(lines(&second.batches), ["good @3000 1"]);
-    assert!(
-        Arc::ptr_eq(&first.batches[0].layout, &second.batches[0].layout),
-        "the filtered layout is reused"
-    );
+    assert_eq!(lines(&second.batches), ["odd @500 1", "good @3000 1"]);
+    assert!(Arc::ptr_eq(&first.batches[0].layout, &second.batches[0].layout), "the layout is reused");
     assert_eq!(second.counts.duplicates, 1);
     let expected =
         "dropped 1 sample: series {__name__=\"odd\", job=\"j\"}: duplicate timestamp with a different value";
@@ -134,6 +131,22 @@ fn duplicate_timestamp_with_new_value_is_dropped() {
         "an identical sample is accepted"
     );
     assert_eq!(lines(&target.scrape("odd 4 501\ngood 1\n").batches)[0], "odd @501 4");
+}
+
+#[test]
+fn sample_that_queries_no_longer_return_is_not_repeated() {
+    let mut target = target_at_now(Rules::default());
+    let mut scrape = |value: u8| target.scrape(&format!("odd {value} {}\ngood 1\n", NOW - HOUR / 2));
+
+    scrape(1);
+    let first = scrape(2);
+    let second = scrape(3);
+
+    assert_eq!(lines(&second.batches), [format!("good @{} 1", NOW + 2000)]);
+    assert!(
+        Arc::ptr_eq(&first.batches[0].layout, &second.batches[0].layout),
+        "the filtered layout is reused"
+    );
 }
 
 #[test]
