@@ -246,6 +246,7 @@ impl FirstStage {
         out.count(targets.len());
         targets.iter().for_each(|target| target.encode(&mut out));
         targets.iter().for_each(|target| target.encode_extension(&mut out));
+        targets.iter().for_each(|target| target.encode_timestamps(&mut out));
         Some(out.0)
     }
 
@@ -354,6 +355,11 @@ pub(crate) fn decode_targets(bytes: &[u8]) -> Option<Vec<Target>> {
     // The state of 1.0.0 ends here.
     if !input.is_empty() {
         targets.iter_mut().try_for_each(|target| target.decode_extension(&mut input))?;
+    }
+
+    // The state of 1.1.0 ends here.
+    if !input.is_empty() {
+        targets.iter_mut().try_for_each(|target| target.decode_timestamps(&mut input))?;
     }
     Some(targets)
 }

@@ -209,7 +209,11 @@ impl Target {
 
                 if let Some(histogram) = details.and_then(|details| details.histogram(index as u32)) {
                     let value = HistogramSum::new(histogram);
-                    let increase = if has_counters {
+                    let increase = if has_counters && period == Period::Repeated {
+                        has_baseline |= self.histograms.contains_key(&row.hash);
+                        self.histograms.entry(row.hash).and_modify(|(_, time)| *time = self.seen);
+                        value.cleared()
+                    } else if has_counters {
                         let previous = self.histograms.insert(row.hash, (value.clone(), self.seen));
                         let previous =
                             previous.filter(|(_, time)| *time >= oldest).map(|(previous, _)| previous);
@@ -226,7 +230,7 @@ impl Target {
                 }
 
                 let value = batch.values[index];
-                if value < *baseline && value > *baseline / 2.0 {
+                if value < *baseline && value > *baseline / 2.0 && period != Period::Repeated {
                     if plan.dips.is_empty() {
                         plan.dips = vec![0; plan.rows.len()].into();
                     }

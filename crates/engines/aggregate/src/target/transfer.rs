@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use hashbrown::HashMap;
 
+use super::updates::Updates;
 use super::{Lane, Target};
 use crate::codec::{Reader, Writer};
 use crate::histogram::HistogramSum;
@@ -95,6 +96,16 @@ impl Target {
         for lane in &mut self.lanes {
             lane.closed = (input.time()?, input.time()?);
         }
+        Some(())
+    }
+
+    /// Encodes the timestamps of the baselines. Without them, an older sample would look like a reset.
+    pub(crate) fn encode_timestamps(&self, out: &mut Writer) {
+        self.updates.encode(self.lanes[0].slot, out);
+    }
+
+    pub(crate) fn decode_timestamps(&mut self, input: &mut Reader<'_>) -> Option<()> {
+        self.updates = Updates::decode(input, self.lanes[0].slot)?;
         Some(())
     }
 }

@@ -1,10 +1,11 @@
 //! Tracks when the timestamps of counters advance. A scrape that repeats a timestamp observes nothing, so the
-//! next increase covers that scrape too.
+//! next increase covers that scrape too. The same applies to an older timestamp, which a database rejects.
 
 use hashbrown::HashMap;
 use model::Slot;
 
 use super::Period;
+use crate::codec::{Reader, Writer};
 use crate::counters;
 
 /// The latest distinct sample of a series.
@@ -30,7 +31,7 @@ impl Updates {
         slot: Slot,
         has_baseline: bool,
     ) -> Option<Period> {
-        if let Some(update) = self.0.get_mut(&hash).filter(|update| update.timestamp == timestamp) {
+        if let Some(update) = self.0.get_mut(&hash).filter(|update| update.timestamp >= timestamp) {
             update.seen = slot.start;
             return Some(Period::Repeated);
         }
@@ -46,6 +47,28 @@ impl Updates {
     /// Returns whether the next increase of a series begins before `time`.
     pub(super) fn is_behind(&self, hash: u64, time: i64) -> bool {
         self.0.get(&hash).is_some_and(|update| update.counted_until < time)
+    }
+
+    /// Encodes the timestamps of the series that were updated at or after `time`.
+    pub(super) fn encode(&self, time: i64, out: &mut Writer) {
+        let current = self.0.iter().filter(|(_, update)| update.counted_until >= time);
+        out.count(current.clone().count());
+
+        for (hash, update) in current {
+            out.fixed(*hash);
+            out.time(update.timestamp);
+        }
+    }
+
+    /// Decodes the result of [`Updates::encode`] for the same `time`.
+    pub(super) fn decode(input: &mut Reader<'_>, time: i64) -> Option<Self> {
+        let count = input.count()?;
+        let mut next = || {
+            let hash = input.fixed()?;
+            Some((hash, Update { timestamp: input.time()?, counted_until: time, seen: time }))
+        };
+
+        (0..count).map(|_| next()).collect::<Option<_>>().map(Self)
     }
 
     /// Adds the updates that are missing or older here.

@@ -175,6 +175,31 @@ fn frozen_timestamp_causes_no_spike() {
     assert_no_spike(&increases(|_, second| Some(frozen_counter(second))));
 }
 
+/// Returns the scrape of a counter whose samples are 4 s older from the 20th second on, as after a failover.
+fn lagging_counter(second: i64) -> Batch {
+    let updated = if second < 20 { second } else { second - 4 };
+    let sample = with_own_timestamps(counter(1, updated, -1000));
+    let current = counter(1, second, -1000);
+
+    Batch { slot: current.slot, timestamp: current.timestamp, ..sample }
+}
+
+#[test]
+fn older_timestamp_is_no_reset() {
+    for is_moved in [false, true] {
+        let increases = increases(|aggregator, second| {
+            if is_moved && second == 20 {
+                let source = SourceId { key: 1, replica: 0 };
+                let state = aggregator.export_source(source, usize::MAX);
+                aggregator.import_source(source, state.as_deref());
+            }
+            Some(lagging_counter(second))
+        });
+
+        assert_no_spike(&increases);
+    }
+}
+
 #[test]
 fn frozen_timestamp_causes_no_spike_within_scrapes() {
     let config = RuleConfig { interval: String::new(), without: vec!["id".to_owned()], ..rule(&["total"]) };
