@@ -21,7 +21,7 @@ const MAX_JOIN_WAIT: Duration = Duration::from_secs(300);
 pub(super) struct Census {
     own_name: String,
     /// Whether this node has finished its search for peers.
-    has_joined: bool,
+    pub(super) has_joined: bool,
     majority: Majority,
     voters: BTreeSet<String>,
     seeds: BTreeSet<String>,

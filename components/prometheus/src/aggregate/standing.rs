@@ -49,6 +49,8 @@ impl PeerReports {
 /// Whether this node may aggregate.
 pub(super) struct Standing {
     relation: Relation,
+    /// Whether the node has taken part in the cluster's work. Until then, it shares no target with any node.
+    has_worked: bool,
     pub(super) electorate: Electorate,
     /// Whether the user accepts the cluster's presumption that missing nodes have stopped.
     pub(super) forgets_lost_nodes: bool,
@@ -59,6 +61,7 @@ impl Standing {
     pub(super) fn new(recalled: Roll) -> Self {
         Self {
             relation: Relation::Connected(Instant::now()),
+            has_worked: false,
             electorate: Electorate::new(recalled),
             forgets_lost_nodes: false,
         }
@@ -89,9 +92,15 @@ impl Standing {
             cluster.majority()
         };
 
+        self.follow(majority, now);
+        self.has_worked |= census.has_joined;
+    }
+
+    fn follow(&mut self, majority: Majority, now: Instant) {
         self.relation = match (self.relation, majority) {
             (_, Majority::Missing) => Relation::Excluded(now + REJOIN_TIME),
-            (Relation::Excluded(until), _) if now < until => self.relation,
+            // A starting node lacks the majority for a moment if its first peer is starting too.
+            (Relation::Excluded(until), _) if now < until && self.has_worked => self.relation,
             (_, Majority::Held { silence }) if silence >= DOUBT_AFTER => Relation::InDoubt,
             (Relation::Connected(_), _) => self.relation,
             _ => Relation::Connected(now),
@@ -158,4 +167,23 @@ impl Standing {
 pub(super) fn time_until_lost_nodes_stop(cluster: &Cluster) -> Duration {
     let lost = cluster.lost_nodes();
     lost.iter().map(|node| LAST_WRITE_AFTER.saturating_sub(node.silent_for)).max().unwrap_or(Duration::ZERO)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_node_that_has_worked_waits_after_it_has_found_the_majority() {
+        for has_worked in [false, true] {
+            let mut standing = Standing { has_worked, ..Standing::new(Roll::default()) };
+            let now = Instant::now();
+
+            standing.follow(Majority::Missing, now);
+            assert!(standing.participation().is_excluded());
+
+            standing.follow(Majority::Held { silence: Duration::ZERO }, now + Duration::from_secs(1));
+            assert_eq!(standing.participation().is_excluded(), has_worked);
+        }
+    }
 }

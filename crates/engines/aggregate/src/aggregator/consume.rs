@@ -30,6 +30,7 @@ impl Aggregator {
             return Vec::new();
         }
 
+        self.has_input = true;
         self.record_scrape(batch, slot);
         self.rivals.record_scrape(slot);
         let mut outputs = Vec::from_iter(self.end_replaced_series(batch, now));

@@ -102,6 +102,8 @@ pub struct Aggregator {
     /// When requests have first had each hash of rules that no peer has reported yet.
     announced_rules: BTreeMap<u64, i64>,
     first_scrapes: Option<FirstScrapes>,
+    /// Whether any batch has arrived. Until then, an exclusion discards nothing.
+    has_input: bool,
     participation: Participation,
     rivals: Rivals,
     replacement: Replacement,
@@ -167,6 +169,7 @@ impl Aggregator {
             peers: BTreeMap::new(),
             announced_rules: BTreeMap::new(),
             first_scrapes: None,
+            has_input: false,
             participation: Participation::Active,
             rivals: Rivals::default(),
             replacement: Replacement::new(now),
@@ -246,7 +249,7 @@ impl Aggregator {
     /// nodes may count the same increases.
     pub fn set_participation(&mut self, participation: Participation, now: i64) {
         let previous = std::mem::replace(&mut self.participation, participation);
-        if previous.is_excluded() || participation.is_excluded() {
+        if self.has_input && (previous.is_excluded() || participation.is_excluded()) {
             self.record_discard(now + PROPAGATION_TIME);
         }
         if previous.is_excluded() == participation.is_excluded() {

@@ -3,6 +3,7 @@
 use model::stale::is_stale;
 
 use super::*;
+use crate::Participation;
 
 /// What happens to the second node between two seconds.
 #[derive(Clone, Copy)]
@@ -116,4 +117,25 @@ fn peer_without_the_component_and_without_targets_omits_nothing() {
     }
 
     assert_eq!(series(&written, "m:2s_without_instance_sum"), [(2000, 1.0), (4000, 1.0)]);
+}
+
+#[test]
+fn exclusion_of_a_peer_without_input_omits_nothing() {
+    let mut nodes = [0, 1].map(|id| new_aggregator(&[rule(&["sum"])], id, START));
+    nodes[0].acquire_all(START);
+
+    let mut written = Vec::new();
+    for offset in (0..=12_000).step_by(1000) {
+        let now = START + offset;
+        let participation = if offset == 3000 { Participation::Excluded } else { Participation::Active };
+        nodes[1].set_participation(participation, now);
+        nodes[1].tick(now);
+
+        nodes[0].set_peers(&[peer_process(1)], now);
+        feed(&mut nodes[0], 0, offset, &[("m", 1.0)]);
+        written.extend(write_due(&mut nodes[0], now));
+        exchange_both_ways(&mut nodes, now);
+    }
+
+    assert_eq!(series(&written, "m:2s_without_instance_sum"), [2000, 4000, 6000, 8000].map(|end| (end, 1.0)));
 }
