@@ -181,7 +181,9 @@ impl Writer for RemoteWrite {
 
         let identity = RelayIdentity::new(destination, endpoint_config);
         let cluster = setup.services().get::<Cluster>();
-        let relay = cluster.map(|cluster| Relay::start(&cluster, setup.id(), identity, &delivery));
+        let was_relayed = transfer.as_ref().map(Transfer::relay_flag).unwrap_or_default();
+        let relay =
+            cluster.map(|cluster| Relay::start(&cluster, setup.id(), identity, &delivery, was_relayed));
 
         let delivery = RunningEndpoint { delivery, transfer, ordering, relay };
         Ok(StartedEndpoint { delivery, consumer, connection_check })

@@ -6,6 +6,7 @@
 mod identity;
 mod messages;
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, SystemTime};
 
@@ -52,6 +53,8 @@ struct Shared {
     relayed_bytes: Semaphore,
     /// Set while a peer sends the requests.
     failure: Mutex<Option<Failure>>,
+    /// See [`sink::Transfer::relay_flag`].
+    was_relayed: Arc<AtomicBool>,
 }
 
 impl Relay {
@@ -60,6 +63,7 @@ impl Relay {
         component: &str,
         identity: RelayIdentity,
         delivery: &Delivery,
+        was_relayed: Arc<AtomicBool>,
     ) -> Self {
         let queue = delivery.queue();
         let shared = Arc::new(Shared {
@@ -69,6 +73,7 @@ impl Relay {
             queue,
             relayed_bytes: Semaphore::new(MAX_RELAYED_BYTES),
             failure: Mutex::default(),
+            was_relayed,
         });
 
         let weak = Arc::downgrade(&shared);
@@ -199,6 +204,7 @@ impl Shared {
         let message = format!("sending through {node}, because this node cannot reach the receiver: {cause}");
         *self.failure.lock() =
             Some(Failure { at: SystemTime::now(), message: message.into(), kind: cause.kind });
+        self.was_relayed.store(true, Ordering::Release);
         self.route.set_relay(Some(peer.clone()));
 
         loop {

@@ -12,6 +12,7 @@ mod probe;
 mod tests;
 
 use std::collections::BTreeMap;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
@@ -61,6 +62,8 @@ struct Registered<P: Payload> {
     receiver: Arc<Receiver<P>>,
     queue: Weak<Endpoint<P>>,
     probe: OnceLock<Probe>,
+    /// Whether a peer has sent any of the endpoint's requests.
+    was_relayed: Arc<AtomicBool>,
     sharing: Sharing,
 }
 
@@ -155,6 +158,7 @@ impl<P: Payload> Transfers<P> {
             receiver,
             queue: Arc::downgrade(queue),
             probe: OnceLock::new(),
+            was_relayed: Arc::default(),
             sharing,
         });
         self.registry.lock().endpoints.push(endpoint.clone());
