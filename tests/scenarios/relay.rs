@@ -1,9 +1,10 @@
-//! A running node whose token expires while that of its peer stays valid.
+//! Nodes with a target of their own, whose samples pass through a peer.
 
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 
-use loadtest::process::Process;
+use loadtest::process::{Process, Signal};
 use parking_lot::Mutex;
 use testkit::server::{Server, build_response};
 
@@ -116,4 +117,78 @@ async fn peer_of_another_tenant_is_no_relay() {
 
     fixture.is_expired.store(false, Relaxed);
     fixture.assert_backlog_arrives().await;
+}
+
+/// Starts a node of the tenant `shop`, which scrapes `target` if there is one.
+fn start_node(
+    dir: &Path,
+    name: &str,
+    peer: Option<&str>,
+    receiver: &Server,
+    token: &str,
+    target: Option<&Server>,
+) -> (Process, String) {
+    let targets = target.map(|target| serde_json::json!({"__address__": target.address().to_string()}));
+    let environment = [
+        ("URL", receiver.url("/write")),
+        ("TOKEN", token.into()),
+        ("TENANT", "shop".into()),
+        ("TARGETS", serde_json::Value::from_iter(targets).to_string()),
+    ];
+
+    std::fs::write(dir.join("config.alloy"), CONFIG).unwrap();
+    start_node_in_dir(dir, name, peer, &[], &environment)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn starting_node_that_delivers_only_through_its_peer_is_not_ready() {
+    let dir = tempfile::tempdir().unwrap();
+    let stored: Arc<Mutex<Vec<u64>>> = Arc::default();
+    let receiver = start_receiver(Arc::new(AtomicBool::new(true)), stored.clone()).await;
+    let (target, scrapes) = counting_target(0).await;
+
+    let (_valid, seed) = start_node(dir.path(), "valid", None, &receiver, "new", None);
+    wait_until_ready(&seed).await;
+
+    let (_expired, address) = start_node(dir.path(), "expired", Some(&seed), &receiver, "old", Some(&target));
+    wait_until("a scrape is relayed", TIMEOUT, async || !stored.lock().is_empty()).await;
+
+    let later = scrapes.load(Relaxed) + 4;
+    wait_until("later scrapes are relayed", TIMEOUT, async || stored.lock().last() > Some(&later)).await;
+
+    let (status, body) = get(&format!("http://{address}/-/ready")).await;
+    assert!(status != 200 && body.contains("cannot deliver"), "{status} {body}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn restarted_node_waits_for_the_transferred_backlog_of_its_own_target() {
+    let dir = tempfile::tempdir().unwrap();
+    let stored: Arc<Mutex<Vec<u64>>> = Arc::default();
+    let (target, scrapes) = counting_target(0).await;
+
+    // The receiver returns for the next process first.
+    let is_down = Arc::new(AtomicBool::new(true));
+    let receiver = start_receiver(is_down.clone(), stored.clone()).await;
+
+    let (_peer, seed) = start_node(dir.path(), "peer", None, &receiver, "old", None);
+    wait_until_ready(&seed).await;
+
+    let (first, _) = start_node(dir.path(), "restarted", Some(&seed), &receiver, "old", Some(&target));
+    wait_until("there is a backlog", TIMEOUT, async || scrapes.load(Relaxed) > 4).await;
+    first.signal(Signal::Terminate);
+    first.exited().await;
+
+    let _second = start_node(dir.path(), "restarted", Some(&seed), &receiver, "new", Some(&target));
+    let restarted_at = scrapes.load(Relaxed);
+    wait_until("it scrapes again", TIMEOUT, async || scrapes.load(Relaxed) > restarted_at + 1).await;
+
+    is_down.store(false, Relaxed);
+    wait_until("all scrapes are stored", TIMEOUT, async || {
+        let stored = stored.lock();
+        stored.contains(&1) && stored.last() > Some(&restarted_at)
+    })
+    .await;
+
+    let stored = stored.lock();
+    assert!(stored.is_sorted(), "{stored:?}");
 }

@@ -51,6 +51,11 @@ impl Partitions {
         } else {
             shared.aggregator.lock().acquire_all(shared.now());
             held.extend((0..PARTITIONS).map(|index| (index, None)));
+
+            // The previous process may have transferred a backlog of these results.
+            if shared.cluster.is_some() {
+                keys.iter().for_each(|key| order_after_other_nodes(&shared, *key));
+            }
         }
 
         let fetcher = shared.cluster.clone().map(Fetcher::new);
@@ -97,11 +102,7 @@ impl Partitions {
         if was_held && matches!(reason, StartReason::Rescheduled) {
             return;
         }
-        // A pause makes the endpoints order this source's samples after those of its previous owner.
-        self.shared.for_each_queue(|queue| {
-            queue.pause(key);
-            queue.resume(key);
-        });
+        order_after_other_nodes(&self.shared, key);
 
         self.import_downstream(key, state.as_deref().and_then(Aggregator::attachment));
         if let Some(fetcher) = &self.fetcher {
@@ -184,6 +185,14 @@ impl Partitions {
             self.shared.aggregator.lock().discard(index);
         }
     }
+}
+
+/// Makes the endpoints send the next samples of a partition after the older ones on other nodes.
+fn order_after_other_nodes(shared: &Shared, key: u64) {
+    shared.for_each_queue(|queue| {
+        queue.pause(key);
+        queue.resume(key);
+    });
 }
 
 fn source_of(key: u64) -> SourceId {

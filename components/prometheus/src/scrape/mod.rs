@@ -14,6 +14,7 @@ mod local_exporters;
 mod operator_settings;
 mod ownership;
 mod replica;
+mod unreached;
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -9,6 +9,8 @@ use cluster::ownership::StartReason;
 use cluster::{ClaimEvent, Cluster, StopCause, domain_of_rank};
 use component::{BuildError, ClassifiedError, Setup, Targets};
 use futures_util::future::select_all;
+use key_map::KeyMap;
+use model::flow::{Consume, Samples};
 use model::source_state::{self, SourceId};
 use scrape::fetch::Transport;
 use scrape::{
@@ -23,6 +25,7 @@ use super::continuation::Continuations;
 use super::handover_order::HandoverOrder;
 use super::identity::{PoolRegistration, ReplicaClaims, ReplicaKeys};
 use super::ownership::{self, TargetShare};
+use super::unreached::UnreachedTargets;
 use super::{Arguments, Sink, job};
 use crate::admissions::{Checkpoints, Recovery, limits_behind};
 use crate::downstream_state;
@@ -32,6 +35,9 @@ use crate::downstream_state;
 const REMOVAL_TIMEOUT: Duration = Duration::from_secs(8);
 /// How often an idle removed replica checks whether it is still needed.
 const REMOVAL_POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// The targets that are found this long after the start may have been scraped by the previous process.
+const DISCOVERY_TIME: Duration = Duration::from_secs(300);
+
 /// One replica of the component on this node.
 pub(super) struct Replica {
     /// The claim domain: the component's ID, with a numeric suffix for additional replicas.
@@ -40,7 +46,12 @@ pub(super) struct Replica {
     pub(super) engine: Arc<Engine>,
     sink: Arc<Sink>,
     share: Arc<TargetShare>,
+    /// These two are `None` outside a cluster.
     handover_order: Option<Arc<HandoverOrder>>,
+    unreached: Option<Arc<UnreachedTargets>>,
+    started: Instant,
+    /// The keys of the last target list, if the cluster does not distribute them.
+    local_keys: KeyMap<u64>,
     claims: Option<ReplicaClaims>,
     /// Keys that are being handed over.
     handovers: JoinSet<()>,
@@ -89,8 +100,17 @@ impl Replica {
         let share =
             Arc::new(TargetShare::new(cluster.clone()).with_keys(keys).with_continuations(continuations));
 
+        let unreached = cluster.clone().map(|cluster| {
+            let is_lost = move |name: &str| cluster.lost_nodes().iter().any(|node| node.name == name);
+            Arc::new(UnreachedTargets::new(sink.clone(), Box::new(is_lost)))
+        });
+        let engine_sink: Arc<dyn Consume<Samples>> = match &unreached {
+            Some(unreached) => unreached.clone(),
+            None => sink.clone(),
+        };
+
         let deps = Dependencies {
-            sink: sink.clone(),
+            sink: engine_sink,
             transport: job::transport(arguments, setup)?,
             slots: share.clone(),
             clock: share.clone(),
@@ -122,6 +142,9 @@ impl Replica {
             sink: sink.clone(),
             share,
             handover_order,
+            unreached,
+            started: Instant::now(),
+            local_keys: KeyMap::default(),
             claims: None,
             handovers: JoinSet::new(),
             registration,
@@ -155,9 +178,22 @@ impl Replica {
             }
             _ => {}
         }
-        if let Some(claims) = &mut self.claims {
-            claims.set_keys(sync_result.keys);
+        match &mut self.claims {
+            Some(claims) => claims.set_keys(sync_result.keys),
+            None => self.order_local_targets(sync_result.keys),
         }
+    }
+
+    /// Orders the targets that stay on this node, because its previous process has transferred their backlog.
+    fn order_local_targets(&mut self, keys: KeyMap<u64>) {
+        let earlier = std::mem::take(&mut self.local_keys);
+        let is_starting = self.started.elapsed() < DISCOVERY_TIME;
+        let Some(order) = self.handover_order.as_ref().filter(|_| is_starting) else { return };
+
+        for change in keys.changes_since(&earlier).iter().filter(|change| change.old.is_none()) {
+            order.on_acquired(change.key, None);
+        }
+        self.local_keys = keys;
     }
 
     async fn next_claim_event(&mut self) -> Option<ClaimEvent> {
@@ -176,6 +212,12 @@ impl Replica {
                     (Some(order), StartReason::Free { .. }) => order.on_acquired(start.key, None),
                     _ => {}
                 }
+                if let (Some(unreached), StartReason::Free { left: Some(owner) }) =
+                    (&self.unreached, &start.reason)
+                {
+                    unreached.on_taken_over(start.key, owner);
+                }
+
                 self.share.insert_lease(start.key, start.lease);
                 let source = SourceId { key: start.key, replica: self.rank };
                 // A rescheduled key stays on this node, and so does its state.
@@ -191,6 +233,7 @@ impl Replica {
             }
             Some(ClaimEvent::Stop(stop)) => {
                 self.share.remove_lease(stop.key);
+                self.unreached.iter().for_each(|unreached| unreached.on_released(stop.key));
                 let source = SourceId { key: stop.key, replica: self.rank };
                 match stop.handover {
                     Some(handover) => {
