@@ -7,6 +7,12 @@ use syntax::quoted;
 use super::selection::{QUANTILE, Selection};
 use super::summary::Summary;
 
+/// The longest scrape timeout that the default `delay` of `prometheus.aggregate` allows for.
+const DEFAULT_TIMEOUT_SECONDS: u64 = 10;
+/// The time that the component needs after a scrape.
+const DELIVERY_SECONDS: u64 = 5;
+/// The longest `delay` that it accepts.
+const MAX_DELAY_SECONDS: u64 = 600;
 /// A placeholder that matches the usual name of the next component.
 const FORWARD_TO: &str = "\tforward_to = [prometheus.remote_write.default.receiver]\n";
 /// Without this hint, a user who pastes the component finds that existing queries return nothing.
@@ -70,6 +76,14 @@ pub(super) fn aggregate_rule(selection: &Selection, summary: &Summary, is_cluste
     let without = list(&selection.removed_labels());
     let mut text = format!("{RENAME_HINT}prometheus.aggregate \"default\" {{\n{FORWARD_TO}");
     text.push_str("\ttimestamps = \"output\"\n");
+
+    // A scrape that ends after its window was written is lost.
+    let timeout_seconds = summary.timeout_ms.div_ceil(1000);
+    if timeout_seconds > DEFAULT_TIMEOUT_SECONDS {
+        let delay_seconds = (timeout_seconds + DELIVERY_SECONDS).min(MAX_DELAY_SECONDS);
+        text.push_str(&format!("\tdelay      = \"{delay_seconds}s\"\n"));
+    }
+
     for (selector, output) in rules {
         let needs_escapes = selector.contains(|c: char| c == '`' || c.is_control());
         let selector = if needs_escapes { quoted(&selector) } else { format!("`{selector}`") };
@@ -103,4 +117,19 @@ fn escape_regex(text: &str) -> String {
         escaped.push(character);
     }
     escaped
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn delay_covers_a_long_scrape_timeout() {
+        let rule = |timeout_ms| {
+            aggregate_rule(&Selection::default(), &Summary { timeout_ms, ..<_>::default() }, false)
+        };
+
+        assert!(!rule(10_000).contains("delay"));
+        assert!(rule(30_000).contains("\tdelay      = \"35s\"\n"));
+    }
 }

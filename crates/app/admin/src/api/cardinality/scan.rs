@@ -87,6 +87,7 @@ pub(super) fn scan_sent(
 
         if let Some(slot) = sent.slot.filter(|_| scan.summary.series > before) {
             scan.summary.interval_ms = scan.summary.interval_ms.max(slot.interval.unsigned_abs());
+            scan.summary.timeout_ms = scan.summary.timeout_ms.max(slot.timeout.unsigned_abs());
         }
     }
     Ok(scan.finish())
@@ -207,6 +208,7 @@ impl<'a> Scan<'a> {
         }
         if self.summary.series > before {
             self.summary.interval_ms = self.summary.interval_ms.max(target.interval_ms());
+            self.summary.timeout_ms = self.summary.timeout_ms.max(target.timeout.as_millis() as u64);
         }
         Ok(())
     }

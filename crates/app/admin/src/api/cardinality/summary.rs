@@ -66,6 +66,8 @@ pub(super) struct Summary {
     pub pushes_observed: Option<u64>,
     /// The longest scrape interval of the selected series.
     pub interval_ms: u64,
+    /// Their longest scrape timeout.
+    pub timeout_ms: u64,
     /// Whether rows were omitted.
     pub truncated: bool,
 }
@@ -120,6 +122,7 @@ impl Summary {
         self.has_quantiles |= other.has_quantiles;
         self.is_counter = self.is_counter.or(other.is_counter);
         self.interval_ms = self.interval_ms.max(other.interval_ms);
+        self.timeout_ms = self.timeout_ms.max(other.timeout_ms);
         self.truncated |= other.truncated;
     }
 }
