@@ -1,7 +1,7 @@
 //! Orders the samples of a target that this node has taken over from a lost node, but could not reach.
 //!
-//! The lost node may only have been cut off together with the target, as when a site loses its uplink. It then
-//! has the only samples of that time. The first scrape that succeeds here must not overtake them.
+//! The lost node may only have been cut off together with the target, as when a site loses its uplink. It
+//! then has the only samples of that time. The first scrape that succeeds here must not overtake them.
 
 use std::collections::HashMap;
 use std::sync::Arc;

@@ -1,8 +1,8 @@
 //! Resends a rejected 1.0 request as 2.0.
 //!
-//! If the time of one sample is invalid, Prometheus rolls back a whole 1.0 request without naming that sample.
-//! Of a 2.0 request, it stores all valid samples (`storage/remote/write_handler.go`). One request thus replaces
-//! a search that takes two for each rejected sample.
+//! If the time of one sample is invalid, Prometheus rolls back a whole 1.0 request without naming it. Of a
+//! 2.0 request, it stores all valid samples (`storage/remote/write_handler.go`). One request thus replaces a
+//! search that takes two for each rejected sample.
 
 use std::time::Duration;
 

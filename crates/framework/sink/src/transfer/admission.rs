@@ -63,8 +63,8 @@ impl<P: Payload> Transfer<P> {
         self
     }
 
-    /// Returns the flag to set before a peer sends the endpoint's requests. Its deliveries then no longer show
-    /// that this node works.
+    /// Returns the flag to set before a peer sends the endpoint's requests. Its deliveries then no longer
+    /// show that this node works.
     #[must_use]
     pub fn relay_flag(&self) -> Arc<AtomicBool> {
         self.endpoint.was_relayed.clone()
