@@ -70,9 +70,10 @@ impl<P: Payload> Queue<P> {
         hold
     }
 
-    /// Notes a payload that this node has produced.
+    /// Notes a payload that this node has produced. A hold waits only for data that is older than the first
+    /// one, because other nodes may keep producing the same source.
     pub(super) fn record_produced(&mut self, payload: &P) {
-        if let Some(hold) = self.holds.sources.get_mut(&payload.source()) {
+        if let Some(hold) = self.holds.sources.get_mut(&payload.source()).filter(|hold| hold.awaits_data) {
             hold.newest = hold.newest.max(Some(payload.time()));
             hold.awaits_data = false;
         }

@@ -280,6 +280,24 @@ fn report_that_predates_hold_releases_nothing() {
 }
 
 #[test]
+fn hold_does_not_follow_a_lagging_peer_that_produces_the_same_source() {
+    let now = Instant::now();
+    let mut queue = clustered_queue(100, now);
+    let source = BatchFactory::new(10);
+
+    queue.pause(7);
+    queue.resume(7);
+    [10, 20, 30].into_iter().for_each(|time| queue.enqueue(source.batch(7, time), now).unwrap());
+
+    for (oldest_on_peer, is_held) in [(5, true), (15, false)] {
+        let (epoch, _) = queue.awaiting_peers(10);
+        queue.apply_peer_limits(epoch, [(7, Release::UpTo(oldest_on_peer))]);
+
+        assert_eq!(queue.holds.sources.contains_key(&7), is_held);
+    }
+}
+
+#[test]
 fn parked_payloads_are_released_when_even_their_references_fill_memory() {
     let now = Instant::now();
     let mut queue = clustered_queue(4, now);
