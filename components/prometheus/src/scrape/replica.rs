@@ -101,8 +101,9 @@ impl Replica {
             Arc::new(TargetShare::new(cluster.clone()).with_keys(keys).with_continuations(continuations));
 
         let unreached = cluster.clone().map(|cluster| {
-            let is_lost = move |name: &str| cluster.lost_nodes().iter().any(|node| node.name == name);
-            Arc::new(UnreachedTargets::new(sink.clone(), Box::new(is_lost)))
+            let lost_nodes =
+                move || cluster.lost_nodes().into_iter().map(|node| (node.name, node.silent_for)).collect();
+            Arc::new(UnreachedTargets::new(sink.clone(), Box::new(lost_nodes)))
         });
         let engine_sink: Arc<dyn Consume<Samples>> = match &unreached {
             Some(unreached) => unreached.clone(),
@@ -212,12 +213,6 @@ impl Replica {
                     (Some(order), StartReason::Free { .. }) => order.on_acquired(start.key, None),
                     _ => {}
                 }
-                if let (Some(unreached), StartReason::Free { left: Some(owner) }) =
-                    (&self.unreached, &start.reason)
-                {
-                    unreached.on_taken_over(start.key, owner);
-                }
-
                 self.share.insert_lease(start.key, start.lease);
                 let source = SourceId { key: start.key, replica: self.rank };
                 // A rescheduled key stays on this node, and so does its state.
