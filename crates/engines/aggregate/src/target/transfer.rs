@@ -99,13 +99,14 @@ impl Target {
         Some(())
     }
 
-    /// Encodes the timestamps of the baselines. Without them, an older sample would look like a reset.
+    /// Encodes the exposed timestamps. Without them, an older sample would be a reset or a lower baseline.
     pub(crate) fn encode_timestamps(&self, out: &mut Writer) {
-        self.updates.encode(self.lanes[0].slot, out);
+        self.updates.encode(out);
     }
 
     pub(crate) fn decode_timestamps(&mut self, input: &mut Reader<'_>) -> Option<()> {
         self.updates = Updates::decode(input, self.lanes[0].slot)?;
+        self.has_timestamps = !self.updates.is_empty();
         Some(())
     }
 }

@@ -49,18 +49,21 @@ impl Updates {
         self.0.get(&hash).is_some_and(|update| update.counted_until < time)
     }
 
-    /// Encodes the timestamps of the series that were updated at or after `time`.
-    pub(super) fn encode(&self, time: i64, out: &mut Writer) {
-        let current = self.0.iter().filter(|(_, update)| update.counted_until >= time);
-        out.count(current.clone().count());
+    /// Encodes the timestamps.
+    pub(super) fn encode(&self, out: &mut Writer) {
+        out.count(self.0.len());
 
-        for (hash, update) in current {
+        for (hash, update) in &self.0 {
             out.fixed(*hash);
             out.time(update.timestamp);
         }
     }
 
-    /// Decodes the result of [`Updates::encode`] for the same `time`.
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Decodes the result of [`Updates::encode`]. The baselines that come with it are from `time`.
     pub(super) fn decode(input: &mut Reader<'_>, time: i64) -> Option<Self> {
         let count = input.count()?;
         let mut next = || {

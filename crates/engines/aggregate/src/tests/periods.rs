@@ -186,9 +186,9 @@ fn lagging_counter(second: i64) -> Batch {
 
 #[test]
 fn older_timestamp_is_no_reset() {
-    for is_moved in [false, true] {
+    for moved_at in [None, Some(20), Some(21)] {
         let increases = increases(|aggregator, second| {
-            if is_moved && second == 20 {
+            if moved_at == Some(second) {
                 let source = SourceId { key: 1, replica: 0 };
                 let state = aggregator.export_source(source, usize::MAX);
                 aggregator.import_source(source, state.as_deref());
@@ -197,6 +197,7 @@ fn older_timestamp_is_no_reset() {
         });
 
         assert_no_spike(&increases);
+        assert!(increases.iter().sum::<f64>() <= 55.0 * RATE, "moved at {moved_at:?}: {increases:?}");
     }
 }
 
