@@ -15,7 +15,9 @@ use crate::variables::pattern;
 pub(super) const BINARY_DATA: &str = "binaryData";
 
 /// Parts of the names of files that may have queries. They matter if the content cannot be inspected.
-const DOCUMENT_NAMES: [&str; 5] = [".json", ".yaml", ".yml", "rule", "dashboard"];
+const QUERY_FILE_NAMES: [&str; 3] = ["rule", "alerts", "dashboard"];
+/// The names of files that can be Kubernetes objects.
+const MANIFEST_EXTENSIONS: [&str; 3] = [".json", ".yaml", ".yml"];
 const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
 /// The start of a value that SOPS has encrypted.
 const SOPS_PREFIX: &str = "ENC[";
@@ -68,8 +70,8 @@ impl<'a> Content<'a> {
     fn may_have_queries(&self, name: &str) -> bool {
         match self {
             Self::Text(text) => has_query_keys(name, text),
-            Self::Compressed => true,
-            Self::Opaque => DOCUMENT_NAMES.iter().any(|part| name.contains(part)),
+            Self::Compressed if name.contains(".json") => true,
+            Self::Compressed | Self::Opaque => QUERY_FILE_NAMES.iter().any(|part| name.contains(part)),
         }
     }
 }
@@ -116,10 +118,7 @@ pub(super) fn check_secret(secret: &Value, origin: &str) -> Result<(), String> {
     let sealed = strings(&secret["spec"]["encryptedData"]).map(|(name, _)| (name, Content::Opaque));
 
     for (name, content) in encoded.chain(sealed) {
-        // Encoded JSON is not parsed, so only its name can reveal a truncated dashboard.
-        let is_encoded_json = name.contains(".json") && secret["data"][name].is_string();
-
-        if is_encoded_json || content.may_have_queries(name) {
+        if content.may_have_queries(name) {
             let secret_name = secret["metadata"]["name"].as_str().unwrap_or_default();
             return Err(format!(
                 "{origin}: {name:?} in the Secret {secret_name:?} may have queries, and Secrets are not read; \
@@ -147,5 +146,8 @@ fn has_query_keys(name: &str, text: &str) -> bool {
         return false;
     }
 
-    EXPR_KEY.is_match(text) && LIST_KEY.is_match(text) || QUERY_KIND.is_match(text)
+    // Scripts and patches name these kinds too.
+    let is_manifest = MANIFEST_EXTENSIONS.iter().any(|extension| name.ends_with(extension));
+
+    EXPR_KEY.is_match(text) && LIST_KEY.is_match(text) || is_manifest && QUERY_KIND.is_match(text)
 }

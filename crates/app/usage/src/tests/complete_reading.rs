@@ -40,7 +40,7 @@ fn secrets_with_queries_are_errors_that_quote_no_content() {
         json!({"kind": "Secret", "data": data}),
         json!({"kind": "SecretList", "items": [{"data": data}]}),
         json!({"kind": "Secret", "data": {"shop": STANDARD.encode(dashboard("app_total").to_string())}}),
-        json!({"kind": "Secret", "data": {"bundle": STANDARD.encode(GZIP_HEADER)}}),
+        json!({"kind": "Secret", "data": {"rules.gz": STANDARD.encode(GZIP_HEADER)}}),
         json!({"kind": "SealedSecret", "spec": {"encryptedData": {"alerts.yaml": "app_total"}}}),
     ] {
         let error = error_of(&secret);
@@ -66,6 +66,20 @@ fn secrets_without_queries_are_skipped() {
     });
 
     assert_eq!(kept(&plan(json!([secret, dashboard("app_total")]))), "app_total");
+}
+
+#[test]
+fn manifests_that_only_resemble_sources_are_skipped() {
+    for manifest in [
+        json!({"kind": "SealedSecret", "spec": {"encryptedData": {"alertmanager.yaml": "AgBy"}}}),
+        json!({"kind": "Secret", "stringData": {"objstore.yml": "ENC[AES256_GCM,data:a]"}}),
+        json!({"kind": "Secret", "data": {"prometheus.yaml.gz": STANDARD.encode(GZIP_HEADER)}}),
+        json!({"kind": "Secret", "data": {"key.json": STANDARD.encode("{}")}}),
+        json!({"kind": "ConfigMap", "data": {"run.sh": "cat <<EOF\nkind: ScaledObject\nEOF\n"}}),
+        json!({"kind": "Kustomization", "patches": [{"patch": "kind: GrafanaDashboard\n"}]}),
+    ] {
+        assert_eq!(kept(&plan(json!([manifest, dashboard("app_total")]))), "app_total", "{manifest}");
+    }
 }
 
 #[test]
@@ -95,7 +109,7 @@ fn files_in_config_maps_are_read_in_every_form() {
 fn binary_files_are_errors_if_they_may_have_queries() {
     let binary = STANDARD.encode([0xc3_u8, 0x28, 0xa0]);
 
-    for files in [json!({"bundle": STANDARD.encode(GZIP_HEADER)}), json!({"rules.yaml": binary})] {
+    for files in [json!({"shop.json.gz": STANDARD.encode(GZIP_HEADER)}), json!({"rules.yaml": binary})] {
         let error = error_of(&json!({"kind": "ConfigMap", "binaryData": files}));
 
         assert!(error.contains("pass it as a plain file"), "{error}");
