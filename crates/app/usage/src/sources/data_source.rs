@@ -115,6 +115,5 @@ fn runs_promql(source: &Value, kind: Option<&str>) -> bool {
     let is_built_in = kind.is_some_and(|kind| BUILT_IN_TYPES.contains(&kind))
         || identifier(source).is_some_and(|name| name.starts_with("-- "));
 
-    // Without a type, the panel may have the same data source as its targets.
-    kind.is_some() && !is_built_in && language_of(source, kind) == Language::PromQl
+    !is_built_in && language_of(source, kind) == Language::PromQl
 }

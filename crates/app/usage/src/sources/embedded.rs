@@ -118,7 +118,10 @@ pub(super) fn check_secret(secret: &Value, origin: &str) -> Result<(), String> {
     let sealed = strings(&secret["spec"]["encryptedData"]).map(|(name, _)| (name, Content::Opaque));
 
     for (name, content) in encoded.chain(sealed) {
-        if content.may_have_queries(name) {
+        // Encoded JSON is not parsed, so only its name can reveal a truncated dashboard.
+        let is_encoded_json = name.contains(".json") && secret["data"][name].is_string();
+
+        if is_encoded_json || content.may_have_queries(name) {
             let secret_name = secret["metadata"]["name"].as_str().unwrap_or_default();
             return Err(format!(
                 "{origin}: {name:?} in the Secret {secret_name:?} may have queries, and Secrets are not read; \
@@ -141,8 +144,9 @@ fn has_query_keys(name: &str, text: &str) -> bool {
         return true;
     }
 
-    // Text panels and descriptions can quote examples.
-    if matches!(name, "content" | "description") {
+    // Text panels and descriptions can quote examples, whereas cloud-init has whole files in `content`.
+    let is_rule_file = text.lines().any(|line| line.starts_with("groups:")) && !text.contains("```");
+    if name == "description" || name == "content" && !is_rule_file {
         return false;
     }
 

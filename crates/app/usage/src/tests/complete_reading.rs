@@ -74,12 +74,20 @@ fn manifests_that_only_resemble_sources_are_skipped() {
         json!({"kind": "SealedSecret", "spec": {"encryptedData": {"alertmanager.yaml": "AgBy"}}}),
         json!({"kind": "Secret", "stringData": {"objstore.yml": "ENC[AES256_GCM,data:a]"}}),
         json!({"kind": "Secret", "data": {"prometheus.yaml.gz": STANDARD.encode(GZIP_HEADER)}}),
-        json!({"kind": "Secret", "data": {"key.json": STANDARD.encode("{}")}}),
         json!({"kind": "ConfigMap", "data": {"run.sh": "cat <<EOF\nkind: ScaledObject\nEOF\n"}}),
         json!({"kind": "Kustomization", "patches": [{"patch": "kind: GrafanaDashboard\n"}]}),
     ] {
         assert_eq!(kept(&plan(json!([manifest, dashboard("app_total")]))), "app_total", "{manifest}");
     }
+}
+
+#[test]
+fn content_is_read_if_it_is_a_rule_file() {
+    let cloud_init = json!({"write_files": [{"path": "rules.yml", "content": RULE_FILE}]});
+    assert_eq!(kept(&plan(cloud_init)), "app_total");
+
+    let text_panel = json!({"content": format!("An example:\n```\n{RULE_FILE}\n```")});
+    assert_eq!(kept(&plan(text_panel)), "");
 }
 
 #[test]
