@@ -289,11 +289,11 @@ fn hold_does_not_follow_a_lagging_peer_that_produces_the_same_source() {
     queue.resume(7);
     [10, 20, 30].into_iter().for_each(|time| queue.enqueue(source.batch(7, time), now).unwrap());
 
-    for (oldest_on_peer, is_held) in [(5, true), (15, false)] {
+    for (oldest_on_peer, waits_for_peer) in [(5, true), (15, false)] {
         let (epoch, _) = queue.awaiting_peers(10);
         queue.apply_peer_limits(epoch, [(7, Release::UpTo(oldest_on_peer))]);
 
-        assert_eq!(queue.holds.sources.contains_key(&7), is_held);
+        assert_eq!(queue.awaiting_peers(10).1.contains(&7), waits_for_peer);
     }
 }
 
