@@ -8,9 +8,11 @@ use std::{fs, io};
 
 use anyhow::{Context as _, Result};
 use clap::Args;
-use delivery::Inspection;
+use delivery::{Inspection, Payload};
 use otelcol_components::exporter::QueuedTelemetry as OtlpPayload;
 use pyroscope_components::write::QueuedProfile as ProfilePayload;
+
+use super::tenants::{Tenants, add_payload};
 
 /// The subdirectory of a component that contains one queue per endpoint.
 pub const QUEUE_DIR: &str = "queue";
@@ -147,12 +149,26 @@ impl DiskQueue {
 
     /// Reads every record of the queue without modifying it.
     pub fn inspect(&self) -> Inspection {
+        self.inspect_by_tenant().0
+    }
+
+    /// Like [`Self::inspect`], and also returns the data of each tenant.
+    pub fn inspect_by_tenant(&self) -> (Inspection, Tenants) {
         match self.writer {
-            Writer::RemoteWrite => delivery::inspect::<remote_write::QueuedBatch>(&self.path),
-            Writer::Loki => delivery::inspect::<loki_components::write::Block>(&self.path),
-            Writer::Pyroscope => delivery::inspect::<ProfilePayload>(&self.path),
-            Writer::OtlpHttp | Writer::OtlpGrpc => delivery::inspect::<OtlpPayload>(&self.path),
+            Writer::RemoteWrite => self.inspect_as::<remote_write::QueuedBatch>(),
+            Writer::Loki => self.inspect_as::<loki_components::write::Block>(),
+            Writer::Pyroscope => self.inspect_as::<ProfilePayload>(),
+            Writer::OtlpHttp | Writer::OtlpGrpc => self.inspect_as::<OtlpPayload>(),
         }
+    }
+
+    fn inspect_as<P: Payload>(&self) -> (Inspection, Tenants) {
+        let mut tenants = Tenants::new();
+        let inspection = delivery::inspect::<P>(&self.path, &mut |payload, bytes| {
+            add_payload(&mut tenants, payload, bytes)
+        });
+
+        (inspection, tenants)
     }
 
     /// Whether no unacknowledged item is left. Reads only the newest file.

@@ -105,7 +105,7 @@ impl Drain {
             bail!("{}: {}", problem.file.display(), problem.cause);
         }
 
-        let (progress, after) = if before.items() > 0 {
+        let (progress, after) = if before.items > 0 {
             self.drain(&queue, config, access)?
         } else {
             (Progress::default(), queue.inspect())
@@ -114,9 +114,9 @@ impl Drain {
             bail!("cannot count the remaining items: {}: {}", problem.file.display(), problem.cause);
         }
         let Progress { rejected, unconfirmed, last_error, stopped_by } = progress;
-        let remaining = after.items();
+        let remaining = after.items;
         let undelivered = remaining + rejected + unconfirmed;
-        let delivered = before.items().saturating_sub(undelivered);
+        let delivered = before.items.saturating_sub(undelivered);
         let complete = undelivered + before.problem_count == 0 && stopped_by.is_none();
         let last_error = last_error.filter(|_| !complete);
         if self.output == Output::Json {

@@ -2,11 +2,11 @@
 
 use anyhow::Result;
 use clap::Args;
-use delivery::Backlog;
 use serde_json::{Value, json};
 
 use super::Output;
 use super::discover::{DiskQueue, Selection};
+use super::tenants::Backlog;
 use crate::cli::cluster::table::{printable, table};
 use crate::cli::print_stderr;
 
@@ -33,7 +33,7 @@ impl List {
         let queues = self.selection.queues()?;
         let (mut rows, mut complete) = (Vec::new(), true);
         for queue in &queues {
-            let mut inspection = queue.inspect();
+            let (inspection, mut tenants) = queue.inspect_by_tenant();
             complete &= !inspection.problems.iter().any(delivery::Problem::is_io_error);
             if !inspection.problems.is_empty() {
                 print_stderr(format_args!(
@@ -41,12 +41,12 @@ impl List {
                     printable(&queue.path.to_string_lossy())
                 ));
             }
-            if inspection.tenants.is_empty() {
-                inspection.tenants.insert(None, Backlog::default());
+            if tenants.is_empty() {
+                tenants.insert(None, Backlog::default());
             }
             let in_use = inspection.in_use;
             let row = |(tenant, backlog)| Row { queue, tenant, backlog, in_use };
-            rows.extend(inspection.tenants.into_iter().map(row));
+            rows.extend(tenants.into_iter().map(row));
         }
         match self.output {
             Output::Json => println!("{:#}", rows.iter().map(Row::to_json).collect::<Value>()),

@@ -5,6 +5,7 @@ mod drain;
 mod list;
 mod receiver;
 mod storage;
+mod tenants;
 mod verify;
 
 use std::process::ExitCode;

@@ -39,7 +39,7 @@ impl Verify {
 }
 
 fn cells((queue, inspection): &(&DiskQueue, Inspection)) -> [String; 6] {
-    let counts = [inspection.files, inspection.records, inspection.items(), inspection.problem_count];
+    let counts = [inspection.files, inspection.records, inspection.items, inspection.problem_count];
     let [files, records, items, problems] = counts.map(|count| count.to_string());
     [queue.component.clone(), queue.endpoint.clone(), files, records, items, problems]
 }
@@ -48,7 +48,7 @@ fn to_json((queue, inspection): &(&DiskQueue, Inspection)) -> Value {
     queue.to_json(json!({
         "files": inspection.files,
         "records": inspection.records,
-        "items": inspection.items(),
+        "items": inspection.items,
         "problemCount": inspection.problem_count,
         "problems": problems_json(inspection),
     }))

@@ -371,10 +371,10 @@ impl RunningDelivery for RunningEndpoint {
         let Some((router, target)) = removed else { return self.delivery.shutdown(deadline).await };
         let Undelivered { mut drained, logs, .. } =
             self.delivery.shutdown_for_handover(deadline.min(REMOVED_BACKEND_TIMEOUT)).await;
-        for log in logs {
+        for mut log in logs {
             let (router, target) = (router.clone(), target.clone());
-            let requeue = move |log: &mut _| redistribute::redistribute_log(log, &router, &target);
-            let moved = delivery::with_log_blocking(&mut Some(log), requeue).await.and_then(Result::ok);
+            let requeue = move || redistribute::redistribute_log(&mut log, &router, &target);
+            let moved = attribution::spawn_blocking(requeue).await;
             drained.on_disk = drained.on_disk.saturating_sub(moved.unwrap_or(0));
         }
         drained

@@ -49,9 +49,7 @@ pub use queue::{EnqueueError, Release};
 pub use records::Records;
 pub use response::{Outcome, RejectedRows, Response, classify, is_web_page, is_wrong_url};
 pub use retry::retry_after;
-pub use spool::{Backlog, Cause, Inspection, Problem, inspect};
-pub use spool::{Log, Losses, is_drained, is_in_use, rows_on_disk};
-pub use spooler::with_log_blocking;
+pub use spool::{Cause, Inspection, Log, Losses, Problem, inspect, is_in_use, rows_on_disk};
 pub use status::{Failure, LogRateLimiter, Status};
 pub use worker::{DrainResult, FINAL_RESPONSE_TIMEOUT, Undelivered};
 

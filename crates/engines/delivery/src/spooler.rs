@@ -355,18 +355,3 @@ impl<P: Payload> Spool<P> {
         self.log.has_segments().then(|| self.verified_at + VERIFY_INTERVAL)
     }
 }
-
-/// Runs file operations on a blocking thread, or returns `None` if there is no log. If the thread panics, the
-/// log is lost.
-pub async fn with_log_blocking<P: Payload, T: Send + 'static>(
-    slot: &mut Option<Log<P>>,
-    work: impl FnOnce(&mut Log<P>) -> T + Send + 'static,
-) -> Option<Result<T, JoinError>> {
-    let mut log = slot.take()?;
-    let joined = spawn_blocking(move || (work(&mut log), log)).await;
-
-    Some(joined.map(|(result, log)| {
-        *slot = Some(log);
-        result
-    }))
-}

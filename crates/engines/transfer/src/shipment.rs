@@ -7,8 +7,10 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;
 
-use delivery::{DrainResult, Log, OrderRequirement, Payload, Undelivered, with_log_blocking};
+use attribution::spawn_blocking;
+use delivery::{DrainResult, Log, OrderRequirement, Payload, Undelivered};
 use futures_util::future::{join, join_all};
+use tokio::task::JoinError;
 use tokio::time::{Instant, sleep};
 use tracing::warn;
 
@@ -354,4 +356,19 @@ async fn record_progress<P: Payload>(
     if let Some(Ok(Err(error))) = saved.await {
         warn!(%error, "failed to record a queue transfer; a restart will resend the data");
     }
+}
+
+/// Runs file operations on a blocking thread, or returns `None` if there is no log. If the thread panics, the
+/// log is lost.
+async fn with_log_blocking<P: Payload, T: Send + 'static>(
+    slot: &mut Option<Log<P>>,
+    work: impl FnOnce(&mut Log<P>) -> T + Send + 'static,
+) -> Option<Result<T, JoinError>> {
+    let mut log = slot.take()?;
+    let joined = spawn_blocking(move || (work(&mut log), log)).await;
+
+    Some(joined.map(|(result, log)| {
+        *slot = Some(log);
+        result
+    }))
 }

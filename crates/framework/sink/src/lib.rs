@@ -28,7 +28,7 @@ pub use idle_probe::{ConnectionCheck, ProbeStart};
 pub use names::{EndpointIdentity, validate_endpoints};
 pub use outputs::Outputs;
 pub use post::{EXCERPT_BYTES, HttpResponse, Poster, PosterConfig, headers};
-pub use queue_dirs::endpoint_dir;
+pub use queue_dirs::{endpoint_dir, is_drained};
 pub use queued::QueuedEndpoint;
 pub use writer::{
     EXIT_DEADLINE, EndpointError, EndpointState, NamedConsumer, RunningDelivery, StartedEndpoint, Writer,

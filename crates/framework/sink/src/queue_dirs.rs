@@ -17,6 +17,14 @@ const QUEUES_DIR: &str = "queue";
 /// because different receivers can have the same name.
 const RECEIVER_FILE: &str = "receiver";
 
+/// Returns whether the queue in `dir` has neither pending nor unreadable records.
+#[must_use]
+pub fn is_drained<P: Payload>(dir: &Path) -> bool {
+    // The first check spares a large queue from being read.
+    delivery::rows_on_disk::<P>(dir).is_ok_and(|rows| rows == 0)
+        && delivery::inspect::<P>(dir, &mut |_, _| {}).problem_count == 0
+}
+
 /// Records the URL that a queue belongs to. Errors are ignored, because an endpoint without a disk queue may
 /// have no directory.
 pub(crate) fn record_receiver(dir: &Path, url: &HttpUrl) {
@@ -76,7 +84,7 @@ pub(crate) fn reconcile_orphans<P: Payload>(component: &str, data_path: &Path, c
     for unconfigured_dir in
         subdirectories(&data_path.join(QUEUES_DIR)).iter().filter(|dir| !configured_dirs.contains(dir))
     {
-        if delivery::is_drained::<P>(unconfigured_dir) {
+        if is_drained::<P>(unconfigured_dir) {
             drop(std::fs::remove_dir_all(unconfigured_dir));
         }
     }

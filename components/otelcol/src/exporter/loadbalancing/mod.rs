@@ -360,7 +360,7 @@ fn persist_backends(dir: &Path, arguments: &Arguments, addresses: &[String]) -> 
     let has_queue = |address: &String| {
         Kind::ALL.into_iter().filter_map(|kind| target(arguments, address, kind)).any(|target| {
             let queue = target.queue.queue_path(&sink::endpoint_dir(&dir.join(BACKENDS), &target.name));
-            delivery::is_in_use(&queue) || !delivery::is_drained::<QueuedTelemetry>(&queue)
+            delivery::is_in_use(&queue) || !sink::is_drained::<QueuedTelemetry>(&queue)
         })
     };
     let file = dir.join(BACKENDS_FILE);

@@ -2,7 +2,6 @@
 //!
 //! The queue may be in use. Its writer can then append to the newest file and delete older ones at any time.
 
-use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -17,17 +16,14 @@ use crate::range_set::RangeSet;
 
 /// Further problems are only counted.
 const MAX_PROBLEMS: usize = 1000;
-/// The data of further tenants is added up under [`OTHER_TENANTS`].
-const MAX_TENANTS: usize = 10_000;
-const OTHER_TENANTS: &str = "(other)";
 /// How long a writer gets to finish an incomplete record before the record counts as corrupt.
 const APPEND_GRACE: Duration = Duration::from_millis(200);
 
 /// The contents of a queue and its partitions.
 #[derive(Debug, Default)]
 pub struct Inspection {
-    /// The readable, unacknowledged data by [`Payload::tenant`].
-    pub tenants: BTreeMap<Option<String>, Backlog>,
+    /// The readable, unacknowledged items.
+    pub items: u64,
     /// The number of segment files.
     pub files: u64,
     /// The number of records with a valid checksum, including acknowledged ones.
@@ -38,17 +34,6 @@ pub struct Inspection {
     pub problem_count: u64,
     /// Whether a writer holds the queue's lock.
     pub in_use: bool,
-}
-
-/// The unacknowledged data of one tenant.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Backlog {
-    /// Samples, log entries, OTLP items or profiles.
-    pub items: u64,
-    /// The size of their records on disk.
-    pub bytes: u64,
-    /// The lowest [`Payload::time`], in milliseconds since the epoch.
-    pub oldest: Option<i64>,
 }
 
 /// A part of a queue that cannot be read.
@@ -93,24 +78,18 @@ impl Problem {
 }
 
 /// Reads the queue in `directory` and its partitions. Blocks, and holds one record in memory at a time, in
-/// addition to the state of the codec.
+/// addition to the state of the codec. `visit` gets each unacknowledged payload and its size on disk.
 #[must_use]
-pub fn inspect<P: Payload>(directory: &Path) -> Inspection {
+pub fn inspect<P: Payload>(directory: &Path, visit: &mut dyn FnMut(&P, u64)) -> Inspection {
     let mut inspection = Inspection { in_use: is_in_use(directory), ..Inspection::default() };
-    inspection.read_directory::<P>(directory);
+    inspection.read_directory(directory, visit);
 
     let partitions = inspection.or_report(&directory.join(PARTITIONS), partition_key::directories(directory));
-    partitions.iter().for_each(|partition| inspection.read_directory::<P>(partition));
+    partitions.iter().for_each(|partition| inspection.read_directory(partition, visit));
     inspection
 }
 
 impl Inspection {
-    /// The readable, unacknowledged items of all tenants.
-    #[must_use]
-    pub fn items(&self) -> u64 {
-        self.tenants.values().map(|backlog| backlog.items).sum()
-    }
-
     fn report(&mut self, file: &Path, offset: u64, bytes: u64, cause: Cause) {
         self.problem_count += 1;
         let problem = Problem { file: file.to_owned(), offset, bytes, cause };
@@ -135,7 +114,7 @@ impl Inspection {
         result.map_err(|error| self.report_io(file, 0, error)).unwrap_or_default()
     }
 
-    fn read_directory<P: Payload>(&mut self, directory: &Path) {
+    fn read_directory<P: Payload>(&mut self, directory: &Path, visit: &mut dyn FnMut(&P, u64)) {
         // Loaded first, so that it cannot refer to records in a file that the listing lacks.
         let checkpoint = self.or_report(&directory.join(CHECKPOINT), load_checkpoint(directory));
         let segments = self.or_report(directory, Segment::<P::Codec>::list(directory));
@@ -149,7 +128,7 @@ impl Inspection {
         for (index, segment) in segments.iter().enumerate() {
             let next = segments.get(index + 1);
             let problems_before = self.problem_count;
-            let Some(rows) = self.scan(segment, next.is_none(), &acknowledged) else { continue };
+            let Some(rows) = self.scan(segment, next.is_none(), &acknowledged, visit) else { continue };
 
             // Checksums cannot reveal a truncation at a record boundary or a deleted file.
             let end = next.map_or(checkpoint, |next| next.start);
@@ -161,7 +140,13 @@ impl Inspection {
     }
 
     /// Returns the rows of one file, or `None` after an I/O error. `done` has the acknowledged records.
-    fn scan<C: Codec>(&mut self, segment: &Segment<C>, is_newest: bool, done: &RangeSet) -> Option<u64> {
+    fn scan<C: Codec>(
+        &mut self,
+        segment: &Segment<C>,
+        is_newest: bool,
+        done: &RangeSet,
+        visit: &mut dyn FnMut(&C::Payload, u64),
+    ) -> Option<u64> {
         let path = &segment.path;
         let length = segment.bytes;
         let mut records = RecordReader::open(path).map_err(|error| self.report_io(path, 0, error)).ok()?;
@@ -194,7 +179,10 @@ impl Inspection {
                     let size = bytes + std::mem::take(&mut shared_bytes);
                     match codec.decode(&content) {
                         Ok(_) if done.contains(header.record) => {}
-                        Ok(payload) => self.add(&payload, size),
+                        Ok(payload) => {
+                            self.items += payload.rows() as u64;
+                            visit(&payload, size);
+                        }
                         Err(_) => self.report(path, start, bytes, Cause::Undecodable),
                     }
                 }
@@ -202,18 +190,6 @@ impl Inspection {
             }
         }
         Some(rows)
-    }
-
-    fn add(&mut self, payload: &impl Payload, bytes: u64) {
-        let mut tenant = payload.tenant().map(str::to_owned);
-        if self.tenants.len() >= MAX_TENANTS && !self.tenants.contains_key(&tenant) {
-            tenant = Some(OTHER_TENANTS.to_owned());
-        }
-
-        let backlog = self.tenants.entry(tenant).or_default();
-        backlog.items += payload.rows() as u64;
-        backlog.bytes += bytes;
-        backlog.oldest = Some(backlog.oldest.map_or(payload.time(), |oldest| oldest.min(payload.time())));
     }
 }
 
@@ -257,8 +233,13 @@ mod tests {
         log.save().unwrap();
         append(&directory.path().join("partitions/00ff"), &[200]);
         let (_, record) = first_file(directory.path(), 3);
-        let inspection = inspect::<Rows>(directory.path());
-        assert_eq!(inspection.tenants[&None], Backlog { items: 30, bytes: 3 * record, oldest: Some(200) });
+
+        let mut visited = Vec::new();
+        let inspection =
+            inspect::<Rows>(directory.path(), &mut |rows, bytes| visited.push((rows.time, bytes)));
+
+        assert_eq!(visited, [(300, record), (400, record), (200, record)]);
+        assert_eq!(inspection.items, 30);
         assert_eq!((inspection.files, inspection.records, inspection.problem_count), (2, 4, 0));
         assert!(inspection.in_use);
     }
@@ -273,10 +254,10 @@ mod tests {
             let mut bytes = intact.clone();
             bytes[index] ^= 0x10;
             fs::write(&path, bytes).unwrap();
-            let inspection = inspect::<Rows>(directory.path());
+            let inspection = inspect::<Rows>(directory.path(), &mut |_, _| {});
             let [problem] = &inspection.problems[..] else { panic!("byte {index}: {inspection:?}") };
             assert_eq!((problem.offset, problem.bytes), (index as u64 / record * record, record));
-            assert_eq!((&problem.file, inspection.items()), (&path, 20));
+            assert_eq!((&problem.file, inspection.items), (&path, 20));
         }
     }
 
@@ -288,7 +269,7 @@ mod tests {
         let (path, record) = first_file(directory.path(), 2);
         for length in (0..2 * record).rev() {
             fs::File::options().write(true).open(&path).unwrap().set_len(length).unwrap();
-            let inspection = inspect::<Rows>(directory.path());
+            let inspection = inspect::<Rows>(directory.path(), &mut |_, _| {});
             let [problem] = &inspection.problems[..] else { panic!("{length} bytes: {inspection:?}") };
             assert_eq!(problem.offset, length / record * record);
             assert_eq!(matches!(problem.cause, Cause::Missing(_)), length % record == 0);
@@ -301,7 +282,7 @@ mod tests {
         append(directory.path(), &[1, 2]).save().unwrap();
         let (path, record) = first_file(directory.path(), 2);
         fs::File::options().write(true).open(&path).unwrap().set_len(record).unwrap();
-        let problems = inspect::<Rows>(directory.path()).problems;
+        let problems = inspect::<Rows>(directory.path(), &mut |_, _| {}).problems;
         assert!(matches!(problems[..], [Problem { cause: Cause::Missing(10), .. }]), "{problems:?}");
     }
 
@@ -311,9 +292,9 @@ mod tests {
         append(directory.path(), &[1]);
         fs::write(directory.path().join("acknowledged"), "garbage").unwrap();
         fs::write(directory.path().join(PARTITIONS), "not a directory").unwrap();
-        let inspection = inspect::<Rows>(directory.path());
+        let inspection = inspect::<Rows>(directory.path(), &mut |_, _| {});
         let causes: Vec<_> = inspection.problems.iter().map(|problem| &problem.cause).collect();
         assert!(matches!(causes[..], [Cause::Acknowledgments, Cause::Io(_)]), "{causes:?}");
-        assert_eq!(inspection.items(), 10);
+        assert_eq!(inspection.items, 10);
     }
 }

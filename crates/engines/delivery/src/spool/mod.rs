@@ -14,10 +14,10 @@ pub(crate) mod tests;
 
 pub use damage::{Damage, DamageCause, Losses, LostRows};
 pub use directory::is_in_use;
-pub use inspect::{Backlog, Cause, Inspection, Problem, inspect};
+pub use inspect::{Cause, Inspection, Problem, inspect};
 pub use log::Log;
 pub(crate) use log::{MIN_SEGMENTS, SEGMENT_BYTES};
-pub use peek::{is_drained, rows_on_disk};
+pub use peek::rows_on_disk;
 
 #[doc(hidden)]
 pub use self::{record::fuzz as fuzz_segment, state_files::fuzz as fuzz_acknowledged};

@@ -1,9 +1,8 @@
-//! Read-only checks of a queue directory that do not open the queue.
+//! Estimates the size of a queue without opening it.
 
 use std::io;
 use std::path::Path;
 
-use super::inspect::inspect;
 use super::segment::{Reader, Segment};
 use super::state_files::load_acknowledged;
 use crate::files;
@@ -30,11 +29,4 @@ pub fn rows_on_disk<P: Payload>(queue: &Path) -> io::Result<u64> {
         }
     }
     Ok(rows)
-}
-
-/// Returns whether the queue in `directory` has neither pending nor unreadable records.
-#[must_use]
-pub fn is_drained<P: Payload>(directory: &Path) -> bool {
-    // The first check spares a large queue from being read.
-    rows_on_disk::<P>(directory).is_ok_and(|rows| rows == 0) && inspect::<P>(directory).problem_count == 0
 }
