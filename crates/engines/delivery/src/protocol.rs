@@ -28,6 +28,11 @@ pub trait Protocol: Send + Sync + 'static {
     /// Copies some rows of a payload, without its receipts. Called only after failures.
     fn slice(&self, payload: &Self::Payload, rows: Range<usize>) -> Self::Payload;
 
+    /// Copies what is still to be sent of a stored payload when the queue stops. `None` keeps all of it.
+    fn remainder(&self, _: &Self::Payload, _is_resolved: &dyn Fn(usize) -> bool) -> Option<Self::Payload> {
+        None
+    }
+
     /// Sends a request once and classifies the response. `attempt` counts from zero. The protocol counts
     /// accepted and partially rejected rows in its metrics here.
     fn send(&self, request: &Self::Request, attempt: u32) -> impl Future<Output = Response> + Send;

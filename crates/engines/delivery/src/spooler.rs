@@ -37,6 +37,9 @@ const FINAL_RETRY_DELAY: Duration = Duration::from_millis(100);
 /// The longest wait for [`Endpoint::resume_replay`]. Outside a cluster, nothing else calls it.
 const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(12);
 
+/// Calls [`Protocol::remainder`](crate::Protocol::remainder).
+pub(crate) type RemainderFn<P> = Box<dyn Fn(&P, &dyn Fn(usize) -> bool) -> Option<P> + Send>;
+
 /// The state of the spool task. It moves to a blocking thread whenever it has work.
 pub(crate) struct Spool<P: Payload> {
     log: Log<P>,
@@ -74,11 +77,15 @@ impl<P: Payload> Spool<P> {
 
     /// Runs until `finish` fires, then writes everything that is in memory. Returns the log if it is still
     /// usable.
-    pub async fn run(self, finish: oneshot::Receiver<()>) -> Option<Log<P>> {
+    pub async fn run(self, finish: oneshot::Receiver<()>, remainder: RemainderFn<P>) -> Option<Log<P>> {
         let endpoint = self.endpoint.clone();
-        match self.serve(finish).await {
-            Ok(spool) if spool.is_recovered => return Some(spool.log),
-            Ok(_) => {}
+        let stopped = async {
+            let spool = self.serve(finish).await?;
+            spawn_blocking(move || spool.into_log(&remainder)).await
+        };
+        match stopped.await {
+            Ok(Some(log)) => return Some(log),
+            Ok(None) => {}
             Err(panic) => endpoint.report_disk_error(&io::Error::other(panic)),
         }
 
@@ -112,6 +119,19 @@ impl<P: Payload> Spool<P> {
 
         self.mark_missing_records_unwritten(); // so that the shutdown does not count them as on disk
         Ok(self)
+    }
+
+    /// Saves the remainders of the payloads that were delivered in part, and returns the log if it is usable.
+    fn into_log(self, remainder: &RemainderFn<P>) -> Option<Log<P>> {
+        let mut log = self.is_recovered.then_some(self.log)?;
+
+        let stored = self.endpoint.with_queue(|queue| queue.stored_payloads());
+        let remainders = stored.into_iter().filter_map(|(record, payload, resolved)| {
+            Some((record, remainder(&payload, &|row| resolved.contains(row as u64))?))
+        });
+
+        log.save_remainders(remainders).unwrap_or_else(|error| self.endpoint.report_disk_error(&error));
+        Some(log)
     }
 
     /// Does all work that is due, on a blocking thread that logs where the task does.

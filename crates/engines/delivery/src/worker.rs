@@ -13,10 +13,11 @@ use tokio::time::{Instant, sleep};
 
 use crate::endpoint::Endpoint;
 use crate::payload::Payload;
+use crate::protocol::Protocol;
 use crate::queue::Queue;
 use crate::read_gate::ReadGate;
 use crate::spool::Log;
-use crate::spooler::Spool;
+use crate::spooler::{RemainderFn, Spool};
 
 /// How long a shutdown waits for the last responses of a healthy receiver. A slower receiver is assumed to be
 /// failing for other nodes too.
@@ -80,12 +81,18 @@ impl<P: Payload> Worker<P> {
     }
 
     /// Starts the spool on `handle`. The caller adds the shards with [`Worker::spawn`].
-    pub fn start_spool(&mut self, read_gate: ReadGate, handle: &Handle) {
+    pub fn start_spool(
+        &mut self,
+        gate: ReadGate,
+        protocol: Arc<impl Protocol<Payload = P>>,
+        handle: &Handle,
+    ) {
         let Some(log) = self.log.get_mut().take() else { return };
         let (finish, finished) = oneshot::channel();
         self.finish = Some(finish);
 
-        let spool = Spool::new(log, self.endpoint.clone(), read_gate).run(finished);
+        let remainder: RemainderFn<P> = Box::new(move |payload, rows| protocol.remainder(payload, rows));
+        let spool = Spool::new(log, self.endpoint.clone(), gate).run(finished, remainder);
         self.spool.spawn_on(attribution::inherit(supervised(self.endpoint.clone(), spool)), handle);
     }
 

@@ -2,6 +2,7 @@
 
 use super::{Intake, Queue};
 use crate::payload::Payload;
+use crate::range_set::RangeSet;
 
 impl<P: Payload> Queue<P> {
     /// Rejects further payloads, makes everything due and releases all holds.
@@ -40,6 +41,12 @@ impl<P: Payload> Queue<P> {
     /// Prevents new payloads and requests.
     pub fn halt(&mut self) {
         self.intake = Intake::Halted;
+    }
+
+    /// Returns the payloads in memory that have a record, each with the rows that need no other copy.
+    pub fn stored_payloads(&self) -> Vec<(u64, P, RangeSet)> {
+        let items = self.lanes.items().chain(self.holds.items()).filter(|item| !item.has_moved_rows);
+        items.filter_map(|item| Some((item.record?, item.payload.clone(), item.resolved.clone()))).collect()
     }
 
     /// Returns whether the queue is empty, or halted with no request in flight.

@@ -92,7 +92,7 @@ impl<R: Protocol> ShardContext<R> {
             // Only tenants share their allowance, so the other queues can always read.
             let is_tenant = role == QueueRole::Tenant;
             let read_gate = if is_tenant { tenant_gate.sibling() } else { ReadGate::new(memory::budget()) };
-            worker.start_spool(read_gate, &handle);
+            worker.start_spool(read_gate, protocol.clone(), &handle);
 
             for lane in 0..context.config.max_shards {
                 worker.spawn(Shard::run(lane, context.clone()), &handle);

@@ -48,7 +48,7 @@ pub(super) struct Segment<C: Codec> {
     /// The corruption that the scan reported.
     pub reported: Corruption,
     /// The initial codec state for readers.
-    codec: C,
+    pub codec: C,
 }
 
 /// The unreadable parts of a segment.

@@ -173,6 +173,13 @@ impl Protocol for MockProtocol {
         Items { tenant: items.tenant.clone(), ids: items.ids[rows].to_vec(), ..*items }
     }
 
+    fn remainder(&self, items: &Items, is_resolved: &dyn Fn(usize) -> bool) -> Option<Items> {
+        let unresolved = (0..items.rows()).filter(|row| !is_resolved(*row));
+        let ids: Vec<u32> = unresolved.map(|row| items.ids[row]).collect();
+
+        (ids.len() < items.rows()).then(|| Items { ids, ..items.clone() })
+    }
+
     async fn send(&self, request: &Items, _: u32) -> Response {
         let latency = *self.latency.lock();
         if !latency.is_zero() {

@@ -1,6 +1,7 @@
 //! The delivery policy against a scripted receiver, in simulated time.
 
 mod mock;
+mod remainders;
 mod time_errors;
 mod wrong_settings;
 

@@ -5,9 +5,10 @@
 
 mod integrity;
 mod reading;
+mod remainders;
 mod writing;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -61,6 +62,8 @@ pub struct Log<P: Payload> {
     /// Reading skips them.
     overtakers: RangeSet,
     acknowledged: RangeSet,
+    /// The payloads that replace those of some pending records.
+    remainders: BTreeMap<u64, P>,
     /// The acknowledgements that are on disk, unless they must be saved again in any case.
     saved_acknowledged: Option<RangeSet>,
     /// The checkpoint that is on disk.
@@ -96,6 +99,7 @@ impl<P: Payload> Log<P> {
             cursor: LogPosition::default(),
             overtakers: RangeSet::default(),
             acknowledged: RangeSet::default(),
+            remainders: BTreeMap::new(),
             saved_acknowledged: Some(RangeSet::default()),
             checkpoint: LogPosition::default(),
             read_error: None,
@@ -126,7 +130,7 @@ impl<P: Payload> Log<P> {
         self.rewind();
         self.acknowledged.insert(0..self.cursor.record);
         let _ = self.remove_acknowledged(); // `save` tries again and returns the error
-        Ok(())
+        self.load_remainders()
     }
 
     /// Returns the path of the optional file that lists the frames of a transfer that got no response.
@@ -201,6 +205,7 @@ impl<P: Payload> Log<P> {
     /// Acknowledges these records, and removes the segments that are no longer needed.
     pub fn acknowledge(&mut self, records: &[u64]) {
         records.iter().for_each(|&record| self.acknowledged.insert(record..record + 1));
+        self.remainders.retain(|record, _| !self.acknowledged.contains(*record));
         let _ = self.remove_acknowledged(); // `save` tries again and returns the error
     }
 

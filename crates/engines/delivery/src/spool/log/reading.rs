@@ -93,7 +93,8 @@ impl<P: Payload> Log<P> {
         if !is_resolved && payload.is_none() {
             self.discard_unreadable(header.record, header.rows, bytes, losses);
         }
-        Ok(payload.map(|payload| (header.record, payload)))
+        Ok(payload
+            .map(|whole| (header.record, self.remainders.get(&header.record).cloned().unwrap_or(whole))))
     }
 
     /// Advances the cursor to the end of its segment without reading, and acknowledges the skipped records.
@@ -126,7 +127,7 @@ impl<P: Payload> Log<P> {
         let mut payloads = Vec::with_capacity(wanted.len());
         for &parked in wanted {
             let payload = match self.reread_record(parked.record) {
-                Ok(payload) => payload,
+                Ok(payload) => self.remainders.get(&parked.record).cloned().or(payload),
                 Err(error) => {
                     self.rereader = None;
                     self.read_error = Some(error);

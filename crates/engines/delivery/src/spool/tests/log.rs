@@ -262,3 +262,62 @@ fn batch_that_overtook_the_backlog_is_read_only_after_a_rewind() {
     log.rewind();
     assert_eq!(log.read_remaining(usize::MAX), [(0, old), (1, live), (2, newer)]);
 }
+
+/// Returns a stopped log whose records have ten rows each, and these numbers of remaining rows.
+fn log_with_remainders(directory: &Path, remaining_rows: &[usize]) -> Log<Rows> {
+    let mut log = reopened(directory);
+    let payload = |rows| Rows { source: 1, time: 0, rows };
+
+    for _ in remaining_rows {
+        log.append(&[(&payload(10), true)], &mut Losses::default()).unwrap();
+    }
+    log.save_remainders((0..).zip(remaining_rows.iter().copied().map(payload))).unwrap();
+    log
+}
+
+fn reopened(directory: &Path) -> Log<Rows> {
+    let mut log = Log::open(directory, 1 << 20, false).unwrap();
+    log.recover(&mut Losses::default()).unwrap();
+    log
+}
+
+/// Returns the rows of each pending record, as a transfer reads them.
+fn pending_rows(mut log: Log<Rows>) -> Vec<usize> {
+    log.rewind();
+    log.read_remaining(usize::MAX).iter().map(|(_, payload)| payload.rows).collect()
+}
+
+#[test]
+fn remainders_replace_their_records_until_a_crash() {
+    let directory = tempfile::tempdir().unwrap();
+
+    assert_eq!(pending_rows(log_with_remainders(directory.path(), &[3, 0, 7])), [3, 7]);
+    assert_eq!(pending_rows(reopened(directory.path())), [3, 7]);
+    assert_eq!(pending_rows(reopened(directory.path())), [10, 10]);
+}
+
+#[test]
+fn record_with_a_corrupt_remainder_is_read_whole() {
+    let directory = tempfile::tempdir().unwrap();
+    drop(log_with_remainders(directory.path(), &[3, 7]));
+
+    let path = directory.path().join("remainders");
+    let mut bytes = fs::read(&path).unwrap();
+    bytes[0] ^= 1;
+    fs::write(path, bytes).unwrap();
+
+    assert_eq!(pending_rows(reopened(directory.path())), [10, 7]);
+}
+
+#[test]
+fn remainder_of_a_lost_record_does_not_replace_a_new_one() {
+    let old = tempfile::tempdir().unwrap();
+    drop(log_with_remainders(old.path(), &[3]));
+
+    let directory = tempfile::tempdir().unwrap();
+    fs::rename(old.path().join("remainders"), directory.path().join("remainders")).unwrap();
+    let mut log = reopened(directory.path());
+    log.append(&[(&Rows { source: 1, time: 0, rows: 10 }, false)], &mut Losses::default()).unwrap();
+
+    assert_eq!(pending_rows(log), [10]);
+}
