@@ -15,12 +15,12 @@ use rdkafka::producer::{
 use rdkafka::types::RDKafkaRespErr;
 use rdkafka::{ClientConfig, ClientContext, Statistics, TopicPartitionList};
 use tokio::runtime::Handle;
-use tokio::sync::oneshot;
 
 use crate::connection::{Connection, Sasl};
 use crate::error::Error;
 use crate::native::AnyClient;
 use crate::producer::ProducerConfig;
+use crate::report::PendingReport;
 use crate::tls::{self, Certificates};
 use crate::token::{self, TokenError};
 
@@ -156,16 +156,15 @@ impl ConsumerContext for Context {
 }
 
 impl ProducerContext<RoundRobin> for Context {
-    type DeliveryOpaque = Box<oneshot::Sender<Result<(), Code>>>;
+    type DeliveryOpaque = Box<PendingReport>;
 
-    fn delivery(&self, result: &DeliveryResult<'_>, sender: Self::DeliveryOpaque) {
+    fn delivery(&self, result: &DeliveryResult<'_>, report: Self::DeliveryOpaque) {
         let result = match result {
             Ok(_) => Ok(()),
             Err((error, _)) => Err(error.rdkafka_error_code().unwrap_or(Code::Fail)),
         };
 
-        // The caller may have been canceled.
-        let _ = sender.send(result);
+        report.complete(result);
     }
 
     fn get_custom_partitioner(&self) -> Option<&RoundRobin> {

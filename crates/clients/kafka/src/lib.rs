@@ -10,6 +10,7 @@ mod consumer;
 mod error;
 mod native;
 mod producer;
+mod report;
 mod seen_topics;
 mod tls;
 mod token;
@@ -22,4 +23,5 @@ pub use consumer::{
 };
 pub use error::{Error, ErrorKind};
 pub use producer::{Acks, Compression, KeyPolicy, Message, Partitioner, Producer, ProducerConfig, SendError};
+pub use report::Acknowledgments;
 pub use topics::{TopicPartition, Topics};

@@ -16,6 +16,7 @@ use crate::cluster::{self, ClusterState};
 use crate::connection::{Connection, millis};
 use crate::error::{Error, ErrorKind};
 use crate::native::{MemoryCharge, Request};
+use crate::report::{Acknowledgments, PendingReport};
 use crate::seen_topics::SeenTopics;
 use crate::topics::Topics;
 
@@ -213,6 +214,19 @@ impl Producer {
     /// If a message exceeds `max_message_bytes` or has an invalid topic, none is sent. Brokers reject whole
     /// record batches, so only the error of a single message shows that this message is at fault.
     pub fn send<'a>(&'a self, messages: &'a [Message]) -> BoxFuture<'a, Result<(), SendError>> {
+        self.send_tracked(messages, Acknowledgments::default())
+    }
+
+    /// Like [`Self::send`], and adds the messages to `progress` while others still wait, even if the future
+    /// is not polled. The result can name further messages as delivered.
+    ///
+    /// # Errors
+    /// See [`Self::send`].
+    pub fn send_tracked<'a>(
+        &'a self,
+        messages: &'a [Message],
+        progress: Acknowledgments,
+    ) -> BoxFuture<'a, Result<(), SendError>> {
         Box::pin(async move {
             for message in messages {
                 self.check(message)?;
@@ -225,13 +239,13 @@ impl Producer {
 
             let bytes = messages.iter().map(|message| message.size() + MESSAGE_OVERHEAD).sum();
             let permits = u32::try_from(bytes).map_or(BUFFER_BYTES, |bytes| bytes.min(BUFFER_BYTES));
-            let result = self.deliver(messages, bytes, permits).await;
+            let result = self.deliver(messages, bytes, permits, &progress).await;
 
             // The batch may have been rejected for a message of a concurrent call. With all permits, this
             // message gets a batch of its own.
             let kind = result.as_ref().err().map(|failure| failure.error.kind());
             if messages.len() == 1 && matches!(kind, Some(ErrorKind::TooLarge | ErrorKind::Invalid)) {
-                return self.deliver(messages, bytes, BUFFER_BYTES).await;
+                return self.deliver(messages, bytes, BUFFER_BYTES, &progress).await;
             }
 
             match result {
@@ -253,7 +267,7 @@ impl Producer {
         }
 
         let copies: Vec<Message> = keyed.iter().map(|index| messages[*index].clone()).collect();
-        match self.deliver(&copies, bytes, BUFFER_BYTES).await {
+        match self.deliver(&copies, bytes, BUFFER_BYTES, &Acknowledgments::default()).await {
             Ok(()) => failure.delivered.extend(keyed),
             Err(second) => failure.delivered.extend(second.delivered.iter().map(|copy| keyed[*copy])),
         }
@@ -306,13 +320,28 @@ impl Producer {
         Topics::check_name(&message.topic).map_err(|message| Error::new(ErrorKind::Invalid, message))
     }
 
-    async fn deliver(&self, messages: &[Message], bytes: usize, permits: u32) -> Result<(), SendError> {
+    async fn deliver(
+        &self,
+        messages: &[Message],
+        bytes: usize,
+        permits: u32,
+        progress: &Acknowledgments,
+    ) -> Result<(), SendError> {
         // The semaphore is never closed.
         let _permits = self.buffer.acquire_many(permits).await;
         let _charge = MemoryCharge::new(bytes);
 
         let client = self.client.get().await?;
-        let reports: Vec<_> = messages.iter().map(|message| enqueue(client.native(), message)).collect();
+        let mut reports = Vec::with_capacity(messages.len());
+        for (index, message) in messages.iter().enumerate() {
+            let (sender, report) = oneshot::channel();
+            reports.push(report);
+            enqueue(
+                client.native(),
+                message,
+                PendingReport { index, acknowledgments: progress.clone(), sender },
+            );
+        }
 
         let mut delivered = Vec::new();
         let mut first_failure = None;
@@ -339,11 +368,9 @@ impl Producer {
     }
 }
 
-/// Passes a copy of a message to the library, and returns the receiver of its delivery report.
-fn enqueue(client: &NativeProducer, message: &Message) -> oneshot::Receiver<Result<(), Code>> {
-    let (sender, report) = oneshot::channel();
-
-    let mut record = BaseRecord::<[u8], [u8], _>::with_opaque_to(&message.topic, Box::new(sender));
+/// Passes a copy of a message to the library.
+fn enqueue(client: &NativeProducer, message: &Message, report: PendingReport) {
+    let mut record = BaseRecord::<[u8], [u8], _>::with_opaque_to(&message.topic, Box::new(report));
     record.payload = Some(&message.value);
     record.key = message.key.as_deref();
     for (name, value) in &message.headers {
@@ -352,8 +379,6 @@ fn enqueue(client: &NativeProducer, message: &Message) -> oneshot::Receiver<Resu
     }
 
     if let Err((error, record)) = client.send(record) {
-        // The receiver is still here.
-        let _ = record.delivery_opaque.send(Err(error.rdkafka_error_code().unwrap_or(Code::Fail)));
+        record.delivery_opaque.complete(Err(error.rdkafka_error_code().unwrap_or(Code::Fail)));
     }
-    report
 }
