@@ -1,7 +1,5 @@
 //! Copies some lines of a block, so that a line that the receiver rejects does not cost its neighbors.
 
-use std::ops::Range;
-
 use prost::encoding::encode_varint;
 use proto::wire::{Malformed, Reader};
 use proto::write;
@@ -17,16 +15,20 @@ const ENTRIES: u32 = 2;
 /// The labels of a stream, and an encoded entry.
 type Line<'a> = (&'a [u8], &'a [u8]);
 
-/// Returns a block with the lines in `rows`.
-pub(super) fn slice(block: &BlockContent, rows: Range<usize>) -> BlockContent {
+/// Returns a block with the lines whose row `is_selected`.
+pub(super) fn select(block: &BlockContent, is_selected: &dyn Fn(usize) -> bool) -> BlockContent {
     let mut body = Vec::with_capacity(10 + block.compressed.len());
     encode_varint(u64::from(block.uncompressed_len), &mut body);
     body.extend_from_slice(&block.compressed);
     // This component encoded the block and a checksum protects it on disk, so it decodes.
     let decompressed = snap::raw::Decoder::new().decompress_vec(&body).unwrap_or_default();
     let lines = lines(&decompressed).unwrap_or_default();
+
+    let rows: Vec<usize> = (0..block.entries as usize).filter(|row| is_selected(*row)).collect();
+    let selected: Vec<Line<'_>> = rows.iter().filter_map(|row| lines.get(*row).copied()).collect();
+
     let (mut uncompressed, mut streams) = (Vec::new(), 0);
-    for stream in lines.get(rows.clone()).unwrap_or_default().chunk_by(|a, b| a.0 == b.0) {
+    for stream in selected.chunk_by(|a, b| a.0 == b.0) {
         streams += 1;
         write::message(STREAMS, &mut uncompressed, |out| {
             write::bytes(LABELS, stream[0].0, out);
@@ -56,4 +58,38 @@ fn lines(request: &[u8]) -> Result<Vec<Line<'_>>, Malformed> {
         }
     }
     Ok(lines)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns a block of these streams, each with its labels and entries.
+    fn block(streams: &[(&str, &[&str])]) -> BlockContent {
+        let mut uncompressed = Vec::new();
+        for (labels, entries) in streams {
+            write::message(STREAMS, &mut uncompressed, |out| {
+                write::bytes(LABELS, labels.as_bytes(), out);
+                entries.iter().for_each(|entry| write::bytes(ENTRIES, entry.as_bytes(), out));
+            });
+        }
+
+        BlockContent {
+            shard: 1,
+            tenant: "tenant".into(),
+            entries: streams.iter().map(|(_, entries)| entries.len() as u32).sum(),
+            streams: streams.len() as u32,
+            newest: 5,
+            received_at: 6,
+            uncompressed_len: uncompressed.len() as u32,
+            compressed: compress_fragment(&uncompressed),
+        }
+    }
+
+    #[test]
+    fn selected_lines_need_not_be_adjacent() {
+        let whole = block(&[("a", &["0", "1", "2"]), ("b", &["3"]), ("c", &["4"])]);
+
+        assert_eq!(select(&whole, &|row| row % 2 == 0), block(&[("a", &["0", "2"]), ("c", &["4"])]));
+    }
 }

@@ -111,7 +111,13 @@ impl Protocol for Loki {
     }
 
     fn slice(&self, block: &Block, rows: Range<usize>) -> Block {
-        block_slice::slice(&block.content, rows).into()
+        block_slice::select(&block.content, &|row| rows.contains(&row)).into()
+    }
+
+    fn remainder(&self, block: &Block, is_resolved: &dyn Fn(usize) -> bool) -> Option<Block> {
+        let has_resolved_rows = (0..block.content.entries as usize).any(is_resolved);
+
+        has_resolved_rows.then(|| block_slice::select(&block.content, &|row| !is_resolved(row)).into())
     }
 
     async fn send(&self, request: &Request, _: u32) -> Response {

@@ -50,7 +50,7 @@ pub(super) struct QueueInput {
     /// A round-robin counter. Traces and logs need no ordering between requests, so they rotate over the
     /// lanes.
     pub(super) next_source: AtomicU64,
-    /// Set if the exporter delivers a request in parts. A stop keeps or removes only whole payloads.
+    /// Set if the exporter delivers a request in parts. After a crash, payloads are sent again whole.
     pub(super) payload_limit: Option<PayloadLimit>,
 }
 

@@ -19,7 +19,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use bytes::{Buf as _, BufMut as _, Bytes};
 use delivery::{Codec, MalformedRecord, OrderRequirement, Payload, RecordHeader, Records};
 use model::{Receipt, Rejection};
-use otlp::{Kind, Level, Telemetry};
+use otlp::{Entry, Kind, Level, Telemetry};
 use parking_lot::Mutex;
 
 use super::queue::ITEM_BYTES;
@@ -144,6 +144,38 @@ impl QueuedTelemetry {
         let headers = self.content.headers.clone();
         let content = Content { items: rows.len() as u32, headers, parts, ..*self.content };
         Self::without_receipts(content, self.row_id(rows.start))
+    }
+
+    /// Returns a copy without the items that are `is_delivered`, or `None` if there are no such items. The
+    /// copy has no receipts, and its items have new IDs.
+    pub(super) fn remainder(
+        &self,
+        kind: Kind,
+        is_delivered: &mut dyn FnMut(usize, &Entry<'_>) -> bool,
+    ) -> Option<Self> {
+        let mut next_row = 0;
+        let remaining = self.telemetry(kind).rewrite(Level::Item, &mut |entry| {
+            next_row += 1;
+            !is_delivered(next_row - 1, entry)
+        });
+
+        let items = remaining.items();
+        if items == next_row {
+            return None;
+        }
+
+        let parts = remaining.into_parts().into_iter().map(|part| part.bytes).collect();
+        let headers = self.content.headers.clone();
+        let content = Content { items: items as u32, headers, parts, ..*self.content };
+        Some(Self::without_receipts(content, RowId::unique()))
+    }
+
+    /// Like [`Self::remainder`], but decodes the payload only if one of its rows `is_delivered`.
+    pub(super) fn without_rows(&self, kind: Kind, is_delivered: &dyn Fn(usize) -> bool) -> Option<Self> {
+        if !(0..self.rows()).any(is_delivered) {
+            return None;
+        }
+        self.remainder(kind, &mut |row, _| is_delivered(row))
     }
 }
 
@@ -287,6 +319,27 @@ mod tests {
         let series: Vec<u64> = payload.series().collect();
         let first_rows = series.iter().filter_map(|id| series.iter().position(|other| other == id));
         assert_eq!(Vec::from_iter(first_rows), [0, 1, 0, 3, 4, 3]);
+    }
+
+    #[test]
+    fn remainder_has_the_other_items_and_the_same_metadata() {
+        let logs = |texts: &[&str]| {
+            let records: Vec<String> =
+                texts.iter().map(|text| format!(r#"{{"severityText":"{text}"}}"#)).collect();
+            let scope = format!(r#"{{"scope":{{"name":"s"}},"logRecords":[{}]}}"#, records.join(","));
+            let resource = r#"{"attributes":[{"key":"k","value":{"stringValue":"v"}}]}"#;
+            let json = format!(r#"{{"resourceLogs":[{{"resource":{resource},"scopeLogs":[{scope}]}}]}}"#);
+            otlp::from_json(Kind::Logs, json.as_bytes()).unwrap()
+        };
+        let telemetry = Telemetry::validate(Kind::Logs, logs(&["a", "b", "c", "d"]).into()).unwrap();
+        let payload = QueuedTelemetry::new(telemetry, 7, "k: v\n".into(), AckMode::Queued);
+
+        let remainder = payload.without_rows(Kind::Logs, &|row| row % 2 == 0).unwrap();
+
+        let json = |request: &[u8]| otlp::to_json(Kind::Logs, request);
+        assert_eq!(json(&remainder.content.parts.concat()), json(&logs(&["b", "d"])));
+        assert_eq!((remainder.rows(), remainder.source(), remainder.partition()), (2, 7, "k: v\n"));
+        assert!(payload.without_rows(Kind::Logs, &|_| false).is_none());
     }
 
     #[test]

@@ -150,6 +150,22 @@ impl Protocol for Sender {
         payload.slice(self.options.kind, rows)
     }
 
+    fn remainder(
+        &self,
+        payload: &QueuedTelemetry,
+        is_resolved: &dyn Fn(usize) -> bool,
+    ) -> Option<QueuedTelemetry> {
+        let Transport::Kafka(sender) = &self.transport else {
+            return payload.without_rows(self.options.kind, is_resolved);
+        };
+        let remainder = sender.remainder(payload, is_resolved)?;
+
+        // No later request will count the items that were stored by one that failed.
+        let unresolved = (0..payload.rows()).filter(|row| !is_resolved(*row)).count();
+        self.metrics.sent.inc_by(unresolved.saturating_sub(remainder.rows()) as u64);
+        Some(remainder)
+    }
+
     async fn send(&self, request: &Request, _: u32) -> Response {
         let started = Instant::now();
         let response = match (&self.transport, &request.content) {

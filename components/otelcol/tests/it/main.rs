@@ -13,6 +13,7 @@ mod expansion;
 mod file_exporter;
 mod gateway;
 mod metric_start_time;
+mod partial_delivery;
 mod pipeline;
 mod redaction;
 mod results;

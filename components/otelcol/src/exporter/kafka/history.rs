@@ -1,6 +1,8 @@
 //! What a Kafka queue remembers of its failed requests. It outlasts a reload, as the queue does.
 
 use std::future::poll_fn;
+use std::pin::Pin;
+use std::task::{Context, Poll};
 use std::time::{Duration, Instant, SystemTime};
 
 use delivery::{ClassifiedError, Failure, Status};
@@ -11,8 +13,21 @@ use parking_lot::Mutex;
 
 use super::delivered::{DeliveredItems, Fingerprint};
 
-/// The rest of a canceled attempt, which returns the items that are stored.
-type CanceledAttempt = BoxFuture<'static, Vec<Fingerprint>>;
+/// The rest of a canceled attempt. Each stored item is returned once, by one of the two fields.
+pub(super) struct CanceledAttempt {
+    /// Returns the items that are stored so far.
+    pub(super) progress: Box<dyn Fn() -> Vec<Fingerprint> + Send>,
+    /// Waits for the end of the attempt.
+    pub(super) result: BoxFuture<'static, Vec<Fingerprint>>,
+}
+
+impl Future for CanceledAttempt {
+    type Output = Vec<Fingerprint>;
+
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
+        self.result.as_mut().poll(context)
+    }
+}
 
 /// The history of one queue.
 #[derive(Default)]
@@ -40,6 +55,13 @@ impl KafkaHistory {
 
     pub(super) fn add_canceled(&self, attempt: CanceledAttempt) {
         self.canceled.lock().push(attempt);
+    }
+
+    /// Remembers what the canceled attempts have stored so far. A stop cannot wait for their timeouts.
+    pub(super) fn collect_progress(&self) {
+        for attempt in self.canceled.lock().iter() {
+            self.remember((attempt.progress)());
+        }
     }
 
     /// Waits for the results of the canceled attempts, each of which ends at its timeout.

@@ -4,13 +4,15 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use delivery::{Outcome, Response};
-use kafka::{Error, ErrorKind, KeyPolicy, Message, Producer, Topics};
+use kafka::{Acknowledgments, Error, ErrorKind, KeyPolicy, Message, Producer, Topics};
 use otlp::Level;
+use parking_lot::Mutex;
 
 use super::attempt::Attempt;
 use super::delivered::Fingerprint;
 use super::history::KafkaHistory;
 use super::messages::{KafkaTarget, Key, export_request};
+use crate::exporter::payload::QueuedTelemetry;
 
 /// The producer of one signal.
 pub(in crate::exporter) struct KafkaSender {
@@ -69,9 +71,18 @@ impl KafkaSender {
             return None;
         }
 
-        let (messages, items) = self.target.messages(remaining, metadata).into_iter().unzip();
-        let target = Arc::clone(&self.target);
-        Some(Attempt { target, metadata: metadata.to_owned(), messages, items, skipped })
+        let converted = self.target.messages(remaining, metadata);
+        let (messages, items): (Vec<_>, Vec<_>) =
+            converted.into_iter().map(|(message, content)| (message, Some(content))).unzip();
+
+        Some(Attempt {
+            target: Arc::clone(&self.target),
+            metadata: metadata.to_owned(),
+            messages,
+            items: Mutex::new(items),
+            skipped: Mutex::new(skipped),
+            progress: Acknowledgments::default(),
+        })
     }
 
     /// Returns whether the topic requires keys that the settings do not provide, whatever the items are.
@@ -88,6 +99,26 @@ impl KafkaSender {
     /// Forgets the delivered items of a request that the queue has dropped, and returns their number.
     pub(in crate::exporter) fn forget(&self, request: &Bytes, metadata: &str) -> usize {
         self.take_delivered(request, metadata).1.len()
+    }
+
+    /// Returns a payload of a stopped queue without the items that are resolved or that brokers have stored,
+    /// or `None` if there are no such items. The stored ones are forgotten.
+    pub(in crate::exporter) fn remainder(
+        &self,
+        payload: &QueuedTelemetry,
+        is_resolved: &dyn Fn(usize) -> bool,
+    ) -> Option<QueuedTelemetry> {
+        self.history.collect_progress();
+
+        let mut delivered = self.history.delivered.lock();
+        if delivered.is_empty() {
+            return payload.without_rows(self.target.kind, is_resolved);
+        }
+
+        let metadata = &*payload.content.headers;
+        payload.remainder(self.target.kind, &mut |row, entry| {
+            is_resolved(row) || delivered.remove(Fingerprint::of(entry, metadata))
+        })
     }
 
     /// Divides a request into the items to send, and those that are delivered. The latter are forgotten.
@@ -141,11 +172,13 @@ fn classify(error: &Error) -> Response {
 mod tests {
     use std::sync::atomic::{AtomicI16, AtomicUsize, Ordering};
 
+    use delivery::Payload as _;
     use kafka::SendError;
     use testkit::kafka_mock::{MockBroker, ProduceReply};
 
     use super::*;
     use crate::exporter::kafka::messages::tests::{request, target};
+    use crate::exporter::payload::AckMode;
 
     fn sender_to(broker: &MockBroker, settings: &str, history: &Arc<KafkaHistory>) -> KafkaSender {
         let common = format!("brokers = [\"{}\"]\ntimeout = \"2m\"", broker.address());
@@ -180,6 +213,35 @@ mod tests {
             assert_eq!(new.send(&request, "").await, accepted());
             assert_eq!(batches.load(Ordering::Relaxed), expected_batches);
         }
+    }
+
+    #[tokio::test]
+    async fn stop_keeps_only_the_items_that_a_canceled_request_has_not_stored() {
+        // Each item has its own topic, and the broker responds only to the first batch.
+        let batches = AtomicUsize::new(0);
+        let broker = MockBroker::with_produce_handler(move |_| {
+            if batches.fetch_add(1, Ordering::Relaxed) == 0 {
+                ProduceReply::Code(0)
+            } else {
+                ProduceReply::Silence
+            }
+        });
+
+        let sender = sender_to(&broker, "topic_from_attribute = \"team\"", &Arc::default());
+        let attempt = Arc::new(sender.prepare(&request(), "").unwrap());
+        tokio::select! {
+            result = attempt.run(Arc::clone(&sender.producer), &sender.history) => panic!("{result:?}"),
+            _ = testkit::until("a message is stored", || attempt.progress.indexes().len() == 1) => {}
+        }
+
+        let telemetry = sender.target.telemetry(request());
+        let payload = QueuedTelemetry::new(telemetry, 1, Box::default(), AckMode::Queued);
+        let remaining_rows = || sender.remainder(&payload, &|_| false).map(|remainder| remainder.rows());
+        assert_eq!(remaining_rows(), Some(1));
+
+        // The stored item must not replace an equal one that arrives later.
+        assert_eq!(remaining_rows(), None);
+        assert_eq!(attempt.stored_items(&Ok(())).len(), 1);
     }
 
     #[tokio::test]

@@ -10,7 +10,7 @@ use crate::exporter::input::PayloadLimit;
 use crate::exporter::payload::RowId;
 
 /// The messages of such a payload fit into the smallest batch, even if escaping doubles their size and each
-/// gets a header. A batch therefore consists of whole payloads, and a stop repeats none that has arrived.
+/// gets a header. A batch therefore consists of whole payloads, and a crash repeats none that is resolved.
 pub(super) const PAYLOAD_LIMIT: PayloadLimit = PayloadLimit { items: 500, bytes: 48 << 10 };
 
 /// A log record of a request.

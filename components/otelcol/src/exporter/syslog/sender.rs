@@ -89,6 +89,19 @@ impl Protocol for Sender {
         payload.slice(Kind::Logs, rows)
     }
 
+    fn remainder(
+        &self,
+        payload: &QueuedTelemetry,
+        is_resolved: &dyn Fn(usize) -> bool,
+    ) -> Option<QueuedTelemetry> {
+        // A row that the server has confirmed stays unresolved until a request starts with it.
+        let confirmed = Some(BatchState::Arrived(Receipt::Confirmed));
+
+        payload.without_rows(Kind::Logs, &|row| {
+            is_resolved(row) || self.sent_rows.state(payload.row_id(row)) == confirmed
+        })
+    }
+
     async fn send(&self, request: &Request, _: u32) -> Response {
         let _in_flight = self.metrics.start_request();
         let Attempt { arrived, error } = match self.arguments.network {
