@@ -21,14 +21,26 @@ const MANIFEST_EXTENSIONS: [&str; 3] = [".json", ".yaml", ".yml"];
 const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
 /// The start of a value that SOPS has encrypted.
 const SOPS_PREFIX: &str = "ENC[";
+/// The markup with which a text panel quotes an example.
+const CODE_MARKUP: [&str; 3] = ["```", "<pre", "<code"];
 
-// These match the keys of JSON, of YAML with or without quotes, and of JSON inside a JSON string.
-static EXPR_KEY: LazyLock<Regex> = LazyLock::new(|| pattern(r#"expr[\\"']*\s*:"#));
-/// The key of a list in which `expr` is a query. Other configurations also have `expr`.
-static LIST_KEY: LazyLock<Regex> = LazyLock::new(|| pattern(r#"(?:rules|panels)[\\"']*\s*:"#));
+/// The fields that reveal a query or a reference to one. Other configurations have each of them too, so the
+/// second pattern of a pair must also match.
+static QUERY_FIELDS: LazyLock<[[Regex; 2]; 4]> = LazyLock::new(|| {
+    [
+        [field("expr", ""), field("rules|panels|templating|schemaVersion|refId", "")],
+        [field("type", r"query\b"), field("templating", "")],
+        [field("kind", r"QueryVariable\b"), field("variables", "")],
+        [field("libraryPanel", ""), field("panels|elements", "")],
+    ]
+});
 /// The kind of an object that has or refers to queries without `expr`.
 static QUERY_KIND: LazyLock<Regex> =
-    LazyLock::new(|| pattern(r#"\bkind[\\"']*\s*:\s*[\\"']*(?:ScaledObject|ScaledJob|GrafanaDashboard)\b"#));
+    LazyLock::new(|| field(r"\bkind", r"(?:ScaledObject|ScaledJob|GrafanaDashboard)\b"));
+/// A top-level key of a rule file, a manifest, a dashboard or a library panel in YAML.
+static TOP_LEVEL_KEY: LazyLock<Regex> = LazyLock::new(|| {
+    pattern(r#"(?m)^["']?(?:groups|apiVersion|panels|templating|variables|schemaVersion|model)["']?:"#)
+});
 /// A part of a JSON dashboard that has or refers to a query.
 static DASHBOARD_PART: LazyLock<Regex> =
     LazyLock::new(|| pattern(r#""(?:expr|templating|libraryPanel|QueryVariable)""#));
@@ -145,13 +157,30 @@ fn has_query_keys(name: &str, text: &str) -> bool {
     }
 
     // Text panels and descriptions can quote examples, whereas cloud-init has whole files in `content`.
-    let is_rule_file = text.lines().any(|line| line.starts_with("groups:")) && !text.contains("```");
-    if name == "description" || name == "content" && !is_rule_file {
+    if name == "description" || name == "content" && !is_whole_file(text) {
         return false;
     }
 
     // Scripts and patches name these kinds too.
     let is_manifest = MANIFEST_EXTENSIONS.iter().any(|extension| name.ends_with(extension));
 
-    EXPR_KEY.is_match(text) && LIST_KEY.is_match(text) || is_manifest && QUERY_KIND.is_match(text)
+    let has_query_field = QUERY_FIELDS.iter().any(|pair| pair.iter().all(|field| field.is_match(text)));
+
+    has_query_field || is_manifest && QUERY_KIND.is_match(text)
+}
+
+/// Whether a text is a YAML file, and not prose that quotes one.
+fn is_whole_file(text: &str) -> bool {
+    let text = text.trim_start_matches('\u{feff}');
+    let Some(key) = TOP_LEVEL_KEY.find(text) else { return false };
+
+    // Later markup can be part of the file, for example of an annotation.
+    let introduction = &text[..key.start()];
+    !CODE_MARKUP.iter().any(|markup| introduction.contains(markup))
+}
+
+/// Compiles the pattern of a field from those of its key and of the start of its value. It matches JSON, YAML
+/// with or without quotes, and JSON inside a JSON string.
+fn field(key: &str, value: &str) -> Regex {
+    pattern(&format!(r#"(?:{key})[\\"']*\s*:\s*[\\"']*{value}"#))
 }

@@ -6,6 +6,8 @@ use base64::engine::general_purpose::STANDARD;
 use super::*;
 
 const RULE_FILE: &str = "groups:\n- name: g\n  rules:\n  - alert: A\n    expr: app_total > 0\n";
+const VARIABLE_DASHBOARD: &str =
+    "templating:\n  list:\n  - type: query\n    query: label_values(app_total, a)\n";
 const GZIP_HEADER: [u8; 4] = [0x1f, 0x8b, 8, 0];
 
 fn error_of(document: &Value) -> String {
@@ -110,6 +112,72 @@ fn files_in_config_maps_are_read_in_every_form() {
         for config_map in [plain, binary] {
             assert_eq!(kept(&plan(&config_map)), "app_total", "{config_map}");
         }
+    }
+}
+
+/// Returns a document for each way in which an object can contain a file.
+fn wrappers_of(text: &str) -> [Value; 5] {
+    let config_map = json!({"apiVersion": "v1", "kind": "ConfigMap", "data": {"shop.yaml": text}});
+    let manifest = format!("apiVersion: v1\nkind: ConfigMap\ndata:\n  shop.yaml: {}\n", Value::from(text));
+
+    [
+        config_map,
+        json!({"kind": "ConfigMap", "binaryData": {"shop": STANDARD.encode(text)}}),
+        json!({"kind": "Secret", "stringData": {"shop.yaml": text}}),
+        json!({"write_files": [{"path": "shop.yaml", "content": text}]}),
+        json!({"write_files": [{"path": "manifest.yaml", "content": manifest}]}),
+    ]
+}
+
+#[test]
+fn embedded_yaml_dashboards_without_panel_queries_are_read() {
+    for text in [
+        VARIABLE_DASHBOARD,
+        &format!("\u{feff}{VARIABLE_DASHBOARD}description: Run ```make```\n"),
+        "\"templating\":\r\n  \"list\":\r\n  - \"query\": \"app_total\"\r\n    \"type\": \"query\"\r\n",
+        "variables:\n- kind: QueryVariable\n  spec: {query: {spec: {query: app_total}}}\n",
+        "annotations:\n  list:\n  - expr: app_total\nschemaVersion: 39\n",
+        "model:\n  targets:\n  - {refId: A, expr: app_total}\nname: n\nuid: u\n",
+    ] {
+        for document in wrappers_of(text) {
+            assert_eq!(kept(&plan(&document)), "app_total", "{document}");
+        }
+    }
+}
+
+#[test]
+fn embedded_yaml_dashboards_that_cannot_be_read_completely_are_errors() {
+    let malformed = format!("{VARIABLE_DASHBOARD}title: \"Sho");
+
+    for (text, expected) in
+        [(malformed.as_str(), "fix or remove it"), ("panels:\n- libraryPanel: {uid: u}\n", "was not read")]
+    {
+        for document in wrappers_of(text) {
+            assert!(error_of(&document).contains(expected), "{document}");
+        }
+    }
+
+    let secret = json!({"kind": "Secret", "data": {"shop.yaml": STANDARD.encode(VARIABLE_DASHBOARD)}});
+    assert!(error_of(&secret).contains("Secrets are not read"));
+}
+
+#[test]
+fn embedded_files_that_only_resemble_dashboards_are_skipped() {
+    for text in [
+        "templating:\n  engines: [{% engines %}\n",
+        "variables:\n- type: query\n  value: [{% value %}\n",
+        "targets: [a]\noperators:\n- expr: db_total\n",
+        "jq '{templating: {list: []}}' < \"$1\": [\n",
+    ] {
+        for document in wrappers_of(text) {
+            assert_eq!(kept(&plan(json!([document, dashboard("app_total")]))), "app_total", "{document}");
+        }
+    }
+
+    for [open, close] in [["```", "```"], ["<pre>", "</pre>"]] {
+        let text_panel = json!({"content": format!("An example:\n{open}\n{VARIABLE_DASHBOARD}{close}")});
+
+        assert_eq!(kept(&plan(text_panel)), "");
     }
 }
 
