@@ -12,7 +12,7 @@ use crate::forms::{self, Form, Output};
 use crate::query::{Consumer, Query};
 use crate::selector::{Patterns, Selector, VARIABLE};
 use crate::sources::Sources;
-use crate::{unparsed, variables};
+use crate::{logql, unparsed, variables};
 
 /// A query with more operators and parentheses counts as unparsed, because the parser recurses over them.
 const MAX_OPERATORS: usize = 500;
@@ -133,12 +133,19 @@ impl Usage {
 
         let mut errors = sources.missing(&ignored);
         let mut distinct = HashSet::new();
+        let mut has_logql = false;
         for query in sources.queries.into_iter().filter(|query| !ignored.contains(&one_line(&query.text))) {
             let query = Arc::new(query);
-            let texts = query
+            let mut texts = query
                 .variables
                 .as_ref()
                 .map_or_else(|| vec![query.text.clone()], |known| known.expand(&query.text));
+
+            let log_queries = texts.extract_if(.., |text| logql::is_certain(text)).count();
+            if log_queries > 0 && texts.is_empty() {
+                has_logql = true;
+                continue;
+            }
 
             distinct.insert(query.text.clone());
 
@@ -156,6 +163,11 @@ impl Usage {
                     .filter(|need| !ignored.contains(&one_line(&need.selector.text)))
                     .for_each(|need| usage.add(need));
             }
+        }
+
+        // Without any query, every metric would look unused.
+        if has_logql && distinct.is_empty() {
+            errors.push("the sources have only LogQL queries; pass those that query metrics".to_owned());
         }
 
         usage.queries = distinct.len();

@@ -9,6 +9,7 @@ mod check;
 mod delay;
 mod forms;
 mod links;
+mod logql;
 mod plan;
 mod query;
 mod query_log;
