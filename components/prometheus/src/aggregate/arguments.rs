@@ -2,16 +2,10 @@
 
 use std::time::Duration;
 
-use aggregate::{RuleConfig, Rules, Settings, Timestamps};
+use aggregate::{RuleConfig, Rules, Settings, Timestamps, delay};
 use component::MetricsReceiver;
 use syntax::Block;
 
-/// The range of `delay`. The minimum covers several delivery attempts.
-const DELAY_RANGE: std::ops::RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_secs(600);
-/// The default `scrape_timeout` of `prometheus.scrape`, in milliseconds.
-const DEFAULT_SCRAPE_TIMEOUT: i64 = 10_000;
-/// The part of the default delay that covers delivery and a concurrent handover, in milliseconds.
-const DELIVERY_MARGIN: i64 = 5_000;
 /// Partials that wait for their window to be written may use this fraction of the memory limit.
 const PENDING_MEMORY_DIVISOR: usize = 8;
 
@@ -97,7 +91,7 @@ impl Arguments {
         if self.max_groups == 0 {
             return Err("max_groups must be at least 1".to_owned());
         }
-        if let Some(delay) = self.delay.filter(|delay| !DELAY_RANGE.contains(delay)) {
+        if let Some(delay) = self.delay.filter(|value| !(delay::MIN..=delay::MAX).contains(value)) {
             return Err(format!(
                 "delay is {}; use a duration from 1s to 10m",
                 syntax::format_duration(delay)
@@ -129,10 +123,11 @@ impl Arguments {
     }
 
     pub(super) fn settings(&self, rules: &Rules, has_cluster: bool) -> Settings {
-        // A scrape timeout is at most the scrape interval, which is at most the rule's interval.
-        let default_delay = rules.longest_interval().min(DEFAULT_SCRAPE_TIMEOUT) + DELIVERY_MARGIN;
+        let longest_interval = Duration::from_millis(rules.longest_interval().unsigned_abs());
+        let delay = self.delay.unwrap_or_else(|| delay::default_for(longest_interval));
+
         Settings {
-            delay: self.delay.map_or(default_delay, |delay| delay.as_millis() as i64),
+            delay: delay.as_millis() as i64,
             max_groups: self.max_groups,
             max_pending_bytes: memory::budget().share(PENDING_MEMORY_DIVISOR),
             is_clustered: has_cluster && self.wants_clustering(),

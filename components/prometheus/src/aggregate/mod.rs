@@ -38,6 +38,7 @@ use component::{
 use parking_lot::Mutex;
 use tokio::time::{Instant, Interval, MissedTickBehavior};
 
+pub use aggregate::delay;
 pub use arguments::{Arguments, Clustering, Exports, Rule};
 use exchange::{Exchange, PeerResponse};
 use gauge_backup::GaugeBackup;

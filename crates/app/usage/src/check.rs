@@ -2,8 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use aggregate::delay::{DEFAULT_TIMEOUT, MAX_DEFAULT};
+
 use crate::analysis::{Finding, Need, Usage};
-use crate::delay::{DEFAULT_DELAY, DEFAULT_TIMEOUT};
 use crate::removals::{self, Removal};
 
 /// Returns the queries whose results the rules in `text` change.
@@ -50,7 +51,7 @@ pub(crate) fn conflict(need: &Need, name: &str, removal: &Removal) -> Option<Str
                     .find(|label| need.needs_label(label))
                     .map(|label| format!("needs the label {label}"))
             };
-            let delay = delay.unwrap_or(DEFAULT_DELAY);
+            let delay = delay.unwrap_or(MAX_DEFAULT);
             let problem = need.objection(*output, *interval, delay).map(str::to_owned).or_else(label)?;
             Some(format!("{problem}, but {name} is aggregated"))
         }

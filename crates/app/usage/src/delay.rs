@@ -7,19 +7,11 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use aggregate::delay::MAX as MAX_DELAY;
 use model::duration;
 
 use crate::analysis::Need;
 use crate::plan::Plan;
-
-/// The longest scrape timeout that the default `delay` of `prometheus.aggregate` allows for.
-pub(crate) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
-/// The time that `prometheus.aggregate` needs after a scrape, for delivery and a concurrent handover.
-const DELIVERY_MARGIN: Duration = Duration::from_secs(5);
-/// The longest default `delay` of `prometheus.aggregate`.
-pub(crate) const DEFAULT_DELAY: Duration = DEFAULT_TIMEOUT.saturating_add(DELIVERY_MARGIN);
-/// The longest `delay` that `prometheus.aggregate` accepts.
-const MAX_DELAY: Duration = Duration::from_secs(600);
 
 /// The delays with which the aggregate of one metric keeps the results of its queries. There may be none.
 #[derive(Clone, Copy, Default)]
@@ -35,16 +27,6 @@ pub(crate) struct DelayRange {
 struct Benefit {
     previous_rules: usize,
     saved_series: u64,
-}
-
-/// Returns the default `delay` of a component whose longest interval is `interval`.
-pub(crate) fn default_for(interval: Duration) -> Duration {
-    for_timeout(interval.min(DEFAULT_TIMEOUT))
-}
-
-/// Returns the delay that includes every scrape that ends within `timeout`.
-pub(crate) fn for_timeout(timeout: Duration) -> Duration {
-    timeout.saturating_add(DELIVERY_MARGIN)
 }
 
 impl DelayRange {

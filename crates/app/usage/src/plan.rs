@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use aggregate::delay;
 use metric_inventory::{Inventory, MAX_VALUES, Metric, Names, Reduction, Request, Trait};
 use serde::Serialize;
 
 use crate::analysis::{Need, Usage};
 use crate::check::conflict;
-use crate::delay::{self, DelayRange};
+use crate::delay::DelayRange;
 use crate::forms::Output;
 use crate::removals::{self, Removal};
 

@@ -16,6 +16,7 @@ mod attendance;
 mod codec;
 mod counters;
 mod coverage;
+pub mod delay;
 mod directory;
 mod duplicates;
 mod ending;

@@ -3,7 +3,7 @@
 /// The settings of an aggregator.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Settings {
-    /// The time between the end of a window and its output, in milliseconds. At most 10 minutes.
+    /// The time between the end of a window and its output, in milliseconds. See [`crate::delay`].
     pub delay: i64,
     /// The timestamps of the outputs of windows.
     pub timestamps: Timestamps,

@@ -1,18 +1,15 @@
 //! Generates the components that drop or aggregate a selection.
 
+use std::time::Duration;
+
 use model::labels::METRIC_NAME;
 use model::relabel::{NameScheme, is_valid_label_name};
+use prometheus_components::aggregate::delay;
 use syntax::quoted;
 
 use super::selection::{QUANTILE, Selection};
 use super::summary::Summary;
 
-/// The longest scrape timeout that the default `delay` of `prometheus.aggregate` allows for.
-const DEFAULT_TIMEOUT_SECONDS: u64 = 10;
-/// The time that the component needs after a scrape.
-const DELIVERY_SECONDS: u64 = 5;
-/// The longest `delay` that it accepts.
-const MAX_DELAY_SECONDS: u64 = 600;
 /// A placeholder that matches the usual name of the next component.
 const FORWARD_TO: &str = "\tforward_to = [prometheus.remote_write.default.receiver]\n";
 /// Without this hint, a user who pastes the component finds that existing queries return nothing.
@@ -78,9 +75,9 @@ pub(super) fn aggregate_rule(selection: &Selection, summary: &Summary, is_cluste
     text.push_str("\ttimestamps = \"output\"\n");
 
     // A scrape that ends after its window was written is lost.
-    let timeout_seconds = summary.timeout_ms.div_ceil(1000);
-    if timeout_seconds > DEFAULT_TIMEOUT_SECONDS {
-        let delay_seconds = (timeout_seconds + DELIVERY_SECONDS).min(MAX_DELAY_SECONDS);
+    let timeout = Duration::from_secs(summary.timeout_ms.div_ceil(1000));
+    if timeout > delay::DEFAULT_TIMEOUT {
+        let delay_seconds = delay::for_timeout(timeout).min(delay::MAX).as_secs();
         text.push_str(&format!("\tdelay      = \"{delay_seconds}s\"\n"));
     }
 
