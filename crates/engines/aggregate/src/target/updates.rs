@@ -31,6 +31,12 @@ impl Updates {
         slot: Slot,
         has_baseline: bool,
     ) -> Option<Period> {
+        // The scraper can repeat the sample of a scrape from before the target exposed any timestamp.
+        if has_baseline && slot.previous_scrape == Some(timestamp) {
+            let counted_until = timestamp.min(slot.start - slot.interval);
+            self.0.entry(hash).or_insert(Update { timestamp, counted_until, seen: slot.start });
+        }
+
         if let Some(update) = self.0.get_mut(&hash).filter(|update| update.timestamp >= timestamp) {
             update.seen = slot.start;
             return Some(Period::Repeated);

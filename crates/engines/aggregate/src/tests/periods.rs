@@ -175,6 +175,32 @@ fn frozen_timestamp_causes_no_spike() {
     assert_no_spike(&increases(|_, second| Some(frozen_counter(second))));
 }
 
+#[test]
+fn repetition_of_a_sample_without_a_timestamp_causes_no_spike() {
+    for repeated_at in [20, 21] {
+        let increases = increases(|_, second| {
+            let current = counter(1, second, -1000);
+            if second != repeated_at {
+                return Some(current);
+            }
+
+            // The scraper has rejected the first timestamp that the target exposed.
+            let previous = counter(1, second - 1, -1000);
+            let timestamps = vec![previous.timestamp; previous.len()];
+            let slot = current.slot.map(|slot| Slot { previous_scrape: Some(previous.timestamp), ..slot });
+
+            Some(Batch {
+                slot,
+                timestamp: current.timestamp,
+                timestamps: Some(timestamps.into()),
+                ..previous
+            })
+        });
+
+        assert_no_spike(&increases);
+    }
+}
+
 /// Returns the scrape of a counter whose samples are 4 s older from the 20th second on, as after a failover.
 fn lagging_counter(second: i64) -> Batch {
     let updated = if second < 20 { second } else { second - 4 };
