@@ -14,7 +14,7 @@ const TARGETS: usize = 8;
 const BUDGET: usize = 20;
 
 /// Starts a target that responds with the current content of `body`.
-async fn changing_target(body: Arc<Mutex<&'static str>>) -> String {
+pub(super) async fn changing_target(body: Arc<Mutex<&'static str>>) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     tokio::spawn(async move {

@@ -6,6 +6,7 @@ mod order;
 mod prometheus_features;
 mod removal;
 mod rollout;
+mod timestamps;
 
 use std::path::Path;
 

@@ -139,6 +139,8 @@ impl ScrapeTask {
         let transport = socket_transport.as_ref().unwrap_or(&job.transport);
 
         series.copy_cost = self.shared.deps.sink.copy_cost();
+        series.keeps_all_samples = job.rules.honor_timestamps && is_aggregated(&self.shared);
+
         fetch::scrape(
             &**transport,
             request,
@@ -362,6 +364,18 @@ impl ScrapeTask {
         drop(status);
         self.shared.statuses.invalidate(self.scrape_state.target.claim_key());
     }
+}
+
+/// Returns whether the samples reach a `prometheus.aggregate`.
+fn is_aggregated(shared: &Shared) -> bool {
+    let mut is_found = false;
+
+    shared.deps.sink.for_each_queue((), |queue| {
+        // The ID of a component in a module starts with that of the module.
+        let local_id = queue.source_state().and_then(|state| state.name().rsplit('/').next());
+        is_found |= local_id.is_some_and(|id| id.starts_with("prometheus.aggregate."));
+    });
+    is_found
 }
 
 /// Returns whether a network partition can cause the error.

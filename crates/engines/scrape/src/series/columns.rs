@@ -43,6 +43,8 @@ pub(super) struct Columns {
     pub(super) families: MetadataTracker,
     /// The rows whose sample is not forwarded.
     pub(super) omitted: Vec<u32>,
+    /// The rows whose first sample has a rejected timestamp. The commit replaces or omits those samples.
+    pub(super) rejected: Vec<u32>,
     pub(super) extra_samples: Vec<ExtraSample>,
     /// The last timestamp of each row with additional samples.
     pub(super) last_extra_stamps: HashMap<u32, SampleStamp>,
@@ -64,6 +66,7 @@ impl Columns {
         self.details.clear();
         self.families.reset(keep_families, format);
         self.omitted.clear();
+        self.rejected.clear();
         self.extra_samples.clear();
         self.last_extra_stamps.clear();
         self.comment_runs.clear();
@@ -82,6 +85,7 @@ impl Columns {
         self.details.renumber(new_row);
         self.body_rows.retain_mut(|row| renumber_row(row, new_row));
         self.omitted.retain_mut(|row| renumber_row(row, new_row));
+        self.rejected.retain_mut(|row| renumber_row(row, new_row));
         self.extra_samples.retain_mut(|extra| renumber_row(&mut extra.row, new_row));
     }
 

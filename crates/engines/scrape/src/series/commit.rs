@@ -37,6 +37,9 @@ pub(super) fn commit(mut appender: Appender<'_>) -> ScrapeOutput {
 
     appender.record_absent_series();
     appender.drop_outdated_implicit();
+    appender.repeat_last_samples();
+    appender.store_last_samples();
+
     output.dropped_samples = appender.dropped_samples();
     appender.update_metadata();
     let extras = appender.extra_samples_batch();
@@ -197,6 +200,9 @@ impl Appender<'_> {
         }
         if let Some(last) = &mut target.stamps {
             *last = gather(&order, last, |_| SampleStamp::NONE).into();
+        }
+        if let Some(last) = &mut target.last_samples {
+            last.reorder(&order);
         }
 
         self.rows = order.len();

@@ -3,7 +3,7 @@
 //!
 //! Each series needs 10 bytes in addition to its labels: the hash (8) and the length (2) of its exposed text.
 //! They identify a line at its expected position without lexing it. More memory is needed only while series
-//! change, lines are reordered, or the target exposes timestamps.
+//! change, lines are reordered, the target exposes timestamps, or its samples are kept for an aggregate.
 
 mod admission;
 mod appender;
@@ -21,6 +21,7 @@ mod families;
 mod format;
 mod index;
 mod labels;
+mod last_samples;
 mod layouts;
 mod limit;
 mod new_series;

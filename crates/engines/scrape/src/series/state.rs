@@ -14,6 +14,7 @@ use super::compaction::Compaction;
 use super::exemplars::{self, ExemplarCache, InheritedExemplars, SentExemplar};
 use super::format::Format;
 use super::index::SeriesIndex;
+use super::last_samples::LastSamples;
 use super::limit::Limiter;
 use super::report::{GeneratedSeries, ReportOptions};
 use super::rules::Rules;
@@ -49,6 +50,11 @@ pub struct TargetSeries {
     pub(super) rows: Rows,
     /// The last explicit timestamp of each row, or [`SampleStamp::NONE`]. Present only if any series has one.
     pub(super) stamps: Option<Box<[SampleStamp]>>,
+    /// Present only if there are samples to repeat that `stamps` does not have.
+    pub(super) last_samples: Option<Box<LastSamples>>,
+    /// Whether samples without an explicit timestamp are kept too, in case the next one has a rejected
+    /// timestamp. That takes 8 bytes per series, which only aggregation justifies.
+    pub(crate) keeps_all_samples: bool,
     /// The format of the last body.
     pub(super) format: Format,
     pub(super) index: SeriesIndex,
@@ -96,6 +102,8 @@ impl TargetSeries {
             layout: Arc::default(),
             rows: Rows::default(),
             stamps: None,
+            last_samples: None,
+            keeps_all_samples: false,
             format: Format::default(),
             index: SeriesIndex::default(),
             aliases: None,
@@ -269,11 +277,17 @@ impl TargetSeries {
             + 2 * rows.lens.capacity()
             + rows.body_order.heap_bytes()
             + self.stamps.as_ref().map_or(0, |stamps| size_of_val(&**stamps))
+            + self.last_samples.as_ref().map_or(0, |last| last.bytes())
             + self.index.heap_bytes()
             + self.aliases.as_ref().map_or(0, |aliases| aliases.allocation_size())
             + self.exemplars.as_ref().map_or(0, |cache| cache.allocation_size())
             + self.classic.as_ref().map_or(0, |classic| size_of::<ClassicHistograms>() + classic.heap_bytes())
             + self.comment_runs.heap_bytes()
+    }
+
+    /// Returns the last sample of a row, if it had an explicit timestamp.
+    pub(super) fn explicit_stamp(&self, row: usize) -> Option<SampleStamp> {
+        self.stamps.as_ref()?.get(row).copied().filter(SampleStamp::is_explicit)
     }
 
     /// Whether a row gets a staleness marker when its series ends.

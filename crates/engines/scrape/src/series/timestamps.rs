@@ -1,7 +1,7 @@
 //! Handles samples with explicit timestamps, and repeated samples. Receivers reject a whole request for one
 //! out-of-order or conflicting sample, so such samples are dropped here.
 
-use model::stale::{STALE_NAN_BITS, is_stale};
+use model::stale::STALE_NAN_BITS;
 use model::{Batch, Counts, Histogram};
 
 use super::appender::Appender;
@@ -15,9 +15,6 @@ pub(super) const MAX_AGE_MS: i64 = 365 * 24 * 60 * 60 * 1000;
 /// Older samples are late: Prometheus rejects them by default (`appendableMinValidTime` in
 /// `tsdb/head_append.go`), but other receivers accept them.
 const LATE_AFTER_MS: i64 = 60 * 60 * 1000;
-
-/// Queries return the last sample of a series for this long by default.
-const LOOKBACK_MS: i64 = 5 * 60 * 1000;
 
 /// Returns the reason if `timestamp` is out of bounds for a scrape at `now`.
 fn out_of_bounds(timestamp: i64, now: i64) -> Option<&'static str> {
@@ -68,12 +65,6 @@ impl SampleStamp {
         self.timestamp != Self::NONE.timestamp
     }
 
-    /// Returns the value of a float sample, if queries at `now` still return it.
-    fn current_value(&self, now: i64) -> Option<f64> {
-        let value = f64::from_bits(self.bits);
-        (self.timestamp >= now.saturating_sub(LOOKBACK_MS) && !is_stale(value)).then_some(value)
-    }
-
     /// Returns the explicit timestamp, or else the time of the scrape.
     pub(super) fn timestamp_or(&self, scrape_time: i64) -> i64 {
         if self.is_explicit() { self.timestamp } else { scrape_time }
@@ -115,28 +106,14 @@ impl Appender<'_> {
 
         *counter += 1;
         columns.stamps[index] = if last.is_explicit() { last } else { SampleStamp::REJECTED };
-
-        // Queries still return the last sample. A scrape without it would give an aggregate a partial sum.
-        let is_float = columns.values[index].to_bits() == bits;
-        match last.current_value(self.timestamp).filter(|_| is_float) {
-            Some(value) => columns.values[index] = value,
-            None => columns.omitted.push(row),
-        }
+        columns.rejected.push(row);
         self.record_dropped(row, reason);
     }
 
     /// Returns the last timestamp of a row. A known series without an explicit one has the time of the last
     /// scrape, and no value.
     fn last_stamp(&self, index: usize) -> SampleStamp {
-        let explicit = self
-            .target
-            .stamps
-            .as_ref()
-            .and_then(|stamps| stamps.get(index))
-            .copied()
-            .filter(SampleStamp::is_explicit);
-
-        match explicit {
+        match self.target.explicit_stamp(index) {
             Some(stamp) => stamp,
             None if index < self.rows => {
                 SampleStamp { timestamp: self.target.last_time.to_millis(), bits: STALE_NAN_BITS }
@@ -181,7 +158,7 @@ impl Appender<'_> {
         self.record_dropped(row, reason);
     }
 
-    /// Drops the samples without an explicit timestamp whose series already has a sample at or after the
+    /// Rejects the samples without an explicit timestamp whose series already has a sample at or after the
     /// scrape time.
     pub(super) fn drop_outdated_implicit(&mut self) {
         let Some(previous) = self.target.stamps.take() else { return };
@@ -194,7 +171,7 @@ impl Appender<'_> {
             if columns.is_seen(row) && !columns.stamps.get(row).is_some_and(SampleStamp::is_explicit) {
                 columns.stamps.resize(columns.values.len(), SampleStamp::NONE);
                 columns.stamps[row] = *last;
-                columns.omitted.push(row as u32);
+                columns.rejected.push(row as u32);
                 self.counts.out_of_order += 1;
                 self.record_dropped(row as u32, "the series already has a sample with a later timestamp");
             }

@@ -369,3 +369,62 @@ fn start_timestamp_in_1970_gets_no_zero_sample() {
     });
     assert_eq!(lines(&scraped.batches), ["c @1800000001000 1"]);
 }
+
+/// Scrapes one histogram, and returns the forwarded ones with their timestamps.
+fn scrape_histogram(target: &mut Target, count: u64, timestamp: Option<i64>) -> Vec<(i64, Histogram)> {
+    let scraped = target
+        .scrape_with("h 0\n", |appender, rows| appender.histogram(rows[0], histogram(count), timestamp));
+
+    let batches = scraped.batches.iter().filter(|batch| batch.details.is_some());
+    batches.map(|batch| (batch.timestamp_of(0), details(batch).histograms[0].1.clone())).collect()
+}
+
+#[test]
+fn last_histogram_replaces_one_whose_timestamp_is_rejected() {
+    let mut target = Target::new(Rules::default());
+    scrape_histogram(&mut target, 1, Some(9000));
+
+    for timestamp in [Some(8999), Some(9000), Some(10_000_000), None] {
+        assert_eq!(scrape_histogram(&mut target, 2, timestamp), [(9000, histogram(1))], "{timestamp:?}");
+    }
+    assert_eq!(scrape_histogram(&mut target, 3, Some(9001)), [(9001, histogram(3))]);
+}
+
+#[test]
+fn latest_histogram_of_a_scrape_is_repeated_in_a_new_layout() {
+    let mut target = Target::new(Rules::default());
+    target.scrape_with("a 0\nh 0\n", |appender, rows| {
+        appender.sample(rows[0], 5.0, None);
+        appender.histogram(rows[1], histogram(1), Some(100));
+        appender.histogram(rows[1], histogram(2), Some(200));
+    });
+
+    for _ in 0..2 {
+        assert_eq!(scrape_histogram(&mut target, 3, Some(150)), [(200, histogram(2))]);
+    }
+}
+
+#[test]
+fn repeated_sample_keeps_its_own_type() {
+    let mut target = Target::new(Rules::default());
+    scrape_histogram(&mut target, 1, Some(500));
+
+    let scraped = target.scrape("h 7 400\n");
+    assert_eq!(lines(&scraped.batches), ["h @500 1"]);
+    assert_eq!(details(&scraped.batches[0]).histograms[..], [(0, histogram(1))]);
+
+    target.scrape("h 8 600\n");
+    let scraped =
+        target.scrape_with("h 0\n", |appender, rows| appender.histogram(rows[0], histogram(2), Some(550)));
+    assert_eq!(lines(&scraped.batches), ["h @600 8"]);
+    assert!(scraped.batches[0].details.is_none());
+}
+
+#[test]
+fn histogram_without_a_timestamp_is_repeated_if_all_samples_are_kept() {
+    let mut target = Target::new(Rules::default());
+    target.series.keeps_all_samples = true;
+
+    scrape_histogram(&mut target, 1, None);
+    assert_eq!(scrape_histogram(&mut target, 2, Some(999)), [(1000, histogram(1))]);
+}

@@ -156,7 +156,8 @@ fn mixed_explicit_and_implicit_timestamps_stay_ordered() {
     assert!(lines(&target.scrape("a 2 999\n").batches).is_empty(), "the timestamp precedes the last scrape");
     assert_eq!(lines(&target.scrape("a 3 5000\n").batches), ["a @5000 3"]);
     let scraped = target.scrape("a 4\nb 1\n");
-    assert_eq!((lines(&scraped.batches), scraped.counts.out_of_order), (vec!["b @4000 1".to_owned()], 1));
+    assert_eq!(lines(&scraped.batches), ["a @5000 3", "b @4000 1"], "the last sample is repeated");
+    assert_eq!(scraped.counts.out_of_order, 1);
     assert_eq!(lines(&target.scrape("a 5 5001\nb 1\n").batches)[0], "a @5001 5");
 }
 
@@ -220,4 +221,19 @@ fn late_sample_is_forwarded_only_once() {
     assert_eq!(lines(&target.scrape(&body).batches).len(), 1);
     let repeated = target.scrape(&body);
     assert!(repeated.batches.is_empty() && repeated.dropped_samples.is_none());
+}
+
+#[test]
+fn kept_sample_without_a_timestamp_is_repeated_until_its_series_ends() {
+    let mut target = Target::new(Rules::default());
+    target.series.keeps_all_samples = true;
+
+    target.scrape("gone 0\na 1\nb 2\n");
+    target.scrape("a 3\nb 4\n");
+    for _ in 0..2 {
+        assert_eq!(lines(&target.scrape("a 5 1500\nb 6\n").batches)[0], "a @2000 3");
+    }
+
+    target.scrape_failing("!");
+    assert_eq!(lines(&target.scrape("a 7\nb 8 1500\n").batches), ["a @6000 7"]);
 }
