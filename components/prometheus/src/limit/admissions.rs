@@ -55,7 +55,7 @@ impl LimitAdmissions {
 
         let mut restored_file = self.restored_file.lock();
         if let Some(file) = restored_file.take_if(|file| self.is_superseded(file)) {
-            release_waiting(&limiter, &file.sources);
+            waiting_among(&limiter, &file.sources).for_each(|id| limiter.discard(id));
         }
         limiter
     }
@@ -81,11 +81,9 @@ impl LimitAdmissions {
     }
 }
 
-/// As in a handover, the series count here until the next rounds have passed.
-fn release_waiting(limiter: &Limiter, sources: &HashSet<SourceId>) {
-    for id in limiter.waiting_sources().into_iter().filter(|id| sources.contains(id)) {
-        limiter.export(id, usize::MAX);
-    }
+/// Returns those of `sources` whose series wait on this node.
+fn waiting_among(limiter: &Limiter, sources: &HashSet<SourceId>) -> impl Iterator<Item = SourceId> {
+    limiter.waiting_sources().into_iter().filter(|id| sources.contains(id))
 }
 
 impl Admissions for LimitAdmissions {
@@ -136,10 +134,16 @@ impl Admissions for LimitAdmissions {
     }
 
     fn active_sources(&self) -> HashSet<SourceId> {
-        self.limiter().source_ids(|placement| placement != Placement::Waiting).into_iter().collect()
+        let is_active = |placement| matches!(placement, Placement::Assigned | Placement::Local);
+        self.limiter().source_ids(is_active).into_iter().collect()
     }
 
     fn release(&self, sources: &HashSet<SourceId>) {
-        release_waiting(&self.limiter(), sources);
+        let limiter = self.limiter();
+
+        // As in a handover, the series count here until the next rounds have passed.
+        for id in waiting_among(&limiter, sources) {
+            limiter.export(id, usize::MAX);
+        }
     }
 }

@@ -58,9 +58,12 @@ impl Limiter {
     /// See [`Source::admit`].
     pub(super) fn admit(&self, batch: &Batch, is_enforced: bool, now: u64) -> Option<Rejection> {
         let id = batch.slot.map(|slot| SourceId { key: batch.source, replica: slot.replica });
-        let new_source = || Arc::new(Mutex::new(Source::new(id, self.state_limit.charge(0), now)));
-        let source = self.sources.lock().entry(id).or_insert_with(new_source).clone();
-        source.lock().admit(batch, self, is_enforced, now)
+        let shared = self.get_or_create(id, now);
+        let mut source = shared.lock();
+
+        // A batch after a handover comes from another component with the same key, or the target is back.
+        self.recall_departed(&mut source);
+        source.admit(batch, self, is_enforced, now)
     }
 
     /// Releases idle series and updates the accounts.
@@ -81,7 +84,7 @@ impl Limiter {
 
     /// Returns whether batches arrived within the idle timeout.
     pub(super) fn has_input(&self) -> bool {
-        !self.sources.lock().is_empty()
+        self.sources.lock().values().any(|source| source.lock().has_series())
     }
 
     /// Returns the admitted series of the sources that `is_wanted` selects, in records that fit into a piece.
@@ -98,7 +101,7 @@ impl Limiter {
             let origin = match (id, source.placement) {
                 (None, _) => Origin::Pushed,
                 (Some(id), Placement::Local) => Origin::Local(id),
-                (Some(id), Placement::Assigned | Placement::Waiting) => Origin::Assigned(id),
+                (Some(id), _) => Origin::Assigned(id),
             };
 
             for (account, hashes) in source.admitted() {
@@ -112,18 +115,22 @@ impl Limiter {
 
     /// Adds the series of a record to those that are admitted.
     pub(super) fn restore(&self, record: &Record) {
-        let mut created = self.new_source(record.origin.source());
-        if matches!(record.origin, Origin::Local(_)) {
-            created.placement = Placement::Local;
+        let shared = self.get_or_create(record.origin.source(), self.now());
+        let mut source = shared.lock();
+
+        if matches!(source.placement, Placement::Waiting | Placement::Departed) {
+            let is_local = matches!(record.origin, Origin::Local(_));
+            source.placement = if is_local { Placement::Local } else { Placement::Waiting };
         }
 
-        let mut sources = self.sources.lock();
-        let source =
-            sources.entry(record.origin.source()).or_insert_with(|| Arc::new(Mutex::new(created))).clone();
-        drop(sources);
-
         // The series of another label do not apply.
-        let _ = self.decode_into(&mut source.lock(), &record.state);
+        let _ = self.decode_into(&mut source, &record.state);
+    }
+
+    /// Removes a source whose series are outdated. As in a handover, they count until the next rounds.
+    pub(super) fn discard(&self, id: SourceId) {
+        self.export(id, usize::MAX);
+        self.sources.lock().remove(&Some(id));
     }
 
     /// Returns the sources whose placement `is_wanted` selects.
@@ -168,8 +175,31 @@ impl Limiter {
         }
     }
 
-    fn new_source(&self, id: Option<SourceId>) -> Source {
-        Source::new(id, self.state_limit.charge(0), self.now())
+    fn get_or_create(&self, id: Option<SourceId>, now: u64) -> SharedSource {
+        let mut sources = self.sources.lock();
+        let source = sources
+            .entry(id)
+            .or_insert_with(|| Arc::new(Mutex::new(Source::new(id, self.state_limit.charge(0), now))));
+
+        source.clone()
+    }
+
+    /// Lets the series of an assigned source wait for its next batch, here or on another node.
+    fn await_next_owner(&self, id: SourceId) {
+        let Some(shared) = self.sources.lock().get(&Some(id)).cloned() else { return };
+        let mut source = shared.lock();
+
+        if source.placement == Placement::Assigned {
+            source.placement = Placement::Waiting;
+        }
+    }
+
+    /// Admits the series of a source again that have recently left for another node.
+    fn recall_departed(&self, source: &mut Source) {
+        if let Some(state) = source.take_departed() {
+            // This limiter has encoded the state, so it is valid.
+            let _ = self.decode_into(source, &state);
+        }
     }
 
     fn encode(&self, admitted: &[(&Account, Vec<u64>)]) -> Vec<u8> {
@@ -220,16 +250,23 @@ fn release_continued(sources: &[SharedSource], now: u64) {
     }
 }
 
+/// A key does not identify its component: two that scrape the same URL with the same job share a source. An
+/// event of one of them therefore never discards admissions, which may belong to the other.
 impl SourceState for Limiter {
     fn name(&self) -> &str {
         &self.component_id
     }
 
     fn export(&self, id: SourceId, max_bytes: usize) -> Option<Vec<u8>> {
-        let shared = self.sources.lock().remove(&Some(id))?;
+        let shared = self.sources.lock().get(&Some(id))?.clone();
         let mut source = shared.lock();
+        self.recall_departed(&mut source);
+
         let admitted = source.admitted();
         if admitted.is_empty() {
+            // Removing the source needs the outer lock, which must be taken first.
+            drop(source);
+            self.sources.lock().remove(&Some(id));
             return None;
         }
 
@@ -237,37 +274,29 @@ impl SourceState for Limiter {
         if state.len() > max_bytes {
             // The series keep their budget here until the new owner has received them separately.
             source.placement = Placement::Waiting;
-            drop(source);
-            self.sources.lock().insert(Some(id), shared);
             return None;
         }
 
         for (account, hashes) in &admitted {
             account.record_move(hashes.len() as u64, self.now());
         }
+        source.depart(state.clone(), self.now());
         Some(state)
     }
 
     fn import(&self, id: SourceId, state: Option<&[u8]>) {
-        let previous = self.sources.lock().remove(&Some(id));
+        let Some(state) = state else { return self.await_next_owner(id) };
 
-        // After a restart of the whole cluster, the previous owner may not know what was admitted.
-        let stored = previous.filter(|source| source.lock().placement != Placement::Assigned);
-        let Some(state) = state else {
-            self.sources.lock().extend(stored.map(|source| (Some(id), source)));
-            return;
-        };
+        let shared = self.get_or_create(Some(id), self.now());
+        let mut source = shared.lock();
 
-        let source = stored.unwrap_or_else(|| Arc::new(Mutex::new(self.new_source(Some(id)))));
-        source.lock().placement = Placement::Assigned;
-        if self.decode_into(&mut source.lock(), state).is_none() {
+        source.placement = Placement::Assigned;
+        if self.decode_into(&mut source, state).is_none() {
             tracing::warn!(
                 component_id = &*self.component_id,
                 "ignoring the admitted series of a moved target, because its previous owner uses another \
                  label or format"
             );
-            return;
         }
-        self.sources.lock().insert(Some(id), source);
     }
 }

@@ -21,6 +21,8 @@ const SERIES_BYTES: usize = 104;
 const MIN_PURGE_PLANS: usize = 64;
 /// The assumed interval of series that are not scraped.
 const DEFAULT_INTERVAL_MS: u64 = 60_000;
+/// The number of intervals for which a [`Departure`] is kept. The batches of a target can be two apart.
+const DEPARTURE_INTERVALS: u64 = 3;
 
 struct AdmittedSeries {
     account: Arc<Account>,
@@ -129,12 +131,22 @@ pub(super) struct Rejection {
 /// How a source relates to this node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Placement {
-    /// Its series wait for its next owner, after a restart, a crash or an oversized move.
+    /// Its series wait for its next owner, after a restart, a crash or a move without them.
     Waiting,
+    /// Its series have left for another node.
+    Departed,
     /// The cluster has assigned it to this node.
     Assigned,
     /// It sends to this node regardless of the cluster.
     Local,
+}
+
+/// The series that have left for another node. Components that scrape the same URL share a source but move
+/// separately, so one of them may still need the series here.
+struct Departure {
+    /// In the format of a handover.
+    state: Vec<u8>,
+    expires_at: u64,
 }
 
 /// Whether a source still sends batches.
@@ -160,6 +172,7 @@ pub(super) struct Source {
     /// The scrape interval, if the source is a target.
     interval: Option<u64>,
     pub(super) placement: Placement,
+    departure: Option<Departure>,
     /// Whether any series was admitted or rejected. Until then, a staleness marker can only end a series that
     /// was sent before this limit knew the source, such as by a process that has crashed.
     has_decided: bool,
@@ -178,6 +191,7 @@ impl Source {
             generation: 0,
             interval: None,
             placement: Placement::Waiting,
+            departure: None,
             has_decided: false,
             purge_at: MIN_PURGE_PLANS,
             last_sweep: now,
@@ -185,8 +199,35 @@ impl Source {
         }
     }
 
+    /// Returns whether the source has series on this node, including those that are not limited.
+    pub(super) fn has_series(&self) -> bool {
+        !self.series.is_empty() || !self.plans.is_empty()
+    }
+
     pub(super) fn is_empty(&self) -> bool {
-        self.series.is_empty() && self.plans.is_empty()
+        !self.has_series() && self.departure.is_none()
+    }
+
+    /// Releases all series, which have left for another node in `state`.
+    pub(super) fn depart(&mut self, state: Vec<u8>, now: u64) {
+        self.release_all();
+        self.plans = HashMap::new();
+        self.charge.resize(state.len());
+
+        let retention = self.interval.unwrap_or(DEFAULT_INTERVAL_MS).saturating_mul(DEPARTURE_INTERVALS);
+        self.departure = Some(Departure { state, expires_at: now.saturating_add(retention) });
+        self.placement = Placement::Departed;
+    }
+
+    /// Removes the state of a recent [`Source::depart`].
+    pub(super) fn take_departed(&mut self) -> Option<Vec<u8>> {
+        self.departure.take().map(|departure| departure.state)
+    }
+
+    fn release_all(&mut self) {
+        for (hash, admitted) in std::mem::take(&mut self.series) {
+            admitted.account.release(SeriesId::new(hash, self.replica));
+        }
     }
 
     /// Admits the new series of a batch that fit. With `is_enforced`, returns the rows to remove, if any.
@@ -406,6 +447,8 @@ impl Source {
 
     /// Releases idle series, at most four times per `idle_timeout`.
     pub(super) fn sweep(&mut self, idle_timeout: u64, now: u64) {
+        self.departure.take_if(|departure| departure.expires_at <= now);
+
         let timeout = idle_timeout.max(self.interval.unwrap_or(0).saturating_mul(2));
         if now.saturating_sub(self.last_sweep) < timeout / 4 {
             return;
@@ -470,9 +513,7 @@ impl Source {
 
 impl Drop for Source {
     fn drop(&mut self) {
-        for (hash, admitted) in &self.series {
-            admitted.account.release(SeriesId::new(*hash, self.replica));
-        }
+        self.release_all();
     }
 }
 

@@ -338,7 +338,7 @@ async fn series_of_a_past_shortage_take_no_budget_after_a_crash() {
     assert_eq!(crashed.send(scraped("ended/x")), "ended");
     crashed.limit.checkpoints.flush().await;
 
-    crashed.limiter().import(TARGET, None);
+    crashed.send(ended_by(TARGET.key, "ended/x up/x"));
     crashed.limit.checkpoints.flush().await;
 
     let restarted = Harness::storing_in(directory.path(), "max_series = 1");
@@ -490,4 +490,54 @@ async fn replicas_with_equal_labels_count_separately() {
 
     assert_eq!(harness.send(scraped("a/x")), "a");
     assert_eq!(harness.send(second_replica), "");
+}
+
+#[tokio::test]
+async fn acquiring_a_key_keeps_the_series_of_another_component_with_that_key() {
+    let previous_owner = Harness::new("max_series = 1");
+    previous_owner.send(scraped("moved/x"));
+    let handover = previous_owner.limiter().export(TARGET, 1000);
+
+    for state in [None, handover.as_deref()] {
+        let harness = Harness::new("max_series = 1");
+        assert_eq!(harness.send(scraped("a/x")), "a");
+
+        harness.limiter().import(TARGET, state);
+        assert_eq!(harness.send(scraped_by(8, "b/x")), "");
+        assert_eq!(harness.send(scraped("b/x a/x")), "a");
+    }
+}
+
+#[tokio::test]
+async fn handover_keeps_the_series_of_another_component_with_that_key() {
+    let harness = Harness::new("max_series = 2");
+    assert_eq!(harness.send(scraped("moved/x")), "moved");
+    assert_eq!(harness.send(scraped("a/x")), "a");
+
+    harness.limiter().export(TARGET, 1000);
+    assert!(!harness.limiter().has_input());
+    assert_eq!(harness.send(scraped("b/x c/x a/x")), "a");
+}
+
+#[tokio::test]
+async fn each_component_with_a_key_hands_over_its_series() {
+    let leaving = Harness::new("max_series = 2");
+    leaving.send(scraped("a/x"));
+    leaving.send(scraped("b/x"));
+
+    for name in ["a", "b"] {
+        let next = Harness::new("max_series = 2");
+        next.limiter().import(TARGET, leaving.limiter().export(TARGET, 1000).as_deref());
+        assert_eq!(next.send(scraped(&format!("c/x d/x {name}/x"))), name);
+    }
+}
+
+#[tokio::test]
+async fn series_of_a_handover_are_forgotten_after_three_intervals() {
+    let harness = Harness::new("max_series = 1");
+    harness.send(scraped_by(TARGET.key, "a/x"));
+    harness.limiter().export(TARGET, 1000);
+
+    assert_eq!(admitted_count(&harness.limiter(), harness.limiter().now() + 3000), 0);
+    assert_eq!(harness.send(scraped("b/x a/x")), "b");
 }
