@@ -15,6 +15,7 @@ use tokio::sync::watch;
 
 use super::record::encode_id;
 use super::recovery::Request;
+use super::succession::Successor;
 use crate::limit::Limit;
 
 /// How long a round collects sources. The keys of a lost node arrive together, and then share their requests.
@@ -22,11 +23,19 @@ const COLLECTION_TIME: Duration = Duration::from_millis(20);
 /// How long an unresponsive peer can delay a first scrape. It offers its series when it responds again.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// A request to all nodes, whose responses are records.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Query {
+    kind: String,
+    /// The name of the limit on this node that gets the records.
+    recipient: String,
+}
+
 /// The sources that are fetched together.
 #[derive(Default)]
 struct Round {
-    /// The sources by the name of their limit.
-    wanted: BTreeMap<String, Vec<SourceId>>,
+    /// The body of each request.
+    wanted: BTreeMap<Query, Vec<u8>>,
     /// Dropped when the round has ended.
     running: watch::Sender<()>,
 }
@@ -52,22 +61,30 @@ impl Fetcher {
 
     /// Starts to fetch the admissions of a source for the limits with these names.
     pub(crate) fn fetch(&self, source: SourceId, limits: Vec<String>) {
-        if limits.is_empty() {
-            return;
+        for name in limits {
+            let query = Query { kind: Request::Fetch.kind(&name), recipient: name };
+            self.add_to_round(source.key, query, encode_id(source));
         }
+    }
 
+    /// Starts to fetch the admissions that the limits named `holder` have for the predecessor of a target.
+    /// The limit named `recipient` gets them.
+    pub(crate) fn fetch_predecessor(&self, successor: Successor, holder: &str, recipient: &str) {
+        let query = Query { kind: Request::Predecessors.kind(holder), recipient: recipient.to_owned() };
+        self.add_to_round(successor.source.key, query, successor.encode());
+    }
+
+    fn add_to_round(&self, key: u64, query: Query, item: impl Iterator<Item = u8>) {
         let mut rounds = self.rounds.lock();
         if rounds.open.is_none() {
             attribution::spawn(run_round(self.cluster.clone(), self.rounds.clone()));
         }
 
         let round = rounds.open.get_or_insert_default();
-        for name in limits {
-            round.wanted.entry(name).or_default().push(source);
-        }
+        round.wanted.entry(query).or_default().extend(item);
 
         let running = round.running.subscribe();
-        rounds.pending.insert(source.key, running);
+        rounds.pending.insert(key, running);
     }
 
     /// Returns a future that ends with the running fetch of a key, if there is one.
@@ -104,8 +121,8 @@ async fn run_round(cluster: Cluster, rounds: Arc<Mutex<Rounds>>) {
     // This node is included, because it can hold the backup of the previous owner.
     let members = cluster.peers();
     let mut requests = Vec::new();
-    for (name, sources) in &round.wanted {
-        requests.extend(members.iter().map(|member| fetch_from(&cluster, &member.name, name, sources)));
+    for (query, body) in &round.wanted {
+        requests.extend(members.iter().map(|member| fetch_from(&cluster, &member.name, query, body)));
     }
 
     if tokio::time::timeout(FETCH_TIMEOUT, join_all(requests)).await.is_err() {
@@ -116,8 +133,8 @@ async fn run_round(cluster: Cluster, rounds: Arc<Mutex<Rounds>>) {
     rounds.lock().pending.retain(|_, running| !running.same_channel(&finished));
 }
 
-async fn fetch_from(cluster: &Cluster, node: &str, name: &str, sources: &[SourceId]) {
-    if let Err(error) = try_fetch_from(cluster, node, name, sources).await {
+async fn fetch_from(cluster: &Cluster, node: &str, query: &Query, body: &[u8]) {
+    if let Err(error) = try_fetch_from(cluster, node, query, body).await {
         tracing::debug!(peer = %node, %error, "failed to fetch admitted series");
     }
 }
@@ -125,15 +142,14 @@ async fn fetch_from(cluster: &Cluster, node: &str, name: &str, sources: &[Source
 async fn try_fetch_from(
     cluster: &Cluster,
     node: &str,
-    name: &str,
-    sources: &[SourceId],
+    query: &Query,
+    body: &[u8],
 ) -> Result<(), RequestError> {
-    let wanted: Bytes = sources.iter().copied().flat_map(encode_id).collect();
-    let records = cluster.request(node, &Request::Fetch.kind(name), wanted).await?;
+    let records = cluster.request(node, &query.kind, Bytes::copy_from_slice(body)).await?;
 
     // The limit can be another component, which accepts records as if a peer had offered them.
     if !records.is_empty() {
-        cluster.request(cluster.node_name(), &Request::Series.kind(name), records).await?;
+        cluster.request(cluster.node_name(), &Request::Series.kind(&query.recipient), records).await?;
     }
     Ok(())
 }

@@ -3,7 +3,7 @@
 //!
 //! A limit implements [`Admissions`]. [`Checkpoints`] stores them on disk, and [`Recovery`] copies them to a
 //! peer. Admissions *wait* on a node that does not have their source, until the new owner's [`Fetcher`]
-//! requests them or the node has found that owner.
+//! requests them or the node has found that owner. A [`Successor`] requests them under another key.
 
 mod checkpoints;
 mod copies;
@@ -11,6 +11,7 @@ mod fetcher;
 mod process;
 mod record;
 mod recovery;
+mod succession;
 #[cfg(test)]
 pub(crate) mod tests;
 
@@ -27,6 +28,7 @@ pub(crate) use process::{ProcessId, running_processes, successor};
 pub(crate) use record::pieces;
 pub(crate) use record::{Origin, PIECE_BYTES, Record, put_field, split_field};
 pub(crate) use recovery::Recovery;
+pub(crate) use succession::{ALL_JOBS, Successor, respond_to_successors};
 
 /// The average rate at which admissions are written to the disk or to one peer. A million series are then
 /// copied every 30 s.

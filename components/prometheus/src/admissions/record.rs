@@ -10,7 +10,7 @@ use model::source_state::SourceId;
 /// The size at which a piece ends, so that a copy does not delay the other messages to a peer.
 pub(crate) const PIECE_BYTES: usize = 1 << 20;
 /// The size of an encoded [`SourceId`].
-const ID_BYTES: usize = 12;
+pub(super) const ID_BYTES: usize = 12;
 
 /// Where admitted series come from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -33,6 +33,8 @@ pub(super) enum Request {
     Offer,
     /// A list of sources. The response has their waiting records, and those in backups.
     Fetch,
+    /// A list of successors. The response has the records of their predecessors.
+    Predecessors,
     /// Records to restore.
     Series,
 }
@@ -44,6 +46,7 @@ impl Request {
             Self::Backup => "limit.backup",
             Self::Offer => "limit.offer",
             Self::Fetch => "limit.fetch",
+            Self::Predecessors => "limit.predecessors",
             Self::Series => "limit.series",
         };
         format!("{prefix} {name}")
@@ -90,18 +93,8 @@ struct Member {
 impl Member {
     fn respond_to(self: &Arc<Self>, request: Request, respond: fn(&Self, &Bytes) -> Option<Bytes>) {
         let weak = Arc::downgrade(self);
-
-        // The handler runs on the runtime that sends heartbeats, and a request can have millions of series.
-        let runtime = Handle::current();
-
-        self.cluster.on_request(&request.kind(&self.name), move |body: Bytes| {
-            let weak = weak.clone();
-            let response = runtime.spawn_blocking(move || respond(&*weak.upgrade()?, &body));
-
-            async move {
-                let error = || "the component was removed or the request is malformed".to_owned();
-                response.await.ok().flatten().ok_or_else(error)
-            }
+        respond_blocking(&self.cluster, &request.kind(&self.name), move |body| {
+            respond(&*weak.upgrade()?, body)
         });
     }
 
@@ -125,17 +118,8 @@ impl Member {
         records.retain(|record| record.origin.source().is_some_and(|id| sources.contains(&id)));
         records.extend(self.admissions.waiting_records(&sources));
 
-        let mut response = Vec::new();
-        for record in records {
-            let start = response.len();
-            record.encode(&mut response);
-
-            // An offer delivers the record later.
-            if response.len() > MAX_BODY_BYTES {
-                response.truncate(start);
-            }
-        }
-        Some(response.into())
+        // An offer delivers the records that do not fit.
+        Some(encode_response(&records))
     }
 
     async fn send_backups(&self) {
@@ -203,4 +187,40 @@ impl Member {
         self.admissions.release(&wanted);
         Ok(())
     }
+}
+
+/// Responds to the requests of a kind on the blocking pool. If `respond` returns `None`, the request fails.
+pub(super) fn respond_blocking(
+    cluster: &Cluster,
+    kind: &str,
+    respond: impl Fn(&Bytes) -> Option<Bytes> + Send + Sync + 'static,
+) {
+    // The handler runs on the runtime that sends heartbeats, and a request can have millions of series.
+    let runtime = Handle::current();
+    let respond = Arc::new(respond);
+
+    cluster.on_request(kind, move |body: Bytes| {
+        let respond = respond.clone();
+        let response = runtime.spawn_blocking(move || respond(&body));
+
+        async move {
+            let error = || "the component was removed or the request is malformed".to_owned();
+            response.await.ok().flatten().ok_or_else(error)
+        }
+    });
+}
+
+/// Encodes the records that fit into a response.
+pub(super) fn encode_response(records: &[Record]) -> Bytes {
+    let mut response = Vec::new();
+
+    for record in records {
+        let start = response.len();
+        record.encode(&mut response);
+
+        if response.len() > MAX_BODY_BYTES {
+            response.truncate(start);
+        }
+    }
+    response.into()
 }

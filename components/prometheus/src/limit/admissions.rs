@@ -16,7 +16,9 @@ use parking_lot::Mutex;
 use super::Stage;
 use super::limiter::Limiter;
 use super::source::Placement;
-use crate::admissions::{Admissions, Destination, Origin, Record, running_processes, successor};
+use crate::admissions::{
+    Admissions, Destination, Origin, Record, respond_to_successors, running_processes, successor,
+};
 
 /// The sources that were restored from the file of the previous process.
 struct RestoredFile {
@@ -47,6 +49,16 @@ impl LimitAdmissions {
     pub(super) fn set_file_time(&self, stored_at: SystemTime) {
         let sources = self.limiter().waiting_sources().into_iter().collect();
         *self.restored_file.lock() = Some(RestoredFile { stored_at, sources });
+    }
+
+    /// Makes the series available to the successors of their targets, until this is dropped.
+    pub(super) fn share_with_successors(self: &Arc<Self>, name: &str) {
+        let Some(cluster) = &self.cluster else { return };
+
+        let weak = Arc::downgrade(self);
+        respond_to_successors(cluster, name, move |successors| {
+            Some(weak.upgrade()?.limiter().predecessor_records(successors))
+        });
     }
 
     /// Returns the limiter, without the sources of a file that has turned out to be outdated.

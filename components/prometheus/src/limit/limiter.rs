@@ -1,7 +1,4 @@
 //! The admitted series of all sources, and their handover to other nodes.
-//!
-//! The handover state is `1 │ label │ (value │ hashes)*`. Each field after the version starts with its length
-//! in bytes (u32), and `hashes` is a list of u64. Numbers are big-endian. A [`Record`] has the same state.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -13,12 +10,13 @@ use model::Batch;
 use model::source_state::{SourceId, SourceState};
 use parking_lot::Mutex;
 
-use super::accounts::{Account, AccountMetrics, Accounts, Summary};
+use super::accounts::{AccountMetrics, Accounts, Summary};
 use super::peer_series::PeerSeries;
 use super::source::{Placement, Rejection, Source};
-use crate::admissions::{Origin, PIECE_BYTES, Record, put_field, split_field};
+use super::state::{self, SeriesList};
+use super::target_tag::TargetTag;
+use crate::admissions::{Origin, PIECE_BYTES, Record, Successor};
 
-const STATE_VERSION: u8 = 1;
 /// The admitted series may use the memory limit divided by this.
 const MEMORY_DIVISOR: usize = 8;
 
@@ -104,13 +102,48 @@ impl Limiter {
                 (Some(id), _) => Origin::Assigned(id),
             };
 
-            for (account, hashes) in source.admitted() {
-                for part in hashes.chunks(PIECE_BYTES / size_of::<u64>()) {
-                    records.push(Record { origin, state: self.encode(&[(account, part.to_vec())]).into() });
+            for list in source.admitted() {
+                self.add_records(origin, &list, &mut records);
+            }
+        }
+        records
+    }
+
+    /// Returns the series that the targets of `successors` have in any source, as records of the successors.
+    pub(super) fn predecessor_records(&self, successors: &[Successor]) -> Vec<Record> {
+        let wanted: HashMap<(TargetTag, u32), SourceId> = successors
+            .iter()
+            .map(|successor| ((TargetTag::new(successor.target), successor.source.replica), successor.source))
+            .collect();
+
+        let sources = self.sources.lock().clone();
+        let mut records = Vec::new();
+
+        for (id, shared) in sources {
+            let Some(id) = id else { continue };
+            let source = shared.lock();
+            if !source.targets.iter().any(|target| wanted.contains_key(&(*target, id.replica))) {
+                continue;
+            }
+
+            // The series of a handover may not have reached their new owner yet.
+            let departed = source.departed().and_then(|departed| state::decode(&self.label, departed));
+
+            for list in source.admitted().iter().chain(departed.iter().flatten()) {
+                if let Some(successor) = wanted.get(&(list.target, id.replica)) {
+                    self.add_records(Origin::Assigned(*successor), list, &mut records);
                 }
             }
         }
         records
+    }
+
+    /// Adds the series as records that fit into a piece.
+    fn add_records(&self, origin: Origin, list: &SeriesList<'_>, records: &mut Vec<Record>) {
+        for hashes in list.hashes.chunks(PIECE_BYTES / size_of::<u64>()) {
+            let part = SeriesList { target: list.target, value: list.value, hashes: hashes.to_vec() };
+            records.push(Record { origin, state: state::encode(&self.label, &[part]).into() });
+        }
     }
 
     /// Adds the series of a record to those that are admitted.
@@ -158,8 +191,8 @@ impl Limiter {
         let Some(shared) = self.sources.lock().get(&None).cloned() else { return Vec::new() };
         let source = shared.lock();
 
-        let limited = source.admitted().into_iter().filter(|(account, _)| account.budget() > 0);
-        limited.flat_map(|(_, hashes)| hashes).collect()
+        let limited = source.admitted().into_iter().filter(|list| self.accounts.get(list.value).budget() > 0);
+        limited.flat_map(|list| list.hashes).collect()
     }
 
     /// Replaces the pushed series that other nodes have admitted.
@@ -202,36 +235,12 @@ impl Limiter {
         }
     }
 
-    fn encode(&self, admitted: &[(&Account, Vec<u64>)]) -> Vec<u8> {
-        let mut state = vec![STATE_VERSION];
-        put_field(&mut state, self.label.as_bytes());
-
-        for (account, hashes) in admitted {
-            let hashes: Vec<u8> = hashes.iter().flat_map(|hash| hash.to_be_bytes()).collect();
-            put_field(&mut state, account.value.as_bytes());
-            put_field(&mut state, &hashes);
-        }
-        state
-    }
-
     /// Adds the series of a handover state. Returns `None` if it is malformed or belongs to another label.
-    fn decode_into(&self, source: &mut Source, state: &[u8]) -> Option<()> {
-        let (label, mut rest) = split_field(state.strip_prefix(&[STATE_VERSION])?)?;
-        if label != self.label.as_bytes() {
-            return None;
-        }
-
+    fn decode_into(&self, source: &mut Source, encoded: &[u8]) -> Option<()> {
         let now = self.now();
-        while !rest.is_empty() {
-            let (value, after_value) = split_field(rest)?;
-            let (hashes, after_hashes) = split_field(after_value)?;
-            let account = self.accounts.get(std::str::from_utf8(value).ok()?);
-            source.adopt(
-                &account,
-                hashes.as_chunks::<8>().0.iter().map(|hash| u64::from_be_bytes(*hash)),
-                now,
-            );
-            rest = after_hashes;
+
+        for list in state::decode(&self.label, encoded)? {
+            source.adopt(&self.accounts.get(list.value), list.target, list.hashes.into_iter(), now);
         }
         Some(())
     }
@@ -270,15 +279,15 @@ impl SourceState for Limiter {
             return None;
         }
 
-        let state = self.encode(&admitted);
+        let state = state::encode(&self.label, &admitted);
         if state.len() > max_bytes {
             // The series keep their budget here until the new owner has received them separately.
             source.placement = Placement::Waiting;
             return None;
         }
 
-        for (account, hashes) in &admitted {
-            account.record_move(hashes.len() as u64, self.now());
+        for list in &admitted {
+            self.accounts.get(list.value).record_move(list.hashes.len() as u64, self.now());
         }
         source.depart(state.clone(), self.now());
         Some(state)

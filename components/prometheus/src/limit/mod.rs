@@ -14,6 +14,8 @@ mod peer_series;
 mod pushed;
 mod rounds;
 mod source;
+mod state;
+mod target_tag;
 #[cfg(test)]
 mod tests;
 
@@ -194,6 +196,7 @@ impl Component for Limit {
             None => Start::Empty,
         };
         let rounds = stage.load().join_rounds(setup, start);
+        admissions.share_with_successors(setup.id());
 
         let receiver: MetricsReceiver = setup.receiver();
         receiver.fill(Input(stage.clone()));

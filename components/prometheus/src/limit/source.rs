@@ -13,6 +13,8 @@ use scrape::series::{MetricSizes, group_hash, is_report_series};
 use super::accounts::Account;
 use super::holders::SeriesId;
 use super::limiter::Limiter;
+use super::state::SeriesList;
+use super::target_tag::TargetTag;
 
 /// The estimated memory of an admitted series: its entries in the tables of the source and the account, with
 /// spare capacity, and its hash in a plan.
@@ -30,11 +32,12 @@ struct AdmittedSeries {
     last_seen: u64,
     /// Whether that sample was a staleness marker.
     is_stale: bool,
+    target: TargetTag,
 }
 
 impl AdmittedSeries {
-    fn new(account: &Arc<Account>, now: u64) -> Self {
-        Self { account: account.clone(), last_seen: now, is_stale: false }
+    fn new(account: &Arc<Account>, target: TargetTag, now: u64) -> Self {
+        Self { account: account.clone(), last_seen: now, is_stale: false, target }
     }
 }
 
@@ -162,6 +165,8 @@ enum Activity {
 pub(super) struct Source {
     /// Each entry is one hold in its account.
     series: HashMap<u64, AdmittedSeries>,
+    /// At least the targets of `series` and `departure`, so that a search can skip the source.
+    pub(super) targets: HashSet<TargetTag>,
     /// The rank of the replica, or 0 for pushed series.
     replica: u32,
     activity: Activity,
@@ -185,6 +190,7 @@ impl Source {
     pub(super) fn new(id: Option<SourceId>, charge: StateCharge, now: u64) -> Self {
         Self {
             series: HashMap::new(),
+            targets: HashSet::new(),
             replica: id.map_or(0, |id| id.replica),
             activity: Activity::Active { last_seen: now },
             plans: HashMap::new(),
@@ -217,6 +223,11 @@ impl Source {
         let retention = self.interval.unwrap_or(DEFAULT_INTERVAL_MS).saturating_mul(DEPARTURE_INTERVALS);
         self.departure = Some(Departure { state, expires_at: now.saturating_add(retention) });
         self.placement = Placement::Departed;
+    }
+
+    /// Returns the state of a recent [`Source::depart`].
+    pub(super) fn departed(&self) -> Option<&[u8]> {
+        self.departure.as_ref().map(|departure| departure.state.as_slice())
     }
 
     /// Removes the state of a recent [`Source::depart`].
@@ -321,12 +332,11 @@ impl Source {
     }
 
     /// Adds a series if another source holds it. Returns whether it did.
-    fn try_continue(&mut self, account: &Arc<Account>, hash: u64, value: f64, now: u64) -> bool {
-        if !account.try_share(SeriesId::new(hash, self.replica)) {
+    fn try_continue(&mut self, hash: u64, admitted: AdmittedSeries) -> bool {
+        if !admitted.account.try_share(SeriesId::new(hash, self.replica)) {
             return false;
         }
 
-        let admitted = AdmittedSeries { is_stale: is_stale(value), ..AdmittedSeries::new(account, now) };
         self.series.insert(hash, admitted);
         self.has_decided = true;
         self.reconsider_rejections();
@@ -335,6 +345,9 @@ impl Source {
 
     /// Decides on the chunks that are new or have rejected rows. A group can span several chunks.
     fn decide(&mut self, batch: &Batch, plans: &mut [Plan], limiter: &Limiter, now: u64) {
+        let target = TargetTag::of(batch);
+        self.targets.insert(target);
+
         let mut candidates: Vec<Candidate> = Vec::new();
         let mut groups: Vec<Group<'_>> = Vec::new();
         let mut group_indexes: HashMap<(&str, u64), usize> = HashMap::new();
@@ -365,19 +378,24 @@ impl Source {
                     && peer_series.contains(hash)
                 {
                     // Its sender has switched to this node.
-                    self.adopt(&limiter.accounts.get(value), [hash].into_iter(), now);
+                    self.adopt(&limiter.accounts.get(value), target, [hash].into_iter(), now);
                 }
 
                 if let Some(admitted) = self.series.get_mut(&hash) {
                     (admitted.last_seen, admitted.is_stale) = (now, is_stale(values[row]));
+                    admitted.target = target;
                     plan.admitted.push(hash);
                     continue;
                 }
 
                 let account = accounts.entry(value).or_insert_with(|| limiter.accounts.get(value));
+                let continued = AdmittedSeries {
+                    is_stale: is_stale(values[row]),
+                    ..AdmittedSeries::new(account, target, now)
+                };
 
                 // A series that is already a candidate of this batch is decided with its group.
-                if !new_hashes.contains(&hash) && self.try_continue(account, hash, values[row], now) {
+                if !new_hashes.contains(&hash) && self.try_continue(hash, continued) {
                     plan.admitted.push(hash);
                 } else if is_stale(values[row]) {
                     let is_rejected = self.has_decided || batch.slot.is_none();
@@ -410,7 +428,7 @@ impl Source {
         for Candidate { plan, row, hash, group } in candidates {
             let (plan, group) = (&mut plans[plan], &groups[group]);
             if group.is_admitted {
-                if self.series.insert(hash, AdmittedSeries::new(&group.account, now)).is_none() {
+                if self.series.insert(hash, AdmittedSeries::new(&group.account, target, now)).is_none() {
                     group.account.hold_admitted(SeriesId::new(hash, self.replica));
                 }
                 plan.admitted.push(hash);
@@ -467,6 +485,10 @@ impl Source {
             !is_idle(admitted.last_seen)
         });
         series.shrink_to(2 * series.len());
+
+        if self.targets.len() > 1 && self.departure.is_none() {
+            self.targets = series.values().map(|admitted| admitted.target).collect();
+        }
         self.charge.resize(SERIES_BYTES * self.series.len());
     }
 
@@ -480,22 +502,34 @@ impl Source {
         }
     }
 
-    /// Returns the hashes of the admitted series by account.
-    pub(super) fn admitted(&self) -> Vec<(&Account, Vec<u64>)> {
-        let mut by_value: HashMap<&str, (&Account, Vec<u64>)> = HashMap::new();
+    /// Returns the hashes of the admitted series by target and account.
+    pub(super) fn admitted(&self) -> Vec<SeriesList<'_>> {
+        let mut lists: HashMap<(TargetTag, &str), SeriesList<'_>> = HashMap::new();
+
         for (hash, admitted) in &self.series {
-            let account: &Account = &admitted.account;
-            by_value.entry(&*account.value).or_insert_with(|| (account, Vec::new())).1.push(*hash);
+            let target = admitted.target;
+            let value: &str = &admitted.account.value;
+
+            let list = lists.entry((target, value));
+            list.or_insert_with(|| SeriesList { target, value, hashes: Vec::new() }).hashes.push(*hash);
         }
-        by_value.into_values().collect()
+        lists.into_values().collect()
     }
 
     /// Adds series that another node admitted.
-    pub(super) fn adopt(&mut self, account: &Arc<Account>, hashes: impl Iterator<Item = u64>, now: u64) {
+    pub(super) fn adopt(
+        &mut self,
+        account: &Arc<Account>,
+        target: TargetTag,
+        hashes: impl Iterator<Item = u64>,
+        now: u64,
+    ) {
+        self.targets.insert(target);
+
         for hash in hashes {
             self.series.entry(hash).or_insert_with(|| {
                 account.adopt(SeriesId::new(hash, self.replica));
-                AdmittedSeries::new(account, now)
+                AdmittedSeries::new(account, target, now)
             });
         }
 

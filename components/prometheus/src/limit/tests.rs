@@ -541,3 +541,30 @@ async fn series_of_a_handover_are_forgotten_after_three_intervals() {
     assert_eq!(admitted_count(&harness.limiter(), harness.limiter().now() + 3000), 0);
     assert_eq!(harness.send(scraped("b/x a/x")), "b");
 }
+
+#[tokio::test]
+async fn successor_gets_only_the_series_of_its_target_after_a_restart_and_during_a_handover() {
+    let of_target = |target: u64, text: &str| Batch {
+        slot: Some(Slot { target, is_assigned: true, ..Slot::default() }),
+        ..scraped(text)
+    };
+    let successor = crate::admissions::Successor { source: SourceId { key: 8, replica: 0 }, target: 1 };
+
+    let directory = tempfile::tempdir().unwrap();
+    let mut stopped = Harness::storing_in(directory.path(), "max_series = 2");
+    stopped.send(of_target(1, "a/x"));
+    stopped.send(of_target(2, "b/x"));
+    stopped.limit.checkpoints.close().await;
+
+    let restarted = Harness::storing_in(directory.path(), "max_series = 2").limiter();
+    let stored = restarted.predecessor_records(&[successor]);
+    restarted.export(TARGET, 1000);
+
+    for records in [stored, restarted.predecessor_records(&[successor])] {
+        let next = Harness::new("max_series = 1");
+        records.iter().for_each(|record| next.limiter().restore(record));
+
+        assert_eq!(next.limiter().waiting_sources(), [successor.source]);
+        assert_eq!(next.send(scraped_by(8, "c/x b/x a/x")), "a");
+    }
+}

@@ -3,19 +3,65 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
+use cluster::Cluster;
 use component::Setup;
+use model::flow::{Consume, Samples};
 use model::source_state::SourceId;
-use scrape::{AdmissionRecord, AdmissionStore};
+use scrape::{AdmissionRecord, AdmissionStore, Engine, TargetRegistry};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::ownership::TargetShare;
-use crate::admissions::{Admissions, Destination, Origin, Record};
+use crate::admissions::{
+    ALL_JOBS, Admissions, Destination, Fetcher, Origin, Record, Successor, limits_behind,
+    respond_to_successors,
+};
 use crate::state_file::StateFile;
 
 /// Returns the file for the admissions of a claim domain.
 pub(super) fn state_file(setup: &Setup, domain: &str) -> StateFile {
     let name = format!("series_limits-{:016x}.state", xxh3_64(domain.as_bytes()));
     StateFile::new(setup.data_path(), &name)
+}
+
+/// Makes the admissions of an engine available to the successors of its targets, in any job and on any node.
+pub(super) fn share_with_successors(setup: &Setup, engine: &Engine) {
+    let Some(cluster) = setup.services().get::<Cluster>() else { return };
+    let Some(registry) = setup.services().get::<TargetRegistry>() else { return };
+
+    registry.add_admissions(&engine.admissions());
+    respond_to_successors(&cluster, ALL_JOBS, move |successors| {
+        Some(successors.iter().flat_map(|successor| predecessor_records(&registry, *successor)).collect())
+    });
+}
+
+fn predecessor_records(registry: &TargetRegistry, successor: Successor) -> Vec<Record> {
+    let origin = Origin::Assigned(successor.source);
+
+    let states = registry.predecessor_records(successor.target);
+    states.into_iter().map(|state| Record { origin, state: state.into() }).collect()
+}
+
+/// Requests the series that the targets of a key had under other keys. `domain` is that of their engine.
+pub(super) fn fetch_predecessors(
+    fetcher: &Fetcher,
+    source: SourceId,
+    engine: &Engine,
+    domain: &str,
+    sink: &dyn Consume<Samples>,
+) {
+    let limits = limits_behind(sink);
+    let has_series_limit = engine.limits_series(source.key);
+
+    for target in engine.target_ids(source.key) {
+        let successor = Successor { source, target };
+
+        for name in &limits {
+            fetcher.fetch_predecessor(successor, name, name);
+        }
+        if has_series_limit {
+            fetcher.fetch_predecessor(successor, ALL_JOBS, domain);
+        }
+    }
 }
 
 /// The admitted series of one replica. They reach other nodes only if the cluster assigns its targets,

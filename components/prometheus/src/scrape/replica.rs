@@ -127,6 +127,7 @@ impl Replica {
             Arc::new(TargetAdmissions { store: engine.admissions(), share: share.clone(), rank });
         let checkpoints = Checkpoints::restore(admissions::state_file(setup, &domain), admissions.clone());
         let recovery = Recovery::start(setup, &domain, admissions);
+        admissions::share_with_successors(setup, &engine);
 
         let source = Arc::new(ReplicaTargets {
             domain: domain.clone(),
@@ -221,6 +222,9 @@ impl Replica {
                     _ => {
                         let state = downstream_state::import(&*self.sink, source, start.state);
                         self.fetch_admissions(source);
+                        if state.is_none() {
+                            self.fetch_predecessors(source);
+                        }
                         state
                     }
                 };
@@ -264,6 +268,13 @@ impl Replica {
             limits.push(self.domain.clone());
         }
         fetcher.fetch(source, limits);
+    }
+
+    /// Requests the admitted series of targets that may have had another key on another node.
+    fn fetch_predecessors(&self, source: SourceId) {
+        if let Some(fetcher) = &self.share.fetcher {
+            admissions::fetch_predecessors(fetcher, source, &self.engine, &self.domain, &*self.sink);
+        }
     }
 
     /// Logs changes in the targets' state.

@@ -2,10 +2,10 @@
 //! reads from it.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use crate::continuation::{EndedTarget, ScrapedSeries};
-use crate::engine::DroppedTarget;
+use crate::engine::{AdmissionStore, DroppedTarget};
 use crate::target::Target;
 use model::Labels;
 use parking_lot::RwLock;
@@ -57,34 +57,54 @@ pub trait TargetSource: Send + Sync {
 
 /// All scraping components of the process. Clones share the same registry.
 #[derive(Clone, Default)]
-pub struct TargetRegistry(Arc<RwLock<BTreeMap<String, Arc<dyn TargetSource>>>>);
+pub struct TargetRegistry {
+    sources: Arc<RwLock<BTreeMap<String, Arc<dyn TargetSource>>>>,
+    /// These outlive the registration of their components.
+    admission_stores: Arc<RwLock<Vec<Weak<AdmissionStore>>>>,
+}
 
 impl TargetRegistry {
     /// Registers a component until the returned guard is dropped.
     #[must_use]
     pub fn register(&self, id: &str, source: Arc<dyn TargetSource>) -> Registration {
-        self.0.write().insert(id.to_owned(), source.clone());
+        self.sources.write().insert(id.to_owned(), source.clone());
         Registration { registry: self.clone(), id: id.to_owned(), source }
+    }
+
+    /// Includes a store in [`TargetRegistry::predecessor_records`] for as long as it exists.
+    pub fn add_admissions(&self, store: &Arc<AdmissionStore>) {
+        let mut stores = self.admission_stores.write();
+
+        stores.retain(|store| store.strong_count() > 0);
+        stores.push(Arc::downgrade(store));
+    }
+
+    /// Returns the admissions that any job has, or recently had, for the target with this ID. Each is an
+    /// input of [`AdmissionStore::restore`], and applies only if the target has no admissions of its own.
+    #[must_use]
+    pub fn predecessor_records(&self, target: u64) -> Vec<Vec<u8>> {
+        let stores: Vec<_> = self.admission_stores.read().iter().filter_map(Weak::upgrade).collect();
+        stores.iter().filter_map(|store| store.predecessor_record(target)).collect()
     }
 
     /// The targets of every component, by its ID.
     #[must_use]
     pub fn pools(&self) -> Vec<PoolTargets> {
-        let sources: Vec<_> = self.0.read().values().cloned().collect();
+        let sources: Vec<_> = self.sources.read().values().cloned().collect();
         sources.iter().map(|source| source.targets()).collect()
     }
 
     /// The targets of this node in every component.
     #[must_use]
     pub fn local_targets(&self) -> Vec<LocalTargets> {
-        let sources: Vec<_> = self.0.read().values().cloned().collect();
+        let sources: Vec<_> = self.sources.read().values().cloned().collect();
         sources.iter().map(|source| source.local_targets()).collect()
     }
 
     /// Returns [`TargetSource::receivers_of`] for all components.
     #[must_use]
     pub fn receivers_of(&self, target: &EndedTarget<'_>) -> Vec<(u64, Arc<Target>)> {
-        let sources: Vec<_> = self.0.read().values().cloned().collect();
+        let sources: Vec<_> = self.sources.read().values().cloned().collect();
         sources.iter().flat_map(|source| source.receivers_of(target)).collect()
     }
 
@@ -102,7 +122,7 @@ impl TargetRegistry {
     /// Returns the number of targets that this node scrapes, and the number that it knows.
     #[must_use]
     pub fn counts(&self) -> (usize, usize) {
-        let sources: Vec<_> = self.0.read().values().cloned().collect();
+        let sources: Vec<_> = self.sources.read().values().cloned().collect();
         let mut total_owned = 0;
         let mut total_discovered = 0;
         for source in &sources {
@@ -123,7 +143,7 @@ pub struct Registration {
 
 impl Drop for Registration {
     fn drop(&mut self) {
-        let mut sources = self.registry.0.write();
+        let mut sources = self.registry.sources.write();
         // A replacement with the same ID may already be registered.
         if sources.get(&self.id).is_some_and(|current| Arc::ptr_eq(current, &self.source)) {
             sources.remove(&self.id);

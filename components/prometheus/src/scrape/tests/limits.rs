@@ -359,3 +359,106 @@ async fn series_limit_keeps_its_series_through_a_crash() {
     wait_until(|| !forwarded(&[&after]).is_empty()).await;
     assert_eq!(forwarded(&[&after]), forwarded(&[&before]));
 }
+
+/// A scrape component of one target, whose series labels do not depend on the component or the path.
+struct NamedScrape {
+    remove: tokio::sync::oneshot::Sender<()>,
+    task: tokio::task::JoinHandle<()>,
+}
+
+impl NamedScrape {
+    /// `name` is both the label of the component and the path, so the target inherits no claim.
+    fn start(services: &Services, name: &str, address: &str, to: &MetricsReceiver, limit: usize) -> Self {
+        let extra = format!("job_name = \"job\"\nmetrics_path = \"/{name}\"\nseries_limit = {limit}");
+        let target = Target([("__address__", address), ("team", "a")].into_iter().collect());
+        let arguments = with_long_interval(arguments_with(address, to, &extra));
+        let arguments = Arguments { targets: vec![target].into(), ..arguments };
+
+        let id = format!("prometheus.scrape.{name}");
+        let setup = Setup::detached(&id, Path::new("/nowhere"), services.clone());
+        let (mut scrape, _) = Scrape::build(arguments, &setup).unwrap();
+
+        let (remove, mut removed) = tokio::sync::oneshot::channel();
+        let task = tokio::spawn(async move {
+            loop {
+                tokio::select! {
+                    (rank, event) = replica::next_claim_event(&mut scrape.replicas) => {
+                        scrape.replicas[rank].handle_event(event);
+                    }
+                    _ = &mut removed => break,
+                }
+            }
+            scrape.shutdown(Stop::Removed).await;
+        });
+        Self { remove, task }
+    }
+
+    async fn remove(self) {
+        drop(self.remove);
+        self.task.await.unwrap();
+    }
+}
+
+/// The limit that admits the series of a target.
+#[derive(Clone, Copy)]
+enum LimitKind {
+    SeriesLimit,
+    Component,
+}
+
+/// What has happened to a target when its successor starts.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Predecessor {
+    Running,
+    Removed,
+}
+
+/// Replaces a target with one that has the same labels, but another key, component and node.
+async fn assert_successor_admits_the_same_series(kind: LimitKind, predecessor: Predecessor) {
+    let body = Arc::new(Mutex::new("m{id=\"a\"} 1\nm{id=\"b\"} 1\n"));
+    let address = changing_target(body.clone()).await;
+
+    let network = Network::new();
+    let nodes = three_nodes(&network).await;
+    let services = nodes.each_ref().map(|node| {
+        let services = Services::default().with(node.clone()).with(ClaimDirectory::start(node.clone()));
+        services.with(TargetRegistry::default())
+    });
+
+    let [(old_input, old_queue), (new_input, new_queue), _] = nodes.each_ref().map(|node| match kind {
+        LimitKind::Component => start_limit(node, 2),
+        LimitKind::SeriesLimit => {
+            let queue = MockQueue::default();
+            (receiver(queue.clone()), queue)
+        }
+    });
+    let series_limit = match kind {
+        LimitKind::SeriesLimit => 2,
+        LimitKind::Component => 0,
+    };
+
+    let old = NamedScrape::start(&services[0], "old", &address, &old_input, series_limit);
+    wait_until(|| forwarded(&[&old_queue]).len() == 2).await;
+    let admitted = forwarded(&[&old_queue]);
+
+    *body.lock() = "m{id=\"x\"} 1\nm{id=\"y\"} 1\nm{id=\"a\"} 1\nm{id=\"b\"} 1\n";
+    wait_until(|| old_queue.value("scrape_samples_scraped") == Some(4.0)).await;
+    if predecessor == Predecessor::Removed {
+        old.remove().await;
+    }
+
+    let _new = NamedScrape::start(&services[1], "new", &address, &new_input, series_limit);
+    wait_until(|| new_queue.value("up") == Some(1.0)).await;
+    assert_eq!(forwarded(&[&new_queue]), admitted);
+}
+
+#[tokio::test]
+async fn series_limit_keeps_its_series_when_the_key_and_the_node_change() {
+    let cases = [Predecessor::Running, Predecessor::Removed];
+    join_all(cases.map(|case| assert_successor_admits_the_same_series(LimitKind::SeriesLimit, case))).await;
+}
+
+#[tokio::test]
+async fn budget_keeps_its_series_when_the_key_and_the_node_change() {
+    assert_successor_admits_the_same_series(LimitKind::Component, Predecessor::Running).await;
+}

@@ -18,6 +18,12 @@ use crate::series::LimitState;
 /// How long admissions wait for the next scrape of their target. It is the time after which an absent series
 /// counts as new.
 const MAX_WAIT: Duration = Duration::from_secs(3600);
+/// How long the admissions of a removed target are kept for a successor. That requests them as soon as a node
+/// has claimed it, which takes seconds.
+const SUCCESSION_TIME: Duration = Duration::from_secs(300);
+/// The time of the first admission in the record of a predecessor. It is later than all others, because the
+/// predecessor can be another endpoint, whose series must not displace the target's own.
+const SINCE_OF_PREDECESSOR: i64 = i64::MAX;
 
 /// The encoded admissions of one target.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -101,6 +107,8 @@ struct Tables {
     /// The targets that this node scrapes.
     current: HashMap<TargetId, Arc<Snapshot>>,
     waiting: HashMap<TargetId, Waiting>,
+    /// The recently removed targets.
+    removed: HashMap<TargetId, Waiting>,
 }
 
 /// The admitted series of an engine's targets that have a series limit.
@@ -173,6 +181,46 @@ impl AdmissionStore {
         self.0.lock().waiting.retain(|_, waiting| !is_released(waiting.snapshot.key.0));
     }
 
+    /// Returns a record for a new target with this ID, if the job has or recently had a target with that ID.
+    /// The ID is a hash of the series labels, so it outlasts a change of the key or the component.
+    pub(crate) fn predecessor_record(&self, target: u64) -> Option<Vec<u8>> {
+        let id = TargetId(target);
+
+        let tables = self.0.lock();
+        let inactive = tables.waiting.get(&id).or_else(|| tables.removed.get(&id));
+        let snapshot = tables.current.get(&id).or(inactive.map(|waiting| &waiting.snapshot))?.clone();
+        drop(tables);
+
+        // As in a reload, series that other rules have renamed must not wait for their old capacity.
+        let mut snapshot = Arc::unwrap_or_clone(snapshot);
+        snapshot.state.is_exceeded = false;
+        snapshot.state.since = Some(SINCE_OF_PREDECESSOR);
+
+        Some(snapshot.encode(id).state)
+    }
+
+    /// Keeps the admissions of a removed target only for a successor.
+    pub(super) fn retire(&self, id: TargetId) {
+        let Some(snapshot) = self.0.lock().current.remove(&id) else { return };
+        let snapshot = Arc::new(Arc::unwrap_or_clone(snapshot).into_hashed());
+
+        let expires_at = Instant::now() + SUCCESSION_TIME;
+        self.0.lock().removed.insert(id, Waiting { snapshot, expires_at });
+    }
+
+    /// Keeps the store of a removed job alive while successors may request its admissions.
+    pub(super) fn outlive_job(self: &Arc<Self>) {
+        if self.0.lock().removed.is_empty() {
+            return;
+        }
+
+        let store = self.clone();
+        attribution::spawn(async move {
+            tokio::time::sleep(SUCCESSION_TIME).await;
+            drop(store);
+        });
+    }
+
     /// Replaces the admissions of a target that this node scrapes. `None` removes them.
     pub(super) fn publish(&self, id: TargetId, snapshot: Option<Snapshot>) {
         let current = &mut self.0.lock().current;
@@ -211,7 +259,10 @@ impl AdmissionStore {
         tables.current.entry(id).or_insert_with(|| snapshot.clone());
         drop(tables);
 
-        Some(snapshot.state.clone())
+        // The series of a predecessor count as admitted by this scrape.
+        let mut state = snapshot.state.clone();
+        state.since.take_if(|since| *since == SINCE_OF_PREDECESSOR);
+        Some(state)
     }
 }
 
@@ -219,5 +270,6 @@ impl Tables {
     fn expire(&mut self) {
         let now = Instant::now();
         self.waiting.retain(|_, waiting| waiting.expires_at > now);
+        self.removed.retain(|_, removed| removed.expires_at > now);
     }
 }

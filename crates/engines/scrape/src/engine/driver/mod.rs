@@ -312,7 +312,7 @@ impl Driver {
 
         self.shared.deps.metrics.owned.dec();
         self.owned.count -= 1;
-        self.shared.admissions.publish(id, None);
+        self.shared.admissions.retire(id);
         entry.target.status.lock().disown();
         self.shared.statuses.invalidate(entry.target.claim_key());
         if entry.has_no_series() {
@@ -678,6 +678,7 @@ impl Driver {
             for key in self.leaving.orphaned_keys() {
                 self.end_orphans(key);
             }
+            self.shared.admissions.outlive_job();
         }
         self.shared.deps.metrics.owned.sub(self.entries.values().filter(|entry| entry.owned).count() as i64);
         self.shared.deps.sink.for_each_queue((), |queue| queue.flush());

@@ -68,7 +68,7 @@ impl Driver {
         }
 
         // The next scrape publishes its admissions under the new ID.
-        self.shared.admissions.publish(old, None);
+        self.shared.admissions.retire(old);
 
         self.leaving.renumber(entry.target.claim_key(), old, new);
         self.entries.insert(new, entry);

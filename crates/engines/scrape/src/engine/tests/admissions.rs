@@ -210,3 +210,27 @@ async fn removed_job_displaces_only_the_series_of_the_same_url() {
         assert_eq!(other.scrape("x y a b").await, expected);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn series_of_a_predecessor_apply_only_to_a_target_without_its_own() {
+    let predecessor = Node::new(2, 0);
+    predecessor.acquire(0, None);
+    predecessor.scrape("a b").await;
+
+    let id = predecessor.harness.engine.target_ids(key("t"))[0];
+    let state = predecessor.harness.engine.admissions().predecessor_record(id).unwrap();
+    let inherited = vec![AdmissionRecord { key: key("t"), state }];
+
+    let crashed = Node::new(2, 0);
+    crashed.acquire(10, None);
+    crashed.scrape("x y").await;
+
+    for (own, expected) in [(Vec::new(), "a b"), (crashed.records(), "x y")] {
+        let next = Node::new(2, 0);
+        next.restore(own);
+        next.restore(inherited.clone());
+
+        next.acquire(20, None);
+        assert_eq!(next.scrape("z a b x y").await, expected);
+    }
+}
