@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 
 use bytes::{Buf as _, BufMut as _};
 use kafka::{
-    Assignor, ClusterState, Compression, Connection, ErrorKind, Inspector, Producer, ProducerConfig, Sasl,
-    TopicPartition, Topics,
+    Acknowledgments, Assignor, ClusterState, Compression, Connection, ErrorKind, Inspector, Producer,
+    ProducerConfig, Sasl, TopicPartition, Topics,
 };
 use net::{TlsConfig, TlsVersion};
 use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer as _};
@@ -56,6 +56,7 @@ async fn client_copes_with_the_faults_of_three_brokers() {
 
     // These faults affect every client of the cluster.
     frozen_broker_stops_only_its_partitions(&cluster).await;
+    dropped_producer_sends_nothing_to_a_broker_that_resumes(&cluster).await;
     killed_broker_is_replaced_by_a_replica(&cluster).await;
 }
 
@@ -513,6 +514,29 @@ async fn frozen_broker_stops_only_its_partitions(cluster: &Cluster) {
     cluster.run("produce frozen 1 3 10");
     consumer.until_received(6).await;
     consumer.stop().await;
+}
+
+/// A queue keeps the messages that are not acknowledged when it stops, and its next producer sends them.
+async fn dropped_producer_sends_nothing_to_a_broker_that_resumes(cluster: &Cluster) {
+    cluster.run("create kept 2");
+    cluster.run("create taken 1");
+    let config = producer_config(cluster.address());
+    let messages = [message("kept", "tea"), message("taken", "tea")];
+
+    // The producer has no usable connection to the frozen broker, so the first message stays in the library.
+    cluster.run("signal 2 STOP");
+    let producer = Producer::new(config.clone());
+    let progress = Acknowledgments::default();
+    tokio::select! {
+        result = producer.send_tracked(&messages, progress.clone()) => panic!("{result:?}"),
+        _ = testkit::until("the other broker acknowledges", || progress.indexes() == [1]) => {}
+    }
+
+    drop(producer);
+    cluster.run("signal 2 CONT");
+
+    Producer::new(config).send(&messages[..1]).await.unwrap();
+    assert_eq!([cluster.run("count kept"), cluster.run("count taken")], ["1", "1"]);
 }
 
 async fn killed_broker_is_replaced_by_a_replica(cluster: &Cluster) {
