@@ -1,7 +1,7 @@
 //! The context passed to a node's parts with each event: the time, the members, this node's record and the
 //! effect queue.
 
-use std::{collections::VecDeque, sync::Arc};
+use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use prost::Message;
 use tokio::time::Instant;
@@ -113,7 +113,18 @@ impl Context {
             self.metrics.gossip_event("state_change_message");
             self.members.merge_direct(sender, self.now);
         }
-        nodes.others.iter().filter_map(Node::record).for_each(|record| self.merge_relayed(record));
+
+        for node in &nodes.others {
+            let Some(record) = node.record() else { continue };
+            self.record.observe_counter(record.counter);
+            self.members.merge_listed(record, Duration::from_millis(node.silent_ms), self.now);
+        }
+    }
+
+    /// Returns the entry of a member for a list that is sent to a peer.
+    pub(super) fn list_entry(&self, record: &Record) -> Node {
+        let silence = self.members.silence(&record.identity.name, self.now);
+        Node { silent_ms: silence.as_millis() as u64, ..Node::from(record) }
     }
 
     /// Merges a record relayed by another node.
@@ -155,7 +166,7 @@ impl Context {
     }
 
     pub(super) fn advance(&mut self, ms: u64) {
-        self.now += std::time::Duration::from_millis(ms);
+        self.now += Duration::from_millis(ms);
         self.clock = Now { mono_ms: self.clock.mono_ms + ms, wall_ms: self.clock.wall_ms + ms };
     }
 

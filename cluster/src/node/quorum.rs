@@ -108,14 +108,24 @@ impl QuorumGuard {
         self.enforce(cx);
         self.check_lease(cx);
 
-        let lost: Vec<_> = cx.members.lost().map(process).collect();
-        self.agree_on_losses(cx, &lost);
-
+        let votes = self.loss_votes(cx);
         let known = cx.members.alive().chain(cx.members.lost()).filter(|record| has_majority_policy(record));
         let peers: Vec<Peer> = known.map(|record| peer(&record.identity)).collect();
-        for (to, report) in self.quorum.report(cx.clock.mono_ms, &peers, &lost) {
+        for (to, report) in self.quorum.report(cx.clock.mono_ms, &peers, &votes) {
             send(cx, to, &report);
         }
+
+        let lost: Vec<_> = cx.members.lost().map(process).collect();
+        self.agree_on_losses(cx, &lost);
+    }
+
+    /// Returns the losses that this node votes for. A new process knows of a silence only from member lists,
+    /// and its previous incarnation may have renewed the lease of the silent node.
+    fn loss_votes(&self, cx: &Context) -> Vec<(Name, u64)> {
+        let is_new = self.quorum.is_new(cx.clock.mono_ms);
+        let is_proven = |record: &&Record| !is_new || cx.members.has_refused(&record.identity.name);
+
+        cx.members.lost().filter(is_proven).map(process).collect()
     }
 
     /// Decides whether the policy is in force. It is suspended while a live node has another policy, so that
@@ -384,6 +394,23 @@ mod tests {
         let (mut cx, guard) = voter("a", "b");
         cx.members.record_disconnected(&Record::named("b").identity, Disconnect::ProcessGone, cx.now);
         assert_eq!((cx.members.lost().count(), guard.suspects(&cx).count()), (1, 1));
+    }
+
+    #[test]
+    fn new_process_votes_for_a_refusal_but_not_for_a_listed_silence() {
+        let (mut cx, guard) = voter("a", "refusing");
+        let (refusing, silent) = (Record::named("refusing"), Record::named("silent"));
+
+        cx.members.record_disconnected(&refusing.identity, Disconnect::ProcessGone, cx.now);
+        cx.members.merge_listed(silent.clone(), Duration::MAX, cx.now);
+        cx.advance(100);
+        cx.members.tick(cx.now);
+
+        assert_eq!(cx.members.lost().count(), 2);
+        assert_eq!(guard.loss_votes(&cx), [process(&refusing)]);
+
+        cx.advance(crate::quorum::SILENCE_MS);
+        assert_eq!(guard.loss_votes(&cx), [process(&refusing), process(&silent)]);
     }
 
     #[test]

@@ -69,6 +69,10 @@ pub(crate) struct Node {
     /// Older releases omit it.
     #[prost(bool, tag = "25")]
     pub(crate) is_seed: bool,
+    /// In a member list, the time since the sender's last sign of life from the process. This is not part of
+    /// the record. Older releases omit it.
+    #[prost(uint64, tag = "26")]
+    pub(crate) silent_ms: u64,
 }
 
 /// A list of [`QueueId`].
@@ -392,6 +396,7 @@ impl From<&Record> for Node {
             has_stalled: record.has_stalled,
             side: record.side.number(),
             is_seed: record.is_seed,
+            silent_ms: 0,
             policy: record.policy.number(),
             backlogs: match &record.backlogs {
                 Backlogs::Listed(queues) => {
@@ -437,6 +442,7 @@ mod tests {
             has_stalled: true,
             side: Side::Minority.number(),
             is_seed: true,
+            silent_ms: 0,
             policy: PartitionPolicy::Majority.number(),
             backlogs: Some(Queues { ids: vec![6] }),
         }

@@ -79,9 +79,15 @@ impl Quorum {
         self.electorate.is_released()
     }
 
+    /// Returns whether this process has run for less than [`SILENCE_MS`], so that it cannot have observed a
+    /// peer's silence itself.
+    pub fn is_new(&self, now_ms: u64) -> bool {
+        now_ms.saturating_sub(self.started_ms) < SILENCE_MS
+    }
+
     /// Returns the reports that are due, with their recipients: all peers if the interval has elapsed or the
     /// losses have changed, otherwise those waiting for an update. `peers` are all known processes that have
-    /// not left, and `lost` are those that this node considers lost.
+    /// not left, and `lost` are those whose loss this node votes for.
     pub fn report(&mut self, now_ms: u64, peers: &[Peer], lost: &[(Name, u64)]) -> Vec<(Name, QuorumReport)> {
         let lost: Vec<_> = lost.iter().cloned().chain(self.unknown_losses(now_ms, peers)).collect();
         let changed = self.reported_lost != lost;
@@ -140,7 +146,7 @@ impl Quorum {
     /// later or saw them leave. This node has not heard from them either. A voter that has just restarted
     /// reports none, because it does not know what its previous incarnation heard.
     fn unknown_losses(&self, now_ms: u64, peers: &[Peer]) -> BTreeSet<(Name, u64)> {
-        if self.electorate.has_earlier_incarnation() && now_ms.saturating_sub(self.started_ms) < SILENCE_MS {
+        if self.electorate.has_earlier_incarnation() && self.is_new(now_ms) {
             return BTreeSet::new();
         }
 
@@ -307,13 +313,14 @@ impl Quorum {
             })
     }
 
-    /// Returns whether `voter` is this node, or also considers `process` lost.
+    /// Returns whether `voter` votes for the loss of `process`, which this node considers lost.
     fn agrees(&self, voter: &Name, now_ms: u64, process: &(Name, u64), bound_ms: u64) -> bool {
-        self.electorate.is_me(voter)
-            || self
-                .contacts
-                .get(voter)
-                .is_some_and(|contact| contact.considers_lost(process, now_ms, bound_ms))
+        if self.electorate.is_me(voter) {
+            // A new process must not count a vote that it withholds from its peers.
+            return !self.is_new(now_ms) || self.reported_lost.contains(process);
+        }
+
+        self.contacts.get(voter).is_some_and(|contact| contact.considers_lost(process, now_ms, bound_ms))
     }
 
     /// Founds an electorate from the given nodes. Only the designated founder may call this.

@@ -344,6 +344,27 @@ fn restarted_voter_counts_after_contacting_enough_voters() {
 }
 
 #[test]
+fn new_process_counts_its_own_vote_only_if_it_reports_the_loss() {
+    let mut cluster = Cluster::with_nodes(&["a", "b", "c"]);
+    let lost = [(name("c"), cluster.node("c").generation)];
+    let now_ms = cluster.now_ms;
+
+    // Node a votes for the loss, so the vote of b decides.
+    let peers = cluster.peers(&name("a"));
+    let from = Peer { name: name("a"), generation: cluster.node("a").generation };
+    for (to, report) in cluster.node("a").quorum.report(now_ms, &peers, &lost) {
+        cluster.deliver(&from, &to, report);
+    }
+
+    let peers = cluster.peers(&name("b"));
+    let b = &mut cluster.node("b").quorum;
+    assert!(b.is_new(now_ms) && b.agreed(now_ms, &lost).is_empty());
+
+    b.report(now_ms, &peers, &lost);
+    assert_eq!(b.agreed(now_ms, &lost), BTreeSet::from(lost));
+}
+
+#[test]
 fn two_nodes_recover_from_one_crash() {
     let mut cluster = Cluster::with_nodes(&["a", "b"]);
     cluster.crash("b");

@@ -10,6 +10,9 @@
 //!
 //! A lost node is revived only by a message on a direct stream, because gossip keeps repeating the last
 //! record of a crashed process.
+//!
+//! A node that is learned from a member list inherits the silence that the list states. Otherwise each new
+//! node of a rollout would wait for a dead one anew, and pass it on to the next.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -41,9 +44,6 @@ pub(crate) const MAX_HEARTBEAT_INTERVAL: Duration = Duration::from_secs(3);
 /// The maximum expected gossip delay. If gossip lags further behind a node's direct heartbeats, it is
 /// disabled on one of the two nodes and its failure detector is ignored.
 const GOSSIP_LAG: Duration = Duration::from_secs(2);
-
-/// How long a node that this one has never heard directly is listed for others without a sign of life.
-const HEARSAY_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A stall of this process of at least this length is not counted as its peers' silence.
 const MIN_STALL: Duration = Duration::from_secs(1);
@@ -88,7 +88,20 @@ enum RecordSource {
     /// From the node that it describes, which proves that the node is alive.
     Direct,
     /// From another node, which may repeat the last record of a crashed process.
-    Relayed,
+    Relayed {
+        /// The other node's last sign of life from the process.
+        last_heard: Instant,
+    },
+}
+
+impl RecordSource {
+    /// Returns the last sign of life of a process whose first record arrives at `now`.
+    fn last_heard(self, now: Instant) -> Instant {
+        match self {
+            Self::Direct => now,
+            Self::Relayed { last_heard } => last_heard,
+        }
+    }
 }
 
 /// The maximum number of remembered nodes, including departed ones. A cluster of 2,000 nodes may replace all
@@ -226,14 +239,14 @@ impl Members {
         self.with_liveness(Liveness::Alive)
     }
 
-    /// Returns the live nodes to list for a peer. A node that is known only from another list is soon
-    /// omitted. Otherwise the new nodes of a rollout would pass a dead one on, and each would wait for it
-    /// again.
-    pub(crate) fn listed(&self, now: Instant) -> impl Iterator<Item = &Record> {
-        let alive = self.entries.values().filter(|entry| entry.liveness == Liveness::Alive);
-        alive
-            .filter(move |entry| entry.heard_directly.is_some() || now - entry.last_heard < HEARSAY_TIMEOUT)
-            .map(|entry| &entry.record)
+    /// Returns the time since the last sign of life of a node, or zero if the node is unknown.
+    pub(crate) fn silence(&self, name: &str, now: Instant) -> Duration {
+        self.entries.get(name).map_or(Duration::ZERO, |entry| now - entry.last_heard)
+    }
+
+    /// Returns whether the address of a node has refused a connection since the node was last connected.
+    pub(crate) fn has_refused(&self, name: &str) -> bool {
+        self.entries.get(name).is_some_and(|entry| entry.connection_refused_at.is_some())
     }
 
     /// Returns the lost nodes, ordered by name.
@@ -316,7 +329,14 @@ impl Members {
 
     /// Merges a record relayed by another node that considers it alive.
     pub(crate) fn merge_relayed(&mut self, record: Record, now: Instant) {
-        self.merge(record, RecordSource::Relayed, now);
+        self.merge_listed(record, Duration::ZERO, now);
+    }
+
+    /// Merges a record from the member list of another node, for which the process has been silent for
+    /// `silence`. The silence applies only to a process that this node does not know yet.
+    pub(crate) fn merge_listed(&mut self, record: Record, silence: Duration, now: Instant) {
+        let last_heard = now.checked_sub(silence.min(SILENCE_MAX)).unwrap_or(now);
+        self.merge(record, RecordSource::Relayed { last_heard }, now);
     }
 
     fn merge(&mut self, record: Record, source: RecordSource, now: Instant) {
@@ -333,7 +353,7 @@ impl Members {
             None => {
                 self.summary.add(&record.identity);
                 self.record_change(Change::Joined(record.identity.clone()));
-                self.entries.insert(record.identity.name.clone(), Entry::new(record, now));
+                self.entries.insert(record.identity.name.clone(), Entry::new(record, source, now));
             }
             Some(entry) => {
                 let before = entry.alive().cloned();
@@ -374,14 +394,21 @@ impl Members {
 
     /// Records gossip's heartbeat and failure detector result for a process.
     pub(crate) fn record_gossip(&mut self, identity: &Identity, heartbeat: u64, live: bool, now: Instant) {
-        if let Some(entry) = self.entry_mut(identity) {
-            entry.gossip_live = live;
-            if heartbeat > entry.heartbeat {
-                entry.heartbeat = heartbeat;
-                entry.last_heard = now;
-                entry.gossiped_at = Some(now);
-            }
+        let Some(entry) = self.entry_mut(identity) else { return };
+        entry.gossip_live = live;
+        if heartbeat <= entry.heartbeat {
+            return;
         }
+
+        // Gossip also delivers the last heartbeat of a dead process to a new node. Only an increase shows
+        // that a process that this node has never heard is alive.
+        let is_baseline = entry.heartbeat == 0 && entry.heard_directly.is_none();
+        if !is_baseline {
+            entry.last_heard = now;
+        }
+
+        entry.heartbeat = heartbeat;
+        entry.gossiped_at = Some(entry.last_heard);
     }
 
     /// Records that the stream to a process is open.
@@ -537,12 +564,12 @@ fn is_in_witness_window(observed_at: Option<Instant>, now: Instant) -> bool {
 }
 
 impl Entry {
-    fn new(record: Record, now: Instant) -> Self {
+    fn new(record: Record, source: RecordSource, now: Instant) -> Self {
         Self {
             record,
             liveness: Liveness::Alive,
             since: now,
-            last_heard: now,
+            last_heard: source.last_heard(now),
             heard_directly: None,
             gossiped_at: None,
             heartbeat: 0,
@@ -597,7 +624,7 @@ impl Entry {
     fn merge(&mut self, record: Record, source: RecordSource, now: Instant) -> Option<Change> {
         let identity = record.identity.clone();
         if identity.generation > self.record.identity.generation && !record.left {
-            let old = std::mem::replace(self, Self::new(record, now));
+            let old = std::mem::replace(self, Self::new(record, source, now));
             return Some(match old.liveness {
                 Liveness::Alive => Change::Replaced { old: old.record.identity, new: identity },
                 Liveness::Lost | Liveness::Left => Change::Joined(identity),

@@ -351,3 +351,28 @@ fn delayed_gossip_heartbeat_does_not_postpone_loss() {
     fixture.advance(Duration::from_millis(100));
     assert_eq!(fixture.alive(), [""; 0]);
 }
+
+#[test]
+fn listed_silence_applies_only_to_an_unknown_process() {
+    let mut fixture = Fixture::with(&["known", "restarted"]);
+    for (name, generation) in [("known", 1), ("restarted", 2), ("unknown", 1)] {
+        fixture.table.merge_listed(record(name, generation, 2), SILENCE_MIN, fixture.now);
+    }
+    fixture.table.merge_listed(record("forged", 1, 1), Duration::MAX, fixture.now);
+
+    let silence = |name| fixture.table.silence(name, fixture.now);
+    assert_eq!(silence("known"), Duration::ZERO);
+    assert_eq!(["restarted", "unknown", "forged"].map(silence), [SILENCE_MIN, SILENCE_MIN, SILENCE_MAX]);
+}
+
+#[test]
+fn first_gossiped_heartbeat_of_a_listed_process_is_no_sign_of_life() {
+    let mut fixture = Fixture::with(&[]);
+    let listed = Duration::from_secs(4);
+    fixture.table.merge_listed(record("a", 1, 1), listed, fixture.now);
+
+    for (heartbeat, silence) in [(70, listed), (71, Duration::ZERO)] {
+        fixture.table.record_gossip(&identity("a", 1), heartbeat, false, fixture.now);
+        assert_eq!(fixture.table.silence("a", fixture.now), silence);
+    }
+}

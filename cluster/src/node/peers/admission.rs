@@ -179,9 +179,9 @@ fn admit(cx: &mut Context, hello: PeerHello, quorum: &QuorumGuard) -> Nodes {
         return cx.record.to_message();
     }
 
-    let others =
-        cx.members.listed(cx.now).chain(quorum.suspects(cx)).filter(|record| record.identity.name != name);
-    Nodes { others: others.map(Node::from).collect(), complete: true, ..cx.record.to_message() }
+    let others = cx.members.alive().chain(quorum.suspects(cx)).filter(|record| record.identity.name != name);
+    let others = others.map(|record| cx.list_entry(record)).collect();
+    Nodes { others, complete: true, ..cx.record.to_message() }
 }
 
 #[cfg(test)]

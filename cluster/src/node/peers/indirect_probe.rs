@@ -201,8 +201,8 @@ fn respond(cx: &mut Context, from: &Identity, probe: &Probe) {
     }
 
     if probe.members_hash.is_some_and(|hash| hash != cx.members.summary().hash) {
-        let list =
-            Nodes { others: cx.members.listed(cx.now).map(Node::from).collect(), ..cx.record.to_message() };
+        let others = cx.members.alive().map(|record| cx.list_entry(record)).collect();
+        let list = Nodes { others, ..cx.record.to_message() };
         cx.send(&from.name, FrameKind::Nodes, &list);
     }
 }

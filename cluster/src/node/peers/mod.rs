@@ -7,6 +7,8 @@ mod clock_skew;
 mod connections;
 mod indirect_probe;
 mod member_log;
+#[cfg(test)]
+mod tests;
 
 use std::{collections::HashSet, net::SocketAddr};
 
@@ -131,9 +133,9 @@ fn send_initial_nodes(cx: &mut Context, peer: Identity, peer_nodes: &Nodes) {
         let listed: HashSet<_> = listed.map(|node| (&*node.name, node.generation)).collect();
         let missing = cx
             .members
-            .listed(cx.now)
+            .alive()
             .filter(|record| !listed.contains(&(&*record.identity.name, record.identity.generation)));
-        update.others = missing.map(Node::from).collect();
+        update.others = missing.map(|record| cx.list_entry(record)).collect();
     }
     cx.send(&peer.name, FrameKind::Nodes, &update);
     cx.signal(Signal::Connected(peer));
