@@ -319,7 +319,7 @@ impl Appender<'_> {
         }
     }
 
-    /// Drops an invalid histogram sample, but keeps its series.
+    /// Rejects an invalid histogram sample, but keeps its series.
     #[cold]
     fn drop_histogram(&mut self, row: u32, sum: f64, reason: &InvalidHistogram) {
         let is_first =
@@ -328,7 +328,7 @@ impl Appender<'_> {
             self.counts.scraped += 1;
         } else {
             self.put_sample(row, sum, 0, None);
-            self.columns.omitted.push(row);
+            self.columns.rejected.push(row);
         }
         if (row as usize) < self.columns.values.len() {
             self.counts.invalid += 1;

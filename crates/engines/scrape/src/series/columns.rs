@@ -43,7 +43,7 @@ pub(super) struct Columns {
     pub(super) families: MetadataTracker,
     /// The rows whose sample is not forwarded.
     pub(super) omitted: Vec<u32>,
-    /// The rows whose first sample has a rejected timestamp. The commit replaces or omits those samples.
+    /// The rows whose first sample has a rejected timestamp or histogram. The commit replaces or omits it.
     pub(super) rejected: Vec<u32>,
     pub(super) extra_samples: Vec<ExtraSample>,
     /// The last timestamp of each row with additional samples.

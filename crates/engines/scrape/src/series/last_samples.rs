@@ -1,5 +1,5 @@
-//! Repeats the last sample of a series in place of one whose timestamp is rejected. Queries still return that
-//! sample, so a scrape without it would give an aggregate a partial sum.
+//! Repeats the last sample of a series in place of one whose timestamp or histogram is rejected. Queries
+//! still return that sample, so a scrape without it would give an aggregate a partial sum.
 
 use hashbrown::HashMap;
 use model::Histogram;
@@ -50,6 +50,7 @@ impl Appender<'_> {
         }
 
         rejected.sort_unstable();
+        rejected.dedup();
         self.columns.details.histograms.retain(|(row, _)| rejected.binary_search(row).is_err());
 
         for row in rejected {
@@ -67,6 +68,8 @@ impl Appender<'_> {
 
         let explicit = self.target.explicit_stamp(index);
         let Some(stamp) = explicit.or_else(|| self.implicit_stamp(index, histogram)) else { return false };
+
+        self.columns.stamps.resize(self.columns.values.len(), SampleStamp::NONE);
         self.columns.stamps[index] = stamp;
 
         // Even an omitted histogram must be kept, or the bits of its stamp would pass for a float.

@@ -428,3 +428,23 @@ fn histogram_without_a_timestamp_is_repeated_if_all_samples_are_kept() {
     scrape_histogram(&mut target, 1, None);
     assert_eq!(scrape_histogram(&mut target, 2, Some(999)), [(1000, histogram(1))]);
 }
+
+#[test]
+fn last_histogram_replaces_an_invalid_one() {
+    for timestamp in [None, Some(500)] {
+        let mut target = Target::new(Rules::default());
+        target.series.keeps_all_samples = timestamp.is_none();
+        let valid = scrape_histogram(&mut target, 1, timestamp);
+
+        for _ in 0..2 {
+            let invalid = Histogram { positive_spans: Box::default(), ..histogram(2) };
+            let scraped =
+                target.scrape_with("h 0\n", |appender, rows| appender.histogram(rows[0], invalid, None));
+
+            assert_eq!(scraped.counts.invalid, 1);
+            assert_eq!(lines(&scraped.batches), [format!("h @{} 1", valid[0].0)]);
+            assert_eq!(details(&scraped.batches[0]).histograms[..], [(0, histogram(1))]);
+        }
+        assert_eq!(scrape_histogram(&mut target, 3, None), [(4000, histogram(3))]);
+    }
+}
