@@ -75,12 +75,29 @@ pub trait Slots: Send + Sync {
         None
     }
 
+    /// Starts to fetch the series that were admitted for an assigned target under another key. The engine
+    /// calls it before the first scrape of a target that it has acquired without state.
+    fn fetch_predecessor(&self, successor: StatelessTarget) {
+        let _ = successor;
+    }
+
     /// Returns a future that the first scrape of a key waits for, while its admitted series are being fetched
     /// from other nodes.
     fn pending_admissions(&self, key: ClaimKey) -> Option<PendingAdmissions> {
         let _ = key;
         None
     }
+}
+
+/// The argument of [`Slots::fetch_predecessor`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct StatelessTarget {
+    /// Its current key.
+    pub key: ClaimKey,
+    /// See [`model::Slot::target`].
+    pub id: u64,
+    /// Whether the engine can limit its series.
+    pub has_series_limit: bool,
 }
 
 /// The result of [`Slots::pending_admissions`].

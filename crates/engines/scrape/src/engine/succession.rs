@@ -1,4 +1,4 @@
-//! Passes the admitted series of an ended target to the targets that replace it on this node, as when a
+//! Passes the admitted series of an ended target to the targets that replace it, as when a
 //! component is renamed or `foreach` replaces one.
 
 use std::sync::Arc;
@@ -9,7 +9,23 @@ use crate::engine::job::Job;
 use crate::engine::markers::with_equal_labels;
 use crate::engine::{Ownership, Shared};
 use crate::series::LimitState;
+use crate::slots::StatelessTarget;
 use crate::target::Health;
+
+/// Requests the admitted series of an assigned target that starts without state. It may have had another key
+/// on another node, even if this node already holds its new key or has received a handover for it.
+pub(super) fn fetch_predecessor(shared: &Shared, entry: &ScheduleEntry, job: &Job) {
+    if job.config.ownership != Ownership::Assigned || !entry.has_no_series() {
+        return;
+    }
+
+    let target = &entry.target;
+    shared.deps.slots.fetch_predecessor(StatelessTarget {
+        key: target.claim_key(),
+        id: target.id.0,
+        has_series_limit: target.series_limit > 0 || job.rules.limits_series(),
+    });
+}
 
 /// Leaves the admitted series of a target that is about to end for the next scrape of its successors.
 pub(super) fn pass_on_admissions(shared: &Shared, entry: &ScheduleEntry, job: &Job) {

@@ -23,7 +23,7 @@ use crate::engine::new_targets::NewTargets;
 use crate::engine::owned::OwnedTargets;
 use crate::engine::release::{PendingRelease, PendingReleases};
 use crate::engine::schedule::Schedule;
-use crate::engine::succession::pass_on_admissions;
+use crate::engine::succession::{fetch_predecessor, pass_on_admissions};
 use crate::engine::target_list::{TargetChanges, TargetList};
 use crate::engine::task::{ScrapeTask, admits_concurrent_scrape, forward_batches};
 use crate::engine::{Ownership, Shared, StopReason};
@@ -352,6 +352,7 @@ impl Driver {
         if !std::mem::replace(&mut entry.owned, true) {
             self.shared.deps.metrics.owned.inc();
             self.owned.count += 1;
+            fetch_predecessor(&self.shared, entry, &self.job);
         }
         entry.target.status.lock().owned = true;
         self.shared.statuses.invalidate(entry.target.claim_key());

@@ -217,7 +217,7 @@ async fn series_of_a_predecessor_apply_only_to_a_target_without_its_own() {
     predecessor.acquire(0, None);
     predecessor.scrape("a b").await;
 
-    let id = predecessor.harness.engine.target_ids(key("t"))[0];
+    let id = predecessor.harness.engine.targets()[0].id.0;
     let state = predecessor.harness.engine.admissions().predecessor_record(id).unwrap();
     let inherited = vec![AdmissionRecord { key: key("t"), state }];
 
@@ -233,4 +233,36 @@ async fn series_of_a_predecessor_apply_only_to_a_target_without_its_own() {
         next.acquire(20, None);
         assert_eq!(next.scrape("z a b x y").await, expected);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn predecessor_is_requested_for_each_target_without_state() {
+    let joining: Labels = [("__address__", "t"), ("instance", "joining")].into_iter().collect();
+    let request_for = |labels: &Labels| {
+        let target = Target::new(labels, &config()).unwrap();
+        StatelessTarget { key: target.claim_key(), id: target.id.0, has_series_limit: true }
+    };
+
+    let previous = Node::new(2, 0);
+    previous.acquire(0, None);
+    previous.scrape("a b").await;
+    let state = previous.harness.engine.release(key("t"), usize::MAX >> 1).await.state;
+
+    // A target joins the key either before or after the handover, which has only the other target.
+    for joins_first in [true, false] {
+        let next = Node::new(2, 0);
+        if !joins_first {
+            next.acquire(20, state.clone());
+            next.scrape("a b").await;
+        }
+
+        next.harness.engine.set_targets(vec![target("t"), joining.clone()]);
+        if joins_first {
+            next.acquire(20, state.clone());
+        }
+        next.scrape("a b").await;
+
+        assert_eq!(*next.harness.slots.successors.lock(), [request_for(&joining)], "{joins_first}");
+    }
+    assert_eq!(*previous.harness.slots.successors.lock(), [request_for(&target("t"))]);
 }

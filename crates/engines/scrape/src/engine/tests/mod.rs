@@ -34,7 +34,7 @@ use tokio::time::Instant;
 
 use super::*;
 use crate::fetch::{ResponseFuture, TransportError};
-use crate::slots::{NetworkState, SlotNumber};
+use crate::slots::{NetworkState, SlotNumber, StatelessTarget};
 use crate::testing::{BodyEnd, ChunkedBody, text};
 
 /// The virtual epoch: a round number of seconds.
@@ -141,6 +141,8 @@ struct QuarterPhaseSlots {
     fetch_time: Mutex<Option<Duration>>,
     /// The targets of other jobs that have the same labels.
     continuing: Mutex<Vec<Arc<Target>>>,
+    /// The targets whose predecessors were requested.
+    successors: Mutex<Vec<StatelessTarget>>,
 }
 
 impl Slots for QuarterPhaseSlots {
@@ -159,6 +161,10 @@ impl Slots for QuarterPhaseSlots {
 
     fn continuing_targets(&self, _target: &EndedTarget<'_>) -> Vec<Arc<Target>> {
         self.continuing.lock().clone()
+    }
+
+    fn fetch_predecessor(&self, successor: StatelessTarget) {
+        self.successors.lock().push(successor);
     }
 
     fn pending_admissions(&self, _key: ClaimKey) -> Option<crate::PendingAdmissions> {
