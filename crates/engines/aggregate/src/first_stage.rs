@@ -20,7 +20,7 @@ use crate::rule::Rule;
 use crate::share::{self, Share};
 use crate::siblings::Divisible;
 use crate::stats::RuleReport;
-use crate::target::{Period, Target};
+use crate::target::{Period, SuspendedTargets, Target};
 use crate::{counters, window_end};
 
 #[derive(Default)]
@@ -29,6 +29,7 @@ pub(crate) struct FirstStage {
     /// By window end.
     windows: BTreeMap<i64, OpenWindow>,
     targets: HashMap<SourceId, Vec<Target>>,
+    suspended: SuspendedTargets,
     pushed: PushedState,
 }
 
@@ -42,7 +43,7 @@ impl FirstStage {
 
     /// Returns the state of the target of a batch.
     pub(crate) fn target(&mut self, source: SourceId, input: &Input<'_>) -> &mut Target {
-        Target::find(self.targets.entry(source).or_default(), input.slot.target)
+        self.suspended.resume(source, self.targets.entry(source).or_default(), input)
     }
 
     /// Adapts to a rule that selects other series. The remaining ones keep their baselines and partials.
@@ -69,7 +70,7 @@ impl FirstStage {
         }
 
         let window = window_end(input.slot.start, interval);
-        let target = Target::find(self.targets.entry(source).or_default(), input.slot.target);
+        let target = self.suspended.resume(source, self.targets.entry(source).or_default(), input);
         let position =
             if target.closes(input, window) { SamplePosition::Last } else { SamplePosition::Earlier };
         let counted_until = target.follow_schedule(input.slot);
@@ -136,7 +137,7 @@ impl FirstStage {
         report: &mut RuleReport,
     ) -> Vec<Batch> {
         let batch = input.batch;
-        let target = Target::find(self.targets.entry(source).or_default(), input.slot.target);
+        let target = self.suspended.resume(source, self.targets.entry(source).or_default(), input);
         // The markers of a failed scrape end the body's series. Those of a removed target also end `up`.
         let is_affected = if is_markers(batch) {
             [true, batch.live_layouts.is_none()]
@@ -176,6 +177,7 @@ impl FirstStage {
     /// Removes the targets, baselines and groups that are no longer in use.
     pub(crate) fn expire(&mut self, rule: &Rule, now: i64) {
         self.pushed.expire(now);
+        self.suspended.expire(now);
         self.targets.retain(|_, targets| {
             targets.retain_mut(|target| target.expire(rule, now));
             !targets.is_empty()
@@ -238,28 +240,31 @@ impl FirstStage {
         self.targets.keys().copied()
     }
 
-    /// Removes the state of a source, and returns it.
+    /// Suspends the targets of a source, and returns their state for its next owner.
     pub(crate) fn export(&mut self, source: SourceId) -> Option<Vec<u8>> {
-        let targets = self.targets.remove(&source)?;
-
-        let mut out = Writer::default();
-        out.count(targets.len());
-        targets.iter().for_each(|target| target.encode(&mut out));
-        targets.iter().for_each(|target| target.encode_extension(&mut out));
-        targets.iter().for_each(|target| target.encode_timestamps(&mut out));
-        Some(out.0)
+        let active = self.targets.remove(&source).unwrap_or_default();
+        encode_targets(&self.suspended.hand_over(source, active))
     }
 
-    /// Replaces or removes the state of a source.
+    /// Removes the targets of a source, and returns their state for the next process.
+    pub(crate) fn store(&mut self, source: SourceId) -> Option<Vec<u8>> {
+        let active = self.targets.remove(&source)?;
+        encode_targets(&Vec::from_iter(&active))
+    }
+
+    /// Suspends the targets of a source, and adds those of its previous owner.
     pub(crate) fn import(&mut self, source: SourceId, targets: Option<Vec<Target>>) {
-        self.targets.remove(&source);
+        self.suspended.add(source, self.targets.remove(&source).unwrap_or_default());
         self.targets.extend(targets.map(|targets| (source, targets)));
     }
 }
 
-/// The windows must be sealed first, because each rule numbers its own groups.
+/// The windows must be sealed first, because each rule numbers its own groups. Suspended targets are
+/// discarded, because the rules can have their states from different scrapes.
 impl Divisible for FirstStage {
     fn absorb(&mut self, sibling: Self) {
+        self.suspended = SuspendedTargets::default();
+
         self.pushed.absorb(sibling.pushed);
         for (source, targets) in sibling.targets {
             self.targets.entry(source).or_default().absorb(targets);
@@ -267,6 +272,8 @@ impl Divisible for FirstStage {
     }
 
     fn split_off(&mut self, rule: &Arc<Rule>) -> Self {
+        self.suspended = SuspendedTargets::default();
+
         let targets =
             self.targets.iter_mut().map(|(source, targets)| (*source, Divisible::split_off(targets, rule)));
         Self { targets: targets.collect(), pushed: self.pushed.split_off(rule), ..Self::default() }
@@ -346,7 +353,22 @@ fn add_scrape(target: &mut Target, input: &Input<'_>, table: &mut GroupTable, re
     }
 }
 
-/// Decodes the result of [`FirstStage::export`].
+/// Returns `None` if there are no targets.
+fn encode_targets(targets: &[&Target]) -> Option<Vec<u8>> {
+    if targets.is_empty() {
+        return None;
+    }
+
+    let mut out = Writer::default();
+    out.count(targets.len());
+    targets.iter().for_each(|target| target.encode(&mut out));
+    targets.iter().for_each(|target| target.encode_extension(&mut out));
+    targets.iter().for_each(|target| target.encode_timestamps(&mut out));
+    targets.iter().for_each(|target| target.encode_continuity(&mut out));
+    Some(out.0)
+}
+
+/// Decodes the result of [`encode_targets`].
 pub(crate) fn decode_targets(bytes: &[u8]) -> Option<Vec<Target>> {
     let mut input = Reader(bytes);
     let count = input.count()?;
@@ -360,6 +382,9 @@ pub(crate) fn decode_targets(bytes: &[u8]) -> Option<Vec<Target>> {
     // The state of 1.1.0 ends here.
     if !input.is_empty() {
         targets.iter_mut().try_for_each(|target| target.decode_timestamps(&mut input))?;
+    }
+    if !input.is_empty() {
+        targets.iter_mut().try_for_each(|target| target.decode_continuity(&mut input))?;
     }
     Some(targets)
 }

@@ -1,8 +1,8 @@
 //! The state that moves with a target or a partition, and the snapshot of a node that stops.
 //!
-//! The state of a target or partition is a list of rule hashes, each followed by that rule's state. State is
-//! always removed when it is exported. A copy could be restored after the total has grown, and `rate()` would
-//! read that step back as a reset followed by an increase of the whole total.
+//! The state of a target or partition is a list of rule hashes, each followed by that rule's state. Exported
+//! state is no longer used, except by a target that has stayed. A copy could otherwise be restored after the
+//! total has grown, and `rate()` would read that step back as a reset and an increase of the whole total.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +15,7 @@ use crate::PARTITIONS;
 use crate::codec::{Reader, Writer};
 use crate::directory::{Directory, RuleId};
 use crate::ending::Ending;
-use crate::first_stage::decode_targets;
+use crate::first_stage::{FirstStage, decode_targets};
 use crate::partition::{Emit, Partition};
 use crate::rule::{Kind, Rule};
 use crate::siblings::{self, Divisible};
@@ -72,10 +72,21 @@ impl Aggregator {
         siblings::inherit(&self.rules.rules, &theirs, &mut parts.collect::<Vec<_>>())
     }
 
-    /// Removes the state of a source, and returns it in at most `max_bytes`.
+    /// Returns the state of a source in at most `max_bytes`. A target of another component with the same key
+    /// continues on this node.
     pub fn export_source(&mut self, source: SourceId, max_bytes: usize) -> Option<Vec<u8>> {
         self.exported_sources += 1;
-        let state = self.encode_by_rule(max_bytes, |state| state.first.export(source));
+        self.encode_source(source, max_bytes, FirstStage::export)
+    }
+
+    /// Combines the states that `take` returns for each rule with the coverage of the source.
+    fn encode_source(
+        &mut self,
+        source: SourceId,
+        max_bytes: usize,
+        take: fn(&mut FirstStage, SourceId) -> Option<Vec<u8>>,
+    ) -> Option<Vec<u8>> {
+        let state = self.encode_by_rule(max_bytes, |state| take(&mut state.first, source));
 
         let Some(coverage) = self.replacement.remove(source) else { return state };
 
@@ -88,7 +99,8 @@ impl Aggregator {
         Some(state)
     }
 
-    /// Replaces the state of a source. Missing or malformed state removes it.
+    /// Replaces the state of a source. With missing or malformed state, its targets start from zero. A target
+    /// of another component with the same key is not affected.
     pub fn import_source(&mut self, source: SourceId, state: Option<&[u8]>) {
         self.replacement.remove(source);
         if let Some(state) = state {
@@ -192,9 +204,9 @@ impl Aggregator {
         Self::attach(&mut common, &self.rules.coverage.encoded, usize::MAX);
 
         out.count(sources.len() + 1);
-        let states = sources
-            .into_iter()
-            .map(|source| (source, self.export_source(source, usize::MAX).unwrap_or_default()));
+        let states = sources.into_iter().map(|source| {
+            (source, self.encode_source(source, usize::MAX, FirstStage::store).unwrap_or_default())
+        });
         for (source, state) in [(ALL_SOURCES, common)].into_iter().chain(states) {
             out.source(source);
             out.bytes(&state);

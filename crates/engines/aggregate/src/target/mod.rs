@@ -3,6 +3,7 @@
 //! A baseline is stored in the plan of its row, and is carried over by the hash of the series when the chunk
 //! is replaced.
 
+mod suspended;
 mod transfer;
 mod updates;
 
@@ -25,6 +26,7 @@ use crate::rejections::Rejections;
 use crate::rule::{Kind, Rule};
 use crate::stats::{Problem, RuleReport};
 use crate::{retention, window_end};
+pub(crate) use suspended::SuspendedTargets;
 use updates::Updates;
 
 /// How often rejected groups are tried again.
@@ -67,6 +69,10 @@ pub(crate) struct Target {
     /// The start of the latest slot.
     seen: i64,
     interval: i64,
+    /// The timestamp of the last scrape.
+    last_scrape: i64,
+    /// Whether the state has come with a handover that may have been for another target of its source.
+    may_be_outdated: bool,
     /// Set by the first scrape.
     observer: Option<Observer>,
     /// The slots of an earlier scrape interval or offset have filled the windows up to this time.

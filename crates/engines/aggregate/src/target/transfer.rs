@@ -109,6 +109,18 @@ impl Target {
         self.has_timestamps = !self.updates.is_empty();
         Some(())
     }
+
+    /// Encodes what the next owner needs to recognize an outdated state.
+    pub(crate) fn encode_continuity(&self, out: &mut Writer) {
+        out.time(self.last_scrape);
+        out.flag(self.may_be_outdated);
+    }
+
+    pub(crate) fn decode_continuity(&mut self, input: &mut Reader<'_>) -> Option<()> {
+        self.last_scrape = input.time()?;
+        self.may_be_outdated = input.flag()?;
+        Some(())
+    }
 }
 
 impl Divisible for Target {
@@ -118,6 +130,8 @@ impl Divisible for Target {
 
         self.seen = self.seen.max(sibling.seen);
         self.interval = self.interval.max(sibling.interval);
+        self.last_scrape = self.last_scrape.max(sibling.last_scrape);
+        self.may_be_outdated |= sibling.may_be_outdated;
         self.observer = self.observer.or(sibling.observer);
         self.counted_until = self.counted_until.max(sibling.counted_until);
         self.has_timestamps |= sibling.has_timestamps;

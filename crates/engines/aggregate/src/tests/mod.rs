@@ -9,6 +9,7 @@ mod periods;
 mod restarts;
 mod rollouts;
 mod rules;
+mod shared_keys;
 mod simulation;
 mod single_node;
 mod types;
