@@ -44,7 +44,7 @@ pub use error_kind::{ClassifiedError, ErrorKind};
 pub use files::create_private_directory;
 pub use ordering::{Activity, BacklogReport, Coordinator, Decision, MAX_ROUND_SOURCES, PeerState, Round};
 pub use payload::{Codec, MalformedRecord, OrderRequirement, Payload, RecordHeader};
-pub use protocol::{BuiltRequest, Protocol};
+pub use protocol::{BuiltRequest, Protocol, SearchStep};
 pub use queue::{EnqueueError, Release};
 pub use records::Records;
 pub use response::{Outcome, RejectedRows, Response, classify, is_web_page, is_wrong_url};

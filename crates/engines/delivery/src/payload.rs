@@ -51,11 +51,6 @@ pub trait Payload: Clone + Send + Sync + 'static {
         OrderRequirement::Preferred
     }
 
-    /// Returns whether all rows are too old for a receiver if one of them is.
-    fn expires_as_a_whole(&self) -> bool {
-        self.order() == OrderRequirement::ByPayload
-    }
-
     /// Identifies the series of each row, if the receiver depends on the order within a series. A probe
     /// overtakes no older row of its series. Called only after failures.
     fn series(&self) -> impl Iterator<Item = u64> {

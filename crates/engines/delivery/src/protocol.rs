@@ -6,9 +6,9 @@ use std::ops::Range;
 use crate::payload::Payload;
 use crate::response::Response;
 
-/// Encodes requests, sends them and classifies the responses. It makes no decisions: retrying, splitting,
-/// isolating and dropping follow the one policy in `shards`.
-pub trait Protocol: Send + Sync + 'static {
+/// Encodes requests, sends them and classifies the responses. Retrying, splitting, isolating and
+/// dropping follow the one policy in `shards`. A protocol may only guide the search for invalid times.
+pub trait Protocol: Sized + Send + Sync + 'static {
     /// The payload type of the queue.
     type Payload: Payload;
     /// An encoded request.
@@ -37,10 +37,16 @@ pub trait Protocol: Send + Sync + 'static {
     /// accepted and partially rejected rows in its metrics here.
     fn send(&self, request: &Self::Request, attempt: u32) -> impl Future<Output = Response> + Send;
 
-    /// Sends a request that was rejected for a time again, in a form of which the receiver stores the valid
-    /// rows. Returns `None` if there is no such form.
-    fn send_valid_rows(&self, _request: &Self::Request) -> impl Future<Output = Option<Response>> + Send {
+    /// Sends a rejected request again, in a form of which the receiver stores the valid rows. Returns `None`
+    /// if there is no such form.
+    fn resend(&self, _: &Self::Request, _: &Response) -> impl Future<Output = Option<Response>> + Send {
         async { None }
+    }
+
+    /// Returns how to proceed with the rows of a payload that were rejected for a time. The last argument is
+    /// whether the search is paced, because the isolation queue is long.
+    fn plan_search(&self, _: &Self::Payload, _: Range<usize>, _: &Response, _: bool) -> SearchStep<Self> {
+        SearchStep::Halve
     }
 
     /// Sends a request without rows, with the tenant and the credentials of `payload`. The response shows
@@ -68,6 +74,23 @@ pub trait Protocol: Send + Sync + 'static {
 
     /// Called every few seconds, for example to sweep caches.
     fn tick(&self) {}
+}
+
+/// The next step of a search in the rejected rows of one payload.
+pub enum SearchStep<R: Protocol> {
+    /// Halve the rows. Without budget, they move to the isolation queue.
+    Halve,
+    /// Halve them in their lane, whatever the budget. In the isolation queue, the next payload would overtake
+    /// the valid ones.
+    HalveInOrder,
+    /// Like `Halve`, for a paced search that has stopped finding valid rows.
+    HalveSlowly,
+    /// Replace the payload with one that differs only in the order of these rows, and split before this row.
+    Reorder(R::Payload, usize),
+    /// Search them in the isolation queue, because most are probably invalid.
+    Isolate,
+    /// Drop them without a search.
+    Drop,
 }
 
 /// An encoded request and the rows that it covers.

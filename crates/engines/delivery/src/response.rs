@@ -114,12 +114,7 @@ impl Response {
     /// Whether a rejection is about the time of the data.
     #[must_use]
     pub fn is_about_time(&self) -> bool {
-        TIME_ERRORS.iter().any(|marker| self.mentions(marker))
-    }
-
-    /// Whether the message contains a text outside of its remarks.
-    pub(crate) fn mentions(&self, text: &str) -> bool {
-        without_remarks(&self.message).contains(text)
+        TIME_ERRORS.iter().any(|marker| without_remarks(&self.message).contains(marker))
     }
 
     /// Whether two responses differ only in what varies between any two requests.
@@ -213,11 +208,7 @@ const CARDINALITY_LIMIT_MESSAGES: [&str; 2] =
 
 /// Texts with which Prometheus rejects the time of a sample (`storage/interface.go`). They are frequent, and
 /// no setting of the sender causes them.
-const TIME_ERRORS: [&str; 4] = [OUT_OF_BOUNDS, "out of order", TOO_OLD, "duplicate sample"];
-/// Prometheus returns this before it looks up the series (`tsdb/head_append.go`).
-pub(crate) const OUT_OF_BOUNDS: &str = "out of bounds";
-/// Prometheus returns this for a time before its out-of-order window.
-pub(crate) const TOO_OLD: &str = "too old";
+const TIME_ERRORS: [&str; 4] = ["out of bounds", "out of order", "too old", "duplicate sample"];
 
 /// Endings of the names of fields that hold an ID, which may consist of letters only.
 const ID_SUFFIXES: [&str; 4] = ["_id", "-id", "Id", "ID"];

@@ -124,27 +124,15 @@ impl RejectionTracker {
 /// The successes and rejections of all queues of an endpoint, which show whether rejected rows are invalid.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Evidence {
-    /// When the receiver last accepted a whole request. A partial write may have stored nothing.
-    pub accepted_at: Option<Instant>,
-    /// The newest time of a payload that it has accepted, in milliseconds since the epoch.
-    pub accepted_time: i64,
-    /// When it last rejected a request of this queue, not of a partition.
+    /// When the receiver last rejected a request of this queue, not of a partition.
     pub rejected_at: Option<Instant>,
     /// When rows last entered the isolation queue from another one.
     pub isolated_at: Option<Instant>,
     /// All rows that have moved to the back of the isolation queue.
     pub kept_rows: u64,
-    /// Those of them that had moved before an accepted request began.
-    pub kept_before_success: u64,
-}
-
-impl Evidence {
-    /// Records an accepted request. It shows nothing about rows that were rejected while it was in flight.
-    pub fn record_accepted(&mut self, time: i64, kept_before_request: u64) {
-        self.accepted_at = Some(Instant::now());
-        self.accepted_time = self.accepted_time.max(time);
-        self.kept_before_success = self.kept_before_success.max(kept_before_request);
-    }
+    /// Those of them that had moved before an accepted request began. A partial write does not count.
+    /// It is `None` until the first success, because the queue may hold rows from before a restart.
+    pub kept_before_success: Option<u64>,
 }
 
 /// The likely cause of the rejections in an isolation queue.

@@ -206,6 +206,7 @@ fn sender(
         router,
         negotiation: Negotiation::new(config.encoding),
         partial_writes: Mutex::default(),
+        search: Mutex::default(),
         reporter,
         families,
         direct: post,

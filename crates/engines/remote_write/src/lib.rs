@@ -22,6 +22,7 @@ mod replica;
 mod reports;
 mod retention;
 mod route;
+mod search;
 mod send;
 mod sender;
 mod tenants;

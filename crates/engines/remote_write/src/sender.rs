@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
-use delivery::{BuiltRequest, ErrorKind, Outcome, Protocol};
+use delivery::{BuiltRequest, ErrorKind, Outcome, Protocol, SearchStep};
 use futures_util::future::BoxFuture;
 use http::{HeaderMap, HeaderName, HeaderValue};
 use parking_lot::Mutex;
@@ -25,6 +25,7 @@ use crate::negotiation::{Compression, Encoding, Negotiation, NegotiationAction};
 use crate::partial_write::{PartialWrites, convert_to_v2};
 use crate::reports::Reporter;
 use crate::retention::{millis, now_millis};
+use crate::search::SearchPlanner;
 use crate::send::{self, BoxedPost, PostError, Response};
 use crate::tenants::{Router, TenantConfig};
 
@@ -43,6 +44,7 @@ pub(crate) struct Sender {
     pub router: Option<Arc<Router>>,
     pub negotiation: Negotiation,
     pub partial_writes: Mutex<PartialWrites>,
+    pub search: Mutex<SearchPlanner>,
     pub reporter: Arc<Reporter>,
     pub families: Arc<FamilyTracker>,
     /// Exists if other nodes can overtake samples that depend on their order.
@@ -93,6 +95,8 @@ pub(crate) struct EncodedRequest {
     series: Option<Box<str>>,
     /// The scrapes that begin in the request, for [`AcceptedScrapes`].
     scrapes: Vec<Scrape>,
+    /// The batches with the rows that it covers, for the [`SearchPlanner`].
+    parts: Vec<(QueuedBatch, Range<usize>)>,
 }
 
 impl Protocol for Sender {
@@ -120,6 +124,10 @@ impl Protocol for Sender {
             self.count_stored(request, result, response.outcome);
         }
 
+        if response.outcome == Outcome::Accepted {
+            self.record_accepted(request);
+        }
+
         if let Some(accepted) = &self.accepted {
             let has_one_row = request.series.is_some();
 
@@ -139,7 +147,21 @@ impl Protocol for Sender {
         response
     }
 
-    async fn send_valid_rows(&self, rejected: &EncodedRequest) -> Option<delivery::Response> {
+    async fn resend(
+        &self,
+        rejected: &EncodedRequest,
+        rejection: &delivery::Response,
+    ) -> Option<delivery::Response> {
+        let [(batch, rows)] = &rejected.parts[..] else { return None };
+        if !rejection.is_about_time() || rows.len() < 2 {
+            return None;
+        }
+
+        // The receiver logs each rejected sample, so an outdated backlog is left to the paced search.
+        if self.is_outdated(batch) || self.search.lock().has_expired(batch, rows.clone(), rejection) {
+            return None;
+        }
+
         if rejected.encoding != PROBE_ENCODING || !self.partial_writes.lock().is_allowed(Instant::now()) {
             return None;
         }
@@ -164,6 +186,16 @@ impl Protocol for Sender {
                 None
             }
         }
+    }
+
+    fn plan_search(
+        &self,
+        batch: &QueuedBatch,
+        rows: Range<usize>,
+        rejection: &delivery::Response,
+        is_paced: bool,
+    ) -> SearchStep<Self> {
+        self.search.lock().plan(batch, rows, rejection, is_paced)
     }
 
     async fn send_empty(&self, batch: &QueuedBatch) -> delivery::Response {
@@ -196,7 +228,7 @@ impl Protocol for Sender {
     }
 
     fn has_retention_limit(&self) -> bool {
-        self.config.retention.is_some()
+        self.config.retention.is_some() || !self.config.queue.sample_age_limit.is_zero()
     }
 
     /// Evicts unused templates and tenants, and updates the template metrics.
@@ -208,6 +240,7 @@ impl Protocol for Sender {
         if let Some(accepted) = &self.accepted {
             accepted.sweep();
         }
+        self.search.lock().sweep(Instant::now());
 
         let mut current = [TemplateUsage::default(); 4];
         for (index, encoders) in std::iter::once(&self.encoders).chain(&self.tenant_encoders).enumerate() {
@@ -252,28 +285,28 @@ impl Sender {
         request.limit(max_bytes);
 
         let mut rows = 0;
-        let mut first = None;
+        let mut parts = Vec::new();
         let mut scrapes = Vec::new();
         for (queued, from) in payloads {
             let accepted = self.accepted.as_ref().filter(|_| from == 0);
             let scrape = accepted.and_then(|accepted| accepted.identify(&queued));
 
-            let QueuedBatch(batch, envelope) = queued;
+            let QueuedBatch(batch, envelope) = &queued;
             let min_timestamp = self.min_timestamp(envelope.arrival_time, now);
-            let to = encoder.add(&mut request, &batch, from, min_timestamp, scratch);
+            let to = encoder.add(&mut request, batch, from, min_timestamp, scratch);
             rows += to - from;
             scrapes.extend(scrape.filter(|_| to > from));
 
             let is_full = to < batch.len();
-            first.get_or_insert((batch.layout, from));
+            parts.extend((to > from).then_some((queued, from..to)));
             if is_full {
                 break;
             }
         }
 
-        let series = match first {
-            Some((layout, row)) if rows == 1 => {
-                layout.iter().nth(row).map(|series| series.to_labels().to_string().into())
+        let series = match parts.first() {
+            Some((queued, covered)) if rows == 1 => {
+                queued.0.layout.iter().nth(covered.start).map(|series| series.to_labels().to_string().into())
             }
             _ => None,
         };
@@ -291,7 +324,7 @@ impl Sender {
         };
 
         BuiltRequest {
-            request: EncodedRequest { body, counts, encoding, tenant, series, scrapes },
+            request: EncodedRequest { body, counts, encoding, tenant, series, scrapes, parts },
             rows,
             kept_rows: rows.saturating_sub(counts.dropped.samples + counts.dropped.histograms),
             is_empty: counts.sent.total() == 0,
@@ -342,6 +375,19 @@ impl Sender {
 
     fn count_for_tenant(&self, request: &EncodedRequest, counts: TenantCounts) {
         self.reporter.metrics.tenants.count(request.tenant.as_ref(), counts);
+    }
+
+    /// Records an accepted request for later searches.
+    fn record_accepted(&self, request: &EncodedRequest) {
+        let mut search = self.search.lock();
+        if let Some(latest) = request.counts.latest {
+            search.record_timestamp(request.tenant.clone(), latest);
+        }
+
+        let now = Instant::now();
+        for (batch, rows) in &request.parts {
+            search.record_accepted(batch, rows.clone(), now);
+        }
     }
 
     /// Records the outcome of a request with one batch that was resent as 2.0.

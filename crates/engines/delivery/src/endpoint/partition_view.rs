@@ -3,15 +3,18 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::{Endpoint, SERVED_WINDOW};
+use super::Endpoint;
 use crate::config::WhenFull;
 use crate::partition_key::PartitionKey;
-use crate::payload::Payload;
-use crate::status::{Diagnosis, Status};
+use crate::payload::{OrderRequirement, Payload};
+use crate::response::Response;
+use crate::status::{Diagnosis, Evidence, Status};
 
 /// A burst of invalid rows may be the last data for a long time. More rejected rows than this without a
 /// success suggest a wrong setting. The rows are kept either way.
 const MAX_INVALID_BURST: u64 = 10;
+/// The search in an invalid scrape leaves its lane sooner than this, and a valid report such as `up` follows.
+const SETTING_EVIDENT_AFTER: Duration = Duration::from_secs(10);
 /// The minimum time between two admissions of data while rejected rows fill the isolation queue.
 const MIN_TRIAL_INTERVAL: Duration = Duration::from_secs(10);
 /// The interval grows to the duration of the failure divided by this. A month then has about 50 admissions.
@@ -65,13 +68,21 @@ impl<P: Payload> Endpoint<P> {
         isolated_at.is_none_or(|at| at.elapsed() >= interval) && self.backlog_rows() == 0
     }
 
-    /// Returns whether isolating `bytes` evicts no rows that wait for a correct setting. Rows that move take
-    /// twice their space until their segment is deleted.
-    pub(crate) fn can_isolate(&self, bytes: usize) -> bool {
+    /// Returns whether `bytes` of a rejected payload can move to the isolation queue without causing a loss.
+    pub(crate) fn can_isolate(&self, payload: &P, bytes: usize, rejection: &Response) -> bool {
+        let Some(isolation) = self.isolation() else { return true };
+
+        // Once a wrong setting is corrected, new scrapes would overtake the isolated ones.
+        let loses_order = payload.order() == OrderRequirement::ByPayload
+            && !rejection.is_about_time()
+            && isolation.failing_for() >= SETTING_EVIDENT_AFTER
+            && self.diagnose(&isolation) == Diagnosis::WrongSetting;
+
+        // Rows that move take twice their space until their segment is deleted, and must evict no kept rows.
         let has_space =
             self.quota().is_none_or(|quota| quota.used() + bytes as u64 <= quota.limit() / 100 * MAX_PERCENT);
 
-        has_space || self.isolation().is_none_or(|isolation| !self.waits_for_setting(&isolation))
+        !loses_order && (has_space || !self.waits_for_setting(&isolation))
     }
 
     /// Returns whether the receiver seems to accept the data of tenants without a partition.
@@ -88,12 +99,11 @@ impl<P: Payload> Endpoint<P> {
     pub(crate) fn diagnose(&self, isolation: &Self) -> Diagnosis {
         // Rows are counted before they enter the isolation queue, so its backlog must be read first.
         let backlog = isolation.backlog_rows();
-        let evidence = *self.evidence.lock();
-        let is_working = evidence.accepted_at.is_some_and(|at| at.elapsed() < SERVED_WINDOW);
+        let Evidence { kept_rows, kept_before_success, .. } = *self.evidence.lock();
 
         // The queue is in order of arrival, so the rows that no success has followed are its last.
-        match backlog.min(evidence.kept_rows - evidence.kept_before_success) {
-            awaiting_success if is_working && awaiting_success < backlog => Diagnosis::InvalidRows,
+        match backlog.min(kept_rows - kept_before_success.unwrap_or(0)) {
+            unproven if kept_before_success.is_some() && unproven < backlog => Diagnosis::InvalidRows,
             0..=MAX_INVALID_BURST => Diagnosis::Unknown,
             _ => Diagnosis::WrongSetting,
         }

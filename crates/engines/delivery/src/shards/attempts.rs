@@ -8,6 +8,7 @@ use tokio::time::Instant;
 
 use super::probe::ProbePlan;
 use crate::config::QueueConfig;
+use crate::payload::OrderRequirement;
 use crate::response::{Outcome, Response};
 
 /// Probing starts after this many failures, or after two failures that are this far apart.
@@ -20,7 +21,8 @@ const FAILURES_PER_PROBE_IN_OUTAGE: u32 = 4;
 /// receiver that fails at random, such a sequence has a probability of at most 1 in 64.
 const PROBES_TO_CONFIRM: u32 = 3;
 /// The probes that test whether a receiver has one response for invalid data and for requests without data.
-/// If all of them fail, a setting is the likely cause, and probing pauses until [`ORDER_TIMEOUT`].
+/// If all of them fail, a setting is the likely cause, and probing pauses until [`ORDER_TIMEOUT`]. The probes
+/// of scrapes continue, because they cannot disturb any order.
 const REJECTION_PROBES: u32 = 8;
 /// After each such period of failures, a probe may overtake one more row of its series.
 const ORDER_TIMEOUT: Duration = Duration::from_secs(15 * 60);
@@ -73,7 +75,7 @@ impl RetryState {
     }
 
     /// Returns whether a probe should follow this failure.
-    pub fn is_probe_due(&self, response: &Response, now: Instant) -> bool {
+    pub fn is_probe_due(&self, response: &Response, order: OrderRequirement, now: Instant) -> bool {
         // Confirming the request as the cause takes consecutive probes, each directly after a failure.
         if self.is_suspect || self.successful_probes > 0 {
             return true;
@@ -81,7 +83,7 @@ impl RetryState {
 
         let suggests_setting =
             response.outcome == Outcome::Rejected && self.failed_probes >= REJECTION_PROBES;
-        if suggests_setting && now - self.started < ORDER_TIMEOUT {
+        if suggests_setting && order != OrderRequirement::ByPayload && now - self.started < ORDER_TIMEOUT {
             return false;
         }
 

@@ -38,7 +38,6 @@ use crate::config::QueueConfig;
 use crate::endpoint::Endpoint;
 use crate::partition_key::QueueRole;
 use crate::partitions::{Partitions, StartFn};
-use crate::payload::Payload as _;
 use crate::protocol::{BuiltRequest, Protocol};
 use crate::queue::{Position, Resolution, Slice, Step};
 use crate::read_gate::ReadGate;
@@ -222,14 +221,18 @@ impl<R: Protocol> Shard<R> {
         // A success is evidence only against rows that were rejected before this request started.
         let kept_before_request = context.main.evidence.lock().kept_rows;
         let mut sending = pin!(context.protocol.send(&built.request, attempt));
-        let response = match timeout(SLOW_RESPONSE, &mut sending).await {
+        let mut response = match timeout(SLOW_RESPONSE, &mut sending).await {
             Ok(response) => response,
             Err(_) => {
                 context.queue.record_slow_response();
                 sending.await
             }
         };
-        let response = self.resend_valid_rows(request, &response).await.unwrap_or(response);
+
+        // The receiver logs each invalid row of a resent request, so isolated rows are left to the search.
+        if response.outcome == Outcome::Rejected && context.role != QueueRole::Isolation {
+            response = context.protocol.resend(&built.request, &response).await.unwrap_or(response);
+        }
         context.queue.set_denied(response.is_denied());
 
         let now = Instant::now();
@@ -237,15 +240,15 @@ impl<R: Protocol> Shard<R> {
         match response.outcome {
             Outcome::Accepted | Outcome::Partial(_) => {
                 context.size_limit.record_success(built.bytes, elapsed);
-                self.splits.record_accepted(elapsed, now);
+                self.splits.refund(elapsed, now);
                 self.record_stored(request, &response, kept_before_request);
                 self.finish(request, started);
                 return AttemptResult::Stored;
             }
             Outcome::Interrupted(rows) => self.resolve(&first_rows(slices.clone(), rows), Resolution::Final),
             Outcome::Renegotiated => {}
-            Outcome::Rejected if self.split_rejected(request, &response, elapsed).await => {}
-            Outcome::Failed | Outcome::Rejected => return AttemptResult::Failed(response),
+            Outcome::Rejected => return self.search_rejected(request, response, elapsed).await,
+            Outcome::Failed => return AttemptResult::Failed(response),
             Outcome::TooLarge if self.splits.split(slices, SplitCause::Limit, now) => {
                 context.size_limit.lower(built.bytes, None, now);
                 let event = "request is too large for the receiver; sending smaller requests";
@@ -256,8 +259,12 @@ impl<R: Protocol> Shard<R> {
             Outcome::TooLarge | Outcome::Unsendable => return self.discard(request, &response),
         }
 
-        // Other requests replace this one.
-        context.protocol.count_retry(&built.request);
+        self.replace(request)
+    }
+
+    /// Counts a request that other requests replace.
+    fn replace(&self, request: &Request<R>) -> AttemptResult {
+        self.context.protocol.count_retry(&request.built.request);
         AttemptResult::Finished
     }
 
@@ -279,13 +286,15 @@ impl<R: Protocol> Shard<R> {
             return;
         }
 
-        main.evidence.lock().record_accepted(request.first().time(), kept_before_request);
         self.splits.follows_success |= self.splits.is_split_for(SplitCause::Rejection);
 
         if !response.message.is_empty() {
             let warning = response.describe(request.first());
             main.warn("the receiver accepted a request with a warning", &warning.message);
         }
+
+        let mut evidence = main.evidence.lock();
+        evidence.kept_before_success = evidence.kept_before_success.max(Some(kept_before_request));
     }
 
     /// Drops the rows of a request, reports the loss, and passes the status to senders that wait for it.

@@ -7,8 +7,8 @@
 //!    receiver may check a setting only in the rows, and reject all of them. Until that success, rejected
 //!    rows are kept in the isolation queue, where they delay nothing, or else in their lane.
 //!
-//! No setting causes an error about a sample's time, so those rules do not apply to it. The protocol may be
-//! able to avoid the search within a payload. A search that exceeds its budget continues in the isolation
+//! No setting causes an error about a sample's time, so those rules do not apply to it. The protocol guides
+//! the search within a payload. A search that exceeds its budget continues in the isolation
 //! queue. It is paced there while that queue is long.
 
 use std::time::Duration;
@@ -20,58 +20,32 @@ use super::splits::SplitCause;
 use super::{AttemptResult, Shard, ShardContext};
 use crate::partition_key::QueueRole;
 use crate::payload::Payload;
-use crate::protocol::Protocol;
+use crate::protocol::{Protocol, SearchStep};
 use crate::queue::Position;
-use crate::response::{OUT_OF_BOUNDS, Outcome, Response, TOO_OLD};
+use crate::response::{Outcome, Response};
 use crate::status::Diagnosis;
 
 /// How long a shard waits for the response to a request without data, if the protocol sets no lower limit.
 const EMPTY_REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
-/// Prometheus appends no sample in order that is this many milliseconds older than its newest one
-/// (`appendableMinValidTime` in `tsdb/head_append.go`).
-const APPENDABLE_MS: i64 = 3_600_000;
 /// A search for time errors is paced while more rows than this are isolated. It takes two requests per
 /// rejected row, so the outdated backlog of a crashed node would cause thousands per second for an hour.
 const MAX_UNPACED_ROWS: u64 = 20_000;
 /// The minimum time from a rejected request of such a search to the next one.
 const SEARCH_INTERVAL: Duration = Duration::from_millis(10);
-/// It is fruitless after this many rejections in a row, which have covered about 500 rows.
-const MAX_MISSES: u64 = 1000;
-/// The [`SEARCH_INTERVAL`] of a fruitless search.
+/// The [`SEARCH_INTERVAL`] for [`SearchStep::HalveSlowly`].
 const FRUITLESS_INTERVAL: Duration = Duration::from_millis(200);
 /// A search with slower requests than this is spread over all shards, if the queue is behind.
 const SLOW_REJECTION: Duration = Duration::from_millis(100);
 
 impl<R: Protocol> Shard<R> {
-    /// Lets the receiver select the valid rows of a payload, if `response` would start a search for them.
-    pub(super) async fn resend_valid_rows(
+    /// Splits a request that was rejected after `elapsed`, or isolates the outdated payloads of the lane. The
+    /// request has failed if the search cannot continue here.
+    pub(super) async fn search_rejected(
         &mut self,
         request: &Request<R>,
-        response: &Response,
-    ) -> Option<Response> {
-        let ShardContext { protocol, role, .. } = &*self.context;
-        let is_time_error = response.outcome == Outcome::Rejected && response.is_about_time();
-        let is_one_payload = request.slices.len() == 1 && request.built.rows > 1;
-        if !is_time_error || !is_one_payload || *role == QueueRole::Isolation {
-            return None;
-        }
-
-        // The receiver logs each rejected row, so an outdated backlog is left to the paced search.
-        if protocol.is_outdated(request.first()) || self.has_expired(request, response) {
-            return None;
-        }
-
-        protocol.send_valid_rows(&request.built.request).await
-    }
-
-    /// Splits a request that was rejected after `elapsed`, or isolates the outdated payloads of the lane.
-    /// Returns false if the search cannot continue here.
-    pub(super) async fn split_rejected(
-        &mut self,
-        request: &Request<R>,
-        rejection: &Response,
+        rejection: Response,
         elapsed: Duration,
-    ) -> bool {
+    ) -> AttemptResult {
         let ShardContext { protocol, queue, role, needs_shards, .. } = &*self.context.clone();
         let now = Instant::now();
         self.splits.record_rejected(elapsed, now);
@@ -83,33 +57,50 @@ impl<R: Protocol> Shard<R> {
             let lane = self.slices(Position::START, Position::END);
             let outdated = Vec::from_iter(lane.filter(|slice| protocol.is_outdated(&slice.payload)));
 
-            if !outdated.is_empty() && self.isolate(&outdated, rejection).await {
-                return true;
+            if !outdated.is_empty() && self.isolate(&outdated, &rejection).await {
+                return self.replace(request);
+            }
+
+            // After a crash, a node resends many scrapes, and each takes a request of its own. Only the
+            // scrapes of one target must be tried one after the other.
+            if elapsed >= SLOW_REJECTION && queue.with_queue(|queue| queue.is_behind(now)) {
+                needs_shards.notify_waiters();
             }
         }
 
-        // After a crash, a node resends many scrapes, and each takes a request of its own. Only the scrapes
-        // of one target must be tried one after the other.
-        let is_slow_search = rejection.is_about_time() && elapsed >= SLOW_REJECTION;
-        if is_slow_search && queue.with_queue(|queue| queue.is_behind(now)) {
-            needs_shards.notify_waiters();
-        }
-
-        // An expired payload takes only one request, so it needs no pacing.
-        let has_expired = self.has_expired(request, rejection);
-        if !has_expired && self.is_time_search(rejection) && queue.backlog_rows() > MAX_UNPACED_ROWS {
-            self.splits.misses += 1;
-
-            let interval = if self.splits.misses < MAX_MISSES { SEARCH_INTERVAL } else { FRUITLESS_INTERVAL };
-            sleep(interval.saturating_sub(elapsed)).await;
-        }
+        let first = &request.slices[0];
+        let is_paced = self.is_time_search(&rejection) && queue.backlog_rows() > MAX_UNPACED_ROWS;
+        let step = match request.slices.len() == 1 && rejection.is_about_time() {
+            true => protocol.plan_search(&first.payload, first.rows.clone(), &rejection, is_paced),
+            false => SearchStep::Halve,
+        };
 
         // A search in the isolation queue delays no other data, so it needs no budget. While its rows must be
         // kept, however, it would only cut them into small requests.
         let is_free =
             *role == QueueRole::Isolation && (rejection.is_about_time() || self.may_drop_rejected());
-        let cause = if is_free { SplitCause::Limit } else { SplitCause::Rejection };
-        !has_expired && self.splits.split(&request.slices, cause, now)
+        let mut cause = if is_free { SplitCause::Limit } else { SplitCause::Rejection };
+
+        match step {
+            SearchStep::Drop => return self.discard(request, &rejection),
+            SearchStep::Isolate if !is_free => return AttemptResult::Failed(rejection),
+            SearchStep::Reorder(payload, middle) => {
+                queue.with_queue(|queue| queue.lanes.reorder(self.lane, first, payload));
+                self.splits.split_at(first.position(middle), first.end(), cause);
+                return self.replace(request);
+            }
+            SearchStep::HalveInOrder if !is_free => {
+                // The search in the next payload needs the budget to find its first valid rows.
+                self.splits.refund(elapsed, now);
+                cause = SplitCause::Limit;
+            }
+            SearchStep::HalveSlowly => sleep(FRUITLESS_INTERVAL.saturating_sub(elapsed)).await,
+            _ if is_paced => sleep(SEARCH_INTERVAL.saturating_sub(elapsed)).await,
+            SearchStep::Halve | SearchStep::HalveInOrder | SearchStep::Isolate => {}
+        }
+
+        let is_split = self.splits.split(&request.slices, cause, now);
+        if is_split { self.replace(request) } else { AttemptResult::Failed(rejection) }
     }
 
     /// Returns whether this is the isolation queue, and a rejection is about the time of its data.
@@ -124,8 +115,7 @@ impl<R: Protocol> Shard<R> {
         rejection: Response,
     ) -> AttemptResult {
         // A sender that waits for the response still has the data, and a time error needs no verification.
-        let covers_every_row = request.built.rows == 1 || self.has_expired(request, &rejection);
-        if request.first().awaits_response() || rejection.is_about_time() && covers_every_row {
+        if request.first().awaits_response() || rejection.is_about_time() && request.built.rows == 1 {
             return self.discard(request, &rejection);
         }
 
@@ -162,13 +152,14 @@ impl<R: Protocol> Shard<R> {
 
     /// Moves rejected rows that may be valid to the isolation queue.
     async fn keep_rejected(&mut self, request: &Request<R>, rejection: Response) -> AttemptResult {
-        if self.context.role == QueueRole::Isolation {
+        let ShardContext { main, role, .. } = &*self.context;
+        if *role == QueueRole::Isolation {
             return AttemptResult::Failed(rejection);
         }
 
         // While the disk fails, isolated rows are not acknowledged, so their source would resend them.
-        let is_safe = !R::Payload::NEEDS_ACK || self.context.main.own_status().disk.is_none();
-        let may_isolate = is_safe && self.context.main.can_isolate(request.built.bytes);
+        let is_safe = !R::Payload::NEEDS_ACK || main.own_status().disk.is_none();
+        let may_isolate = is_safe && main.can_isolate(request.first(), request.built.bytes, &rejection);
         let is_isolated = may_isolate && self.isolate(&request.slices, &rejection).await;
 
         // Otherwise the search continues here, and a single row is retried as after any failure.
@@ -183,21 +174,5 @@ impl<R: Protocol> Shard<R> {
         self.splits.follows_success
             || self.retry_state.is_confirmed_cause()
             || *role == QueueRole::Isolation && main.diagnose(queue) == Diagnosis::InvalidRows
-    }
-
-    /// Returns whether a request is so outdated that the receiver accepts no row of it. This ends the search
-    /// in an outdated backlog, which takes two requests per rejected row.
-    fn has_expired(&self, request: &Request<R>, rejection: &Response) -> bool {
-        // With an out-of-order window, a recent time is too old only for the series that have a newer sample.
-        let oldest_appendable = self.context.main.evidence.lock().accepted_time - APPENDABLE_MS;
-        let is_outdated = request.first().time() < oldest_appendable;
-        let is_time_invalid = rejection.mentions(OUT_OF_BOUNDS) || is_outdated && rejection.mentions(TOO_OLD);
-        let has_one_timestamp = request.slices.len() == 1 && request.first().expires_as_a_whole();
-
-        // A fruitless search of scrapes shows that another node continues their series. In other payloads,
-        // the rows are independent, so only their age ends a search that could take weeks.
-        let is_fruitless = self.splits.misses >= MAX_MISSES && rejection.is_about_time();
-        let is_overtaken = is_fruitless && self.context.queue.backlog_rows() > MAX_UNPACED_ROWS;
-        has_one_timestamp && (is_time_invalid || is_overtaken) || is_outdated && is_fruitless
     }
 }

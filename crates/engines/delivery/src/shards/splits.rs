@@ -35,15 +35,13 @@ pub(super) struct SplitStack {
     parts: Vec<(Position, SplitCause)>,
     /// When the budget is full again.
     refilled_at: Instant,
-    /// The rejected requests of a paced search since the last accepted request.
-    pub misses: u64,
     /// Whether the parts belong to a rejected request, and the receiver has since accepted one of them.
     pub follows_success: bool,
 }
 
 impl SplitStack {
     pub const fn new(now: Instant) -> Self {
-        Self { parts: Vec::new(), refilled_at: now, misses: 0, follows_success: false }
+        Self { parts: Vec::new(), refilled_at: now, follows_success: false }
     }
 
     /// Returns the end of the part to send next, if a split is in progress.
@@ -62,10 +60,8 @@ impl SplitStack {
         self.follows_success &= !self.parts.is_empty();
     }
 
-    /// Refunds a request because a part was accepted, so that a search for a few rows costs little.
-    pub fn record_accepted(&mut self, elapsed: Duration, now: Instant) {
-        self.misses = 0;
-
+    /// Refunds a request of a search, so that a search among mostly valid rows costs little.
+    pub fn refund(&mut self, elapsed: Duration, now: Instant) {
         if !self.parts.is_empty() {
             self.refilled_at = now + (self.refilled_at - now).saturating_sub(cost(elapsed));
         }
@@ -91,9 +87,14 @@ impl SplitStack {
             }
             [.., last] => (request[request.len() / 2 - 1].end(), last),
         };
-        self.parts.pop_if(|(end, _)| *end == last.end());
-        self.parts.extend([last.end(), middle].map(|end| (end, cause)));
+        self.split_at(middle, last.end(), cause);
         true
+    }
+
+    /// Splits the request that ends at `end` into the rows before `middle` and the others.
+    pub fn split_at(&mut self, middle: Position, end: Position, cause: SplitCause) {
+        self.parts.pop_if(|(current_end, _)| *current_end == end);
+        self.parts.extend([(end, cause), (middle, cause)]);
     }
 }
 

@@ -15,3 +15,4 @@ mod replicas;
 mod responses;
 mod retention;
 mod tenants;
+mod time_errors;

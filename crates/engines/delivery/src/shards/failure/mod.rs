@@ -83,7 +83,8 @@ impl<R: Protocol> Shard<R> {
                 }
             }
 
-            let is_probe_due = self.retry_state.is_probe_due(&response, Instant::now());
+            let is_probe_due =
+                self.retry_state.is_probe_due(&response, request.first().order(), Instant::now());
             if is_probe_due {
                 self.probe_and_back_off(&request, &response).await;
             } else {
@@ -91,9 +92,7 @@ impl<R: Protocol> Shard<R> {
             }
 
             // A probe may have resolved some of the rows, and samples may have exceeded their age limit.
-            let may_expire =
-                !context.config.sample_age_limit.is_zero() || context.protocol.has_retention_limit();
-            if is_probe_due || may_expire {
+            if is_probe_due || context.protocol.has_retention_limit() {
                 let Some(first) = self.slices(Position::START, request.end()).next() else { return };
                 request = self.build(first, request.end());
             }
@@ -127,14 +126,13 @@ impl<R: Protocol> Shard<R> {
     /// Returns for how long an isolated payload has failed. A restart resets that time.
     fn isolation_age(&mut self, payload: &R::Payload) -> Duration {
         let id = (payload.source(), payload.time());
-        if self.first_failures.len() < MAX_TRACKED_AGES {
-            self.first_failures.entry(id).or_insert_with(Instant::now);
-        } else if !self.first_failures.contains_key(&id) {
+        if self.first_failures.len() >= MAX_TRACKED_AGES && !self.first_failures.contains_key(&id) {
             // Payloads of this age have left the queue.
             self.first_failures.retain(|_, at| at.elapsed() < 2 * ISOLATION_RETENTION);
+            return Duration::ZERO;
         }
 
-        self.first_failures.get(&id).map_or(Duration::ZERO, Instant::elapsed)
+        self.first_failures.entry(id).or_insert_with(Instant::now).elapsed()
     }
 
     /// Returns whether the payload's tenant should get a partition when its request fails. Data without a

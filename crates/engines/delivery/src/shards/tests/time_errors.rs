@@ -51,17 +51,6 @@ async fn one_invalid_row_is_found_in_order_on_a_slow_link() {
     assert_eq!(harness.stored(), Vec::from_iter(1..2000));
 }
 
-#[tokio::test(start_paused = true)]
-async fn scrape_that_is_out_of_bounds_is_not_searched() {
-    let harness = Harness::start(|_| {}, rejecting("out of bounds", |id| *id < 200));
-    (0..2).for_each(|scrape| harness.send(Items::scrape(scrape, 200)));
-    sleep(MINUTE).await;
-
-    assert_eq!(harness.dropped(), Vec::from_iter(0..200));
-    assert_eq!(harness.stored(), Vec::from_iter(200..400));
-    assert_eq!(harness.requests(), 3);
-}
-
 /// After a crash, a node resends samples that the receiver has already stored.
 #[tokio::test(start_paused = true)]
 async fn resent_scrapes_delay_the_valid_ones_only_briefly() {
@@ -158,76 +147,30 @@ async fn valid_rows_of_a_large_rejected_backlog_arrive() {
     assert_eq!(harness.stored().len() + harness.dropped().len(), BACKLOG_ROWS as usize);
 }
 
+/// The protocol of these tests does not guide the search, like that of OTLP.
 #[tokio::test(start_paused = true)]
-async fn scrapes_that_are_too_old_for_every_series_are_not_searched() {
-    const BACKLOG_ROWS: u32 = 20_000;
-    const SERIES: u8 = 250;
+async fn search_in_a_large_outdated_backlog_is_paced_and_loses_no_valid_row() {
+    const TWO_HOURS_MS: u32 = 7_200_000;
+    const VALID_ROW: u32 = OUTDATED_ROWS / 2;
 
-    let harness = Harness::start(|_| {}, rejecting("too old sample", |id| *id < BACKLOG_ROWS));
-    harness.set_latency(Duration::from_millis(10));
-
-    // The time of a scrape is its first ID, so the last scrape is two hours newer than the backlog.
-    let numbers = (0..BACKLOG_ROWS / u32::from(SERIES)).chain([7_200_000 / u32::from(SERIES)]);
-    harness.endpoint().adopt(numbers.map(|number| Items::scrape(number, SERIES)).collect()).unwrap();
-    sleep(10 * MINUTE).await;
-
-    assert_eq!(harness.stored().len(), usize::from(SERIES));
-    assert_eq!(harness.dropped().len(), BACKLOG_ROWS as usize);
-    assert!(harness.requests() < 2000, "{} requests", harness.requests());
-}
-
-/// Starts an endpoint whose receiver rejects every row of a large backlog of `payloads`.
-fn with_outdated_backlog(payloads: impl Iterator<Item = Items>) -> Harness {
-    let harness = Harness::start(|_| {}, rejecting("out of order sample", |id| *id < OUTDATED_ROWS));
+    let script = rejecting("out of order sample", |id| *id < OUTDATED_ROWS && *id != VALID_ROW);
+    let harness = Harness::start(|_| {}, script);
     harness.set_latency(Duration::from_millis(1));
 
-    harness.endpoint().adopt(payloads.collect()).unwrap();
-    harness
-}
-
-fn outdated_pushes() -> impl Iterator<Item = Items> {
-    (0..OUTDATED_ROWS / 250).map(|push| Items { series: 1, ..Items::scrape(push, 250) })
-}
-
-#[tokio::test(start_paused = true)]
-async fn fruitless_search_in_the_scrapes_of_a_crashed_node_ends() {
-    let harness = with_outdated_backlog((0..OUTDATED_ROWS / 250).map(|scrape| Items::scrape(scrape, 250)));
-    sleep(5 * MINUTE).await;
-
-    assert_eq!(harness.dropped().len(), OUTDATED_ROWS as usize);
-    assert!(harness.requests() < 45_000, "{} requests", harness.requests());
-}
-
-#[tokio::test(start_paused = true)]
-async fn search_in_a_large_outdated_backlog_is_paced_and_is_no_error_of_the_endpoint() {
-    let harness = with_outdated_backlog(outdated_pushes());
+    let pushes = (0..OUTDATED_ROWS / 250).map(|push| Items { series: 1, ..Items::scrape(push, 250) });
+    harness.endpoint().adopt(pushes.collect()).unwrap();
     sleep(MINUTE).await;
 
     let earlier_requests = harness.requests();
     sleep(MINUTE).await;
     let requests = harness.requests() - earlier_requests;
-    assert!((1..=310).contains(&requests), "{requests} requests in a minute");
-
-    harness.send(Items::new("", OUTDATED_ROWS..OUTDATED_ROWS + 1));
-    sleep(SECOND).await;
-    assert_eq!(harness.stored(), [OUTDATED_ROWS]);
-
-    let status = harness.status();
-    assert_eq!(status.error().message, "");
-    assert_eq!(&*status.isolated.unwrap().message, "out of order sample");
-}
-
-#[tokio::test(start_paused = true)]
-async fn fruitless_search_in_rows_with_their_own_timestamps_ends_after_an_hour() {
-    const TWO_HOURS_MS: u32 = 7_200_000;
-
-    let harness = with_outdated_backlog(outdated_pushes());
-    sleep(MINUTE).await;
-    assert!(harness.dropped().len() < 5000, "recent rows must be searched");
+    assert!((1..=6010).contains(&requests), "{requests} requests in a minute");
 
     harness.send(Items::new("", TWO_HOURS_MS..TWO_HOURS_MS + 1));
-    sleep(MINUTE).await;
+    sleep(SECOND).await;
+    assert_eq!(harness.stored(), [TWO_HOURS_MS]);
+    assert_eq!(harness.status().error().message, "");
 
-    assert_eq!(harness.dropped().len(), OUTDATED_ROWS as usize);
-    assert!(harness.requests() < 10_000, "{} requests", harness.requests());
+    sleep(20 * MINUTE).await;
+    assert_eq!(harness.stored(), [TWO_HOURS_MS, VALID_ROW]);
 }

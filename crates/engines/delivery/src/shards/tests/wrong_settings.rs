@@ -6,7 +6,7 @@ use model::flow::{Capacity, QueueControl as _};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::mock::{Harness, Items, respond};
-use super::{HOUR, MINUTE, SECOND, failing_on, flood, small_disk};
+use super::{HOUR, MINUTE, SECOND, failing_on, flood, is_ordered_by_series, small_disk};
 use crate::partition_key::DIRECTORY;
 use crate::spool::tests::faults::{ERRORS, Fault, FaultyDisk};
 use crate::{Outcome, RejectedRows, Response};
@@ -298,4 +298,63 @@ async fn brief_outage_after_an_invalid_row_keeps_the_order() {
 
         assert_eq!(harness.stored(), Vec::from_iter(1..24), "after {failures} failures");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn scrapes_keep_their_order_once_a_wrong_setting_is_evident() {
+    const SERIES: u8 = 20;
+    let rows = u32::from(SERIES);
+    let harness = Harness::start(|_| {}, reject_rows);
+
+    for scrape in 0..40 {
+        if scrape == 30 {
+            harness.set_script(|_| respond(200));
+        }
+
+        harness.send(Items::scrape(scrape, SERIES));
+        sleep(15 * SECOND).await;
+    }
+    assert_eq!(harness.stored_sorted(), Vec::from_iter(0..40 * rows));
+
+    // The first scrape could have been invalid.
+    let later_scrapes = Vec::from_iter(harness.stored().into_iter().filter(|id| *id >= rows));
+    assert!(is_ordered_by_series(&later_scrapes, rows));
+}
+
+#[tokio::test(start_paused = true)]
+async fn valid_scrape_arrives_behind_invalid_ones_that_resemble_a_wrong_setting() {
+    let script = |request: &Items| respond(if request.ids.iter().any(|id| *id < 200) { 400 } else { 200 });
+    let harness = Harness::start(|config| config.queue.max_shards = 1, script);
+
+    for scrape in 0..10 {
+        harness.send(Items::scrape(scrape, 20));
+        sleep(15 * SECOND).await;
+    }
+
+    harness.send(Items { source: 1, ..Items::scrape(10, 20) });
+    sleep(MINUTE).await;
+    assert_eq!(harness.stored_sorted(), Vec::from_iter(200..220));
+}
+
+#[tokio::test(start_paused = true)]
+async fn one_success_suffices_for_a_full_isolation_queue_to_recover() {
+    let script = |request: &Items| respond(if request.ids.iter().any(|id| *id >= 2500) { 400 } else { 200 });
+    let harness = Harness::start(small_disk, script);
+    assert!(!flood(&harness).await);
+    sleep(10 * MINUTE).await;
+
+    // Dropping the rows takes days at this latency.
+    harness.set_latency(SECOND / 5);
+    assert!(wait_for_capacity(&harness).await);
+    harness.send(Items::new("", 0..1));
+    sleep(10 * MINUTE).await;
+
+    let dropped = harness.dropped().len();
+    sleep(10 * MINUTE).await;
+    assert!(harness.dropped().len() > dropped, "the queue has stopped at {dropped} rows");
+
+    // The invalid sender no longer competes with the valid one for a single admission.
+    harness.send(Items::new("", 5000..5001));
+    sleep(SECOND).await;
+    assert_eq!(harness.endpoint().capacity(), Capacity::Available);
 }
