@@ -128,6 +128,8 @@ pub(crate) struct Evidence {
     pub rejected_at: Option<Instant>,
     /// When rows last entered the isolation queue from another one.
     pub isolated_at: Option<Instant>,
+    /// When the receiver last accepted rows of the isolation queue.
+    pub recovered_at: Option<Instant>,
     /// All rows that have moved to the back of the isolation queue.
     pub kept_rows: u64,
     /// Those of them that had moved before an accepted request began. A partial write does not count.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::Endpoint;
+use super::{Endpoint, SERVED_WINDOW};
 use crate::config::WhenFull;
 use crate::partition_key::PartitionKey;
 use crate::payload::{OrderRequirement, Payload};
@@ -99,11 +99,18 @@ impl<P: Payload> Endpoint<P> {
     pub(crate) fn diagnose(&self, isolation: &Self) -> Diagnosis {
         // Rows are counted before they enter the isolation queue, so its backlog must be read first.
         let backlog = isolation.backlog_rows();
-        let Evidence { kept_rows, kept_before_success, .. } = *self.evidence.lock();
+        let Evidence { kept_rows, kept_before_success, recovered_at, .. } = *self.evidence.lock();
+
+        // If kept rows were valid, the setting may be wrong again, so only a recent success counts.
+        let last_success = self.accepted_at().filter(|_| kept_before_success.is_some());
+        let is_conclusive = last_success.is_some_and(|at| {
+            at.elapsed() < SERVED_WINDOW
+                || recovered_at.is_none_or(|recovered| recovered + SERVED_WINDOW < at)
+        });
 
         // The queue is in order of arrival, so the rows that no success has followed are its last.
         match backlog.min(kept_rows - kept_before_success.unwrap_or(0)) {
-            unproven if kept_before_success.is_some() && unproven < backlog => Diagnosis::InvalidRows,
+            unproven if is_conclusive && unproven < backlog => Diagnosis::InvalidRows,
             0..=MAX_INVALID_BURST => Diagnosis::Unknown,
             _ => Diagnosis::WrongSetting,
         }

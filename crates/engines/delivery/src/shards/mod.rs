@@ -295,6 +295,9 @@ impl<R: Protocol> Shard<R> {
 
         let mut evidence = main.evidence.lock();
         evidence.kept_before_success = evidence.kept_before_success.max(Some(kept_before_request));
+        if self.context.role == QueueRole::Isolation {
+            evidence.recovered_at = Some(Instant::now());
+        }
     }
 
     /// Drops the rows of a request, reports the loss, and passes the status to senders that wait for it.

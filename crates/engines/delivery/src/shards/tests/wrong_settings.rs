@@ -358,3 +358,23 @@ async fn one_success_suffices_for_a_full_isolation_queue_to_recover() {
     sleep(SECOND).await;
     assert_eq!(harness.endpoint().capacity(), Capacity::Available);
 }
+
+#[tokio::test(start_paused = true)]
+async fn kept_rows_outlast_a_setting_that_is_wrong_again() {
+    let harness = Harness::start(small_disk, reject_rows);
+    assert!(!flood(&harness).await);
+    sleep(10 * MINUTE).await;
+
+    harness.set_latency(SECOND);
+    harness.set_script(|_| respond(200));
+    while harness.stored().is_empty() {
+        sleep(SECOND / 10).await;
+    }
+
+    harness.set_script(reject_rows);
+    sleep(10 * MINUTE).await;
+
+    let dropped = harness.dropped().len();
+    sleep(HOUR).await;
+    assert_eq!(harness.dropped().len(), dropped);
+}
