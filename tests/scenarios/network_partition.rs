@@ -5,15 +5,17 @@ use std::fmt::Write as _;
 use std::ops::RangeInclusive;
 use std::path::Path;
 use std::process::Stdio;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
-use crate::support::{collector, wait_until};
+use crate::support::{collector, debian_program, sleep_secs, wait_until};
 use loadtest::process::Process;
 use serde_json::Value;
 use tokio::process::{Child, Command};
 
 const NODES: usize = 6;
 const TARGETS: u64 = 24;
+/// The address of the Prometheus in the namespace of the last node.
+const PROMETHEUS: &str = "10.77.0.6:9090";
 
 /// A bridge and one namespace per node, inside an outer namespace. They are removed when the owning process
 /// exits.
@@ -121,6 +123,27 @@ impl TestNetwork {
         entry.iter().find(|entry| entry["name"] == name.as_str())?["targets"].as_u64()
     }
 
+    fn start_prometheus(&self, dir: &Path) -> Process {
+        std::fs::write(dir.join("prometheus.yml"), "").unwrap();
+
+        let mut command = self.in_node(NODES);
+        command.arg(debian_program("prometheus")).arg("--web.enable-remote-write-receiver");
+        command.arg(format!("--web.listen-address={PROMETHEUS}"));
+        command.arg(format!("--config.file={}", dir.join("prometheus.yml").display()));
+        command.arg(format!("--storage.tsdb.path={}", dir.join("tsdb").display()));
+        Process::spawn("prometheus", command, &dir.join("prometheus.log")).unwrap()
+    }
+
+    /// Returns the number of series that a query returns.
+    async fn count_series(&self, query: &str) -> Option<u64> {
+        let mut command = self.in_node(NODES);
+        command.args(["curl", "--silent", "--noproxy", "*", "--data-urlencode", &format!("query={query}")]);
+        command.arg(format!("http://{PROMETHEUS}/api/v1/query"));
+
+        let response: Value = serde_json::from_slice(&command.output().await.unwrap().stdout).ok()?;
+        Some(response["data"]["result"].as_array()?.len() as u64)
+    }
+
     async fn targets_of(&self, nodes: RangeInclusive<usize>) -> Option<u64> {
         let mut sum = 0;
         for node in nodes {
@@ -139,6 +162,11 @@ async fn start_cluster(policy: &str, dir: &Path) -> (TestNetwork, Vec<Process>) 
          clustering {{\n\t\tenabled = true\n\t}}\n}}\n",
         targets.join(", ")
     );
+    start_with_config(policy, dir, &config).await
+}
+
+/// Like [`start_cluster`], for a configuration with [`TARGETS`] targets.
+async fn start_with_config(policy: &str, dir: &Path, config: &str) -> (TestNetwork, Vec<Process>) {
     std::fs::write(dir.join("config.alloy"), config).unwrap();
     let network = TestNetwork::new().await;
     let nodes: Vec<Process> = (1..=NODES).map(|node| network.start(node, policy, dir)).collect();
@@ -203,6 +231,68 @@ async fn isolated_node_stops_before_majority_takes_over_and_rejoins() {
     wait_until("all nodes share the targets again", Duration::from_secs(20), || async {
         network.targets(isolated_node).await == Some(share)
             && network.targets_of(1..=NODES).await == Some(TARGETS)
+    })
+    .await;
+}
+
+/// Returns a configuration whose targets are all on the machine of node 1.
+fn site_config() -> String {
+    let target = |number| {
+        format!(r#"{{"__address__" = "10.77.0.1:9100", "__param_n" = "{number}", "instance" = "{number}"}}"#)
+    };
+    let targets = Vec::from_iter((1..=TARGETS).map(target)).join(", ");
+
+    format!(
+        r#"
+prometheus.scrape "site" {{
+    targets         = [{targets}]
+    forward_to      = [prometheus.remote_write.default.receiver]
+    scrape_interval = "2s"
+    scrape_timeout  = "2s"
+    clustering {{ enabled = true }}
+}}
+
+prometheus.remote_write "default" {{
+    endpoint {{ url = "http://{PROMETHEUS}/api/v1/write" }}
+}}
+"#
+    )
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn samples_of_a_site_that_was_cut_off_arrive_before_those_of_its_next_owners() {
+    if !crate::support::has_network_namespaces().await {
+        return;
+    }
+
+    let dir = tempfile::tempdir().unwrap();
+    let (network, _nodes) = start_with_config("both", dir.path(), &site_config()).await;
+    let _prometheus = network.start_prometheus(dir.path());
+
+    let mut command = network.in_node(1);
+    command.arg(debian_program("prometheus-node-exporter"));
+    command.args(["--collector.disable-defaults", "--collector.loadavg", "--web.disable-exporter-metrics"]);
+    let _exporter = Process::spawn("exporter", command, &dir.path().join("exporter.log")).unwrap();
+
+    wait_until("all targets are stored", Duration::from_secs(60), || async {
+        network.count_series("node_load1").await == Some(TARGETS)
+    })
+    .await;
+
+    network.set_link(1, "down").await;
+    wait_until("each side has all targets", Duration::from_secs(30), || async {
+        network.targets(1).await == Some(TARGETS) && network.targets_of(2..=NODES).await == Some(TARGETS)
+    })
+    .await;
+    sleep_secs(12).await;
+
+    // The backlog is sent oldest first, so its end is the part that newer samples overtake.
+    let healed_at = UNIX_EPOCH.elapsed().unwrap().as_secs();
+    network.set_link(1, "up").await;
+
+    let query = format!("count_over_time(node_load1[8s] @ {})", healed_at - 2);
+    wait_until("the last samples of the partition are stored", Duration::from_secs(90), || async {
+        network.count_series(&query).await == Some(TARGETS)
     })
     .await;
 }

@@ -366,6 +366,13 @@ impl Cluster {
         self.shared.node.status.lost_nodes()
     }
 
+    /// Returns when this node last gained a member that had been running for a while, as after a partition.
+    /// That member may have held any key meanwhile.
+    #[must_use]
+    pub fn merged_at(&self) -> Option<std::time::SystemTime> {
+        self.shared.node.status.merged_at()
+    }
+
     /// Returns the log of recent key moves. It does not keep the node running.
     #[must_use]
     pub fn move_log(&self) -> MoveLog {

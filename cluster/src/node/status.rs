@@ -4,6 +4,7 @@ use std::sync::{
     Arc,
     atomic::{AtomicBool, Ordering},
 };
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 use net::ClassifiedError;
@@ -18,13 +19,17 @@ use super::{
     peer::Peer,
 };
 use crate::{
-    membership::Record,
+    membership::{Record, table::Change},
     ownership::{CandidateInfo, Owner, Phase},
     quorum::PartitionPolicy,
 };
 
 /// The number of join events buffered for a slow reader.
 const JOIN_EVENTS: usize = 256;
+
+/// A process that joins later than this after its start may have worked on its own. It is shorter than the
+/// detection of a loss.
+const MAX_JOIN_TIME: Duration = Duration::from_secs(5);
 
 /// The problem reported while the node has no quorum.
 const NO_QUORUM: &str = "this node cannot reach a majority of the cluster and is not scraping \
@@ -35,6 +40,7 @@ pub(super) struct Status {
     peers: ArcSwap<Vec<Peer>>,
     problem: ArcSwapOption<ClassifiedError>,
     lost: LostNodes,
+    merged_at: Mutex<Option<SystemTime>>,
     quorum: AtomicBool,
     join_events: broadcast::Sender<JoinEvent>,
     first_reader: Mutex<Option<broadcast::Receiver<JoinEvent>>>,
@@ -47,6 +53,7 @@ impl Status {
             peers: ArcSwap::from_pointee(vec![Peer::local(me)]),
             problem: ArcSwapOption::empty(),
             lost: LostNodes::default(),
+            merged_at: Mutex::default(),
             quorum: AtomicBool::new(me.policy == PartitionPolicy::Both),
             join_events,
             first_reader: Mutex::new(Some(first_reader)),
@@ -59,9 +66,27 @@ impl Status {
             StatusUpdate::Join(event) => drop(self.join_events.send(event)),
             StatusUpdate::Problem(problem) => self.problem.store(problem.map(Arc::new)),
             StatusUpdate::Peers(peers) => self.peers.store(Arc::new(peers)),
-            StatusUpdate::Member(change) => self.lost.record(&change, Instant::now()),
+            StatusUpdate::Member(change) => {
+                self.record_merge(&change);
+                self.lost.record(&change, Instant::now());
+            }
             StatusUpdate::Quorum { has_quorum } => self.quorum.store(has_quorum, Ordering::Relaxed),
         }
+    }
+
+    fn record_merge(&self, change: &Change) {
+        let (Change::Joined(identity) | Change::Replaced { new: identity, .. }) = change else { return };
+        let now = SystemTime::now();
+
+        // The generation is the time of the start.
+        let started = UNIX_EPOCH + Duration::from_millis(identity.generation);
+        if now.duration_since(started).is_ok_and(|uptime| uptime > MAX_JOIN_TIME) {
+            *self.merged_at.lock() = Some(now);
+        }
+    }
+
+    pub(super) fn merged_at(&self) -> Option<SystemTime> {
+        *self.merged_at.lock()
     }
 
     pub(super) fn peers(&self) -> Arc<Vec<Peer>> {

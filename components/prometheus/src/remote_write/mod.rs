@@ -24,8 +24,9 @@ use model::flow::{Consume, QueueControl, Samples};
 use net::{CloudAuthConfig, HttpClientConfig, HttpUrl};
 use remote_write::{
     BufferConfig, Config, Content, Delivery, DrainResult, MetadataConfig, Metrics, QueueConfig, QueuedBatch,
-    Retention, SendOrder, Status,
+    Retention, SendOrder, SettingsHash, Status,
 };
+use scrape::TargetRegistry;
 use sink::{
     EndpointIdentity, EndpointState, Impairment, Outputs, ProbeCoverage, RunningDelivery, StartedEndpoint,
     Transfer, Transfers, Writer,
@@ -108,8 +109,9 @@ impl Writer for RemoteWrite {
         let series = Arc::new(ActiveSeries::register(setup.registry()).map_err(BuildError::new)?);
         let cluster = setup.services().get::<Cluster>();
         let wait = setup.services().get::<BacklogWait>().map_or_else(BacklogWait::default, |wait| *wait);
+        let targets = setup.services().get::<TargetRegistry>().as_deref().cloned().unwrap_or_default();
         let ordering =
-            cluster.as_deref().map(|cluster| SampleOrdering::new(cluster.clone(), setup.id(), wait));
+            cluster.as_deref().map(|cluster| SampleOrdering::new(cluster.clone(), setup.id(), wait, targets));
         let transfers = Transfers::for_samples(setup);
 
         let sent = Arc::new(SentSeries::default());
@@ -216,7 +218,12 @@ fn register_transfer(
     let coverage =
         if config.endpoint.tenant.is_some() { ProbeCoverage::Partial } else { ProbeCoverage::Complete };
     let route = delivery.route();
-    let adapter = ordering.backlog_adapter(delivery);
+
+    // The values of external labels travel with each series, so they may differ between nodes.
+    let label_names = Vec::from_iter(config.external_labels.keys());
+    let labeling = SettingsHash(component::fingerprint((&config.endpoint.write_relabel_config, label_names)));
+
+    let adapter = ordering.backlog_adapter(delivery, labeling);
     transfers.register_with(scope, &queue, adapter).with_probe(coverage, move |tenant| {
         let route = route.clone();
         async move { route.probe_tenant(&tenant).await }

@@ -7,7 +7,7 @@ use cluster::Cluster;
 use component::Setup;
 use model::flow::{Consume, Samples};
 use model::source_state::SourceId;
-use scrape::{AdmissionRecord, AdmissionStore, Engine, TargetRegistry};
+use scrape::{AdmissionRecord, AdmissionStore, Engine, StatelessTarget, TargetRegistry};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::ownership::TargetShare;
@@ -41,25 +41,25 @@ fn predecessor_records(registry: &TargetRegistry, successor: Successor) -> Vec<R
     states.into_iter().map(|state| Record { origin, state: state.into() }).collect()
 }
 
-/// Requests the series that the targets of a key had under other keys. `domain` is that of their engine.
-pub(super) fn fetch_predecessors(
-    fetcher: &Fetcher,
-    source: SourceId,
-    engine: &Engine,
-    domain: &str,
-    sink: &dyn Consume<Samples>,
-) {
-    let limits = limits_behind(sink);
-    let has_series_limit = engine.limits_series(source.key);
+/// The limits that apply to the targets of a replica.
+pub(super) struct ReplicaLimits {
+    /// The claim domain, which names the `series_limit` of the engine.
+    pub(super) domain: String,
+    pub(super) rank: u32,
+    pub(super) sink: Arc<dyn Consume<Samples>>,
+}
 
-    for target in engine.target_ids(source.key) {
-        let successor = Successor { source, target };
+impl ReplicaLimits {
+    /// Requests the series that a target had under other keys.
+    pub(super) fn fetch_predecessor(&self, fetcher: &Fetcher, target: StatelessTarget) {
+        let source = SourceId { key: target.key.0, replica: self.rank };
+        let successor = Successor { source, target: target.id };
 
-        for name in &limits {
-            fetcher.fetch_predecessor(successor, name, name);
+        for name in limits_behind(&*self.sink) {
+            fetcher.fetch_predecessor(successor, &name, &name);
         }
-        if has_series_limit {
-            fetcher.fetch_predecessor(successor, ALL_JOBS, domain);
+        if target.has_series_limit {
+            fetcher.fetch_predecessor(successor, ALL_JOBS, &self.domain);
         }
     }
 }

@@ -12,9 +12,12 @@ use model::Labels;
 use model::flow::{Consume, Downstream as _, Samples};
 use model::source_state::SourceId;
 use parking_lot::{Mutex, RwLock};
-use scrape::{EndedTarget, Engine, KeyAlias, KeyHint, PendingAdmissions, SeriesQuery, Slots, Target};
+use scrape::{
+    EndedTarget, Engine, KeyAlias, KeyHint, PendingAdmissions, SeriesQuery, Slots, StatelessTarget, Target,
+};
 
 use super::Arguments;
+use super::admissions::ReplicaLimits;
 use super::continuation::{self, Continuations};
 use super::identity::{ReplicaClaims, ReplicaKeys};
 use crate::admissions::Fetcher;
@@ -25,6 +28,7 @@ pub(super) struct TargetShare {
     cluster: Option<Cluster>,
     keys: Option<Arc<ReplicaKeys>>,
     continuations: Option<Continuations>,
+    limits: Option<ReplicaLimits>,
     /// `None` outside a cluster.
     pub(super) fetcher: Option<Fetcher>,
     clock: Clock,
@@ -42,6 +46,7 @@ impl TargetShare {
             cluster,
             keys: None,
             continuations: None,
+            limits: None,
             clock,
             leases: RwLock::default(),
             assigned: AtomicBool::new(false),
@@ -59,6 +64,11 @@ impl TargetShare {
             continuation::respond_to_series_requests(cluster, continuations.registry.clone());
         }
         Self { continuations, ..self }
+    }
+
+    /// Connects the share to the limits whose admitted series it fetches.
+    pub(super) fn with_limits(self, limits: ReplicaLimits) -> Self {
+        Self { limits: Some(limits), ..self }
     }
 
     /// Whether clustering is enabled in both the arguments and the process.
@@ -124,6 +134,12 @@ impl Slots for TargetShare {
 
     fn query_series(&self, labels: &Labels, keys: BTreeSet<u64>) -> Option<SeriesQuery> {
         Some(Box::pin(continuation::query_series(self.cluster.clone()?, labels.clone(), keys)))
+    }
+
+    fn fetch_predecessor(&self, successor: StatelessTarget) {
+        if let Some((limits, fetcher)) = self.limits.as_ref().zip(self.fetcher.as_ref()) {
+            limits.fetch_predecessor(fetcher, successor);
+        }
     }
 
     fn pending_admissions(&self, ClaimKey(key): ClaimKey) -> Option<PendingAdmissions> {

@@ -9,18 +9,18 @@ use cluster::ownership::StartReason;
 use cluster::{ClaimEvent, Cluster, StopCause, domain_of_rank};
 use component::{BuildError, ClassifiedError, Setup, Targets};
 use futures_util::future::select_all;
-use key_map::KeyMap;
 use model::flow::{Consume, Samples};
 use model::source_state::{self, SourceId};
+use parking_lot::Mutex;
 use scrape::fetch::Transport;
 use scrape::{
     Dependencies, EndedTarget, Engine, LocalTargets, Metrics, PoolTargets, Registration, StopReason, Target,
-    TargetEvent, TargetJournal, TargetRegistry, TargetSource,
+    TargetEvent, TargetJournal, TargetKeys, TargetRegistry, TargetSource,
 };
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
-use super::admissions::{self, TargetAdmissions};
+use super::admissions::{self, ReplicaLimits, TargetAdmissions};
 use super::continuation::Continuations;
 use super::handover_order::HandoverOrder;
 use super::identity::{PoolRegistration, ReplicaClaims, ReplicaKeys};
@@ -45,13 +45,15 @@ pub(super) struct Replica {
     rank: u32,
     pub(super) engine: Arc<Engine>,
     sink: Arc<Sink>,
+    /// The consumer of the engine, which ends in `sink`. All state of a target is behind it.
+    engine_sink: Arc<dyn Consume<Samples>>,
     share: Arc<TargetShare>,
     /// These two are `None` outside a cluster.
     handover_order: Option<Arc<HandoverOrder>>,
     unreached: Option<Arc<UnreachedTargets>>,
     started: Instant,
-    /// The keys of the last target list, if the cluster does not distribute them.
-    local_keys: KeyMap<u64>,
+    /// The keys of the last target list.
+    keys: Arc<Mutex<TargetKeys>>,
     claims: Option<ReplicaClaims>,
     /// Keys that are being handed over.
     handovers: JoinSet<()>,
@@ -97,21 +99,19 @@ impl Replica {
         let registry = setup.services().get::<TargetRegistry>().as_deref().cloned();
         let continuations = registry.clone().map(|registry| Continuations { registry, sink: sink.clone() });
         let keys = pool.map(|pool| ReplicaKeys::new(pool, rank));
-        let share =
-            Arc::new(TargetShare::new(cluster.clone()).with_keys(keys).with_continuations(continuations));
+        let limits = ReplicaLimits { domain: domain.clone(), rank, sink: sink.clone() };
+        let share = TargetShare::new(cluster.clone()).with_keys(keys).with_continuations(continuations);
+        let share = Arc::new(share.with_limits(limits));
 
-        let unreached = cluster.clone().map(|cluster| {
-            let lost_nodes =
-                move || cluster.lost_nodes().into_iter().map(|node| (node.name, node.silent_for)).collect();
-            Arc::new(UnreachedTargets::new(sink.clone(), Box::new(lost_nodes)))
-        });
+        let unreached =
+            cluster.clone().map(|cluster| Arc::new(UnreachedTargets::new(sink.clone(), Arc::new(cluster))));
         let engine_sink: Arc<dyn Consume<Samples>> = match &unreached {
             Some(unreached) => unreached.clone(),
             None => sink.clone(),
         };
 
         let deps = Dependencies {
-            sink: engine_sink,
+            sink: engine_sink.clone(),
             transport: job::transport(arguments, setup)?,
             slots: share.clone(),
             clock: share.clone(),
@@ -129,7 +129,9 @@ impl Replica {
         let recovery = Recovery::start(setup, &domain, admissions);
         admissions::share_with_successors(setup, &engine);
 
+        let keys = Arc::new(Mutex::default());
         let source = Arc::new(ReplicaTargets {
+            keys: Arc::clone(&keys),
             domain: domain.clone(),
             engine: engine.clone(),
             share: share.clone(),
@@ -142,11 +144,12 @@ impl Replica {
             rank,
             engine,
             sink: sink.clone(),
+            engine_sink,
             share,
             handover_order,
             unreached,
             started: Instant::now(),
-            local_keys: KeyMap::default(),
+            keys,
             claims: None,
             handovers: JoinSet::new(),
             registration,
@@ -180,22 +183,24 @@ impl Replica {
             }
             _ => {}
         }
+
+        let keys = TargetKeys { is_shared: self.claims.is_some(), keys: sync_result.keys };
+        let earlier = std::mem::replace(&mut *self.keys.lock(), keys.clone());
         match &mut self.claims {
-            Some(claims) => claims.set_keys(sync_result.keys),
-            None => self.order_local_targets(sync_result.keys),
+            Some(claims) => claims.set_keys(keys.keys),
+            None => self.order_local_targets(&keys, earlier),
         }
     }
 
     /// Orders the targets that stay on this node, because its previous process has transferred their backlog.
-    fn order_local_targets(&mut self, keys: KeyMap<u64>) {
-        let earlier = std::mem::take(&mut self.local_keys);
+    fn order_local_targets(&self, current: &TargetKeys, earlier: TargetKeys) {
         let is_starting = self.started.elapsed() < DISCOVERY_TIME;
         let Some(order) = self.handover_order.as_ref().filter(|_| is_starting) else { return };
 
-        for change in keys.changes_since(&earlier).iter().filter(|change| change.old.is_none()) {
+        let ordered = if earlier.is_shared { TargetKeys::default() } else { earlier };
+        for change in current.keys.changes_since(&ordered.keys).iter().filter(|change| change.old.is_none()) {
             order.on_acquired(change.key, None);
         }
-        self.local_keys = keys;
     }
 
     async fn next_claim_event(&mut self) -> Option<ClaimEvent> {
@@ -220,11 +225,8 @@ impl Replica {
                 let state = match start.reason {
                     StartReason::Rescheduled => start.state,
                     _ => {
-                        let state = downstream_state::import(&*self.sink, source, start.state);
+                        let state = downstream_state::import(&*self.engine_sink, source, start.state);
                         self.fetch_admissions(source);
-                        if state.is_none() {
-                            self.fetch_predecessors(source);
-                        }
                         state
                     }
                 };
@@ -232,7 +234,10 @@ impl Replica {
             }
             Some(ClaimEvent::Stop(stop)) => {
                 self.share.remove_lease(stop.key);
-                self.unreached.iter().for_each(|unreached| unreached.on_released(stop.key));
+                if let Some(unreached) = self.unreached.as_ref().filter(|_| stop.handover.is_none()) {
+                    unreached.forget(stop.key);
+                }
+
                 let source = SourceId { key: stop.key, replica: self.rank };
                 match stop.handover {
                     Some(handover) => {
@@ -242,7 +247,7 @@ impl Replica {
                         while self.handovers.try_join_next().is_some() {}
                         self.handovers.spawn(attribution::inherit(ownership::hand_over(
                             &self.engine,
-                            self.sink.clone(),
+                            self.engine_sink.clone(),
                             source,
                             handover,
                         )));
@@ -268,13 +273,6 @@ impl Replica {
             limits.push(self.domain.clone());
         }
         fetcher.fetch(source, limits);
-    }
-
-    /// Requests the admitted series of targets that may have had another key on another node.
-    fn fetch_predecessors(&self, source: SourceId) {
-        if let Some(fetcher) = &self.share.fetcher {
-            admissions::fetch_predecessors(fetcher, source, &self.engine, &self.domain, &*self.sink);
-        }
     }
 
     /// Logs changes in the targets' state.
@@ -360,6 +358,7 @@ impl Replica {
 
 /// Exposes the replica's targets to the target registry.
 struct ReplicaTargets {
+    keys: Arc<Mutex<TargetKeys>>,
     domain: String,
     engine: Arc<Engine>,
     share: Arc<TargetShare>,
@@ -381,6 +380,10 @@ impl TargetSource for ReplicaTargets {
     fn local_targets(&self) -> LocalTargets {
         let (known, targets) = self.engine.local_targets();
         LocalTargets { is_shared: self.share.is_assigned(), known, targets }
+    }
+
+    fn keys(&self) -> TargetKeys {
+        self.keys.lock().clone()
     }
 
     fn receivers_of(&self, ended: &EndedTarget<'_>) -> Vec<(u64, Arc<Target>)> {

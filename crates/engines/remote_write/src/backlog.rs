@@ -1,38 +1,74 @@
 //! What changes in a batch that moves to another node with a backlog.
+//!
+//! Its series must reach the receiver with the labels that this node would have sent. The recipient applies
+//! its own external labels and write relabeling, unless the batch is marked as [`Labeling::Done`].
 
 use std::sync::{Arc, Weak};
 
 use delivery::MalformedRecord;
 use hashbrown::HashMap;
-use model::{Batch, Chunk, Labels, Layout, LayoutBuilder};
+use model::{Batch, Chunk, Labels, LabelsBuilder, Layout, LayoutBuilder};
 use parking_lot::Mutex;
-use transfer::Adapter;
+use transfer::{Adapter, SettingsHash};
 
-use crate::batch::{QueuedBatch, validate_batch};
+use crate::batch::{Labeling, QueuedBatch, validate_batch};
+use crate::encode::OutgoingLabels;
 use crate::endpoint::EndpointInput;
+use crate::sender::Sender;
 
 /// The [`Adapter`] of one endpoint.
 pub(crate) struct BacklogAdapter {
     input: Arc<EndpointInput>,
-    labeler: Mutex<ExternalLabeler>,
+    sender: Arc<Sender>,
+    settings: SettingsHash,
+    chunks: Mutex<LabeledChunks>,
 }
 
 impl BacklogAdapter {
-    pub fn new(input: Arc<EndpointInput>, external_labels: Labels) -> Self {
-        Self { input, labeler: Mutex::new(ExternalLabeler::new(external_labels)) }
+    pub fn new(input: Arc<EndpointInput>, sender: &Arc<Sender>, settings: SettingsHash) -> Self {
+        Self { input, sender: sender.clone(), settings, chunks: Mutex::default() }
+    }
+
+    /// Adds the external labels, whose values may differ on the recipient.
+    fn add_external_labels(&self, batch: &mut Batch) {
+        let external = &self.sender.config.external_labels;
+
+        if !external.is_empty() {
+            self.chunks
+                .lock()
+                .replace(batch, &Change::ExternalLabels, |chunk| with_external(chunk, external));
+        }
+    }
+
+    /// Gives the series the labels that this endpoint would send.
+    fn finish_labeling(&self, QueuedBatch(batch, envelope): &mut QueuedBatch) {
+        let outgoing = self.sender.encoders_for(envelope.tenant.as_deref()).v1.outgoing();
+        let change = Change::AllLabels { tenant: envelope.tenant.clone() };
+
+        self.chunks.lock().replace(batch, &change, |chunk| relabeled(chunk, outgoing));
+        envelope.labeling = Labeling::Done;
     }
 }
 
 impl Adapter<QueuedBatch> for BacklogAdapter {
-    /// The other node may have different external labels, and the series must keep their identity. It assigns
-    /// its own arrival time.
-    fn prepare(&self, batches: &mut [QueuedBatch]) {
-        let mut labeler = self.labeler.lock();
-        labeler.forget_unused_chunks();
+    fn settings(&self) -> Option<SettingsHash> {
+        Some(self.settings)
+    }
 
-        for QueuedBatch(batch, envelope) in batches {
-            *batch = labeler.label(batch.clone());
-            envelope.arrival_time = None;
+    fn prepare(&self, batches: &mut [QueuedBatch], recipient: Option<SettingsHash>) {
+        self.chunks.lock().forget_unused();
+
+        for queued in batches {
+            // The recipient assigns its own.
+            queued.1.arrival_time = None;
+
+            match (queued.1.labeling, recipient) {
+                (Labeling::Pending, Some(other)) if other != self.settings => self.finish_labeling(queued),
+                (Labeling::Pending, _) => self.add_external_labels(&mut queued.0),
+                (Labeling::Done, Some(_)) => {}
+                // Releases up to 1.1.0 cannot read the mark, and would reject the whole frame.
+                (Labeling::Done, None) => queued.1.labeling = Labeling::Pending,
+            }
         }
     }
 
@@ -53,12 +89,20 @@ impl Adapter<QueuedBatch> for BacklogAdapter {
     }
 }
 
-/// Adds external labels to batches. Batches that shared a chunk still do, so that it is sent only once.
-struct ExternalLabeler {
-    external: Labels,
-    /// By the ID of the original chunk.
-    cache: HashMap<u64, LabeledChunk>,
+/// How the labels of a chunk were changed.
+#[derive(Clone, PartialEq, Eq, Hash)]
+enum Change {
+    ExternalLabels,
+    /// The tenant decides whether its label is removed.
+    AllLabels {
+        tenant: Option<Arc<str>>,
+    },
 }
+
+/// The changed chunks, by the ID of the original. Batches that shared a chunk still do, so that it is sent
+/// only once. An entry lasts as long as its original.
+#[derive(Default)]
+struct LabeledChunks(HashMap<(u64, Change), LabeledChunk>);
 
 struct LabeledChunk {
     original: Weak<Chunk>,
@@ -66,35 +110,52 @@ struct LabeledChunk {
     parts: Vec<Arc<Chunk>>,
 }
 
-impl ExternalLabeler {
-    fn new(external: Labels) -> Self {
-        Self { external, cache: HashMap::new() }
-    }
-
-    /// Adds the external labels to each series. Existing labels take precedence.
-    fn label(&mut self, batch: Batch) -> Batch {
-        if self.external.is_empty() {
-            return batch;
-        }
-
+impl LabeledChunks {
+    /// Replaces each chunk of `batch` with the result of `apply`, which must keep its rows.
+    fn replace(
+        &mut self,
+        batch: &mut Batch,
+        change: &Change,
+        apply: impl Fn(&Arc<Chunk>) -> Vec<Arc<Chunk>>,
+    ) {
         let mut chunks = Vec::new();
+
         for chunk in batch.layout.chunks() {
-            let cached = self.cache.entry(chunk.id()).or_insert_with(|| LabeledChunk {
-                original: Arc::downgrade(chunk),
-                parts: labeled(chunk, &self.external),
-            });
-            chunks.extend(cached.parts.iter().cloned());
+            let entry = self.0.entry((chunk.id(), change.clone()));
+            let labeled = entry
+                .or_insert_with(|| LabeledChunk { original: Arc::downgrade(chunk), parts: apply(chunk) });
+
+            chunks.extend(labeled.parts.iter().cloned());
         }
 
-        Batch { layout: Arc::new(Layout::new(chunks)), ..batch }
+        batch.layout = Arc::new(Layout::new(chunks));
     }
 
-    fn forget_unused_chunks(&mut self) {
-        self.cache.retain(|_, cached| cached.original.strong_count() > 0);
+    fn forget_unused(&mut self) {
+        self.0.retain(|_, labeled| labeled.original.strong_count() > 0);
     }
 }
 
-fn labeled(chunk: &Arc<Chunk>, external: &Labels) -> Vec<Arc<Chunk>> {
+/// Returns the series with their outgoing labels. A dropped series has none, so the recipient counts it.
+fn relabeled(chunk: &Arc<Chunk>, outgoing: &OutgoingLabels) -> Vec<Arc<Chunk>> {
+    let mut builder = LayoutBuilder::default();
+    let mut labels = LabelsBuilder::default();
+
+    for series in chunk.iter() {
+        labels.clear();
+        let is_sent = outgoing.labels(series, |name, value| _ = labels.set(name, value));
+
+        let metadata = series.metadata().filter(|_| is_sent);
+        if builder.push_with_metadata(labels.iter(), metadata).is_err() {
+            return vec![chunk.clone()]; // more labels than any receiver accepts
+        }
+    }
+
+    builder.finish().chunks().to_vec()
+}
+
+/// Adds the external labels to each series. Existing labels take precedence.
+fn with_external(chunk: &Arc<Chunk>, external: &Labels) -> Vec<Arc<Chunk>> {
     let mut builder = LayoutBuilder::default();
     for series in chunk.iter() {
         let missing = external.iter().filter(|(name, _)| series.get(name).is_none());
@@ -116,17 +177,18 @@ mod tests {
         let mut builder = LayoutBuilder::default();
         builder.push([("__name__", "a"), ("job", "own")].into_iter()).unwrap();
         builder.push([("__name__", "b")].into_iter()).unwrap();
-        let batch = Batch::new(1, Arc::new(builder.finish()), 5, vec![1.0, 2.0]);
-        let mut labeler = ExternalLabeler::new([("job", "external"), ("dc", "x")].into_iter().collect());
-        let labeled = labeler.label(batch.clone());
-        let text = |batch: &Batch| -> Vec<String> {
-            let format_series = |series: model::SeriesRef<'_>| {
-                series.iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join(",")
-            };
-            batch.layout.iter().map(format_series).collect()
-        };
-        assert_eq!(text(&labeled), ["__name__=a,dc=x,job=own", "__name__=b,dc=x,job=external"]);
-        assert!(Arc::ptr_eq(&labeler.label(batch.clone()).layout.chunks()[0], &labeled.layout.chunks()[0]));
-        assert_eq!(text(&ExternalLabeler::new(Labels::empty()).label(batch.clone())), text(&batch));
+        let original = Batch::new(1, Arc::new(builder.finish()), 5, vec![1.0, 2.0]);
+
+        let external: Labels = [("job", "external"), ("dc", "x")].into_iter().collect();
+        let mut chunks = LabeledChunks::default();
+        let mut batches = [original.clone(), original];
+        for batch in &mut batches {
+            chunks.replace(batch, &Change::ExternalLabels, |chunk| with_external(chunk, &external));
+        }
+
+        let series: Vec<Vec<_>> = batches[0].layout.iter().map(|series| series.iter().collect()).collect();
+        assert_eq!(series[0], [("__name__", "a"), ("dc", "x"), ("job", "own")]);
+        assert_eq!(series[1], [("__name__", "b"), ("dc", "x"), ("job", "external")]);
+        assert!(Arc::ptr_eq(&batches[0].layout.chunks()[0], &batches[1].layout.chunks()[0]));
     }
 }

@@ -36,6 +36,16 @@ pub(crate) struct Envelope {
     pub tenant: Option<Arc<str>>,
     /// In milliseconds since the epoch. Set only for batches that arrive late; see `retention`.
     pub arrival_time: Option<i64>,
+    pub labeling: Labeling,
+}
+
+/// Whether the endpoint that sends a batch applies its external labels and write relabeling.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub(crate) enum Labeling {
+    #[default]
+    Pending,
+    /// The node that produced the batch has applied its own. A series that they drop has no labels.
+    Done,
 }
 
 impl From<Batch> for QueuedBatch {

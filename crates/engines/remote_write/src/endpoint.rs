@@ -4,13 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use delivery::{DrainResult, Endpoint, OpenedDelivery, SendOrder, StartError, Status};
-use model::Batch;
 use model::flow::{Consume, QueueControl, Samples};
+use model::{Batch, Labels};
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::task::JoinSet;
 use tracing::error;
-use transfer::Adapter;
+use transfer::{Adapter, SettingsHash};
 
 use crate::accepted::AcceptedScrapes;
 use crate::backlog::BacklogAdapter;
@@ -139,11 +139,11 @@ impl Delivery {
         self.queue.endpoint().status()
     }
 
-    /// Returns the adapter for exchanging backlogs with other nodes.
+    /// Returns the adapter for exchanging backlogs with other nodes. `labeling` must differ between endpoints
+    /// whose write relabeling differs, or the names of their external labels.
     #[must_use]
-    pub fn backlog_adapter(&self) -> Arc<dyn Adapter<QueuedBatch>> {
-        let external_labels = self.route.0.config.external_labels.clone();
-        Arc::new(BacklogAdapter::new(self.input.clone(), external_labels))
+    pub fn backlog_adapter(&self, labeling: SettingsHash) -> Arc<dyn Adapter<QueuedBatch>> {
+        Arc::new(BacklogAdapter::new(self.input.clone(), &self.route.0, labeling))
     }
 
     /// Returns what the receiver has accepted lately, if it needs samples in order across a cluster.
@@ -186,14 +186,15 @@ fn sender(
     families: Arc<FamilyTracker>,
     router: Option<Arc<Router>>,
 ) -> Sender {
+    let relabeling = |relabel| new_encoders(&config, &config.external_labels, relabel);
     let (encoders, tenant_encoders) = match config.tenant.as_ref().filter(|tenant| tenant.drop_label) {
         Some(tenant) => {
             let for_default =
                 tenant.with_label_removal(config.relabel.clone(), LabelRemoval::OnlyDefaultValue);
             let for_others = tenant.with_label_removal(config.relabel.clone(), LabelRemoval::AnyValue);
-            (new_encoders(&config, Some(for_default)), Some(new_encoders(&config, Some(for_others))))
+            (relabeling(Some(for_default)), Some(relabeling(Some(for_others))))
         }
-        None => (new_encoders(&config, config.relabel.clone()), None),
+        None => (relabeling(config.relabel.clone()), None),
     };
 
     let is_ordered = config.is_clustered && config.queue.order == SendOrder::Strict;
@@ -203,6 +204,7 @@ fn sender(
         accepted,
         encoders,
         tenant_encoders,
+        verbatim_encoders: new_encoders(&config, &Labels::empty(), None),
         router,
         negotiation: Negotiation::new(config.encoding),
         partial_writes: Mutex::default(),
@@ -216,16 +218,13 @@ fn sender(
     }
 }
 
-fn new_encoders(config: &Config, relabel: Option<Relabel>) -> Encoders {
-    Encoders {
-        v1: new_encoder(config, relabel.clone(), Message::V1),
-        v2: new_encoder(config, relabel, Message::V2),
-    }
-}
+fn new_encoders(config: &Config, external: &Labels, relabel: Option<Relabel>) -> Encoders {
+    let max_samples = config.queue.max_samples_per_send;
 
-fn new_encoder(config: &Config, relabel: Option<Relabel>, message: Message) -> Encoder {
-    let external = config.external_labels.clone();
-    Encoder::new(external, relabel, config.content, message, config.queue.max_samples_per_send)
+    Encoders {
+        v1: Encoder::new(external.clone(), relabel.clone(), config.content, Message::V1, max_samples),
+        v2: Encoder::new(external.clone(), relabel, config.content, Message::V2, max_samples),
+    }
 }
 
 /// The input of the queue.

@@ -47,7 +47,7 @@ pub use send::{
     WrittenCounts, written,
 };
 pub use tenants::{MAX_TENANT_BYTES, TenantConfig, is_valid_tenant};
-pub use transfer::Adapter;
+pub use transfer::{Adapter, SettingsHash};
 
 /// Fuzzing entry point for transferred frames and the records of the disk queue.
 #[doc(hidden)]

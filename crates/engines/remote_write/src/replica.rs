@@ -6,7 +6,7 @@
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-use model::Layout;
+use model::{Layout, SeriesRef};
 
 /// The default replica label of the HA tracker.
 const REPLICA_LABEL: &str = "__replica__";
@@ -19,7 +19,7 @@ const CLUSTER_LABEL: &str = "cluster";
 /// `r1`, ...) counts if the first and the last series share it. An unrelated label with such a value only
 /// causes separate requests.
 pub(crate) fn group(layout: &Layout) -> u64 {
-    let Some(first) = layout.iter().next() else { return 0 };
+    let Some(first) = layout.iter().find(has_labels) else { return 0 };
 
     let mut hasher = None;
     for (name, value) in first.iter() {
@@ -37,8 +37,15 @@ pub(crate) fn group(layout: &Layout) -> u64 {
 
 /// Returns the value of a label in the last series.
 fn last_value<'a>(layout: &'a Layout, name: &str) -> Option<&'a str> {
-    let chunk = layout.chunks().iter().rfind(|chunk| !chunk.is_empty())?;
-    chunk.series(chunk.len() - 1).get(name)
+    let chunks = layout.chunks().iter().rev();
+    let mut from_last = chunks.flat_map(|chunk| (0..chunk.len()).rev().map(|row| chunk.series(row)));
+
+    from_last.find(has_labels)?.get(name)
+}
+
+/// Returns false for a series that the write relabeling of another node has dropped.
+fn has_labels(series: &SeriesRef<'_>) -> bool {
+    series.iter().next().is_some()
 }
 
 #[cfg(test)]

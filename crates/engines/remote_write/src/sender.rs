@@ -15,7 +15,7 @@ use tokio::time::{Instant, timeout};
 use tracing::Instrument as _;
 
 use crate::accepted::{AcceptedScrapes, Scrape};
-use crate::batch::QueuedBatch;
+use crate::batch::{Labeling, QueuedBatch};
 use crate::classify::{Classification, RequestInfo, classify, describe, error_kind, unwritten};
 use crate::config::Config;
 use crate::encode::{Encoder, Message, RowCounts, Scratch, Tally, TemplateUsage};
@@ -41,6 +41,8 @@ pub(crate) struct Sender {
     pub encoders: Encoders,
     /// The encoders for all tenants but the default, if the tenant label is removed.
     pub tenant_encoders: Option<Encoders>,
+    /// The encoders for batches whose labeling is done.
+    pub verbatim_encoders: Encoders,
     pub router: Option<Arc<Router>>,
     pub negotiation: Negotiation,
     pub partial_writes: Mutex<PartialWrites>,
@@ -54,7 +56,7 @@ pub(crate) struct Sender {
     /// Replaces that client while it cannot reach the receiver.
     pub relay: Mutex<Option<BoxedPost>>,
     /// The template statistics at the last tick.
-    pub templates: Mutex<[TemplateUsage; 4]>,
+    pub templates: Mutex<[TemplateUsage; 6]>,
 }
 
 /// An encoder for each message.
@@ -242,8 +244,9 @@ impl Protocol for Sender {
         }
         self.search.lock().sweep(Instant::now());
 
-        let mut current = [TemplateUsage::default(); 4];
-        for (index, encoders) in std::iter::once(&self.encoders).chain(&self.tenant_encoders).enumerate() {
+        let all_encoders = [&self.encoders, &self.verbatim_encoders].into_iter().chain(&self.tenant_encoders);
+        let mut current = [TemplateUsage::default(); 6];
+        for (index, encoders) in all_encoders.enumerate() {
             // Negotiation may have changed the version, and templates of the other one would only use memory.
             match encoding.message {
                 Message::V1 => encoders.v2.clear(),
@@ -293,6 +296,10 @@ impl Sender {
 
             let QueuedBatch(batch, envelope) = &queued;
             let min_timestamp = self.min_timestamp(envelope.arrival_time, now);
+            let encoder = match envelope.labeling {
+                Labeling::Pending => encoder,
+                Labeling::Done => self.verbatim_encoders.for_message(encoding.message),
+            };
             let to = encoder.add(&mut request, batch, from, min_timestamp, scratch);
             rows += to - from;
             scrapes.extend(scrape.filter(|_| to > from));
@@ -343,7 +350,8 @@ impl Sender {
         }
     }
 
-    fn encoders_for(&self, tenant: Option<&str>) -> &Encoders {
+    /// Returns the encoders that apply the labeling of this endpoint for a tenant.
+    pub fn encoders_for(&self, tenant: Option<&str>) -> &Encoders {
         match (&self.tenant_encoders, &self.config.tenant, tenant) {
             (Some(encoders), Some(config), Some(tenant)) if tenant != &*config.default => encoders,
             _ => &self.encoders,

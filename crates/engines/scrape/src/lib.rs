@@ -92,9 +92,10 @@ pub use journal::{DroppedTargets, LabelCollision, TargetEvent, TargetJournal};
 pub use key::{KeyAlias, KeyHint, KeyLabels};
 pub use metrics::{Metrics, Summaries};
 pub use protocol::{ContentTypeError, Escaping, ScrapeProtocol, UnknownProtocol};
-pub use registry::{LocalTargets, PoolTargets, Registration, TargetRegistry, TargetSource};
+pub use registry::{LocalTargets, PoolTargets, Registration, TargetKeys, TargetRegistry, TargetSource};
 pub use sharding::ClaimKey;
 pub use slots::{
-    Clock, NetworkState, PendingAdmissions, SeriesQuery, SlotNumber, Slots, StandaloneSlots, SystemClock,
+    Clock, NetworkState, PendingAdmissions, SeriesQuery, SlotNumber, Slots, StandaloneSlots, StatelessTarget,
+    SystemClock,
 };
 pub use target::{Health, Target, TargetError, TargetStatus};

@@ -7,6 +7,7 @@ use std::sync::{Arc, Weak};
 use crate::continuation::{EndedTarget, ScrapedSeries};
 use crate::engine::{AdmissionStore, DroppedTarget};
 use crate::target::Target;
+use key_map::KeyMap;
 use model::Labels;
 use parking_lot::RwLock;
 
@@ -35,6 +36,15 @@ pub struct LocalTargets {
     pub targets: Vec<Arc<Target>>,
 }
 
+/// The keys of all targets of a component.
+#[derive(Clone, Default)]
+pub struct TargetKeys {
+    /// See [`PoolTargets::is_shared`].
+    pub is_shared: bool,
+    /// The scrape interval of each key, in milliseconds.
+    pub keys: KeyMap<u64>,
+}
+
 /// Provides the targets of a component.
 pub trait TargetSource: Send + Sync {
     /// All targets.
@@ -46,6 +56,11 @@ pub trait TargetSource: Send + Sync {
     fn local_targets(&self) -> LocalTargets {
         let PoolTargets { is_shared, targets, .. } = self.targets();
         LocalTargets { is_shared, known: targets.len(), targets: targets.to_vec() }
+    }
+
+    /// The keys of all targets.
+    fn keys(&self) -> TargetKeys {
+        TargetKeys::default()
     }
 
     /// Pairs the fingerprint of each receiver with each target that has the labels of `target`.
@@ -101,6 +116,15 @@ impl TargetRegistry {
         sources.iter().map(|source| source.local_targets()).collect()
     }
 
+    /// Removes the keys that only components without clustering scrape.
+    pub fn remove_unshared(&self, keys: &mut Vec<u64>) {
+        let sources: Vec<_> = self.sources.read().values().cloned().collect();
+        let all_keys = sources.iter().map(|source| source.keys());
+        let (shared, unshared): (Vec<_>, Vec<_>) = all_keys.partition(|component| component.is_shared);
+
+        keys.retain(|key| !has_key(&unshared, *key) || has_key(&shared, *key));
+    }
+
     /// Returns [`TargetSource::receivers_of`] for all components.
     #[must_use]
     pub fn receivers_of(&self, target: &EndedTarget<'_>) -> Vec<(u64, Arc<Target>)> {
@@ -132,6 +156,10 @@ impl TargetRegistry {
         }
         (total_owned, total_discovered)
     }
+}
+
+fn has_key(components: &[TargetKeys], key: u64) -> bool {
+    components.iter().any(|component| component.keys.get(key).is_some())
 }
 
 /// A guard that unregisters a component on drop.

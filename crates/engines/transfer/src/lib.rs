@@ -33,6 +33,10 @@ pub use shipment::{Shipped, ship};
 /// The name of a node.
 pub type NodeName = Arc<str>;
 
+/// Identifies the settings with which an endpoint changes the payloads that it sends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SettingsHash(pub u64);
+
 /// The nodes that can accept a backlog.
 pub trait Peers: Sync {
     /// The address of an endpoint on one node.
@@ -51,6 +55,15 @@ pub trait Peers: Sync {
 
     /// Finds the endpoint on `node`, and the newest format that the node accepts.
     fn connect(&self, node: &str) -> impl Future<Output = Result<(Self::Route, Format), SendError>> + Send;
+
+    /// Returns the [`Adapter::settings`] of that endpoint, or `None` if the node does not report any.
+    fn settings(
+        &self,
+        _node: &str,
+        _route: &Self::Route,
+    ) -> impl Future<Output = Result<Option<SettingsHash>, SendError>> + Send {
+        std::future::ready(Ok(None))
+    }
 
     /// Passes a frame to the [`Receiver`] of that endpoint.
     fn send(
@@ -74,8 +87,13 @@ pub enum SendError {
 
 /// The steps of a transfer that are specific to a signal.
 pub trait Adapter<P>: Send + Sync {
-    /// Changes payloads before they leave this node.
-    fn prepare(&self, _payloads: &mut [P]) {}
+    /// Returns the hash of the settings that this endpoint applies to adopted payloads too, if it has any.
+    fn settings(&self) -> Option<SettingsHash> {
+        None
+    }
+
+    /// Changes payloads before they leave for an endpoint that has reported the settings `recipient`.
+    fn prepare(&self, _payloads: &mut [P], _recipient: Option<SettingsHash>) {}
 
     /// Validates and changes payloads before they enter this node's queue.
     ///

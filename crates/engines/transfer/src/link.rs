@@ -8,7 +8,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::deadline::Deadline;
 use crate::frame::{self, Format, FrameId, Reply};
-use crate::{NodeName, Peers, SendError};
+use crate::{NodeName, Peers, SendError, SettingsHash};
 
 /// The range of sizes at which a frame is full. The size follows the speed of the link, so that a frame
 /// arrives within the timeout of a request.
@@ -57,6 +57,8 @@ pub(crate) struct Link<P: Payload, T: Peers> {
     node: NodeName,
     route: T::Route,
     format: Format,
+    /// The settings of the node's endpoint, if it reports any.
+    pub settings: Option<SettingsHash>,
     next: FrameId,
     codec: P::Codec,
     frame_bytes: usize,
@@ -68,15 +70,19 @@ impl<P: Payload, T: Peers> Link<P, T> {
     pub async fn connect(peers: &T, node: NodeName, deadline: Deadline) -> Result<Self, SendError> {
         let started = Instant::now();
         let (route, format) = deadline.wait_for(peers.connect(&node)).await?;
+        let round_trip = started.elapsed();
+
+        let settings = deadline.wait_for(peers.settings(&node, &route)).await?;
 
         Ok(Self {
             node,
             route,
             format,
+            settings,
             next: FrameId::first(),
             codec: P::Codec::for_peer(),
             frame_bytes: FIRST_FRAME_BYTES,
-            round_trip: started.elapsed(),
+            round_trip,
         })
     }
 

@@ -178,8 +178,7 @@ impl<P: Payload, T: Peers> Shipment<'_, P, T> {
     }
 
     /// Sends payloads to their nodes concurrently.
-    async fn send_window(&mut self, mut payloads: Vec<P>) -> WindowProgress {
-        self.adapter.prepare(&mut payloads);
+    async fn send_window(&mut self, payloads: Vec<P>) -> WindowProgress {
         let mut window =
             WindowProgress { pending: (0..payloads.len()).collect(), ..WindowProgress::default() };
 
@@ -210,8 +209,9 @@ impl<P: Payload, T: Peers> Shipment<'_, P, T> {
         // Self-contained frames are smaller if the payloads of a source are adjacent.
         window.pending.sort_unstable_by_key(|&index| (payloads[index].source(), index));
         let mut shares = self.divide(std::mem::take(&mut window.pending), payloads, nodes);
-        let results =
-            join_all(shares.iter_mut().map(|share| share.send(self.peers, payloads, self.deadline))).await;
+        let sending =
+            shares.iter_mut().map(|share| share.send(self.peers, self.adapter, payloads, self.deadline));
+        let results = join_all(sending).await;
 
         for (share, result) in shares.into_iter().zip(results) {
             window.accepted.extend(share.accepted);
@@ -295,13 +295,21 @@ impl<P: Payload, T: Peers> Shipment<'_, P, T> {
 
 impl<P: Payload, T: Peers> Share<P, T> {
     /// Sends the pending payloads. After an error, those that the node did not accept are still pending.
-    async fn send(&mut self, peers: &T, window: &[P], deadline: Deadline) -> Result<ShareOutcome, SendError> {
+    async fn send(
+        &mut self,
+        peers: &T,
+        adapter: &dyn Adapter<P>,
+        window: &[P],
+        deadline: Deadline,
+    ) -> Result<ShareOutcome, SendError> {
         let mut link = match self.link.take() {
             Some(link) => link,
             None => Link::connect(peers, self.node.clone(), deadline).await?,
         };
 
-        let payloads: Vec<P> = self.pending.iter().map(|&index| window[index].clone()).collect();
+        let mut payloads: Vec<P> = self.pending.iter().map(|&index| window[index].clone()).collect();
+        adapter.prepare(&mut payloads, link.settings);
+
         while !self.pending.is_empty() {
             let rest = &payloads[payloads.len() - self.pending.len()..];
             match link.send_frame(peers, rest, deadline).await? {

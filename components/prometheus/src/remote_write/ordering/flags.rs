@@ -7,36 +7,56 @@ use std::time::Duration;
 
 use cluster::{Cluster, QueueId};
 use parking_lot::Mutex;
-use remote_write::{Adapter, MalformedRecord, QueuedBatch};
+use remote_write::{Adapter, MalformedRecord, QueuedBatch, SettingsHash};
 use tokio::time::Instant;
 
 /// A flag stays up for this long after it was last raised, because each change is sent to all peers. That
 /// also covers the replacement of an endpoint.
 const LINGER: Duration = Duration::from_secs(2);
 
+/// Where the samples of a backlog may come from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Origin {
+    ThisNode,
+    AnyNode,
+}
+
+/// The state of a queue that is behind.
+struct Flag {
+    raised_at: Instant,
+    origin: Origin,
+}
+
 /// The published flags of one component. Dropping this value lowers them.
 pub(super) struct BacklogFlags {
     cluster: Cluster,
-    raised_at: Mutex<BTreeMap<QueueId, Instant>>,
+    raised: Mutex<BTreeMap<QueueId, Flag>>,
 }
 
 impl BacklogFlags {
     pub(super) fn new(cluster: Cluster) -> Self {
-        Self { cluster, raised_at: Mutex::default() }
+        Self { cluster, raised: Mutex::default() }
     }
 
-    /// Publishes that a queue is behind.
-    pub(super) fn raise(&self, queue: QueueId) {
+    /// Publishes that a queue is behind with samples of `origin`.
+    pub(super) fn raise(&self, queue: QueueId, origin: Origin) {
         // The lock is held for the update, so that a concurrent expiry cannot undo it.
-        let mut raised_at = self.raised_at.lock();
-        raised_at.insert(queue, Instant::now());
+        let mut raised = self.raised.lock();
+
+        let origin = raised.get(&queue).map_or(origin, |flag| flag.origin.max(origin));
+        raised.insert(queue, Flag { raised_at: Instant::now(), origin });
         self.cluster.publish_backlog(queue);
+    }
+
+    /// Returns where the samples of a queue may have come from since it last kept up.
+    pub(super) fn origin(&self, queue: QueueId) -> Origin {
+        self.raised.lock().get(&queue).map_or(Origin::ThisNode, |flag| flag.origin)
     }
 
     /// Lowers the flags that have not been raised lately.
     pub(super) fn lower_expired(&self) {
-        let mut raised_at = self.raised_at.lock();
-        for (queue, _) in raised_at.extract_if(.., |_, at| at.elapsed() >= LINGER) {
+        let mut raised = self.raised.lock();
+        for (queue, _) in raised.extract_if(.., |_, flag| flag.raised_at.elapsed() >= LINGER) {
             self.cluster.clear_backlog(queue);
         }
     }
@@ -44,7 +64,7 @@ impl BacklogFlags {
 
 impl Drop for BacklogFlags {
     fn drop(&mut self) {
-        self.raised_at.get_mut().keys().for_each(|queue| self.cluster.clear_backlog(*queue));
+        self.raised.get_mut().keys().for_each(|queue| self.cluster.clear_backlog(*queue));
     }
 }
 
@@ -57,13 +77,17 @@ pub(super) struct FlaggingAdapter {
 }
 
 impl Adapter<QueuedBatch> for FlaggingAdapter {
-    fn prepare(&self, batches: &mut [QueuedBatch]) {
-        self.inner.prepare(batches);
+    fn settings(&self) -> Option<SettingsHash> {
+        self.inner.settings()
+    }
+
+    fn prepare(&self, batches: &mut [QueuedBatch], recipient: Option<SettingsHash>) {
+        self.inner.prepare(batches, recipient);
     }
 
     fn admit(&self, batches: &mut [QueuedBatch]) -> Result<(), MalformedRecord> {
         self.inner.admit(batches)?;
-        self.flags.raise(self.queue);
+        self.flags.raise(self.queue, Origin::AnyNode);
         Ok(())
     }
 

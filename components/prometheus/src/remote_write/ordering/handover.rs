@@ -4,7 +4,8 @@
 //! waits for nothing, then no other node has samples of the target that are worth waiting for.
 //!
 //! That holds only until this node transfers a backlog of the target, which the previous owner never waits
-//! for. The endpoint restarts after a transfer, so only handovers since its start count.
+//! for. The endpoint restarts after a transfer, so only handovers since its start count. It also ends when a
+//! partition heals, because the other side has scraped the target without a handover.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -24,6 +25,8 @@ pub(super) async fn cleared_sources(
 ) -> BTreeSet<u64> {
     let sources: BTreeSet<u64> = sources.iter().copied().collect();
 
+    let since = peers.cluster.merged_at().map_or(peers.started, |merged_at| merged_at.max(peers.started));
+
     // Several components can scrape one target, and each acquires it separately.
     let mut uncertain = BTreeSet::new();
     let mut handed_over: BTreeMap<&str, Vec<u64>> = BTreeMap::new();
@@ -32,7 +35,7 @@ pub(super) async fn cleared_sources(
             continue;
         }
 
-        match previous_owner(&target, candidates, peers.started) {
+        match previous_owner(&target, candidates, since) {
             Some(peer) => handed_over.entry(&peer.name).or_default().push(target.key),
             None => uncertain.extend([target.key]),
         }

@@ -24,8 +24,9 @@ use model::flow::QueueControl as _;
 use parking_lot::Mutex;
 use remote_write::{
     AcceptedScrapes, Adapter, BacklogReport, Delivery, DrainResult, EndpointQueue, MAX_ROUND_SOURCES,
-    QueuedBatch,
+    QueuedBatch, SettingsHash,
 };
+use scrape::TargetRegistry;
 use sink::{EndpointKey, Impairment};
 use tokio::runtime::Handle;
 use tokio::task::AbortHandle;
@@ -34,7 +35,7 @@ use tracing::Instrument as _;
 
 use super::destination::Destination;
 use absent::AbsentNodes;
-use flags::{BacklogFlags, FlaggingAdapter};
+use flags::{BacklogFlags, FlaggingAdapter, Origin};
 use messages::{Address, Request, Response};
 use rounds::OrderingTask;
 use witness::Witness;
@@ -64,6 +65,7 @@ pub(super) struct SampleOrdering {
     wait: Duration,
     endpoints: Arc<Endpoints>,
     flags: Arc<BacklogFlags>,
+    targets: TargetRegistry,
 }
 
 /// Sends the requests of one endpoint to the same component on the other nodes.
@@ -145,6 +147,8 @@ struct BacklogReporter {
     emptied_at: OnceLock<Instant>,
     /// Is notified of the peers that wait, so that a node with a bad connection transfers its backlog.
     impairment: OnceLock<Weak<Impairment>>,
+    flags: Weak<BacklogFlags>,
+    targets: TargetRegistry,
 }
 
 #[derive(Clone)]
@@ -155,7 +159,7 @@ enum BacklogSource {
 
 impl SampleOrdering {
     /// Starts responding to peers for the component `id`.
-    pub(super) fn new(cluster: Cluster, id: &str, wait: BacklogWait) -> Self {
+    pub(super) fn new(cluster: Cluster, id: &str, wait: BacklogWait, targets: TargetRegistry) -> Self {
         let endpoints = Arc::new(Endpoints::default());
         let (handler_endpoints, runtime) = (endpoints.clone(), Handle::current());
         cluster.on_request(&request_kind(id), move |body: Bytes| {
@@ -167,13 +171,19 @@ impl SampleOrdering {
 
         let flags = Arc::new(BacklogFlags::new(cluster.clone()));
         drop(attribution::spawn(publish_backlogs(endpoints.clone(), Arc::downgrade(&flags))));
-        Self { cluster, component: id.to_owned(), wait: wait.0, endpoints, flags }
+        Self { cluster, component: id.to_owned(), wait: wait.0, endpoints, flags, targets }
     }
 
     /// Returns the adapter with which an endpoint exchanges backlogs with other nodes.
-    pub(super) fn backlog_adapter(&self, delivery: &Delivery) -> Arc<dyn Adapter<QueuedBatch>> {
+    pub(super) fn backlog_adapter(
+        &self,
+        delivery: &Delivery,
+        labeling: SettingsHash,
+    ) -> Arc<dyn Adapter<QueuedBatch>> {
         let queue = QueueId::new(&self.component, &delivery.queue().name);
-        Arc::new(FlaggingAdapter { inner: delivery.backlog_adapter(), flags: self.flags.clone(), queue })
+        let inner = delivery.backlog_adapter(labeling);
+
+        Arc::new(FlaggingAdapter { inner, flags: self.flags.clone(), queue })
     }
 
     /// Orders the samples of the endpoint `name` until the registration is dropped.
@@ -219,9 +229,13 @@ impl SampleOrdering {
             held_sources: Mutex::default(),
             emptied_at: OnceLock::new(),
             impairment: OnceLock::new(),
+            flags: Arc::downgrade(&self.flags),
+            targets: self.targets.clone(),
         });
         endpoints.insert(name.to_owned(), reporter.clone());
-        reporter.flag_backlog(&self.flags);
+
+        // The previous process may have adopted what is on disk.
+        reporter.flag_backlog(&self.flags, Origin::AnyNode);
 
         let rounds = OrderingTask::new(peers.clone(), delivery, reporter.clone(), directory, self.wait);
         let fetching = fetch::fetch_backlogs(peers.clone(), reporter.witness.clone());
@@ -236,7 +250,7 @@ impl SampleOrdering {
 async fn publish_backlogs(endpoints: Arc<Endpoints>, flags: Weak<BacklogFlags>) {
     while let Some(flags) = flags.upgrade() {
         for (_, reporter) in endpoints.select(BacklogReporter::is_running) {
-            reporter.flag_backlog(&flags);
+            reporter.flag_backlog(&flags, Origin::ThisNode);
         }
         flags.lower_expired();
 
@@ -296,7 +310,8 @@ impl Endpoints {
                 let reporter = self.find(&address)?;
                 let mut response = reporter.report(sources);
                 if list_backlog {
-                    response.backlog_sources = reporter.backlog_sources();
+                    response.backlog_sources =
+                        reporter.backlog_sources().map(|sources| reporter.concerning_peers(sources));
                 }
                 if let Some(known) = known_absent {
                     response.absent_backlogs = reporter.witness.lock().share(&known, Instant::now());
@@ -338,10 +353,10 @@ impl BacklogReporter {
     }
 
     /// Raises the flag of the endpoint if it is behind.
-    fn flag_backlog(&self, flags: &BacklogFlags) {
+    fn flag_backlog(&self, flags: &BacklogFlags, origin: Origin) {
         let BacklogSource::Live(queue, peers) = self.backlog.lock().clone() else { return };
         if queue.is_behind() {
-            flags.raise(peers.queue_id);
+            flags.raise(peers.queue_id, origin);
         }
     }
 
@@ -376,7 +391,7 @@ impl BacklogReporter {
                 if !peers.cluster.lost_nodes().is_empty() {
                     self.update_membership(&peers);
                 }
-                queue.report(&sources)
+                queue.report(&self.concerning_peers(sources))
             }
             BacklogSource::Stopped { report, .. } => {
                 sources.sort_unstable();
@@ -395,6 +410,17 @@ impl BacklogReporter {
         response.emptied_ms_ago = self.emptied_at.get().map(|at| at.elapsed().as_millis() as u64);
         response.absent_since = absent.complete_since;
         response
+    }
+
+    /// Removes the targets that this node scrapes without clustering, unless it may have samples of other
+    /// nodes. A peer with the same URL, such as `localhost`, has the same key but other series.
+    fn concerning_peers(&self, mut sources: Vec<u64>) -> Vec<u64> {
+        let BacklogSource::Live(_, peers) = self.backlog.lock().clone() else { return sources };
+
+        if self.flags.upgrade().is_some_and(|flags| flags.origin(peers.queue_id) == Origin::ThisNode) {
+            self.targets.remove_unshared(&mut sources);
+        }
+        sources
     }
 
     /// Returns all sources that wait for other nodes, if they are known.

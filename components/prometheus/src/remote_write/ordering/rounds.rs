@@ -107,7 +107,8 @@ impl OrderingTask {
                 self.narrow_unknown_backlogs(&round, &members, &mut reports.states).await;
                 self.release_despite_silent_peers(&round, &members, &reports.states).await;
 
-                let decision = self.coordinator.decide(&round, &reports.states, Instant::now());
+                let mut decision = self.coordinator.decide(&round, &reports.states, Instant::now());
+                decision.awaits_backlog = self.awaits_backlog(&decision, &members);
                 self.queue.end_round(&round, &decision);
 
                 if decision.is_outage
@@ -132,6 +133,15 @@ impl OrderingTask {
                 () = sleep(interval.saturating_sub(min_delay)) => {}
             }
         }
+    }
+
+    /// Returns whether a node that is behind or absent is awaited. The held samples are then a backlog too,
+    /// which the peers must know before this node can be lost. An outage shows only seconds later.
+    fn awaits_backlog(&self, decision: &Decision, members: &[Peer]) -> bool {
+        decision.awaited.iter().any(|name| match members.iter().find(|member| member.name == *name) {
+            Some(member) => !member.is_self && self.peers.may_be_behind(&member.backlogs),
+            None => true,
+        })
     }
 
     /// Checks whether this node could deliver although its peers fail, because it writes to another

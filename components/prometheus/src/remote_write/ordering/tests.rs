@@ -54,6 +54,8 @@ struct TestCluster {
     endpoint: &'static str,
     /// Whether those nodes stay viewers.
     is_discovering: bool,
+    /// Their `batch_send_deadline`.
+    deadline: Duration,
 }
 
 impl TestCluster {
@@ -65,6 +67,7 @@ impl TestCluster {
             wait,
             endpoint: "e",
             is_discovering: false,
+            deadline: Duration::from_millis(10),
         }
     }
 
@@ -85,7 +88,8 @@ impl TestCluster {
     async fn start(&self, number: u8, peers: &[u8], is_up: bool) -> Node {
         let cluster = self.start_cluster(number, peers);
         let link = MockLink { is_up: Arc::new(AtomicBool::new(is_up)), received: self.received.clone() };
-        let ordering = SampleOrdering::new(cluster.clone(), "x", BacklogWait(self.wait));
+        let targets = TargetRegistry::default();
+        let ordering = SampleOrdering::new(cluster.clone(), "x", BacklogWait(self.wait), targets);
         let (delivery, registration) = self.endpoint(number, &ordering, &link);
         cluster.set_discovering(self.is_discovering);
         cluster.participate();
@@ -100,11 +104,12 @@ impl TestCluster {
         link: &MockLink,
     ) -> (Delivery, OrderingRegistration) {
         let source = "endpoint {\nurl = \"http://localhost/write\"\nqueue_config {\n\
-                      batch_send_deadline = \"10ms\"\nmax_backoff = \"50ms\"\n}\n}";
+                      max_backoff = \"50ms\"\n}\n}";
         let arguments: Arguments = syntax::decode_str(source, &Scope::new()).unwrap();
         let directory = self.directory(number);
         let mut config = config(self.endpoint, &arguments.endpoint[0], &<_>::default(), &directory).unwrap();
         config.is_clustered = true;
+        config.queue.batch_send_deadline = self.deadline;
         let metrics = Metrics::register(&prometheus::Registry::new()).unwrap();
         let delivery = Delivery::start(config, link.clone(), &metrics, &Handle::current()).unwrap();
         let endpoints = <super::super::RemoteWrite as sink::Writer>::endpoints(&arguments);
@@ -281,7 +286,7 @@ async fn node_that_crashes_right_after_a_transfer_is_awaited() {
     sender.wait_until_peer_is_behind("n2", false).await;
 
     // These are the steps of the receiving side of a transfer.
-    let adapter = recipient.ordering.backlog_adapter(&recipient.delivery);
+    let adapter = recipient.ordering.backlog_adapter(&recipient.delivery, SettingsHash(0));
     let queue = recipient.delivery.queue();
     recipient.cluster.on_request("transfer", move |_| {
         let mut batches = vec![QueuedBatch::from(testkit::samples(TARGET, 1, &[1.0]))];
@@ -567,4 +572,93 @@ async fn node_that_has_transferred_its_backlog_is_not_awaited_until_it_leaves() 
     registration.record_emptied();
     nodes.assert_received(&[1, 2]).await;
     assert_eq!(staying.cluster.peers().len(), 2);
+}
+
+#[tokio::test]
+async fn handover_before_a_partition_has_healed_ends_no_wait() {
+    let nodes = TestCluster::new(FOREVER);
+    let targets = Vec::from_iter(100..140);
+    let site = nodes.start(1, &[], true).await;
+    let b = nodes.start(2, &[1], true).await;
+    b.claim(&targets);
+    while !b.cluster.holds_any("scrape").await {
+        sleep(Duration::from_millis(10)).await;
+    }
+
+    let c = nodes.start(3, &[1, 2], true).await;
+    let handed_over = c.claim(&targets);
+    wait_until(|| !handed_over.lock().is_empty()).await;
+    let target = handed_over.lock()[0];
+
+    let [site_address, others @ ..] = [1, 2, 3].map(|number| format!("10.0.0.{number}:1").parse().unwrap());
+    others.iter().for_each(|other| nodes.network.cut(site_address, *other));
+    wait_until(|| c.cluster.peers().len() == 2 && site.cluster.peers().len() == 1).await;
+    others.iter().for_each(|other| nodes.network.heal(site_address, *other));
+    wait_until(|| c.cluster.peers().len() == 3).await;
+
+    let members = c.cluster.peers();
+    let previous_owner: Vec<&Peer> = members.iter().filter(|peer| peer.name == "n2").collect();
+    let cleared = handover::cleared_sources(&c.registration.peers, &previous_owner, &[target]).await;
+    assert!(cleared.is_empty(), "{cleared:?}");
+}
+
+/// A component without clustering that scrapes [`TARGET`].
+struct UnsharedTarget;
+
+impl scrape::TargetSource for UnsharedTarget {
+    fn targets(&self) -> scrape::PoolTargets {
+        scrape::PoolTargets::default()
+    }
+
+    fn counts(&self) -> (usize, usize) {
+        (1, 1)
+    }
+
+    fn keys(&self) -> scrape::TargetKeys {
+        scrape::TargetKeys { is_shared: false, keys: [(TARGET, 1_000)].into_iter().collect() }
+    }
+}
+
+#[tokio::test]
+async fn unclustered_target_waits_only_for_a_peer_that_has_adopted_samples() {
+    let nodes = TestCluster::new(FOREVER);
+    let peer = nodes.start(1, &[], true).await;
+    let _registration = peer.ordering.targets.register("local", Arc::new(UnsharedTarget));
+    let restarted = nodes.start(2, &[1], true).await;
+    wait_until(|| peer.ordering.flags.origin(QueueId::new("x", "e")) == Origin::ThisNode).await;
+
+    peer.link.is_up.store(false, Relaxed);
+    peer.delivery.consumer().consume(testkit::samples(TARGET, 1, &[1.0]));
+    peer.wait_until_failing().await;
+    restarted.scrape(&[100]);
+    nodes.assert_received(&[100]).await;
+
+    let adapter = peer.ordering.backlog_adapter(&peer.delivery, SettingsHash(0));
+    let mut batches = vec![QueuedBatch::from(testkit::samples(TARGET, 101, &[1.0]))];
+    adapter.admit(&mut batches).unwrap();
+    peer.delivery.queue().adopt(batches).unwrap();
+
+    restarted.scrape(&[102]);
+    wait_until_awaited(&nodes, 2, "n1").await;
+    peer.link.is_up.store(true, Relaxed);
+    nodes.assert_received(&[100, 1, 101, 102]).await;
+}
+
+#[tokio::test]
+async fn node_that_waits_for_a_backlog_is_behind_before_its_samples_are_overdue() {
+    let mut nodes = TestCluster::new(FOREVER);
+    nodes.deadline = FOREVER;
+
+    // This peer has samples and is behind, but no request has failed that would show an outage.
+    let peer = nodes.start(1, &[], true).await;
+    peer.delivery.consumer().consume(testkit::samples(TARGET, 1, &[1.0]));
+    peer.cluster.publish_backlog(QueueId::new("x", "e"));
+
+    // Only the first batch of an acquired target is due soon. A second hold covers the one after it.
+    let node = nodes.start(2, &[1], true).await;
+    node.scrape(&[0, 2]);
+    node.scrape(&[]);
+    nodes.assert_received(&[0]).await;
+
+    wait_until(|| node.delivery.queue().backlog_sources() == Some(vec![TARGET])).await;
 }

@@ -75,6 +75,8 @@ pub struct Decision {
     pub expired_sources: usize,
     /// Whether requests fail on some node and succeed on none.
     pub is_outage: bool,
+    /// Whether an awaited node is behind or absent. The caller sets this, because it knows the members.
+    pub awaits_backlog: bool,
     /// Whether the limits differ from those of the previous round.
     pub has_changed: bool,
 }

@@ -94,7 +94,7 @@ impl<P: Payload> Endpoint<P> {
     /// Releases what the decision allows.
     pub fn end_round(&self, round: &Round, decision: &Decision) {
         self.update_queue(|queue| {
-            queue.set_outage(decision.is_outage);
+            queue.set_awaits_backlog(decision.is_outage || decision.awaits_backlog);
             queue.apply_peer_limits(round.epoch, decision.limits.iter().copied());
         });
         self.counters.pauses_expired.inc_by(decision.expired_sources as u64);

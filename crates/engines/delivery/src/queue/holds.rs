@@ -96,9 +96,9 @@ pub(super) struct Holds<P: Payload> {
     pub sources: HashMap<u64, Hold<P>>,
     pub epoch: Epoch,
     pub total: HeldTotals,
-    /// Whether the latest round of these holds found the receiver down. Held data causes no request that
-    /// would show it.
-    pub is_outage: bool,
+    /// Whether the latest round of these holds found that they will last. Held data causes no request that
+    /// would show an outage.
+    pub awaits_backlog: bool,
 }
 
 impl<P: Payload> Holds<P> {
@@ -107,14 +107,14 @@ impl<P: Payload> Holds<P> {
             sources: HashMap::new(),
             epoch: Epoch::default(),
             total: HeldTotals::default(),
-            is_outage: false,
+            awaits_backlog: false,
         }
     }
 
     /// Begins or restarts the hold of `source`.
     pub fn begin(&mut self, source: u64, limit: Release) -> &mut Hold<P> {
         self.epoch.0 += 1;
-        self.is_outage &= !self.sources.is_empty();
+        self.awaits_backlog &= !self.sources.is_empty();
 
         let hold = self.sources.entry(source).or_insert_with(|| Hold {
             items: VecDeque::new(),

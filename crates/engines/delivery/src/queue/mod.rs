@@ -345,9 +345,9 @@ impl<P: Payload> Queue<P> {
         self.receiver = self.receiver.max(ReceiverState::Slow);
     }
 
-    /// Records whether the requests of other nodes show that the receiver is down.
-    pub fn set_outage(&mut self, is_outage: bool) {
-        self.holds.is_outage = is_outage;
+    /// Records whether the holds wait for the backlog of other nodes, or for their receiver.
+    pub fn set_awaits_backlog(&mut self, awaits_backlog: bool) {
+        self.holds.awaits_backlog = awaits_backlog;
     }
 
     /// Returns whether the latest request failed or is slow.
@@ -359,7 +359,7 @@ impl<P: Payload> Queue<P> {
     /// from disk or from another node counts at once, because it has already waited elsewhere.
     pub fn is_behind(&self, now: Instant) -> bool {
         let is_late = |item: &Item<P>| item.origin == Origin::Backlog || item.due + OVERDUE_AFTER < now;
-        let waits_for_receiver = self.is_failing() || self.holds.is_outage && self.holds.total.rows > 0;
+        let waits_for_receiver = self.is_failing() || self.holds.awaits_backlog && self.holds.total.rows > 0;
         let has_backlog = self.holds.has_parked() || self.has_older_outside_front();
 
         waits_for_receiver || has_backlog || self.lanes.items().chain(self.holds.items()).any(is_late)

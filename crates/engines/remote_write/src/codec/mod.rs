@@ -13,6 +13,7 @@
 //!            per series, family index + 1 as u16
 //! batch  4   as 2, with details: … │ length of the columns u32 │ snappy( columns ) │ snappy( details )
 //! batch  8 │ arrival time i64, or 0 │ length-prefixed tenant, or empty │ a batch of kind 2 or 4
+//! batch  9   as 8, with labels that are sent unchanged
 //! ```
 //!
 //! Numbers are little-endian. Data without families or details uses the original kinds 1 and 2, which remain
@@ -35,7 +36,7 @@ use model::{Batch, Chunk, ChunkBuilder, Layout, Metadata, MetricType};
 
 pub use columns::ColumnCodec;
 
-use crate::batch::Envelope;
+use crate::batch::{Envelope, Labeling};
 use crate::encode::put_varint;
 use crate::tenants::is_valid_tenant;
 use details::put_text;
@@ -47,6 +48,7 @@ const CHUNK_WITH_FAMILIES: u8 = 3;
 const BATCH_WITH_DETAILS: u8 = 4;
 /// Other signals use the kinds 5 to 7.
 const BATCH_WITH_ENVELOPE: u8 = 8;
+const LABELED_BATCH: u8 = 9;
 /// The metric types, indexed by their encoded number.
 const TYPES: [MetricType; 8] = [
     MetricType::Unknown,
@@ -127,8 +129,8 @@ pub(crate) fn read<'a>(
         kind @ (BATCH | BATCH_WITH_DETAILS) => {
             read_batch(input, kind, Envelope::default()).map(RecordContent::Batch)
         }
-        BATCH_WITH_ENVELOPE => {
-            let envelope = read_envelope(&mut input)?;
+        outer_kind @ (BATCH_WITH_ENVELOPE | LABELED_BATCH) => {
+            let envelope = read_envelope(&mut input, outer_kind)?;
             let kind @ (BATCH | BATCH_WITH_DETAILS) = input.u8()? else { return Err(MalformedRecord) };
             read_batch(input, kind, envelope).map(RecordContent::Batch)
         }
@@ -183,20 +185,25 @@ fn put_families(uncompressed: &mut Vec<u8>, chunk: &Chunk) {
 /// releases can read the record.
 pub(crate) fn put_envelope(out: &mut Vec<u8>, envelope: &Envelope) {
     if *envelope != Envelope::default() {
-        out.push(BATCH_WITH_ENVELOPE);
+        out.push(match envelope.labeling {
+            Labeling::Pending => BATCH_WITH_ENVELOPE,
+            Labeling::Done => LABELED_BATCH,
+        });
         out.extend_from_slice(&envelope.arrival_time.unwrap_or(0).to_le_bytes());
         put_text(out, envelope.tenant.as_deref().unwrap_or_default());
     }
 }
 
-fn read_envelope(input: &mut Input<'_>) -> Result<Envelope, MalformedRecord> {
+fn read_envelope(input: &mut Input<'_>, kind: u8) -> Result<Envelope, MalformedRecord> {
     let arrival_time = input.u64()? as i64;
     let tenant = match input.text()? {
         "" => None,
         tenant if is_valid_tenant(tenant) => Some(Arc::from(tenant)),
         _ => return Err(MalformedRecord),
     };
-    Ok(Envelope { tenant, arrival_time: (arrival_time != 0).then_some(arrival_time) })
+
+    let labeling = if kind == LABELED_BATCH { Labeling::Done } else { Labeling::Pending };
+    Ok(Envelope { tenant, arrival_time: (arrival_time != 0).then_some(arrival_time), labeling })
 }
 
 /// Appends the content of a batch's record; `chunks` are the numbers of its layout's chunks.

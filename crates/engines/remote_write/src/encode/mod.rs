@@ -184,6 +184,11 @@ impl Encoder {
         batch.len()
     }
 
+    /// Returns how the encoder changes labels.
+    pub(crate) const fn outgoing(&self) -> &OutgoingLabels {
+        &self.outgoing
+    }
+
     /// Evicts the templates of dropped chunks.
     pub fn sweep(&self) {
         self.templates.sweep();

@@ -153,7 +153,7 @@ impl Router {
                 tenant.families.record(&selected.layout);
             }
 
-            let envelope = Envelope { tenant: Some(tenant.id.clone()), arrival_time: None };
+            let envelope = Envelope { tenant: Some(tenant.id.clone()), ..Envelope::default() };
             batches.push(QueuedBatch(selected, envelope));
         }
         RoutedBatch { batches, fallbacks }

@@ -12,9 +12,10 @@ use model::flow::{Downstream as _, QueueControl as _};
 use parking_lot::Mutex;
 use remote_write::{Config, Delivery, DrainResult, QueuedBatch};
 use tokio::time::{Instant, sleep};
-use transfer::{Adapter, Format, NodeName, Peers, ReceiveError, Receiver, Reply, SendError};
+use transfer::{Adapter, Format, NodeName, Peers, ReceiveError, Receiver, Reply, SendError, SettingsHash};
 
 const SECOND: Duration = Duration::from_secs(1);
+const OWN_LABELING: SettingsHash = SettingsHash(1);
 const SHIPPED: &str = "collector_remote_write_backlog_shipped_samples_total";
 const RECEIVED: &str = "collector_remote_write_backlog_taken_samples_total";
 const MALFORMED: &str = "collector_remote_write_backlog_malformed_total";
@@ -39,7 +40,7 @@ struct ShipResult {
 
 impl Backlog {
     async fn of(delivery: Delivery, deadline: Duration) -> Self {
-        let adapter = delivery.backlog_adapter();
+        let adapter = delivery.backlog_adapter(OWN_LABELING);
         let (queue, _metrics) = delivery.into_queue();
         Self { undelivered: queue.shutdown_for_handover(deadline).await, adapter }
     }
@@ -52,7 +53,7 @@ impl Backlog {
 }
 
 fn receiver_of(delivery: &Delivery) -> Arc<Receiver<QueuedBatch>> {
-    Receiver::new(&delivery.queue(), delivery.backlog_adapter())
+    Receiver::new(&delivery.queue(), delivery.backlog_adapter(OWN_LABELING))
 }
 
 /// Stops `leaving`, and returns how many samples of its backlog `staying` has accepted.
@@ -99,6 +100,8 @@ struct MockCluster {
     is_earlier_release: bool,
     /// How long each frame takes.
     latency: Duration,
+    /// The settings that the nodes report.
+    labeling: Option<SettingsHash>,
 }
 
 enum Node {
@@ -126,6 +129,10 @@ impl Peers for MockCluster {
     async fn connect(&self, _: &str) -> Result<(Format, Format), SendError> {
         let format = if self.is_earlier_release { Format::Samples } else { Format::Stream };
         Ok((format, format))
+    }
+
+    async fn settings(&self, _: &str, _: &Format) -> Result<Option<SettingsHash>, SendError> {
+        Ok(self.labeling)
     }
 
     async fn send(&self, node: &str, format: &Format, frame: Bytes) -> Result<Reply, SendError> {
@@ -302,6 +309,52 @@ async fn request_in_flight_at_shutdown_is_not_transferred() {
     a.shutdown(SECOND).await;
     assert_scrapes(&slow, 1000, 0..2);
     assert_scrapes(&receiver, 1000, 2..4);
+}
+
+/// Returns the settings of a node that names itself, and drops one metric, by write relabeling.
+fn relabeling_node(node: &'static str, dropped: &'static str) -> impl FnOnce(&mut Config) {
+    move |config| {
+        config.external_labels = [(node, "external")].into_iter().collect();
+        config.relabel = Some(Arc::new(move |labels| {
+            labels.set("node", node);
+            labels.get("__name__") != Some(dropped)
+        }));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn series_keep_their_write_relabeling_through_a_restart_and_a_second_transfer() {
+    let directories = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let target = Target::new(1, 2);
+    let config_a = with_disk(directories[0].path(), relabeling_node("a", "metric_0_total"));
+    let config_b = with_disk(directories[1].path(), relabeling_node("b", "metric_1_total"));
+
+    let (a, _) = start(config_a, &unavailable_receiver());
+    enqueue_scrapes(&a, &[&target], 0..5).await;
+
+    let (b, _) = start(config_b.clone(), &unavailable_receiver());
+    transfer_to_other_labeling(a, &b).await;
+    b.shutdown(SECOND).await;
+
+    let receiver = MockReceiver::default();
+    let (b, _) = start(config_b, &unavailable_receiver());
+    let (c, _) = start(config(relabeling_node("c", "metric_1_total")), &receiver);
+    transfer_to_other_labeling(b, &c).await;
+    c.consumer().consume(target.batch(5));
+    c.shutdown(SECOND).await;
+
+    let from_a = "__name__=metric_1_total,a=external,instance=t1,job=test,node=a";
+    let from_c = "__name__=metric_0_total,c=external,instance=t1,job=test,node=c";
+    let expected = [(from_c.to_owned(), vec![NOW + 5]), (from_a.to_owned(), Vec::from_iter(NOW..NOW + 5))];
+    assert_eq!(Vec::from_iter(receiver.by_series()), expected);
+}
+
+async fn transfer_to_other_labeling(leaving: Delivery, staying: &Delivery) {
+    let mut cluster = MockCluster::with_nodes(vec![("staying", Node::Accepts(receiver_of(staying)))]);
+    cluster.labeling = Some(SettingsHash(2));
+
+    let result = Backlog::of(leaving, SECOND).await.ship(&cluster, deadline()).await;
+    assert_eq!(result, ShipResult { samples: 10, remaining: 0 });
 }
 
 #[tokio::test(start_paused = true)]

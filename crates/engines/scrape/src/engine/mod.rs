@@ -375,12 +375,6 @@ impl Engine {
         has_own_limit || current.job.rules.limits_series()
     }
 
-    /// Returns the IDs of the targets of a key, as in [`model::Slot::target`].
-    #[must_use]
-    pub fn target_ids(&self, key: u64) -> Vec<u64> {
-        self.shared.current.lock().targets.of_key(ClaimKey(key)).iter().map(|target| target.id.0).collect()
-    }
-
     /// The targets in key order.
     #[must_use]
     pub fn targets(&self) -> Arc<[Arc<Target>]> {

@@ -24,7 +24,9 @@ use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
-use transfer::{Adapter, Format, NodeName, Peers as _, ReceiveError, Receiver, Reply, Unchanged};
+use transfer::{
+    Adapter, Format, NodeName, Peers as _, ReceiveError, Receiver, Reply, SettingsHash, Unchanged,
+};
 
 use crate::endpoint_key::{EndpointKey, TransferScope};
 use crate::writer::EXIT_DEADLINE;
@@ -166,6 +168,12 @@ impl<P: Payload> Transfers<P> {
         self.accept_frames(&self.kinds.stream(key), key, Format::Stream);
         if self.earlier_format == Format::Logs {
             self.accept_frames(&self.kinds.logs(key), key, Format::Logs);
+        }
+
+        if let Some(SettingsHash(hash)) = adapter.settings() {
+            let response = Bytes::copy_from_slice(&hash.to_le_bytes());
+            self.cluster
+                .on_request(&self.kinds.settings(key), move |_| std::future::ready(Ok(response.clone())));
         }
 
         let registration = Transfer {

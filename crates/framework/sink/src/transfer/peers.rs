@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::{BufMut as _, Bytes};
 use cluster::{Cluster, RequestError, State};
-use transfer::{Format, NodeName, Peers, Reply, SendError};
+use transfer::{Format, NodeName, Peers, Reply, SendError, SettingsHash};
 
 use crate::endpoint_key::EndpointKey;
 
@@ -38,6 +38,11 @@ impl RequestKinds {
         format!("queue.stream {} {:016x}", self.component, key.identity)
     }
 
+    /// Returns the [`SettingsHash`] of an endpoint as a little-endian u64.
+    pub fn settings(&self, key: EndpointKey) -> String {
+        format!("queue.settings {} {:016x}", self.component, key.identity)
+    }
+
     /// Carries a frame of [`Format::Logs`].
     pub fn logs(&self, key: EndpointKey) -> String {
         format!("queue.transfer {} {:016x}", self.component, key.identity)
@@ -62,6 +67,8 @@ pub(super) struct Route {
     kind: String,
     /// Precedes each frame.
     prefix: Vec<u8>,
+    /// The endpoint on that node, if the node lists its endpoints.
+    key: Option<EndpointKey>,
 }
 
 /// The remaining nodes, as recipients for one endpoint.
@@ -81,14 +88,14 @@ impl ClusterPeers {
     /// Returns the route to a node that cannot list its endpoints.
     fn earlier_route(&self) -> Route {
         if self.earlier_format == Format::Logs {
-            return Route { kind: self.kinds.logs(self.key), prefix: Vec::new() };
+            return Route { kind: self.kinds.logs(self.key), prefix: Vec::new(), key: None };
         }
 
         // The node does not find a name that is too long.
         let mut prefix = Vec::new();
         prefix.put_u16_le(u16::try_from(self.name.len()).unwrap_or(0));
         prefix.put_slice(self.name.as_bytes());
-        Route { kind: self.kinds.samples(), prefix }
+        Route { kind: self.kinds.samples(), prefix, key: None }
     }
 }
 
@@ -131,7 +138,18 @@ impl Peers for ClusterPeers {
                 "the node has no corresponding endpoint; give the endpoint the same `name` on all nodes";
             return Err(SendError::Permanent(cause.to_owned()));
         };
-        Ok((Route { kind: self.kinds.stream(key), prefix: Vec::new() }, Format::Stream))
+        Ok((Route { kind: self.kinds.stream(key), prefix: Vec::new(), key: Some(key) }, Format::Stream))
+    }
+
+    async fn settings(&self, node: &str, route: &Route) -> Result<Option<SettingsHash>, SendError> {
+        let Some(key) = route.key else { return Ok(None) };
+
+        match self.cluster.request(node, &self.kinds.settings(key), Bytes::new()).await {
+            Ok(body) => Ok(body.first_chunk().map(|bytes| SettingsHash(u64::from_le_bytes(*bytes)))),
+            // The endpoint has no such settings, or the node runs release 1.1.0.
+            Err(RequestError::Failed(_)) => Ok(None),
+            Err(error) => Err(send_error(&error)),
+        }
     }
 
     async fn send(&self, node: &str, route: &Route, frame: Bytes) -> Result<Reply, SendError> {
