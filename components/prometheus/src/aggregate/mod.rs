@@ -36,6 +36,7 @@ use component::{
     BuildError, Component, Context, Event, Fanout, MetricsReceiver, RunError, Setup, Stop, TestDoubles,
 };
 use parking_lot::Mutex;
+use scrape::TargetRegistry;
 use tokio::time::{Instant, Interval, MissedTickBehavior};
 
 pub use aggregate::delay;
@@ -152,6 +153,7 @@ impl Component for Aggregate {
             next: ArcSwap::from_pointee(next),
             journal,
             cluster,
+            targets: setup.services().get::<TargetRegistry>().as_deref().cloned().unwrap_or_default(),
             clock,
             is_test: setup.services().get::<TestDoubles>().is_some(),
         });

@@ -1,16 +1,18 @@
 //! The state that the run loop shares with senders and peers, and the component's input.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 
-use aggregate::{Aggregator, PeerProcess};
+use aggregate::{Aggregator, KeySharing, PeerProcess};
 use arc_swap::ArcSwap;
-use cluster::{Clock, Cluster, Peer, State};
+use cluster::{Clock, Cluster, Peer, State, domain_without_rank};
 use component::Fanout;
 use model::flow::{Consume, CopyCost, Downstream as _, QueueControl, Samples};
 use model::source_state::{SourceId, SourceState, visit_with_state};
 use model::{Batch, Slot};
 use parking_lot::Mutex;
+use scrape::TargetRegistry;
 
 use super::gauge_journal::GaugeJournal;
 use super::standing;
@@ -22,6 +24,7 @@ pub(super) struct Shared {
     pub(super) next: ArcSwap<Fanout>,
     pub(super) journal: Arc<GaugeJournal>,
     pub(super) cluster: Option<Cluster>,
+    pub(super) targets: TargetRegistry,
     pub(super) clock: Clock,
     /// Whether the component runs in `collector test`, where each batch is a complete window.
     pub(super) is_test: bool,
@@ -100,6 +103,15 @@ impl Shared {
 
         hashes.next().is_some_and(|first| hashes.any(|hash| hash != first))
     }
+
+    /// Returns whether several scrape components have a key.
+    fn sharing_of(&self, key: u64) -> KeySharing {
+        // Each replica of a component registers itself, but has its own sources.
+        let ids = self.targets.ids_with_key(key);
+        let components: BTreeSet<&str> = ids.iter().map(|id| domain_without_rank(id)).collect();
+
+        if components.len() > 1 { KeySharing::Shared } else { KeySharing::Exclusive }
+    }
 }
 
 impl SourceState for Shared {
@@ -109,12 +121,13 @@ impl SourceState for Shared {
 
     fn export(&self, source: SourceId, max_bytes: usize) -> Option<Vec<u8>> {
         let may_lose_rules = self.has_differing_peer();
+        let sharing = self.sharing_of(source.key);
         let mut aggregator = self.aggregator.lock();
 
         if may_lose_rules {
             aggregator.interrupt_gauges_of(source, self.now());
         }
-        aggregator.export_source(source, max_bytes)
+        aggregator.export_source(source, sharing, max_bytes)
     }
 
     fn import(&self, source: SourceId, state: Option<&[u8]>) {

@@ -20,7 +20,7 @@ use crate::rule::Rule;
 use crate::share::{self, Share};
 use crate::siblings::Divisible;
 use crate::stats::RuleReport;
-use crate::target::{Period, SuspendedTargets, Target};
+use crate::target::{KeySharing, Period, SuspendedTargets, Target};
 use crate::{counters, window_end};
 
 #[derive(Default)]
@@ -236,14 +236,20 @@ impl FirstStage {
         self.targets.contains_key(&source)
     }
 
+    /// Whether the target of a batch has a state to continue. Other targets of its source do not count.
+    pub(crate) fn has_state_for(&self, source: SourceId, batch: &Batch) -> bool {
+        let active = self.targets.get(&source).map(Vec::as_slice).unwrap_or_default();
+        self.suspended.has_state_for(source, active, batch)
+    }
+
     pub(crate) fn sources(&self) -> impl Iterator<Item = SourceId> {
         self.targets.keys().copied()
     }
 
     /// Suspends the targets of a source, and returns their state for its next owner.
-    pub(crate) fn export(&mut self, source: SourceId) -> Option<Vec<u8>> {
+    pub(crate) fn export(&mut self, source: SourceId, sharing: KeySharing) -> Option<Vec<u8>> {
         let active = self.targets.remove(&source).unwrap_or_default();
-        encode_targets(&self.suspended.hand_over(source, active))
+        encode_targets(&self.suspended.hand_over(source, active, sharing))
     }
 
     /// Removes the targets of a source, and returns their state for the next process.

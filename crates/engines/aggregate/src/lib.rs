@@ -56,6 +56,7 @@ pub use rule::RuleConfig;
 pub use rules::Rules;
 pub use settings::{Settings, Timestamps};
 pub use stats::{CounterEvents, Problem, RuleReport};
+pub use target::KeySharing;
 
 /// The number of partitions of an aggregator. All nodes must use the same number.
 pub const PARTITIONS: usize = 64;

@@ -125,6 +125,15 @@ impl TargetRegistry {
         keys.retain(|key| !has_key(&unshared, *key) || has_key(&shared, *key));
     }
 
+    /// Returns the IDs of the components that have a target with this key, on any node.
+    #[must_use]
+    pub fn ids_with_key(&self, key: u64) -> Vec<String> {
+        let mut sources = self.sources.read().clone();
+
+        sources.retain(|_, source| source.keys().keys.get(key).is_some());
+        sources.into_keys().collect()
+    }
+
     /// Returns [`TargetSource::receivers_of`] for all components.
     #[must_use]
     pub fn receivers_of(&self, target: &EndedTarget<'_>) -> Vec<(u64, Arc<Target>)> {

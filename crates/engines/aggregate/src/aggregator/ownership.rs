@@ -58,7 +58,7 @@ impl Aggregator {
             return None;
         }
 
-        let has_state = state.first.has_source(source);
+        let has_state = state.first.has_state_for(source, batch);
         // The lower bound keeps a corrected clock from omitting totals for long.
         let starts_before = |end: i64| !has_state && (end - MIN_RETENTION..end).contains(&batch.timestamp);
 

@@ -20,6 +20,7 @@ use crate::partition::{Emit, Partition};
 use crate::rule::{Kind, Rule};
 use crate::siblings::{self, Divisible};
 use crate::stats::Problem;
+use crate::target::KeySharing;
 
 /// The maximum size of a rule's hash and the length of its state.
 const ENTRY_BYTES: usize = 18;
@@ -74,9 +75,14 @@ impl Aggregator {
 
     /// Returns the state of a source in at most `max_bytes`. A target of another component with the same key
     /// continues on this node.
-    pub fn export_source(&mut self, source: SourceId, max_bytes: usize) -> Option<Vec<u8>> {
+    pub fn export_source(
+        &mut self,
+        source: SourceId,
+        sharing: KeySharing,
+        max_bytes: usize,
+    ) -> Option<Vec<u8>> {
         self.exported_sources += 1;
-        self.encode_source(source, max_bytes, FirstStage::export)
+        self.encode_source(source, max_bytes, |first, source| first.export(source, sharing))
     }
 
     /// Combines the states that `take` returns for each rule with the coverage of the source.
@@ -84,7 +90,7 @@ impl Aggregator {
         &mut self,
         source: SourceId,
         max_bytes: usize,
-        take: fn(&mut FirstStage, SourceId) -> Option<Vec<u8>>,
+        take: impl Fn(&mut FirstStage, SourceId) -> Option<Vec<u8>>,
     ) -> Option<Vec<u8>> {
         let state = self.encode_by_rule(max_bytes, |state| take(&mut state.first, source));
 

@@ -26,6 +26,7 @@ use crate::rejections::Rejections;
 use crate::rule::{Kind, Rule};
 use crate::stats::{Problem, RuleReport};
 use crate::{retention, window_end};
+pub use suspended::KeySharing;
 pub(crate) use suspended::SuspendedTargets;
 use updates::Updates;
 

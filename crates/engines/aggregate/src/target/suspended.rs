@@ -13,6 +13,15 @@ use super::Target;
 use crate::counters;
 use crate::input::{Input, is_markers};
 
+/// Whether several scrape components of this node have the key of a source.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum KeySharing {
+    /// One component has the key, so all targets of the source move together.
+    Exclusive,
+    /// The targets of another component may stay.
+    Shared,
+}
+
 /// The states whose targets may have left this node. A target can have several, from different scrapes.
 #[derive(Default)]
 pub(crate) struct SuspendedTargets(HashMap<SourceId, Vec<Target>>);
@@ -25,26 +34,37 @@ impl SuspendedTargets {
             target.discard_plans();
 
             let states = self.0.entry(source).or_default();
-            if !states.iter().any(|other| (other.id, other.last_scrape) == (target.id, target.last_scrape)) {
-                states.push(target);
-            }
+            states.retain(|other| (other.id, other.last_scrape) != (target.id, target.last_scrape));
+            states.push(target);
         }
     }
 
     /// Adds the targets of a source, and returns the latest state of each that may be the one that moves.
-    pub(crate) fn hand_over(&mut self, source: SourceId, targets: Vec<Target>) -> Vec<&Target> {
-        // The only target of a source is certain to be the one, if its state is current.
+    pub(crate) fn hand_over(
+        &mut self,
+        source: SourceId,
+        mut targets: Vec<Target>,
+        sharing: KeySharing,
+    ) -> Vec<&Target> {
+        // Even with a shared key, the only target of a source must be the one that moves.
         let mut suspended = self.0.get(&source).into_iter().flatten();
-        let is_certain = match &targets[..] {
-            [only] => !only.may_be_outdated && suspended.all(|other| other.id == only.id),
-            _ => false,
+        let all_move = match (sharing, &targets[..]) {
+            (KeySharing::Exclusive, _) => true,
+            (KeySharing::Shared, [only]) => suspended.all(|other| other.id == only.id),
+            (KeySharing::Shared, _) => false,
         };
+        for target in &mut targets {
+            target.may_be_outdated |= !all_move;
+        }
+
+        // A state that has not continued since an earlier handover may have done so on another node.
+        for target in self.0.get_mut(&source).into_iter().flatten() {
+            target.may_be_outdated = true;
+        }
         self.add(source, targets);
 
         let mut latest: Vec<&Target> = Vec::new();
-        for target in self.0.get_mut(&source).into_iter().flatten() {
-            target.may_be_outdated |= !is_certain;
-
+        for target in self.0.get(&source).into_iter().flatten() {
             match latest.iter_mut().find(|other| other.id == target.id) {
                 Some(other) if other.last_scrape < target.last_scrape => *other = target,
                 Some(_) => {}
@@ -77,6 +97,18 @@ impl SuspendedTargets {
         target.may_be_outdated = false;
         target.last_scrape = input.batch.timestamp;
         target
+    }
+
+    /// Whether a batch continues a suspended state or one of the source's `active` targets.
+    pub(crate) fn has_state_for(&self, source: SourceId, active: &[Target], batch: &Batch) -> bool {
+        let is_own = |target: &&Target| batch.slot.is_some_and(|slot| slot.target == target.id);
+        if active.iter().filter(is_own).any(|target| !target.may_be_outdated || target.is_continued_by(batch))
+        {
+            return true;
+        }
+
+        let suspended = self.0.get(&source).into_iter().flatten();
+        suspended.filter(is_own).any(|target| target.is_continued_by(batch))
     }
 
     /// Removes all states of a target, and returns the one that `batch` continues.

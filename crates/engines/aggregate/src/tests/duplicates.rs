@@ -119,7 +119,7 @@ fn moves_change_nothing_for_a_duplicate() {
 
     let pair = Pair::run(|nodes, second| {
         if second == 21 {
-            let state = nodes[1].export_source(source, usize::MAX);
+            let state = nodes[1].export_source(source, KeySharing::Exclusive, usize::MAX);
             nodes[0].import_source(source, state.as_deref());
         }
         for index in 0..PARTITIONS {

@@ -19,7 +19,7 @@ use std::sync::Arc;
 
 use model::{Batch, LabelsBuilder, LayoutBuilder, Slot};
 
-use crate::{Aggregator, PARTITIONS, PeerProcess, RuleConfig, Rules, Settings, Timestamps};
+use crate::{Aggregator, KeySharing, PARTITIONS, PeerProcess, RuleConfig, Rules, Settings, Timestamps};
 
 /// The start of a window for all intervals that the tests use.
 const START: i64 = 1_200_000_000;

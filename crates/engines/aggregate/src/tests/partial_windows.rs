@@ -137,7 +137,7 @@ fn increase_is_omitted_when_baselines_do_not_fit_into_a_handover() {
     node.run(0..26_000);
 
     let source = SourceId { key: 1, replica: 0 };
-    let state = node.aggregator.export_source(source, 40);
+    let state = node.aggregator.export_source(source, KeySharing::Exclusive, 40);
     node.aggregator.import_source(source, state.as_deref());
     node.run(26_000..END);
 

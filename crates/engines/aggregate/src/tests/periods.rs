@@ -108,7 +108,7 @@ fn changed_scrape_schedule_causes_no_spike() {
                 aggregator.consume(&batch, START + offset);
 
                 if moves {
-                    let state = aggregator.export_source(source, usize::MAX);
+                    let state = aggregator.export_source(source, KeySharing::Exclusive, usize::MAX);
                     aggregator.import_source(source, state.as_deref());
                 }
             }
@@ -216,7 +216,7 @@ fn older_timestamp_is_no_reset() {
         let increases = increases(|aggregator, second| {
             if moved_at == Some(second) {
                 let source = SourceId { key: 1, replica: 0 };
-                let state = aggregator.export_source(source, usize::MAX);
+                let state = aggregator.export_source(source, KeySharing::Exclusive, usize::MAX);
                 aggregator.import_source(source, state.as_deref());
             }
             Some(lagging_counter(second))
@@ -267,7 +267,7 @@ fn frozen_or_absent_series_causes_no_spike_after_a_handover() {
     for (handover, is_absent) in [(44, false), (46, false), (46, true)] {
         assert_no_spike(&increases(|aggregator, second| {
             if second == handover {
-                let state = aggregator.export_source(source, usize::MAX);
+                let state = aggregator.export_source(source, KeySharing::Exclusive, usize::MAX);
                 aggregator.import_source(source, state.as_deref());
             }
 

@@ -73,7 +73,8 @@ fn handover_prevents_markers() {
     let [mut owner, mut successor] = [(); 2].map(|()| standalone(&[replacing("sum")]));
     markers_of_scrape(&mut owner, 1, 1000);
 
-    successor.import_source(source, owner.export_source(source, usize::MAX).as_deref());
+    successor
+        .import_source(source, owner.export_source(source, KeySharing::Exclusive, usize::MAX).as_deref());
     assert_eq!(markers_of_scrape(&mut successor, 1, 2000), 0);
 }
 

@@ -146,7 +146,8 @@ fn series_that_another_process_has_forwarded_get_markers() {
 
     feed(&mut reloaded, 1, 0, &body);
     reloaded.configure(Rules::new(&[sum_of("a|b")], false).unwrap(), SETTINGS, START);
-    next_owner.import_source(source, reloaded.export_source(source, usize::MAX).as_deref());
+    next_owner
+        .import_source(source, reloaded.export_source(source, KeySharing::Exclusive, usize::MAX).as_deref());
 
     feed(&mut stopped, 1, 0, &body);
     restarted.restore(&stopped.snapshot(START).unwrap(), START).unwrap();
@@ -205,7 +206,10 @@ fn totals_continue_when_their_state_moves_to_other_rules() {
             node.flush(now);
 
             let mut next = new_aggregator(&rules_of(words, total_of), 2 + step as u64, now);
-            next.import_source(source, node.export_source(source, usize::MAX).as_deref());
+            next.import_source(
+                source,
+                node.export_source(source, KeySharing::Exclusive, usize::MAX).as_deref(),
+            );
             for index in 0..PARTITIONS {
                 next.acquire(index, node.release(index, usize::MAX).as_deref(), now);
             }

@@ -4,7 +4,7 @@ use model::source_state::SourceId;
 use model::{Batch, Slot};
 
 use super::{SCRAPE_INTERVAL, START, TOTAL, rule, scrape, series, standalone, write_until};
-use crate::{Aggregator, RuleConfig};
+use crate::{Aggregator, KeySharing, RuleConfig};
 
 const SOURCE: SourceId = SourceId { key: 7, replica: 0 };
 /// The IDs of the two targets.
@@ -48,7 +48,12 @@ fn node_with_both() -> Aggregator {
 }
 
 fn hand_over(from: &mut Aggregator, to: &mut Aggregator) {
-    to.import_source(SOURCE, from.export_source(SOURCE, usize::MAX).as_deref());
+    to.import_source(SOURCE, from.export_source(SOURCE, KeySharing::Shared, usize::MAX).as_deref());
+}
+
+/// Moves both targets, as if they belonged to one component.
+fn hand_over_all(from: &mut Aggregator, to: &mut Aggregator) {
+    to.import_source(SOURCE, from.export_source(SOURCE, KeySharing::Exclusive, usize::MAX).as_deref());
 }
 
 #[test]
@@ -134,4 +139,57 @@ fn window_has_all_increases_of_the_target_that_stays() {
 
     let totals = series(&write_until(&mut node, 4000), &format!("{TOTAL} cpu=0"));
     assert_eq!(totals.last(), Some(&(4000, 30.0)));
+}
+
+#[test]
+fn targets_of_one_component_continue_after_an_unseen_scrape() {
+    let mut home = node_with_both();
+    let mut other = node();
+
+    // The scrapes of seconds 3 and 5 yield no sample that reaches the aggregator.
+    hand_over_all(&mut home, &mut other);
+    assert_eq!([next_total(&mut other, MOVING, 4), next_total(&mut other, STAYING, 4)], [40.0; 2]);
+
+    hand_over_all(&mut other, &mut home);
+    assert_eq!([next_total(&mut home, MOVING, 6), next_total(&mut home, STAYING, 6)], [60.0; 2]);
+}
+
+#[test]
+fn targets_of_one_component_continue_after_moves_without_a_scrape() {
+    let mut home = node_with_both();
+    let mut other = node();
+
+    hand_over_all(&mut home, &mut other);
+    hand_over_all(&mut other, &mut home);
+    hand_over_all(&mut home, &mut other);
+
+    assert_eq!([next_total(&mut other, MOVING, 4), next_total(&mut other, STAYING, 4)], [40.0; 2]);
+}
+
+#[test]
+fn lost_targets_of_one_component_do_not_continue_on_a_later_owner() {
+    let mut home = node_with_both();
+    let mut other = node();
+
+    home.import_source(SOURCE, None);
+    hand_over_all(&mut home, &mut other);
+
+    assert_eq!([next_total(&mut other, MOVING, 4), next_total(&mut other, STAYING, 4)], [0.0; 2]);
+}
+
+#[test]
+fn only_the_acquired_target_waits_for_a_lost_node() {
+    let assigned = |mut batch: Batch| {
+        batch.slot.as_mut().unwrap().is_assigned = true;
+        batch
+    };
+
+    let mut home = node_with_both();
+    home.import_source(SOURCE, None);
+    home.set_lost_node_stop(START + 10 * SCRAPE_INTERVAL);
+
+    assert_eq!(total_after(&mut home, &assigned(batch(STAYING, 3, Some(2)))), 30.0);
+
+    let acquired = assigned(batch(MOVING, 3, None));
+    assert!(home.consume(&acquired, acquired.timestamp).is_empty());
 }

@@ -10,7 +10,7 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
 use super::{SCRAPE_INTERVAL, SETTINGS, START, new_aggregator, rule, samples, scrape, write_due};
-use crate::{Aggregator, PARTITIONS, PeerProcess, window_end};
+use crate::{Aggregator, KeySharing, PARTITIONS, PeerProcess, window_end};
 
 const STEP: i64 = 125;
 const WINDOW: i64 = 2000;
@@ -147,7 +147,10 @@ impl Simulation {
         for (target, owner) in self.target_owners.into_iter().enumerate() {
             if owner == from && self.rng.random_bool(share) {
                 let source = SourceId { key: target as u64, replica: 0 };
-                let state = self.node(from).export_source(source, usize::MAX).filter(|_| has_state);
+                let state = self
+                    .node(from)
+                    .export_source(source, KeySharing::Exclusive, usize::MAX)
+                    .filter(|_| has_state);
                 self.node(to).import_source(source, state.as_deref());
                 self.target_owners[target] = to;
             }

@@ -8,7 +8,7 @@ use super::{
     SETTINGS, START, TOTAL, feed, new_aggregator, rule, samples, scrape, series, standalone, write_until,
 };
 use crate::histogram::HistogramSum;
-use crate::{Problem, RuleConfig, Rules, Settings};
+use crate::{KeySharing, Problem, RuleConfig, Rules, Settings};
 
 #[test]
 fn outputs_combine_targets_and_scrapes() {
@@ -55,7 +55,7 @@ fn totals_within_a_scrape_move_with_the_target() {
     let (mut old, mut new) = (standalone(&configs), standalone(&configs));
     feed(&mut old, 1, 0, &[("m cpu=0", 10.0), ("m cpu=1", 20.0)]);
     feed(&mut old, 1, 1000, &[("m cpu=0", 11.0), ("m cpu=1", 22.0)]);
-    new.import_source(source, old.export_source(source, usize::MAX).as_deref());
+    new.import_source(source, old.export_source(source, KeySharing::Exclusive, usize::MAX).as_deref());
     let batches = feed(&mut new, 1, 2000, &[("m cpu=0", 15.0), ("m cpu=1", 22.0)]);
     assert_eq!(series(&batches, "m:without_cpu_total instance=1"), [(2000, 7.0)]);
 }

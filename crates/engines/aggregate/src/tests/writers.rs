@@ -115,7 +115,10 @@ fn total_within_a_scrape_starts_only_when_peers_can_have_found_a_restarted_seed(
         Aggregator::new("test", 2, rules, Settings { has_cluster: true, ..SETTINGS }, START)
     });
     let source = SourceId { key: 1, replica: 0 };
-    successor.import_source(source, previous_owner.export_source(source, usize::MAX).as_deref());
+    successor.import_source(
+        source,
+        previous_owner.export_source(source, KeySharing::Exclusive, usize::MAX).as_deref(),
+    );
 
     for (aggregator, expected) in [(&mut successor, &[1.0, 2.0, 3.0][..]), (&mut seed, &[0.0])] {
         assert_eq!([5, 6, 7].map(|second| scrape_assigned(aggregator, second)).concat(), expected);
