@@ -17,6 +17,8 @@ pub(super) struct Context {
     /// Everything but the text.
     pub(super) query: Query,
     pub(super) data_source: DataSource,
+    /// Whether the object is a text panel or part of one, such as its options.
+    pub(super) is_in_text_panel: bool,
     data_source_types: Arc<TypesByVariable>,
 }
 
@@ -54,6 +56,10 @@ impl Context {
         } else if object["exemplar"] == true {
             context.query.consumer = Consumer::Explorer;
         }
+
+        // Schema version 2 has the type of a panel in `vizConfig`.
+        let panel_types = [&object["type"], &object["vizConfig"]["kind"], &object["vizConfig"]["group"]];
+        context.is_in_text_panel |= panel_types.into_iter().any(|panel_type| panel_type == "text");
 
         context.data_source = self.data_source.within(object, &context.data_source_types);
         context

@@ -1,49 +1,23 @@
 //! Finds the files with queries inside an object, such as a ConfigMap, a Secret or the values of a chart.
 
 use std::borrow::Cow;
-use std::sync::LazyLock;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use regex::Regex;
 use serde_json::Value;
 
+use super::context::Context;
+use super::file_detection::{CONTENT, is_query_file};
 use super::{entries, items};
-use crate::variables::pattern;
 
 /// The field of a ConfigMap whose files are encoded as Base64.
 pub(super) const BINARY_DATA: &str = "binaryData";
 
 /// Parts of the names of files that may have queries. They matter if the content cannot be inspected.
 const QUERY_FILE_NAMES: [&str; 3] = ["rule", "alerts", "dashboard"];
-/// The names of files that can be Kubernetes objects.
-const MANIFEST_EXTENSIONS: [&str; 3] = [".json", ".yaml", ".yml"];
 const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
 /// The start of a value that SOPS has encrypted.
 const SOPS_PREFIX: &str = "ENC[";
-/// The markup with which a text panel quotes an example.
-const CODE_MARKUP: [&str; 3] = ["```", "<pre", "<code"];
-
-/// The fields that reveal a query or a reference to one. Other configurations have each of them too, so the
-/// second pattern of a pair must also match.
-static QUERY_FIELDS: LazyLock<[[Regex; 2]; 4]> = LazyLock::new(|| {
-    [
-        [field("expr", ""), field("rules|panels|templating|schemaVersion|refId", "")],
-        [field("type", r"query\b"), field("templating", "")],
-        [field("kind", r"QueryVariable\b"), field("variables", "")],
-        [field("libraryPanel", ""), field("panels|elements", "")],
-    ]
-});
-/// The kind of an object that has or refers to queries without `expr`.
-static QUERY_KIND: LazyLock<Regex> =
-    LazyLock::new(|| field(r"\bkind", r"(?:ScaledObject|ScaledJob|GrafanaDashboard)\b"));
-/// A top-level key of a rule file, a manifest, a dashboard or a library panel in YAML.
-static TOP_LEVEL_KEY: LazyLock<Regex> = LazyLock::new(|| {
-    pattern(r#"(?m)^["']?(?:groups|apiVersion|panels|templating|variables|schemaVersion|model)["']?:"#)
-});
-/// A part of a JSON dashboard that has or refers to a query.
-static DASHBOARD_PART: LazyLock<Regex> =
-    LazyLock::new(|| pattern(r#""(?:expr|templating|libraryPanel|QueryVariable)""#));
 
 /// A JSON or YAML text that may have queries.
 pub(super) struct File<'a> {
@@ -81,7 +55,7 @@ impl<'a> Content<'a> {
     /// Whether a file with this name and content may have queries.
     fn may_have_queries(&self, name: &str) -> bool {
         match self {
-            Self::Text(text) => has_query_keys(name, text),
+            Self::Text(text) => is_query_file(name, text),
             Self::Compressed if name.contains(".json") => true,
             Self::Compressed | Self::Opaque => QUERY_FILE_NAMES.iter().any(|part| name.contains(part)),
         }
@@ -92,8 +66,11 @@ impl<'a> Content<'a> {
 ///
 /// # Errors
 /// Fails if a file may have queries, but is not text.
-pub(super) fn files<'a>(object: &'a Value, origin: &str) -> Result<Vec<File<'a>>, String> {
-    let plain = strings(object).map(|(name, text)| (name, Content::of_text(text)));
+pub(super) fn files<'a>(object: &'a Value, context: &Context) -> Result<Vec<File<'a>>, String> {
+    // A text panel can quote any file as an example.
+    let fields = strings(object).filter(|(name, _)| !(context.is_in_text_panel && *name == CONTENT));
+
+    let plain = fields.map(|(name, text)| (name, Content::of_text(text)));
     let binary = strings(&object[BINARY_DATA]).map(|(name, encoded)| (name, Content::of_base64(encoded)));
     let mut files = Vec::new();
 
@@ -103,7 +80,7 @@ pub(super) fn files<'a>(object: &'a Value, origin: &str) -> Result<Vec<File<'a>>
             continue;
         }
 
-        let origin = format!("{origin} > {name}");
+        let origin = format!("{} > {name}", context.query.origin);
         let Content::Text(text) = content else {
             return Err(format!(
                 "{origin}: it is compressed, encrypted or not text; pass it as a plain file"
@@ -147,40 +124,4 @@ pub(super) fn check_secret(secret: &Value, origin: &str) -> Result<(), String> {
 /// Returns the fields of an object that are strings.
 fn strings(object: &Value) -> impl Iterator<Item = (&str, &str)> {
     entries(object).filter_map(|(name, value)| Some((name.as_str(), value.as_str()?)))
-}
-
-/// Whether the text of a field looks like a dashboard, a rule file or an autoscaler.
-fn has_query_keys(name: &str, text: &str) -> bool {
-    let is_json = text.trim_start_matches('\u{feff}').trim_start().starts_with('{');
-    if is_json && DASHBOARD_PART.is_match(text) {
-        return true;
-    }
-
-    // Text panels and descriptions can quote examples, whereas cloud-init has whole files in `content`.
-    if name == "description" || name == "content" && !is_whole_file(text) {
-        return false;
-    }
-
-    // Scripts and patches name these kinds too.
-    let is_manifest = MANIFEST_EXTENSIONS.iter().any(|extension| name.ends_with(extension));
-
-    let has_query_field = QUERY_FIELDS.iter().any(|pair| pair.iter().all(|field| field.is_match(text)));
-
-    has_query_field || is_manifest && QUERY_KIND.is_match(text)
-}
-
-/// Whether a text is a YAML file, and not prose that quotes one.
-fn is_whole_file(text: &str) -> bool {
-    let text = text.trim_start_matches('\u{feff}');
-    let Some(key) = TOP_LEVEL_KEY.find(text) else { return false };
-
-    // Later markup can be part of the file, for example of an annotation.
-    let introduction = &text[..key.start()];
-    !CODE_MARKUP.iter().any(|markup| introduction.contains(markup))
-}
-
-/// Compiles the pattern of a field from those of its key and of the start of its value. It matches JSON, YAML
-/// with or without quotes, and JSON inside a JSON string.
-fn field(key: &str, value: &str) -> Regex {
-    pattern(&format!(r#"(?:{key})[\\"']*\s*:\s*[\\"']*{value}"#))
 }

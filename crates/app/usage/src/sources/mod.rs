@@ -3,6 +3,7 @@
 mod context;
 mod data_source;
 mod embedded;
+mod file_detection;
 mod references;
 
 use std::collections::{BTreeMap, HashSet};
@@ -180,7 +181,7 @@ impl Sources {
             self.visit(&destination, &context.behind_link())?;
         }
 
-        for file in embedded::files(value, origin)? {
+        for file in embedded::files(value, &context)? {
             for document in parse(&file.origin, &file.text)? {
                 self.add_value(&file.origin, &document)?;
             }

@@ -1,6 +1,7 @@
 //! Tests from documents to rules, on a fixed inventory. `tests/scenarios/promql` verifies the results.
 
 mod complete_reading;
+mod file_detection;
 mod log_queries;
 mod slow_targets;
 

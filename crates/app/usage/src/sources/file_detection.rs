@@ -1,0 +1,124 @@
+//! Decides whether a string is a file with queries, as opposed to a link, a script, prose or other settings.
+
+use std::sync::LazyLock;
+
+use regex::Regex;
+use serde_json::Value;
+
+use super::{entries, items, parse};
+use crate::variables::pattern;
+
+/// The field that has a whole file in cloud-init, and prose in a text panel.
+pub(super) const CONTENT: &str = "content";
+
+/// The names of files that can be Kubernetes objects.
+const MANIFEST_EXTENSIONS: [&str; 3] = [".json", ".yaml", ".yml"];
+
+static EXPR_KEY: LazyLock<Regex> = LazyLock::new(|| pattern(&field("expr", "")));
+/// The key of a list in which `expr` is a query. Other configurations also have `expr`.
+static LIST_KEY: LazyLock<Regex> = LazyLock::new(|| pattern(&field("rules|panels", "")));
+/// The kind of an object that has or refers to queries without `expr`.
+static QUERY_KIND: LazyLock<Regex> =
+    LazyLock::new(|| pattern(&field(r"\bkind", r"(?:ScaledObject|ScaledJob|GrafanaDashboard)\b")));
+/// A part of a JSON dashboard that has or refers to a query.
+static DASHBOARD_PART: LazyLock<Regex> =
+    LazyLock::new(|| pattern(r#""(?:expr|templating|libraryPanel|QueryVariable)""#));
+/// A field that may have or refer to a query, up to the end of its line.
+static QUERY_FIELD: LazyLock<Regex> = LazyLock::new(|| {
+    let query = field("expr|libraryPanel", "");
+    let variable = field("type|kind", r"(?:query|QueryVariable)\b");
+
+    pattern(&format!("(?:{query}|{variable}).*"))
+});
+/// A key that only the top level of a dashboard or of a library panel has.
+static DASHBOARD_KEY: LazyLock<Regex> = LazyLock::new(|| {
+    pattern(r#"(?m)^\x{feff}?["']?(?:panels|templating|variables|elements|annotations|model)["']?:"#)
+});
+/// The start of a URL or an absolute path that has parameters.
+static LINK: LazyLock<Regex> = LazyLock::new(|| pattern(r"^(?:https?://|/\w)\S*\?"));
+
+/// Whether the text of a field is a dashboard, a rule file or an autoscaler. The caller reports an error if
+/// such a text is malformed, so a key that other texts also have is not sufficient.
+pub(super) fn is_query_file(name: &str, text: &str) -> bool {
+    let is_json = text.trim_start_matches('\u{feff}').trim_start().starts_with('{');
+    if is_json && DASHBOARD_PART.is_match(text) {
+        return true;
+    }
+
+    // Descriptions can quote examples, and the queries in links are read separately.
+    if name == "description" || LINK.is_match(text) {
+        return false;
+    }
+
+    has_distinctive_keys(name, text) || parses_with_queries(text)
+}
+
+/// Whether the name and the keys identify a file with queries without parsing it.
+fn has_distinctive_keys(name: &str, text: &str) -> bool {
+    let has_query_list = EXPR_KEY.is_match(text) && LIST_KEY.is_match(text);
+    if name == CONTENT {
+        // Backticks can be a quotation in prose or part of a comment, which only parsing distinguishes.
+        return has_query_list
+            && text.lines().any(|line| line.starts_with("groups:"))
+            && !text.contains("```");
+    }
+
+    // Scripts and patches have the remaining keys too.
+    if !is_manifest(name) {
+        return has_query_list;
+    }
+
+    let is_dashboard =
+        name.contains("dashboard") && DASHBOARD_KEY.is_match(text) && QUERY_FIELD.is_match(text);
+
+    has_query_list || is_dashboard || QUERY_KIND.is_match(text)
+}
+
+/// Whether a text has the structure of a dashboard or a rule file with queries.
+fn parses_with_queries(text: &str) -> bool {
+    let Some(first_query) = QUERY_FIELD.find(text) else { return false };
+
+    // A file that is truncated after a query must not be skipped. Scripts and prose fail before that line.
+    let documents = parse("", text).or_else(|_| parse("", &text[..first_query.end()]));
+
+    documents.is_ok_and(|documents| documents.iter().any(contains_queries))
+}
+
+/// Whether a value has queries at any depth, including in the files of a manifest.
+fn contains_queries(value: &Value) -> bool {
+    let in_field = |(name, field): (&String, &Value)| match field.as_str() {
+        Some(text) if is_manifest(name) => is_query_file(name, text),
+        Some(text) => parses_with_queries(text),
+        None => contains_queries(field),
+    };
+
+    has_queries(value) || items(value).iter().any(contains_queries) || entries(value).any(in_field)
+}
+
+/// Whether an object has queries or references to them where dashboards and rule files have them.
+fn has_queries(object: &Value) -> bool {
+    let has_expr = |item: &Value| item["expr"].is_string();
+    let has_targets = |panel: &Value| items(&panel["targets"]).iter().any(has_expr);
+    let is_rule = |rule: &Value| has_expr(rule) && (rule["alert"].is_string() || rule["record"].is_string());
+
+    // Schema version 2 identifies the parts of a dashboard by their kinds.
+    matches!(object["kind"].as_str(), Some("QueryVariable" | "PanelQuery" | "AnnotationQuery"))
+        || items(&object["templating"]["list"]).iter().any(|variable| variable["type"] == "query")
+        || items(&object["annotations"]["list"]).iter().any(has_expr)
+        || items(&object["panels"]).iter().any(has_targets)
+        || items(&object["rules"]).iter().any(is_rule)
+        || object["libraryPanel"]["uid"].is_string()
+        // A library panel has a panel as its model, and an alert rule of Grafana has a query.
+        || has_targets(&object["model"])
+        || has_expr(&object["model"]) && object["refId"].is_string()
+}
+
+fn is_manifest(name: &str) -> bool {
+    MANIFEST_EXTENSIONS.iter().any(|extension| name.ends_with(extension))
+}
+
+/// Returns the pattern of a field from those of its key and of the start of its value. It matches JSON, YAML
+/// with or without quotes, and JSON inside a JSON string.
+fn field(key: &str, value: &str) -> String {
+    format!(r#"(?:{key})[\\"']*\s*:\s*[\\"']*{value}"#)
+}
