@@ -1,8 +1,8 @@
 //! The encoding of admitted series in files and requests: any number of `origin │ state`.
 //!
 //! Each field starts with its length in bytes (u32). The origin is the key (u64) and the replica (u32) of a
-//! source, followed by a zero byte if the cluster does not assign it. It is empty for pushed series, and the
-//! byte 1 for the holder of a backup. Numbers are big-endian.
+//! source, followed by the byte 0 if the cluster does not assign it, or 1 if the series are a predecessor's.
+//! It is empty for pushed series, and the byte 1 for the holder of a backup. Numbers are big-endian.
 
 use bytes::{BufMut as _, Bytes};
 use model::source_state::SourceId;
@@ -19,6 +19,9 @@ pub(crate) enum Origin {
     Assigned(SourceId),
     /// One that stays on its node. Other nodes can have another source with the same ID.
     Local(SourceId),
+    /// A target with the same labels as the target of this source. It is sent only in response to a
+    /// [`super::Successor`], and is never stored.
+    Predecessor(SourceId),
     /// All senders that push.
     Pushed,
     /// No series. The state identifies the process that has the backup of a file's other records.
@@ -37,7 +40,7 @@ impl Origin {
     /// Returns the source, which pushed series do not have.
     pub(crate) fn source(self) -> Option<SourceId> {
         match self {
-            Self::Assigned(id) | Self::Local(id) => Some(id),
+            Self::Assigned(id) | Self::Local(id) | Self::Predecessor(id) => Some(id),
             Self::Pushed | Self::BackupHolder => None,
         }
     }
@@ -46,6 +49,7 @@ impl Origin {
         match self {
             Self::Assigned(id) => encode_id(id).collect(),
             Self::Local(id) => encode_id(id).chain([0]).collect(),
+            Self::Predecessor(id) => encode_id(id).chain([1]).collect(),
             Self::Pushed => Vec::new(),
             Self::BackupHolder => vec![1],
         }
@@ -55,6 +59,7 @@ impl Origin {
         match (decode_ids(bytes).next(), bytes.get(ID_BYTES..)) {
             (Some(id), Some([])) => Some(Self::Assigned(id)),
             (Some(id), Some([0])) => Some(Self::Local(id)),
+            (Some(id), Some([1])) => Some(Self::Predecessor(id)),
             _ if bytes == [1] => Some(Self::BackupHolder),
             _ => bytes.is_empty().then_some(Self::Pushed),
         }

@@ -105,7 +105,8 @@ async fn unchanged_piece_is_renewed_and_a_changed_one_is_replaced() {
 fn records_round_trip_and_truncated_ones_are_rejected() {
     let id = SourceId { key: u64::MAX, replica: 2 };
 
-    for origin in [Origin::Assigned(id), Origin::Local(id), Origin::Pushed, Origin::BackupHolder] {
+    let with_source = [Origin::Assigned(id), Origin::Local(id), Origin::Predecessor(id)];
+    for origin in with_source.into_iter().chain([Origin::Pushed, Origin::BackupHolder]) {
         let records = vec![Record { origin, state: Bytes::from_static(b"state") }];
         let encoded = pieces(&records).remove(0);
 

@@ -12,6 +12,7 @@ use parking_lot::Mutex;
 
 use super::accounts::{AccountMetrics, Accounts, Summary};
 use super::peer_series::PeerSeries;
+use super::permissions::Permissions;
 use super::source::{Placement, Rejection, Source};
 use super::state::{self, SeriesList};
 use super::target_tag::TargetTag;
@@ -131,7 +132,7 @@ impl Limiter {
 
             for list in source.admitted().iter().chain(departed.iter().flatten()) {
                 if let Some(successor) = wanted.get(&(list.target, id.replica)) {
-                    self.add_records(Origin::Assigned(*successor), list, &mut records);
+                    self.add_records(Origin::Predecessor(*successor), list, &mut records);
                 }
             }
         }
@@ -146,10 +147,15 @@ impl Limiter {
         }
     }
 
-    /// Adds the series of a record to those that are admitted.
+    /// Adds the series of a record to those that are admitted, or for a predecessor to the [`Permissions`].
     pub(super) fn restore(&self, record: &Record) {
         let shared = self.get_or_create(record.origin.source(), self.now());
         let mut source = shared.lock();
+
+        if matches!(record.origin, Origin::Predecessor(_)) {
+            self.permit(&mut source, &record.state);
+            return;
+        }
 
         if matches!(source.placement, Placement::Waiting | Placement::Departed) {
             let is_local = matches!(record.origin, Origin::Local(_));
@@ -235,6 +241,20 @@ impl Limiter {
         }
     }
 
+    /// Lets a source continue the series of a predecessor's state, unless that belongs to another label.
+    fn permit(&self, source: &mut Source, encoded: &[u8]) {
+        let Some(lists) = state::decode(&self.label, encoded) else { return };
+
+        let permissions =
+            source.permissions.get_or_insert_with(|| Permissions::new(self.state_limit.charge(0)));
+        for list in lists {
+            permissions.grant(&list.hashes, self.now());
+        }
+
+        // The record can arrive after the first scrape.
+        source.reconsider_rejections();
+    }
+
     /// Adds the series of a handover state. Returns `None` if it is malformed or belongs to another label.
     fn decode_into(&self, source: &mut Source, encoded: &[u8]) -> Option<()> {
         let now = self.now();
@@ -273,6 +293,10 @@ impl SourceState for Limiter {
 
         let admitted = source.admitted();
         if admitted.is_empty() {
+            if source.permissions.is_some() {
+                return None;
+            }
+
             // Removing the source needs the outer lock, which must be taken first.
             drop(source);
             self.sources.lock().remove(&Some(id));

@@ -11,6 +11,7 @@ mod holders;
 mod ledger;
 mod limiter;
 mod peer_series;
+mod permissions;
 mod pushed;
 mod rounds;
 mod source;

@@ -13,6 +13,7 @@ use scrape::series::{MetricSizes, group_hash, is_report_series};
 use super::accounts::Account;
 use super::holders::SeriesId;
 use super::limiter::Limiter;
+use super::permissions::Permissions;
 use super::state::SeriesList;
 use super::target_tag::TargetTag;
 
@@ -178,6 +179,7 @@ pub(super) struct Source {
     interval: Option<u64>,
     pub(super) placement: Placement,
     departure: Option<Departure>,
+    pub(super) permissions: Option<Permissions>,
     /// Whether any series was admitted or rejected. Until then, a staleness marker can only end a series that
     /// was sent before this limit knew the source, such as by a process that has crashed.
     has_decided: bool,
@@ -198,6 +200,7 @@ impl Source {
             interval: None,
             placement: Placement::Waiting,
             departure: None,
+            permissions: None,
             has_decided: false,
             purge_at: MIN_PURGE_PLANS,
             last_sweep: now,
@@ -211,7 +214,7 @@ impl Source {
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        !self.has_series() && self.departure.is_none()
+        !self.has_series() && self.departure.is_none() && self.permissions.is_none()
     }
 
     /// Releases all series, which have left for another node in `state`.
@@ -373,11 +376,11 @@ impl Source {
                 }
 
                 let hash = series.stable_hash();
-                if let Some(peer_series) = &peer_series
-                    && !self.series.contains_key(&hash)
-                    && peer_series.contains(hash)
-                {
-                    // Its sender has switched to this node.
+                let is_permitted = self.permissions.as_mut().is_some_and(|permitted| permitted.redeem(hash));
+                let has_switched_node = peer_series
+                    .as_ref()
+                    .is_some_and(|on_peers| !self.series.contains_key(&hash) && on_peers.contains(hash));
+                if is_permitted || has_switched_node {
                     self.adopt(&limiter.accounts.get(value), target, [hash].into_iter(), now);
                 }
 
@@ -473,6 +476,8 @@ impl Source {
         }
         self.last_sweep = now;
         let is_idle = |last_seen: u64| now.saturating_sub(last_seen) >= timeout;
+        self.permissions.take_if(|permissions| is_idle(permissions.granted_at));
+
         let series = &mut self.series;
         self.plans.retain(|_, plan| {
             plan.touch(series);

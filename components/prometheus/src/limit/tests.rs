@@ -568,3 +568,46 @@ async fn successor_gets_only_the_series_of_its_target_after_a_restart_and_during
         assert_eq!(next.send(scraped_by(8, "c/x b/x a/x")), "a");
     }
 }
+
+/// Returns a node that has the series of another node's `a/x b/x` as the predecessor of the key 8.
+fn successor_node(body: &str) -> Harness {
+    let previous = Harness::new("max_series = 2");
+    previous.send(scraped("a/x b/x"));
+
+    let source = SourceId { key: 8, replica: 0 };
+    let successor = crate::admissions::Successor { source, target: Slot::default().target };
+
+    let next = Harness::new(body);
+    for record in previous.limiter().predecessor_records(&[successor]) {
+        next.limiter().restore(&record);
+    }
+    next
+}
+
+#[tokio::test]
+async fn series_of_a_predecessor_count_only_from_their_first_sample() {
+    let next = successor_node("max_series = 2");
+    assert_eq!(admitted_count(&next.limiter(), 0), 0);
+
+    assert_eq!(next.send(scraped_by(8, "c/x d/x")), "c d", "another endpoint has the whole budget");
+    assert_eq!(next.send(scraped_by(9, "b/x")), "", "only the successor continues them");
+
+    assert_eq!(next.send(scraped_by(8, "e/x a/x")), "a");
+    assert_eq!(admitted_count(&next.limiter(), 0), 3);
+}
+
+#[tokio::test]
+async fn series_of_a_predecessor_outlast_the_handover_of_another_component() {
+    let next = successor_node("max_series = 1");
+    assert_eq!(next.limiter().export(SourceId { key: 8, replica: 0 }, 1000), None);
+
+    assert_eq!(next.send(scraped_by(8, "c/x a/x")), "a");
+}
+
+#[tokio::test]
+async fn series_of_a_predecessor_are_forgotten_after_the_idle_timeout() {
+    let next = successor_node("max_series = 1");
+    assert_eq!(admitted_count(&next.limiter(), next.limiter().now() + 600_000), 0);
+
+    assert_eq!(next.send(scraped_by(8, "c/x a/x")), "c");
+}

@@ -195,3 +195,19 @@ fn stored_series_apply_only_if_they_were_admitted_first() {
     next_owner.series.restore_limit_state(stored);
     assert_eq!(admitted(&mut next_owner, "new 1\nmoved 1\nstored 1\n"), "stored");
 }
+
+#[test]
+fn series_of_another_endpoint_take_no_capacity() {
+    let rules = || Rules { series_limit: 3, ..Rules::default() };
+    let mut sibling = Target::new(rules());
+    sibling.scrape("a 1\nb 1\nc 1\n");
+
+    let mut state = sibling.series.limit_state();
+    state.admitted.extend(sibling.series.live().iter().map(|series| series.stable_hash()));
+
+    let mut target = Target::new(rules());
+    target.series.inherit_limit_state(state);
+
+    assert_eq!(lines(&target.scrape("x 1\ny 1\n").batches).len(), 2);
+    assert_eq!(lines(&target.scrape("x 1\ny 1\nz 1\n").batches).len(), 3);
+}
