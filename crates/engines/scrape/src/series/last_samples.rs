@@ -1,7 +1,7 @@
 //! Repeats the last sample of a series in place of one whose timestamp or histogram is rejected. Queries
 //! still return that sample, so a scrape without it would give an aggregate a partial sum.
 
-use hashbrown::HashMap;
+use hashbrown::{HashMap, HashSet};
 use model::Histogram;
 use model::stale::{STALE_NAN_BITS, is_stale};
 
@@ -20,9 +20,16 @@ pub(super) struct LastSamples {
     values: Vec<f64>,
     /// The histograms that have an explicit timestamp, or all if the target keeps all samples.
     histograms: HashMap<u32, Histogram>,
+    /// The rows that have a stamp only because of rejected samples, and still need a staleness marker.
+    tracked: HashSet<u32>,
 }
 
 impl LastSamples {
+    /// Returns whether a row gets a staleness marker although it has a stamp.
+    pub(super) fn is_tracked(&self, row: usize) -> bool {
+        self.tracked.contains(&(row as u32))
+    }
+
     /// Follows a new layout. `order` lists the previous row of each new row.
     pub(super) fn reorder(&mut self, order: &[u32]) {
         if !self.values.is_empty() {
@@ -32,12 +39,18 @@ impl LastSamples {
         let mut previous = std::mem::take(&mut self.histograms);
         self.histograms =
             (0..).zip(order).filter_map(|(row, old_row)| Some((row, previous.remove(old_row)?))).collect();
+
+        if !self.tracked.is_empty() {
+            let tracked = (0..).zip(order).filter(|(_, old_row)| self.tracked.contains(*old_row));
+            self.tracked = tracked.map(|(row, _)| row).collect();
+        }
     }
 
     /// Returns the memory in bytes.
     pub(super) fn bytes(&self) -> usize {
         let buckets: usize = self.histograms.values().map(Histogram::heap_bytes).sum();
-        size_of::<Self>() + 8 * self.values.capacity() + self.histograms.allocation_size() + buckets
+        let tables = self.histograms.allocation_size() + self.tracked.allocation_size();
+        size_of::<Self>() + 8 * self.values.capacity() + tables + buckets
     }
 }
 
@@ -53,11 +66,12 @@ impl Appender<'_> {
         rejected.dedup();
         self.columns.details.histograms.retain(|(row, _)| rejected.binary_search(row).is_err());
 
-        for row in rejected {
+        for &row in &rejected {
             if !self.restore_last_sample(row) {
                 self.columns.omitted.push(row);
             }
         }
+        self.columns.rejected = rejected;
     }
 
     /// Writes the last sample of a row into the columns. Returns whether queries still return it.
@@ -96,6 +110,27 @@ impl Appender<'_> {
         (!is_stale(*value)).then_some(SampleStamp { timestamp: self.target.last_time.to_millis(), bits })
     }
 
+    /// Returns the rows for [`LastSamples::is_tracked`]. As in Prometheus, only an accepted sample with an
+    /// explicit timestamp exempts a series from its staleness marker.
+    fn tracked_rows(&self) -> HashSet<u32> {
+        if !self.target.alive || self.target.rules.track_timestamps_staleness {
+            return HashSet::new();
+        }
+
+        let was_tracked = |row: &u32| (*row as usize) < self.rows && self.target.is_tracked(*row as usize);
+        let mut rows: HashSet<u32> = self.columns.rejected.iter().copied().filter(was_tracked).collect();
+
+        for extra in &self.columns.extra_samples {
+            rows.remove(&extra.row);
+        }
+
+        // Vanished rows get their markers later in this commit.
+        if let Some(last) = &self.target.last_samples {
+            rows.extend(last.tracked.iter().filter(|row| !self.columns.is_seen(**row as usize)));
+        }
+        rows
+    }
+
     /// Keeps the samples of this scrape for the next one. The rows must not have been reordered yet.
     pub(super) fn store_last_samples(&mut self) {
         let columns = &*self.columns;
@@ -106,6 +141,7 @@ impl Appender<'_> {
         let mut last = LastSamples {
             values: if keeps_all { columns.values.clone() } else { Vec::new() },
             histograms: kept.cloned().collect(),
+            tracked: self.tracked_rows(),
         };
 
         for extra in columns.extra_samples.iter().filter(|extra| is_explicit(extra.row)) {
@@ -123,7 +159,7 @@ impl Appender<'_> {
             }
         }
 
-        let is_empty = last.values.is_empty() && last.histograms.is_empty();
+        let is_empty = last.values.is_empty() && last.histograms.is_empty() && last.tracked.is_empty();
         self.target.last_samples = (!is_empty).then(|| Box::new(last));
     }
 }

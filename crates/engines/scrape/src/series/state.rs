@@ -50,10 +50,10 @@ pub struct TargetSeries {
     pub(super) rows: Rows,
     /// The last explicit timestamp of each row, or [`SampleStamp::NONE`]. Present only if any series has one.
     pub(super) stamps: Option<Box<[SampleStamp]>>,
-    /// Present only if there are samples to repeat that `stamps` does not have.
+    /// Present only if `stamps` is not enough to repeat the last samples, or to end their series.
     pub(super) last_samples: Option<Box<LastSamples>>,
-    /// Whether samples without an explicit timestamp are kept too, in case the next one has a rejected
-    /// timestamp. That takes 8 bytes per series, which only aggregation justifies.
+    /// Whether samples without an explicit timestamp are kept too, in case the next one is rejected. That
+    /// takes 8 bytes per series, which only aggregation justifies.
     pub(crate) keeps_all_samples: bool,
     /// The format of the last body.
     pub(super) format: Format,
@@ -220,15 +220,7 @@ impl TargetSeries {
 
         if self.alive {
             batches.extend(self.markers(self.tracked_layout(), timestamp));
-            if self.rules.track_timestamps_staleness {
-                // Later samples must follow the marker.
-                let explicit = self
-                    .stamps
-                    .iter_mut()
-                    .flatten()
-                    .filter(|stamp| stamp.is_explicit() && stamp.timestamp < timestamp);
-                explicit.for_each(|stamp| *stamp = SampleStamp { timestamp, bits: STALE_NAN_BITS });
-            }
+            self.record_markers(timestamp);
         }
 
         if let Some(inherited) = self.inherited.take() {
@@ -238,6 +230,19 @@ impl TargetSeries {
         self.alive = false;
         self.last_time = self.last_time.max(ScrapeTime::from_millis(timestamp));
         batches
+    }
+
+    /// Replaces the stamps of the tracked rows with their staleness marker, which later samples must follow.
+    fn record_markers(&mut self, timestamp: i64) {
+        let last = self.last_samples.as_deref();
+
+        for (row, stamp) in self.stamps.iter_mut().flatten().enumerate() {
+            let has_marker =
+                self.rules.track_timestamps_staleness || last.is_some_and(|last| last.is_tracked(row));
+            if has_marker && stamp.is_explicit() && stamp.timestamp < timestamp {
+                *stamp = SampleStamp { timestamp, bits: STALE_NAN_BITS };
+            }
+        }
     }
 
     /// Returns staleness markers for the series of `layout`, unless it is empty.
@@ -294,6 +299,7 @@ impl TargetSeries {
     pub(super) fn is_tracked(&self, row: usize) -> bool {
         self.rules.track_timestamps_staleness
             || self.stamps.as_ref().is_none_or(|stamps| !stamps[row].is_explicit())
+            || self.last_samples.as_ref().is_some_and(|last| last.is_tracked(row))
     }
 
     /// The layout without some rows (ascending).

@@ -448,3 +448,24 @@ fn last_histogram_replaces_an_invalid_one() {
         assert_eq!(scrape_histogram(&mut target, 3, None), [(4000, histogram(3))]);
     }
 }
+
+#[test]
+fn repeated_histogram_ends_with_one_staleness_marker() {
+    let scrape_invalid = |target: &mut Target| {
+        let invalid = Histogram { positive_spans: Box::default(), ..histogram(2) };
+        lines(
+            &target.scrape_with("h 0\n", |appender, rows| appender.histogram(rows[0], invalid, None)).batches,
+        )
+    };
+
+    let mut target = Target::new(Rules::default());
+    target.series.keeps_all_samples = true;
+    scrape_histogram(&mut target, 1, None);
+
+    assert_eq!(scrape_invalid(&mut target), ["h @1000 1"]);
+    assert_eq!(target.series.live().len(), 1);
+    assert_eq!(target.scrape_failing("!").1, ["h @3000 stale"]);
+
+    assert!(scrape_invalid(&mut target).is_empty(), "no sample is repeated after the marker");
+    assert!(target.scrape_failing("!").1.is_empty());
+}

@@ -237,3 +237,26 @@ fn kept_sample_without_a_timestamp_is_repeated_until_its_series_ends() {
     target.scrape_failing("!");
     assert_eq!(lines(&target.scrape("a 7\nb 8 1500\n").batches), ["a @6000 7"]);
 }
+
+#[test]
+fn rejected_timestamps_do_not_change_whether_a_series_gets_a_marker() {
+    for keeps_all_samples in [false, true] {
+        let after_rejections = || {
+            let mut target = Target::new(Rules::default());
+            target.series.keeps_all_samples = keeps_all_samples;
+
+            target.scrape("gone 0\nimplicit 1\nexplicit 1 500\n");
+            for _ in 0..2 {
+                target.scrape("implicit 2 400\nexplicit 2 400\nnew 2 10000000\n");
+            }
+            target
+        };
+
+        assert_eq!(lines(&after_rejections().scrape("").batches), ["implicit @4000 stale"]);
+        assert_eq!(after_rejections().scrape_failing("!").1, ["implicit @4000 stale"]);
+
+        let mut accepted = after_rejections();
+        accepted.scrape("implicit 3 3500\n");
+        assert!(accepted.scrape_failing("!").1.is_empty(), "its last sample has a timestamp");
+    }
+}
