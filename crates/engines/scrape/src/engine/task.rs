@@ -139,7 +139,7 @@ impl ScrapeTask {
         let transport = socket_transport.as_ref().unwrap_or(&job.transport);
 
         series.copy_cost = self.shared.deps.sink.copy_cost();
-        series.keeps_all_samples = job.rules.honor_timestamps && is_aggregated(&self.shared);
+        series.keeps_all_samples = is_aggregated(&self.shared);
 
         fetch::scrape(
             &**transport,

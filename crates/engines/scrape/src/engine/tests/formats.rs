@@ -8,7 +8,7 @@ use crate::protocol::ScrapeProtocol;
 use crate::series::{HistogramForms, Rules};
 
 const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
-const PROTOBUF: &str =
+pub(super) const PROTOBUF: &str =
     "application/vnd.google.protobuf; proto=io.prometheus.client.MetricFamily; encoding=delimited";
 
 /// Responds like a client library, in the most preferred format of the request.
@@ -29,8 +29,13 @@ fn client_library(request: &Request<Incoming>) -> MockResponse {
 
 /// Two observations in one bucket.
 fn histogram() -> Vec<u8> {
+    histogram_with_count(2)
+}
+
+/// The same buckets with any count.
+pub(super) fn histogram_with_count(sample_count: u64) -> Vec<u8> {
     let histogram = Histogram {
-        sample_count: 2,
+        sample_count,
         sample_sum: 3.0,
         positive_span: vec![BucketSpan { offset: 0, length: 1 }],
         positive_delta: vec![2],

@@ -1,6 +1,7 @@
 //! Engine tests in virtual time with in-memory HTTP, and a few tests over real sockets.
 
 mod admissions;
+mod aggregation;
 mod clock;
 mod equal_labels;
 mod failure_reason;
