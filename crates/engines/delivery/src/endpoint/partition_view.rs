@@ -3,16 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::{Endpoint, SERVED_WINDOW};
+use super::Endpoint;
 use crate::config::WhenFull;
 use crate::partition_key::PartitionKey;
 use crate::payload::{OrderRequirement, Payload};
 use crate::response::Response;
-use crate::status::{Diagnosis, Evidence, Status};
+use crate::status::{Diagnosis, Evidence, MAX_INVALID_BURST, Status};
 
-/// A burst of invalid rows may be the last data for a long time. More rejected rows than this without a
-/// success suggest a wrong setting. The rows are kept either way.
-const MAX_INVALID_BURST: u64 = 10;
 /// The search in an invalid scrape leaves its lane sooner than this, and a valid report such as `up` follows.
 const SETTING_EVIDENT_AFTER: Duration = Duration::from_secs(10);
 /// The minimum time between two admissions of data while rejected rows fill the isolation queue.
@@ -72,10 +69,13 @@ impl<P: Payload> Endpoint<P> {
     pub(crate) fn can_isolate(&self, payload: &P, bytes: usize, rejection: &Response) -> bool {
         let Some(isolation) = self.isolation() else { return true };
 
+        // Rows that this process has not isolated have been failing since before its start.
+        let is_inherited = self.evidence.lock().isolated_at.is_none();
+
         // Once a wrong setting is corrected, new scrapes would overtake the isolated ones.
         let loses_order = payload.order() == OrderRequirement::ByPayload
             && !rejection.is_about_time()
-            && isolation.failing_for() >= SETTING_EVIDENT_AFTER
+            && (is_inherited || isolation.failing_for() >= SETTING_EVIDENT_AFTER)
             && self.diagnose(&isolation) == Diagnosis::WrongSetting;
 
         // Rows that move take twice their space until their segment is deleted, and must evict no kept rows.
@@ -99,18 +99,11 @@ impl<P: Payload> Endpoint<P> {
     pub(crate) fn diagnose(&self, isolation: &Self) -> Diagnosis {
         // Rows are counted before they enter the isolation queue, so its backlog must be read first.
         let backlog = isolation.backlog_rows();
-        let Evidence { kept_rows, kept_before_success, recovered_at, .. } = *self.evidence.lock();
-
-        // If kept rows were valid, the setting may be wrong again, so only a recent success counts.
-        let last_success = self.accepted_at().filter(|_| kept_before_success.is_some());
-        let is_conclusive = last_success.is_some_and(|at| {
-            at.elapsed() < SERVED_WINDOW
-                || recovered_at.is_none_or(|recovered| recovered + SERVED_WINDOW < at)
-        });
+        let Evidence { kept_rows, kept_before_success, .. } = *self.evidence.lock();
 
         // The queue is in order of arrival, so the rows that no success has followed are its last.
-        match backlog.min(kept_rows - kept_before_success.unwrap_or(0)) {
-            unproven if is_conclusive && unproven < backlog => Diagnosis::InvalidRows,
+        match kept_before_success.map_or(backlog, |proven| backlog.min(kept_rows - proven)) {
+            unproven if unproven < backlog => Diagnosis::InvalidRows,
             0..=MAX_INVALID_BURST => Diagnosis::Unknown,
             _ => Diagnosis::WrongSetting,
         }

@@ -219,7 +219,9 @@ impl<R: Protocol> Shard<R> {
         }
 
         // A success is evidence only against rows that were rejected before this request started.
-        let kept_before_request = context.main.evidence.lock().kept_rows;
+        let evidence = *context.main.evidence.lock();
+        let kept_before_request = (!evidence.is_recovering()).then_some(evidence.kept_rows);
+
         let mut sending = pin!(context.protocol.send(&built.request, attempt));
         let mut response = match timeout(SLOW_RESPONSE, &mut sending).await {
             Ok(response) => response,
@@ -269,7 +271,7 @@ impl<R: Protocol> Shard<R> {
     }
 
     /// Reports a request of which the receiver has stored some or all rows.
-    fn record_stored(&mut self, request: &Request<R>, response: &Response, kept_before_request: u64) {
+    fn record_stored(&mut self, request: &Request<R>, response: &Response, kept_before: Option<u64>) {
         let ShardContext { queue, main, .. } = &*self.context;
         queue.report_recovery();
         main.record_accepted(request.first());
@@ -294,10 +296,12 @@ impl<R: Protocol> Shard<R> {
         }
 
         let mut evidence = main.evidence.lock();
-        evidence.kept_before_success = evidence.kept_before_success.max(Some(kept_before_request));
-        if self.context.role == QueueRole::Isolation {
-            evidence.recovered_at = Some(Instant::now());
+        if self.context.role == QueueRole::Isolation && self.splits.current_end().is_none() {
+            evidence.recovered_rows += request.built.rows as u64;
         }
+
+        let proven = evidence.kept_before_success.max(kept_before);
+        evidence.kept_before_success = proven.filter(|_| !evidence.is_recovering());
     }
 
     /// Drops the rows of a request, reports the loss, and passes the status to senders that wait for it.

@@ -46,10 +46,11 @@ impl<R: Protocol> Shard<R> {
         rejection: Response,
         elapsed: Duration,
     ) -> AttemptResult {
-        let ShardContext { protocol, queue, role, needs_shards, .. } = &*self.context.clone();
+        let ShardContext { protocol, queue, main, role, needs_shards, .. } = &*self.context.clone();
         let now = Instant::now();
         self.splits.record_rejected(elapsed, now);
         queue.evidence.lock().rejected_at = Some(now);
+        main.evidence.lock().recovered_rows = 0;
         queue.record_processed(0, elapsed);
 
         // Payloads that have lost their order would each cost requests, while fresh ones wait behind them.

@@ -2,11 +2,13 @@
 //!
 //! The queue may be in use. Its writer can then append to the newest file and delete older ones at any time.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use super::directory::is_in_use;
+use super::log::remainders::read_remainders;
 use super::record::RecordReader;
 use super::segment::Segment;
 use super::state_files::{ACKNOWLEDGED, CHECKPOINT, load_acknowledged, load_checkpoint};
@@ -124,11 +126,14 @@ impl Inspection {
         let acknowledged =
             acknowledged.map_err(|cause| self.report(&directory.join(ACKNOWLEDGED), 0, 0, cause));
         let acknowledged = acknowledged.unwrap_or_default();
+        let remainders = self.or_report(directory, read_remainders::<P::Codec>(directory));
 
         for (index, segment) in segments.iter().enumerate() {
             let next = segments.get(index + 1);
             let problems_before = self.problem_count;
-            let Some(rows) = self.scan(segment, next.is_none(), &acknowledged, visit) else { continue };
+            let Some(rows) = self.scan(segment, next.is_none(), &acknowledged, &remainders, visit) else {
+                continue;
+            };
 
             // Checksums cannot reveal a truncation at a record boundary or a deleted file.
             let end = next.map_or(checkpoint, |next| next.start);
@@ -145,6 +150,7 @@ impl Inspection {
         segment: &Segment<C>,
         is_newest: bool,
         done: &RangeSet,
+        remainders: &BTreeMap<u64, C::Payload>,
         visit: &mut dyn FnMut(&C::Payload, u64),
     ) -> Option<u64> {
         let path = &segment.path;
@@ -179,9 +185,10 @@ impl Inspection {
                     let size = bytes + std::mem::take(&mut shared_bytes);
                     match codec.decode(&content) {
                         Ok(_) if done.contains(header.record) => {}
-                        Ok(payload) => {
+                        Ok(whole) => {
+                            let payload = remainders.get(&header.record).unwrap_or(&whole);
                             self.items += payload.rows() as u64;
-                            visit(&payload, size);
+                            visit(payload, size);
                         }
                         Err(_) => self.report(path, start, bytes, Cause::Undecodable),
                     }

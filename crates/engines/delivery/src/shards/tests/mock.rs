@@ -256,6 +256,12 @@ impl Harness {
         Self { delivery: opened.start(mock.clone(), &Handle::current()), mock, config, directory }
     }
 
+    /// Stops the endpoint at once, and returns its directory.
+    pub async fn stop(self) -> TempDir {
+        self.delivery.shutdown(Duration::ZERO).await;
+        self.directory
+    }
+
     /// Stops the endpoint at once, and starts another on its directory.
     pub async fn restart(
         self,

@@ -61,3 +61,13 @@ async fn accepted_probe_is_not_repeated_after_a_restart() {
     sleep(MINUTE).await;
     assert_eq!(harness.stored(), Vec::from_iter((0..100).filter(|id| *id != probe)));
 }
+
+#[tokio::test(start_paused = true)]
+async fn inspection_counts_only_the_remainder() {
+    let harness = Harness::start(|config| config.queue.max_samples_per_send = 10, accepting_requests(3));
+    harness.send(Items::new("", 0..100));
+    sleep(SECOND).await;
+
+    let directory = harness.stop().await;
+    assert_eq!(crate::inspect::<Items>(directory.path(), &mut |_, _| {}).items, 70);
+}

@@ -367,14 +367,42 @@ async fn kept_rows_outlast_a_setting_that_is_wrong_again() {
 
     harness.set_latency(SECOND);
     harness.set_script(|_| respond(200));
-    while harness.stored().is_empty() {
-        sleep(SECOND / 10).await;
-    }
+    sleep(20 * SECOND).await;
+    assert!(!harness.stored().is_empty() && harness.status().isolated_samples > 100_000);
 
     harness.set_script(reject_rows);
+    sleep(HOUR).await;
+    assert_eq!(harness.dropped().len(), 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn wrong_setting_stays_evident_after_a_restart() {
+    const SERIES: u8 = 20;
+    let rows = u32::from(SERIES);
+    let harness = Harness::start(|_| {}, reject_rows);
+
+    for scrape in 0..10 {
+        harness.send(Items::scrape(scrape, SERIES));
+        sleep(15 * SECOND).await;
+    }
+    let isolated = harness.status().isolated_samples;
+
+    let (_, harness) = harness.restart(reject_rows).await;
+    sleep(MINUTE).await;
+    assert_eq!(harness.counters().isolated.get(), 0, "{isolated} rows were isolated before the restart");
+
+    harness.set_script(|_| respond(200));
+    sleep(MINUTE).await;
+    assert_eq!(harness.stored_sorted(), Vec::from_iter(0..10 * rows));
+}
+
+#[tokio::test(start_paused = true)]
+async fn rows_from_before_a_restart_show_a_wrong_setting() {
+    let harness = Harness::start(|_| {}, reject_rows);
+    send_payloads(&harness, "", 3);
     sleep(10 * MINUTE).await;
 
-    let dropped = harness.dropped().len();
-    sleep(HOUR).await;
-    assert_eq!(harness.dropped().len(), dropped);
+    let (_, harness) = harness.restart(reject_rows).await;
+    sleep(5 * SECOND).await;
+    assert!(harness.status().retrying.is_some());
 }

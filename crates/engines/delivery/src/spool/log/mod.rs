@@ -5,7 +5,7 @@
 
 mod integrity;
 mod reading;
-mod remainders;
+pub(super) mod remainders;
 mod writing;
 
 use std::collections::{BTreeMap, VecDeque};

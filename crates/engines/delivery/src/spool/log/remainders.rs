@@ -2,11 +2,13 @@
 //!
 //! They have a file of their own, because at the end of the log they would follow newer data of their source.
 
+use std::collections::BTreeMap;
 use std::io;
+use std::path::Path;
 
 use super::Log;
 use crate::files;
-use crate::payload::{Codec as _, Payload};
+use crate::payload::{Codec, Payload};
 use crate::records::Records;
 use crate::spool::segment::{Reader, Segment};
 
@@ -36,14 +38,26 @@ impl<P: Payload> Log<P> {
 
     /// Reads the file and deletes it, because new records can reuse the numbers of those that were lost.
     pub(super) fn load_remainders(&mut self) -> io::Result<()> {
-        let path = self.directory.path.join(REMAINDERS);
-        let Some(bytes) = files::size(&path)? else { return Ok(()) };
-
-        let file = Segment::<P::Codec> { path, bytes, ..Segment::default() };
-        let mut reader = Reader::open(&file)?;
-        while let Some(header) = reader.next(&file)?.filter(|header| header.record < self.end.record) {
-            self.remainders.extend(reader.decode()?.map(|remainder| (header.record, remainder)));
+        self.remainders = read_remainders::<P::Codec>(&self.directory.path)?;
+        if self.remainders.is_empty() {
+            return Ok(());
         }
-        files::remove(&file.path)
+
+        self.remainders.retain(|record, _| *record < self.end.record);
+        files::remove(&self.directory.path.join(REMAINDERS))
     }
+}
+
+/// Returns the remainders in the directory of a log, by their record.
+pub(in crate::spool) fn read_remainders<C: Codec>(directory: &Path) -> io::Result<BTreeMap<u64, C::Payload>> {
+    let path = directory.join(REMAINDERS);
+    let mut remainders = BTreeMap::new();
+    let Some(bytes) = files::size(&path)? else { return Ok(remainders) };
+
+    let file = Segment::<C> { path, bytes, ..Segment::default() };
+    let mut reader = Reader::open(&file)?;
+    while let Some(header) = reader.next(&file)? {
+        remainders.extend(reader.decode()?.map(|remainder| (header.record, remainder)));
+    }
+    Ok(remainders)
 }
