@@ -26,6 +26,8 @@ const RETENTION: Duration = Duration::from_secs(2 * 3600);
 const MAX_FOUND_IN_ORDER: usize = 1000;
 /// Each accepted row allows this many of them, so that an outdated backlog still leaves the lane quickly.
 const FOUND_PER_ACCEPTED_ROW: usize = 4;
+/// As a fraction of 2³². Its multiples are spread evenly.
+const GOLDEN_RATIO: u32 = 0x9e37_79b9;
 
 /// What is known about rows that were rejected together.
 pub(super) enum Assessment {
@@ -83,11 +85,20 @@ struct SourceHistory {
     accepted_rows: usize,
     /// How often a series has become a suspect.
     found: usize,
+    /// How far the suspects of the last batch were rotated, as a fraction of 2³².
+    rotation: u32,
 }
 
 impl SourceHistory {
     fn new(now: Instant) -> Self {
-        Self { series: HashMap::new(), created_at: now, rejected_at: now, accepted_rows: 0, found: 0 }
+        Self {
+            series: HashMap::new(),
+            created_at: now,
+            rejected_at: now,
+            accepted_rows: 0,
+            found: 0,
+            rotation: 0,
+        }
     }
 
     fn is_suspect(&self, id: SeriesId, time: i64) -> bool {
@@ -157,15 +168,24 @@ impl Suspects {
             return if is_discovery { Assessment::Untested } else { Assessment::Unknown };
         }
 
+        // If a series repeats, its first sample may be the only invalid one, and must stay the first.
+        let are_distinct = HashSet::<SeriesId>::from_iter(ids).len() == rows.len();
         if suspects == rows.len() {
-            // If a series repeats, its first sample may be the only invalid one.
-            let are_distinct = HashSet::<SeriesId>::from_iter(ids).len() == rows.len();
             return if are_distinct { Assessment::Suspects } else { Assessment::Unknown };
         }
 
         if suspects > 0 {
             let reordered = batch.with_rows_postponed(rows.clone(), |row| is_suspect[row - rows.start]);
-            return Assessment::Mixed { reordered, first_suspect: rows.end - suspects };
+            let first_suspect = rows.end - suspects;
+
+            // A fruitless search reaches about the same rows of each batch, so they must be other series.
+            source.rotation = source.rotation.wrapping_add(GOLDEN_RATIO);
+            let pivot =
+                first_suspect + ((suspects as u64 * u64::from(source.rotation)) >> u32::BITS) as usize;
+            let reordered =
+                reordered.with_rows_postponed(first_suspect..rows.end, |row| are_distinct && row < pivot);
+
+            return Assessment::Mixed { reordered, first_suspect };
         }
 
         // Many senders share the source of a push, so its accepted rows show nothing about these.
@@ -239,6 +259,23 @@ mod tests {
 
         assert!(matches!(suspects.record_rejected(&scrape(2, 0..2), 0..2, now), Assessment::Suspects));
         assert!(matches!(suspects.record_rejected(&scrape(11, 0..2), 0..2, now), Assessment::MostlyValid));
+    }
+
+    #[test]
+    fn every_suspect_comes_last_in_some_batch() {
+        let now = Instant::now();
+        let mut suspects = Suspects::default();
+        suspects.record_invalid(&scrape(0, 0..20), 0..10, now);
+
+        let mut last_series = HashSet::new();
+        for time in 1..20 {
+            let assessment = suspects.record_rejected(&scrape(time, 0..20), 0..20, now);
+            let Assessment::Mixed { reordered, first_suspect: 10 } = assessment else { panic!("not mixed") };
+
+            last_series.extend(series_ids(&reordered, 19..20));
+        }
+
+        assert!(last_series == HashSet::from_iter(series_ids(&scrape(0, 0..10), 0..10)));
     }
 
     #[test]
