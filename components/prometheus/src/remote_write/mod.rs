@@ -218,12 +218,7 @@ fn register_transfer(
     let coverage =
         if config.endpoint.tenant.is_some() { ProbeCoverage::Partial } else { ProbeCoverage::Complete };
     let route = delivery.route();
-
-    // The values of external labels travel with each series, so they may differ between nodes.
-    let label_names = Vec::from_iter(config.external_labels.keys());
-    let labeling = SettingsHash(component::fingerprint((&config.endpoint.write_relabel_config, label_names)));
-
-    let adapter = ordering.backlog_adapter(delivery, labeling);
+    let adapter = ordering.backlog_adapter(delivery);
     transfers.register_with(scope, &queue, adapter).with_probe(coverage, move |tenant| {
         let route = route.clone();
         async move { route.probe_tenant(&tenant).await }
@@ -293,7 +288,14 @@ fn config(
     let (queue, metadata) = (&endpoint.queue_config, &endpoint.metadata_config);
     let static_headers = endpoint.headers.keys().chain(endpoint.http_client.http_headers.keys());
     let tenant = endpoint.tenant.as_ref().map(|tenant| tenant.config(static_headers)).transpose()?;
+
+    // The values of external labels travel with a backlog, so they may differ. An empty one is no label.
+    let present = external_labels.iter().filter(|(_, value)| !value.is_empty());
+    let label_names = Vec::from_iter(present.map(|(name, _)| name));
+    let labeling = SettingsHash(component::fingerprint((&endpoint.write_relabel_config, label_names)));
+
     Ok(Config {
+        labeling,
         name: name.into(),
         url: endpoint.url.as_written().into(),
         user_agent: net::USER_AGENT.into(),

@@ -148,3 +148,15 @@ async fn series_made_equal_by_write_relabeling_are_sent_once() {
         queued_on_shutdown(component).await.into_iter().map(|(_, samples)| samples).collect();
     assert_eq!(queued, [1, 2]);
 }
+
+#[test]
+fn labeling_depends_only_on_which_external_labels_have_values() {
+    let arguments = arguments("endpoint {\nurl = \"http://localhost/write\"\n}");
+
+    let [a, b, empty] = ["a", "b", ""].map(|zone| {
+        let external_labels = [("zone".to_owned(), zone.to_owned())].into();
+        config("e", &arguments.endpoint[0], &external_labels, Path::new("unused")).unwrap().labeling
+    });
+    assert_eq!(a, b);
+    assert_ne!(a, empty);
+}

@@ -214,11 +214,6 @@ impl Replica {
     pub(super) fn handle_event(&mut self, event: Option<ClaimEvent>) {
         match event {
             Some(ClaimEvent::Start(start)) => {
-                match (&self.handover_order, &start.reason) {
-                    (Some(order), StartReason::Handover { from }) => order.on_acquired(start.key, Some(from)),
-                    (Some(order), StartReason::Free { .. }) => order.on_acquired(start.key, None),
-                    _ => {}
-                }
                 self.share.insert_lease(start.key, start.lease);
                 let source = SourceId { key: start.key, replica: self.rank };
                 // A rescheduled key stays on this node, and so does its state.
@@ -230,6 +225,8 @@ impl Replica {
                         state
                     }
                 };
+
+                self.order_acquired(start.key, &start.reason);
                 self.engine.own(start.key, start.first_slot, state);
             }
             Some(ClaimEvent::Stop(stop)) => {
@@ -273,6 +270,19 @@ impl Replica {
             limits.push(self.domain.clone());
         }
         fetcher.fetch(source, limits);
+    }
+
+    /// Makes the samples of an acquired key wait for the older ones of other nodes.
+    fn order_acquired(&self, key: u64, reason: &StartReason) {
+        let (Some(order), Some(unreached)) = (&self.handover_order, &self.unreached) else { return };
+
+        match reason {
+            // Only a release that needs no handshake hands over lost nodes.
+            StartReason::Handover { from } if !unreached.tracks(key) => order.on_acquired(key, Some(from)),
+            StartReason::Handover { .. } | StartReason::Free { .. } => order.on_acquired(key, None),
+            StartReason::Returned { .. } | StartReason::Rescheduled => {}
+        }
+        unreached.on_acquired(key, reason);
     }
 
     /// Logs changes in the targets' state.

@@ -8,11 +8,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cluster::Cluster;
+use cluster::ownership::StartReason;
 use model::flow::{Consume, CopyCost, Downstream as _, QueueControl, Samples};
 use model::source_state::{SourceId, SourceState, visit_with_state};
 use model::stale::is_stale;
 use model::{Batch, Slot, SlotPart};
 use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 
 /// The nodes have found each other within this time after a partition has healed.
@@ -44,16 +46,25 @@ impl Membership for Cluster {
     }
 }
 
-/// The consecutive failed scrapes of a target.
+/// The consecutive failed scrapes of a target, and the wait that follows them.
 struct Failure {
-    since: Instant,
-    /// The nodes that were lost at about that time, or when the target began to fail on an earlier owner.
+    phase: Phase,
+    /// The nodes that were lost at about the time when the target began to fail, here or on an earlier owner.
     lost_nodes: BTreeSet<String>,
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Phase {
+    /// The previous owner has crashed, so the target may have been failing for any time.
+    Unknown,
+    FailingSince(Instant),
+    /// The target works again, and its samples wait for the lost nodes.
+    WaitingUntil(Instant),
+}
+
 impl Failure {
-    fn begin() -> Self {
-        Self { since: Instant::now(), lost_nodes: BTreeSet::new() }
+    const fn new(phase: Phase) -> Self {
+        Self { phase, lost_nodes: BTreeSet::new() }
     }
 
     fn add(&mut self, names: impl Iterator<Item = String>) {
@@ -64,17 +75,48 @@ impl Failure {
     }
 }
 
+/// The part of a [`Failure`] that moves with its target, as JSON. The next owner may have started after the
+/// loss.
+#[derive(Deserialize, Serialize)]
+struct HandoverState {
+    lost_nodes: BTreeSet<String>,
+    is_waiting: bool,
+}
+
 /// Forwards the batches of a replica, and pauses a target that recovers from such a failure.
+#[derive(Clone)]
 pub(super) struct UnreachedTargets {
     sink: Arc<dyn Consume<Samples>>,
     membership: Arc<dyn Membership>,
     /// By key. It has only keys that this node holds.
-    failures: Mutex<HashMap<u64, Failure>>,
+    failures: Arc<Mutex<HashMap<u64, Failure>>>,
 }
 
 impl UnreachedTargets {
     pub(super) fn new(sink: Arc<dyn Consume<Samples>>, membership: Arc<dyn Membership>) -> Self {
-        Self { sink, membership, failures: Mutex::default() }
+        Self { sink, membership, failures: Arc::default() }
+    }
+
+    /// Returns whether `key` has arrived with lost nodes. Only this type may then pause it for long, because
+    /// any resumption ends all pauses.
+    pub(super) fn tracks(&self, key: u64) -> bool {
+        self.failures.lock().contains_key(&key)
+    }
+
+    /// Records that this node has acquired `key`, after the import of its state.
+    pub(super) fn on_acquired(&self, key: u64, reason: &StartReason) {
+        let mut failures = self.failures.lock();
+        if matches!(reason, StartReason::Free { left: Some(_) }) {
+            failures.insert(key, Failure::new(Phase::Unknown));
+        }
+
+        // The previous owner may transfer its held samples before the first scrape here.
+        let is_waiting =
+            failures.get(&key).is_some_and(|failure| matches!(failure.phase, Phase::WaitingUntil(_)));
+        drop(failures);
+        if is_waiting {
+            self.hold(key);
+        }
     }
 
     /// Records that this node has dropped `key` without a handover.
@@ -82,83 +124,120 @@ impl UnreachedTargets {
         self.failures.lock().remove(&key);
     }
 
-    /// Follows the health of a target. Returns the failure that `batch` ends, if any.
-    fn observe(&self, batch: &Batch) -> Option<Failure> {
-        let slot = batch.slot.filter(|slot| slot.is_assigned)?;
+    /// Follows the health of a target. Returns whether `batch` ends a failure that has lost nodes.
+    fn observe(&self, batch: &Batch) -> bool {
+        let Some(slot) = batch.slot.filter(|slot| slot.is_assigned) else { return false };
 
         // A report starts with `up`. A failure also has a batch of staleness markers.
         if slot.part == SlotPart::Report && batch.values.first() == Some(&0.0) {
             self.record_failure(batch.source, slot);
-            return None;
+            return false;
         }
         if batch.values.iter().all(|value| is_stale(*value)) {
-            return None;
+            return false;
         }
 
-        self.failures.lock().remove(&batch.source)
+        let mut failures = self.failures.lock();
+        let Some(failure) = failures.get(&batch.source) else { return false };
+        if failure.lost_nodes.is_empty() {
+            failures.remove(&batch.source);
+            return false;
+        }
+
+        !matches!(failure.phase, Phase::WaitingUntil(_))
     }
 
     fn record_failure(&self, key: u64, slot: Slot) {
-        let silent_nodes = self.membership.silent_nodes().into_iter();
+        let silent_nodes = self.membership.silent_nodes();
         let tolerance = COINCIDENCE + Duration::from_millis(slot.interval.unsigned_abs());
+        let now = Instant::now();
 
         let mut failures = self.failures.lock();
-        let failure = failures.entry(key).or_insert_with(Failure::begin);
+        let failure = failures.entry(key).or_insert_with(|| Failure::new(Phase::FailingSince(now)));
+        let since = match failure.phase {
+            Phase::FailingSince(since) => since,
+            Phase::Unknown | Phase::WaitingUntil(_) => now,
+        };
 
-        let failing_for = failure.since.elapsed();
-        let coincident = silent_nodes.filter(|(_, silent_for)| silent_for.abs_diff(failing_for) < tolerance);
-        failure.add(coincident.map(|(name, _)| name));
+        // A node that was lost at that time may have been the owner, and have known of earlier losses.
+        let has_coincided = silent_nodes.iter().any(|(_, silence)| silence.abs_diff(now - since) < tolerance);
+        if has_coincided || failure.phase == Phase::Unknown {
+            let earlier = silent_nodes.into_iter().filter(|(_, silence)| *silence + tolerance > now - since);
+            failure.add(earlier.map(|(name, _)| name));
+        }
+        failure.phase = Phase::FailingSince(since);
     }
 
-    /// Makes the endpoints query their peers for older samples, once `lost_nodes` can be among them.
-    fn hold(&self, key: u64, lost_nodes: BTreeSet<String>) {
-        self.sink.for_each_queue((), |queue| queue.pause(key));
-
-        let sink = self.sink.clone();
-        let membership = self.membership.clone();
+    /// Pauses a target until its lost nodes can report their older samples.
+    fn hold(&self, key: u64) {
         let deadline = Instant::now() + REJOIN_TIME;
+        let lost_nodes = {
+            let mut failures = self.failures.lock();
+            let Some(failure) = failures.get_mut(&key) else { return };
 
-        component::spawn(async move {
-            while Instant::now() < deadline && !lost_nodes.iter().all(|name| membership.is_member(name)) {
-                sleep(REJOIN_POLL_INTERVAL).await;
-            }
+            failure.phase = Phase::WaitingUntil(deadline);
+            failure.lost_nodes.clone()
+        };
 
-            // The queries during the pause have missed those nodes. A new pause discards their results.
-            sink.for_each_queue((), |queue| {
-                queue.pause(key);
-                queue.resume(key);
-            });
+        self.sink.for_each_queue((), |queue| queue.pause(key));
+        component::spawn(self.clone().wait(key, lost_nodes, deadline));
+    }
+
+    async fn wait(self, key: u64, lost_nodes: BTreeSet<String>, deadline: Instant) {
+        while Instant::now() < deadline && !lost_nodes.iter().all(|name| self.membership.is_member(name)) {
+            sleep(REJOIN_POLL_INTERVAL).await;
+        }
+
+        let mut failures = self.failures.lock();
+        match failures.get(&key).map(|failure| failure.phase) {
+            Some(Phase::WaitingUntil(until)) if until == deadline => drop(failures.remove(&key)),
+            // The target has failed and recovered again, and that wait ends the pause.
+            Some(Phase::WaitingUntil(_)) => return,
+            _ => {}
+        }
+        drop(failures);
+
+        // The queries during the pause have missed those nodes. A new pause discards their results.
+        self.sink.for_each_queue((), |queue| {
+            queue.pause(key);
+            queue.resume(key);
         });
     }
 }
 
-/// The next owner may have started after the loss. The state is a JSON array of the lost nodes.
 impl SourceState for UnreachedTargets {
     fn name(&self) -> &'static str {
         "unreached"
     }
 
     fn export(&self, source: SourceId, _: usize) -> Option<Vec<u8>> {
-        let Failure { lost_nodes, .. } = self.failures.lock().remove(&source.key)?;
+        let Failure { phase, lost_nodes } = self.failures.lock().remove(&source.key)?;
+        if lost_nodes.is_empty() {
+            return None;
+        }
 
-        serde_json::to_vec(&lost_nodes).ok().filter(|_| !lost_nodes.is_empty())
+        let is_waiting = matches!(phase, Phase::WaitingUntil(_));
+        serde_json::to_vec(&HandoverState { lost_nodes, is_waiting }).ok()
     }
 
     fn import(&self, source: SourceId, state: Option<&[u8]>) {
-        let Some(names) = state.and_then(|state| serde_json::from_slice::<Vec<String>>(state).ok()) else {
+        let Some(state) = state.and_then(|state| serde_json::from_slice::<HandoverState>(state).ok()) else {
             return self.forget(source.key);
         };
 
-        let mut failure = Failure::begin();
-        failure.add(names.into_iter());
+        let now = Instant::now();
+        let phase = if state.is_waiting { Phase::WaitingUntil(now) } else { Phase::FailingSince(now) };
+
+        let mut failure = Failure::new(phase);
+        failure.add(state.lost_nodes.into_iter());
         self.failures.lock().insert(source.key, failure);
     }
 }
 
 impl Consume<Samples> for UnreachedTargets {
     fn consume(&self, batch: Batch) {
-        if let Some(failure) = self.observe(&batch).filter(|failure| !failure.lost_nodes.is_empty()) {
-            self.hold(batch.source, failure.lost_nodes);
+        if self.observe(&batch) {
+            self.hold(batch.source);
         }
 
         self.sink.consume(batch);
@@ -301,5 +380,32 @@ mod tests {
         crate::downstream_state::import(&next.targets, source, state);
 
         assert_eq!(next.events(&[FAILED, SCRAPED, SCRAPED]).await, "batch pause batch batch pause resume");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn wait_continues_on_the_next_owner() {
+        let source = SourceId { key: 1, replica: 0 };
+        let previous = Owner::new(9, 600);
+        previous.events(&[FAILED, SCRAPED]).await;
+
+        let next = Owner::new(300, 600);
+        let state = crate::downstream_state::export(&previous.targets, source, None);
+        crate::downstream_state::import(&next.targets, source, state);
+        next.targets.on_acquired(source.key, &StartReason::Handover { from: "previous".into() });
+
+        assert_eq!(next.events(&[SCRAPED, SCRAPED]).await, "pause batch batch pause resume");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn target_of_a_crashed_owner_waits_for_earlier_losses_only_if_it_fails() {
+        let takeover = StartReason::Free { left: Some("crashed".into()) };
+
+        let failing = Owner::new(300, 600);
+        failing.targets.on_acquired(1, &takeover);
+        assert_eq!(failing.events(&[FAILED, SCRAPED]).await, "batch pause batch");
+
+        let working = Owner::new(300, 600);
+        working.targets.on_acquired(1, &takeover);
+        assert_eq!(working.events(&[SCRAPED, FAILED, SCRAPED]).await, "batch batch batch");
     }
 }

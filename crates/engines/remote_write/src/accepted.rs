@@ -10,8 +10,9 @@ use delivery::Payload as _;
 use hashbrown::{HashMap, HashSet};
 use model::Labels;
 use parking_lot::Mutex;
+use transfer::SettingsHash;
 
-use crate::batch::QueuedBatch;
+use crate::batch::{Labeling, QueuedBatch};
 
 /// A scrape is forgotten after this many milliseconds, the longest interval that queries cover by default.
 const RETENTION_MS: i64 = 300_000;
@@ -40,7 +41,8 @@ pub(crate) struct Scrape {
 /// The newest accepted scrapes of one endpoint.
 pub struct AcceptedScrapes {
     external_labels: Labels,
-    external_labels_hash: u64,
+    /// Covers the external labels and the write relabeling. Nodes that differ in them write other series.
+    labeling: (u64, SettingsHash),
     newest: Mutex<HashMap<SeriesId, i64>>,
     has_new_rejection: AtomicBool,
     /// The last scrape that the receiver has rejected on its own, because of its time.
@@ -48,9 +50,9 @@ pub struct AcceptedScrapes {
 }
 
 impl AcceptedScrapes {
-    pub(crate) fn new(external_labels: Labels) -> Self {
+    pub(crate) fn new(external_labels: Labels, labeling: SettingsHash) -> Self {
         Self {
-            external_labels_hash: external_labels.stable_hash(),
+            labeling: (external_labels.stable_hash(), labeling),
             external_labels,
             newest: Mutex::default(),
             has_new_rejection: false.into(),
@@ -58,13 +60,14 @@ impl AcceptedScrapes {
         }
     }
 
-    /// Identifies a batch, unless it is empty or pushed. The source alone would not do, because the replicas
-    /// of a target share it.
+    /// Identifies a batch, unless it is empty, pushed, or has the labeling of another node. The source alone
+    /// would not do, because the replicas of a target share it.
     pub(crate) fn identify(&self, queued: &QueuedBatch) -> Option<Scrape> {
-        let first = queued.0.layout.iter().next().filter(|_| QueuedBatch::can_move(queued.source()))?;
+        let is_comparable = QueuedBatch::can_move(queued.source()) && queued.1.labeling == Labeling::Pending;
+        let first = queued.0.layout.iter().next().filter(|_| is_comparable)?;
 
         let mut hasher = DefaultHasher::new();
-        (self.external_labels_hash, queued.partition()).hash(&mut hasher);
+        (self.labeling, queued.partition()).hash(&mut hasher);
 
         // A transferred batch has the external labels of its node, and a local one gets them in the request.
         for (name, value) in first.iter() {
@@ -158,6 +161,8 @@ mod tests {
 
     use super::*;
 
+    const RULES: SettingsHash = SettingsHash(1);
+
     fn scrape(source: u64, time: i64, labels: &[(&str, &str)]) -> QueuedBatch {
         let mut builder = LayoutBuilder::default();
         builder.push([("__name__", "up")].iter().chain(labels).copied()).unwrap();
@@ -166,7 +171,7 @@ mod tests {
 
     #[test]
     fn only_an_older_scrape_of_the_same_series_is_overtaken() {
-        let accepted = AcceptedScrapes::new([("node", "a")].into_iter().collect());
+        let accepted = AcceptedScrapes::new([("node", "a")].into_iter().collect(), RULES);
         accepted.record(&[accepted.identify(&scrape(1, 10, &[])).unwrap()]);
 
         assert!(accepted.has_newer_than(&scrape(1, 9, &[("node", "a")])));
@@ -177,8 +182,20 @@ mod tests {
     }
 
     #[test]
+    fn scrapes_of_a_peer_with_other_write_relabeling_overtake_nothing() {
+        let own = AcceptedScrapes::new(Labels::empty(), RULES);
+        let peer = AcceptedScrapes::new(Labels::empty(), SettingsHash(2));
+
+        peer.record(&[peer.identify(&scrape(1, 10, &[])).unwrap()]);
+        own.merge(peer.share(&[1]));
+
+        assert!(peer.has_newer_than(&scrape(1, 9, &[])));
+        assert!(!own.has_newer_than(&scrape(1, 9, &[])));
+    }
+
+    #[test]
     fn scrapes_of_a_peer_count_if_it_has_the_same_external_labels() {
-        let node = |name| AcceptedScrapes::new([("node", name)].into_iter().collect());
+        let node = |name| AcceptedScrapes::new([("node", name)].into_iter().collect(), RULES);
         let peer = node("a");
         peer.record(&[1, 2].map(|source| peer.identify(&scrape(source, 10, &[])).unwrap()));
 
@@ -193,7 +210,7 @@ mod tests {
 
     #[test]
     fn scrapes_are_outdated_only_after_the_receiver_has_rejected_an_overtaken_series() {
-        let accepted = AcceptedScrapes::new(Labels::empty());
+        let accepted = AcceptedScrapes::new(Labels::empty(), RULES);
         let identify = |source, time| accepted.identify(&scrape(source, time, &[]));
         accepted.record(&[1, 2].map(|source| identify(source, 10).unwrap()));
 
@@ -210,7 +227,7 @@ mod tests {
 
     #[test]
     fn target_is_forgotten_once_others_are_far_ahead() {
-        let accepted = AcceptedScrapes::new(Labels::empty());
+        let accepted = AcceptedScrapes::new(Labels::empty(), RULES);
         let scrapes = [scrape(1, 10, &[]), scrape(2, 10 + RETENTION_MS, &[])];
         accepted.record(&scrapes.map(|scrape| accepted.identify(&scrape).unwrap()));
         accepted.sweep();

@@ -20,13 +20,12 @@ use crate::sender::Sender;
 pub(crate) struct BacklogAdapter {
     input: Arc<EndpointInput>,
     sender: Arc<Sender>,
-    settings: SettingsHash,
     chunks: Mutex<LabeledChunks>,
 }
 
 impl BacklogAdapter {
-    pub fn new(input: Arc<EndpointInput>, sender: &Arc<Sender>, settings: SettingsHash) -> Self {
-        Self { input, sender: sender.clone(), settings, chunks: Mutex::default() }
+    pub fn new(input: Arc<EndpointInput>, sender: Arc<Sender>) -> Self {
+        Self { input, sender, chunks: Mutex::default() }
     }
 
     /// Adds the external labels, whose values may differ on the recipient.
@@ -52,7 +51,7 @@ impl BacklogAdapter {
 
 impl Adapter<QueuedBatch> for BacklogAdapter {
     fn settings(&self) -> Option<SettingsHash> {
-        Some(self.settings)
+        Some(self.sender.config.labeling)
     }
 
     fn prepare(&self, batches: &mut [QueuedBatch], recipient: Option<SettingsHash>) {
@@ -63,7 +62,7 @@ impl Adapter<QueuedBatch> for BacklogAdapter {
             queued.1.arrival_time = None;
 
             match (queued.1.labeling, recipient) {
-                (Labeling::Pending, Some(other)) if other != self.settings => self.finish_labeling(queued),
+                (Labeling::Pending, Some(_)) if recipient != self.settings() => self.finish_labeling(queued),
                 (Labeling::Pending, _) => self.add_external_labels(&mut queued.0),
                 (Labeling::Done, Some(_)) => {}
                 // Releases up to 1.1.0 cannot read the mark, and would reject the whole frame.

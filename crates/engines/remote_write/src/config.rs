@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use delivery::{BufferConfig, QueueConfig, WhenFull};
 use model::Labels;
+use transfer::SettingsHash;
 
 use crate::encode::{Content, Relabel};
 use crate::negotiation::Encoding;
@@ -24,6 +25,8 @@ pub struct Config {
     pub external_labels: Labels,
     /// Write relabeling, applied after the external labels. `None` if there are no rules.
     pub relabel: Option<Relabel>,
+    /// Differs between endpoints whose write relabeling differs, or the names of their external labels.
+    pub labeling: SettingsHash,
     /// Tenant routing. `None` sends all series without a tenant of their own.
     pub tenant: Option<TenantConfig>,
     /// The kinds of data to send in addition to float samples.

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::task::JoinSet;
 use tracing::error;
-use transfer::{Adapter, SettingsHash};
+use transfer::Adapter;
 
 use crate::accepted::AcceptedScrapes;
 use crate::backlog::BacklogAdapter;
@@ -139,11 +139,10 @@ impl Delivery {
         self.queue.endpoint().status()
     }
 
-    /// Returns the adapter for exchanging backlogs with other nodes. `labeling` must differ between endpoints
-    /// whose write relabeling differs, or the names of their external labels.
+    /// Returns the adapter for exchanging backlogs with other nodes.
     #[must_use]
-    pub fn backlog_adapter(&self, labeling: SettingsHash) -> Arc<dyn Adapter<QueuedBatch>> {
-        Arc::new(BacklogAdapter::new(self.input.clone(), &self.route.0, labeling))
+    pub fn backlog_adapter(&self) -> Arc<dyn Adapter<QueuedBatch>> {
+        Arc::new(BacklogAdapter::new(self.input.clone(), self.route.0.clone()))
     }
 
     /// Returns what the receiver has accepted lately, if it needs samples in order across a cluster.
@@ -198,7 +197,8 @@ fn sender(
     };
 
     let is_ordered = config.is_clustered && config.queue.order == SendOrder::Strict;
-    let accepted = is_ordered.then(|| Arc::new(AcceptedScrapes::new(config.external_labels.clone())));
+    let accepted =
+        is_ordered.then(|| Arc::new(AcceptedScrapes::new(config.external_labels.clone(), config.labeling)));
 
     Sender {
         accepted,

@@ -34,7 +34,7 @@ pub use shipment::{Shipped, ship};
 pub type NodeName = Arc<str>;
 
 /// Identifies the settings with which an endpoint changes the payloads that it sends.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct SettingsHash(pub u64);
 
 /// The nodes that can accept a backlog.

@@ -24,7 +24,7 @@ use model::flow::QueueControl as _;
 use parking_lot::Mutex;
 use remote_write::{
     AcceptedScrapes, Adapter, BacklogReport, Delivery, DrainResult, EndpointQueue, MAX_ROUND_SOURCES,
-    QueuedBatch, SettingsHash,
+    QueuedBatch,
 };
 use scrape::TargetRegistry;
 use sink::{EndpointKey, Impairment};
@@ -175,15 +175,9 @@ impl SampleOrdering {
     }
 
     /// Returns the adapter with which an endpoint exchanges backlogs with other nodes.
-    pub(super) fn backlog_adapter(
-        &self,
-        delivery: &Delivery,
-        labeling: SettingsHash,
-    ) -> Arc<dyn Adapter<QueuedBatch>> {
+    pub(super) fn backlog_adapter(&self, delivery: &Delivery) -> Arc<dyn Adapter<QueuedBatch>> {
         let queue = QueueId::new(&self.component, &delivery.queue().name);
-        let inner = delivery.backlog_adapter(labeling);
-
-        Arc::new(FlaggingAdapter { inner, flags: self.flags.clone(), queue })
+        Arc::new(FlaggingAdapter { inner: delivery.backlog_adapter(), flags: self.flags.clone(), queue })
     }
 
     /// Orders the samples of the endpoint `name` until the registration is dropped.

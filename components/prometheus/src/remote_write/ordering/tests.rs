@@ -286,7 +286,7 @@ async fn node_that_crashes_right_after_a_transfer_is_awaited() {
     sender.wait_until_peer_is_behind("n2", false).await;
 
     // These are the steps of the receiving side of a transfer.
-    let adapter = recipient.ordering.backlog_adapter(&recipient.delivery, SettingsHash(0));
+    let adapter = recipient.ordering.backlog_adapter(&recipient.delivery);
     let queue = recipient.delivery.queue();
     recipient.cluster.on_request("transfer", move |_| {
         let mut batches = vec![QueuedBatch::from(testkit::samples(TARGET, 1, &[1.0]))];
@@ -633,7 +633,7 @@ async fn unclustered_target_waits_only_for_a_peer_that_has_adopted_samples() {
     restarted.scrape(&[100]);
     nodes.assert_received(&[100]).await;
 
-    let adapter = peer.ordering.backlog_adapter(&peer.delivery, SettingsHash(0));
+    let adapter = peer.ordering.backlog_adapter(&peer.delivery);
     let mut batches = vec![QueuedBatch::from(testkit::samples(TARGET, 101, &[1.0]))];
     adapter.admit(&mut batches).unwrap();
     peer.delivery.queue().adopt(batches).unwrap();

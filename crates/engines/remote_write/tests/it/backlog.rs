@@ -15,7 +15,6 @@ use tokio::time::{Instant, sleep};
 use transfer::{Adapter, Format, NodeName, Peers, ReceiveError, Receiver, Reply, SendError, SettingsHash};
 
 const SECOND: Duration = Duration::from_secs(1);
-const OWN_LABELING: SettingsHash = SettingsHash(1);
 const SHIPPED: &str = "collector_remote_write_backlog_shipped_samples_total";
 const RECEIVED: &str = "collector_remote_write_backlog_taken_samples_total";
 const MALFORMED: &str = "collector_remote_write_backlog_malformed_total";
@@ -40,7 +39,7 @@ struct ShipResult {
 
 impl Backlog {
     async fn of(delivery: Delivery, deadline: Duration) -> Self {
-        let adapter = delivery.backlog_adapter(OWN_LABELING);
+        let adapter = delivery.backlog_adapter();
         let (queue, _metrics) = delivery.into_queue();
         Self { undelivered: queue.shutdown_for_handover(deadline).await, adapter }
     }
@@ -53,7 +52,7 @@ impl Backlog {
 }
 
 fn receiver_of(delivery: &Delivery) -> Arc<Receiver<QueuedBatch>> {
-    Receiver::new(&delivery.queue(), delivery.backlog_adapter(OWN_LABELING))
+    Receiver::new(&delivery.queue(), delivery.backlog_adapter())
 }
 
 /// Stops `leaving`, and returns how many samples of its backlog `staying` has accepted.

@@ -396,6 +396,7 @@ pub fn with_disk(directory: &Path, change: impl FnOnce(&mut Config)) -> Config {
 pub fn config(change: impl FnOnce(&mut Config)) -> Config {
     let mut config = Config {
         is_clustered: false,
+        labeling: remote_write::SettingsHash(1),
         name: "test".into(),
         url: "http://user:secret@receiver:9009/api/v1/push".into(),
         user_agent: "collector/0.1.0".into(),
