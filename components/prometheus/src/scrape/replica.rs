@@ -362,6 +362,7 @@ impl Replica {
     fn release_all(&mut self) {
         self.claims = None;
         self.share.clear_leases();
+        self.unreached.iter().for_each(|unreached| unreached.forget_all());
         self.engine.disown_all();
     }
 }

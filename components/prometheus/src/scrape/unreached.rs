@@ -12,7 +12,7 @@ use cluster::ownership::StartReason;
 use model::flow::{Consume, CopyCost, Downstream as _, QueueControl, Samples};
 use model::source_state::{SourceId, SourceState, visit_with_state};
 use model::stale::is_stale;
-use model::{Batch, Slot, SlotPart};
+use model::{Batch, SlotPart};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
@@ -24,6 +24,9 @@ const REJOIN_POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// A failure may share its cause with a loss if they begin within this time and one scrape interval. It
 /// covers the takeover of the lost node's targets, and a scrape timeout.
 const COINCIDENCE: Duration = Duration::from_secs(30);
+/// Scrapes are missing if a key has no batch for two intervals and this time. A node without a majority
+/// discards its failed scrapes, so nothing else shows them.
+const MAX_BATCH_DELAY: Duration = Duration::from_secs(2);
 /// The maximum number of lost nodes per target. Each zone of a large cluster may have more, but they return
 /// together.
 const MAX_LOST_NODES: usize = 16;
@@ -34,6 +37,9 @@ pub(super) trait Membership: Send + Sync {
     fn silent_nodes(&self) -> Vec<(String, Duration)>;
 
     fn is_member(&self, name: &str) -> bool;
+
+    /// Returns whether a node that had been running elsewhere has joined within this time.
+    fn has_merged_within(&self, time: Duration) -> bool;
 }
 
 impl Membership for Cluster {
@@ -43,6 +49,10 @@ impl Membership for Cluster {
 
     fn is_member(&self, name: &str) -> bool {
         self.peers().iter().any(|peer| peer.name == name)
+    }
+
+    fn has_merged_within(&self, time: Duration) -> bool {
+        self.merged_at().is_some_and(|at| at.elapsed().unwrap_or_default() < time)
     }
 }
 
@@ -88,13 +98,15 @@ struct HandoverState {
 pub(super) struct UnreachedTargets {
     sink: Arc<dyn Consume<Samples>>,
     membership: Arc<dyn Membership>,
-    /// By key. It has only keys that this node holds.
+    /// These two are by key, and have only keys that this node holds.
     failures: Arc<Mutex<HashMap<u64, Failure>>>,
+    /// The time of the last batch, or of the acquisition.
+    last_batches: Arc<Mutex<HashMap<u64, Instant>>>,
 }
 
 impl UnreachedTargets {
     pub(super) fn new(sink: Arc<dyn Consume<Samples>>, membership: Arc<dyn Membership>) -> Self {
-        Self { sink, membership, failures: Arc::default() }
+        Self { sink, membership, failures: Arc::default(), last_batches: Arc::default() }
     }
 
     /// Returns whether `key` has arrived with lost nodes. Only this type may then pause it for long, because
@@ -105,6 +117,8 @@ impl UnreachedTargets {
 
     /// Records that this node has acquired `key`, after the import of its state.
     pub(super) fn on_acquired(&self, key: u64, reason: &StartReason) {
+        self.last_batches.lock().insert(key, Instant::now());
+
         let mut failures = self.failures.lock();
         if matches!(reason, StartReason::Free { left: Some(_) }) {
             failures.insert(key, Failure::new(Phase::Unknown));
@@ -122,15 +136,29 @@ impl UnreachedTargets {
     /// Records that this node has dropped `key` without a handover.
     pub(super) fn forget(&self, key: u64) {
         self.failures.lock().remove(&key);
+        self.last_batches.lock().remove(&key);
     }
 
-    /// Follows the health of a target. Returns whether `batch` ends a failure that has lost nodes.
+    /// Records that this node holds no keys.
+    pub(super) fn forget_all(&self) {
+        self.failures.lock().clear();
+        self.last_batches.lock().clear();
+    }
+
+    /// Follows the health of a target. Returns whether `batch` ends a failure that a partition may explain.
     fn observe(&self, batch: &Batch) -> bool {
         let Some(slot) = batch.slot.filter(|slot| slot.is_assigned) else { return false };
+        let interval = Duration::from_millis(slot.interval.unsigned_abs());
+        let now = Instant::now();
+
+        let previous = self.last_batches.lock().get_mut(&batch.source).map(|at| std::mem::replace(at, now));
+        if let Some(previous) = previous.filter(|at| now - *at > 2 * interval + MAX_BATCH_DELAY) {
+            self.record_failure(batch.source, interval, previous);
+        }
 
         // A report starts with `up`. A failure also has a batch of staleness markers.
         if slot.part == SlotPart::Report && batch.values.first() == Some(&0.0) {
-            self.record_failure(batch.source, slot);
+            self.record_failure(batch.source, interval, now);
             return false;
         }
         if batch.values.iter().all(|value| is_stale(*value)) {
@@ -139,24 +167,32 @@ impl UnreachedTargets {
 
         let mut failures = self.failures.lock();
         let Some(failure) = failures.get(&batch.source) else { return false };
-        if failure.lost_nodes.is_empty() {
-            failures.remove(&batch.source);
-            return false;
-        }
 
-        !matches!(failure.phase, Phase::WaitingUntil(_))
+        let needs_hold = match failure.phase {
+            Phase::WaitingUntil(_) => return false,
+            Phase::Unknown => false,
+            Phase::FailingSince(since) => {
+                !failure.lost_nodes.is_empty() || self.membership.has_merged_within(now - since)
+            }
+        };
+
+        if !needs_hold {
+            failures.remove(&batch.source);
+        }
+        needs_hold
     }
 
-    fn record_failure(&self, key: u64, slot: Slot) {
+    /// Records that the scrapes of `key` have failed since `start`.
+    fn record_failure(&self, key: u64, interval: Duration, start: Instant) {
         let silent_nodes = self.membership.silent_nodes();
-        let tolerance = COINCIDENCE + Duration::from_millis(slot.interval.unsigned_abs());
+        let tolerance = COINCIDENCE + interval;
         let now = Instant::now();
 
         let mut failures = self.failures.lock();
-        let failure = failures.entry(key).or_insert_with(|| Failure::new(Phase::FailingSince(now)));
+        let failure = failures.entry(key).or_insert_with(|| Failure::new(Phase::FailingSince(start)));
         let since = match failure.phase {
             Phase::FailingSince(since) => since,
-            Phase::Unknown | Phase::WaitingUntil(_) => now,
+            Phase::Unknown | Phase::WaitingUntil(_) => start,
         };
 
         // A node that was lost at that time may have been the owner, and have known of earlier losses.
@@ -211,6 +247,8 @@ impl SourceState for UnreachedTargets {
     }
 
     fn export(&self, source: SourceId, _: usize) -> Option<Vec<u8>> {
+        self.last_batches.lock().remove(&source.key);
+
         let Failure { phase, lost_nodes } = self.failures.lock().remove(&source.key)?;
         if lost_nodes.is_empty() {
             return None;
@@ -254,9 +292,9 @@ impl Consume<Samples> for UnreachedTargets {
 
 #[cfg(test)]
 mod tests {
-    use model::LayoutBuilder;
     use model::flow::Capacity;
     use model::stale::STALE_NAN;
+    use model::{LayoutBuilder, Slot};
 
     use super::*;
 
@@ -318,6 +356,10 @@ mod tests {
         fn is_member(&self, _: &str) -> bool {
             self.started.elapsed() >= self.rejoin_after
         }
+
+        fn has_merged_within(&self, time: Duration) -> bool {
+            self.started.elapsed().checked_sub(self.rejoin_after).is_some_and(|ago| ago < time)
+        }
     }
 
     /// One node's view of a target.
@@ -346,7 +388,7 @@ mod tests {
                 layout.push([("__name__", "m")].into_iter()).unwrap();
 
                 let mut batch = Batch::new(1, Arc::new(layout.finish()), 0, vec![value]);
-                batch.slot = Some(Slot { part, is_assigned: true, ..Slot::default() });
+                batch.slot = Some(Slot { part, is_assigned: true, interval: 6_000, ..Slot::default() });
                 self.targets.consume(batch);
                 sleep(Duration::from_secs(6)).await;
             }
@@ -407,5 +449,19 @@ mod tests {
         let working = Owner::new(300, 600);
         working.targets.on_acquired(1, &takeover);
         assert_eq!(working.events(&[SCRAPED, FAILED, SCRAPED]).await, "batch batch batch");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn discarded_scrapes_count_as_a_failure() {
+        let cases = [(600, "batch pause batch"), (40, "batch pause batch pause resume")];
+
+        for (rejoin_after, expected) in cases {
+            let owner = Owner::new(0, rejoin_after);
+            owner.targets.on_acquired(1, &StartReason::Free { left: None });
+            owner.events(&[SCRAPED]).await;
+
+            sleep(Duration::from_secs(40)).await;
+            assert_eq!(owner.events(&[SCRAPED]).await, expected);
+        }
     }
 }

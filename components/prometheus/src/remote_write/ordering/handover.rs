@@ -17,6 +17,12 @@ use futures_util::future::join_all;
 use super::PeerClient;
 use super::messages::{self, Request};
 
+/// After a partition, targets move for this long, and their previous owners may not have queried the other
+/// side yet.
+const MERGE_PERIOD: Duration = Duration::from_secs(30);
+/// A node that starts finds the running ones within this time, which is not the end of a partition.
+const JOIN_PERIOD: Duration = Duration::from_secs(5);
+
 /// Returns those of `sources` that one of `candidates` has handed over, and does not wait for.
 pub(super) async fn cleared_sources(
     peers: &PeerClient,
@@ -25,7 +31,7 @@ pub(super) async fn cleared_sources(
 ) -> BTreeSet<u64> {
     let sources: BTreeSet<u64> = sources.iter().copied().collect();
 
-    let since = peers.cluster.merged_at().map_or(peers.started, |merged_at| merged_at.max(peers.started));
+    let since = earliest_conclusive(peers.started, peers.cluster.merged_at());
 
     // Several components can scrape one target, and each acquires it separately.
     let mut uncertain = BTreeSet::new();
@@ -44,6 +50,15 @@ pub(super) async fn cleared_sources(
     let queries = handed_over.iter().map(|(node, keys)| waiting_on(peers, node, keys));
     uncertain.extend(join_all(queries).await.into_iter().flatten());
     handed_over.into_values().flatten().filter(|key| !uncertain.contains(key)).collect()
+}
+
+/// Returns the time from which handovers count, for an endpoint that has `started` then.
+fn earliest_conclusive(started: SystemTime, merged_at: Option<SystemTime>) -> SystemTime {
+    match merged_at {
+        Some(merged_at) if merged_at > started + JOIN_PERIOD => merged_at + MERGE_PERIOD,
+        Some(merged_at) => merged_at.max(started),
+        None => started,
+    }
 }
 
 /// Returns the node that has handed `target` over after `since`, unless it has lost its holds in a restart.
