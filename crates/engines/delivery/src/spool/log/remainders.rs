@@ -49,7 +49,7 @@ impl<P: Payload> Log<P> {
 }
 
 /// Returns the remainders in the directory of a log, by their record.
-pub(in crate::spool) fn read_remainders<C: Codec>(directory: &Path) -> io::Result<BTreeMap<u64, C::Payload>> {
+pub(crate) fn read_remainders<C: Codec>(directory: &Path) -> io::Result<BTreeMap<u64, C::Payload>> {
     let path = directory.join(REMAINDERS);
     let mut remainders = BTreeMap::new();
     let Some(bytes) = files::size(&path)? else { return Ok(remainders) };
