@@ -19,13 +19,14 @@ pub trait SourceState {
     /// The name of the state, which must be unique on a node and equal on all nodes: the component's ID.
     fn name(&self) -> &str;
 
-    /// Removes the state of a source and returns it in at most `max_bytes`. It is called after the source's
-    /// last batch on this node. Returns `None` if there is no state or if it does not fit.
+    /// Returns the state of a source in at most `max_bytes`, or `None` if there is none or it does not fit.
+    /// It is called after the last batch of the targets that move. Components that scrape one URL share a
+    /// source, so further batches can follow, and their state must continue.
     fn export(&self, source: SourceId, max_bytes: usize) -> Option<Vec<u8>>;
 
-    /// Replaces the state of a source before its first batch on this node. `state` comes from another node
-    /// and must be validated. `None` removes the state: this node has lost the source, or has acquired it
-    /// without state.
+    /// Passes the state of a source before the first batch of the targets that have moved here. `state` comes
+    /// from another node and must be validated. `None` means that this node has lost the source, or has
+    /// acquired it without state. The state of other targets with the same source must continue.
     fn import(&self, source: SourceId, state: Option<&[u8]>);
 }
 
@@ -44,7 +45,7 @@ pub fn visit_with_state(
     visit(&StateHolder { state, capacity });
 }
 
-/// Removes the state of `source` from all components behind `sink`, and returns it by name. The names and
+/// Exports the state of `source` from all components behind `sink`, and returns it by name. The names and
 /// states, plus `overhead` bytes for each, take at most `max_bytes`.
 pub fn export(
     sink: &(impl Consume<Samples> + ?Sized),
@@ -70,8 +71,8 @@ pub fn export(
     states
 }
 
-/// Replaces the state of `source` in all components behind `sink`. Components that are not named in `states`
-/// remove theirs.
+/// Passes the state of `source` to all components behind `sink`. Those that are not named in `states` get
+/// `None`.
 pub fn import(sink: &(impl Consume<Samples> + ?Sized), source: SourceId, states: &[(&str, &[u8])]) {
     sink.for_each_queue((), |queue| {
         if let Some(holder) = queue.source_state() {
