@@ -12,7 +12,7 @@
 //! record of a crashed process.
 //!
 //! A node that is learned from a member list inherits the silence that the list states. Otherwise each new
-//! node of a rollout would wait for a dead one anew, and pass it on to the next.
+//! node of a rollout would wait for a dead one again, and pass it on to the next.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
