@@ -9,6 +9,7 @@ mod config;
 mod counters;
 mod delivery;
 mod endpoint;
+mod evidence;
 mod files;
 mod ordering;
 mod partition_key;

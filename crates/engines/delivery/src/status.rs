@@ -1,5 +1,5 @@
-//! The status of an endpoint, which its component exposes as health and debug information, the history
-//! of its rejections, and log rate limiting.
+//! The status of an endpoint, which its component exposes as health and debug information, and log rate
+//! limiting.
 
 use std::time::{Duration, SystemTime};
 
@@ -119,44 +119,6 @@ impl RejectionTracker {
         let (at, failure) = self.last.as_ref()?;
         (now < *at + INCIDENT_WINDOW && (self.is_recurring || !self.accepted)).then(|| failure.clone())
     }
-}
-
-/// A burst of invalid rows may be the last data for a long time. More rejected rows than this without a
-/// success suggest a wrong setting. The rows are kept either way.
-pub(crate) const MAX_INVALID_BURST: u64 = 10;
-
-/// The successes and rejections of all queues of an endpoint, which show whether rejected rows are invalid.
-#[derive(Clone, Copy, Default)]
-pub(crate) struct Evidence {
-    /// When the receiver last rejected a request of this queue, not of a partition.
-    pub rejected_at: Option<Instant>,
-    /// When rows last entered the isolation queue from another one.
-    pub isolated_at: Option<Instant>,
-    /// The isolated rows that were accepted without a search since the last rejection.
-    pub recovered_rows: u64,
-    /// All rows that have moved to the back of the isolation queue.
-    pub kept_rows: u64,
-    /// Those of them that had moved before an accepted request began. A partial write does not count.
-    /// It is `None` until the first success, because the queue may hold rows from before a restart.
-    pub kept_before_success: Option<u64>,
-}
-
-impl Evidence {
-    /// Returns whether a setting caused the rejections. If it is wrong again, a success now proves nothing.
-    pub const fn is_recovering(&self) -> bool {
-        self.recovered_rows > MAX_INVALID_BURST
-    }
-}
-
-/// The likely cause of the rejections in an isolation queue.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Diagnosis {
-    /// The receiver has accepted other data since the first row was rejected, so that row may be dropped.
-    InvalidRows,
-    /// Too few rows were rejected since the last success, or since the start.
-    Unknown,
-    /// The receiver rejects all data.
-    WrongSetting,
 }
 
 /// A log rate limiter that counts the suppressed messages.

@@ -17,12 +17,13 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::budget::{Account, Quota};
 use crate::config::{Config, WhenFull};
 use crate::counters::{Counters, GaugeShare};
+use crate::evidence::Evidence;
 use crate::partition_key::PartitionKey;
 use crate::payload::Payload;
 use crate::queue::{EnqueueError, Limits, Queue, Resolution, Storage};
 use crate::sizing::Observation;
 use crate::spool::Log;
-use crate::status::{Evidence, Status};
+use crate::status::Status;
 use reports::HealthState;
 pub(crate) use reports::{SERVED_WINDOW, log};
 
@@ -52,6 +53,10 @@ pub struct Endpoint<P: Payload> {
     health: Mutex<HealthState>,
     /// In a main queue, what the shards of all queues know about rejections.
     pub(crate) evidence: Mutex<Evidence>,
+    /// In a main queue, ends the backoff of the isolation queue after a rejection.
+    pub(crate) retry_isolated: Notify,
+    /// In a main queue, notified when a request of the isolation queue fails.
+    pub(crate) isolation_failed: Notify,
     /// The partitions of a main queue. The `partitions` module runs them.
     pub(crate) partitions: RwLock<BTreeMap<PartitionKey, Arc<Self>>>,
     /// The [`Log::unconfirmed_file`], while the replay waits for its frames to be confirmed.
@@ -87,6 +92,8 @@ impl<P: Payload> Endpoint<P> {
             activity: Mutex::default(),
             health: Mutex::default(),
             evidence: Mutex::default(),
+            retry_isolated: Notify::new(),
+            isolation_failed: Notify::new(),
             partitions: RwLock::default(),
             unconfirmed: Mutex::new(log.map(Log::unconfirmed_file).filter(|file| file.exists())),
             config,

@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use super::Endpoint;
 use crate::config::WhenFull;
+use crate::evidence::Diagnosis;
 use crate::partition_key::PartitionKey;
 use crate::payload::{OrderRequirement, Payload};
 use crate::response::Response;
-use crate::status::{Diagnosis, Evidence, MAX_INVALID_BURST, Status};
+use crate::status::Status;
 
 /// The search in an invalid scrape leaves its lane sooner than this, and a valid report such as `up` follows.
 const SETTING_EVIDENT_AFTER: Duration = Duration::from_secs(10);
@@ -48,7 +49,8 @@ impl<P: Payload> Endpoint<P> {
         })
     }
 
-    fn isolation(&self) -> Option<Arc<Self>> {
+    /// Returns the isolation queue, if it exists.
+    pub(crate) fn isolation(&self) -> Option<Arc<Self>> {
         self.partitions.read().get(&PartitionKey::Isolation).cloned()
     }
 
@@ -99,14 +101,7 @@ impl<P: Payload> Endpoint<P> {
     pub(crate) fn diagnose(&self, isolation: &Self) -> Diagnosis {
         // Rows are counted before they enter the isolation queue, so its backlog must be read first.
         let backlog = isolation.backlog_rows();
-        let Evidence { kept_rows, kept_before_success, .. } = *self.evidence.lock();
-
-        // The queue is in order of arrival, so the rows that no success has followed are its last.
-        match kept_before_success.map_or(backlog, |proven| backlog.min(kept_rows - proven)) {
-            unproven if unproven < backlog => Diagnosis::InvalidRows,
-            0..=MAX_INVALID_BURST => Diagnosis::Unknown,
-            _ => Diagnosis::WrongSetting,
-        }
+        self.evidence.lock().diagnose(backlog)
     }
 
     /// Returns the status of the endpoint, including its partitions.

@@ -38,6 +38,8 @@ pub(super) struct RetryState {
     backoff: Backoff,
     /// Whether the request is a part of one that failed while others succeeded, or follows such a request.
     pub is_suspect: bool,
+    /// Whether only the lack of a success has kept the request from being dropped.
+    pub awaits_success: bool,
     /// Probes that have succeeded in a row.
     successful_probes: u32,
     /// Probes that have failed.
@@ -55,10 +57,21 @@ impl RetryState {
             started: now,
             backoff,
             is_suspect: false,
+            awaits_success: false,
             successful_probes: 0,
             failed_probes: 0,
             failures_at_last_probe: None,
         }
+    }
+
+    /// Returns for how long the request has been tried.
+    pub fn age(&self) -> Duration {
+        self.started.elapsed()
+    }
+
+    /// Excludes a `wait` for other data from the age.
+    pub fn exclude(&mut self, wait: Duration) {
+        self.started += wait;
     }
 
     /// Returns whether the configuration forbids another attempt.

@@ -18,15 +18,18 @@ use tokio::time::{Instant, sleep, timeout};
 use super::request::Request;
 use super::splits::SplitCause;
 use super::{AttemptResult, Shard, ShardContext};
+use crate::evidence::Diagnosis;
 use crate::partition_key::QueueRole;
 use crate::payload::Payload;
 use crate::protocol::{Protocol, SearchStep};
 use crate::queue::Position;
 use crate::response::{Outcome, Response};
-use crate::status::Diagnosis;
 
 /// How long a shard waits for the response to a request without data, if the protocol sets no lower limit.
 const EMPTY_REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
+/// After a wrong setting, the first row to be dropped is sent this often. If a rollout has corrected one of
+/// three servers, all attempts miss it with a probability of 0.03%.
+const ATTEMPTS_BEFORE_FIRST_DROP: u32 = 20;
 /// A search for time errors is paced while more rows than this are isolated. It takes two requests per
 /// rejected row, so the outdated backlog of a crashed node would cause thousands per second for an hour.
 const MAX_UNPACED_ROWS: u64 = 20_000;
@@ -113,7 +116,7 @@ impl<R: Protocol> Shard<R> {
     pub(super) async fn verify_rejection(
         &mut self,
         request: &Request<R>,
-        rejection: Response,
+        mut rejection: Response,
     ) -> AttemptResult {
         // A sender that waits for the response still has the data, and a time error needs no verification.
         if request.first().awaits_response() || rejection.is_about_time() && request.built.rows == 1 {
@@ -134,20 +137,33 @@ impl<R: Protocol> Shard<R> {
         }
 
         // This precedes the last attempt, because a later success may mean that the setting was corrected.
-        let may_drop = self.may_drop_rejected() || self.context.config.retry_limit.retries == Some(0);
-
-        // The setting may have been corrected since the rejection.
-        self.context.protocol.count_retry(&request.built.request);
-        let rejection = match self.attempt(request, self.retry_state.failures.saturating_add(1)).await {
-            AttemptResult::Failed(again) if again.outcome == Outcome::Rejected => again,
-            result => return result,
-        };
+        let has_retries = self.context.config.retry_limit.retries != Some(0);
+        let is_proven = self.may_drop_rejected() || !has_retries;
 
         // With several rows, the search has run out of budget, and some of them may be valid.
-        if may_drop && request.built.rows == 1 {
+        let may_drop = is_proven && request.built.rows == 1;
+        let evidence = &self.context.main.clone().evidence;
+        let is_first_drop = may_drop && has_retries && evidence.lock().suspects_setting;
+
+        // The setting may have been corrected since the rejection, or on another server.
+        for _ in 0..if is_first_drop { ATTEMPTS_BEFORE_FIRST_DROP } else { 1 } {
+            self.context.protocol.count_retry(&request.built.request);
+            match self.attempt(request, self.retry_state.failures.saturating_add(1)).await {
+                AttemptResult::Failed(again) if again.outcome == Outcome::Rejected => rejection = again,
+                AttemptResult::Stored => {
+                    evidence.lock().inconsistent_at = Some(Instant::now());
+                    return AttemptResult::Stored;
+                }
+                result => return result,
+            }
+        }
+
+        if may_drop {
+            evidence.lock().suspects_setting &= !is_first_drop;
             return self.discard(request, &rejection);
         }
 
+        self.retry_state.awaits_success = !evidence.lock().is_inconsistent(Instant::now());
         self.keep_rejected(request, rejection).await
     }
 
@@ -172,8 +188,15 @@ impl<R: Protocol> Shard<R> {
     fn may_drop_rejected(&self) -> bool {
         let ShardContext { queue, main, role, .. } = &*self.context;
 
-        self.splits.follows_success
-            || self.retry_state.is_confirmed_cause()
-            || *role == QueueRole::Isolation && main.diagnose(queue) == Diagnosis::InvalidRows
+        if main.evidence.lock().is_inconsistent(Instant::now()) {
+            return false;
+        }
+
+        match role {
+            QueueRole::Isolation => main.diagnose(queue) == Diagnosis::InvalidRows,
+            QueueRole::Main | QueueRole::Tenant => {
+                self.splits.follows_success || self.retry_state.is_confirmed_cause()
+            }
+        }
     }
 }

@@ -1,5 +1,6 @@
 //! The delivery policy against a scripted receiver, in simulated time.
 
+mod corrected_settings;
 mod mock;
 mod remainders;
 mod time_errors;

@@ -11,7 +11,7 @@ use crate::partition_key::DIRECTORY;
 use crate::spool::tests::faults::{ERRORS, Fault, FaultyDisk};
 use crate::{Outcome, RejectedRows, Response};
 
-fn reject_rows(request: &Items) -> Response {
+pub(super) fn reject_rows(request: &Items) -> Response {
     respond(if request.ids.is_empty() { 200 } else { 400 })
 }
 
@@ -277,6 +277,12 @@ async fn valid_rows_at_the_end_of_a_rejected_payload_arrive_without_other_data()
     sleep(HOUR).await;
 
     assert_eq!(harness.stored_sorted(), Vec::from_iter(500..510));
+
+    // One run of successes looks the same if a setting was correct only briefly.
+    assert_eq!(harness.dropped().len(), 0);
+
+    harness.send(Items::new("", 510..511));
+    sleep(MINUTE).await;
     assert_eq!(harness.dropped().len(), 500);
 }
 
@@ -357,22 +363,6 @@ async fn one_success_suffices_for_a_full_isolation_queue_to_recover() {
     harness.send(Items::new("", 5000..5001));
     sleep(SECOND).await;
     assert_eq!(harness.endpoint().capacity(), Capacity::Available);
-}
-
-#[tokio::test(start_paused = true)]
-async fn kept_rows_outlast_a_setting_that_is_wrong_again() {
-    let harness = Harness::start(small_disk, reject_rows);
-    assert!(!flood(&harness).await);
-    sleep(10 * MINUTE).await;
-
-    harness.set_latency(SECOND);
-    harness.set_script(|_| respond(200));
-    sleep(20 * SECOND).await;
-    assert!(!harness.stored().is_empty() && harness.status().isolated_samples > 100_000);
-
-    harness.set_script(reject_rows);
-    sleep(HOUR).await;
-    assert_eq!(harness.dropped().len(), 0);
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,0 +1,323 @@
+//! Receivers that reject every row until a setting is corrected, for good or only in part.
+
+use std::collections::HashMap;
+use std::time::Duration;
+
+use rand::rngs::StdRng;
+use rand::{RngExt as _, SeedableRng as _};
+use tokio::time::sleep;
+
+use super::mock::{Harness, Items, respond};
+use super::wrong_settings::reject_rows;
+use super::{HOUR, MINUTE, SECOND, flood, is_ordered_by_series, small_disk};
+use crate::{Config, Outcome, RejectedRows, Response, SendOrder};
+
+const SERIES: u32 = 20;
+
+/// Returns push `number`, which has two samples of each series.
+fn push(number: u32) -> Items {
+    Items { series: SERIES as u8, ..Items::new("", number * 2 * SERIES..(number + 1) * 2 * SERIES) }
+}
+
+fn scrape(number: u32) -> Items {
+    Items::scrape(number, SERIES as u8)
+}
+
+/// The backoff of the OTLP exporters, which outlasts the interval of most senders.
+fn long_backoff(config: &mut Config) {
+    config.queue.min_backoff = 5 * SECOND;
+    config.queue.max_backoff = 30 * SECOND;
+}
+
+/// Accepts this many requests with rows, and then rejects every row.
+fn accepting(mut requests: u32) -> impl FnMut(&Items) -> Response + Send {
+    move |request| {
+        if requests == 0 || request.ids.is_empty() {
+            return reject_rows(request);
+        }
+
+        requests -= 1;
+        respond(200)
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn kept_rows_outlast_a_setting_that_is_wrong_again() {
+    for accepted_requests in [1, 2, 5, 20] {
+        let harness = Harness::start(small_disk, reject_rows);
+        assert!(!flood(&harness).await);
+        sleep(10 * MINUTE).await;
+
+        harness.set_latency(SECOND);
+        harness.set_script(accepting(accepted_requests));
+        sleep(HOUR).await;
+
+        assert!(!harness.stored().is_empty());
+        assert_eq!(harness.dropped().len(), 0, "after {accepted_requests} requests");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn success_of_new_rows_during_a_backoff_does_not_condemn_kept_ones() {
+    let harness = Harness::start(long_backoff, reject_rows);
+    harness.send(Items::new("", 0..500));
+    sleep(10 * MINUTE).await;
+
+    harness.set_script(|_| respond(200));
+    harness.send(Items::new("", 500..501));
+    sleep(SECOND).await;
+
+    harness.set_script(reject_rows);
+    sleep(10 * MINUTE).await;
+    assert_eq!(harness.dropped().len(), 0);
+}
+
+/// A rollout has corrected the setting on one of three servers behind a load balancer.
+#[tokio::test(start_paused = true)]
+async fn servers_with_different_settings_cost_no_rows() {
+    const KEPT: u32 = 5000;
+
+    for seed in 0..10 {
+        let harness = Harness::start(|_| {}, reject_rows);
+        harness.set_latency(SECOND / 100);
+        (0..KEPT / 100).for_each(|number| harness.send(Items::new("", number * 100..(number + 1) * 100)));
+        sleep(5 * MINUTE).await;
+
+        let mut random = StdRng::seed_from_u64(seed);
+        harness.set_script(move |request| match random.random_ratio(1, 3) {
+            true => respond(200),
+            false => reject_rows(request),
+        });
+        for id in KEPT..KEPT + 300 {
+            harness.send(Items::new("", id..id + 1));
+            sleep(SECOND).await;
+        }
+
+        harness.set_script(|_| respond(200));
+        sleep(10 * MINUTE).await;
+
+        assert_eq!(harness.dropped().len(), 0, "seed {seed}");
+        assert_eq!(harness.stored_sorted(), Vec::from_iter(0..KEPT + 300));
+    }
+}
+
+/// Sends 60 payloads, corrects the setting after `wrong` of them, and checks the order of each series.
+async fn assert_order_across_correction(payload: fn(u32) -> Items, wrong: u32, downtime: u32) {
+    let harness = Harness::start(long_backoff, reject_rows);
+    harness.set_latency(SECOND / 200);
+
+    for number in 0..60 {
+        if number == wrong {
+            harness.set_script(|_| respond(0));
+        }
+        if number == wrong + downtime {
+            harness.set_script(|_| respond(200));
+        }
+
+        harness.send(payload(number));
+        sleep(3 * SECOND).await;
+    }
+    sleep(5 * MINUTE).await;
+
+    let case = format!("after {wrong} payloads and a downtime of {downtime}");
+    assert_eq!(harness.stored_sorted(), Vec::from_iter(0..60 * payload(0).ids.len() as u32), "{case}");
+    assert!(is_ordered_by_series(&harness.stored(), SERIES), "{case}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn kept_samples_arrive_before_new_ones() {
+    for payload in [push, scrape] {
+        for (wrong, downtime) in [(1, 0), (2, 0), (40, 0), (2, 5), (40, 5)] {
+            assert_order_across_correction(payload, wrong, downtime).await;
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn kept_samples_arrive_before_new_ones_after_a_restart() {
+    let harness = Harness::start(long_backoff, reject_rows);
+    for number in 0..20 {
+        harness.send(push(number));
+        sleep(3 * SECOND).await;
+    }
+
+    let (_, harness) = harness.restart(|_| respond(200)).await;
+    harness.set_latency(SECOND);
+    (20..30).for_each(|number| harness.send(push(number)));
+    sleep(5 * MINUTE).await;
+
+    assert_eq!(harness.stored(), Vec::from_iter(0..30 * 2 * SERIES));
+}
+
+#[tokio::test(start_paused = true)]
+async fn valid_pushes_do_not_wait_for_invalid_ones_of_their_series() {
+    let first_valid = push(40).ids[0];
+    let script = move |request: &Items| {
+        respond(if request.ids.iter().any(|id| *id < first_valid) { 400 } else { 200 })
+    };
+
+    let harness = Harness::start(long_backoff, script);
+    harness.set_latency(SECOND / 200);
+    for number in 0..43 {
+        harness.send(push(number));
+        sleep(SECOND).await;
+    }
+    assert_eq!(harness.stored(), Vec::from_iter(first_valid..push(43).ids[0]));
+
+    sleep(5 * MINUTE).await;
+    assert_eq!(harness.dropped().len(), first_valid as usize);
+}
+
+#[tokio::test(start_paused = true)]
+async fn valid_series_behind_more_invalid_ones_than_a_search_covers_arrive() {
+    const ROWS: u32 = 250;
+    let script =
+        |request: &Items| respond(if request.ids.iter().any(|id| id % ROWS < 200) { 400 } else { 200 });
+
+    let harness = Harness::start(|_| {}, script);
+    harness.set_latency(SECOND / 200);
+    for number in 0..5 {
+        harness.send(Items::scrape(number, ROWS as u8));
+        sleep(15 * SECOND).await;
+    }
+    sleep(10 * MINUTE).await;
+
+    let mut samples_by_series = HashMap::<u32, usize>::new();
+    harness.stored().iter().for_each(|id| *samples_by_series.entry(id % ROWS).or_default() += 1);
+    assert_eq!(Vec::from_iter(samples_by_series.into_values()), [5; 50]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn failing_rows_from_before_a_restart_delay_new_ones_only_briefly() {
+    for (status, latency) in [(500, Duration::ZERO), (0, Duration::ZERO), (500, 5 * SECOND)] {
+        let script = move |request: &Items| respond(if request.ids.contains(&3) { status } else { 200 });
+        let harness = Harness::start(|_| {}, script);
+        harness.send(scrape(0));
+        sleep(10 * MINUTE).await;
+        assert_eq!(harness.status().isolated_samples, 1);
+
+        let (_, harness) = harness.restart(script).await;
+        harness.set_latency(latency);
+        for number in 1..4 {
+            harness.send(scrape(number));
+            sleep(SECOND + 3 * latency).await;
+            assert_eq!(harness.stored().len() as u32, number * SERIES, "status {status}");
+        }
+    }
+}
+
+/// Starts an endpoint that has kept this many pushes because of a wrong setting.
+async fn with_kept_pushes(change: impl FnOnce(&mut Config), pushes: u32) -> Harness {
+    let harness = Harness::start(change, reject_rows);
+    for number in 0..pushes {
+        harness.send(push(number));
+        sleep(SECOND / 10).await;
+    }
+
+    sleep(MINUTE).await;
+    assert_eq!(harness.status().isolated_samples, u64::from(pushes * 2 * SERIES));
+    harness
+}
+
+#[tokio::test(start_paused = true)]
+async fn kept_pushes_share_requests_once_they_are_accepted() {
+    let harness = with_kept_pushes(|_| {}, 200).await;
+    harness.set_latency(SECOND);
+    harness.set_script(|_| respond(200));
+
+    harness.send(push(200));
+    sleep(20 * SECOND).await;
+    assert_eq!(harness.stored(), Vec::from_iter(0..push(201).ids[0]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn brief_failure_while_kept_rows_arrive_keeps_their_order() {
+    let harness = with_kept_pushes(|config| config.queue.max_samples_per_send = 40, 20).await;
+
+    let mut requests = 0;
+    harness.set_latency(SECOND / 10);
+    harness.set_script(move |_| {
+        requests += 1;
+        respond(if requests == 10 { 503 } else { 200 })
+    });
+
+    harness.send(push(20));
+    sleep(MINUTE).await;
+    assert_eq!(harness.stored(), Vec::from_iter(0..push(21).ids[0]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn kept_row_that_resembles_an_outage_stops_delaying_new_ones() {
+    let partial = Response::new(Outcome::Partial(RejectedRows::AtLeast(1)), 400, "limit".to_owned());
+
+    for response in [respond(200), partial] {
+        let harness = with_kept_pushes(|config| config.queue.max_samples_per_send = 40, 10).await;
+        let failing = push(5).ids[0];
+
+        harness.set_latency(SECOND);
+        harness.set_script(move |request| match request.ids.first() {
+            _ if request.ids.contains(&failing) => respond(502),
+            Some(id) if *id >= push(10).ids[0] => response.clone(),
+            _ => respond(200),
+        });
+
+        // One shard needs a second for each push, and twice as long if it follows a failure.
+        (10..110).for_each(|number| harness.send(push(number)));
+        sleep(140 * SECOND).await;
+        assert_eq!(harness.endpoint().backlog_rows(), 0);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn live_rows_do_not_wait_for_kept_ones_if_the_receiver_accepts_any_order() {
+    let harness = with_kept_pushes(|config| config.queue.order = SendOrder::LiveFirst, 200).await;
+    harness.set_latency(SECOND);
+    harness.set_script(|_| respond(200));
+
+    harness.send(push(200));
+    sleep(3 * SECOND / 2).await;
+    assert!(harness.stored().contains(&push(200).ids[0]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn wait_for_kept_rows_does_not_count_towards_the_retry_limit() {
+    let change = |config: &mut Config| {
+        config.queue.max_samples_per_send = 40;
+        config.queue.retry_limit.elapsed = Some(5 * MINUTE);
+    };
+    let harness = with_kept_pushes(change, 100).await;
+
+    let mut failures = 1;
+    harness.set_latency(4 * SECOND);
+    harness.set_script(move |request| {
+        if request.ids == push(100).ids && failures > 0 {
+            failures -= 1;
+            return respond(503);
+        }
+        respond(200)
+    });
+
+    harness.send(push(100));
+    sleep(20 * MINUTE).await;
+    assert_eq!(harness.stored(), Vec::from_iter(0..push(101).ids[0]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn successes_do_not_end_the_backoff_of_rows_that_they_cannot_prove_invalid() {
+    let harness = Harness::start(long_backoff, reject_rows);
+    (0..2).for_each(|id| harness.send(Items::new("", id..id + 1)));
+    sleep(10 * MINUTE).await;
+
+    // A request without data is now rejected like those rows.
+    harness.set_script(|request| respond(if request.ids.iter().any(|id| *id >= 2) { 200 } else { 400 }));
+    sleep(MINUTE).await;
+
+    let earlier_requests = harness.requests();
+    for id in 2..302 {
+        harness.send(Items::new("", id..id + 1));
+        sleep(SECOND / 10).await;
+    }
+
+    let requests = harness.requests() - earlier_requests;
+    assert!(requests < 310, "{requests} requests");
+}
