@@ -242,7 +242,9 @@ impl Protocol for Sender {
         if let Some(accepted) = &self.accepted {
             accepted.sweep();
         }
-        self.search.lock().sweep(Instant::now());
+
+        let search_series = self.search.lock().sweep(Instant::now());
+        self.reporter.metrics.search_series.set(search_series as i64);
 
         let all_encoders = [&self.encoders, &self.verbatim_encoders].into_iter().chain(&self.tenant_encoders);
         let mut current = [TemplateUsage::default(); 6];

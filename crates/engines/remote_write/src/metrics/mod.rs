@@ -74,7 +74,7 @@ const TIMESTAMP_GAUGES: [(&str, &str); 3] = [
 ];
 
 /// Gauges with whole numbers; the order is that of the fields of [`EndpointMetrics`].
-const GAUGES: [(&str, &str); 14] = [
+const GAUGES: [(&str, &str); 15] = [
     ("prometheus_remote_storage_shard_capacity", "Minimum queue capacity per shard, in samples."),
     ("prometheus_remote_storage_shards", "Number of shards that send in parallel."),
     ("prometheus_remote_storage_shards_max", "Maximum number of shards."),
@@ -100,6 +100,10 @@ const GAUGES: [(&str, &str); 14] = [
     (
         "collector_remote_write_partitions",
         "Number of separate queues for failing tenants and isolated samples.",
+    ),
+    (
+        "collector_remote_write_search_series",
+        "Series that the search for samples with a rejected time remembers, up to 200,000.",
     ),
 ];
 
@@ -202,6 +206,7 @@ pub(crate) struct EndpointMetrics {
     pub message_version: IntGauge,
     pub paused: IntGauge,
     pub partitions: IntGauge,
+    pub search_series: IntGauge,
     pub bytes: IntCounter,
     pub enqueue_retries: IntCounter,
     pub metadata: IntCounter,
@@ -292,7 +297,7 @@ impl Metrics {
             gauges @ ..,
         ] = self.gauges.each_ref().map(|family| family.with_label_values(&label_values));
         let [queue_bytes, disk_bytes, disk_max_bytes, disk_samples, template_bytes, gauges @ ..] = gauges;
-        let [message_version, paused, partitions] = gauges;
+        let [message_version, paused, partitions, search_series] = gauges;
 
         let [
             bytes,
@@ -340,6 +345,7 @@ impl Metrics {
             message_version,
             paused,
             partitions,
+            search_series,
             bytes,
             enqueue_retries,
             metadata,

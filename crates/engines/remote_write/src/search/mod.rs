@@ -90,8 +90,8 @@ impl SearchPlanner {
         }
     }
 
-    /// Forgets the sources that have recovered.
-    pub fn sweep(&mut self, now: Instant) {
-        self.suspects.sweep(now);
+    /// Forgets the sources that have recovered. Returns the number of series that remain.
+    pub fn sweep(&mut self, now: Instant) -> usize {
+        self.suspects.sweep(now)
     }
 }

@@ -200,8 +200,8 @@ impl Suspects {
     }
 
     /// Forgets the sources that have recovered. At the limit, it also forgets those that have been failing
-    /// for long, because many of their series may have ended.
-    pub fn sweep(&mut self, now: Instant) {
+    /// for long, because many of their series may have ended. Returns the number of series that remain.
+    pub fn sweep(&mut self, now: Instant) -> usize {
         let is_full = self.series_count >= MAX_SERIES;
         self.sources.retain(|_, source| {
             let since = if is_full { source.created_at } else { source.rejected_at };
@@ -209,6 +209,7 @@ impl Suspects {
         });
 
         self.series_count = self.sources.values().map(|source| source.series.len()).sum();
+        self.series_count
     }
 }
 

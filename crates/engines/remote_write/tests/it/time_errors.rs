@@ -172,6 +172,7 @@ async fn series_that_becomes_valid_among_rejected_ones_loses_nothing() {
     pipeline.scrape(&Target::new(1, 300), 0..10, 10 * SECOND).await;
 
     assert_eq!(pipeline.stored(), 10 * 200 + 5);
+    assert_eq!(metric(&pipeline.registry, "collector_remote_write_search_series", "") as usize, 300);
 }
 
 /// A crashed node returns after another node has continued all series but a few that have ended.
