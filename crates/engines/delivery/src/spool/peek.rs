@@ -3,6 +3,7 @@
 use std::io;
 use std::path::Path;
 
+use super::log::remainders::read_remainders;
 use super::segment::{Reader, Segment};
 use super::state_files::load_acknowledged;
 use crate::files;
@@ -21,11 +22,14 @@ pub fn rows_on_disk<P: Payload>(queue: &Path) -> io::Result<u64> {
         let Some((first, last)) = segments.first().zip(segments.last()) else { continue };
         rows += last.start.rows - first.start.rows;
 
-        // An unreadable file acknowledges nothing.
+        // Without these two files, the result is still an upper bound.
         let acknowledged = load_acknowledged(&directory).ok().flatten().unwrap_or_default();
+        let remainders = read_remainders::<P::Codec>(&directory).unwrap_or_default();
+
         let mut reader = Reader::open(last)?;
         while let Some(header) = reader.next(last)? {
-            rows += if acknowledged.contains(header.record) { 0 } else { u64::from(header.rows) };
+            let remaining = remainders.get(&header.record).map_or(header.rows as usize, P::rows);
+            rows += if acknowledged.contains(header.record) { 0 } else { remaining as u64 };
         }
     }
     Ok(rows)
