@@ -146,7 +146,7 @@ impl<P: Payload> Delivery<P> {
     async fn stop(mut self, deadline: Duration, close: fn(&mut Queue<P>)) -> Undelivered<P> {
         let until = Instant::now() + deadline;
         // The main queue stops first, because it moves data to the partitions until then.
-        let mut undelivered = self.main.stop(deadline, close).await;
+        let mut undelivered = self.main.stop(deadline, close, &self.partitions.moves).await;
         self.partitions.stop(until, &mut undelivered).await;
 
         self.endpoint().log_suppressed_losses();

@@ -12,8 +12,8 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use attribution::spawn_blocking;
+use futures_util::future::join_all;
 use memory::Budget;
-use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use crate::config::SendOrder;
@@ -22,7 +22,7 @@ use crate::partition_key::{DIRECTORY, PartitionKey, QueueRole, directories};
 use crate::payload::Payload;
 use crate::queue::{Coordination, Limits, Queue, Resolution, Storage};
 use crate::spool::{Log, MIN_SEGMENTS, SEGMENT_BYTES};
-use crate::worker::{Undelivered, Worker};
+use crate::worker::{MoveLock, Undelivered, Worker};
 
 /// The maximum number of tenant partitions per endpoint. Each has up to three open files.
 pub(crate) const MAX_TENANTS: usize = 128;
@@ -117,12 +117,15 @@ pub(crate) struct Partitions<P: Payload> {
     /// Held while payloads are added and while a partition is removed, so that none is added to a partition
     /// that is closing.
     workers: tokio::sync::Mutex<Workers<P>>,
+    pub moves: MoveLock,
 }
 
 impl<P: Payload> Partitions<P> {
     /// Starts the `existing` partitions and the main queue.
     pub fn start(start: StartFn<P>, existing: Workers<P>, main: &mut Worker<P>) -> Arc<Self> {
-        let partitions = Arc::new(Self { main: main.endpoint.clone(), start, workers: existing.into() });
+        let moves = MoveLock::default();
+        let partitions =
+            Arc::new(Self { main: main.endpoint.clone(), start, workers: existing.into(), moves });
 
         // The main queue does not run yet, so the lock is free.
         if let Ok(mut workers) = partitions.workers.try_lock() {
@@ -185,7 +188,7 @@ impl<P: Payload> Partitions<P> {
         }
 
         self.main.partitions.write().remove(&key);
-        stop_partition(entry.remove(), Duration::ZERO).await;
+        stop_partition(entry.remove(), Duration::ZERO, &self.moves).await;
         false
     }
 
@@ -198,7 +201,8 @@ impl<P: Payload> Partitions<P> {
     }
 
     /// Adds payloads to their partitions in order, and waits until they are on disk. Returns how many were
-    /// added. See [`Endpoint::wait_until_written`] for `previous`.
+    /// added; the caller must resolve those before it yields. See [`Endpoint::wait_until_written`] for
+    /// `previous`.
     pub async fn store(
         &self,
         payloads: Vec<(PartitionKey, P)>,
@@ -208,13 +212,20 @@ impl<P: Payload> Partitions<P> {
         let mut recipients = Vec::new();
 
         let workers = self.workers.lock().await;
+        let _moving = self.moves.read().await;
         for (key, payload) in payloads {
-            let Some(partition) = workers.get(&key).map(|worker| &worker.endpoint) else { break };
+            let Some(worker) = workers.get(&key) else { break };
+            let partition = &worker.endpoint;
+
+            let remainder = worker.remainder(&payload);
+            let has_arrived = remainder.as_ref().is_some_and(|remainder| remainder.rows() == 0);
+            let payload = remainder.unwrap_or(payload);
             if key == PartitionKey::Isolation {
                 self.main.evidence.lock().kept_rows += payload.rows() as u64;
             }
 
-            if is_memory_full && !partition.disk_is_usable() || partition.try_enqueue(payload).is_err() {
+            let is_full = is_memory_full && !partition.disk_is_usable();
+            if !has_arrived && (is_full || partition.try_enqueue(payload).is_err()) {
                 break;
             }
             recipients.push(partition.clone());
@@ -233,21 +244,23 @@ impl<P: Payload> Partitions<P> {
         // Tenants may isolate rows until they have stopped. Isolated rows are not worth waiting for.
         for role in [QueueRole::Tenant, QueueRole::Isolation] {
             let timeout = if role == QueueRole::Tenant { deadline - Instant::now() } else { Duration::ZERO };
-            let mut stop_tasks = JoinSet::new();
-            for (_, worker) in self.workers.lock().await.extract_if(.., |key, _| key.role() == role) {
-                stop_tasks.spawn(attribution::inherit(stop_partition(worker, timeout)));
-            }
-            while let Some(joined) = stop_tasks.join_next().await {
-                joined.into_iter().for_each(|older| undelivered.prepend(older));
-            }
+            let workers =
+                Vec::from_iter(self.workers.lock().await.extract_if(.., |key, _| key.role() == role));
+
+            let stops = workers.into_iter().map(|(_, worker)| stop_partition(worker, timeout, &self.moves));
+            join_all(stops).await.into_iter().for_each(|older| undelivered.prepend(older));
         }
     }
 }
 
 /// Stops a partition, and deletes its directory if nothing remains. Without a log, the partition could not
 /// read its directory, which may hold data.
-async fn stop_partition<P: Payload>(mut worker: Worker<P>, timeout: Duration) -> Undelivered<P> {
-    let mut undelivered = worker.stop(timeout, Queue::close).await;
+async fn stop_partition<P: Payload>(
+    mut worker: Worker<P>,
+    timeout: Duration,
+    moves: &MoveLock,
+) -> Undelivered<P> {
+    let mut undelivered = worker.stop(timeout, Queue::close, moves).await;
 
     let is_drained = undelivered.drained.on_disk == 0;
     if let Some(log) = undelivered.logs.pop_if(|log| is_drained && !log.is_behind()) {

@@ -28,7 +28,8 @@ pub trait Protocol: Sized + Send + Sync + 'static {
     /// Copies some rows of a payload, without its receipts. Called only after failures.
     fn slice(&self, payload: &Self::Payload, rows: Range<usize>) -> Self::Payload;
 
-    /// Copies what is still to be sent of a stored payload when the queue stops. `None` keeps all of it.
+    /// Copies what is still to be sent of a payload, when its queue stops or it moves to the disk of a
+    /// partition. `None` keeps all of it. The protocol may then forget which of its rows have arrived.
     fn remainder(&self, _: &Self::Payload, _is_resolved: &dyn Fn(usize) -> bool) -> Option<Self::Payload> {
         None
     }

@@ -38,7 +38,7 @@ const FINAL_RETRY_DELAY: Duration = Duration::from_millis(100);
 const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(12);
 
 /// Calls [`Protocol::remainder`](crate::Protocol::remainder).
-pub(crate) type RemainderFn<P> = Box<dyn Fn(&P, &dyn Fn(usize) -> bool) -> Option<P> + Send>;
+pub(crate) type RemainderFn<P> = Arc<dyn Fn(&P, &dyn Fn(usize) -> bool) -> Option<P> + Send + Sync>;
 
 /// The state of the spool task. It moves to a blocking thread whenever it has work.
 pub(crate) struct Spool<P: Payload> {

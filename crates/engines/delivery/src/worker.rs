@@ -7,9 +7,9 @@ use std::time::Duration;
 use futures_util::FutureExt as _;
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
-use tokio::sync::oneshot;
+use tokio::sync::{RwLock, oneshot};
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::endpoint::Endpoint;
 use crate::payload::Payload;
@@ -25,8 +25,13 @@ pub const FINAL_RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// A receiver counts as down after failing for this long. Shorter failures may be a restart behind a load
 /// balancer, or a brief rate limit.
 const RECEIVER_DOWN_AFTER: Duration = Duration::from_secs(2);
+/// How long a shutdown waits for moves to partitions. A move writes a few MiB, but outlasts disk errors.
+const MOVE_TIMEOUT: Duration = Duration::from_millis(500);
 /// How often a shutdown checks whether it is finished.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
+
+/// Shared by the moves to the partitions of an endpoint, and locked exclusively while tasks are aborted.
+pub(crate) type MoveLock = RwLock<()>;
 
 /// A queue with its tasks. Dropping it without [`Worker::stop`] loses what is only in memory.
 pub(crate) struct Worker<P: Payload> {
@@ -37,6 +42,8 @@ pub(crate) struct Worker<P: Payload> {
     /// The spool task, if there is a disk. It returns the log after `finish` is dropped.
     spool: JoinSet<Option<Log<P>>>,
     finish: Option<oneshot::Sender<()>>,
+    /// Set when the spool starts.
+    remainder: Option<RemainderFn<P>>,
 }
 
 /// The result of a shutdown.
@@ -77,6 +84,7 @@ impl<P: Payload> Worker<P> {
             tasks: JoinSet::new(),
             spool: JoinSet::new(),
             finish: None,
+            remainder: None,
         }
     }
 
@@ -91,9 +99,24 @@ impl<P: Payload> Worker<P> {
         let (finish, finished) = oneshot::channel();
         self.finish = Some(finish);
 
-        let remainder: RemainderFn<P> = Box::new(move |payload, rows| protocol.remainder(payload, rows));
+        let remainder: RemainderFn<P> = Arc::new(move |payload, rows| protocol.remainder(payload, rows));
+        self.remainder = Some(remainder.clone());
+
         let spool = Spool::new(log, self.endpoint.clone(), gate).run(finished, remainder);
         self.spool.spawn_on(attribution::inherit(supervised(self.endpoint.clone(), spool)), handle);
+    }
+
+    /// Returns what is still to be sent of a payload that moves to this queue, or `None` for all of it.
+    ///
+    /// A protocol may remember that some rows of a failed request have arrived. A stop saves that only for
+    /// the payloads in memory, and this one can be in the unread part of the log by then.
+    pub fn remainder(&self, payload: &P) -> Option<P> {
+        // The protocol forgets those rows, and the copy has no receipts, so it must reach the disk.
+        let can_store =
+            self.endpoint.disk_is_usable() && self.endpoint.with_queue(|queue| queue.has_capacity());
+        let remainder = self.remainder.as_ref().filter(|_| can_store)?;
+
+        remainder(payload, &|_| false)
     }
 
     /// Runs a task until the queue stops.
@@ -103,7 +126,12 @@ impl<P: Payload> Worker<P> {
 
     /// Closes the queue and sends until the `deadline`. It then waits briefly for the responses of a healthy
     /// receiver.
-    pub async fn stop(&mut self, deadline: Duration, close: fn(&mut Queue<P>)) -> Undelivered<P> {
+    pub async fn stop(
+        &mut self,
+        deadline: Duration,
+        close: fn(&mut Queue<P>),
+        moves: &MoveLock,
+    ) -> Undelivered<P> {
         self.endpoint.update_queue(close);
 
         self.wait_until_quiescent(deadline).await;
@@ -112,7 +140,10 @@ impl<P: Payload> Worker<P> {
             self.wait_until_quiescent(FINAL_RESPONSE_TIMEOUT).await;
         }
 
+        // An aborted move would leave its rows in both queues, and both would deliver them.
+        let no_moves = timeout(MOVE_TIMEOUT, moves.write()).await;
         self.tasks.shutdown().await;
+        drop(no_moves);
         self.endpoint.log_suppressed_losses();
 
         drop(self.finish.take());

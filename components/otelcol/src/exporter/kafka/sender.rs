@@ -101,8 +101,8 @@ impl KafkaSender {
         self.take_delivered(request, metadata).1.len()
     }
 
-    /// Returns a payload of a stopped queue without the items that are resolved or that brokers have stored,
-    /// or `None` if there are no such items. The stored ones are forgotten.
+    /// Returns a payload without the items that are resolved or that brokers have stored, or `None` if there
+    /// are no such items. The stored ones are forgotten.
     pub(in crate::exporter) fn remainder(
         &self,
         payload: &QueuedTelemetry,

@@ -116,7 +116,7 @@ impl Process {
         let (finish, finished) = oneshot::channel();
         let spool = tokio::spawn(
             Spool::new(log, endpoint.clone(), crate::read_gate::ReadGate::new(memory::budget()))
-                .run(finished, Box::new(|_, _| None)),
+                .run(finished, Arc::new(|_, _| None)),
         );
         Self { endpoint, finish, spool }
     }
