@@ -103,8 +103,6 @@ fn parse_name(path: &Path) -> Option<LogPosition> {
 pub(super) struct Writer<C: Codec> {
     file: File,
     codec: C,
-    /// The encoded records for the next write.
-    prepared: Records,
 }
 
 impl<C: Codec> Writer<C> {
@@ -113,30 +111,27 @@ impl<C: Codec> Writer<C> {
         let file = files::open(&segment.path, OpenOptions::new().write(true).create_new(true))?;
         let codec = C::default();
         segment.codec = codec.reader();
-        Ok(Self { file, codec, prepared: Records::default() })
+        Ok(Self { file, codec })
     }
 
-    /// Encodes payloads as the records from `first` on, and returns their size.
-    pub fn prepare<'a>(&mut self, first: u64, payloads: impl Iterator<Item = &'a C::Payload>) -> u64 {
+    /// Encodes payloads as the records from `first` on. Unless they are written, the writer must be discarded.
+    pub fn encode<'a>(&mut self, first: u64, payloads: impl Iterator<Item = &'a C::Payload>) -> Vec<u8> {
+        let mut records = Records::default();
         for (record, payload) in (first..).zip(payloads) {
-            self.codec.write(record, payload, &mut self.prepared);
+            self.codec.write(record, payload, &mut records);
         }
-        self.prepared.0.len() as u64
+        records.0
     }
 
-    /// Writes the prepared records. After an error, the file is truncated to `segment.bytes` and the writer
+    /// Writes the encoded records. After an error, the file is truncated to `segment.bytes` and the writer
     /// must be discarded.
-    pub fn write(&mut self, segment: &mut Segment<C>) -> io::Result<()> {
-        let buffer = &mut self.prepared.0;
-        let written = self.file.write_all(buffer);
+    pub fn write(&mut self, records: &[u8], segment: &mut Segment<C>) -> io::Result<()> {
+        let written = self.file.write_all(records);
         match written {
-            Ok(()) => segment.bytes += buffer.len() as u64,
+            Ok(()) => segment.bytes += records.len() as u64,
             // If the truncation also fails, the reader detects the torn record by its checksum.
             Err(_) => drop(self.file.set_len(segment.bytes)),
         }
-
-        buffer.clear();
-        buffer.shrink_to(32 << 10); // every partition has such a buffer
         written
     }
 

@@ -66,7 +66,8 @@ impl<P: Payload> Log<P> {
             self.open_segment()?;
             let Some(writer) = &mut self.writer else { continue };
 
-            let bytes = writer.prepare(self.end.record, payloads.iter().map(|(payload, _)| *payload));
+            let records = writer.encode(self.end.record, payloads.iter().map(|(payload, _)| *payload));
+            let bytes = records.len() as u64;
             if payloads.len() > 1 && bytes > self.account.limit() {
                 return Err(io::ErrorKind::FileTooLarge.into());
             }
@@ -77,7 +78,7 @@ impl<P: Payload> Log<P> {
 
             // If the current segment was dropped, the records must be encoded again for a new one.
             if let Some((writer, segment)) = self.writer.as_mut().zip(self.segments.back_mut()) {
-                let written = writer.write(segment);
+                let written = writer.write(&records, segment);
                 self.needs_sync = self.fsync;
                 self.update_account();
                 return written.map(|()| true);
