@@ -12,7 +12,7 @@ use crate::forms::{self, Form, Output};
 use crate::query::{Consumer, Query};
 use crate::selector::{Patterns, Selector, VARIABLE};
 use crate::sources::Sources;
-use crate::{logql, unparsed, variables};
+use crate::{other_languages, unparsed, variables};
 
 /// A query with more operators and parentheses counts as unparsed, because the parser recurses over them.
 const MAX_OPERATORS: usize = 500;
@@ -133,7 +133,7 @@ impl Usage {
 
         let mut errors = sources.missing(&ignored);
         let mut distinct = HashSet::new();
-        let mut has_logql = false;
+        let mut has_other_language = false;
         for query in sources.queries.into_iter().filter(|query| !ignored.contains(&one_line(&query.text))) {
             let query = Arc::new(query);
             let mut texts = query
@@ -141,9 +141,9 @@ impl Usage {
                 .as_ref()
                 .map_or_else(|| vec![query.text.clone()], |known| known.expand(&query.text));
 
-            let log_queries = texts.extract_if(.., |text| logql::is_certain(text)).count();
-            if log_queries > 0 && texts.is_empty() {
-                has_logql = true;
+            let skipped = texts.extract_if(.., |text| other_languages::is_certain(&query, text)).count();
+            if skipped > 0 && texts.is_empty() {
+                has_other_language = true;
                 continue;
             }
 
@@ -166,8 +166,10 @@ impl Usage {
         }
 
         // Without any query, every metric would look unused.
-        if has_logql && distinct.is_empty() {
-            errors.push("the sources have only LogQL queries; pass those that query metrics".to_owned());
+        if has_other_language && distinct.is_empty() {
+            errors.push(
+                "the sources have only LogQL or TraceQL queries; pass those that query metrics".to_owned(),
+            );
         }
 
         usage.queries = distinct.len();

@@ -9,7 +9,7 @@ mod check;
 mod delay;
 mod forms;
 mod links;
-mod logql;
+mod other_languages;
 mod plan;
 mod query;
 mod query_log;

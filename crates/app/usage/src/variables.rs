@@ -19,6 +19,8 @@ const LINK_VARIABLES: [&str; 4] = ["__data", "__field", "__series", "__value"];
 /// `${name:format}`, `[[name:format]]` or `$name`.
 static REFERENCE: LazyLock<Regex> =
     LazyLock::new(|| pattern(r"\$\{(\w+)[^}]*\}|\[\[(\w+)(?::\w+)?\]\]|\$(\w+)"));
+/// The start of a variable that has a format.
+static FORMATTED_REFERENCE: LazyLock<Regex> = LazyLock::new(|| pattern(r"\$\{[^}]*:|\[\[\w+:"));
 /// A string or a comment.
 pub(crate) static OPAQUE: LazyLock<Regex> =
     LazyLock::new(|| pattern(r#"(?s)"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'|`[^`]*`|#[^\n]*"#));
@@ -99,6 +101,11 @@ impl Variables {
 /// Returns the name of the first variable in a text.
 pub(crate) fn first_name(text: &str) -> Option<&str> {
     references(text).first().map(|reference| reference.name)
+}
+
+/// Whether a text has a variable with a format, such as `${name:doublequote}`.
+pub(crate) fn has_format(text: &str) -> bool {
+    FORMATTED_REFERENCE.is_match(text)
 }
 
 /// Replaces each variable with [`VARIABLE`].

@@ -4,6 +4,7 @@ mod complete_reading;
 mod file_detection;
 mod log_queries;
 mod slow_targets;
+mod trace_queries;
 
 use metric_inventory::{Metric, Names, Trait};
 use serde_json::{Value, json};
