@@ -6,6 +6,8 @@ use promql_parser::parser::token::{T_DIV, T_GROUP, T_MAX, T_MIN, T_MUL, T_SUM};
 use promql_parser::parser::{AggregateExpr, Expr, LabelModifier, VectorSelector};
 use serde::Serialize;
 
+use crate::selector::VARIABLE;
+
 /// An output of `prometheus.aggregate`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
@@ -40,10 +42,13 @@ pub(crate) struct Form {
 }
 
 impl Form {
+    /// Whether the result may have this label. A quoted label name can have a variable.
     pub(crate) fn groups_by(&self, label: &str) -> bool {
         match &self.grouping {
             None => false,
-            Some(LabelModifier::Include(by)) => by.labels.iter().any(|name| name == label),
+            Some(LabelModifier::Include(by)) => {
+                by.labels.iter().any(|name| name == label || name.contains(VARIABLE))
+            }
             Some(LabelModifier::Exclude(without)) => without.labels.iter().all(|name| name != label),
         }
     }

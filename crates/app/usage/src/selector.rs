@@ -7,6 +7,8 @@ use promql_parser::label::MatchOp;
 use promql_parser::parser::{self, Expr, VectorSelector};
 use regex::Regex;
 
+use crate::variables;
+
 /// Stands for a variable in the text of a query. It is valid in names and in regular expressions.
 pub(crate) const VARIABLE: &str = "__variable__";
 
@@ -44,8 +46,9 @@ struct Matcher {
 impl Matcher {
     fn new(label: &str, operator: &MatchOp, value: &str, patterns: &mut Patterns) -> Self {
         let is_negated = matches!(operator, MatchOp::NotEqual | MatchOp::NotRe(_));
-        // The file may be a template, such as that of a Helm chart.
-        let value = if value.contains("{{") { VARIABLE } else { value };
+
+        // The file may be a template, such as that of a Helm chart, or have placeholders for `envsubst`.
+        let value = if value.contains("{{") { VARIABLE } else { &variables::as_wildcards(value) };
         let has_variable = value.contains(VARIABLE);
 
         let values = match operator {
@@ -129,8 +132,9 @@ impl Selector {
         })
     }
 
+    /// Whether a matcher may be on this label. A quoted label name can have a variable.
     pub(crate) fn filters_on(&self, label: &str) -> bool {
-        self.matchers.iter().any(|matcher| matcher.label == label)
+        self.matchers.iter().any(|matcher| matcher.label == label || matcher.label.contains(VARIABLE))
     }
 
     /// Returns the labels by which the selector always excludes some series.

@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 use regex::Regex;
 use serde_json::Value;
 
-use super::{entries, items, parse};
+use super::{entries, is_service_graph, items, keda_query, malformed, parse};
 use crate::variables::pattern;
 
 /// The field that has a whole file in cloud-init, and prose in a text panel.
@@ -23,13 +23,16 @@ static QUERY_KIND: LazyLock<Regex> =
 /// A part of a JSON dashboard that has or refers to a query.
 static DASHBOARD_PART: LazyLock<Regex> =
     LazyLock::new(|| pattern(r#""(?:expr|templating|libraryPanel|QueryVariable)""#));
-/// A field that may have or refer to a query, up to the end of its line.
+/// A field that may have or refer to a query.
 static QUERY_FIELD: LazyLock<Regex> = LazyLock::new(|| {
     let query = field("expr|libraryPanel", "");
     let variable = field("type|kind", r"(?:query|QueryVariable)\b");
 
-    pattern(&format!("(?:{query}|{variable}).*"))
+    pattern(&format!("{query}|{variable}"))
 });
+/// A key of which every source has at least one. Most strings have none, and need not be parsed.
+static SOURCE_KEY: LazyLock<Regex> =
+    LazyLock::new(|| pattern(&field("expr|query|libraryPanel|panels|templating|annotations|kind", "")));
 /// A key that only the top level of a dashboard or of a library panel has.
 static DASHBOARD_KEY: LazyLock<Regex> = LazyLock::new(|| {
     pattern(r#"(?m)^\x{feff}?["']?(?:panels|templating|variables|elements|annotations|model)["']?:"#)
@@ -37,20 +40,52 @@ static DASHBOARD_KEY: LazyLock<Regex> = LazyLock::new(|| {
 /// The start of a URL or an absolute path that has parameters.
 static LINK: LazyLock<Regex> = LazyLock::new(|| pattern(r"^(?:https?://|/\w)\S*\?"));
 
+/// The names that a document has for a string.
+#[derive(Clone, Copy)]
+pub(super) struct FileName<'a> {
+    /// The key of the field.
+    pub(super) key: &'a str,
+    /// The path to which cloud-init writes the text if that is a JSON or YAML file, and otherwise the key.
+    pub(super) path: &'a str,
+}
+
+impl<'a> FileName<'a> {
+    /// The name of a string in a list.
+    const NONE: Self = Self { key: "", path: "" };
+
+    /// Returns the name of a field of an object.
+    pub(super) fn of_field(object: &'a Value, key: &'a str) -> Self {
+        let path = object["path"].as_str().filter(|path| key == CONTENT && is_manifest(path));
+
+        Self { key, path: path.unwrap_or(key) }
+    }
+
+    /// Whether it is the name of a JSON or YAML file.
+    pub(super) fn is_manifest(self) -> bool {
+        is_manifest(self.path)
+    }
+}
+
 /// Whether the text of a field is a dashboard, a rule file or an autoscaler. The caller reports an error if
 /// such a text is malformed, so a key that other texts also have is not sufficient.
-pub(super) fn is_query_file(name: &str, text: &str) -> bool {
+pub(super) fn is_query_file(name: FileName<'_>, text: &str) -> bool {
     let is_json = text.trim_start_matches('\u{feff}').trim_start().starts_with('{');
     if is_json && DASHBOARD_PART.is_match(text) {
         return true;
     }
 
     // Descriptions can quote examples, and the queries in links are read separately.
-    if name == "description" || LINK.is_match(text) {
+    if name.key == "description" || LINK.is_match(text) {
         return false;
     }
 
-    has_distinctive_keys(name, text) || parses_with_queries(text)
+    has_distinctive_keys(name.key, text) || has_source_structure(name, text)
+}
+
+/// Like [`is_query_file`], for a string in a list. Distinctive keys are not sufficient, because the arguments
+/// of a container are often scripts.
+pub(super) fn is_listed_query_file(text: &str) -> bool {
+    has_source_structure(FileName::NONE, text)
 }
 
 /// Whether the name and the keys identify a file with queries without parsing it.
@@ -74,31 +109,35 @@ fn has_distinctive_keys(name: &str, text: &str) -> bool {
     has_query_list || is_dashboard || QUERY_KIND.is_match(text)
 }
 
-/// Whether a text has the structure of a dashboard or a rule file with queries.
-fn parses_with_queries(text: &str) -> bool {
-    let Some(first_query) = QUERY_FIELD.find(text) else { return false };
+/// Whether a text has the structure of a source with queries, or is a malformed source.
+fn has_source_structure(name: FileName<'_>, text: &str) -> bool {
+    if !SOURCE_KEY.is_match(text) {
+        return false;
+    }
 
-    // A file that is truncated after a query must not be skipped. Scripts and prose fail before that line.
-    let documents = parse("", text).or_else(|_| parse("", &text[..first_query.end()]));
-
-    documents.is_ok_and(|documents| documents.iter().any(contains_queries))
+    match parse("", text) {
+        Ok(documents) => documents.iter().any(contains_queries),
+        Err(_) => malformed::is_source(name, text),
+    }
 }
 
 /// Whether a value has queries at any depth, including in the files of a manifest.
 fn contains_queries(value: &Value) -> bool {
-    let in_field = |(name, field): (&String, &Value)| match field.as_str() {
-        Some(text) if is_manifest(name) => is_query_file(name, text),
-        Some(text) => parses_with_queries(text),
+    let in_item = |item: &Value| item.as_str().map_or_else(|| contains_queries(item), is_listed_query_file);
+    let in_field = |(key, field): (&String, &Value)| match field.as_str() {
+        Some(text) if is_manifest(key) => is_query_file(FileName::of_field(value, key), text),
+        Some(text) => has_source_structure(FileName::of_field(value, key), text),
         None => contains_queries(field),
     };
 
-    has_queries(value) || items(value).iter().any(contains_queries) || entries(value).any(in_field)
+    has_queries(value) || items(value).iter().any(in_item) || entries(value).any(in_field)
 }
 
-/// Whether an object has queries or references to them where dashboards and rule files have them.
+/// Whether an object has queries or references to them where sources have them.
 fn has_queries(object: &Value) -> bool {
     let has_expr = |item: &Value| item["expr"].is_string();
-    let has_targets = |panel: &Value| items(&panel["targets"]).iter().any(has_expr);
+    let uses_metrics = |target: &Value| has_expr(target) || is_service_graph(target);
+    let has_targets = |panel: &Value| items(&panel["targets"]).iter().any(uses_metrics);
     let is_rule = |rule: &Value| has_expr(rule) && (rule["alert"].is_string() || rule["record"].is_string());
 
     // Schema version 2 identifies the parts of a dashboard by their kinds.
@@ -107,6 +146,7 @@ fn has_queries(object: &Value) -> bool {
         || items(&object["annotations"]["list"]).iter().any(has_expr)
         || items(&object["panels"]).iter().any(has_targets)
         || items(&object["rules"]).iter().any(is_rule)
+        || keda_query(object).is_some()
         || object["libraryPanel"]["uid"].is_string()
         // A library panel has a panel as its model, and an alert rule of Grafana has a query.
         || has_targets(&object["model"])
@@ -119,6 +159,6 @@ fn is_manifest(name: &str) -> bool {
 
 /// Returns the pattern of a field from those of its key and of the start of its value. It matches JSON, YAML
 /// with or without quotes, and JSON inside a JSON string.
-fn field(key: &str, value: &str) -> String {
+pub(super) fn field(key: &str, value: &str) -> String {
     format!(r#"(?:{key})[\\"']*\s*:\s*[\\"']*{value}"#)
 }

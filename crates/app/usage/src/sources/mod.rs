@@ -4,6 +4,7 @@ mod context;
 mod data_source;
 mod embedded;
 mod file_detection;
+mod malformed;
 mod references;
 
 use std::collections::{BTreeMap, HashSet};
@@ -16,6 +17,9 @@ use crate::{links, variable_query};
 use context::Context;
 use data_source::Language;
 use references::DashboardIndex;
+
+/// The metrics that Grafana queries for the service graph of Tempo. Dashboards do not store those queries.
+const SERVICE_GRAPH_METRICS: &str = r#"{__name__=~"traces_(service_graph|spanmetrics)_.+"}"#;
 
 /// The queries that have been read.
 #[derive(Default)]
@@ -36,10 +40,10 @@ pub struct Sources {
 struct LibraryPanel {
     /// The source, followed by the name of the panel.
     origin: String,
-    /// One model for each export of the panel.
+    /// The distinct models in the exports of the panel.
     models: Vec<Value>,
-    /// Whether its queries have been added.
-    is_read: bool,
+    /// The users for which the queries of all models have been added.
+    users: Vec<Context>,
 }
 
 impl Sources {
@@ -94,6 +98,22 @@ impl Sources {
         }
     }
 
+    /// Records one export of a library panel. Exports differ if one is outdated or from another Grafana.
+    fn add_library_panel(&mut self, uid: &str, origin: &str, model: &Value) {
+        let panel = self.library_panels.entry(uid.to_owned()).or_default();
+        origin.clone_into(&mut panel.origin);
+        if panel.models.contains(model) {
+            return;
+        }
+
+        panel.models.push(model.clone());
+
+        // The dashboards that were resolved with the earlier models may use this one.
+        if !panel.users.is_empty() {
+            self.used_library_panels.entry(uid.to_owned()).or_default().append(&mut panel.users);
+        }
+    }
+
     /// Reads library panels with the variables of each dashboard that uses them.
     fn resolve_library_panels(&mut self) -> Result<(), String> {
         let resolved: Vec<_> =
@@ -101,7 +121,7 @@ impl Sources {
 
         for (uid, users) in resolved {
             let Some(panel) = self.library_panels.get_mut(&uid) else { continue };
-            panel.is_read = true;
+            panel.users.extend_from_slice(&users);
 
             let model = Value::Array(panel.models.clone());
             users.iter().try_for_each(|context| self.visit(&model, context))?;
@@ -114,7 +134,7 @@ impl Sources {
     /// Reads the library panels that no dashboard has referred to, because their dashboards may be elsewhere.
     pub(crate) fn read_remaining_library_panels(&mut self, ignored: &HashSet<String>) -> Result<(), String> {
         for (uid, panel) in &self.library_panels {
-            if !panel.is_read && !ignored.contains(uid) {
+            if panel.users.is_empty() && !ignored.contains(uid) {
                 self.used_library_panels.entry(uid.clone()).or_default().push(Context::new(&panel.origin));
             }
         }
@@ -158,9 +178,7 @@ impl Sources {
         if let Some(uid) =
             value["uid"].as_str().filter(|_| value["model"].is_object() && value["name"].is_string())
         {
-            let panel = self.library_panels.entry(uid.to_owned()).or_default();
-            panel.origin.clone_from(origin);
-            panel.models.push(value["model"].clone());
+            self.add_library_panel(uid, origin, &value["model"]);
             return Ok(());
         }
 
@@ -177,6 +195,10 @@ impl Sources {
                 self.queries.push(Query { text, ..context.query.clone() });
             }
         }
+        if is_service_graph(value) {
+            self.queries.push(Query { text: SERVICE_GRAPH_METRICS.to_owned(), ..context.query.clone() });
+        }
+
         for destination in fields.values().filter_map(Value::as_str).flat_map(links::destinations) {
             self.visit(&destination, &context.behind_link())?;
         }
@@ -223,6 +245,11 @@ fn entries(value: &Value) -> impl Iterator<Item = (&String, &Value)> {
 /// Returns the query of a Prometheus trigger in a ScaledObject or ScaledJob of KEDA.
 fn keda_query(trigger: &Value) -> Option<&str> {
     trigger["metadata"]["query"].as_str().filter(|_| trigger["type"] == "prometheus")
+}
+
+/// Whether a target of Tempo shows the service graph, which Grafana builds from metrics.
+fn is_service_graph(target: &Value) -> bool {
+    target["queryType"] == "serviceMap"
 }
 
 /// Returns the queries that an object has by itself.

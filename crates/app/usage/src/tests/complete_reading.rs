@@ -5,10 +5,10 @@ use base64::engine::general_purpose::STANDARD;
 
 use super::*;
 
-const RULE_FILE: &str = "groups:\n- name: g\n  rules:\n  - alert: A\n    expr: app_total > 0\n";
+pub(super) const RULE_FILE: &str = "groups:\n- name: g\n  rules:\n  - alert: A\n    expr: app_total > 0\n";
 const VARIABLE_DASHBOARD: &str =
     "templating:\n  list:\n  - type: query\n    query: label_values(app_total, a)\n";
-const GZIP_HEADER: [u8; 4] = [0x1f, 0x8b, 8, 0];
+pub(super) const GZIP_HEADER: [u8; 4] = [0x1f, 0x8b, 8, 0];
 
 fn error_of(document: &Value) -> String {
     read(document, &[]).err().unwrap_or_else(|| panic!("accepted: {document}"))
@@ -116,7 +116,7 @@ fn files_in_config_maps_are_read_in_every_form() {
 }
 
 /// Returns a document for each way in which an object can contain a file.
-fn wrappers_of(text: &str) -> [Value; 5] {
+pub(super) fn wrappers_of(text: &str) -> [Value; 5] {
     let config_map = json!({"apiVersion": "v1", "kind": "ConfigMap", "data": {"shop.yaml": text}});
     let manifest = format!("apiVersion: v1\nkind: ConfigMap\ndata:\n  shop.yaml: {}\n", Value::from(text));
 

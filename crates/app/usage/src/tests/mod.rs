@@ -2,7 +2,9 @@
 
 mod complete_reading;
 mod file_detection;
+mod indirect_usage;
 mod log_queries;
+mod malformed_files;
 mod slow_targets;
 mod trace_queries;
 
