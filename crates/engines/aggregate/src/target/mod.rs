@@ -380,7 +380,11 @@ impl Target {
     pub(crate) fn discard_plans(&mut self) {
         for lane in &mut self.lanes {
             let plans = std::mem::take(&mut lane.plans);
-            let known = plans.iter().flat_map(Plan::baselines_by_hash).filter(|(_, value)| !value.is_nan());
+
+            // A histogram has no float baseline, but the time of its entry determines the period of its
+            // next increase.
+            let planned = plans.iter().flat_map(Plan::baselines_by_hash);
+            let known = planned.filter(|(hash, value)| !value.is_nan() || self.histograms.contains_key(hash));
             self.detached.extend(known.map(|(hash, value)| (hash, (value, lane.slot))));
         }
     }

@@ -4,6 +4,7 @@ mod attendance;
 mod counters;
 mod duplicates;
 mod gaps;
+mod older_baselines;
 mod partial_windows;
 mod periods;
 mod restarts;
