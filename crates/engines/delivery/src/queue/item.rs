@@ -85,9 +85,14 @@ impl<P: Payload> Slice<P> {
         self.rows == (0..self.payload.rows())
     }
 
+    /// Returns a slice of some of its rows.
+    pub fn part(&self, rows: Range<usize>) -> Self {
+        Self { rows, ..self.clone() }
+    }
+
     /// Returns a slice of one of its rows.
     pub fn row(&self, row: usize) -> Self {
-        Self { rows: row..row + 1, ..self.clone() }
+        self.part(row..row + 1)
     }
 }
 

@@ -299,34 +299,28 @@ impl<R: Protocol> Shard<R> {
     /// Moves a failed request of the isolation queue to the back of that queue, in halves if it has several
     /// rows, and backs off. Every isolated row thus gets its turn.
     async fn requeue_isolated(&mut self, request: &Request<R>, response: &Response) {
-        let ShardContext { protocol, queue, main, .. } = &*self.context;
+        let ShardContext { queue, main, .. } = &*self.context.clone();
         queue.report_retry(self.retry_state.failures, &isolation_error(request.first(), response));
 
         // The payloads of a shared request get requests of their own next.
         let [slice] = &request.slices[..] else { return sleep(self.retry_state.delay(response)).await };
 
         let middle = slice.rows.start + slice.rows.len() / 2;
-        let payloads = if main.waits_for_setting(queue) {
+        let parts = if main.waits_for_setting(queue) {
             Vec::new() // A copy would evict other rows.
         } else if slice.rows.len() > 1 && !response.may_be_specific_to_tenant() {
-            let halves = [slice.rows.start..middle, middle..slice.rows.end];
-            halves.map(|rows| protocol.slice(&slice.payload, rows)).to_vec()
+            vec![slice.part(slice.rows.start..middle), slice.part(middle..slice.rows.end)]
         } else if queue.backlog_rows() > slice.payload.rows() as u64 {
-            vec![self.payload_of(slice)]
+            vec![slice.clone()]
         } else {
             Vec::new()
         };
 
-        // The rows move behind those that no success has followed, so they must wait for one too. They also
-        // count twice in the backlog, for as long as the rest of their payload is queued.
-        main.evidence.lock().kept_rows += payloads.iter().map(Payload::rows).sum::<usize>() as u64;
-
         // Data that is on disk must not lose its only stored copy.
-        let storage = || queue.with_queue(|queue| queue.lanes.storage(self.lane, &request.slices));
-        let may_move = !payloads.is_empty() && (queue.disk_is_usable() || storage() == Storage::Memory);
-        if may_move && queue.update_queue(|queue| queue.adopt(payloads, Instant::now())).is_ok() {
-            let resolution = queue.wait_until_written(storage).await;
-            self.resolve(&request.slices, resolution);
+        let storage = queue.with_queue(|queue| queue.lanes.storage(self.lane, &request.slices));
+        if queue.disk_is_usable() || storage == Storage::Memory {
+            // The rows move behind those that no success has followed, so they must wait for one too.
+            self.move_out(&parts, |_| PartitionKey::Isolation).await;
         }
 
         let backoff = self.retry_state.delay(response);
