@@ -302,15 +302,6 @@ impl Accounts {
         })
     }
 
-    /// Returns whether a node that takes over this node's series of a shared budget may lack the allowance
-    /// for them. The rounds divide the unused budget equally, so its allowance is about that of this node.
-    pub(super) fn exceeds_peer_allowance(&self) -> bool {
-        self.table.lock().accounts.values().any(|account| {
-            let balance = account.balance.lock();
-            balance.allowance.is_some() && balance.used > 0 && balance.used >= balance.available()
-        })
-    }
-
     /// Returns this node's report for a round. Grants of other rounds are ignored from now on.
     pub(super) fn report(&self, round: u64) -> Report {
         let mut table = self.table.lock();

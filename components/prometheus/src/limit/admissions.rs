@@ -27,32 +27,22 @@ struct RestoredFile {
 }
 
 /// The admitted series of the component.
-#[derive(Clone)]
 pub(super) struct LimitAdmissions {
     stage: Arc<ArcSwap<Stage>>,
     cluster: Option<Arc<Cluster>>,
-    /// The destination for which [`Admissions::need_protection`] decides.
-    destination: Destination,
-    restored_file: Arc<Mutex<Option<RestoredFile>>>,
+    restored_file: Mutex<Option<RestoredFile>>,
     /// The encoded process that had the backup of that file, if there was one.
-    previous_holder: Arc<OnceLock<Bytes>>,
+    previous_holder: OnceLock<Bytes>,
 }
 
 impl LimitAdmissions {
-    /// Creates the admissions for the checkpoints on disk.
     pub(super) fn new(stage: Arc<ArcSwap<Stage>>, setup: &Setup) -> Self {
         Self {
             stage,
             cluster: setup.services().get::<Cluster>(),
-            destination: Destination::Disk,
-            restored_file: Arc::default(),
-            previous_holder: Arc::default(),
+            restored_file: Mutex::default(),
+            previous_holder: OnceLock::new(),
         }
-    }
-
-    /// Returns the same admissions for the backup on a peer.
-    pub(super) fn for_peers(&self) -> Self {
-        Self { destination: Destination::Peer, ..self.clone() }
     }
 
     /// Records that the waiting sources come from a file of this time.
@@ -111,33 +101,23 @@ fn waiting_among(limiter: &Limiter, sources: &HashSet<SourceId>) -> impl Iterato
 impl Admissions for LimitAdmissions {
     /// While the budgets have capacity, all series are admitted again. Restoring those that have ended with
     /// their node would only keep their successors out.
-    ///
-    /// The next owner of an assigned source has only its allowance, though. It would reject the remaining
-    /// series until later rounds, so it needs the backup earlier.
     fn need_protection(&self) -> bool {
-        let limiter = self.limiter();
-        let accounts = &limiter.accounts;
-
-        accounts.is_contested() || self.destination == Destination::Peer && accounts.exceeds_peer_allowance()
+        self.limiter().accounts.is_contested()
     }
 
     fn records(&self, destination: Destination) -> Vec<Record> {
-        let limiter = self.limiter();
+        let mut records = self.limiter().records(|_, _| true);
         if destination == Destination::Disk {
-            let mut records = limiter.records(|_, _| true);
             if !records.is_empty() {
                 records.extend(self.holder_record());
             }
             return records;
         }
 
-        // Series that stay on this node can end with it, so a peer reserves their budget only if that is
-        // shared and exhausted.
-        let includes_unassigned = self.stage.load().is_clustered && limiter.accounts.is_contested();
-        let mut records = limiter.records(|id, placement| {
-            let is_assigned = id.is_some() && placement != Placement::Local;
-            is_assigned || includes_unassigned
-        });
+        // Series that stay on this node take none of a peer's own budget.
+        if !self.stage.load().is_clustered {
+            records.retain(|record| matches!(record.origin, Origin::Assigned(_)));
+        }
 
         // On the peer, they wait for the return of this node.
         for record in &mut records {

@@ -209,7 +209,7 @@ impl Component for Limit {
             health: setup.health().clone(),
             next_refresh: Instant::now() + REFRESH_INTERVAL,
             checkpoints,
-            _recovery: Recovery::start(setup, setup.id(), Arc::new(admissions.for_peers())),
+            _recovery: Recovery::start(setup, setup.id(), admissions),
         };
         Ok((component, exports))
     }

@@ -371,27 +371,6 @@ async fn stored_series_apply_only_if_the_holder_of_their_backup_was_lost_too() {
     assert_eq!(restored_sources(), [TARGET]);
 }
 
-#[tokio::test(start_paused = true)]
-async fn shared_budget_is_stored_for_a_crash_only_when_it_is_exhausted() {
-    let network = cluster::memory::Network::new();
-    let [node, _holder, _third] = crate::admissions::tests::three_nodes(&network).await;
-
-    let directory = tempfile::tempdir().unwrap();
-    let body = "max_series = 3\nclustering {\nenabled = true\n}";
-    let mut harness = Harness::with_services(directory.path(), body, Services::default().with(node));
-
-    let grant = ledger::Grant { nodes: 3, changes: [("x".to_owned(), 3)].into(), unused: Vec::new() };
-    harness.limiter().accounts.report(1);
-    harness.limiter().accounts.apply(1, &grant, 0);
-
-    for (series, is_stored) in [("a/x b/x", false), ("c/x", true)] {
-        harness.send(scraped(series));
-        harness.limit.checkpoints.flush().await;
-
-        assert_eq!(directory.path().join(STATE_FILE).exists(), is_stored);
-    }
-}
-
 #[tokio::test]
 async fn enabling_clustering_keeps_the_admitted_series() {
     let mut harness = Harness::new("max_series = 1");

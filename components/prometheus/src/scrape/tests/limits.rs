@@ -7,7 +7,6 @@ use model::source_state::{self, SourceId};
 use model::{Batch, LayoutBuilder, Slot};
 
 use super::*;
-use crate::admissions::Fetcher;
 use crate::limit::Limit;
 
 const TARGETS: usize = 8;
@@ -285,58 +284,6 @@ async fn new_owners_of_a_crashed_nodes_targets_admit_the_same_series_in_their_fi
         samples.filter(|(series, _, value)| series.metric_name() == name && *value == 1.0).count()
     };
     assert_eq!(count("m"), 3 * count("up"));
-}
-
-/// Crashes a node that has admitted the 80 series of `batch`, which leave 20 of the budget. Returns a
-/// survivor that does not hold its backup, with the input and the queue of its limit.
-async fn survivor_of_crash_near_the_budget(batch: &Batch) -> (Cluster, MetricsReceiver, MockQueue) {
-    let network = Network::new();
-    let nodes = three_nodes(&network).await;
-    let [(old_input, old_queue), _holder, (input, queue)] =
-        nodes.each_ref().map(|node| start_limit(node, 100));
-
-    wait_until(|| {
-        old_input.consume(batch.clone());
-        forwarded(&[&old_queue]).len() == 80
-    })
-    .await;
-
-    // The budget counts as exhausted until the rounds have divided the rest of it.
-    tokio::time::sleep(Duration::from_secs(10)).await;
-
-    crash(&network, 0);
-    wait_until(|| nodes[2].peers().len() == 2).await;
-    tokio::time::sleep(Duration::from_secs(5)).await;
-
-    (nodes[2].clone(), input, queue)
-}
-
-#[tokio::test(start_paused = true)]
-async fn crash_near_the_budget_drops_no_admitted_series() {
-    let batch = scrape_of(1, 0..80);
-    let (node, input, queue) = survivor_of_crash_near_the_budget(&batch).await;
-
-    // As in a takeover, the first scrape waits for the fetch.
-    let fetcher = Fetcher::new(node);
-    fetcher.fetch(SourceId { key: 1, replica: 0 }, vec!["prometheus.limit.x".to_owned()]);
-    fetcher.pending(1).unwrap().await;
-
-    input.consume(batch);
-    assert_eq!(forwarded(&[&queue]).len(), 80);
-}
-
-#[tokio::test(start_paused = true)]
-async fn local_series_of_a_crashed_node_do_not_reserve_a_budget_with_capacity() {
-    let mut local = scrape_of(1, 0..80);
-    local.slot.as_mut().unwrap().is_assigned = false;
-    let (_node, input, queue) = survivor_of_crash_near_the_budget(&local).await;
-
-    let replacement = scrape_of(2, 100..180);
-    wait_until(|| {
-        input.consume(replacement.clone());
-        forwarded(&[&queue]).len() == 80
-    })
-    .await;
 }
 
 /// Fills the budget with the pushed series of one sender, which then switches to another node.
