@@ -114,7 +114,7 @@ impl<C: Codec> Writer<C> {
         Ok(Self { file, codec })
     }
 
-    /// Encodes payloads as the records from `first` on. Unless they are written, the writer must be discarded.
+    /// Encodes payloads as the records from `first` on. If they are not written, discard the writer.
     pub fn encode<'a>(&mut self, first: u64, payloads: impl Iterator<Item = &'a C::Payload>) -> Vec<u8> {
         let mut records = Records::default();
         for (record, payload) in (first..).zip(payloads) {
