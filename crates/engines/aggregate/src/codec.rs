@@ -69,14 +69,6 @@ impl Writer {
     }
 }
 
-/// The encoded state of one rule.
-pub(crate) struct EncodedState {
-    /// A valid state by itself.
-    pub(crate) required: Vec<u8>,
-    /// Follows `required` if the size limit allows it.
-    pub(crate) optional: Vec<u8>,
-}
-
 /// The unread input. All methods return `None` for malformed input.
 pub(crate) struct Reader<'a>(pub(crate) &'a [u8]);
 

@@ -8,7 +8,7 @@ use hashbrown::HashMap;
 use model::Batch;
 use model::source_state::SourceId;
 
-use crate::codec::{EncodedState, Reader, Writer};
+use crate::codec::{Reader, Writer};
 use crate::group_table::GroupTable;
 use crate::input::{Input, is_markers};
 use crate::member::SharedLists;
@@ -247,13 +247,13 @@ impl FirstStage {
     }
 
     /// Suspends the targets of a source, and returns their state for its next owner.
-    pub(crate) fn export(&mut self, source: SourceId, sharing: KeySharing) -> Option<EncodedState> {
+    pub(crate) fn export(&mut self, source: SourceId, sharing: KeySharing) -> Option<Vec<u8>> {
         let active = self.targets.remove(&source).unwrap_or_default();
         encode_targets(&self.suspended.hand_over(source, active, sharing))
     }
 
     /// Removes the targets of a source, and returns their state for the next process.
-    pub(crate) fn store(&mut self, source: SourceId) -> Option<EncodedState> {
+    pub(crate) fn store(&mut self, source: SourceId) -> Option<Vec<u8>> {
         let active = self.targets.remove(&source)?;
         encode_targets(&Vec::from_iter(&active))
     }
@@ -360,7 +360,7 @@ fn add_scrape(target: &mut Target, input: &Input<'_>, table: &mut GroupTable, re
 }
 
 /// Returns `None` if there are no targets.
-fn encode_targets(targets: &[&Target]) -> Option<EncodedState> {
+fn encode_targets(targets: &[&Target]) -> Option<Vec<u8>> {
     if targets.is_empty() {
         return None;
     }
@@ -371,11 +371,7 @@ fn encode_targets(targets: &[&Target]) -> Option<EncodedState> {
     targets.iter().for_each(|target| target.encode_extension(&mut out));
     targets.iter().for_each(|target| target.encode_timestamps(&mut out));
     targets.iter().for_each(|target| target.encode_continuity(&mut out));
-
-    let mut optional = Writer::default();
-    targets.iter().for_each(|target| target.encode_older_baselines(&mut optional));
-
-    Some(EncodedState { required: out.0, optional: optional.0 })
+    Some(out.0)
 }
 
 /// Decodes the result of [`encode_targets`].
@@ -395,9 +391,6 @@ pub(crate) fn decode_targets(bytes: &[u8]) -> Option<Vec<Target>> {
     }
     if !input.is_empty() {
         targets.iter_mut().try_for_each(|target| target.decode_continuity(&mut input))?;
-    }
-    if !input.is_empty() {
-        targets.iter_mut().try_for_each(|target| target.decode_older_baselines(&mut input))?;
     }
     Some(targets)
 }

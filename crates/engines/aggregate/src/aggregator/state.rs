@@ -12,7 +12,7 @@ use model::source_state::SourceId;
 use super::configure::PROPAGATION_TIME;
 use super::{Aggregator, RuleState};
 use crate::PARTITIONS;
-use crate::codec::{EncodedState, Reader, Writer};
+use crate::codec::{Reader, Writer};
 use crate::directory::{Directory, RuleId};
 use crate::ending::Ending;
 use crate::first_stage::{FirstStage, decode_targets};
@@ -90,7 +90,7 @@ impl Aggregator {
         &mut self,
         source: SourceId,
         max_bytes: usize,
-        take: impl Fn(&mut FirstStage, SourceId) -> Option<EncodedState>,
+        take: impl Fn(&mut FirstStage, SourceId) -> Option<Vec<u8>>,
     ) -> Option<Vec<u8>> {
         let state = self.encode_by_rule(max_bytes, |state| take(&mut state.first, source));
 
@@ -166,7 +166,7 @@ impl Aggregator {
         self.encode_by_rule(max_bytes, |state| {
             let mut partition = state.partitions.remove(&index)?;
             partition.record_loss(lost_until);
-            Some(EncodedState { required: partition.encode(), optional: Vec::new() })
+            Some(partition.encode())
         })
     }
 
@@ -264,7 +264,7 @@ impl Aggregator {
     fn encode_by_rule(
         &mut self,
         max_bytes: usize,
-        take: impl FnMut(&mut RuleState) -> Option<EncodedState>,
+        mut take: impl FnMut(&mut RuleState) -> Option<Vec<u8>>,
     ) -> Option<Vec<u8>> {
         let mut ids = Writer::default();
         self.states.iter().for_each(|state| state.rule.id.encode(&mut ids));
@@ -274,21 +274,9 @@ impl Aggregator {
         out.bytes(&ids.0);
 
         let header_bytes = out.0.len();
-        let taken: Vec<Option<EncodedState>> = self.states.iter_mut().map(take).collect();
-
-        // Optional parts must not displace the state of a rule. All rules have them or none: a sibling can
-        // hold an outdated copy of a baseline, which must never arrive without the current one.
-        let entry_sizes =
-            taken.iter().flatten().map(|part| ENTRY_BYTES + part.required.len() + part.optional.len());
-        let includes_optional = header_bytes + entry_sizes.sum::<usize>() <= max_bytes;
-
         let mut lacks_increases = false;
-        for (state, encoded) in self.states.iter_mut().zip(taken) {
-            let Some(EncodedState { required: mut bytes, optional }) = encoded else { continue };
-            if includes_optional {
-                bytes.extend(optional);
-            }
-
+        for state in &mut self.states {
+            let Some(bytes) = take(state) else { continue };
             if out.0.len() + ENTRY_BYTES + bytes.len() > max_bytes {
                 state.report.count(Problem::StateTooLarge, 1);
                 lacks_increases |= state.rule.has_increase();

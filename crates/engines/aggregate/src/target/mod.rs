@@ -381,11 +381,10 @@ impl Target {
         for lane in &mut self.lanes {
             let plans = std::mem::take(&mut lane.plans);
 
-            // A histogram has no float baseline, but the time of its entry determines the period of its
-            // next increase.
+            // Unknown baselines are kept for their times. They supersede the earlier copies that siblings
+            // hold, and determine the period of a histogram's next increase.
             let planned = plans.iter().flat_map(Plan::baselines_by_hash);
-            let known = planned.filter(|(hash, value)| !value.is_nan() || self.histograms.contains_key(hash));
-            self.detached.extend(known.map(|(hash, value)| (hash, (value, lane.slot))));
+            self.detached.extend(planned.map(|(hash, value)| (hash, (value, lane.slot))));
         }
     }
 

@@ -15,10 +15,10 @@ use crate::rule::Rule;
 use crate::siblings::Divisible;
 
 impl Target {
-    /// Whether [`Target::encode`] includes a baseline with this time. The next owner assumes that it is from
-    /// the last scrape.
+    /// Whether a baseline with this time is encoded. The next owner assumes that it is from the last scrape.
     fn is_transferable(&self, time: i64) -> bool {
-        // The increase since an older baseline would fall into one window.
+        // The increase since an older baseline would fall into one window. Sending its time would not make it
+        // safe: the series may be absent because relabeling has changed, and have counted under other labels.
         time >= self.oldest_baseline(self.seen) && time >= self.lanes[0].slot
     }
 
@@ -121,59 +121,6 @@ impl Target {
         self.last_scrape = input.time()?;
         self.may_be_outdated = input.flag()?;
         Some(())
-    }
-
-    /// Whether a baseline with this time is still valid, but the last scrape has not updated its series.
-    fn is_older_baseline(&self, hash: u64, time: i64) -> bool {
-        let last_slot = self.lanes[0].slot;
-        let is_older = time < last_slot || self.updates.is_behind(hash, last_slot);
-
-        is_older && time >= self.oldest_baseline(self.seen)
-    }
-
-    /// Encodes the baselines that [`Target::encode`] omits because of their age. They come with their times,
-    /// so that the next owner divides each increase between the windows of its period.
-    pub(crate) fn encode_older_baselines(&self, out: &mut Writer) {
-        let mut floats = Vec::from_iter(self.detached.iter().map(|(hash, baseline)| (*hash, *baseline)));
-        for lane in &self.lanes {
-            let planned = lane.plans.iter().flat_map(Plan::baselines_by_hash);
-            floats.extend(planned.map(|(hash, value)| (hash, (value, lane.slot))));
-        }
-        floats.retain(|(hash, (_, time))| self.is_older_baseline(*hash, *time));
-
-        out.count(floats.len());
-        for (hash, (value, time)) in floats {
-            out.fixed(hash);
-            out.float(value);
-            out.time(time);
-        }
-
-        let histograms =
-            self.histograms.iter().filter(|(hash, (_, time))| self.is_older_baseline(**hash, *time));
-
-        out.count(histograms.clone().count());
-        for (hash, (histogram, time)) in histograms {
-            out.fixed(*hash);
-            histogram.encode(out);
-            out.time(*time);
-        }
-
-        self.updates.encode_behind(self.lanes[0].slot, out);
-    }
-
-    /// Decodes the result of [`Target::encode_older_baselines`]. The timestamps must be decoded first.
-    pub(crate) fn decode_older_baselines(&mut self, input: &mut Reader<'_>) -> Option<()> {
-        let mut floats = HashMap::new();
-        for _ in 0..input.count()? {
-            floats.insert(input.fixed()?, (input.float()?, input.time()?));
-        }
-        keep_latest(&mut self.detached, floats);
-
-        for _ in 0..input.count()? {
-            self.histograms.insert(input.fixed()?, (HistogramSum::decode(input)?, input.time()?));
-        }
-
-        self.updates.decode_behind(input)
     }
 }
 

@@ -80,28 +80,6 @@ impl Updates {
         (0..count).map(|_| next()).collect::<Option<_>>().map(Self)
     }
 
-    /// Encodes the times of the series that are behind `time`, which [`Updates::encode`] omits.
-    pub(super) fn encode_behind(&self, time: i64, out: &mut Writer) {
-        let behind = self.0.iter().filter(|(_, update)| update.counted_until < time);
-
-        out.count(behind.clone().count());
-        for (hash, update) in behind {
-            out.fixed(*hash);
-            out.time(update.counted_until);
-            out.time(update.seen);
-        }
-    }
-
-    /// Applies the result of [`Updates::encode_behind`] to that of [`Updates::decode`].
-    pub(super) fn decode_behind(&mut self, input: &mut Reader<'_>) -> Option<()> {
-        for _ in 0..input.count()? {
-            let update = self.0.get_mut(&input.fixed()?)?;
-            update.counted_until = input.time()?;
-            update.seen = input.time()?;
-        }
-        Some(())
-    }
-
     /// Adds the updates that are missing or older here.
     pub(super) fn absorb(&mut self, sibling: Self) {
         for (hash, update) in sibling.0 {

@@ -5,6 +5,7 @@ mod counters;
 mod duplicates;
 mod gaps;
 mod older_baselines;
+mod outdated_baselines;
 mod partial_windows;
 mod periods;
 mod restarts;

@@ -1,4 +1,4 @@
-//! A counter that the last scrape did not update has the same total with and without a move of its target.
+//! A move of a target loses only the baselines of the counters that its last scrape did not update.
 
 use std::ops::Range;
 
@@ -88,48 +88,58 @@ fn totals(
     series(&written, "m instance=1")
 }
 
-fn hand_over(aggregator: &mut Aggregator, max_bytes: usize) {
-    let state = aggregator.export_source(SOURCE, KeySharing::Exclusive, max_bytes);
-    assert!(state.as_ref().is_some_and(|state| state.len() <= max_bytes));
+/// Returns the samples of the total, with a handover before the scrape of each second in `moves`.
+fn totals_with_handovers(config: &RuleConfig, gap: Gap, moves: &[i64]) -> Vec<(i64, f64)> {
+    totals(config, gap, |aggregator, second| {
+        if moves.contains(&second) {
+            let state = aggregator.export_source(SOURCE, KeySharing::Exclusive, usize::MAX);
+            aggregator.import_source(SOURCE, state.as_deref());
+        }
+    })
+}
 
-    aggregator.import_source(SOURCE, state.as_deref());
+/// Returns the last total if the second counter loses its increase across the [`GAP`].
+fn total_without_gap() -> f64 {
+    let lost_seconds = GAP.end - GAP.start + 1;
+    RATE * (2 * LAST_SECOND - lost_seconds) as f64
 }
 
 #[test]
 fn handovers_around_a_gap_change_no_sample() {
-    let mut failures = Vec::new();
-
     for interval in ["2s", ""] {
         let config = total_rule(interval);
 
         for gap in GAPS {
-            let expected = totals(&config, gap, |_, _| {});
+            let expected = totals_with_handovers(&config, gap, &[]);
             assert!(expected.len() >= 10, "{expected:?}");
 
-            for moves in [&[9][..], &[10], &[11], &[12], &[9, 10], &[9, 11], &[10, 11]] {
-                let moved = totals(&config, gap, |aggregator, second| {
-                    if moves.contains(&second) {
-                        hand_over(aggregator, usize::MAX);
-                    }
-                });
-
-                if moved != expected {
-                    failures.push(format!("{interval:?}, {gap:?}, {moves:?}: {moved:?}"));
-                }
+            for second in [GAP.start, GAP.end + 1] {
+                let moved = totals_with_handovers(&config, gap, &[second]);
+                assert_eq!(moved, expected, "{interval:?}, {gap:?}, {second}");
             }
         }
     }
-    assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
 #[test]
-fn restart_in_a_gap_loses_no_increase() {
+fn handovers_in_a_gap_lose_only_its_increase() {
+    for interval in ["2s", ""] {
+        let config = total_rule(interval);
+
+        for gap in GAPS {
+            for moves in [&[10][..], &[11], &[9, 10], &[9, 11], &[10, 11]] {
+                let moved = totals_with_handovers(&config, gap, moves);
+                assert_eq!(moved.last().unwrap().1, total_without_gap(), "{interval:?}, {gap:?}, {moves:?}");
+            }
+        }
+    }
+}
+
+#[test]
+fn restart_in_a_gap_loses_only_its_increase() {
     let config = total_rule("2s");
 
     for gap in GAPS {
-        let expected = totals(&config, gap, |_, _| {});
-        assert_eq!(expected.last().unwrap().1, 2.0 * RATE * LAST_SECOND as f64);
-
         let restarted = totals(&config, gap, |aggregator, second| {
             if second == GAP.end {
                 let now = time_of(second);
@@ -140,32 +150,6 @@ fn restart_in_a_gap_loses_no_increase() {
             }
         });
 
-        assert_eq!(restarted.last(), expected.last(), "{gap:?}");
-        assert!(restarted.iter().all(|sample| expected.contains(sample)), "{gap:?}: {restarted:?}");
-    }
-}
-
-/// Such a state has the format that older releases send.
-#[test]
-fn handover_without_capacity_for_older_baselines_loses_only_their_increase() {
-    let config = total_rule("2s");
-
-    for gap in GAPS {
-        let mut full_size = 0;
-        totals(&config, gap, |aggregator, second| {
-            if second == GAP.end {
-                let state = aggregator.export_source(SOURCE, KeySharing::Exclusive, usize::MAX);
-                full_size = state.unwrap().len();
-            }
-        });
-
-        let moved = totals(&config, gap, |aggregator, second| {
-            if second == GAP.end {
-                hand_over(aggregator, full_size - 1);
-            }
-        });
-
-        let lost_seconds = GAP.end - GAP.start + 1;
-        assert_eq!(moved.last().unwrap().1, RATE * (2 * LAST_SECOND - lost_seconds) as f64, "{gap:?}");
+        assert_eq!(restarted.last().unwrap().1, total_without_gap(), "{gap:?}");
     }
 }
