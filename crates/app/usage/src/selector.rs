@@ -48,7 +48,8 @@ impl Matcher {
         let is_negated = matches!(operator, MatchOp::NotEqual | MatchOp::NotRe(_));
 
         // The file may be a template, such as that of a Helm chart, or have placeholders for `envsubst`.
-        let value = if value.contains("{{") { VARIABLE } else { &variables::as_wildcards(value) };
+        let value =
+            if value.contains("{{") { VARIABLE } else { &variables::placeholders_as_wildcards(value) };
         let has_variable = value.contains(VARIABLE);
 
         let values = match operator {

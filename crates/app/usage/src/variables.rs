@@ -19,6 +19,8 @@ const LINK_VARIABLES: [&str; 4] = ["__data", "__field", "__series", "__value"];
 /// `${name:format}`, `[[name:format]]` or `$name`.
 static REFERENCE: LazyLock<Regex> =
     LazyLock::new(|| pattern(r"\$\{(\w+)[^}]*\}|\[\[(\w+)(?::\w+)?\]\]|\$(\w+)"));
+/// `${name}` or `$NAME`. Other text after a dollar sign is common in label values, as in `Outer$Inner`.
+static PLACEHOLDER: LazyLock<Regex> = LazyLock::new(|| pattern(r"\$\{\w[^}]*\}|\$_*[A-Z][A-Z0-9_]*\b"));
 /// The start of a variable that has a format.
 static FORMATTED_REFERENCE: LazyLock<Regex> = LazyLock::new(|| pattern(r"\$\{[^}]*:|\[\[\w+:"));
 /// A string or a comment.
@@ -111,6 +113,11 @@ pub(crate) fn has_format(text: &str) -> bool {
 /// Replaces each variable with [`VARIABLE`].
 pub(crate) fn as_wildcards(text: &str) -> String {
     REFERENCE.replace_all(text, VARIABLE).into_owned()
+}
+
+/// Replaces each placeholder, such as those for `envsubst` in a rule file, with [`VARIABLE`].
+pub(crate) fn placeholders_as_wildcards(text: &str) -> String {
+    PLACEHOLDER.replace_all(text, VARIABLE).into_owned()
 }
 
 fn references(query: &str) -> Vec<Reference<'_>> {

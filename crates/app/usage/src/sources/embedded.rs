@@ -2,74 +2,21 @@
 
 use std::borrow::Cow;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
 
+use super::content::{CONTENT, Content};
 use super::context::Context;
-use super::file_detection::{CONTENT, FileName, is_listed_query_file, is_query_file};
+use super::file_detection::{FileName, is_listed_query_file, may_have_queries};
 use super::{entries, items};
 
 /// The field of a ConfigMap whose files are encoded as Base64.
 pub(super) const BINARY_DATA: &str = "binaryData";
-
-/// Parts of the names of files that may have queries. They matter if the content cannot be inspected.
-const QUERY_FILE_NAMES: [&str; 3] = ["rule", "alerts", "dashboard"];
-const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
-/// The start of a value that SOPS has encrypted.
-const SOPS_PREFIX: &str = "ENC[";
-/// The ends of the values of `encoding` with which cloud-init decodes Base64, such as `gz+b64`.
-const BASE64_ENCODINGS: [&str; 2] = ["b64", "base64"];
 
 /// A JSON or YAML text that may have queries.
 pub(super) struct File<'a> {
     /// The origin of the object, followed by the name of the file.
     pub(super) origin: String,
     pub(super) text: Cow<'a, str>,
-}
-
-/// What a field contains.
-enum Content<'a> {
-    Text(Cow<'a, str>),
-    Compressed,
-    /// Encrypted or binary data, or invalid Base64.
-    Opaque,
-}
-
-impl<'a> Content<'a> {
-    /// Returns the content of a field of an object, whose value is `text`.
-    fn of_field(object: &Value, key: &str, text: &'a str) -> Self {
-        let encoding = object["encoding"].as_str().filter(|_| key == CONTENT);
-        let is_base64 = encoding.is_some_and(|name| BASE64_ENCODINGS.iter().any(|end| name.ends_with(end)));
-
-        if is_base64 { Self::of_base64(text) } else { Self::of_text(text) }
-    }
-
-    fn of_text(text: &'a str) -> Self {
-        if text.starts_with(SOPS_PREFIX) { Self::Opaque } else { Self::Text(Cow::Borrowed(text)) }
-    }
-
-    fn of_base64(encoded: &str) -> Self {
-        let unwrapped: String = encoded.split_whitespace().collect();
-        let Ok(bytes) = STANDARD.decode(unwrapped) else { return Self::Opaque };
-        if bytes.starts_with(&GZIP_MAGIC) {
-            return Self::Compressed;
-        }
-
-        match syntax::decode_text(&bytes) {
-            Ok(text) => Self::Text(Cow::Owned(text.into_owned())),
-            Err(_) => Self::Opaque,
-        }
-    }
-
-    /// Whether a file with this name and content may have queries.
-    fn may_have_queries(&self, name: FileName<'_>) -> bool {
-        match self {
-            Self::Text(text) => is_query_file(name, text),
-            Self::Compressed if name.key.contains(".json") => true,
-            Self::Compressed | Self::Opaque => QUERY_FILE_NAMES.iter().any(|part| name.path.contains(part)),
-        }
-    }
 }
 
 /// Returns the files in the fields of an object, in its lists and in its `binaryData`.
@@ -86,7 +33,7 @@ pub(super) fn files<'a>(object: &'a Value, context: &Context) -> Result<Vec<File
 
     for (name, content) in plain.chain(binary) {
         // A truncated dashboard may have no keys left.
-        if !name.ends_with(".json") && !content.may_have_queries(FileName::of_field(object, name)) {
+        if !name.ends_with(".json") && !may_have_queries(FileName::of_field(object, name), &content) {
             continue;
         }
 
@@ -128,7 +75,7 @@ pub(super) fn check_secret(secret: &Value, origin: &str) -> Result<(), String> {
         // Encoded JSON is not parsed, so only its name can reveal a truncated dashboard.
         let is_encoded_json = name.contains(".json") && secret["data"][name].is_string();
 
-        if is_encoded_json || content.may_have_queries(FileName::of_field(secret, name)) {
+        if is_encoded_json || may_have_queries(FileName::of_field(secret, name), &content) {
             let secret_name = secret["metadata"]["name"].as_str().unwrap_or_default();
             return Err(format!(
                 "{origin}: {name:?} in the Secret {secret_name:?} may have queries, and Secrets are not read; \

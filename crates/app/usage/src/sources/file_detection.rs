@@ -5,12 +5,12 @@ use std::sync::LazyLock;
 use regex::Regex;
 use serde_json::Value;
 
+use super::content::{CONTENT, Content, is_base64_field};
 use super::{entries, is_service_graph, items, keda_query, malformed, parse};
 use crate::variables::pattern;
 
-/// The field that has a whole file in cloud-init, and prose in a text panel.
-pub(super) const CONTENT: &str = "content";
-
+/// Parts of the names of files that may have queries. They matter if the content cannot be inspected.
+const QUERY_FILE_NAMES: [&str; 3] = ["rule", "alerts", "dashboard"];
 /// The names of files that can be Kubernetes objects.
 const MANIFEST_EXTENSIONS: [&str; 3] = [".json", ".yaml", ".yml"];
 
@@ -23,16 +23,18 @@ static QUERY_KIND: LazyLock<Regex> =
 /// A part of a JSON dashboard that has or refers to a query.
 static DASHBOARD_PART: LazyLock<Regex> =
     LazyLock::new(|| pattern(r#""(?:expr|templating|libraryPanel|QueryVariable)""#));
-/// A field that may have or refer to a query.
+/// A field that may have or refer to a query, up to the end of its line.
 static QUERY_FIELD: LazyLock<Regex> = LazyLock::new(|| {
     let query = field("expr|libraryPanel", "");
     let variable = field("type|kind", r"(?:query|QueryVariable)\b");
 
-    pattern(&format!("{query}|{variable}"))
+    pattern(&format!("(?:{query}|{variable}).*"))
 });
-/// A key of which every source has at least one. Most strings have none, and need not be parsed.
-static SOURCE_KEY: LazyLock<Regex> =
-    LazyLock::new(|| pattern(&field("expr|query|libraryPanel|panels|templating|annotations|kind", "")));
+/// A key of which every source has at least one, as does cloud-init with an encoded source. Most strings have
+/// none, and need not be parsed.
+static SOURCE_KEY: LazyLock<Regex> = LazyLock::new(|| {
+    pattern(&field("expr|query|libraryPanel|panels|templating|annotations|kind|content", ""))
+});
 /// A key that only the top level of a dashboard or of a library panel has.
 static DASHBOARD_KEY: LazyLock<Regex> = LazyLock::new(|| {
     pattern(r#"(?m)^\x{feff}?["']?(?:panels|templating|variables|elements|annotations|model)["']?:"#)
@@ -64,11 +66,27 @@ impl<'a> FileName<'a> {
     pub(super) fn is_manifest(self) -> bool {
         is_manifest(self.path)
     }
+
+    fn is_json(self) -> bool {
+        self.path.ends_with(".json")
+    }
+}
+
+/// Whether a file with this name and content may have queries.
+pub(super) fn may_have_queries(name: FileName<'_>, content: &Content<'_>) -> bool {
+    match content {
+        Content::Text(text) => is_query_file(name, text),
+        Content::Compressed if name.key.contains(".json") => true,
+        Content::InvalidBase64 if name.is_json() => true,
+        Content::Compressed | Content::Opaque | Content::InvalidBase64 => {
+            QUERY_FILE_NAMES.iter().any(|part| name.path.contains(part))
+        }
+    }
 }
 
 /// Whether the text of a field is a dashboard, a rule file or an autoscaler. The caller reports an error if
 /// such a text is malformed, so a key that other texts also have is not sufficient.
-pub(super) fn is_query_file(name: FileName<'_>, text: &str) -> bool {
+fn is_query_file(name: FileName<'_>, text: &str) -> bool {
     let is_json = text.trim_start_matches('\u{feff}').trim_start().starts_with('{');
     if is_json && DASHBOARD_PART.is_match(text) {
         return true;
@@ -111,20 +129,44 @@ fn has_distinctive_keys(name: &str, text: &str) -> bool {
 
 /// Whether a text has the structure of a source with queries, or is a malformed source.
 fn has_source_structure(name: FileName<'_>, text: &str) -> bool {
+    // A truncated dashboard may have no keys left.
+    if name.is_json() && is_truncated_json(text) {
+        return true;
+    }
+
     if !SOURCE_KEY.is_match(text) {
         return false;
     }
 
     match parse("", text) {
         Ok(documents) => documents.iter().any(contains_queries),
-        Err(_) => malformed::is_source(name, text),
+        Err(_) => malformed::is_source(name, text) || parses_up_to_first_query(text),
     }
+}
+
+/// Whether a text is valid JSON except that it ends early. Templates and comments cause other errors.
+fn is_truncated_json(text: &str) -> bool {
+    let text = text.trim_start_matches('\u{feff}').trim();
+
+    text.starts_with(['{', '[']) && serde_json::from_str::<Value>(text).is_err_and(|error| error.is_eof())
+}
+
+/// Whether a malformed text has the structure of a source if it is cut after its first query.
+fn parses_up_to_first_query(text: &str) -> bool {
+    let Some(first_query) = QUERY_FIELD.find(text) else { return false };
+    let Ok(documents) = parse("", &text[..first_query.end()]) else { return false };
+
+    // The commands of a script parse as a string if its here-document starts with `---`.
+    !documents.iter().any(Value::is_string) && documents.iter().any(contains_queries)
 }
 
 /// Whether a value has queries at any depth, including in the files of a manifest.
 fn contains_queries(value: &Value) -> bool {
     let in_item = |item: &Value| item.as_str().map_or_else(|| contains_queries(item), is_listed_query_file);
     let in_field = |(key, field): (&String, &Value)| match field.as_str() {
+        Some(text) if is_base64_field(value, key) => {
+            may_have_queries(FileName::of_field(value, key), &Content::of_field(value, key, text))
+        }
         Some(text) if is_manifest(key) => is_query_file(FileName::of_field(value, key), text),
         Some(text) => has_source_structure(FileName::of_field(value, key), text),
         None => contains_queries(field),

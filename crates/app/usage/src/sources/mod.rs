@@ -1,9 +1,11 @@
 //! Finds the queries in dashboards, rules and autoscalers, at any depth, so that every kind of wrapper works.
 
+mod content;
 mod context;
 mod data_source;
 mod embedded;
 mod file_detection;
+mod library_panel;
 mod malformed;
 mod references;
 
@@ -16,6 +18,7 @@ use crate::query::{Consumer, Query};
 use crate::{links, variable_query};
 use context::Context;
 use data_source::Language;
+use library_panel::LibraryPanel;
 use references::DashboardIndex;
 
 /// The metrics that Grafana queries for the service graph of Tempo. Dashboards do not store those queries.
@@ -33,17 +36,6 @@ pub struct Sources {
     /// The times of the first and the last logged query.
     pub(crate) logged: Option<[jiff::Timestamp; 2]>,
     pub(crate) logged_queries: HashSet<(String, Consumer)>,
-}
-
-/// A panel that dashboards refer to by its UID.
-#[derive(Default)]
-struct LibraryPanel {
-    /// The source, followed by the name of the panel.
-    origin: String,
-    /// The distinct models in the exports of the panel.
-    models: Vec<Value>,
-    /// The users for which the queries of all models have been added.
-    users: Vec<Context>,
 }
 
 impl Sources {
@@ -99,19 +91,26 @@ impl Sources {
     }
 
     /// Records one export of a library panel. Exports differ if one is outdated or from another Grafana.
-    fn add_library_panel(&mut self, uid: &str, origin: &str, model: &Value) {
+    fn add_library_panel(&mut self, uid: &str, origin: &str, exported: &Value) -> Result<(), String> {
         let panel = self.library_panels.entry(uid.to_owned()).or_default();
         origin.clone_into(&mut panel.origin);
-        if panel.models.contains(model) {
-            return;
-        }
-
-        panel.models.push(model.clone());
+        let Some(model) = panel.add_model(exported) else { return Ok(()) };
 
         // The dashboards that were resolved with the earlier models may use this one.
-        if !panel.users.is_empty() {
-            self.used_library_panels.entry(uid.to_owned()).or_default().append(&mut panel.users);
-        }
+        let users = panel.users.clone();
+        self.visit_library_model(uid, &model, &users)
+    }
+
+    /// Adds the queries of a library panel's model, or of a list of its models, once for each user.
+    fn visit_library_model(&mut self, uid: &str, model: &Value, users: &[Context]) -> Result<(), String> {
+        let unresolved = self.used_library_panels.remove_entry(uid);
+
+        users.iter().try_for_each(|context| self.visit(model, context))?;
+
+        // A model can refer to itself, which does not make it a user.
+        self.used_library_panels.remove(uid);
+        self.used_library_panels.extend(unresolved);
+        Ok(())
     }
 
     /// Reads library panels with the variables of each dashboard that uses them.
@@ -123,10 +122,8 @@ impl Sources {
             let Some(panel) = self.library_panels.get_mut(&uid) else { continue };
             panel.users.extend_from_slice(&users);
 
-            let model = Value::Array(panel.models.clone());
-            users.iter().try_for_each(|context| self.visit(&model, context))?;
-            // A model can refer to itself.
-            self.used_library_panels.remove(&uid);
+            let models = Value::Array(panel.models.clone());
+            self.visit_library_model(&uid, &models, &users)?;
         }
         Ok(())
     }
@@ -178,8 +175,7 @@ impl Sources {
         if let Some(uid) =
             value["uid"].as_str().filter(|_| value["model"].is_object() && value["name"].is_string())
         {
-            self.add_library_panel(uid, origin, &value["model"]);
-            return Ok(());
+            return self.add_library_panel(uid, origin, &value["model"]);
         }
 
         references::check(value, origin)?;

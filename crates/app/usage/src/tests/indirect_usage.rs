@@ -91,6 +91,18 @@ fn placeholder_in_a_rule_matches_any_value() {
 }
 
 #[test]
+fn other_dollar_signs_in_a_rule_are_text() {
+    for value in ["Outer$Inner", "Outer$1", "$mode", "[[mode]]"] {
+        let rules = json!({"rules": [{"alert": "A", "expr": format!("app_total{{mode=\"{value}\"}}")}]});
+        let usage = read(rules, &[]).unwrap();
+        let selector = &usage.of("app_total")[0].selector;
+
+        assert!(selector.allows("mode", value), "{value}");
+        assert!(!selector.allows("mode", "idle"), "{value}");
+    }
+}
+
+#[test]
 fn variable_in_a_quoted_label_name_may_be_any_label() {
     for query in [r#"sum by ("$label") (app_total)"#, r#"sum(app_total{"$label"="a"})"#] {
         assert_eq!(aggregation(&plan_gauges(dashboard(query))), None, "{query}");

@@ -60,6 +60,21 @@ fn dashboard_is_an_error_if_the_mistake_is_in_its_structure() {
 }
 
 #[test]
+fn file_that_parses_up_to_its_first_query_is_an_error() {
+    let variables = DASHBOARDS[0];
+
+    for start in [
+        "uid: u\nmodel:\n  targets:\n  - editorMode: code\n    expr: app_total\n".to_owned(),
+        "annotations:\n  enable: true\n  list:\n  - expr: app_total\n".to_owned(),
+        format!("$schema: dashboard\n{variables}"),
+        format!("%YAML 1.2\n---\n{variables}"),
+        format!("&shop\n{variables}"),
+    ] {
+        assert_rejected(&format!("{start}title: \"Sho"));
+    }
+}
+
+#[test]
 fn file_with_a_yaml_name_need_not_start_as_yaml() {
     let text = format!("<<<<<<< HEAD\ntitle: A\n=======\ntitle: B\n>>>>>>> main\n{}", DASHBOARDS[0]);
 
@@ -107,6 +122,7 @@ fn scripts_and_prose_that_quote_a_dashboard_are_skipped() {
 
     for text in [
         format!("#!/bin/sh\ncat > shop.yaml <<EOF\n{quoted}EOF\n"),
+        format!("kubectl apply -f - <<EOF\n---\n{quoted}EOF\n"),
         format!("Example:\n```yaml\n{quoted}```\n"),
         format!("Example:\n<pre>\n{quoted}</pre>\n"),
     ] {

@@ -1,8 +1,10 @@
 //! Tests from documents to rules, on a fixed inventory. `tests/scenarios/promql` verifies the results.
 
+mod cloud_init;
 mod complete_reading;
 mod file_detection;
 mod indirect_usage;
+mod library_panels;
 mod log_queries;
 mod malformed_files;
 mod slow_targets;
