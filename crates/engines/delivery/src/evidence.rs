@@ -25,18 +25,6 @@ pub(crate) enum Diagnosis {
     WrongSetting,
 }
 
-/// Which rows are sent first if the receiver depends on their order.
-#[derive(Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) enum Precedence {
-    /// The isolated ones, which may be valid. That includes those from before a restart.
-    #[default]
-    KeptRows,
-    /// The same, until their next failure, because the receiver has stored newer rows.
-    Overtaken,
-    /// The queues are independent.
-    None,
-}
-
 /// The successes and rejections of an endpoint.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Evidence {
@@ -52,7 +40,6 @@ pub(crate) struct Evidence {
     pub kept_rows: u64,
     /// Whether a wrong setting was diagnosed since the last drop.
     pub suspects_setting: bool,
-    pub precedence: Precedence,
     /// The kept rows that had moved before an accepted request began. A partial write does not count.
     /// It is `None` until the first success, because the queue may hold rows from before a restart.
     kept_before_success: Option<u64>,
@@ -81,13 +68,6 @@ impl Evidence {
         let previous = self.found_at.replace(now);
 
         previous.is_some_and(|at| Some(at) <= rejected_at && now < at + SEARCH_WINDOW)
-    }
-
-    /// Records that the receiver has stored rows that are newer than the kept ones.
-    pub fn record_overtaken(&mut self) {
-        if self.precedence == Precedence::KeptRows {
-            self.precedence = Precedence::Overtaken;
-        }
     }
 
     /// Returns whether the receiver has lately responded differently to the same request.

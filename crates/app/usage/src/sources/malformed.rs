@@ -27,7 +27,10 @@ static SIGNATURES: LazyLock<Vec<Signature>> = LazyLock::new(|| {
     vec![
         Signature::new(&[variables]),
         Signature::new(&[field("templating", ""), field(r"\btype", r"query\b")]),
-        Signature::new(&[field(r"\btype", r"query\b"), field(r"\bquery", r"(?:label_values|query_result)\(")]),
+        Signature::new(&[
+            field(r"\btype", r"query\b"),
+            field(r"\bquery", r"(?:label_values|query_result)\("),
+        ]),
         Signature::new(&[field(r"\bannotations", &first_key("list"))]),
         Signature::new(&[panels, field("targets|datasource|gridPos|fieldConfig|schemaVersion", "")]),
         Signature::new(&[targets, field("expr", "")]),

@@ -55,8 +55,6 @@ pub struct Endpoint<P: Payload> {
     pub(crate) evidence: Mutex<Evidence>,
     /// In a main queue, ends the backoff of the isolation queue after a rejection.
     pub(crate) retry_isolated: Notify,
-    /// In a main queue, notified when a request of the isolation queue fails.
-    pub(crate) isolation_failed: Notify,
     /// The partitions of a main queue. The `partitions` module runs them.
     pub(crate) partitions: RwLock<BTreeMap<PartitionKey, Arc<Self>>>,
     /// The [`Log::unconfirmed_file`], while the replay waits for its frames to be confirmed.
@@ -93,7 +91,6 @@ impl<P: Payload> Endpoint<P> {
             health: Mutex::default(),
             evidence: Mutex::default(),
             retry_isolated: Notify::new(),
-            isolation_failed: Notify::new(),
             partitions: RwLock::default(),
             unconfirmed: Mutex::new(log.map(Log::unconfirmed_file).filter(|file| file.exists())),
             config,

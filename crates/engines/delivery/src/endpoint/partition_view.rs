@@ -49,8 +49,7 @@ impl<P: Payload> Endpoint<P> {
         })
     }
 
-    /// Returns the isolation queue, if it exists.
-    pub(crate) fn isolation(&self) -> Option<Arc<Self>> {
+    fn isolation(&self) -> Option<Arc<Self>> {
         self.partitions.read().get(&PartitionKey::Isolation).cloned()
     }
 

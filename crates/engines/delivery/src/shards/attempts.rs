@@ -64,16 +64,6 @@ impl RetryState {
         }
     }
 
-    /// Returns for how long the request has been tried.
-    pub fn age(&self) -> Duration {
-        self.started.elapsed()
-    }
-
-    /// Excludes a `wait` for other data from the age.
-    pub fn exclude(&mut self, wait: Duration) {
-        self.started += wait;
-    }
-
     /// Returns whether the configuration forbids another attempt.
     pub fn is_exhausted(&self, config: &QueueConfig, response: &Response, now: Instant) -> bool {
         let limit = config.retry_limit;

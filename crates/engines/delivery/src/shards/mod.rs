@@ -10,7 +10,6 @@
 //! | interrupted | The first rows leave the queue, and the others form a new request. | this one |
 //! | rejected as a whole | Split between payloads, then rows. Only rejected rows are dropped. | `splits` |
 //! | rejected, and not to be split | Drop if the rows are proven invalid, else isolate. | `rejection` |
-//! | accepted again after a wrong setting | Send the isolated rows before newer ones. | `precedence` |
 //! | too large | Split, and build smaller requests for a while. | `splits`, `size_limit` |
 //! | failed, with a tenant | Move the tenant to a partition with its own backoff. | `partitions` |
 //! | failed | Retry with backoff, and probe with single rows. | `failure`, `attempts`, `probe` |
@@ -19,7 +18,6 @@
 mod attempts;
 mod failure;
 mod maintenance;
-mod precedence;
 mod probe;
 mod rejection;
 mod request;
@@ -38,7 +36,6 @@ use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
 use crate::config::QueueConfig;
 use crate::endpoint::Endpoint;
-use crate::evidence::{Evidence, Precedence};
 use crate::partition_key::QueueRole;
 use crate::partitions::{Partitions, StartFn};
 use crate::protocol::{BuiltRequest, Protocol};
@@ -204,10 +201,8 @@ impl<R: Protocol> Shard<R> {
     /// Builds a request from `first` and the rows after it, up to `end`.
     fn build(&mut self, first: Slice<R::Payload>, end: Position) -> Request<R> {
         let ShardContext { protocol, size_limit, role, .. } = &*self.context;
-
-        // Isolated payloads fail for reasons of their own, so they share requests only after a correction.
-        let is_alone = *role == QueueRole::Isolation && !self.context.is_draining();
-        let end = if is_alone { first.end() } else { end };
+        // Isolated payloads fail for reasons of their own, so they do not share requests.
+        let end = if *role == QueueRole::Isolation { first.end() } else { end };
 
         let following = self.slices(first.end(), end);
         Request::build(&**protocol, first, following, size_limit.limit(Instant::now()), &mut self.state)
@@ -217,17 +212,14 @@ impl<R: Protocol> Shard<R> {
     async fn attempt(&mut self, request: &Request<R>, attempt: u32) -> AttemptResult {
         let context = self.context.clone();
         let Request { built, slices, .. } = request;
+        let started = Instant::now();
         if built.is_empty {
-            self.finish(request, Instant::now());
+            self.finish(request, started);
             return AttemptResult::Finished;
         }
 
-        self.retry_state.exclude(context.yield_to_kept_rows(request.first()).await);
-        let started = Instant::now();
-
-        // A response is evidence only about what was known when its request started.
-        let evidence = *context.main.evidence.lock();
-        let diagnosis = (context.role == QueueRole::Isolation).then(|| context.main.diagnose(&context.queue));
+        // A success is evidence only against rows that were rejected before this request started.
+        let rows_on_trial = context.main.evidence.lock().rows_on_trial();
 
         let mut sending = pin!(context.protocol.send(&built.request, attempt));
         let mut response = match timeout(SLOW_RESPONSE, &mut sending).await {
@@ -239,9 +231,7 @@ impl<R: Protocol> Shard<R> {
         };
 
         // The receiver logs each invalid row of a resent request, so isolated rows are left to the search.
-        if let Some(diagnosis) = diagnosis {
-            context.record_isolated_response(&response, evidence.precedence, diagnosis);
-        } else if response.outcome == Outcome::Rejected {
+        if response.outcome == Outcome::Rejected && context.role != QueueRole::Isolation {
             response = context.protocol.resend(&built.request, &response).await.unwrap_or(response);
         }
         context.queue.set_denied(response.is_denied());
@@ -252,7 +242,7 @@ impl<R: Protocol> Shard<R> {
             Outcome::Accepted | Outcome::Partial(_) => {
                 context.size_limit.record_success(built.bytes, elapsed);
                 self.splits.refund(elapsed, now);
-                self.record_stored(request, &response, &evidence);
+                self.record_stored(request, &response, rows_on_trial);
                 self.finish(request, started);
                 return AttemptResult::Stored;
             }
@@ -279,16 +269,11 @@ impl<R: Protocol> Shard<R> {
         AttemptResult::Finished
     }
 
-    /// Reports a request of which the receiver has stored some or all rows. It began with the `earlier`
-    /// evidence.
-    fn record_stored(&mut self, request: &Request<R>, response: &Response, earlier: &Evidence) {
+    /// Reports a request of which the receiver has stored some or all rows.
+    fn record_stored(&mut self, request: &Request<R>, response: &Response, rows_on_trial: Option<u64>) {
         let ShardContext { queue, main, role, .. } = &*self.context;
         queue.report_recovery();
         main.record_accepted(request.first());
-
-        if *role != QueueRole::Isolation && earlier.precedence == Precedence::KeptRows {
-            main.evidence.lock().record_overtaken();
-        }
 
         if let Outcome::Partial(rejected) = response.outcome {
             let (lost, unconfirmed) = rejected.split_counts(request.built.kept_rows);
@@ -317,7 +302,7 @@ impl<R: Protocol> Shard<R> {
 
         // The setting may have been corrected only briefly, which the isolated rows show only if sent now.
         let counts = *role != QueueRole::Isolation || evidence.record_found(rejected_at, Instant::now());
-        if evidence.record_success(earlier.rows_on_trial().filter(|_| counts)) {
+        if evidence.record_success(rows_on_trial.filter(|_| counts)) {
             main.retry_isolated.notify_one();
         }
     }

@@ -143,7 +143,8 @@ impl<R: Protocol> Shard<R> {
         // With several rows, the search has run out of budget, and some of them may be valid.
         let may_drop = is_proven && request.built.rows == 1;
         let evidence = &self.context.main.clone().evidence;
-        let is_first_drop = may_drop && has_retries && evidence.lock().suspects_setting;
+        let is_isolated = self.context.role == QueueRole::Isolation;
+        let is_first_drop = may_drop && has_retries && is_isolated && evidence.lock().suspects_setting;
 
         // The setting may have been corrected since the rejection, or on another server.
         for _ in 0..if is_first_drop { ATTEMPTS_BEFORE_FIRST_DROP } else { 1 } {
@@ -169,8 +170,12 @@ impl<R: Protocol> Shard<R> {
 
     /// Moves rejected rows that may be valid to the isolation queue.
     async fn keep_rejected(&mut self, request: &Request<R>, rejection: Response) -> AttemptResult {
-        let ShardContext { main, role, .. } = &*self.context;
+        let ShardContext { queue, main, role, .. } = &*self.context;
         if *role == QueueRole::Isolation {
+            if !rejection.is_about_time() && main.diagnose(queue) == Diagnosis::WrongSetting {
+                main.evidence.lock().suspects_setting = true;
+            }
+
             return AttemptResult::Failed(rejection);
         }
 
@@ -188,15 +193,16 @@ impl<R: Protocol> Shard<R> {
     fn may_drop_rejected(&self) -> bool {
         let ShardContext { queue, main, role, .. } = &*self.context;
 
-        if main.evidence.lock().is_inconsistent(Instant::now()) {
+        let evidence = *main.evidence.lock();
+        if evidence.is_inconsistent(Instant::now()) {
             return false;
         }
 
-        match role {
-            QueueRole::Isolation => main.diagnose(queue) == Diagnosis::InvalidRows,
-            QueueRole::Main | QueueRole::Tenant => {
-                self.splits.follows_success || self.retry_state.is_confirmed_cause()
-            }
+        if *role == QueueRole::Isolation {
+            return main.diagnose(queue) == Diagnosis::InvalidRows;
         }
+
+        // The attempts before the first drop would delay other data here.
+        self.splits.follows_success && !evidence.suspects_setting || self.retry_state.is_confirmed_cause()
     }
 }

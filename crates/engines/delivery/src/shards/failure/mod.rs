@@ -4,14 +4,13 @@
 use std::time::Duration;
 
 use error_kind::ClassifiedError;
-use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::probe::{self, ProbePlan};
 use super::request::Request;
 use super::splits::SplitCause;
 use super::{AttemptResult, Shard, ShardContext};
 use crate::endpoint::SERVED_WINDOW;
-use crate::evidence::{Diagnosis, Precedence};
 use crate::partition_key::{PartitionKey, QueueRole};
 use crate::payload::Payload;
 use crate::protocol::Protocol;
@@ -41,7 +40,7 @@ impl<R: Protocol> Shard<R> {
         let context = self.context.clone();
 
         loop {
-            let earlier_age = self.retry_state.age();
+            let started = Instant::now();
             let result = match self.attempt(&request, self.retry_state.failures).await {
                 AttemptResult::Failed(response) if response.outcome == Outcome::Rejected => {
                     self.verify_rejection(&request, response).await
@@ -51,7 +50,7 @@ impl<R: Protocol> Shard<R> {
 
             let AttemptResult::Failed(response) = result else { return };
 
-            let elapsed = self.retry_state.age().saturating_sub(earlier_age);
+            let elapsed = started.elapsed();
             if response.is_timeout(elapsed) {
                 context.size_limit.lower(request.built.bytes, Some(elapsed), Instant::now());
             }
@@ -65,25 +64,15 @@ impl<R: Protocol> Shard<R> {
             context.protocol.count_retry(&request.built.request);
             context.queue.with_queue(|queue| queue.mark_failing());
             if context.role == QueueRole::Isolation {
-                // Rows that keep their order are retried as in any queue, until probes show another cause.
-                if self.retry_state.is_confirmed_cause() {
-                    context.release_new_rows(true);
-                }
-
-                if !context.must_keep_order(request.first()) {
-                    return self.requeue_isolated(&request, &response).await;
-                }
-            } else if self.partition_tenant(&request, &response).await
+                return self.requeue_isolated(&request, &response).await;
+            }
+            if self.partition_tenant(&request, &response).await
                 || self.split_or_isolate(&request, &response).await
             {
                 return;
             }
 
-            let error = match context.role {
-                QueueRole::Isolation => isolation_error(request.first(), &response),
-                QueueRole::Main | QueueRole::Tenant => response.describe(request.first()),
-            };
-            context.queue.report_retry(self.retry_state.failures, &error);
+            context.queue.report_retry(self.retry_state.failures, &response.describe(request.first()));
 
             // The timeout has already delayed the next attempt, so a smaller request needs no backoff.
             if response.is_timeout(elapsed) {
@@ -268,22 +257,13 @@ impl<R: Protocol> Shard<R> {
     /// Moves `slices` to the isolation queue because of a `response`. Returns whether any were moved.
     pub(super) async fn isolate(&mut self, slices: &[Slice<R::Payload>], response: &Response) -> bool {
         let Some(partitions) = self.context.partitions.upgrade() else { return false };
-        let may_be_setting = response.outcome == Outcome::Rejected && !response.is_about_time();
-        let needs_precedence = may_be_setting && self.context.needs_order(&slices[0].payload);
-
-        // Newer rows wait for the first attempt of rows that have precedence.
-        let backoff = if needs_precedence { Duration::ZERO } else { self.context.config.min_backoff };
-        let resume_at = Instant::now() + response.retry_after.unwrap_or(backoff);
+        let resume_at = Instant::now() + response.retry_after.unwrap_or(self.context.config.min_backoff);
         let isolation = partitions.open(PartitionKey::Isolation, resume_at).await;
         let Some(isolation) = isolation else { return false };
 
-        let ShardContext { main, queue, .. } = &*self.context.clone();
-        if needs_precedence && main.diagnose(&isolation) != Diagnosis::InvalidRows {
-            main.evidence.lock().precedence = Precedence::KeptRows;
-        }
-
         let moved = self.move_out(slices, |_| PartitionKey::Isolation).await;
         if moved > 0 {
+            let ShardContext { main, queue, .. } = &*self.context;
             let message = response.describe(&slices[0].payload).message;
             let rows = slices[..moved].iter().map(|slice| slice.rows.len() as u64).sum();
             main.counters.isolated.inc_by(rows);
@@ -302,9 +282,7 @@ impl<R: Protocol> Shard<R> {
         let ShardContext { queue, main, .. } = &*self.context.clone();
         queue.report_retry(self.retry_state.failures, &isolation_error(request.first(), response));
 
-        // The payloads of a shared request get requests of their own next.
-        let [slice] = &request.slices[..] else { return sleep(self.retry_state.delay(response)).await };
-
+        let slice = &request.slices[0];
         let middle = slice.rows.start + slice.rows.len() / 2;
         let parts = if main.waits_for_setting(queue) {
             Vec::new() // A copy would evict other rows.
@@ -387,11 +365,8 @@ impl<R: Protocol> Shard<R> {
     /// arrives behind the failing request.
     async fn back_off(&mut self, request: &Request<R>, failure: &Response, awaited_probe: Option<ProbePlan>) {
         let until = Instant::now() + self.retry_state.delay(failure);
-        if self.context.role == QueueRole::Isolation && failure.retry_after.is_none() {
-            return drop(timeout_at(until, self.context.main.retry_isolated.notified()).await);
-        }
-
         let needed_partition = self.needs_partition(request.first());
+
         while Instant::now() + CHECK_INTERVAL < until {
             sleep(CHECK_INTERVAL).await;
 

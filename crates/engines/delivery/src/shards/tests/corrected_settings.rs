@@ -1,7 +1,6 @@
 //! Receivers that reject every row until a setting is corrected, for good or only in part.
 
 use std::collections::HashMap;
-use std::time::Duration;
 
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
@@ -9,18 +8,14 @@ use tokio::time::sleep;
 
 use super::mock::{Harness, Items, respond};
 use super::wrong_settings::reject_rows;
-use super::{HOUR, MINUTE, SECOND, flood, is_ordered_by_series, small_disk};
-use crate::{Config, Outcome, RejectedRows, Response, SendOrder};
+use super::{HOUR, MINUTE, SECOND, flood, small_disk};
+use crate::{Config, Response};
 
 const SERIES: u32 = 20;
 
 /// Returns push `number`, which has two samples of each series.
 fn push(number: u32) -> Items {
     Items { series: SERIES as u8, ..Items::new("", number * 2 * SERIES..(number + 1) * 2 * SERIES) }
-}
-
-fn scrape(number: u32) -> Items {
-    Items::scrape(number, SERIES as u8)
 }
 
 /// The backoff of the OTLP exporters, which outlasts the interval of most senders.
@@ -101,54 +96,6 @@ async fn servers_with_different_settings_cost_no_rows() {
     }
 }
 
-/// Sends 60 payloads, corrects the setting after `wrong` of them, and checks the order of each series.
-async fn assert_order_across_correction(payload: fn(u32) -> Items, wrong: u32, downtime: u32) {
-    let harness = Harness::start(long_backoff, reject_rows);
-    harness.set_latency(SECOND / 200);
-
-    for number in 0..60 {
-        if number == wrong {
-            harness.set_script(|_| respond(0));
-        }
-        if number == wrong + downtime {
-            harness.set_script(|_| respond(200));
-        }
-
-        harness.send(payload(number));
-        sleep(3 * SECOND).await;
-    }
-    sleep(5 * MINUTE).await;
-
-    let case = format!("after {wrong} payloads and a downtime of {downtime}");
-    assert_eq!(harness.stored_sorted(), Vec::from_iter(0..60 * payload(0).ids.len() as u32), "{case}");
-    assert!(is_ordered_by_series(&harness.stored(), SERIES), "{case}");
-}
-
-#[tokio::test(start_paused = true)]
-async fn kept_samples_arrive_before_new_ones() {
-    for payload in [push, scrape] {
-        for (wrong, downtime) in [(1, 0), (2, 0), (40, 0), (2, 5), (40, 5)] {
-            assert_order_across_correction(payload, wrong, downtime).await;
-        }
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn kept_samples_arrive_before_new_ones_after_a_restart() {
-    let harness = Harness::start(long_backoff, reject_rows);
-    for number in 0..20 {
-        harness.send(push(number));
-        sleep(3 * SECOND).await;
-    }
-
-    let (_, harness) = harness.restart(|_| respond(200)).await;
-    harness.set_latency(SECOND);
-    (20..30).for_each(|number| harness.send(push(number)));
-    sleep(5 * MINUTE).await;
-
-    assert_eq!(harness.stored(), Vec::from_iter(0..30 * 2 * SERIES));
-}
-
 #[tokio::test(start_paused = true)]
 async fn valid_pushes_do_not_wait_for_invalid_ones_of_their_series() {
     let first_valid = push(40).ids[0];
@@ -185,121 +132,6 @@ async fn valid_series_behind_more_invalid_ones_than_a_search_covers_arrive() {
     let mut samples_by_series = HashMap::<u32, usize>::new();
     harness.stored().iter().for_each(|id| *samples_by_series.entry(id % ROWS).or_default() += 1);
     assert_eq!(Vec::from_iter(samples_by_series.into_values()), [5; 50]);
-}
-
-#[tokio::test(start_paused = true)]
-async fn failing_rows_from_before_a_restart_delay_new_ones_only_briefly() {
-    for (status, latency) in [(500, Duration::ZERO), (0, Duration::ZERO), (500, 5 * SECOND)] {
-        let script = move |request: &Items| respond(if request.ids.contains(&3) { status } else { 200 });
-        let harness = Harness::start(|_| {}, script);
-        harness.send(scrape(0));
-        sleep(10 * MINUTE).await;
-        assert_eq!(harness.status().isolated_samples, 1);
-
-        let (_, harness) = harness.restart(script).await;
-        harness.set_latency(latency);
-        for number in 1..4 {
-            harness.send(scrape(number));
-            sleep(SECOND + 3 * latency).await;
-            assert_eq!(harness.stored().len() as u32, number * SERIES, "status {status}");
-        }
-    }
-}
-
-/// Starts an endpoint that has kept this many pushes because of a wrong setting.
-async fn with_kept_pushes(change: impl FnOnce(&mut Config), pushes: u32) -> Harness {
-    let harness = Harness::start(change, reject_rows);
-    for number in 0..pushes {
-        harness.send(push(number));
-        sleep(SECOND / 10).await;
-    }
-
-    sleep(MINUTE).await;
-    assert_eq!(harness.status().isolated_samples, u64::from(pushes * 2 * SERIES));
-    harness
-}
-
-#[tokio::test(start_paused = true)]
-async fn kept_pushes_share_requests_once_they_are_accepted() {
-    let harness = with_kept_pushes(|_| {}, 200).await;
-    harness.set_latency(SECOND);
-    harness.set_script(|_| respond(200));
-
-    harness.send(push(200));
-    sleep(20 * SECOND).await;
-    assert_eq!(harness.stored(), Vec::from_iter(0..push(201).ids[0]));
-}
-
-#[tokio::test(start_paused = true)]
-async fn brief_failure_while_kept_rows_arrive_keeps_their_order() {
-    let harness = with_kept_pushes(|config| config.queue.max_samples_per_send = 40, 20).await;
-
-    let mut requests = 0;
-    harness.set_latency(SECOND / 10);
-    harness.set_script(move |_| {
-        requests += 1;
-        respond(if requests == 10 { 503 } else { 200 })
-    });
-
-    harness.send(push(20));
-    sleep(MINUTE).await;
-    assert_eq!(harness.stored(), Vec::from_iter(0..push(21).ids[0]));
-}
-
-#[tokio::test(start_paused = true)]
-async fn kept_row_that_resembles_an_outage_stops_delaying_new_ones() {
-    let partial = Response::new(Outcome::Partial(RejectedRows::AtLeast(1)), 400, "limit".to_owned());
-
-    for response in [respond(200), partial] {
-        let harness = with_kept_pushes(|config| config.queue.max_samples_per_send = 40, 10).await;
-        let failing = push(5).ids[0];
-
-        harness.set_latency(SECOND);
-        harness.set_script(move |request| match request.ids.first() {
-            _ if request.ids.contains(&failing) => respond(502),
-            Some(id) if *id >= push(10).ids[0] => response.clone(),
-            _ => respond(200),
-        });
-
-        // One shard needs a second for each push, and twice as long if it follows a failure.
-        (10..110).for_each(|number| harness.send(push(number)));
-        sleep(140 * SECOND).await;
-        assert_eq!(harness.endpoint().backlog_rows(), 0);
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn live_rows_do_not_wait_for_kept_ones_if_the_receiver_accepts_any_order() {
-    let harness = with_kept_pushes(|config| config.queue.order = SendOrder::LiveFirst, 200).await;
-    harness.set_latency(SECOND);
-    harness.set_script(|_| respond(200));
-
-    harness.send(push(200));
-    sleep(3 * SECOND / 2).await;
-    assert!(harness.stored().contains(&push(200).ids[0]));
-}
-
-#[tokio::test(start_paused = true)]
-async fn wait_for_kept_rows_does_not_count_towards_the_retry_limit() {
-    let change = |config: &mut Config| {
-        config.queue.max_samples_per_send = 40;
-        config.queue.retry_limit.elapsed = Some(5 * MINUTE);
-    };
-    let harness = with_kept_pushes(change, 100).await;
-
-    let mut failures = 1;
-    harness.set_latency(4 * SECOND);
-    harness.set_script(move |request| {
-        if request.ids == push(100).ids && failures > 0 {
-            failures -= 1;
-            return respond(503);
-        }
-        respond(200)
-    });
-
-    harness.send(push(100));
-    sleep(20 * MINUTE).await;
-    assert_eq!(harness.stored(), Vec::from_iter(0..push(101).ids[0]));
 }
 
 #[tokio::test(start_paused = true)]
