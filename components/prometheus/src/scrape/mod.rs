@@ -221,7 +221,7 @@ impl Scrape {
         }
     }
 
-    /// Stops scraping and cancels scrapes in progress. A removed component's series are marked stale. At exit
+    /// Stops scraping and ends scrapes in progress. A removed component's series are marked stale. At exit
     /// they are not, because they continue on another node or after the restart.
     async fn shutdown(mut self, stop: Stop) {
         match stop {

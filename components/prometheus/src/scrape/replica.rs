@@ -346,7 +346,7 @@ impl Replica {
         }
     }
 
-    /// Stops scraping and cancels scrapes in progress.
+    /// Stops scraping and ends scrapes in progress.
     pub(super) async fn stop(mut self, reason: StopReason) {
         self.engine.stop(reason).await;
         // No scrapes are in progress, so the handovers finish without waiting.

@@ -85,6 +85,10 @@ pub enum Ownership {
     Assigned,
 }
 
+/// How long a stop waits for running scrapes. Most take far less, and a target that hangs must not use up the
+/// time for sending the queues.
+const FINISH_TIMEOUT: Duration = Duration::from_millis(500);
+
 /// What happens to the targets when an engine stops.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StopReason {
@@ -200,7 +204,7 @@ struct JobTargets {
     collision: Option<LabelCollision>,
 }
 
-/// A running scrape job. Dropping it stops the job immediately, as with [`StopReason::Continued`].
+/// A running scrape job. Dropping it stops the job immediately, without staleness markers.
 pub struct Engine {
     shared: Arc<Shared>,
     driver: Mutex<Option<JoinHandle<()>>>,
@@ -500,18 +504,25 @@ impl Engine {
         self.driver.lock().as_ref().is_some_and(|driver| driver.is_finished())
     }
 
-    /// Stops the job and cancels the running scrapes. Returns after all batches have been forwarded.
+    /// Stops the job and cancels the running scrapes, after half a second if their series continue. Returns
+    /// after all batches have been forwarded.
     pub async fn stop(&self, reason: StopReason) {
         self.shared.inbox.stop(reason);
-        let driver = self.driver.lock().take();
-        if let Some(driver) = driver {
-            let _ = driver.await;
+        let Some(mut driver) = self.driver.lock().take() else { return };
+
+        if reason == StopReason::Continued && tokio::time::timeout(FINISH_TIMEOUT, &mut driver).await.is_ok()
+        {
+            return;
         }
+
+        self.shared.cancel.cancel();
+        let _ = driver.await;
     }
 }
 
 impl Drop for Engine {
     fn drop(&mut self) {
         self.shared.inbox.stop(StopReason::Continued);
+        self.shared.cancel.cancel();
     }
 }

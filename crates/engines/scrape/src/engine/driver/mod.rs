@@ -212,7 +212,6 @@ impl Driver {
         {
             self.stopping = Some(reason);
             self.schedule.clear();
-            self.shared.cancel.cancel();
         }
     }
 
@@ -536,7 +535,7 @@ impl Driver {
 
     /// Handles the start of a slot.
     fn on_slot(&mut self, id: TargetId, generation: Generation, now: i64) {
-        let Some(entry) = self.entries.get_mut(&id) else { return };
+        let Some(entry) = self.entries.get_mut(&id).filter(|_| self.stopping.is_none()) else { return };
 
         // A scrape can only observe the present, so a late wakeup skips the slots that have ended.
         let slot = entry.timetable.slot_at(now).max(entry.next_slot);

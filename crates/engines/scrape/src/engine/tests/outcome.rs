@@ -294,6 +294,27 @@ async fn stop_cancels_running_scrape() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn stop_for_a_restart_finishes_prompt_scrapes_and_cancels_slow_ones() {
+    for (latency_ms, is_finished) in [(400, true), (5000, false)] {
+        let requested = Arc::new(tokio::sync::Notify::new());
+        let on_request = requested.clone();
+        let harness = Harness::new(config(), move |_| {
+            on_request.notify_one();
+            MockResponse::Delayed(Duration::from_millis(latency_ms), "a 1\n".to_owned())
+        });
+
+        harness.engine.set_targets(vec![target("t")]);
+        requested.notified().await;
+
+        let start = Instant::now();
+        harness.engine.stop(StopReason::Continued).await;
+
+        assert!(start.elapsed() < Duration::from_secs(1));
+        assert_eq!(!harness.sink.batches().is_empty(), is_finished, "{latency_ms} ms");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn batches_have_discovered_labels_only_with_honor_metadata() {
     for honor_metadata in [false, true] {
         let rules = crate::series::Rules { honor_metadata, ..crate::series::Rules::default() };
