@@ -73,11 +73,14 @@ impl<P: Payload> Endpoint<P> {
         // Rows that this process has not isolated have been failing since before its start.
         let is_inherited = self.evidence.lock().isolated_at.is_none();
 
+        // The queue counts them only once it has opened its log.
+        let is_opening = isolation.backlog_rows() == 0 && !isolation.with_queue(|queue| queue.is_empty());
+
         // Once a wrong setting is corrected, new scrapes would overtake the isolated ones.
         let loses_order = payload.order() == OrderRequirement::ByPayload
             && !rejection.is_about_time()
             && (is_inherited || isolation.failing_for() >= SETTING_EVIDENT_AFTER)
-            && self.diagnose(&isolation) == Diagnosis::WrongSetting;
+            && (is_opening || self.diagnose(&isolation) == Diagnosis::WrongSetting);
 
         // Rows that move take twice their space until their segment is deleted, and must evict no kept rows.
         let has_space =

@@ -73,13 +73,18 @@ impl SplitStack {
         self.refilled_at = now + spent.min(BUDGET) + cost(elapsed);
     }
 
+    /// Returns whether the budget covers another rejected request.
+    pub fn has_budget(&self, now: Instant) -> bool {
+        self.refilled_at - now < BUDGET
+    }
+
     /// Halves a request: between its payloads if it has several, otherwise between its rows. Returns false if
     /// it has one row, or if the budget is exhausted.
     pub fn split<P: Payload>(&mut self, request: &[Slice<P>], cause: SplitCause, now: Instant) -> bool {
         let (middle, last) = match request {
             [] => return false,
             [only] => {
-                let has_budget = cause == SplitCause::Limit || self.refilled_at - now < BUDGET;
+                let has_budget = cause == SplitCause::Limit || self.has_budget(now);
                 if only.rows.len() < 2 || !has_budget {
                     return false;
                 }

@@ -1,6 +1,7 @@
 //! The policy for failed requests: retries, probes, and moving data to partitions so that it does not block
 //! the rest of the lane.
 
+use std::mem::take;
 use std::time::Duration;
 
 use error_kind::ClassifiedError;
@@ -11,6 +12,7 @@ use super::request::Request;
 use super::splits::SplitCause;
 use super::{AttemptResult, Shard, ShardContext};
 use crate::endpoint::SERVED_WINDOW;
+use crate::evidence::Diagnosis;
 use crate::partition_key::{PartitionKey, QueueRole};
 use crate::payload::Payload;
 use crate::protocol::Protocol;
@@ -296,14 +298,22 @@ impl<R: Protocol> Shard<R> {
 
         // Data that is on disk must not lose its only stored copy.
         let storage = queue.with_queue(|queue| queue.lanes.storage(self.lane, &request.slices));
-        if queue.disk_is_usable() || storage == Storage::Memory {
-            // The rows move behind those that no success has followed, so they must wait for one too.
-            self.move_out(&parts, |_| PartitionKey::Isolation).await;
+        let may_move = queue.disk_is_usable() || storage == Storage::Memory;
+
+        // The rows move behind those that no success has followed, so they must wait for one too.
+        let has_moved = may_move && self.move_out(&parts, |_| PartitionKey::Isolation).await > 0;
+
+        // If the other queues have no search budget left, that success can only come from the next rows here.
+        let awaits_success = take(&mut self.retry_state.awaits_success) && response.retry_after.is_none();
+        let may_continue = has_moved && awaits_success && self.splits.has_budget(Instant::now());
+        if may_continue && main.diagnose(queue) == Diagnosis::WrongSetting {
+            self.carried_retry_state = Some(self.retry_state.clone());
+            return;
         }
 
         let backoff = self.retry_state.delay(response);
         let delay = if response.retry_after.is_some() { backoff } else { backoff.min(MAX_ISOLATION_BACKOFF) };
-        if std::mem::take(&mut self.retry_state.awaits_success) && response.retry_after.is_none() {
+        if awaits_success {
             drop(timeout(delay, main.retry_isolated.notified()).await);
         } else {
             sleep(delay).await;

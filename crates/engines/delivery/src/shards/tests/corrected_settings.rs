@@ -153,3 +153,20 @@ async fn successes_do_not_end_the_backoff_of_rows_that_they_cannot_prove_invalid
     let requests = harness.requests() - earlier_requests;
     assert!(requests < 310, "{requests} requests");
 }
+
+/// Such a stream uses up the search budget of its lane, so only the isolation queue can find a valid row.
+#[tokio::test(start_paused = true)]
+async fn mostly_invalid_stream_is_not_taken_for_a_wrong_setting() {
+    let is_valid = |id: &u32| id % 10 == 7;
+    let script = move |request: &Items| respond(if request.ids.iter().all(is_valid) { 200 } else { 400 });
+
+    let harness = Harness::start(long_backoff, script);
+    harness.set_latency(SECOND / 1000);
+    for number in 0..100 {
+        harness.send(Items::new("", number * 10..(number + 1) * 10));
+        sleep(SECOND / 5).await;
+    }
+
+    sleep(10 * SECOND).await;
+    assert_eq!(harness.stored_sorted(), Vec::from_iter((0..1000).filter(is_valid)));
+}

@@ -278,9 +278,7 @@ async fn valid_rows_at_the_end_of_a_rejected_payload_arrive_without_other_data()
 
     assert_eq!(harness.stored_sorted(), Vec::from_iter(500..510));
 
-    // One run of successes looks the same if a setting was correct only briefly.
-    assert_eq!(harness.dropped().len(), 0);
-
+    // They may have arrived in one run, which a setting that was briefly correct would also explain.
     harness.send(Items::new("", 510..511));
     sleep(MINUTE).await;
     assert_eq!(harness.dropped().len(), 500);
