@@ -8,12 +8,10 @@ use aggregate_verifier::{Samples, verify};
 use parking_lot::Mutex;
 use tokio::time::{sleep, timeout};
 
-use crate::clock::millis;
+use crate::clock::{duration, millis};
 use crate::receiver::wire::{self, RequestCounts};
 use crate::receiver::{Receiver, WriteHandler, WriteRejection};
 use crate::targets::PROBE_SEQ;
-
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 #[derive(Debug, Default)]
 struct Recorder(Mutex<Samples>);
@@ -44,7 +42,8 @@ impl WriteHandler for Recorder {
 pub struct AggregateCheck {
     setup: Setup,
     recorder: Arc<Recorder>,
-    receiver: Receiver,
+    url: String,
+    _receiver: Option<Receiver>,
 }
 
 impl AggregateCheck {
@@ -53,10 +52,22 @@ impl AggregateCheck {
     /// # Errors
     /// Fails if no port can be bound.
     pub async fn start(scrape_interval: Duration) -> std::io::Result<Self> {
+        let check = Self::in_memory(scrape_interval, String::new());
+        let receiver = Receiver::start(check.handler()).await?;
+        Ok(Self { url: receiver.url(), _receiver: Some(receiver), ..check })
+    }
+
+    /// Creates a check without a listener. The caller passes the requests for `url` to [`Self::handler`].
+    #[must_use]
+    pub fn in_memory(scrape_interval: Duration, url: String) -> Self {
         let setup = Setup { metric: PROBE_SEQ, scrape_interval_ms: millis(scrape_interval) };
-        let recorder = Arc::new(Recorder::default());
-        let receiver = Receiver::start(recorder.clone()).await?;
-        Ok(Self { setup, recorder, receiver })
+        Self { setup, recorder: Arc::default(), url, _receiver: None }
+    }
+
+    /// Returns the handler that records the samples.
+    #[must_use]
+    pub fn handler(&self) -> Arc<dyn WriteHandler> {
+        self.recorder.clone()
     }
 
     /// Returns the timing of the rules.
@@ -69,7 +80,7 @@ impl AggregateCheck {
     #[must_use]
     pub fn components(&self) -> String {
         let aggregate = self.setup.component("prometheus.remote_write.aggregates.receiver");
-        let url = self.receiver.url();
+        let url = &self.url;
         format!(
             r#"{aggregate}
 prometheus.remote_write "aggregates" {{
@@ -109,7 +120,7 @@ prometheus.remote_write "aggregates" {{
         };
         let wait = async {
             while !is_met() {
-                sleep(POLL_INTERVAL).await;
+                sleep(duration(self.setup.scrape_interval_ms / 10)).await;
             }
         };
         timeout(limit, wait).await.is_ok()

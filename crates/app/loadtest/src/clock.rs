@@ -15,6 +15,12 @@ pub fn millis(duration: Duration) -> i64 {
     i64::try_from(duration.as_millis()).unwrap_or(i64::MAX)
 }
 
+/// Converts milliseconds to a duration, which is zero if they are negative.
+#[must_use]
+pub const fn duration(ms: i64) -> Duration {
+    if ms < 0 { Duration::ZERO } else { Duration::from_millis(ms.unsigned_abs()) }
+}
+
 /// An invalid duration.
 #[derive(Clone, Debug, thiserror::Error, PartialEq, Eq)]
 #[error("{text:?} is not a duration: use numbers with units, such as 500ms, 10s, 2m or 1h30m")]

@@ -5,6 +5,10 @@ use crate::aggregation::{AggregateCheck, RECEIVER};
 use crate::local_cluster::NODE_VARIABLE;
 use crate::targets::NODE_HEADER;
 
+pub(super) const REFRESH_INTERVAL_MS: i64 = 10_000;
+pub(super) const BATCH_DEADLINE_MS: i64 = 500;
+pub(super) const MAX_BACKOFF_MS: i64 = 2_000;
+
 /// Renders the configuration. Each node names itself in a request header, taken from its environment so that
 /// the text is the same on all nodes.
 pub(super) fn render(
@@ -26,7 +30,7 @@ pub(super) fn render(
     format!(
         r#"discovery.http "chaos" {{
 	url              = "{sd_url}"
-	refresh_interval = "10s"
+	refresh_interval = "{REFRESH_INTERVAL_MS}ms"
 	http_headers     = {{ "{NODE_HEADER}" = [sys.env("{NODE_VARIABLE}")] }}
 }}
 
@@ -54,8 +58,8 @@ prometheus.remote_write "chaos" {{
 		headers = {{ "{NODE_HEADER}" = sys.env("{NODE_VARIABLE}") }}
 
 		queue_config {{
-			batch_send_deadline  = "500ms"
-			max_backoff          = "2s"
+			batch_send_deadline  = "{BATCH_DEADLINE_MS}ms"
+			max_backoff          = "{MAX_BACKOFF_MS}ms"
 			max_samples_per_send = {max_samples}
 		}}
 	}}

@@ -3,17 +3,17 @@
 //!
 //! A seed determines a [`Schedule`]. The driver executes it and records what actually happened in a history.
 //! The verifier reads only that history, so a step that runs late does not cause a false violation.
+//! Simulations use the same [`Driver`] with their own [`Testbed`].
 
-mod allowance;
 mod backend;
 mod config;
 mod driver;
-mod freshness;
-mod history;
+mod processes;
 mod report;
 mod schedule;
 mod stalls;
-mod verify;
+mod testbed;
+mod workload;
 
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
@@ -22,11 +22,15 @@ use std::sync::Arc;
 use tokio::process::Command;
 use tokio::task::JoinSet;
 
+use crate::clock::now_ms;
 use crate::process::interrupted;
 pub use backend::{Backend, StoredScrape};
-pub use driver::{Workload, WorkloadRun};
+pub use driver::Driver;
+use processes::Processes;
 pub use report::{SeedReport, Summary};
-pub use schedule::{Impairment, Schedule};
+pub use schedule::{Change, Event, Impairment, Schedule, Step};
+pub use testbed::{Fault, NodeNumber, StepError, Testbed};
+pub use workload::{Workload, WorkloadRun};
 
 /// The maximum number of seeds in one invocation. Their reports stay in memory.
 const MAX_SEEDS: u64 = 10_000;
@@ -107,7 +111,7 @@ pub async fn run(
     if let Some(existing) = directories.find(|dir| dir.exists()) {
         return Err(ChaosError::DirectoryInUse(existing));
     }
-    let has_backlog_wait = run_help(&options.binary).await?.contains(driver::BACKLOG_WAIT_FLAG);
+    let has_backlog_wait = run_help(&options.binary).await?.contains(processes::BACKLOG_WAIT_FLAG);
     let options = Arc::new(options);
     let mut pending_seeds = seeds.0.iter();
     let mut running = JoinSet::new();
@@ -117,7 +121,7 @@ pub async fn run(
         while running.len() < options.jobs.max(1)
             && let Some(seed) = pending_seeds.next()
         {
-            running.spawn(driver::run(
+            running.spawn(run_seed(
                 Arc::clone(&options),
                 Schedule::new(*seed, options.impairment),
                 has_backlog_wait,
@@ -138,6 +142,48 @@ pub async fn run(
     // Dropping a seed's task kills its nodes.
     running.shutdown().await;
     Ok(Summary::new(reports, interrupted))
+}
+
+/// Runs one seed. A problem with the setup is reported as a violation of that seed.
+async fn run_seed(options: Arc<Options>, schedule: Schedule, has_backlog_wait: bool) -> SeedReport {
+    let mut report = SeedReport::new(schedule, now_ms());
+
+    if let Err(error) = run_processes(&options, has_backlog_wait, &mut report).await {
+        report.fail(now_ms(), &error);
+    }
+    report
+}
+
+async fn run_processes(
+    options: &Options,
+    has_backlog_wait: bool,
+    report: &mut SeedReport,
+) -> Result<(), StepError> {
+    let schedule = report.schedule.clone();
+    let (dir, temporary) = match &options.dir {
+        Some(dir) => (seed_dir(dir, schedule.seed), None),
+        None => {
+            let temporary =
+                tempfile::Builder::new().prefix(&format!("chaos-seed-{}-", schedule.seed)).tempdir()?;
+            (temporary.path().to_owned(), Some(temporary))
+        }
+    };
+
+    let driver = Processes::driver(options, schedule, Workload::default(), &dir, has_backlog_wait).await?;
+    *report = tokio::select! {
+        report = driver.run() => report,
+        never = stalls::monitor(&driver.testbed().cluster, |stall| driver.record_stall(stall)) => match never {},
+    };
+
+    if let Err(error) = driver.testbed().shut_down().await {
+        report.fail(now_ms(), &error);
+    }
+
+    if temporary.is_none() || !report.passed {
+        let dir = report.dir.insert(temporary.map_or(dir, tempfile::TempDir::keep));
+        std::fs::write(dir.join("trace.txt"), driver.trace())?;
+    }
+    Ok(())
 }
 
 fn seed_dir(dir: &Path, seed: u64) -> PathBuf {

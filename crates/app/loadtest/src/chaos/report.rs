@@ -5,9 +5,8 @@ use std::path::PathBuf;
 
 use serde::Serialize;
 
-use super::history::{History, Metric};
-use super::schedule::Schedule;
-use super::verify::Verification;
+use super::{Schedule, StepError};
+use crate::history::{History, Metric, Verification, Violation, ViolationKind};
 use crate::targets::Targets;
 
 /// The text report shows this many violations of each kind. JSON has all of them.
@@ -28,15 +27,43 @@ pub(super) struct ObservedAction {
 pub struct SeedReport {
     #[serde(flatten)]
     pub(super) schedule: Schedule,
-    pub(super) passed: bool,
+    /// Whether there was no violation.
+    pub passed: bool,
     pub(super) seconds: u64,
     /// Time zero in Unix milliseconds, to correlate the report with the nodes' logs.
     pub(super) start_ms: i64,
     pub(super) observed: Vec<ObservedAction>,
+    /// What the verifier found.
     #[serde(flatten)]
-    pub(super) verdict: Verification,
+    pub verdict: Verification,
     /// The directory with the logs, unless it was removed.
     pub(super) dir: Option<PathBuf>,
+}
+
+impl SeedReport {
+    pub(super) fn new(schedule: Schedule, start_ms: i64) -> Self {
+        Self {
+            schedule,
+            passed: false,
+            seconds: 0,
+            start_ms,
+            observed: Vec::new(),
+            verdict: Verification::default(),
+            dir: None,
+        }
+    }
+
+    /// Records the error that ended the run. Later errors are its consequences, and are omitted.
+    pub(super) fn fail(&mut self, now_ms: i64, error: &StepError) {
+        let kind = ViolationKind::Process;
+        let violations = &mut self.verdict.violations;
+
+        if violations.iter().all(|violation| violation.kind != kind) {
+            violations
+                .insert(0, Violation { kind, at_ms: now_ms - self.start_ms, message: error.to_string() });
+        }
+        self.passed = false;
+    }
 }
 
 /// The results of all seeds that finished.
@@ -88,9 +115,10 @@ impl fmt::Display for SeedReport {
                 writeln!(f, " {}  {}", time(violation.at_ms), violation.message)?;
             }
         }
-        if let Some(dir) = &self.dir {
-            writeln!(f, "Node logs: {0}/node-*/log\nTrace: {0}/trace.txt", dir.display())?;
-        }
+
+        // A simulation has no files, and another command repeats it.
+        let Some(dir) = &self.dir else { return Ok(()) };
+        writeln!(f, "Node logs: {0}/node-*/log\nTrace: {0}/trace.txt", dir.display())?;
 
         let impairment = variant_name(self.schedule.impairment);
         writeln!(f, "Repeat with: collector loadtest chaos --seed {seed} --impairment {impairment}")

@@ -2,17 +2,18 @@
 //! overloaded machine from a fault.
 
 use std::collections::HashMap;
+use std::convert::Infallible;
 use std::time::Duration;
 
-use super::history::{Stall, TimeRange};
 use crate::clock::{millis, now_ms};
+use crate::history::{Stall, TimeRange};
 use crate::local_cluster::LocalCluster;
 use crate::stats::thread_waits;
 
 const PERIOD: Duration = Duration::from_millis(500);
 
 /// Samples until the future is dropped.
-pub(super) async fn monitor(cluster: &LocalCluster, mut record: impl FnMut(Stall)) {
+pub(super) async fn monitor(cluster: &LocalCluster, mut record: impl FnMut(Stall)) -> Infallible {
     let mut totals = HashMap::new();
     let mut from_ms = now_ms();
     loop {

@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::try_join_all;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
@@ -14,7 +15,6 @@ use super::environment::TestEnvironment;
 use super::timeline::{CheckpointKind, StepResult};
 use crate::clock::{millis, now_ms};
 use crate::local_cluster::{Node, PartitionMode, State};
-use crate::receiver::{FaultDuration, InjectedFailure};
 use crate::scenario::{Action, ConfigChange, NodeSelection, ReceiverFault, TargetChange};
 use crate::targets::Targets;
 
@@ -105,13 +105,9 @@ impl TestEnvironment {
             Action::Pause(_, duration) => self.pause(&indices, *duration).await,
             Action::Partition(_, duration, mode) => self.partition(&indices, *duration, *mode).await,
             Action::Restart(_, apart) => self.restart(&indices, *apart).await?,
-            Action::Receiver(inject_receiver_fault, duration) => {
-                self.inject_receiver_fault(*inject_receiver_fault, *duration).await?
-            }
-            Action::Targets(change_targets) => self.change_targets(*change_targets),
-            Action::Configure(change_targets, apart) => {
-                self.configure(number, change_targets, &indices, *apart).await?
-            }
+            Action::Receiver(fault, duration) => self.inject_receiver_fault(*fault, *duration).await?,
+            Action::Targets(change) => self.change_targets(*change),
+            Action::Configure(change, apart) => self.configure(number, change, &indices, *apart).await?,
         }
         self.timeline.finish(number, joined, started.elapsed());
         Ok(())
@@ -207,39 +203,27 @@ impl TestEnvironment {
 
     async fn inject_receiver_fault(
         &self,
-        inject_receiver_fault: ReceiverFault,
+        fault: ReceiverFault,
         duration: Duration,
     ) -> Result<(), EngineError> {
-        for receiver in self.receivers() {
-            match inject_receiver_fault {
-                ReceiverFault::Down => receiver.suspend().await.map_err(EngineError::Receiver)?,
-                ReceiverFault::Fails(status) => receiver
-                    .faults()
-                    .fail(InjectedFailure { status, retry_after: None }, FaultDuration::For(duration)),
-                ReceiverFault::Slow(delay) => receiver.faults().delay(delay),
-            }
-        }
-        let message = match inject_receiver_fault {
+        let message = match fault {
             ReceiverFault::Down => "is down".to_owned(),
             ReceiverFault::Fails(status) => format!("responds with {status}"),
             ReceiverFault::Slow(delay) => format!("delays responses by {delay:?}"),
         };
         self.timeline.record_event(format!("the receiver {message} for {duration:?}"));
-        sleep(duration).await;
-        for receiver in self.receivers() {
-            match inject_receiver_fault {
-                ReceiverFault::Down => receiver.open().await.map_err(EngineError::Receiver)?,
-                ReceiverFault::Fails(_) => {}
-                ReceiverFault::Slow(_) => receiver.faults().delay(Duration::ZERO),
-            }
-        }
+
+        let faults: Vec<_> =
+            self.receivers().into_iter().map(|receiver| receiver.inject(fault, duration)).collect();
+        try_join_all(faults).await.map_err(EngineError::Receiver)?;
+
         self.timeline.record_event("the receiver has recovered".to_owned());
         Ok(())
     }
 
-    fn change_targets(&self, change_targets: TargetChange) {
+    fn change_targets(&self, change: TargetChange) {
         let Range { start, end } = self.targets.listed();
-        let (listed, message) = match change_targets {
+        let (listed, message) = match change {
             TargetChange::Add(added) => (start..end + added, format!("{added} targets added")),
             TargetChange::Remove(removed) => {
                 (start..end.saturating_sub(removed), format!("{removed} targets removed"))
@@ -266,11 +250,11 @@ impl TestEnvironment {
     async fn configure(
         &self,
         number: usize,
-        change_targets: &ConfigChange,
+        change: &ConfigChange,
         indices: &NodeIndices,
         apart: Duration,
     ) -> Result<(), EngineError> {
-        let text = match (change_targets, &self.templates[number]) {
+        let text = match (change, &self.templates[number]) {
             (ConfigChange::Append(blocks), _) => format!("{}\n{blocks}\n", self.config.lock()),
             (ConfigChange::Template(_), template) => template.clone().unwrap_or_default(),
         };

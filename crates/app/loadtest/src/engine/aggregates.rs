@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 use super::EngineError;
 use crate::aggregation::{AggregateCheck, Periods, RECEIVER};
 use crate::clock::{millis, now_ms};
+use crate::loss_model::{OUTPUT_LAG_MS, TAKEOVER_MS, UNSYNCED_MS};
 use crate::report::AggregateReport;
 use crate::scenario::{Action, DEFAULT_LOAD, Scenario, TargetChange};
 use crate::targets::{PROBE_SEQ, Targets};
@@ -25,9 +26,9 @@ const MAX_TARGETS: usize = 32;
 /// one million, and the rest is a margin.
 const MAX_SLOTS: i64 = 80_000;
 /// The time for which due output and unsynced samples can be lost with a killed node.
-const UNDELIVERED_MS: i64 = 3_000;
+const UNDELIVERED_MS: i64 = OUTPUT_LAG_MS + UNSYNCED_MS;
 /// The time until peers have taken over from a killed node, with a margin for CPU waits.
-const TAKEOVER_MS: i64 = 10_000;
+const LATEST_TAKEOVER_MS: i64 = 2 * TAKEOVER_MS;
 /// The timeout for the last window, in addition to the component's delay.
 const LAST_WINDOW_TIMEOUT: Duration = Duration::from_secs(60);
 /// The maximum number of mismatches listed in the report.
@@ -94,7 +95,7 @@ prometheus.relabel "verified" {{
     pub(super) fn before_kill(&self) {
         let (setup, now) = (self.check.setup(), now_ms());
         // The first scrape after the takeover only sets a baseline.
-        let recovered_ms = now + TAKEOVER_MS + setup.scrape_interval_ms;
+        let recovered_ms = now + LATEST_TAKEOVER_MS + setup.scrape_interval_ms;
         self.lossy.lock().push(now - setup.delay_ms() - UNDELIVERED_MS..recovered_ms);
     }
 

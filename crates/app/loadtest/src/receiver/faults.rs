@@ -1,8 +1,20 @@
 //! Fault injection for a receiver: error responses and delays.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use parking_lot::Mutex;
+use tokio::time::Instant;
+
+/// A receiver fault.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ReceiverFault {
+    /// The receiver closes its connections and refuses new ones.
+    Down,
+    /// The receiver rejects all requests with this status.
+    Fails(u16),
+    /// The receiver accepts requests but delays its responses.
+    Slow(Duration),
+}
 
 /// How long a failure lasts.
 #[derive(Clone, Copy, Debug)]
@@ -35,6 +47,7 @@ struct Inner {
     failure: Option<(InjectedFailure, Remaining)>,
     delay: Duration,
     denied_sender: Option<String>,
+    throttled_tenant: Option<String>,
 }
 
 #[derive(Debug)]
@@ -61,7 +74,7 @@ impl Faults {
     }
 
     /// Responds to one node with 401, or to none.
-    pub(crate) fn deny(&self, sender: Option<&str>) {
+    pub fn deny(&self, sender: Option<&str>) {
         self.inner.lock().denied_sender = sender.map(str::to_owned);
     }
 
@@ -69,8 +82,17 @@ impl Faults {
         self.inner.lock().denied_sender.as_deref() == Some(sender)
     }
 
+    /// Responds to one tenant with 429, or to none.
+    pub fn throttle(&self, tenant: Option<&str>) {
+        self.inner.lock().throttled_tenant = tenant.map(str::to_owned);
+    }
+
+    pub(crate) fn is_throttled(&self, tenant: &str) -> bool {
+        self.inner.lock().throttled_tenant.as_deref() == Some(tenant)
+    }
+
     /// Ends what [`Faults::fail`] began, and keeps the other faults.
-    pub(crate) fn end_failure(&self) {
+    pub fn end_failure(&self) {
         self.inner.lock().failure = None;
     }
 

@@ -2,14 +2,16 @@
 //! and passes it to a handler: [`Sink`] counts samples, and [`crate::verifier::Verifier`] verifies them. It
 //! must be cheap, because it shares the machine with the agent being measured.
 
+mod endpoint;
 mod faults;
+mod order;
+mod recorder;
 pub mod wire;
 
-use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Method, Request, StatusCode, header};
@@ -21,7 +23,10 @@ use serde::Serialize;
 use crate::clock::now_ms;
 use crate::http::{Handler, HttpResponse, LOOPBACK, ReservedPort, Server, text, with_content_type};
 use crate::targets::NODE_HEADER;
-pub use faults::{FaultDuration, Faults, InjectedFailure};
+pub use endpoint::Endpoint;
+pub use faults::{FaultDuration, Faults, InjectedFailure, ReceiverFault};
+pub(crate) use order::SampleOrder;
+pub use recorder::{RecordedSeries, Recorder};
 use wire::{Malformed, RequestCounts};
 
 /// The maximum request size, compressed or decompressed. Prometheus has used this limit since its remote-read
@@ -66,19 +71,27 @@ pub trait WriteHandler: Send + Sync + 'static {
     /// The error is returned to the sender with status 400, which is not retried.
     fn accept(&self, request: &[u8], arrival_ms: i64) -> Result<RequestCounts, WriteRejection>;
 
-    /// Like [`Self::accept`], for implementations that record the sender or deduplicate replicas. `sender` is
-    /// the value of the [`NODE_HEADER`] header, or empty.
+    /// Like [`Self::accept`], for implementations that record the sender or deduplicate replicas.
     ///
     /// # Errors
     /// The same as for [`Self::accept`].
     fn accept_from(
         &self,
-        _sender: &str,
+        _origin: Origin<'_>,
         request: &[u8],
         arrival_ms: i64,
     ) -> Result<Accepted, WriteRejection> {
         Ok(Accepted { counts: self.accept(request, arrival_ms)?, deduplicated: false })
     }
+}
+
+/// The headers that identify the source of a request. An absent header is empty.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Origin<'a> {
+    /// The value of [`NODE_HEADER`].
+    pub node: &'a str,
+    /// The value of `X-Scope-OrgID`.
+    pub tenant: &'a str,
 }
 
 /// A request that was not rejected.
@@ -148,22 +161,9 @@ enum ListenerState {
 pub type ExtraRoutes = Arc<dyn Fn(&str, &str) -> Option<serde_json::Value> + Send + Sync>;
 
 struct Shared {
-    handler: Arc<dyn WriteHandler>,
+    endpoint: Endpoint,
     extra_routes: Option<ExtraRoutes>,
-    faults: Faults,
-    received: Counters,
     responses: Mutex<VecDeque<ResponseRecord>>,
-}
-
-#[derive(Debug, Default)]
-struct Counters {
-    requests: AtomicU64,
-    accepted: AtomicU64,
-    wire_bytes: AtomicU64,
-    decoded_bytes: AtomicU64,
-    series: AtomicU64,
-    samples: AtomicU64,
-    histograms: AtomicU64,
 }
 
 impl Receiver {
@@ -194,15 +194,8 @@ impl Receiver {
         accept: Arc<dyn WriteHandler>,
         extra_routes: Option<ExtraRoutes>,
     ) -> std::io::Result<Self> {
-        let received = Counters::default();
-        let responses = Mutex::default();
-        let shared = Arc::new(Shared {
-            handler: accept,
-            extra_routes,
-            faults: Faults::default(),
-            received,
-            responses,
-        });
+        let shared =
+            Arc::new(Shared { endpoint: Endpoint::new(accept), extra_routes, responses: Mutex::default() });
         let server = Server::bind(address, Arc::clone(&shared)).await?;
         Ok(Self {
             shared,
@@ -247,16 +240,40 @@ impl Receiver {
         Ok(())
     }
 
+    /// Begins a fault, waits for `length`, and ends the fault.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the port is lost while the receiver is down.
+    pub async fn inject(&self, fault: ReceiverFault, length: Duration) -> std::io::Result<()> {
+        match fault {
+            ReceiverFault::Down => self.suspend().await?,
+            ReceiverFault::Fails(status) => {
+                self.faults().fail(InjectedFailure { status, retry_after: None }, FaultDuration::For(length));
+            }
+            ReceiverFault::Slow(delay) => self.faults().delay(delay),
+        }
+
+        tokio::time::sleep(length).await;
+
+        match fault {
+            ReceiverFault::Down => self.open().await?,
+            ReceiverFault::Fails(_) => {}
+            ReceiverFault::Slow(_) => self.faults().delay(Duration::ZERO),
+        }
+        Ok(())
+    }
+
     /// Returns the URL for a sender's configuration.
     #[must_use]
     pub fn url(&self) -> String {
-        format!("http://{}{}", self.address(), self.shared.handler.path())
+        format!("http://{}{}", self.address(), self.shared.endpoint.handler.path())
     }
 
     /// Returns the totals so far.
     #[must_use]
     pub fn received(&self) -> ReceiverTotals {
-        self.shared.received.read()
+        *self.shared.endpoint.totals.lock()
     }
 
     /// Returns up to 4096 of the latest responses, oldest first.
@@ -268,41 +285,13 @@ impl Receiver {
     /// Returns the fault injector.
     #[must_use]
     pub fn faults(&self) -> &Faults {
-        &self.shared.faults
+        self.shared.endpoint.faults()
     }
 }
 
 impl std::fmt::Debug for Shared {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Shared")
-            .field("faults", &self.faults)
-            .field("received", &self.received)
-            .finish_non_exhaustive()
-    }
-}
-
-impl Counters {
-    fn read(&self) -> ReceiverTotals {
-        let get = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
-        ReceiverTotals {
-            requests: get(&self.requests),
-            accepted: get(&self.accepted),
-            wire_bytes: get(&self.wire_bytes),
-            decoded_bytes: get(&self.decoded_bytes),
-            series: get(&self.series),
-            samples: get(&self.samples),
-            histograms: get(&self.histograms),
-        }
-    }
-
-    fn accepted(&self, wire: usize, decoded: usize, counts: RequestCounts) {
-        let add = |counter: &AtomicU64, amount: u64| counter.fetch_add(amount, Ordering::Relaxed);
-        add(&self.accepted, 1);
-        add(&self.wire_bytes, wire as u64);
-        add(&self.decoded_bytes, decoded as u64);
-        add(&self.series, counts.series);
-        add(&self.samples, counts.samples);
-        add(&self.histograms, counts.histograms);
+        f.debug_struct("Shared").field("faults", self.endpoint.faults()).finish_non_exhaustive()
     }
 }
 
@@ -312,7 +301,7 @@ impl Handler for Shared {
         if let Some(page) = self.serve_extra_route(&request) {
             return page;
         }
-        self.received.requests.fetch_add(1, Ordering::Relaxed);
+        self.endpoint.totals.lock().requests += 1;
         let response = self.respond(request, at_ms).await;
         let mut responses = self.responses.lock();
         if responses.len() >= MAX_LOGGED_RESPONSES {
@@ -337,72 +326,28 @@ impl Shared {
     }
 
     async fn respond(&self, request: Request<Incoming>, at_ms: i64) -> HttpResponse {
-        if let Some(rejection) = validate_headers(&request, self.handler.path(), self.handler.is_otlp()) {
+        if let Some(rejection) =
+            validate_headers(&request, self.endpoint.handler.path(), self.endpoint.handler.is_otlp())
+        {
             return rejection;
         }
         let (head, body) = request.into_parts();
-        let sender = head.headers.get(NODE_HEADER).and_then(|name| name.to_str().ok()).unwrap_or_default();
         let body = match Limited::new(body, MAX_REQUEST_BYTES).collect().await {
             Ok(body) => body.to_bytes(),
             Err(_) => {
                 return text(StatusCode::PAYLOAD_TOO_LARGE, "the body is truncated or larger than 32 MiB");
             }
         };
-        if self.faults.is_denied(sender) {
-            return text(StatusCode::UNAUTHORIZED, "injected failure: the token has expired");
-        }
-        if let Some(failure) = self.faults.next_failure() {
-            return failure_response(failure);
-        }
-        let response = self.decode_and_accept(sender, &body, at_ms);
-        let delay = self.faults.current_delay();
-        if !delay.is_zero() {
-            tokio::time::sleep(delay).await;
-        }
+
+        let header =
+            |name: &str| head.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
+        let origin = Origin { node: header(NODE_HEADER), tenant: header("x-scope-orgid") };
+        let (head, message) = self.endpoint.respond_to(origin, &body, at_ms).await.into_parts();
+
+        let mut response = text(head.status, &message);
+        response.headers_mut().extend(head.headers);
         response
     }
-
-    /// Decompresses a body and passes it to the handler.
-    fn decode_and_accept(&self, sender: &str, body: &Bytes, at_ms: i64) -> HttpResponse {
-        if self.handler.is_otlp() {
-            return match self.handler.accept(body, at_ms) {
-                Ok(counts) => {
-                    self.received.accepted(body.len(), body.len(), counts);
-                    text(StatusCode::OK, "")
-                }
-                Err(rejection) => text(StatusCode::BAD_REQUEST, &rejection.to_string()),
-            };
-        }
-        // One buffer per worker thread, grown to the largest request.
-        thread_local!(static DECOMPRESSED: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) });
-        DECOMPRESSED.with_borrow_mut(|buffer| {
-            let len = match decompress(body, buffer) {
-                Ok(len) => len,
-                Err(message) => return text(StatusCode::BAD_REQUEST, &message),
-            };
-            match self.handler.accept_from(sender, &buffer[..len], at_ms) {
-                Ok(Accepted { counts, deduplicated }) => {
-                    self.received.accepted(body.len(), len, counts);
-                    text(if deduplicated { StatusCode::ACCEPTED } else { StatusCode::NO_CONTENT }, "")
-                }
-                Err(rejection) => text(StatusCode::BAD_REQUEST, &rejection.to_string()),
-            }
-        })
-    }
-}
-
-/// Decompresses a Snappy block into `buffer`. The declared length is checked before allocating.
-fn decompress(body: &[u8], buffer: &mut Vec<u8>) -> Result<usize, String> {
-    let declared = snap::raw::decompress_len(body).map_err(|e| format!("not a snappy block: {e}"))?;
-    if declared > MAX_REQUEST_BYTES {
-        return Err(format!(
-            "the snappy block declares {declared} bytes, more than the limit of {MAX_REQUEST_BYTES}"
-        ));
-    }
-    if buffer.len() < declared {
-        buffer.resize(declared, 0);
-    }
-    snap::raw::Decoder::new().decompress(body, buffer).map_err(|e| format!("corrupt snappy block: {e}"))
 }
 
 /// Returns an error response if the method, path or headers are invalid.
@@ -432,13 +377,4 @@ fn validate_headers(request: &Request<Incoming>, path: &str, is_otlp: bool) -> O
 
 fn header_is(headers: &HeaderMap, name: header::HeaderName, predicate: impl Fn(&str) -> bool) -> bool {
     headers.get(name).and_then(|v| v.to_str().ok()).is_some_and(predicate)
-}
-
-fn failure_response(failure: InjectedFailure) -> HttpResponse {
-    let status = StatusCode::from_u16(failure.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-    let mut response = text(status, "injected failure");
-    if let Some(after) = failure.retry_after {
-        response.headers_mut().insert(header::RETRY_AFTER, HeaderValue::from(after.as_secs()));
-    }
-    response
 }

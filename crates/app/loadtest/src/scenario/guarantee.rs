@@ -8,12 +8,14 @@ use serde::de::Visitor;
 use serde::{Deserialize, Deserializer};
 
 use super::{Action, Scenario, Step};
+use crate::clock::duration;
+use crate::loss_model::{RECOVERY_MS, TAKEOVER_MS};
 use crate::relay::PartitionMode;
 
 /// The guaranteed time to replace a node whose connections break (SIGKILL).
-const CRASH_DETECTION: Duration = Duration::from_secs(5);
+const CRASH_DETECTION: Duration = duration(TAKEOVER_MS);
 /// The guaranteed time to replace an unresponsive node, and to converge after a partition heals.
-const SILENCE_DETECTION: Duration = Duration::from_secs(10);
+const SILENCE_DETECTION: Duration = duration(RECOVERY_MS);
 /// A node that is unresponsive for less than this keeps its targets.
 const UNRESPONSIVE_GRACE: Duration = Duration::from_secs(5);
 /// The default limit for the age of a target's newest stored sample, in addition to the scrape interval.

@@ -18,6 +18,7 @@ pub use selector::{NodeSelection, NodeSelector};
 
 use crate::load::{Load, LoadDefaults};
 use crate::logs::flow::LogLoad;
+pub use crate::receiver::ReceiverFault;
 use crate::relay::PartitionMode;
 
 /// The default load.
@@ -110,17 +111,6 @@ pub enum Action {
     Targets(TargetChange),
     /// Reconfigures the nodes one at a time, with a delay between them.
     Configure(ConfigChange, Duration),
-}
-
-/// A receiver fault.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ReceiverFault {
-    /// The receiver closes its connections and refuses new ones.
-    Down,
-    /// The receiver rejects all requests with this status.
-    Fails(u16),
-    /// The receiver accepts requests but delays its responses.
-    Slow(Duration),
 }
 
 /// A change to the targets.

@@ -8,6 +8,9 @@ use std::hash::{BuildHasherDefault, Hasher};
 use model::stale::STALE_NAN_BITS;
 use serde::Serialize;
 
+use crate::receiver::SampleOrder;
+use crate::receiver::wire::Sample;
+
 /// Totals over all series since the verifier started.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Totals {
@@ -81,19 +84,6 @@ impl OptionalTimestamp {
     }
 }
 
-/// Describes how a sample relates to the latest sample of its series.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum SampleOrder {
-    /// Newer than the latest sample.
-    Newer,
-    /// Identical to the latest sample.
-    Same,
-    /// A different value was received for this timestamp.
-    Conflict,
-    /// Older than the newest.
-    Older,
-}
-
 /// The anomalies that a stored sample reveals.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Anomalies {
@@ -125,12 +115,9 @@ impl LatestSamples {
 
     /// Describes how a sample relates to the latest sample of its series.
     pub(crate) fn order(&self, identity: u64, ts_ms: i64, bits: u64) -> SampleOrder {
-        match self.entries.get(&identity) {
-            Some(entry) if ts_ms < entry.last_ms => SampleOrder::Older,
-            Some(entry) if ts_ms == entry.last_ms && bits == entry.last_bits => SampleOrder::Same,
-            Some(entry) if ts_ms == entry.last_ms => SampleOrder::Conflict,
-            _ => SampleOrder::Newer,
-        }
+        let newest =
+            self.entries.get(&identity).map(|entry| Sample { ts_ms: entry.last_ms, bits: entry.last_bits });
+        SampleOrder::of(Sample { ts_ms, bits }, newest)
     }
 
     /// Records a sample that is [`SampleOrder::Newer`]. Returns `None` if the series is new and the ledger is

@@ -19,10 +19,10 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use crate::clock::millis;
 use crate::receiver::wire::{self, Malformed, RequestCounts, Series};
-use crate::receiver::{WriteHandler, WriteRejection};
+use crate::receiver::{SampleOrder, WriteHandler, WriteRejection};
 use history::{Sample, SampleMatch};
+use latest_samples::LatestSamples;
 pub use latest_samples::Totals;
-use latest_samples::{LatestSamples, SampleOrder};
 pub use report::{Report, TargetScore, Window};
 pub use slots::SlotGrid;
 pub use target::LiveCounters;

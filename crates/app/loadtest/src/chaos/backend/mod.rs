@@ -13,15 +13,15 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use xxhash_rust::xxh3::Xxh3;
 
-use super::history::{BadRequest, Metric, Outcome, WrittenSample};
-use crate::receiver::wire::{self, RequestCounts, Series};
-use crate::receiver::{Accepted, WriteHandler, WriteRejection};
+use crate::history::{BadRequest, Metric, Outcome, WrittenSample};
+use crate::receiver::wire::{self, RequestCounts, Sample, Series};
+use crate::receiver::{Accepted, Origin, SampleOrder, WriteHandler, WriteRejection};
 use crate::targets::PROBE_SEQ;
 
 /// Mimir's default `-distributor.ha-tracker.failover-timeout`.
 const FAILOVER_TIMEOUT_MS: i64 = 30_000;
-/// A correct run writes about 10,000 samples. Requests beyond this bound are rejected and fail the run.
-const MAX_WRITES: usize = 500_000;
+/// A simulated hour writes about 200,000 samples. Requests beyond this bound are rejected and fail the run.
+const MAX_WRITES: usize = 2_000_000;
 /// Further invalid requests are not recorded.
 const MAX_BAD_REQUESTS: usize = 1_000;
 
@@ -47,7 +47,7 @@ struct State {
     /// For each value of the `cluster` label: the elected replica and the arrival of its last request.
     elected: HashMap<String, (usize, i64)>,
     /// The timestamp and value of the newest stored sample of each series.
-    head: HashMap<u64, (i64, u64)>,
+    head: HashMap<u64, Sample>,
     /// The newest timestamp that each replica has delivered for each series, stored or deduplicated.
     progress: HashMap<(u64, usize), i64>,
     writes: Vec<WrittenSample>,
@@ -93,11 +93,16 @@ impl Backend {
 
 impl WriteHandler for Backend {
     fn accept(&self, request: &[u8], arrival_ms: i64) -> Result<RequestCounts, WriteRejection> {
-        self.accept_from("", request, arrival_ms).map(|accepted| accepted.counts)
+        self.accept_from(Origin::default(), request, arrival_ms).map(|accepted| accepted.counts)
     }
 
-    fn accept_from(&self, sender: &str, request: &[u8], arrival_ms: i64) -> Result<Accepted, WriteRejection> {
-        let sender = Arc::from(sender);
+    fn accept_from(
+        &self,
+        origin: Origin<'_>,
+        request: &[u8],
+        arrival_ms: i64,
+    ) -> Result<Accepted, WriteRejection> {
+        let sender = Arc::from(origin.node);
         let mut state = self.state.lock();
         let (mut writes, ha_labels) = self
             .decode(request, &sender, arrival_ms)
@@ -119,7 +124,8 @@ impl WriteHandler for Backend {
         } else {
             state.append(&mut writes)
         };
-        for write in writes.iter().filter(|write| write.outcome != Outcome::RolledBack) {
+        let is_progress = |write: &&WrittenSample| write.outcome != Outcome::RolledBack && !write.is_marker();
+        for write in writes.iter().filter(is_progress) {
             let newest = state.progress.entry((write.series, write.replica)).or_default();
             *newest = write.timestamp_ms.max(*newest);
         }
@@ -156,7 +162,7 @@ impl State {
                 (Err(_), _) => Outcome::Rejected,
                 (Ok(()), Err(_)) => Outcome::RolledBack,
                 (Ok(()), Ok(())) => {
-                    self.head.insert(write.series, (write.timestamp_ms, write.bits));
+                    self.head.insert(write.series, write.sample());
                     Outcome::Stored
                 }
             };
@@ -165,13 +171,7 @@ impl State {
     }
 
     fn check(&self, write: &WrittenSample) -> Result<(), &'static str> {
-        match self.head.get(&write.series) {
-            Some((newest, _)) if write.timestamp_ms < *newest => Err("out of order sample"),
-            Some((newest, bits)) if write.timestamp_ms == *newest && write.bits != *bits => {
-                Err("duplicate sample for timestamp")
-            }
-            _ => Ok(()),
-        }
+        SampleOrder::of(write.sample(), self.head.get(&write.series).copied()).check()
     }
 }
 

@@ -23,7 +23,7 @@ fn send(backend: &Backend, arrival_ms: i64, rows: &[Row]) -> (String, Vec<Outcom
     };
     let request = WriteRequest { timeseries: rows.iter().map(series).collect(), metadata: vec![] };
     let before = backend.recorded().0.len();
-    let response = match backend.accept_from("node-1", &request.encode_to_vec(), arrival_ms) {
+    let response = match backend.accept_from(Origin::default(), &request.encode_to_vec(), arrival_ms) {
         Ok(accepted) => if accepted.deduplicated { "202" } else { "204" }.to_owned(),
         Err(error) => error.to_string(),
     };

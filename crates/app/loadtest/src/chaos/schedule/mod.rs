@@ -3,6 +3,7 @@
 mod impairment;
 
 use std::fmt;
+use std::time::Duration;
 
 use serde::Serialize;
 
@@ -15,35 +16,44 @@ const LENGTH_MS: u64 = 20_000;
 const MIN_MEMBERS: usize = 3;
 const MAX_MEMBERS: usize = 5;
 /// The series of an ordinary target.
-pub(super) const SERIES: usize = 3;
+const SERIES: usize = 3;
 
 /// Everything that a seed determines.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Schedule {
     /// The seed.
     pub seed: u64,
-    pub(super) impairment: Impairment,
-    pub(super) nodes: usize,
+    /// The condition under which the events happen.
+    pub impairment: Impairment,
+    /// The number of nodes before the first step.
+    pub nodes: usize,
     /// The series of each target.
-    pub(super) series: usize,
-    pub(super) replicas: usize,
-    pub(super) interval_ms: u64,
+    pub series: usize,
+    /// The replication factor.
+    pub replicas: usize,
+    /// The scrape interval.
+    pub interval_ms: u64,
     /// The response time of a slow target. It is below the scrape timeout, which equals the interval.
-    pub(super) latency_ms: u64,
-    pub(super) steps: Vec<Step>,
+    pub latency_ms: u64,
+    /// The steps, in time order.
+    pub steps: Vec<Step>,
 }
 
+/// An event and its time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-pub(super) struct Step {
-    pub(super) at_ms: u64,
+pub struct Step {
+    /// The earliest start, counted from the first delivery of all targets.
+    pub at_ms: u64,
+    /// What happens.
     #[serde(flatten)]
-    pub(super) event: Event,
+    pub event: Event,
 }
 
-/// Nodes are numbered from 1, as in their names.
+/// A change to the cluster or its surroundings. Nodes are numbered from 1, as in their names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(tag = "event", rename_all = "snake_case")]
-pub(super) enum Event {
+#[expect(missing_docs, reason = "`Display` describes each event")]
+pub enum Event {
     Join { node: usize },
     Leave { node: usize },
     Kill { node: usize },
@@ -60,6 +70,7 @@ pub(super) enum Event {
     ExpiredToken { node: usize, for_ms: u64 },
     ChangeUrl { keep_storage: bool },
     SlowLink { for_ms: u64 },
+    ReplaceTargets { count: usize },
 }
 
 impl Event {
@@ -79,11 +90,16 @@ impl Event {
 /// What a reload or a rollout changes. No change alters the labels of a series.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub(super) enum Change {
+pub enum Change {
+    /// The scrape's `sample_limit`.
     SampleLimit,
+    /// The scrape's `params`.
     Params,
+    /// The label of the scrape component.
     ComponentLabel,
+    /// The writer's `queue_config`.
     QueueConfig,
+    /// The writer's URL, which still leads to the same receiver.
     Url,
 }
 
@@ -133,12 +149,37 @@ impl Schedule {
         schedule
     }
 
+    /// Returns a schedule of the given steps, without replication.
+    #[must_use]
+    pub fn of_steps(nodes: usize, interval: Duration, mut steps: Vec<Step>) -> Self {
+        let interval_ms = interval.as_millis() as u64;
+        steps.sort_by_key(|step| step.at_ms);
+
+        Self {
+            seed: 0,
+            impairment: Impairment::None,
+            nodes,
+            series: SERIES,
+            replicas: 1,
+            interval_ms,
+            latency_ms: interval_ms / 10,
+            steps,
+        }
+    }
+
+    /// Returns the number of targets that replace others during the run.
+    #[must_use]
+    pub fn added_targets(&self) -> usize {
+        let added = |step: &Step| if let Event::ReplaceTargets { count } = step.event { count } else { 0 };
+        self.steps.iter().map(added).sum()
+    }
+
     fn removes(&self, node: usize) -> bool {
         self.steps.iter().any(|step| [Event::Leave { node }, Event::Kill { node }].contains(&step.event))
     }
 
     /// The initial nodes and those that join later.
-    pub(super) fn total_nodes(&self) -> usize {
+    pub fn total_nodes(&self) -> usize {
         self.nodes + self.steps.iter().filter(|step| matches!(step.event, Event::Join { .. })).count()
     }
 }
@@ -205,7 +246,7 @@ fn node_events(random: &mut SeededRng, nodes: usize) -> Vec<Step> {
 }
 
 /// Formats milliseconds as seconds with one decimal.
-pub(super) fn seconds(ms: u64) -> String {
+fn seconds(ms: u64) -> String {
     format!("{:.1}s", ms as f64 / 1e3)
 }
 
@@ -246,6 +287,7 @@ impl fmt::Display for Event {
                 write!(f, "receiver denies node-{node} for {}", seconds(for_ms))
             }
             Self::ChangeUrl { keep_storage } => write!(f, "rollout of a new URL {}", storage(keep_storage)),
+            Self::ReplaceTargets { count } => write!(f, "the {count} oldest targets are replaced"),
             Self::SlowLink { for_ms } => write!(f, "links are slow for {}", seconds(for_ms)),
             Self::SlowTargets { for_ms } => write!(f, "targets are slow for {}", seconds(for_ms)),
             Self::SlowDiscovery { delay_ms, for_ms } => {

@@ -1,9 +1,10 @@
 //! The verifier on constructed histories: each violation, and the limits of each allowance.
 
+use model::stale::STALE_NAN_BITS;
+
 use super::*;
 use crate::aggregation::Setup;
-use crate::chaos::freshness;
-use crate::chaos::history::{BadRequest, GracefulStop, ImpairedNode, Kill, Listing, Stall};
+use crate::history::{BadRequest, GracefulStop, ImpairedNode, Kill, Listing, Settings, Stall, late_samples};
 
 const INTERVAL: i64 = 1_000;
 const SLOTS: i64 = 30;
@@ -22,8 +23,14 @@ impl HistoryBuilder {
             interval_ms: INTERVAL,
             latency_ms: 600,
             replicas: 1,
-            samples_per_scrape: 2,
-            backlog_wait_ms: Some(15_000),
+            settings: Settings {
+                samples_per_scrape: 2,
+                discovery_ms: 1_000,
+                batch_deadline_ms: 500,
+                max_backoff_ms: 2_000,
+                backlog_wait_ms: Some(15_000),
+                ..Settings::default()
+            },
             start_ms: slot_start_ms(0),
             end_ms: slot_start_ms(SLOTS - 1),
             scrapes: vec![Vec::new()],
@@ -96,6 +103,16 @@ impl HistoryBuilder {
     fn stall(mut self, node: &str, slot: i64, waited_ms: i64) -> Self {
         let span = TimeRange::new(slot_start_ms(slot), slot_start_ms(slot) + 500);
         self.0.stalls.push(Stall { node: Some(node.to_owned()), span, waited_ms });
+        self
+    }
+
+    /// Removes the target shortly before a slot, and writes markers for some of its series.
+    fn remove(mut self, slot: i64, marked: &[Metric]) -> Self {
+        self.0.removed_ms.insert(0, slot_start_ms(slot) - 500);
+
+        for metric in marked {
+            self.write(*metric, slot_start_ms(slot), f64::from_bits(STALE_NAN_BITS), slot_start_ms(slot + 2));
+        }
         self
     }
 
@@ -248,19 +265,19 @@ fn failed_scrape_that_was_transferred_is_excused_by_a_stall_of_its_scraper() {
 #[test]
 fn cpu_waits_of_nodes_do_not_extend_the_replay_limit() {
     // The replay limit and the age of an ordinary delivery end 16.6 s after the outage.
-    let late_samples = |stalled_nodes: &[&str]| {
+    let late = |stalled_nodes: &[&str]| {
         let mut run =
             HistoryBuilder::new().scrape("a", 0..1).scrape_at("a", slot_start_ms(1), slot_start_ms(20));
         run.0.outages.push(TimeRange::new(slot_start_ms(1), slot_start_ms(2)));
-        run.0.replay_ms = 5_000;
+        run.0.settings.replay_ms = 5_000;
 
         let stalls = (3..).zip(stalled_nodes);
         let run = stalls.fold(run, |run, (slot, node)| run.stall(node, slot, 400));
-        freshness::violations(&run.0).len()
+        late_samples(&run.0).len()
     };
 
-    assert_eq!(late_samples(&["a"; 4]), 1);
-    assert_eq!(late_samples(&["a", "a", "b", "b"]), 1);
+    assert_eq!(late(&["a"; 4]), 1);
+    assert_eq!(late(&["a", "a", "b", "b"]), 1);
 }
 
 #[test]
@@ -343,10 +360,10 @@ async fn run_without_exact_windows_fails() {
 fn wait_for_a_killed_node_is_late_unless_it_had_a_backlog() {
     let before_kill = HistoryBuilder::new().scrape("a", 0..10).kill("a", 10, true);
     let mut history = before_kill.scrape_at("b", slot_start_ms(11), slot_start_ms(25)).0;
-    assert_eq!(freshness::violations(&history).len(), 1);
+    assert_eq!(late_samples(&history).len(), 1);
 
     history.outages.push(TimeRange::new(slot_start_ms(9), slot_start_ms(10)));
-    assert_eq!(freshness::violations(&history), []);
+    assert_eq!(late_samples(&history), []);
 }
 
 #[test]
@@ -354,7 +371,7 @@ fn suspension_excuses_only_the_gaps_of_its_node() {
     for (node, violations) in [("a", 0), ("b", 3)] {
         let mut history = HistoryBuilder::new().scrape("a", 0..10).scrape("a", 13..SLOTS).0;
         let span = TimeRange::new(slot_start_ms(10), slot_start_ms(13));
-        history.suspension = Some(ImpairedNode { node: node.to_owned(), span });
+        history.suspensions.push(ImpairedNode { node: node.to_owned(), span });
 
         assert_eq!(verify(&history).violations.len(), violations);
     }
@@ -366,7 +383,7 @@ fn target_has_moved_only_if_its_node_stopped_after_the_last_scrape() {
         let mut history =
             HistoryBuilder::new().scrape("a", 0..10).stop("a", stopped_in).scrape("a", 13..SLOTS).0;
         let span = TimeRange::new(slot_start_ms(10), slot_start_ms(13));
-        history.suspension = Some(ImpairedNode { node: "b".to_owned(), span });
+        history.suspensions.push(ImpairedNode { node: "b".to_owned(), span });
 
         assert_eq!(verify(&history).violations.len(), violations);
     }
@@ -379,7 +396,7 @@ fn target_has_moved_only_if_its_node_did_not_list_it_after_the_last_scrape() {
     {
         let mut history = HistoryBuilder::new().scrape("a", 0..10).scrape("a", 13..SLOTS).0;
         let span = TimeRange::new(slot_start_ms(8), slot_start_ms(21));
-        history.partition = Some(ImpairedNode { node: "b".to_owned(), span });
+        history.partitions.push(ImpairedNode { node: "b".to_owned(), span });
         history.listings.push(Listing { node: "a".to_owned(), at_ms: slot_start_ms(listed_in), targets });
 
         assert_eq!(verify(&history).violations.len(), violations);
@@ -390,7 +407,47 @@ fn target_has_moved_only_if_its_node_did_not_list_it_after_the_last_scrape() {
 fn partition_excuses_no_lost_scrape() {
     let mut history = HistoryBuilder::new().scrape("a", 0..10).lose("a", 10..11).scrape("a", 11..SLOTS).0;
     let span = TimeRange::new(slot_start_ms(8), slot_start_ms(13));
-    history.partition = Some(ImpairedNode { node: "a".to_owned(), span });
+    history.partitions.push(ImpairedNode { node: "a".to_owned(), span });
 
     assert_eq!(verify(&history).violations[0].kind, ViolationKind::LostScrape);
+}
+
+#[test]
+fn removed_target_needs_a_marker_for_each_series() {
+    let scraped = || HistoryBuilder::new().scrape("a", 0..10);
+
+    scraped().remove(10, &[Metric::Up, Metric::Sequence]).expect(&[], &[]);
+    scraped().remove(10, &[Metric::Up]).expect(&[ViolationKind::StalenessMarker], &[]);
+}
+
+#[test]
+fn only_a_crash_of_the_owner_before_markers_are_due_excuses_them() {
+    let unmarked = || HistoryBuilder::new().scrape("a", 0..10).remove(10, &[]);
+
+    unmarked().kill("a", 11, false).expect(&[], &[(Allowance::Unsynced, 1)]);
+    for run in [unmarked().stop("a", 11), unmarked().kill("b", 11, true), unmarked().kill("a", 20, true)] {
+        run.expect(&[ViolationKind::StalenessMarker], &[]);
+    }
+}
+
+#[test]
+fn target_is_scraped_from_its_addition_until_its_removal() {
+    let run = |slots| {
+        let mut run = HistoryBuilder::new().scrape("a", slots).remove(20, &[Metric::Up, Metric::Sequence]);
+        run.0.added_ms.insert(0, slot_start_ms(2));
+        run
+    };
+
+    run(8..20).expect(&[], &[]);
+    run(9..20).expect(&[ViolationKind::MissedScrape], &[]);
+    run(8..19).expect(&[ViolationKind::MissedScrape], &[]);
+}
+
+#[test]
+fn scrape_that_is_stored_in_two_slots_fails() {
+    let mut run = HistoryBuilder::new().scrape("a", 0..9).scrape("a", 10..SLOTS);
+    run.write(Metric::Up, slot_start_ms(9), 1.0, slot_start_ms(9));
+    run.write(Metric::Sequence, slot_start_ms(9), 9.0, slot_start_ms(9));
+
+    run.expect(&[ViolationKind::Duplicate], &[]);
 }

@@ -5,40 +5,26 @@
 
 use std::ops::Range;
 
-use super::history::{History, ImpairedNode, Kill, Stall, TimeRange};
+use super::{History, ImpairedNode, Kill, Stall, TimeRange};
 use crate::aggregation::{Periods, Setup};
+use crate::loss_model::{CONSENT_MS, OUTPUT_LAG_MS, RECOVERY_MS, TAKEOVER_MS, UNSYNCED_MS};
 use crate::targets::Scrape;
 
-/// A node writes undelivered samples to disk within about a second. The rest is a margin for disk latency.
-const UNSYNCED_MS: i64 = 2_000;
-/// The oldest sample that a node may have before its peers know that it is behind: the batch deadline, the
-/// time until a batch is overdue, and the time to publish that.
-const UNSENT_MS: i64 = 3_000;
-/// Peers must take over a killed node's targets within this time.
-const TAKEOVER_MS: i64 = 5_000;
-/// A claim waits at most this long for a silent member.
-const CONSENT_MS: i64 = 10_000;
+/// The time from a batch's deadline until it is overdue and the node has published that.
+const OVERDUE_MS: i64 = 2_500;
 /// Targets may still be moving to a node for this long after it became ready.
 const RAMP_UP_MS: i64 = 10_000;
 /// A stall of this length within one sampling period can make a node stop scraping, or its peers drop it.
 const FREEZE_MS: i64 = 2_500;
-/// The cluster has one owner per target again within this time after a freeze.
-const RECOVERY_MS: i64 = 10_000;
-/// The nodes' `--cluster.forget-after`. It exceeds the longest scheduled partition.
-pub(super) const FORGET_AFTER_MS: i64 = 25_000;
-/// A new node becomes a voter within this time: a second, and the next heartbeat.
-pub(super) const VOTER_ADMISSION_MS: i64 = 3_000;
 /// A killed node counts as a voter for up to this long, although the others have a majority.
 const VOTER_REMOVAL_MS: i64 = 9_000;
-/// The time between the moment at which an aggregate is due and its output.
-const OUTPUT_LAG_MS: i64 = 1_000;
 /// A CPU wait of this length within twice that time can delay partials beyond the output of their window.
 const LATE_PARTIALS_MS: i64 = 1_000;
 
 /// Why a deviation is not a violation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize)]
 #[serde(rename_all = "snake_case")]
-pub(super) enum Allowance {
+pub enum Allowance {
     /// A scrape was missed between a kill and the takeover.
     Takeover,
     /// A killed node had not written the scrape to disk yet.
@@ -71,32 +57,43 @@ pub(super) struct MissedSlot<'a> {
 
 /// A claim needs the consent of every member, so it also waits for one that is suspended or cut off.
 fn takeover_deadline_ms(history: &History, kill: &Kill) -> i64 {
-    let detected_ms = kill.span.to_ms + history.detection_ms;
+    let detected_ms = kill.span.to_ms + history.settings.detection_ms;
     let takeover = TimeRange::new(kill.span.from_ms, detected_ms + TAKEOVER_MS);
 
-    let silences = history.partition.iter().chain(&history.suspension).map(|impaired| impaired.span);
+    let silences = history.partitions.iter().chain(&history.suspensions).map(|impaired| impaired.span);
     let ends =
         silences.filter(|span| span.overlaps(takeover)).map(|span| span.to_ms.min(span.from_ms + CONSENT_MS));
     ends.fold(detected_ms, i64::max) + TAKEOVER_MS
 }
 
-/// Returns the node if its impairment can have affected the time `at_ms`.
-fn impaired_at<'a>(history: &History, impaired: &'a Option<ImpairedNode>, at_ms: i64) -> Option<&'a str> {
-    let ImpairedNode { node, span } = impaired.as_ref()?;
-    let affected = TimeRange::new(span.from_ms - history.interval_ms - UNSENT_MS, span.to_ms + RECOVERY_MS);
-    affected.contains(at_ms).then_some(node)
+/// Returns the age of the oldest sample that a node may have before its peers know that it is behind.
+fn unsent_ms(history: &History) -> i64 {
+    history.settings.batch_deadline_ms + OVERDUE_MS
+}
+
+/// Returns the nodes whose impairment can have affected the time `at_ms`.
+fn impaired_at<'a>(
+    history: &History,
+    impaired: &'a [ImpairedNode],
+    at_ms: i64,
+) -> impl Iterator<Item = &'a str> {
+    let causes = TimeRange::new(at_ms - RECOVERY_MS, at_ms + history.interval_ms + unsent_ms(history));
+    impaired
+        .iter()
+        .filter(move |impaired| impaired.span.overlaps(causes))
+        .map(|impaired| impaired.node.as_str())
 }
 
 /// Two nodes scraped a target in one slot.
 pub(super) fn second_owner(history: &History, at_ms: i64) -> Option<Allowance> {
-    let partition = impaired_at(history, &history.partition, at_ms).map(|_| Allowance::Partition);
+    let partition = impaired_at(history, &history.partitions, at_ms).next().map(|_| Allowance::Partition);
     partition.or_else(|| freeze(history, at_ms))
 }
 
 /// A scrape that did not arrive because a suspension interrupted it, or because the other side of a partition
 /// stored one with the same timestamp.
 pub(super) fn superseded_scrape(history: &History, target: usize, scrape: &Scrape) -> Option<Allowance> {
-    if impaired_at(history, &history.suspension, scrape.at_ms) == Some(&scrape.client) {
+    if impaired_at(history, &history.suspensions, scrape.at_ms).any(|node| node == scrape.client) {
         return Some(Allowance::Stall);
     }
 
@@ -147,10 +144,10 @@ pub(super) fn missed_slot(history: &History, slot: &MissedSlot<'_>) -> Option<Al
 
     // A target that stays on a healthy node misses nothing.
     let is_involved = |node| slot.before == Some(node) || has_moved(history, slot);
-    if impaired_at(history, &history.suspension, slot.at_ms).is_some_and(is_involved) {
+    if impaired_at(history, &history.suspensions, slot.at_ms).any(is_involved) {
         return Some(Allowance::Stall);
     }
-    if impaired_at(history, &history.partition, slot.at_ms).is_some_and(is_involved) {
+    if impaired_at(history, &history.partitions, slot.at_ms).any(is_involved) {
         return Some(Allowance::Partition);
     }
 
@@ -204,6 +201,36 @@ fn latest_acquisition_ms(history: &History, scrape: &Scrape, kill: &Kill) -> Opt
     scraped.max(stops().filter(|_| transferred).map(|stop| stop.span.to_ms).max())
 }
 
+/// A removed target without staleness markers. They were `pending` from its last stored scrape until they
+/// were due. Prometheus also loses them if it crashes in that time.
+pub(super) fn missing_marker(history: &History, target: usize, pending: TimeRange) -> Option<Allowance> {
+    let last_scrapes = history.scrapes[target]
+        .iter()
+        .filter(|scrape| scrape.at_ms >= pending.from_ms - history.interval_ms / 2);
+    let was_owner = |node: &str| last_scrapes.clone().any(|scrape| scrape.client == node);
+
+    let allowed_by = |kill: &Kill| {
+        let until_kill = TimeRange::new(pending.from_ms, kill.span.to_ms);
+        let may_have_inherited =
+            history.stops.iter().any(|stop| was_owner(&stop.node) && stop.span.overlaps(until_kill));
+        if !(was_owner(&kill.node) || kill.targets.contains(&target) || may_have_inherited) {
+            return None;
+        }
+        if kill.span.overlaps(pending) {
+            return Some(Allowance::Unsynced);
+        }
+
+        let had_backlog = history.outages.iter().any(|outage| {
+            let undelivered = TimeRange::new(outage.from_ms, outage.to_ms + RECOVERY_MS);
+            undelivered.overlaps(pending) && undelivered.overlaps(kill.span)
+        });
+        (kill.storage_lost && had_backlog).then_some(Allowance::StorageLost)
+    };
+
+    let is_split = history.partitions.iter().any(|partition| partition.span.overlaps(pending));
+    history.kills.iter().filter_map(allowed_by).min().or(is_split.then_some(Allowance::Partition))
+}
+
 /// A scrape with `up == 0`. The targets never fail, so only a timeout on an overloaded machine explains it.
 pub(super) fn failed_scrape(
     history: &History,
@@ -227,7 +254,9 @@ pub(super) fn failed_scrape(
 /// A sample that arrived after a newer one of its series.
 pub(super) fn out_of_order(history: &History, timestamp_ms: i64, arrival_ms: i64) -> Option<Allowance> {
     let returned_late = |kill: &Kill| {
-        let (Some(returned), Some(wait)) = (kill.returned_ms, history.backlog_wait_ms) else { return false };
+        let (Some(returned), Some(wait)) = (kill.returned_ms, history.settings.backlog_wait_ms) else {
+            return false;
+        };
         let expired_ms = kill.span.from_ms + wait;
         !kill.storage_lost && returned > expired_ms && timestamp_ms < returned && arrival_ms > expired_ms
     };
@@ -239,7 +268,7 @@ pub(super) fn out_of_order(history: &History, timestamp_ms: i64, arrival_ms: i64
     let is_from_last_seconds = |kill: &Kill| {
         let waited =
             history.waited_ms(TimeRange::new(timestamp_ms, kill.span.to_ms), |node| node == kill.node);
-        let last_seconds = TimeRange::new(kill.span.from_ms - UNSENT_MS - waited, kill.span.to_ms);
+        let last_seconds = TimeRange::new(kill.span.from_ms - unsent_ms(history) - waited, kill.span.to_ms);
 
         // Peers must wait for a node whose requests had been failing.
         let covers_last_seconds =
@@ -262,13 +291,13 @@ pub(super) fn resent(history: &History, between: TimeRange) -> Option<Allowance>
 }
 
 /// Returns the periods in which aggregates may be too low, and those without guarantees.
-pub(super) fn aggregation_periods(history: &History, setup: Setup) -> Periods {
+pub(crate) fn aggregation_periods(history: &History, setup: Setup) -> Periods {
     // An event also affects the windows that have ended but are not delivered yet.
     let undelivered_ms = setup.delay_ms() + OUTPUT_LAG_MS + UNSYNCED_MS;
     let mut periods = Periods { verified: history.start_ms..history.end_ms, ..Periods::default() };
     for kill in &history.kills {
         // The node may still have held its output back because of an earlier kill.
-        let hold_ms = history.backlog_wait_ms.unwrap_or(0) + TAKEOVER_MS;
+        let hold_ms = history.settings.backlog_wait_ms.unwrap_or(0) + TAKEOVER_MS;
         let kills = history.kills.iter().map(|other| other.span.from_ms);
         let first_ms =
             kills.filter(|at_ms| *at_ms >= kill.span.from_ms - hold_ms).fold(kill.span.from_ms, i64::min);
@@ -287,7 +316,7 @@ pub(super) fn aggregation_periods(history: &History, setup: Setup) -> Periods {
     let without_majority = periods_without_majority(history).into_iter();
     periods.lossy.extend(without_majority.map(|period| period.start..period.end + setup.window_ms()));
 
-    for ImpairedNode { span, .. } in history.partition.iter().chain(&history.suspension) {
+    for ImpairedNode { span, .. } in history.partitions.iter().chain(&history.suspensions) {
         periods.excluded.push(span.from_ms - undelivered_ms..span.to_ms + RECOVERY_MS + history.interval_ms);
         // A node that was cut off contributes again only when no target can have two owners.
         periods.lossy.push(span.to_ms..span.to_ms + 2 * RECOVERY_MS);
@@ -317,15 +346,15 @@ fn periods_without_majority(history: &History) -> Vec<Range<i64>> {
         // No voter is removed while the majority is missing.
         let voting_period = |killed: &Kill| {
             let removed_ms = killed.span.to_ms.max(regained_ms) + VOTER_REMOVAL_MS;
-            killed.span.from_ms..removed_ms.min(absent_until_ms(killed))
+            killed.span.from_ms..removed_ms.min(absent_until_ms(history, killed))
         };
         let overlapping =
             kills[..position].iter().rfind(|earlier| voting_period(earlier).contains(&kill.span.from_ms));
         let has_shortage = history.voter_shortages_ms.iter().any(|at_ms| voting_period(kill).contains(at_ms));
 
         let missing_until_ms = match overlapping {
-            _ if kill.was_vote_needed || has_shortage => absent_until_ms(kill),
-            Some(earlier) => absent_until_ms(earlier).min(absent_until_ms(kill)),
+            _ if kill.was_vote_needed || has_shortage => absent_until_ms(history, kill),
+            Some(earlier) => absent_until_ms(history, earlier).min(absent_until_ms(history, kill)),
             None => continue,
         };
 
@@ -336,8 +365,8 @@ fn periods_without_majority(history: &History) -> Vec<Range<i64>> {
 }
 
 /// Returns when a killed node has returned or is forgotten.
-fn absent_until_ms(kill: &Kill) -> i64 {
-    kill.returned_ms.unwrap_or(kill.span.to_ms + FORGET_AFTER_MS)
+fn absent_until_ms(history: &History, kill: &Kill) -> i64 {
+    kill.returned_ms.unwrap_or(kill.span.to_ms + history.settings.forget_after_ms)
 }
 
 /// A freeze acts like a network partition, in which the cluster guarantees neither order nor one owner.

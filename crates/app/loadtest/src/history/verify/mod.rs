@@ -1,31 +1,38 @@
 //! Finds every deviation from "each slot of each replica is scraped once and delivered once, in order", and
 //! classifies it as allowed or as a violation.
 
+mod lifetime;
 #[cfg(test)]
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use model::stale::STALE_NAN_BITS;
 use serde::Serialize;
 
 use super::allowance::{self, Allowance, MissedSlot};
-use super::history::{History, Metric, Outcome, TimeRange, WrittenSample};
+use super::{History, Metric, Outcome, TimeRange, WrittenSample};
 use crate::aggregation::{AggregateCheck, WindowCounts};
 use crate::targets::{Scrape, Targets};
 
 /// The guarantee that a violation breaks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub(super) enum ViolationKind {
+pub enum ViolationKind {
     /// A node crashed, or did not start, reload or stop properly.
     Process,
+    /// A request was invalid as a whole.
     BadRequest,
+    /// A sample arrived after a newer one of its series.
     OutOfOrder,
+    /// A slot was scraped twice, or a scrape arrived twice.
     Duplicate,
+    /// A series that continues has a marker, or one that has ended has none.
     StalenessMarker,
+    /// `up` is 0, although no target fails.
     FailedScrape,
+    /// A target served a scrape that did not arrive completely.
     LostScrape,
+    /// A slot was not scraped.
     MissedScrape,
     /// The newest stored sample of a target was too old.
     LateSample,
@@ -33,23 +40,28 @@ pub(super) enum ViolationKind {
     Aggregate,
 }
 
+/// A deviation that no event explains.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-pub(super) struct Violation {
-    pub(super) kind: ViolationKind,
+pub struct Violation {
+    /// The broken guarantee.
+    pub kind: ViolationKind,
     /// Relative to the start of the schedule.
-    pub(super) at_ms: i64,
-    pub(super) message: String,
+    pub at_ms: i64,
+    /// The target and the details.
+    pub message: String,
 }
 
 /// The result of verification. `delivered` and `allowed` count scrapes, not samples.
 #[derive(Clone, Debug, Default, Serialize)]
-pub(super) struct Verification {
+pub struct Verification {
     /// Scrapes that the receiver got completely.
-    pub(super) delivered: usize,
-    pub(super) allowed: BTreeMap<Allowance, usize>,
+    pub delivered: usize,
+    /// The deviations that an event explains.
+    pub allowed: BTreeMap<Allowance, usize>,
     /// The verified windows, if the nodes aggregated.
-    pub(super) aggregates: Option<WindowCounts>,
-    pub(super) violations: Vec<Violation>,
+    pub aggregates: Option<WindowCounts>,
+    /// The other deviations.
+    pub violations: Vec<Violation>,
 }
 
 /// A target and a replica.
@@ -59,7 +71,7 @@ type Stream = (usize, usize);
 struct Delivery<'a> {
     first: &'a WrittenSample,
     samples: usize,
-    markers: usize,
+    marked_series: Vec<u64>,
     failed: bool,
     scrape: Option<&'a Scrape>,
 }
@@ -74,7 +86,8 @@ struct Deviation {
     allowance: Option<Allowance>,
 }
 
-pub(super) fn verify(history: &History) -> Verification {
+/// Verifies that each slot was scraped once and delivered once, in order.
+pub fn verify(history: &History) -> Verification {
     let mut deviations = Vec::new();
     let mut streams = deliveries(history, &mut deviations);
     let mut verification = Verification::default();
@@ -87,7 +100,8 @@ pub(super) fn verify(history: &History) -> Verification {
             verification.delivered +=
                 deliveries.values().filter(|delivery| delivery.is_complete(history)).count();
             check_values(history, deliveries, &mut deviations);
-            deviations.extend(check_slots(history, (target, replica), deliveries, &lost));
+            deviations.extend(check_slots(history, deliveries, &lost));
+            deviations.extend(lifetime::check(history, (target, replica), deliveries));
         }
     }
     for delivery in streams.values().filter_map(|deliveries| deliveries.values().next()) {
@@ -124,7 +138,7 @@ pub(super) fn verify(history: &History) -> Verification {
 
 impl Verification {
     /// Adds the results of verifying the aggregates.
-    pub(super) fn add_aggregates(&mut self, history: &History, check: &AggregateCheck) {
+    pub(crate) fn add_aggregates(&mut self, history: &History, check: &AggregateCheck) {
         let verdict = check.verify(&allowance::aggregation_periods(history, check.setup()));
         self.aggregates = Some(verdict.windows);
         if verdict.windows.exact == 0 {
@@ -162,7 +176,7 @@ impl Deviation {
 
 impl<'a> Delivery<'a> {
     fn is_complete(&self, history: &History) -> bool {
-        self.scrape.is_some() && self.samples >= history.samples_per_scrape
+        self.scrape.is_some() && self.samples >= history.settings.samples_per_scrape
     }
 
     fn scraper(&self) -> Option<&'a str> {
@@ -214,11 +228,12 @@ fn deliveries<'a>(history: &'a History, deviations: &mut Vec<Deviation>) -> BTre
             None => {}
         }
         samples_by_timestamp.insert(write.timestamp_ms, write);
-        let empty = Delivery { first: write, samples: 0, markers: 0, failed: false, scrape: None };
+        let empty =
+            Delivery { first: write, samples: 0, marked_series: Vec::new(), failed: false, scrape: None };
         let stream = streams.entry((write.target, write.replica)).or_default();
         let delivery = stream.entry(write.timestamp_ms).or_insert(empty);
-        if write.bits == STALE_NAN_BITS {
-            delivery.markers += 1;
+        if write.is_marker() {
+            delivery.marked_series.push(write.series);
             continue;
         }
         delivery.samples += 1;
@@ -226,8 +241,9 @@ fn deliveries<'a>(history: &'a History, deviations: &mut Vec<Deviation>) -> BTre
         match write.metric {
             Metric::Up => delivery.failed = value == 0.0,
             Metric::Sequence => {
-                let mut served = history.scrapes.get(write.target).into_iter().flatten();
-                delivery.scrape = served.find(|scrape| scrape.seq as f64 == value);
+                let served = history.scrapes.get(write.target).map_or(&[][..], Vec::as_slice);
+                let position = served.binary_search_by_key(&(value as u64), |scrape| scrape.seq);
+                delivery.scrape = position.ok().map(|position| &served[position]);
             }
             Metric::Other => {}
         }
@@ -235,15 +251,18 @@ fn deliveries<'a>(history: &'a History, deviations: &mut Vec<Deviation>) -> BTre
     streams
 }
 
-/// No target fails or disappears during a run, so every `up == 0` and every staleness marker is false.
+/// No target fails, so every `up == 0` is false, and so is every staleness marker of a listed target.
 fn check_values(history: &History, deliveries: &Deliveries<'_>, deviations: &mut Vec<Deviation>) {
-    for (&timestamp_ms, Delivery { first, failed, markers, .. }) in deliveries {
+    for (&timestamp_ms, Delivery { first, failed, marked_series, .. }) in deliveries {
+        // A marker may be dated back to the slot after the last scrape.
+        let latest_written_ms = first.arrival_ms.min(timestamp_ms + history.interval_ms);
+
         if *failed {
             let allowance = allowance::failed_scrape(history, first.target, timestamp_ms, &first.sender);
             let detail = format!("up is 0, sent by {}", first.sender);
             deviations.push(Deviation::from_write(first, ViolationKind::FailedScrape, detail, allowance));
-        } else if *markers > 0 {
-            let detail = format!("{markers} series marked stale, sent by {}", first.sender);
+        } else if !marked_series.is_empty() && !history.is_removed(first.target, latest_written_ms) {
+            let detail = format!("{} series marked stale, sent by {}", marked_series.len(), first.sender);
             let allowance = allowance::freeze(history, timestamp_ms);
             deviations.push(Deviation::from_write(first, ViolationKind::StalenessMarker, detail, allowance));
         }
@@ -258,9 +277,21 @@ fn check_losses<'a>(
     deviations: &mut Vec<Deviation>,
 ) -> Vec<&'a Scrape> {
     let deliveries = || replicas.iter().flat_map(BTreeMap::values);
+    let mut by_sequence = HashMap::new();
+    for delivery in deliveries() {
+        if let Some(scrape) = delivery.scrape
+            && by_sequence
+                .insert(scrape.seq, delivery)
+                .is_some_and(|other| other.first.replica == delivery.first.replica)
+        {
+            let detail = format!("scrape {} has two timestamps", scrape.seq);
+            deviations.push(Deviation::from_write(delivery.first, ViolationKind::Duplicate, detail, None));
+        }
+    }
+
     let mut lost = Vec::new();
     for scrape in &history.scrapes[target] {
-        let delivery = deliveries().find(|delivery| delivery.scrape.is_some_and(|s| s.seq == scrape.seq));
+        let delivery = by_sequence.get(&scrape.seq);
         // The target also logs a scrape that timed out at the node. That one is reported as failed.
         let timed_out = |delivery: &Delivery<'_>| {
             let started_ms = delivery.first.timestamp_ms;
@@ -271,7 +302,10 @@ fn check_losses<'a>(
             continue;
         }
         lost.push(scrape);
-        if scrape.at_ms >= history.end_ms {
+
+        // The removal of a target cancels its running scrape.
+        let finished_ms = scrape.at_ms + history.latency_near(scrape.at_ms);
+        if scrape.at_ms >= history.end_ms || (delivery.is_none() && history.is_removed(target, finished_ms)) {
             continue;
         }
         // A target cannot see which replica a scrape belongs to, and the replicas are ordered independently.
@@ -297,33 +331,17 @@ fn check_losses<'a>(
 ///
 /// A late scrape has a late timestamp, so the slot boundaries are not known. The check tries every boundary
 /// that groups the timestamps differently and keeps the best result, which is never worse than the true one.
-fn check_slots(
-    history: &History,
-    stream: Stream,
-    deliveries: &Deliveries<'_>,
-    lost: &[&Scrape],
-) -> Vec<Deviation> {
+fn check_slots(history: &History, deliveries: &Deliveries<'_>, lost: &[&Scrape]) -> Vec<Deviation> {
     let scrapes: Vec<&Delivery<'_>> = deliveries.values().filter(|delivery| delivery.samples > 0).collect();
     let phases: BTreeSet<i64> =
         scrapes.iter().map(|delivery| delivery.first.timestamp_ms.rem_euclid(history.interval_ms)).collect();
-    let mut deviations = phases
+    phases
         .into_iter()
         .map(|phase| slot_deviations(history, &scrapes, lost, phase))
         .min_by_key(|candidate| {
             (candidate.iter().filter(|deviation| deviation.allowance.is_none()).count(), candidate.len())
         })
-        .unwrap_or_default();
-    let last_ms = scrapes.last().map(|delivery| delivery.first.timestamp_ms);
-    if last_ms.is_none_or(|last_ms| last_ms < history.end_ms) {
-        deviations.push(Deviation {
-            kind: ViolationKind::MissedScrape,
-            stream: (stream.0, Some(stream.1)),
-            at_ms: last_ms.unwrap_or(history.start_ms),
-            detail: "no later scrape arrived before the timeout".to_owned(),
-            allowance: None,
-        });
-    }
-    deviations
+        .unwrap_or_default()
 }
 
 fn slot_deviations(
@@ -355,12 +373,16 @@ fn slot_deviations(
                 allowance::second_owner(history, to_ms),
             ));
         }
+        if history.downtimes.iter().any(|downtime| downtime.overlaps(TimeRange::new(from_ms, to_ms))) {
+            continue;
+        }
+
         let (target, replica) = (next.first.target, next.first.replica);
         // The bounds keep a wildly wrong timestamp from producing millions of slots.
         let first = slot(from_ms.max(history.start_ms - 60_000)) + 1;
         for at_ms in (first..slot(to_ms).min(slot(history.end_ms) + 1)).map(|slot| slot * interval + phase) {
             let served = TimeRange::new(at_ms - interval / 2, at_ms + interval - 1);
-            if lost.iter().any(|scrape| served.contains(scrape.at_ms)) {
+            if history.is_removed(target, at_ms) || lost.iter().any(|scrape| served.contains(scrape.at_ms)) {
                 continue;
             }
             let last_lost = lost.iter().rfind(|scrape| (from_ms..at_ms).contains(&scrape.at_ms));

@@ -1,10 +1,9 @@
 //! Runs a schedule on nodes with an additional pipeline, whose results the caller verifies.
 
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
-use super::{Driver, Error};
-use crate::chaos::{Options, Schedule};
+use super::processes::Processes;
+use super::{Driver, Options, Schedule, StepError};
 
 /// Components that all nodes run in addition to those of the schedule.
 #[derive(Clone, Debug, Default)]
@@ -16,7 +15,7 @@ pub struct Workload {
 }
 
 /// A cluster that runs a [`Workload`]. Dropping it kills the nodes.
-pub struct WorkloadRun(Arc<Driver>);
+pub struct WorkloadRun(Driver<Processes>);
 
 impl WorkloadRun {
     /// Starts the initial nodes of a schedule, with their files in `dir`.
@@ -28,7 +27,7 @@ impl WorkloadRun {
         schedule: Schedule,
         workload: Workload,
         dir: &Path,
-    ) -> Result<Self, Error> {
+    ) -> Result<Self, StepError> {
         let options = Options {
             binary,
             runner: Vec::new(),
@@ -40,16 +39,16 @@ impl WorkloadRun {
         };
         let has_backlog_wait = true;
 
-        let driver = Driver::new(&options, schedule, workload, dir, has_backlog_wait).await?;
+        let driver = Processes::driver(&options, schedule, workload, dir, has_backlog_wait).await?;
         driver.start_initial_nodes().await?;
-        Ok(Self(Arc::new(driver)))
+        Ok(Self(driver))
     }
 
     /// Performs all steps of the schedule. The remaining nodes keep running.
     ///
     /// # Errors
     /// Fails if a node does not start, stop or reload as scheduled.
-    pub async fn perform_steps(&self) -> Result<(), Error> {
+    pub async fn perform_steps(&self) -> Result<(), StepError> {
         self.0.perform_steps().await
     }
 }

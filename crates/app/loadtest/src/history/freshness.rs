@@ -3,22 +3,27 @@
 use std::collections::BTreeMap;
 
 use super::allowance;
-use super::history::{History, Metric, Outcome, TimeRange};
 use super::verify::{Violation, ViolationKind};
+use super::{History, Metric, Outcome, TimeRange};
+use crate::loss_model::TAKEOVER_MS;
 use crate::targets::Targets;
 
-/// The age that is allowed beyond one scrape. It covers a takeover, a batch deadline and a backoff.
-const DELIVERY_MS: i64 = 10_000;
+/// The age that is allowed beyond one scrape, a batch deadline and a backoff: a takeover and a margin.
+const DELIVERY_MS: i64 = TAKEOVER_MS + 2_500;
 /// The additional time that the cluster may need to work around an impaired node.
 const IMPAIRMENT_MS: i64 = 10_000;
 
 /// Returns a violation for each time that a target was stale for longer than the events allow.
-pub(super) fn violations(history: &History) -> Vec<Violation> {
+pub fn late_samples(history: &History) -> Vec<Violation> {
     let mut newest = BTreeMap::new();
     let mut violations = Vec::new();
 
     for write in &history.writes {
         if write.metric != Metric::Up || !matches!(write.outcome, Outcome::Stored | Outcome::Deduplicated) {
+            continue;
+        }
+
+        if history.is_removed(write.target, write.arrival_ms) {
             continue;
         }
 
@@ -44,23 +49,33 @@ pub(super) fn violations(history: &History) -> Vec<Violation> {
 /// Returns when the sample was due that ended the period `stale`.
 fn deadline_ms(history: &History, stale: TimeRange) -> i64 {
     let outages = history.outages.iter().filter(|outage| outage.from_ms < stale.to_ms);
-    let deliverable_ms = outages.map(|outage| outage.to_ms + history.replay_ms).fold(stale.from_ms, i64::max);
+    let deliverable_ms =
+        outages.map(|outage| outage.to_ms + history.settings.replay_ms).fold(stale.from_ms, i64::max);
     let mut deadline_ms = deliverable_ms + history.interval_ms + history.latency_ms + DELIVERY_MS;
+    deadline_ms += history.settings.batch_deadline_ms + history.settings.max_backoff_ms;
 
-    let impairments = [&history.partition, &history.suspension, &history.denial];
+    let impairments = [&history.partitions, &history.suspensions, &history.denials];
     let impairments = impairments.into_iter().flatten().map(|impaired| impaired.span);
-    if impairments.clone().any(|span| span.overlaps(stale)) {
+    let is_impaired = impairments.clone().any(|span| span.overlaps(stale));
+    if is_impaired {
         deadline_ms += IMPAIRMENT_MS;
     }
 
     // A target waits once for all nodes that were lost while they may have had a backlog.
-    let wait_ms = history.backlog_wait_ms.unwrap_or(0);
-    let recent = TimeRange::new(stale.from_ms - wait_ms - history.detection_ms, stale.to_ms);
+    let wait_ms = history.settings.backlog_wait_ms.unwrap_or(0);
+    let recent = TimeRange::new(stale.from_ms - wait_ms - history.settings.detection_ms, stale.to_ms);
     let incidents = history.outages.iter().copied().chain(impairments);
     let first_incident_ms = incidents.map(|span| span.from_ms).min().unwrap_or(i64::MAX);
 
     let mut kills = history.kills.iter().filter(|kill| kill.span.overlaps(recent));
-    deadline_ms += history.detection_ms * kills.clone().count() as i64;
+    deadline_ms += history.settings.detection_ms * kills.clone().count() as i64;
+
+    // A missed scrape costs a whole interval, which the time for a takeover covers only if it is short.
+    if history.interval_ms > TAKEOVER_MS {
+        let causes = kills.clone().count() + usize::from(is_impaired);
+        deadline_ms += history.interval_ms * causes as i64;
+    }
+
     if kills.any(|kill| kill.span.to_ms > first_incident_ms) {
         deadline_ms += wait_ms;
     }
