@@ -4,7 +4,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use super::EngineError;
+use super::{EngineError, writers};
 use crate::alloy::Pipeline;
 use crate::receiver::Receiver;
 use crate::scenario::{Action, ConfigChange, Scenario, read_text};
@@ -19,7 +19,7 @@ const MIN_REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 /// The HTTP service discovery URL.
 const SD_URL: &str = "{{SD_URL}}";
 /// The remote write URL.
-const WRITE_URL: &str = "{{WRITE_URL}}";
+pub(super) const WRITE_URL: &str = "{{WRITE_URL}}";
 /// The scrape interval, such as `2000ms`.
 const INTERVAL: &str = "{{INTERVAL}}";
 
@@ -45,12 +45,12 @@ pub(super) fn generate(
     .to_string()
 }
 
-/// Reads a template.
+/// Reads a template, which may write samples only to the load test.
 pub(super) fn template(file: &Path) -> Result<String, EngineError> {
     let template_error = |reason| EngineError::Template { file: file.to_owned(), reason };
     let text = read_text(file).map_err(template_error)?;
     match [SD_URL, WRITE_URL].into_iter().find(|placeholder| !text.contains(placeholder)) {
-        None => Ok(text),
+        None => writers::check(&text).map(|()| text).map_err(template_error),
         Some(missing) => Err(template_error(format!(
             "missing {missing}: a template uses {SD_URL} for the URL of discovery.http, {WRITE_URL} for \
              the URL of prometheus.remote_write and {INTERVAL} for the scrape interval"
@@ -62,6 +62,12 @@ pub(super) fn template(file: &Path) -> Result<String, EngineError> {
 pub(super) fn templates(scenario: &Scenario) -> Result<Vec<Option<String>>, EngineError> {
     let read_step_template = |action: &Action| match action {
         Action::Configure(ConfigChange::Template(file), _) => template(file).map(Some),
+        Action::Configure(ConfigChange::Append(blocks), _) => {
+            writers::check_appended(blocks).map(|()| None).map_err(|reason| EngineError::Template {
+                file: scenario.name.clone().into(),
+                reason: format!("append: {reason}"),
+            })
+        }
         _ => Ok(None),
     };
     scenario.steps.iter().map(|step| read_step_template(&step.action)).collect()
@@ -88,14 +94,19 @@ mod tests {
     async fn template_placeholders_are_required_and_filled() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("my.alloy");
-        std::fs::write(&file, "url = \"{{SD_URL}}\" every \"{{INTERVAL}}\" to \"{{WRITE_URL}}\"").unwrap();
+        std::fs::write(&file, "url = \"{{SD_URL}}\"\nevery = \"{{INTERVAL}}\"\nto = \"{{WRITE_URL}}\"")
+            .unwrap();
         let targets = Targets::start(TargetOptions::default()).await.unwrap();
         let receiver = Receiver::start(Arc::new(Sink)).await.unwrap();
         let filled = fill(&template(&file).unwrap(), &targets, &receiver, &Scenario::default());
         assert_eq!(
             filled,
-            format!("url = \"{}\" every \"2000ms\" to \"{}\"", targets.sd_url(), receiver.url())
+            format!("url = \"{}\"\nevery = \"2000ms\"\nto = \"{}\"", targets.sd_url(), receiver.url())
         );
+
+        std::fs::write(&file, "// {{SD_URL}} {{WRITE_URL}}\nremotecfg {}").unwrap();
+        assert!(template(&file).unwrap_err().to_string().contains("my.alloy: line 2: remotecfg: "));
+
         std::fs::write(&file, "url = \"{{SD_URL}}\"").unwrap();
         let error = template(&file).unwrap_err();
         assert!(

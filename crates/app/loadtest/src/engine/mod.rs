@@ -8,6 +8,7 @@ mod environment;
 mod monitor;
 mod screen;
 mod timeline;
+mod writers;
 
 use std::path::PathBuf;
 use std::pin::pin;
