@@ -16,6 +16,8 @@ use crate::verifier::{LiveCounters, Verifier};
 
 /// The counter of sent samples, which has the same name in Alloy and the collector.
 const SENT_SAMPLES_METRIC: &str = "prometheus_remote_storage_samples_total";
+/// The counter of the samples that a component has passed on, likewise.
+const FORWARDED_SAMPLES_METRIC: &str = "prometheus_forwarded_samples_total";
 /// The poll timeout. A node that does not respond in time keeps its last values.
 const POLL_TIMEOUT: Duration = Duration::from_millis(900);
 
@@ -83,16 +85,28 @@ struct NodeHistory {
 #[derive(Debug, Default)]
 struct ResourceUsage {
     pid: u32,
-    /// CPU seconds and samples of earlier processes.
-    earlier_processes: (f64, f64),
-    /// CPU seconds and samples of the current process when the scenario started.
-    baseline: (f64, f64),
-    /// The latest CPU seconds and samples of the current process.
-    last: (f64, f64),
+    cpu_seconds: ProcessCounter,
+    sent: ProcessCounter,
+    scraped: ProcessCounter,
     rss_bytes: u64,
     peak_rss_bytes: u64,
     /// The first and last time at which the node was seen running.
     observed: Option<(Instant, Instant)>,
+}
+
+/// The increase of a counter that starts from zero in each process of a node.
+#[derive(Debug, Default)]
+struct ProcessCounter {
+    increase: f64,
+    last: f64,
+}
+
+impl ProcessCounter {
+    fn update(&mut self, value: Option<f64>) {
+        let Some(value) = value else { return };
+        self.increase += (value - self.last).max(0.0);
+        self.last = value;
+    }
 }
 
 /// The result of polling a node. A field is `None` if its request failed.
@@ -100,6 +114,7 @@ struct ResourceUsage {
 pub(crate) struct PollResult {
     targets: Option<Vec<String>>,
     sent: Option<f64>,
+    scraped: Option<f64>,
     state: Option<String>,
     process: Option<(u32, ProcessStats)>,
 }
@@ -131,7 +146,7 @@ impl ClusterMonitor {
                 history.sent = Some((now, sent));
             }
             if let Some((pid, stats)) = result.process {
-                history.usage.add(pid, stats, result.sent);
+                history.usage.add(pid, stats, result.sent, result.scraped);
             }
             history.result = result;
         }
@@ -159,8 +174,7 @@ impl ClusterMonitor {
     /// Resets the baselines when the scenario starts, so that startup costs are excluded.
     pub(crate) fn begin(&mut self) {
         for history in self.nodes.values_mut() {
-            history.usage.baseline = history.usage.last;
-            history.usage.observed = history.usage.observed.map(|(_, last)| (last, last));
+            history.usage.begin();
         }
         self.moves = 0;
         self.stalls.longest = Duration::ZERO;
@@ -265,27 +279,34 @@ impl CpuStalls {
 }
 
 impl ResourceUsage {
-    fn add(&mut self, pid: u32, stats: ProcessStats, sent: Option<f64>) {
+    fn counters(&mut self) -> [&mut ProcessCounter; 3] {
+        [&mut self.cpu_seconds, &mut self.sent, &mut self.scraped]
+    }
+
+    fn begin(&mut self) {
+        self.counters().into_iter().for_each(|counter| counter.increase = 0.0);
+        self.observed = self.observed.map(|(_, last)| (last, last));
+    }
+
+    fn add(&mut self, pid: u32, stats: ProcessStats, sent: Option<f64>, scraped: Option<f64>) {
         if pid != self.pid {
-            let (cpu, samples) = self.current_process_usage();
-            self.earlier_processes = (self.earlier_processes.0 + cpu, self.earlier_processes.1 + samples);
-            (self.pid, self.baseline, self.last) = (pid, (0.0, 0.0), (0.0, 0.0));
+            self.pid = pid;
+            self.counters().into_iter().for_each(|counter| counter.last = 0.0);
         }
-        self.last = (stats.cpu_seconds, sent.unwrap_or(self.last.1));
+
+        self.cpu_seconds.update(Some(stats.cpu_seconds));
+        self.sent.update(sent);
+        self.scraped.update(scraped);
+
         self.rss_bytes = stats.rss_bytes;
         self.peak_rss_bytes = self.peak_rss_bytes.max(stats.peak_rss_bytes);
         let now = Instant::now();
         self.observed = Some((self.observed.map_or(now, |(first, _)| first), now));
     }
 
-    /// Returns the CPU seconds and samples of the current process since the scenario started.
-    fn current_process_usage(&self) -> (f64, f64) {
-        (self.last.0 - self.baseline.0, (self.last.1 - self.baseline.1).max(0.0))
-    }
-
     fn cost(&self, name: &str, state: &str, targets: Option<usize>) -> NodeCost {
-        let (cpu, samples) = self.current_process_usage();
-        let (cpu_seconds, samples) = (self.earlier_processes.0 + cpu, self.earlier_processes.1 + samples);
+        let cpu_seconds = self.cpu_seconds.increase;
+        let samples = self.sent.increase;
         let seconds = self.observed.map_or(0.0, |(first, last)| (last - first).as_secs_f64());
         let ratio = |value: f64, divisor: f64| if divisor > 0.0 { Some(value / divisor) } else { None };
         NodeCost {
@@ -297,6 +318,8 @@ impl ResourceUsage {
             samples_per_second: ratio(samples, seconds),
             cpu_seconds,
             cpu_us_per_sample: ratio(cpu_seconds * 1e6, samples),
+            scraped_samples: self.scraped.increase as u64,
+            cpu_us_per_scraped_sample: ratio(cpu_seconds * 1e6, self.scraped.increase),
             rss_bytes: self.rss_bytes,
             peak_rss_bytes: self.peak_rss_bytes,
         }
@@ -322,10 +345,17 @@ async fn poll_node(node: Arc<Node>) -> PollResult {
     let instance = |t: crate::local_cluster::ActiveTarget| t.labels.get("instance").cloned();
     PollResult {
         targets: targets.map(|all| all.into_iter().filter_map(instance).collect()),
+        scraped: metrics.as_deref().and_then(scraped_samples),
         sent: metrics.and_then(|text| metric_sum(&text, SENT_SAMPLES_METRIC)),
         state: peers.and_then(|all| all.into_iter().find(|p| p.is_self)).map(|p| p.state),
         process: None,
     }
+}
+
+/// Returns the samples that the scrape components have passed on. Later components count them again.
+fn scraped_samples(metrics: &str) -> Option<f64> {
+    let of_scrapes = metrics.lines().filter(|line| line.contains("component_id=\"prometheus.scrape."));
+    of_scrapes.filter_map(|line| metric_sum(line, FORWARDED_SAMPLES_METRIC)).reduce(|sum, count| sum + count)
 }
 
 /// Applies the timeout to one request, so that a slow endpoint does not affect the others.
@@ -437,13 +467,20 @@ mod tests {
             cpu_wait_seconds: 0.0,
         };
         let mut usage = ResourceUsage::default();
-        usage.add(7, stats(1.0), Some(1000.0));
-        usage.baseline = usage.last;
-        usage.add(7, stats(1.5), Some(3000.0));
-        usage.add(8, stats(0.25), Some(500.0));
+        usage.add(7, stats(1.0), Some(1000.0), Some(10000.0));
+        usage.begin();
+        usage.add(7, stats(1.5), Some(3000.0), Some(30000.0));
+        usage.add(8, stats(0.25), Some(500.0), Some(5000.0));
         let cost = usage.cost("node-1", "running", Some(3));
         assert_eq!((cost.cpu_seconds, cost.samples, cost.cpu_us_per_sample), (0.75, 2500, Some(300.0)));
+        assert_eq!((cost.scraped_samples, cost.cpu_us_per_scraped_sample), (25_000, Some(30.0)));
         assert_eq!(ResourceUsage::default().cost("node-2", "failed", None).cpu_us_per_sample, None);
+    }
+
+    #[test]
+    fn only_scrape_components_count_as_scraped() {
+        let line = |id| format!("{FORWARDED_SAMPLES_METRIC}{{component_id=\"prometheus.{id}\"}} 5\n");
+        assert_eq!(scraped_samples(&["scrape.a", "scrape.b", "relabel.a"].map(line).concat()), Some(10.0));
     }
 
     #[test]

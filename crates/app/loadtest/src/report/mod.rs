@@ -143,6 +143,10 @@ pub struct NodeCost {
     pub cpu_seconds: f64,
     /// CPU time per sample that it sent, in microseconds.
     pub cpu_us_per_sample: Option<f64>,
+    /// Samples that it scraped, including those that the pipeline dropped.
+    pub scraped_samples: u64,
+    /// CPU time per sample that it scraped, in microseconds.
+    pub cpu_us_per_scraped_sample: Option<f64>,
     /// Resident memory when it was last seen.
     pub rss_bytes: u64,
     /// The peak resident memory in bytes.

@@ -14,7 +14,7 @@ pub fn side_by_side(collector: &Report, alloy: &Report) -> String {
 fn row(name: &str, report: &Report) -> [String; 9] {
     let counts = &report.total;
     let sum = |field: fn(&NodeCost) -> f64| report.nodes.iter().map(field).sum::<f64>();
-    let (cpu, samples) = (sum(|node| node.cpu_seconds), sum(|node| node.samples as f64));
+    let (cpu, samples) = (sum(|node| node.cpu_seconds), sum(|node| node.scraped_samples as f64));
     let peak = report.nodes.iter().map(|node| node.peak_rss_bytes).max().unwrap_or(0);
     let dash = || "-".to_owned();
     [
@@ -47,7 +47,7 @@ mod tests {
             nodes: [64_u64, 32]
                 .map(|mib| NodeCost {
                     cpu_seconds,
-                    samples: 500_000,
+                    scraped_samples: 500_000,
                     peak_rss_bytes: mib << 20,
                     ..NodeCost::default()
                 })

@@ -158,13 +158,25 @@ fn nodes(nodes: &[NodeCost], costs: CostColumns) -> Vec<String> {
     rows.extend(nodes.iter().map(node));
 
     if costs == CostColumns::Shown {
-        return columns(&rows);
+        return columns(&rows).into_iter().chain(sizing_line(nodes)).collect();
     }
 
     let without_costs = |[name, state, targets, rate, ..]: [String; 9]| [name, state, targets, rate];
     let mut lines = columns(&Vec::from_iter(rows.into_iter().map(without_costs)));
     lines.push("CPU and memory are omitted, because this build is unoptimized".to_owned());
     lines
+}
+
+/// Returns the resources for the tested workload. Twice the highest usage lets a node take over targets.
+fn sizing_line(nodes: &[NodeCost]) -> Option<String> {
+    let scrapers = nodes.iter().filter(|node| node.scraped_samples > 0 && node.seconds > 0.0);
+    let cores = scrapers.clone().map(|node| node.cpu_seconds / node.seconds).reduce(f64::max)?;
+    let peak_bytes = scrapers.map(|node| node.peak_rss_bytes).max()?;
+
+    let replicas = nodes.iter().filter(|node| node.targets.is_some()).count();
+    let millicores = (2000.0 * cores).ceil();
+    let mebibytes = (2 * peak_bytes).div_ceil(1 << 20);
+    (replicas > 0).then(|| format!("sizing for this workload: replicas {replicas}, each with cpu {millicores}m and memory {mebibytes}Mi"))
 }
 
 fn node(node: &NodeCost) -> [String; 9] {
@@ -176,7 +188,7 @@ fn node(node: &NodeCost) -> [String; 9] {
         node.targets.map_or_else(dash, |t| t.to_string()),
         node.samples_per_second.map_or_else(dash, short_rate),
         format!("{:.2}", node.cpu_seconds),
-        node.cpu_us_per_sample.map_or_else(dash, |us| format!("{us:.2}")),
+        node.cpu_us_per_scraped_sample.map_or_else(dash, |us| format!("{us:.2}")),
         if node.seconds > 0.0 { format!("{:.3}", node.cpu_seconds / node.seconds) } else { dash() },
         mib(node.rss_bytes),
         mib(node.peak_rss_bytes),
@@ -309,7 +321,7 @@ mod tests {
             samples: 450_000,
             samples_per_second: Some(10_000.0),
             cpu_seconds: 0.9,
-            cpu_us_per_sample: Some(2.0),
+            cpu_us_per_scraped_sample: Some(2.0),
             rss_bytes: 21 << 20,
             peak_rss_bytes: 22 << 20,
             ..NodeCost::default()
@@ -332,6 +344,15 @@ mod tests {
             worst: vec![worst_target],
             ..Report::default()
         }
+    }
+
+    #[test]
+    fn sizing_doubles_the_highest_usage_for_the_remaining_nodes() {
+        let killed = NodeCost { scraped_samples: 1, ..report().nodes.remove(0) };
+        let running = NodeCost { targets: Some(9), cpu_seconds: 22.5, peak_rss_bytes: 1, ..killed.clone() };
+
+        let line = sizing_line(&[killed, running.clone(), running]).unwrap();
+        assert!(line.ends_with("replicas 2, each with cpu 1000m and memory 44Mi"), "{line}");
     }
 
     #[test]
