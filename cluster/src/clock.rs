@@ -6,7 +6,7 @@ use std::{
         Arc,
         atomic::{AtomicBool, AtomicI64, Ordering},
     },
-    time::{Duration, SystemTime, UNIX_EPOCH},
+    time::{Duration, UNIX_EPOCH},
 };
 
 use parking_lot::Mutex;
@@ -107,7 +107,7 @@ impl Clock {
 
 fn wall() -> Duration {
     // A time before 1970 is treated as an unset clock. The offset is reported once the clock is set.
-    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
+    wall_clock::since(UNIX_EPOCH)
 }
 
 fn millis(duration: Duration) -> u64 {

@@ -4,8 +4,6 @@
 //! (as a viewer), the components, and finally admission to the cluster. Shutdown reverses it: hand over
 //! targets, flush, leave the cluster, close the listener.
 
-mod admission;
-mod aggregates;
 pub mod clustering;
 mod credentials;
 pub(crate) mod discovery;
@@ -23,12 +21,12 @@ use anyhow::{Context as _, Result};
 use bytes::Bytes;
 use component::Services;
 use component::exporter::SelfMetrics;
+use lifecycle::{Admission, Shutdown, aggregates};
 use platform::fs::DirBuilderExt as _;
 use runtime::{Controller, LoadError, Source};
 use scrape::TargetRegistry;
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::sync::watch;
-use tokio::time::Instant;
 
 use crate::cli::{RunFlags, print_stderr, use_color};
 use crate::registry;
@@ -39,21 +37,6 @@ use self_telemetry::budget::Monitor;
 use self_telemetry::logging::Logging;
 use self_telemetry::scale::{LoadMetric, Node};
 use self_telemetry::spans::Spans;
-
-use admission::Admission;
-
-/// How long a leaving node waits for its keys to be handed over.
-const HANDOVER_DEADLINE: Duration = Duration::from_secs(10);
-/// How long components may flush at exit, unless `--feature.component-shutdown-deadline` is lower. Together
-/// with the handover, it stays below the 25 s budget for leaving and Kubernetes' 30 s grace period.
-const FLUSH_DEADLINE: Duration = Duration::from_secs(13);
-/// Even with a very short grace period, queues get this long to write their data to disk.
-const MIN_FLUSH_DEADLINE: Duration = Duration::from_secs(4);
-/// The end of the grace period that is reserved for announcing the departure and stopping the runtimes.
-const GRACE_PERIOD_RESERVE: Duration = Duration::from_secs(4);
-/// A transfer ends this long before its component must have stopped, so that it can record what was
-/// accepted and report what remains to the peers. A short deadline gives up only a quarter of its time.
-const TRANSFER_RESERVE: Duration = Duration::from_secs(3);
 
 const LOAD_FAILURE: &str = "could not perform the initial load successfully";
 
@@ -274,10 +257,12 @@ impl App {
             tokio::spawn(join_progress::print_progress(cluster.clone(), targets.clone()));
         }
         cluster.set_config_hash(controller.config_hash().unwrap_or_default());
+
+        let phase = phase.clone();
         Admission {
             controller: controller.clone(),
             cluster: cluster.clone(),
-            phase: phase.clone(),
+            on_waiting: Arc::new(move |reason| phase.set_waiting(reason)),
             data: self.data.clone(),
             timeout: self.options.flags.cluster.discovery_timeout,
         }
@@ -313,43 +298,18 @@ impl App {
         ExitCode::SUCCESS
     }
 
-    /// Hands targets over while the components still run, then flushes the components. The node leaves the
-    /// cluster last: it transfers unsent data to peers, which hold back newer samples until it has left.
     async fn shut_down(&self, controller: &Controller, cluster: Option<&cluster::Cluster>) {
         let flags = &self.options.flags;
-        let started = Instant::now();
+        let shutdown = Shutdown {
+            grace_period: flags.grace_period,
+            component_deadline: flags.component_shutdown_deadline,
+        };
 
-        if let Some(cluster) = cluster {
-            tracing::info!("leaving the cluster");
-            let report = cluster.drain(HANDOVER_DEADLINE.min(flags.grace_period / 3)).await;
-            if !report.drained {
-                tracing::warn!(
-                    targets = report.keys_left,
-                    "some targets were not handed over before the deadline"
-                );
-            }
-        }
-        self.spans.flush();
-        self.logging.flush_forwarded();
-
-        // Only a transfer to other nodes has a use for more time.
-        let grace_left = flags.grace_period.saturating_sub(GRACE_PERIOD_RESERVE + started.elapsed());
-        let deadline = if cluster.is_some() { grace_left.max(MIN_FLUSH_DEADLINE) } else { FLUSH_DEADLINE };
-        let deadline = deadline.min(flags.component_shutdown_deadline);
-        if let Some(cluster) = cluster {
-            cluster.set_exit_deadline(
-                Instant::now() + deadline.saturating_sub(TRANSFER_RESERVE.min(deadline / 4)),
-            );
-        }
-
-        let unfinished = controller.shutdown(deadline).await;
-        if !unfinished.is_empty() {
-            tracing::warn!(components = unfinished.join(", "), "components did not stop before the deadline");
-        }
-        if let Some(cluster) = cluster {
-            cluster.announce_leave().await;
-        }
-        tracing::info!("stopped");
+        let flush_telemetry = || {
+            self.spans.flush();
+            self.logging.flush_forwarded();
+        };
+        shutdown.run(controller, cluster, flush_telemetry).await;
     }
 
     fn controller(
@@ -386,8 +346,7 @@ impl App {
             .with(scrape::ScrapeLimits { max_body_size: flags.scrape_max_body_size });
         if let Some(cluster) = cluster {
             let backlog_wait = prometheus_components::remote_write::BacklogWait(flags.cluster.backlog_wait);
-            let claims = prometheus_components::scrape::ClaimDirectory::start(cluster.clone());
-            services = services.with(cluster).with(backlog_wait).with(claims);
+            services = lifecycle::with_cluster(services, cluster, backlog_wait);
         }
         // Whichever component stored data first would create the directory with the default mode. An error
         // is left to the components that need the directory.

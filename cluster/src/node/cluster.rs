@@ -43,7 +43,7 @@ use crate::{
     claims::{ClaimId, Claims},
     clock::Clock,
     config::{Config, ConfigError},
-    membership::QueueId,
+    membership::{QueueId, State},
     metrics::Metrics,
     ownership::{CandidateInfo, Name, Owner, StaleDomains},
     placement::Forecast,
@@ -422,6 +422,13 @@ impl Cluster {
     #[must_use]
     pub fn has_majority(&self) -> bool {
         self.shared.node.status.has_quorum()
+    }
+
+    /// Returns whether this node is a ready participant with a quorum.
+    #[must_use]
+    pub fn is_admitting(&self) -> bool {
+        self.has_majority()
+            && self.peers().iter().any(|peer| peer.is_self && peer.ready && peer.state == State::Participant)
     }
 
     /// Whether the traffic between nodes is encrypted.

@@ -76,7 +76,7 @@ impl Status {
 
     fn record_merge(&self, change: &Change) {
         let (Change::Joined(identity) | Change::Replaced { new: identity, .. }) = change else { return };
-        let now = SystemTime::now();
+        let now = wall_clock::now();
 
         // The generation is the time of the start.
         let started = UNIX_EPOCH + Duration::from_millis(identity.generation);

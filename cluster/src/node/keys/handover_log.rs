@@ -66,7 +66,7 @@ impl MoveLog {
     }
 
     fn add(&self, moves: &BTreeMap<(Name, MoveDirection), MoveTotals>) {
-        let at = SystemTime::now();
+        let at = wall_clock::now();
         let mut log = self.0.lock();
 
         for ((domain, direction), totals) in moves {

@@ -22,7 +22,7 @@ mod unread;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use cluster::{Cluster, DiscoveryStatus};
 use component::{
@@ -322,7 +322,7 @@ impl<K: MonitorKind> Operator<K> {
         let jobs = || self.monitors.iter().flat_map(|parsed| &parsed.jobs);
         self.targets.refresh(jobs().filter_map(|(name, job)| Some((name, job.source.objects()?))));
         self.discoveries.sync(jobs().filter_map(|(name, job)| Some((name, job.source.discovery()?))), setup);
-        let now = jiff::Timestamp::try_from(SystemTime::now()).unwrap_or_default().to_string();
+        let now = jiff::Timestamp::try_from(wall_clock::now()).unwrap_or_default().to_string();
         let mut stale_jobs = std::mem::take(&mut self.jobs);
         let mut infos = Vec::new();
         let mut failed = Vec::new();

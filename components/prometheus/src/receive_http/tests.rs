@@ -104,7 +104,7 @@ fn v2() -> http::request::Builder {
 }
 
 fn now() -> i64 {
-    std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap().as_millis() as i64
+    wall_clock::now().duration_since(std::time::UNIX_EPOCH).unwrap().as_millis() as i64
 }
 
 /// A sample of each of several targets, so that a request is several batches.

@@ -11,8 +11,12 @@ use scrape::{Config, KeyLabels, Ownership, ScrapeLimits, ScrapeProtocol};
 
 use super::Arguments;
 
-/// The HTTP client of the component's scrapes.
+/// The HTTP client of the component's scrapes. A simulation replaces it with a service.
 pub(super) fn transport(arguments: &Arguments, setup: &Setup) -> Result<Arc<dyn Transport>, BuildError> {
+    if let Some(transport) = setup.services().get::<Arc<dyn Transport>>() {
+        return Ok((*transport).clone());
+    }
+
     let options = ClientOptions {
         internal: setup.services().get::<InternalAddress>().map(|address| (*address).clone()),
         ..ClientOptions::default()

@@ -52,7 +52,7 @@ impl Membership for Cluster {
     }
 
     fn has_merged_within(&self, time: Duration) -> bool {
-        self.merged_at().is_some_and(|at| at.elapsed().unwrap_or_default() < time)
+        self.merged_at().is_some_and(|at| wall_clock::since(at) < time)
     }
 }
 

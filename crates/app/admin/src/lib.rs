@@ -41,7 +41,7 @@ pub use dead_ends::DeadEnds;
 pub use listener::connection_limit::ConnectionLimiter;
 use listener::request_tracing;
 pub use listener::{AccessControl, Listener, bind, gate};
-pub use membership::{Clustering, is_admitting};
+pub use membership::Clustering;
 pub use reload::Reloader;
 
 /// The version of the collector, which all crates of the workspace share.
@@ -243,7 +243,7 @@ async fn ready(State(api): State<Api>) -> Response {
 
 /// Returns why this node is not ready, if it is not.
 fn not_ready_reason(api: &Api) -> Option<String> {
-    let not_admitting = api.cluster.as_ref().filter(|cluster| !is_admitting(cluster));
+    let not_admitting = api.cluster.as_ref().filter(|cluster| !cluster.is_admitting());
     match (api.phase.state.load(Ordering::Relaxed), not_admitting) {
         (Phase::READY | Phase::REPORTED_READY, Some(cluster)) => {
             let waiting = api.phase.waiting_reason.lock().clone();

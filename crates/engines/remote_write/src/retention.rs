@@ -3,7 +3,7 @@
 //! A sample expires when it exceeds the maximum age and has also waited for a minimum time. The timestamp of
 //! a fresh sample approximates its arrival, so only batches that arrive late store an arrival time.
 
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, UNIX_EPOCH};
 
 use model::Batch;
 
@@ -42,7 +42,7 @@ impl Retention {
 
 /// Returns the time in milliseconds since the epoch.
 pub(crate) fn now_millis() -> i64 {
-    millis(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default())
+    millis(wall_clock::since(UNIX_EPOCH))
 }
 
 /// Converts a duration to milliseconds, saturating.

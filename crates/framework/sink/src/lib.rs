@@ -16,6 +16,7 @@ mod remainder;
 mod replacement_buffer;
 mod running_endpoint;
 mod transfer;
+mod transport;
 mod writer;
 
 pub use self::transfer::{Impairment, ProbeCoverage, Reachability, Transfer, Transfers};
@@ -30,6 +31,7 @@ pub use outputs::Outputs;
 pub use post::{EXCERPT_BYTES, HttpResponse, Poster, PosterConfig, headers};
 pub use queue_dirs::{endpoint_dir, is_drained};
 pub use queued::QueuedEndpoint;
+pub use transport::Transport;
 pub use writer::{
     EXIT_DEADLINE, EndpointError, EndpointState, NamedConsumer, RunningDelivery, StartedEndpoint, Writer,
     WriterComponent,

@@ -1,7 +1,8 @@
 //! Sends an endpoint's requests with the shared HTTP client.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, SystemTime};
+use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use component::{BuildError, ClassifiedError, ErrorKind, Setup};
@@ -13,6 +14,7 @@ use syntax::Secret;
 use tokio::time::timeout;
 
 use crate::idle_probe::ConnectionCheck;
+use crate::transport::Transport;
 
 /// The maximum length of the response excerpt that explains a status.
 pub const EXCERPT_BYTES: usize = 1024;
@@ -67,7 +69,7 @@ impl HttpResponse {
         let outcome = delivery::classify(self.status, &self.excerpt);
         let message = if outcome == Outcome::Accepted { String::new() } else { describe() };
         let retry_after = self.headers.get(header::RETRY_AFTER).and_then(|value| value.to_str().ok());
-        let retry_after = retry_after.and_then(|value| delivery::retry_after(value, SystemTime::now()));
+        let retry_after = retry_after.and_then(|value| delivery::retry_after(value, wall_clock::now()));
         Response {
             outcome,
             status: self.status,
@@ -103,7 +105,7 @@ impl HttpResponse {
 
 /// Sends to one URL.
 pub struct Poster {
-    client: Client,
+    client: Arc<dyn Transport>,
     url: Uri,
     headers: HeaderMap,
     /// Configured headers that apply only if a request does not have its own.
@@ -131,6 +133,11 @@ impl Poster {
         };
         let client = Client::with_cloud_auth(config.http_client, config.cloud_auth, options)
             .map_err(net::classified)?;
+        let client: Arc<dyn Transport> = match setup.services().get::<Arc<dyn Transport>>() {
+            Some(transport) => (*transport).clone(),
+            None => Arc::new(client),
+        };
+
         let url = config.url.to_uri().map_err(|error| BuildError::new(format!("url: {error}")))?;
         let mut headers = config.headers;
         for name in TRANSPORT_HEADERS.iter().chain(config.reserved_headers) {
@@ -256,7 +263,7 @@ impl Poster {
     }
 }
 
-async fn check_connection(client: Client, url: Uri) -> Response {
+async fn check_connection(client: Arc<dyn Transport>, url: Uri) -> Response {
     match client.check_connection(&url).await {
         Ok(()) => Response::new(Outcome::Accepted, 200, String::new()),
         Err(error) => Response::transport_error(error),

@@ -59,7 +59,7 @@ impl AbsentNodes {
             if since.is_none() {
                 members.insert(name.to_owned());
             }
-            let ago = since.and_then(|since| since.elapsed().ok()).unwrap_or_default();
+            let ago = since.map(wall_clock::since).unwrap_or_default();
             absent.expected.insert(name.to_owned(), Absence { observed_at: now, ago });
         }
         let modified_at = std::fs::metadata(path).and_then(|file| file.modified());
@@ -160,7 +160,7 @@ pub(super) fn save(directory: &Path, nodes: &BTreeMap<String, Option<Duration>>)
             removed => removed,
         };
     }
-    let now = UNIX_EPOCH.elapsed().unwrap_or_default();
+    let now = wall_clock::since(UNIX_EPOCH);
     let line = |(name, ago): (&String, &Option<Duration>)| match ago {
         Some(ago) => format!("{name}\t{}\n", now.saturating_sub(*ago).as_millis()),
         None => format!("{name}\n"),
@@ -169,6 +169,10 @@ pub(super) fn save(directory: &Path, nodes: &BTreeMap<String, Option<Duration>>)
     let mut options = std::fs::File::options();
     let mut file = options.write(true).create(true).truncate(true).mode(0o600).open(&temporary)?;
     file.write_all(nodes.iter().map(line).collect::<String>().as_bytes())?;
+
+    // The next process compares this time with the start times of nodes, so it must come from their clock.
+    // A file system that rejects the call has set its own time.
+    let _ = file.set_modified(wall_clock::now());
     std::fs::rename(temporary, path)
 }
 
@@ -206,11 +210,11 @@ mod tests {
         let mut absent = AbsentNodes::load(directory.path(), now);
         let inherited = [("crashed".to_owned(), Duration::from_secs(5))];
         absent.inherit(&inherited, &[], now);
-        absent.extend_history(SystemTime::now() + RETENTION);
+        absent.extend_history(wall_clock::now() + RETENTION);
         absent.update(&[], Vec::new(), now);
         assert_eq!(absent.list(now).len(), 2);
 
-        absent.extend_history(SystemTime::now() - RETENTION);
+        absent.extend_history(wall_clock::now() - RETENTION);
         absent.update(&[], Vec::new(), now);
         assert_eq!(absent.list(now), inherited);
     }

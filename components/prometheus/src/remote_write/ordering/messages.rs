@@ -127,7 +127,7 @@ impl Response {
 
     /// Returns whether the node cannot deliver, or has more than the samples of its last seconds.
     pub(super) fn shows_backlog(&self) -> bool {
-        let recent = UNIX_EPOCH.elapsed().unwrap_or_default().saturating_sub(RECENT).as_millis() as i64;
+        let recent = wall_clock::since(UNIX_EPOCH).saturating_sub(RECENT).as_millis() as i64;
         self.failing || self.stuck || self.oldest.iter().any(|(_, time)| *time < recent)
     }
 

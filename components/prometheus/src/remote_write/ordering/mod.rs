@@ -211,7 +211,7 @@ impl SampleOrdering {
             endpoint: name.to_owned(),
             key: destination.key,
             queue_id: QueueId::new(&self.component, name),
-            started: SystemTime::now(),
+            started: wall_clock::now(),
             endpoints: self.endpoints.clone(),
         };
         let reporter = Arc::new(BacklogReporter {

@@ -392,6 +392,6 @@ impl OrderingTask {
 
 /// Returns whether a node may have queues on its disk that it has not opened yet.
 fn is_loading(peer: &Peer) -> bool {
-    let is_young = peer.started.elapsed().unwrap_or_default() < LOADING_TIME;
+    let is_young = wall_clock::since(peer.started) < LOADING_TIME;
     peer.state == State::Viewer && (peer.config_hash.is_empty() || is_young)
 }

@@ -184,7 +184,7 @@ async fn experimental_arguments_are_reported_and_applied() {
     let to = MetricsReceiver::new("to");
     let queue = MockQueue::default();
     to.fill(queue.clone());
-    let created = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs() as i64 - 60;
+    let created = wall_clock::since(std::time::UNIX_EPOCH).as_secs() as i64 - 60;
     let body = format!("# HELP c Help.\n# TYPE c counter\nc_total 1\nc_created {created}.5\n# EOF\n").leak();
     let address = typed_target("application/openmetrics-text", body).await;
     let names = ["enable_type_and_unit_labels", "start_timestamp_zero_ingestion"];

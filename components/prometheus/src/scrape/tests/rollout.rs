@@ -195,7 +195,7 @@ async fn renamed_component_finishes_running_scrape() {
 
     // The target never responds, so the scrape runs until its timeout and then reports `up_samples`.
     let _connection = listener.accept().await.unwrap();
-    let renamed_at = std::time::UNIX_EPOCH.elapsed().unwrap().as_millis() as i64;
+    let renamed_at = wall_clock::since(std::time::UNIX_EPOCH).as_millis() as i64;
     drop(old);
     let _new = run("b", arguments, &services);
 

@@ -344,7 +344,7 @@ fn problem(
 
 /// Reports why this node does not participate in its cluster, with the reason that `/-/ready` gives.
 fn cluster_problem(api: &Api) -> Option<Problem> {
-    let cluster = api.cluster.as_ref().filter(|cluster| !crate::membership::is_admitting(cluster))?;
+    let cluster = api.cluster.as_ref().filter(|cluster| !cluster.is_admitting())?;
     let reason = cluster.problem()?;
     let what = "This node is not participating in its cluster and scrapes no clustered targets";
     let base = problem(api, Severity::Unhealthy, None, what, reason.to_string(), None);

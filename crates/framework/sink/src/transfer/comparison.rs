@@ -179,7 +179,6 @@ impl<P: Payload> Transfers<P> {
 
 #[cfg(test)]
 mod tests {
-    use std::time::SystemTime;
 
     use delivery::Failure;
 
@@ -193,7 +192,7 @@ mod tests {
 
         attempts.iter().any(|&failed_attempts| {
             let retrying = Some(Failure {
-                at: SystemTime::now(),
+                at: wall_clock::now(),
                 message: "status 403".into(),
                 kind: delivery::ErrorKind::Forbidden,
             });

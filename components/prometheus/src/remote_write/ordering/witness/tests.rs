@@ -88,7 +88,7 @@ fn list_of_a_previous_process_does_not_count() {
     let mut witness = witness(now);
     lose(&mut witness, &[peer("b")], now);
 
-    let restarted = Peer { started: SystemTime::now(), ..peer("a") };
+    let restarted = Peer { started: wall_clock::now(), ..peer("a") };
     witness.update(&[restarted, peer("b")], &[], |_| true, now);
     assert_eq!(lose(&mut witness, &[peer("b")], now + SECOND), None);
 }

@@ -6,6 +6,7 @@
 //! target. See `docs/development/adr/0036-joining-needs-current-information.md`.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use cluster::{Cluster, IncompleteCause, IncompleteDiscovery, Obstacle, Peer, RejectionKind, State};
@@ -15,9 +16,6 @@ use runtime::Controller;
 use serde::{Deserialize, Serialize};
 use tokio::runtime::Handle;
 use tokio::time::{Instant, sleep, timeout};
-
-use admin::Phase;
-use admin::is_admitting;
 
 /// The kind of the peer request that returns a [`DiscoveryStatus`].
 const REQUEST_KIND: &str = "discovery-status";
@@ -68,8 +66,8 @@ pub struct Admission {
     pub controller: Controller,
     /// The node.
     pub cluster: Cluster,
-    /// Receives the reason that `/-/ready` reports.
-    pub phase: Phase,
+    /// Receives the reason that `/-/ready` reports, and `None` when the wait ends.
+    pub on_waiting: Arc<dyn Fn(Option<String>) + Send + Sync>,
     /// The runtime that inspects the components, which takes time in proportion to their targets.
     pub data: Handle,
     /// The longest wait for discovery. Zero means no limit.
@@ -92,7 +90,7 @@ impl Admission {
         self.cluster.participate();
         self.data.clone().spawn(async move {
             self.wait().await;
-            self.phase.set_waiting(None);
+            (self.on_waiting)(None);
             self.cluster.set_discovering(false);
 
             tokio::select! {
@@ -178,7 +176,7 @@ impl Admission {
             }
             let peers = self.working_peers();
             if !peers.is_empty() && Instant::now() >= next_comparison {
-                self.phase.set_waiting(Some(waiting_reasons(&incomplete)));
+                (self.on_waiting)(Some(waiting_reasons(&incomplete)));
                 if !self.is_behind(&peers, &incomplete).await {
                     tracing::info!(
                         component_id = component,
@@ -207,7 +205,7 @@ impl Admission {
     fn report(&self) -> DiscoveryStatus {
         let incomplete =
             self.incomplete().into_iter().map(|discovery| (discovery.component, discovery.targets));
-        DiscoveryStatus { idle: !is_admitting(&self.cluster), incomplete: incomplete.collect() }
+        DiscoveryStatus { idle: !self.cluster.is_admitting(), incomplete: incomplete.collect() }
     }
 
     /// Everything that keeps the clustered components from knowing all their targets.

@@ -9,7 +9,7 @@ use prometheus_components::aggregate::{FinalReceivers, end_orphaned_gauges};
 use runtime::{ComponentInfo, Controller};
 
 /// Returns the service, which works once `controller` is set.
-pub(super) fn final_receivers(controller: Arc<OnceLock<Controller>>) -> FinalReceivers {
+pub fn final_receivers(controller: Arc<OnceLock<Controller>>) -> FinalReceivers {
     FinalReceivers(Box::new(move |id| {
         controller.get().map_or_else(Vec::new, |controller| pipeline_ends(&controller.components(), id))
     }))
@@ -17,7 +17,7 @@ pub(super) fn final_receivers(controller: Arc<OnceLock<Controller>>) -> FinalRec
 
 /// Ends the results of the components that the first configuration lacks. `started` precedes all scrapes.
 /// It blocks.
-pub(super) fn end_orphans(controller: &Controller, storage: &Path, started: SystemTime) {
+pub fn end_orphans(controller: &Controller, storage: &Path, started: SystemTime) {
     let time = started.duration_since(UNIX_EPOCH).map_or(0, |time| time.as_millis() as i64);
 
     end_orphaned_gauges(storage, time, &|id| controller.exports(id));
