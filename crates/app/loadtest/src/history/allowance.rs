@@ -211,8 +211,10 @@ pub(super) fn missing_marker(history: &History, target: usize, pending: TimeRang
 
     let allowed_by = |kill: &Kill| {
         let until_kill = TimeRange::new(pending.from_ms, kill.span.to_ms);
-        let may_have_inherited =
-            history.stops.iter().any(|stop| was_owner(&stop.node) && stop.span.overlaps(until_kill));
+        // A removed target moves to the node that lists it longest, which need not scrape it.
+        let may_have_listed_it = history.is_removed(target, kill.span.to_ms);
+        let may_have_inherited = may_have_listed_it
+            || history.stops.iter().any(|stop| was_owner(&stop.node) && stop.span.overlaps(until_kill));
         if !(was_owner(&kill.node) || kill.targets.contains(&target) || may_have_inherited) {
             return None;
         }

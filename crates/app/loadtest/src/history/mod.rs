@@ -19,8 +19,8 @@ pub use freshness::late_samples;
 pub use settings::Settings;
 pub use verify::{Verification, Violation, ViolationKind, verify};
 
-/// Prometheus writes the markers of a removed target a little over two intervals after its last scrape.
-const MARKER_INTERVALS: i64 = 3;
+/// The markers of a removed target follow its next slot within this time, in which a peer may still claim it.
+const MARKER_DELAY_MS: i64 = 10_000;
 
 /// A closed time range.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -244,7 +244,7 @@ impl History {
 
     /// Returns when the owner of a removed target has written its staleness markers.
     fn markers_due_ms(&self, removed_ms: i64) -> i64 {
-        self.discovered_ms(removed_ms) + MARKER_INTERVALS * self.interval_ms
+        self.discovered_ms(removed_ms) + self.interval_ms + MARKER_DELAY_MS
     }
 
     /// Returns when the markers of all removed targets have been written, if there are any.

@@ -421,11 +421,11 @@ fn removed_target_needs_a_marker_for_each_series() {
 }
 
 #[test]
-fn only_a_crash_of_the_owner_before_markers_are_due_excuses_them() {
+fn only_a_crash_of_a_possible_owner_before_markers_are_due_excuses_them() {
     let unmarked = || HistoryBuilder::new().scrape("a", 0..10).remove(10, &[]);
 
     unmarked().kill("a", 11, false).expect(&[], &[(Allowance::Unsynced, 1)]);
-    for run in [unmarked().stop("a", 11), unmarked().kill("b", 11, true), unmarked().kill("a", 20, true)] {
+    for run in [unmarked().stop("a", 11), unmarked().kill("b", 9, true), unmarked().kill("a", 23, true)] {
         run.expect(&[ViolationKind::StalenessMarker], &[]);
     }
 }
