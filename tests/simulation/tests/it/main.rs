@@ -1,0 +1,12 @@
+//! Whole clusters in virtual time, with default settings. See docs/development/simulation.md.
+
+#![allow(clippy::unwrap_used, clippy::expect_used)] // a panic is how a test fails
+
+mod case;
+mod guarantees;
+mod impaired_node;
+mod late_return;
+mod rollouts;
+mod target_moves;
+mod testbed;
+mod virtual_time;

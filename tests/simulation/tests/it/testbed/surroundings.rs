@@ -1,0 +1,56 @@
+//! The state that the nodes share: targets, receivers and the faults in effect.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use loadtest::chaos::{Fault, NodeNumber};
+use loadtest::receiver::Endpoint;
+use loadtest::targets::Scrape;
+use parking_lot::Mutex;
+
+use super::Options;
+
+/// Everything outside the cluster.
+pub struct Surroundings {
+    pub options: Options,
+    /// The targets that discovery lists.
+    pub listed: Mutex<Range<usize>>,
+    /// The scrapes that each target has served.
+    pub scrapes: Mutex<BTreeMap<usize, Vec<Scrape>>>,
+    pub receiver: Endpoint,
+    pub aggregate_receiver: Option<Endpoint>,
+    pub faults: Mutex<Vec<Fault>>,
+}
+
+impl Surroundings {
+    pub fn has(&self, fault: Fault) -> bool {
+        self.faults.lock().contains(&fault)
+    }
+}
+
+/// The access of one process to its surroundings.
+pub struct Uplink {
+    pub node: NodeNumber,
+    pub surroundings: Arc<Surroundings>,
+    is_severed: AtomicBool,
+}
+
+impl Uplink {
+    pub fn new(node: NodeNumber, surroundings: Arc<Surroundings>) -> Arc<Self> {
+        Arc::new(Self { node, surroundings, is_severed: AtomicBool::new(false) })
+    }
+
+    /// Ends the process as far as targets and receivers can observe. Its tasks may run a little longer.
+    pub fn sever(&self) {
+        self.is_severed.store(true, Ordering::Relaxed);
+    }
+
+    /// Never returns after [`Self::sever`].
+    pub async fn connect(&self) {
+        if self.is_severed.load(Ordering::Relaxed) {
+            std::future::pending::<()>().await;
+        }
+    }
+}
