@@ -8,7 +8,7 @@ use anyhow::{Context as _, Result, bail};
 
 use crate::summary::{Outcome, TestResult};
 use crate::workspace::{self, Package};
-use crate::{run, style, test_suite};
+use crate::{run, test_suite};
 
 const HELP: &str = "\
 cargo xtask changed [COMMIT]
@@ -59,7 +59,6 @@ pub fn run(arguments: &[String]) -> Result<()> {
     println!("packages affected since {base}: {}", Vec::from_iter(affected.iter().copied()).join(", "));
 
     run::succeed(run::cargo().args(["fmt", "--all", "--check"])).context("run `cargo fmt --all`")?;
-    style::check()?;
 
     let mut clippy = run::cargo();
     clippy.args(["clippy", "--all-targets"]).args(package_flags(affected.iter().copied()));

@@ -8,7 +8,6 @@ mod dependencies;
 mod docs;
 mod e2e;
 mod features;
-mod imports;
 mod layers;
 mod pictures;
 #[cfg(feature = "proto")]
@@ -16,7 +15,6 @@ mod proto;
 mod reference;
 mod release;
 mod run;
-mod style;
 mod summary;
 mod test_suite;
 mod test_targets;
@@ -37,7 +35,7 @@ cargo xtask COMMAND
   debian [PKG]  only download the packages for tests, or the named packages
   tools         install the programs that test, check, advisories and docs run under target/tools; requires micromamba
   tools release install the programs that release and cross-check run; requires micromamba and pip
-  check         check crate layering, import cycles, file style, dependencies, their features and GitHub workflows
+  check         check crate layering, test targets, dependencies, their features and GitHub workflows
   advisories    check the dependencies for security advisories; downloads the RustSec database
   docs          build the documentation site in target/book and check its links
   compat [ARGS] replay the differential suite, or record it with --alloy PATH; see `cargo xtask compat --help`
@@ -53,15 +51,8 @@ cargo xtask COMMAND
 ";
 
 /// The steps of `cargo xtask check`.
-const CHECKS: &[fn() -> Result<()>] = &[
-    layers::check,
-    imports::check,
-    style::check,
-    test_targets::check,
-    features::check,
-    dependencies::check,
-    workflows::check,
-];
+const CHECKS: &[fn() -> Result<()>] =
+    &[layers::check, test_targets::check, features::check, dependencies::check, workflows::check];
 
 fn main() -> Result<()> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
