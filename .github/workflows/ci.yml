@@ -23,7 +23,7 @@ defaults:
 jobs:
   ci:
     runs-on: ubuntu-24.04
-    timeout-minutes: ${{ github.event_name == 'schedule' && 180 || 90 }}
+    timeout-minutes: ${{ github.event_name == 'schedule' && 360 || 90 }}
     # The tests use the packages of Debian 12.
     container:
       image: rust:1.95-bookworm
@@ -48,15 +48,13 @@ jobs:
           rustup component add clippy rustfmt
           apt-get update -qq
           apt-get install -y -qq --no-install-recommends python3-venv
-      - run: .ci/run
-        env:
-          # The suite's own cluster requires cgroups v1, which these runners lack.
-          CI_SKIP_STEPS: kubernetes
-      - name: Test the upgrade, and compare the exporters with their references
+      # The step `kubernetes` requires cgroups v1, which these runners lack.
+      - run: .ci/run checks documentation tests demo chart scenarios
+      - name: Run the full tier
         if: github.event_name == 'schedule'
         run: |
-          cargo xtask upgrade
-          cargo xtask test real_servers -- --ignored
+          apt-get install -y -qq --no-install-recommends default-jdk-headless maven wine wine64 gcc-mingw-w64-x86-64-win32
+          cargo xtask test --full
       - uses: actions/upload-artifact@v4
         with:
           name: documentation

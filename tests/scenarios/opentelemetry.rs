@@ -10,73 +10,15 @@ use testkit::outcome::missing_prerequisite;
 use tokio::process::Command;
 use tokio::time::timeout;
 
+use crate::real_servers::install_tool;
 use crate::support::{collector, debian_file, free_port};
 
-/// The scripts' dependencies, pinned to the versions that they were written for.
-const PACKAGES: [&str; 5] = [
-    "opentelemetry-sdk==1.46.1",
-    "opentelemetry-exporter-otlp==1.46.1",
-    "prometheus-client==0.27.0",
-    "zstandard==0.26.0",
-    "python-snappy==0.7.3",
-];
-const VICTORIA_LOGS: &str = "github.com/VictoriaMetrics/VictoriaLogs/app/victoria-logs@v1.52.2";
 /// A script takes 90 seconds on its own, and shares two cores with other tests.
 const TIMEOUT: Duration = Duration::from_secs(600);
 
-/// Returns a Python with the SDK, installed on first use, or `None` if the machine has no Python.
-async fn python() -> Option<PathBuf> {
-    // Two tests use the SDK, and each runs in its own process.
-    let lock =
-        std::fs::File::create(Path::new(env!("CARGO_TARGET_TMPDIR")).join("opentelemetry-sdk.lock")).unwrap();
-    lock.lock().unwrap();
-
-    let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join("opentelemetry-sdk");
-    let (python, marker_file) = (dir.join("bin/python"), dir.join("complete"));
-    if std::fs::read_to_string(&marker_file).is_ok_and(|installed| installed == PACKAGES.join(" ")) {
-        return Some(python);
-    }
-    let created = Command::new("python3").args(["-m", "venv"]).arg(&dir).output().await;
-    if !created.is_ok_and(|created| created.status.success()) {
-        missing_prerequisite("Python with venv is not installed; run `apt-get install python3-venv`");
-        return None;
-    }
-    let pip = Command::new(&python).args(["-m", "pip", "install", "--quiet"]).args(PACKAGES).output().await;
-    let pip = pip.unwrap();
-    if !pip.status.success() {
-        let command = format!("{} -m pip install {}", python.display(), PACKAGES.join(" "));
-        missing_prerequisite(format_args!("failed to install the OpenTelemetry SDK; run `{command}`"));
-        return None;
-    }
-
-    std::fs::write(marker_file, PACKAGES.join(" ")).unwrap();
-    Some(python)
-}
-
-/// Returns VictoriaLogs, built on first use, or `None` if the machine has no Go.
-async fn victoria_logs() -> Option<PathBuf> {
-    let dir = Path::new(env!("CARGO_TARGET_TMPDIR"));
-    let binary = dir.join("victoria-logs");
-    if binary.exists() {
-        return Some(binary);
-    }
-    // The build takes a minute of CPU, so give other scenarios priority.
-    let mut go = Command::new("nice");
-    let built =
-        go.args(["-n", "19", "go", "install", VICTORIA_LOGS]).env("GOBIN", dir).output().await.unwrap();
-    if built.status.code() == Some(127) {
-        missing_prerequisite(
-            "Go is needed to build VictoriaLogs; run `micromamba install --channel conda-forge go`",
-        );
-        return None;
-    }
-    if !built.status.success() {
-        let command = format!("GOBIN={} go install {VICTORIA_LOGS}", dir.display());
-        missing_prerequisite(format_args!("failed to build VictoriaLogs; run `{command}`"));
-        return None;
-    }
-
-    Some(binary)
+/// Returns the path of a Python with the SDK.
+async fn python() -> String {
+    format!("{}/bin/python", install_tool("opentelemetry-sdk").await)
 }
 
 fn script(name: &str) -> PathBuf {
@@ -96,7 +38,7 @@ async fn run_script(mut script: Command, log: &Path) {
 
 #[tokio::test]
 async fn sdk_data_is_delivered_complete_and_unchanged() {
-    let Some(python) = python().await else { return };
+    let python = python().await;
     let dir = tempfile::tempdir().unwrap();
     let mut command = Command::new(python);
     command.arg(script("sdk.py")).arg(collector()).arg(dir.path());
@@ -110,7 +52,10 @@ async fn container_stack_delivers_trace_log_and_exemplar_of_request() {
     if !probe.is_ok_and(|output| output.status.success()) {
         return missing_prerequisite("Docker Engine requires root and its own namespaces");
     }
-    let (Some(python), Some(logs)) = (python().await, victoria_logs().await) else { return };
+
+    let python = python().await;
+    let logs = Path::new(&install_tool("victoria-logs").await).join("bin/victoria-logs");
+
     let dir = tempfile::tempdir().unwrap();
     let dockerd = debian_file("usr/sbin/dockerd");
     let mut command = Command::new("unshare");

@@ -6,33 +6,19 @@ use std::process::Command;
 
 use anyhow::{Context as _, Result, bail};
 
-use crate::summary::{Outcome, TestResult};
+use crate::test_suite::{Selection, Tier};
 use crate::workspace::{self, Package};
 use crate::{run, test_suite};
 
 const HELP: &str = "\
 cargo xtask changed [COMMIT]
 
-Checks the formatting, runs Clippy and runs the tests of the packages that the changes since COMMIT affect.
+Checks the formatting, runs Clippy and runs the first tier of the packages that the changes since COMMIT affect.
 The default is the last commit that the upstream branch contains, or HEAD if there is no upstream branch.
 ";
 
 /// Files that affect every package.
 const WORKSPACE_FILES: &[&str] = &["Cargo.toml", "Cargo.lock", "clippy.toml", ".cargo", ".config"];
-/// The root package, which depends on all product crates.
-const ROOT_PACKAGE: &str = "collector";
-
-/// A test binary of the root package that starts real processes for minutes. Nearly every change affects it,
-/// so it runs only if its own files have changed.
-struct SlowSuite {
-    binary: &'static str,
-    files: &'static [&'static str],
-}
-
-const SLOW_SUITES: &[SlowSuite] = &[
-    SlowSuite { binary: "scenarios", files: &["tests/scenarios", "tests/released"] },
-    SlowSuite { binary: "differential", files: &["tests/compat", "tests/differential.rs"] },
-];
 
 /// Runs the checks.
 ///
@@ -64,25 +50,12 @@ pub fn run(arguments: &[String]) -> Result<()> {
     clippy.args(["clippy", "--all-targets"]).args(package_flags(affected.iter().copied()));
     run::succeed(clippy.args(["--", "-D", "warnings"]))?;
 
-    test(&packages, &affected, &files)
+    test(&packages, &affected)
 }
 
-fn test(packages: &[Package], affected: &BTreeSet<&str>, files: &[PathBuf]) -> Result<()> {
-    let mut filter = "all()".to_owned();
-    let mut omitted = Vec::new();
-    for SlowSuite { binary, files: suite_files } in SLOW_SUITES {
-        if affected.contains(ROOT_PACKAGE) && !any_under(files, suite_files) {
-            filter.push_str(&format!(" - binary_id({ROOT_PACKAGE}::{binary})"));
-
-            let reason = format!("takes minutes; run `cargo xtask test --test {binary}`");
-            omitted.push(TestResult::new(Outcome::Skipped, &format!("{ROOT_PACKAGE}::{binary}"), &reason));
-        }
-    }
-
-    let mut selection = package_flags(affected.iter().copied());
-    selection.push(format!("--filterset={filter}"));
+fn test(packages: &[Package], affected: &BTreeSet<&str>) -> Result<()> {
+    let selection = Selection { tier: Tier::First, arguments: package_flags(affected.iter().copied()) };
     let mut summary = test_suite::run_selected(&selection)?;
-    summary.results.extend(omitted);
 
     let documented = packages.iter().filter(|package| package.runs_doctests);
     let documented = documented.map(|package| package.name.as_str()).filter(|name| affected.contains(name));

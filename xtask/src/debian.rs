@@ -12,15 +12,15 @@ use crate::run;
 const DOWNLOAD_FAILED: &str =
     "cannot download Debian's packages; check apt-get and the network, then run `cargo xtask debian`";
 
-/// The packages that the test suite needs.
-pub const TEST_PACKAGES: &[&str] = &[
-    "prometheus",
-    "victoria-metrics",
-    "libfaketime",
-    // Repositories over SSH, for a user without an account.
-    "libnss-wrapper",
-    "openssh-client",
-    "openssh-server",
+/// The receivers, targets and tools of the process scenarios.
+pub const SCENARIO_PACKAGES: &[&str] =
+    &["libfaketime", "prometheus", "prometheus-node-exporter", "victoria-metrics"];
+
+/// Repositories over SSH, for a user without an account.
+pub const SSH_PACKAGES: &[&str] = &["libnss-wrapper", "openssh-client", "openssh-server"];
+
+/// The packages of the tests with real servers.
+pub const SERVER_PACKAGES: &[&str] = &[
     // Docker Engine.
     "containerd",
     "docker.io",
@@ -42,7 +42,6 @@ pub const TEST_PACKAGES: &[&str] = &[
     "prometheus-blackbox-exporter",
     "prometheus-elasticsearch-exporter",
     "prometheus-mysqld-exporter",
-    "prometheus-node-exporter",
     "prometheus-postgres-exporter",
     "prometheus-process-exporter",
     "prometheus-redis-exporter",
@@ -55,6 +54,18 @@ pub const TEST_PACKAGES: &[&str] = &[
 
 /// Libraries for features that no test uses: PostgreSQL's JIT compiler, Perl and web pages.
 const UNUSED_LIBRARIES: [&str; 4] = ["libllvm", "libz3", "-perl", "libjs-"];
+
+/// `cargo xtask debian`: fetches the named packages, or all that tests need.
+///
+/// # Errors
+/// See [`fetch`].
+pub fn run(names: &[String]) -> Result<()> {
+    let packages = match names {
+        [] => [SCENARIO_PACKAGES, SSH_PACKAGES, SERVER_PACKAGES].concat(),
+        _ => names.iter().map(String::as_str).collect(),
+    };
+    fetch(&packages).map(drop)
+}
 
 /// Downloads and unpacks packages and their missing libraries, skipping those already unpacked. Returns the
 /// root directory.

@@ -16,6 +16,7 @@ mod reference;
 mod release;
 mod run;
 mod summary;
+mod supervisor;
 mod test_suite;
 mod test_targets;
 mod tools;
@@ -29,12 +30,14 @@ use anyhow::{Result, bail};
 const HELP: &str = "\
 cargo xtask COMMAND
 
-  test [ARGS]   install the test runner and Debian's servers under target/, and run the tests; ARGS select tests as in `cargo nextest list`
+  test [ARGS]   run the first tier of the tests, or all with --full; see `cargo xtask test --help`
   changed       lint and test the packages that your changes affect; see `cargo xtask changed --help`
   summary FILE… print one summary of the result files that `test` and .ci/run write
   debian [PKG]  only download the packages for tests, or the named packages
   tools         install the programs that test, check, advisories and docs run under target/tools; requires micromamba
   tools release install the programs that release and cross-check run; requires micromamba and pip
+  tools prometheus
+                build the Prometheus that receives the samples of scenarios; requires Go
   check         check crate layering, test targets, dependencies, their features and GitHub workflows
   advisories    check the dependencies for security advisories; downloads the RustSec database
   docs          build the documentation site in target/book and check its links
@@ -62,8 +65,8 @@ fn main() -> Result<()> {
         "test" => test_suite::run(rest),
         "changed" => changed::run(rest),
         "summary" => summary::run(rest),
-        "debian" if rest.is_empty() => debian::fetch(debian::TEST_PACKAGES).map(|_| ()),
-        "debian" => debian::fetch(&rest.iter().map(String::as_str).collect::<Vec<_>>()).map(|_| ()),
+        supervisor::SUBCOMMAND => supervisor::run(rest),
+        "debian" => debian::run(rest),
         "tools" => tools::install(rest),
         "check" => CHECKS.iter().try_for_each(|check| check()),
         "advisories" => dependencies::check_advisories(),

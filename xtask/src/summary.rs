@@ -1,9 +1,14 @@
 //! The outcome of every test, and the summary that ends a run.
 
+use std::cmp::Reverse;
 use std::fmt::{self, Write as _};
 use std::path::Path;
+use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
+
+/// The number of tests whose duration the summary lists.
+const SLOWEST_TESTS: usize = 10;
 
 /// What happened to a test.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -41,12 +46,20 @@ pub struct TestResult {
     pub name: String,
     /// Why the test did not simply pass.
     pub reason: String,
+    /// Zero if it is unknown.
+    pub duration: Duration,
 }
 
 impl TestResult {
     /// Creates a result. Runs of whitespace become one space, so that the result fits on one line of a file.
     pub fn new(outcome: Outcome, name: &str, reason: &str) -> Self {
-        Self { outcome, name: single_line(name), reason: single_line(reason) }
+        Self { outcome, name: single_line(name), reason: single_line(reason), duration: Duration::ZERO }
+    }
+
+    /// Sets the duration from a decimal number of seconds, if there is one.
+    pub fn with_seconds(self, seconds: Option<&str>) -> Self {
+        let duration = seconds.and_then(|text| Duration::try_from_secs_f64(text.parse().ok()?).ok());
+        Self { duration: duration.unwrap_or_default(), ..self }
     }
 }
 
@@ -54,14 +67,15 @@ fn single_line(text: &str) -> String {
     text.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
-/// The results of a run. Its text names every test that did not pass, and ends with the counts.
+/// The results of a run. Its text names the slowest tests and all that did not pass, and ends
+/// with the counts.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Summary {
     pub results: Vec<TestResult>,
 }
 
 impl Summary {
-    /// Reads lines of an outcome, a name and a reason, separated by tabs.
+    /// Reads lines of an outcome, a name, a reason and optional seconds, separated by tabs.
     ///
     /// # Errors
     /// Fails if the file cannot be read or a line has another form.
@@ -71,12 +85,13 @@ impl Summary {
 
         let mut results = Vec::new();
         for (line, number) in text.lines().zip(1..) {
-            let mut fields = line.splitn(3, '\t');
+            let mut fields = line.splitn(4, '\t');
             let outcome = fields.next().and_then(Outcome::parse);
             let Some((outcome, name)) = outcome.zip(fields.next()) else {
                 bail!("{}:{number}: expected an outcome, a tab and the name of a test", path.display());
             };
-            results.push(TestResult::new(outcome, name, fields.next().unwrap_or_default()));
+            let reason = fields.next().unwrap_or_default();
+            results.push(TestResult::new(outcome, name, reason).with_seconds(fields.next()));
         }
         Ok(Self { results })
     }
@@ -87,8 +102,8 @@ impl Summary {
     /// Fails if the file cannot be written.
     pub fn write(&self, path: &Path) -> Result<()> {
         let mut text = String::new();
-        for TestResult { outcome, name, reason } in &self.results {
-            writeln!(text, "{}\t{name}\t{reason}", outcome.name())?;
+        for TestResult { outcome, name, reason, duration } in &self.results {
+            writeln!(text, "{}\t{name}\t{reason}\t{}", outcome.name(), duration.as_secs_f64())?;
         }
 
         std::fs::write(path, text).with_context(|| format!("cannot write {}", path.display()))
@@ -114,10 +129,16 @@ impl Summary {
 
 impl fmt::Display for Summary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut timed = Vec::from_iter(self.results.iter().filter(|result| !result.duration.is_zero()));
+        timed.sort_by_key(|result| Reverse(result.duration));
+        for result in timed.iter().take(SLOWEST_TESTS) {
+            writeln!(f, "slowest {}: {:.1} s", result.name, result.duration.as_secs_f64())?;
+        }
+
         let mut notable: Vec<&TestResult> =
             self.results.iter().filter(|result| result.outcome != Outcome::Passed).collect();
         notable.sort_by_key(|result| (result.outcome, &result.name));
-        for TestResult { outcome, name, reason } in notable {
+        for TestResult { outcome, name, reason, .. } in notable {
             writeln!(f, "{:<8}{name}: {reason}", outcome.name())?;
         }
 
@@ -153,8 +174,8 @@ mod tests {
     fn summary() -> Summary {
         let results = vec![
             TestResult::new(Outcome::Failed, "d", "assertion\nfailed"),
-            TestResult::new(Outcome::Flaky, "c", "stalled for\t400ms"),
-            TestResult::new(Outcome::Passed, "a", ""),
+            TestResult::new(Outcome::Flaky, "c", "stalled for\t400ms").with_seconds(Some("2.5")),
+            TestResult::new(Outcome::Passed, "a", "").with_seconds(Some("30")),
             TestResult::new(Outcome::Skipped, "b", "needs Wine"),
         ];
         Summary { results }
@@ -163,6 +184,8 @@ mod tests {
     #[test]
     fn every_test_that_did_not_pass_is_named_with_its_reason() {
         let expected = "\
+slowest a: 30.0 s
+slowest c: 2.5 s
 skipped b: needs Wine
 flaky   c: stalled for 400ms
 failed  d: assertion failed

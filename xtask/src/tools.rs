@@ -20,6 +20,8 @@ enum Source {
     /// The conda-forge package of the tool's name if micromamba is installed, and otherwise the crate, which
     /// takes minutes to build.
     CondaOrCrate,
+    /// A Go package, and its build tags.
+    Go(&'static str, &'static str),
     /// A PyPI package from the program's authors, and the directory of the program in that package.
     Wheel(&'static str, &'static str),
 }
@@ -27,6 +29,14 @@ enum Source {
 /// The name of the test runner.
 pub const NEXTEST: &str = "cargo-nextest";
 const TEST_RUNNER: Tool = Tool { name: NEXTEST, version: "0.9.132", source: Source::CondaOrCrate };
+
+/// Prometheus 3.16, which neither Debian 12 nor conda-forge has. A receiver needs no service discovery, which
+/// is most of the build.
+const PROMETHEUS: Tool = Tool {
+    name: "prometheus",
+    version: "0.316.0",
+    source: Source::Go("github.com/prometheus/prometheus/cmd/prometheus", "remove_all_sd"),
+};
 
 /// The programs that `test`, `check`, `advisories` and `docs` run.
 const CHECK_TOOLS: &[Tool] = &[
@@ -44,7 +54,7 @@ const RELEASE_TOOLS: &[Tool] = &[
     Tool { name: "zig", version: "0.15.2", source: Source::Wheel("ziglang", "ziglang") },
 ];
 
-/// Installs the missing tools of the checks, or of the release build if the argument is `release`.
+/// Installs the missing tools of the checks, or those that the argument names.
 ///
 /// # Errors
 /// Fails if an argument is unknown, micromamba or pip is missing, or a download fails.
@@ -52,7 +62,8 @@ pub fn install(arguments: &[String]) -> Result<()> {
     let tools = match arguments {
         [] => CHECK_TOOLS,
         [group] if group == "release" => RELEASE_TOOLS,
-        _ => bail!("usage: cargo xtask tools [release]"),
+        [group] if group == "prometheus" => return install_prometheus().map(drop),
+        _ => bail!("usage: cargo xtask tools [release | prometheus]"),
     };
     tools.iter().filter(|tool| tool.find().is_none()).try_for_each(Tool::install)
 }
@@ -66,6 +77,17 @@ pub fn install_test_runner() -> Result<()> {
         return Ok(());
     }
     TEST_RUNNER.install()
+}
+
+/// Installs the pinned Prometheus, and returns its path.
+///
+/// # Errors
+/// Fails if Go is missing, or the download or the build fails.
+pub fn install_prometheus() -> Result<PathBuf> {
+    if !PROMETHEUS.is_installed() {
+        PROMETHEUS.install()?;
+    }
+    PROMETHEUS.find().context("cannot locate the installed Prometheus")
 }
 
 /// Returns a command that installs a conda-forge package into a new directory.
@@ -156,6 +178,13 @@ impl Tool {
                 cargo.env_remove("RUSTC_WORKSPACE_WRAPPER");
                 cargo
             }
+            Source::Go(package, tags) => {
+                let mut go = Command::new("go");
+                go.args(["install", "-gcflags=all=-dwarf=false", "-ldflags=-s -w", "-tags", tags]);
+                go.arg(format!("{package}@v{version}"));
+                go.env("GOBIN", run::root().join(prefix).join("bin")).env("CGO_ENABLED", "0");
+                go
+            }
             Source::Wheel(package, _) => {
                 let mut pip = Command::new("python3");
                 pip.args(["-m", "pip", "install", "--quiet", "--no-deps", "--only-binary=:all:", "--target"]);
@@ -171,7 +200,7 @@ impl Tool {
             return find_in_path(self.name);
         }
         let directory = match self.source {
-            Source::Conda(_) | Source::CondaOrCrate => "bin",
+            Source::Conda(_) | Source::CondaOrCrate | Source::Go(..) => "bin",
             Source::Wheel(_, directory) => directory,
         };
         std::path::absolute(self.prefix().join(directory).join(self.name)).ok()

@@ -80,6 +80,17 @@ fn parse(arguments: &[String]) -> Result<(&'static Release, Option<PathBuf>)> {
     Ok((release, binary))
 }
 
+/// Builds the newest release, and returns the path of its binary.
+///
+/// # Errors
+/// Fails if the commit is not in this clone or does not build.
+pub fn build_newest_release() -> Result<PathBuf> {
+    let commit = RELEASES[0].commit;
+    eprintln!("building the release {commit}; to use an existing binary, set RELEASED");
+
+    build(commit)
+}
+
 /// Builds a commit in its own target directory and returns the path of the binary.
 fn build(commit: &str) -> Result<PathBuf> {
     let dir = run::root().join("target").join(commit);

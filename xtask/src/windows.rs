@@ -11,7 +11,7 @@ use crate::run;
 const TARGET: &str = "x86_64-pc-windows-gnu";
 const COMPILER: &str = "x86_64-w64-mingw32-gcc";
 /// The required programs and their Debian packages.
-const TOOLS: [(&str, &str); 3] =
+pub const TOOLS: [(&str, &str); 3] =
     [("wine", "wine wine64"), ("wineserver", "wine wine64"), (COMPILER, "gcc-mingw-w64-x86-64-win32")];
 
 /// Rust's standard library imports `ProcessPrng` from `bcryptprimitives.dll`, which Wine 8.0 lacks.

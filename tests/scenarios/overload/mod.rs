@@ -2,7 +2,7 @@
 //! pipelines going, report the shortage and recover.
 //!
 //! These tests saturate the CPU, so `.config/nextest.toml` runs them alone. Most need an optimized build, and
-//! are ignored by default (docs/development/testing.md).
+//! run only in the full tier (docs/development/testing.md).
 
 mod cgroup;
 mod cloud;
@@ -24,7 +24,7 @@ macro_rules! sweep {
             }
 
             #[tokio::test(flavor = "multi_thread")]
-            #[ignore = "part of the full sweep"]
+            #[ignore = "cargo xtask test --full overload"]
             async fn at_512_mib() {
                 super::$module::$dimension(512).await;
             }
@@ -36,19 +36,19 @@ sweep! {
     scrapes::wide_targets,
     inputs::backlog_in_memory,
     inputs::request_size,
-    #[ignore = "part of the full sweep"] scrapes::targets,
-    #[ignore = "part of the full sweep"] scrapes::series_per_target,
-    #[ignore = "part of the full sweep"] scrapes::churn,
-    #[ignore = "part of the full sweep"] scrapes::churn_in_outage,
-    #[ignore = "part of the full sweep"] scrapes::relabeled_target,
-    #[ignore = "part of the full sweep"] scrapes::discovered_targets,
-    #[ignore = "part of the full sweep"] scrapes::aggregation_groups,
-    #[ignore = "part of the full sweep"] scrapes::backlog,
-    #[ignore = "part of the full sweep"] inputs::connections,
-    #[ignore = "part of the full sweep"] inputs::files,
-    #[ignore = "part of the full sweep"] inputs::tenants,
-    #[ignore = "part of the full sweep"] inputs::traces,
-    #[ignore = "part of the full sweep"] cloud::cloud_series,
+    #[ignore = "cargo xtask test --full overload"] scrapes::targets,
+    #[ignore = "cargo xtask test --full overload"] scrapes::series_per_target,
+    #[ignore = "cargo xtask test --full overload"] scrapes::churn,
+    #[ignore = "cargo xtask test --full overload"] scrapes::churn_in_outage,
+    #[ignore = "cargo xtask test --full overload"] scrapes::relabeled_target,
+    #[ignore = "cargo xtask test --full overload"] scrapes::discovered_targets,
+    #[ignore = "cargo xtask test --full overload"] scrapes::aggregation_groups,
+    #[ignore = "cargo xtask test --full overload"] scrapes::backlog,
+    #[ignore = "cargo xtask test --full overload"] inputs::connections,
+    #[ignore = "cargo xtask test --full overload"] inputs::files,
+    #[ignore = "cargo xtask test --full overload"] inputs::tenants,
+    #[ignore = "cargo xtask test --full overload"] inputs::traces,
+    #[ignore = "cargo xtask test --full overload"] cloud::cloud_series,
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -247,7 +247,7 @@ async fn sizing_formula_predicts_the_usage() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "part of the full sweep"]
+#[ignore = "cargo xtask test --full overload"]
 async fn sizing_formula_predicts_the_usage_of_other_shapes() {
     assert_prediction(1500, 1000, 20).await;
     assert_prediction(10_000, 20, 20).await;

@@ -43,7 +43,7 @@ const KNOWN_DIFFERENCES: [&str; 12] = [
 ];
 
 #[tokio::test]
-#[ignore = "installs its reference for minutes: cargo xtask test real_servers -- --ignored"]
+#[ignore = "installs its reference for minutes: cargo xtask test --full exporters"]
 async fn cadvisor_metrics_match_reference() {
     let (mut env, port, cadvisor) = (TestEnv::new(), free_port(), install_tool("cadvisor").await);
     let socket = format!("unix://{}", env.path("docker.sock"));

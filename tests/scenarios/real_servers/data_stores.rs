@@ -8,7 +8,7 @@ use crate::support::{TIMEOUT, free_port, get, wait_until};
 const JAVA: &str = "java -Xmx400m -XX:+UseSerialGC -XX:TieredStopAtLevel=1";
 
 #[tokio::test]
-#[ignore = "installs its reference for minutes: cargo xtask test real_servers -- --ignored"]
+#[ignore = "installs its reference for minutes: cargo xtask test --full exporters"]
 async fn kafka_metrics_match_reference() {
     let (mut env, port, controller, kafka) =
         (TestEnv::new(), free_port(), free_port(), install_tool("kafka").await);
@@ -50,7 +50,7 @@ async fn kafka_metrics_match_reference() {
 }
 
 #[tokio::test]
-#[ignore = "installs its reference for minutes: cargo xtask test real_servers -- --ignored"]
+#[ignore = "installs its reference for minutes: cargo xtask test --full exporters"]
 async fn elasticsearch_metrics_match_reference() {
     let (mut env, port, search) = (TestEnv::new(), free_port(), install_tool("opensearch").await);
     env.write("config/log4j2.properties", "");
@@ -122,7 +122,7 @@ server.admin.command("createUser", "watcher", pwd="sesame", roles=["clusterMonit
 "#;
 
 #[tokio::test]
-#[ignore = "installs its reference for minutes: cargo xtask test real_servers -- --ignored"]
+#[ignore = "installs its reference for minutes: cargo xtask test --full exporters"]
 async fn mongodb_metrics_match_reference() {
     let (mut env, port, mongod) = (TestEnv::new(), free_port(), install_tool("mongod").await);
     let server = format!(

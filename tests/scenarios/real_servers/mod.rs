@@ -2,7 +2,7 @@
 //! labels and values for the same server. Excluded metrics describe the exporter itself, or differ between
 //! the versions in Debian and Alloy.
 //!
-//! Tests that need programs missing from Debian are ignored by default, because
+//! Tests that need programs missing from Debian run only in the full tier, because
 //! `real_servers/parts/install` takes minutes.
 
 mod containers;
@@ -103,8 +103,8 @@ async fn assert_equal(reference_url: &str, our_url: &str, min_count: usize, excl
     assert!(diff.is_empty(), "{diff}");
 }
 
-/// Returns the directory of a server or exporter that Debian lacks, installing it on first use.
-async fn install_tool(name: &str) -> String {
+/// Returns the directory of a program that Debian lacks. `cargo xtask test` has installed it already.
+pub async fn install_tool(name: &str) -> String {
     let installer = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scenarios/real_servers/parts/install");
     let parts = concat!(env!("CARGO_TARGET_TMPDIR"), "/parts");
     let output = Command::new(installer).args([parts, name]).output().await.unwrap();

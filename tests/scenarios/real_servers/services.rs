@@ -37,7 +37,7 @@ const LINES: &str = "web.shop.200.requests:3|c web.shop.200.requests:1|c|@0.1 we
     bad:1|c|@x mixed,a=b:1|c|#c:d empty:1|c|#a:,:b last:1|c";
 
 #[tokio::test]
-#[ignore = "installs its reference for minutes: cargo xtask test real_servers -- --ignored"]
+#[ignore = "installs its reference for minutes: cargo xtask test --full exporters"]
 async fn statsd_metrics_match_reference() {
     let (mut env, ports) = (TestEnv::new(), [free_port(), free_port()]);
     let file = env.write("mappings.yml", MAPPINGS);
@@ -71,7 +71,7 @@ async fn statsd_metrics_match_reference() {
 }
 
 #[tokio::test]
-#[ignore = "installs its reference for minutes: cargo xtask test real_servers -- --ignored"]
+#[ignore = "installs its reference for minutes: cargo xtask test --full exporters"]
 async fn consul_metrics_match_reference() {
     let (mut env, [port, raft, lan, wan]) = (TestEnv::new(), [(); 4].map(|()| free_port()));
     let ports =
@@ -160,7 +160,7 @@ fn mock_github(request: &http::Request<Bytes>) -> http::Response<Bytes> {
 }
 
 #[tokio::test]
-#[ignore = "installs its reference for minutes: cargo xtask test real_servers -- --ignored"]
+#[ignore = "installs its reference for minutes: cargo xtask test --full exporters"]
 async fn github_metrics_match_reference() {
     let (mut env, server) = (TestEnv::new(), Server::start(mock_github).await);
     let url = server.url("");
@@ -266,7 +266,7 @@ customNamespace:
 ";
 
 #[tokio::test]
-#[ignore = "installs its reference for minutes: cargo xtask test real_servers -- --ignored"]
+#[ignore = "installs its reference for minutes: cargo xtask test --full exporters"]
 async fn cloudwatch_metrics_match_reference() {
     let (mut env, port, moto) = (TestEnv::new(), free_port(), install_tool("moto").await);
     let url = format!("http://127.0.0.1:{port}");

@@ -19,7 +19,11 @@ pub fn results(report: &str) -> Result<Vec<TestResult>> {
     let report = report.replace(['\u{fffe}', '\u{ffff}'], "");
     let document = Document::parse(&report).context("nextest wrote an invalid JUnit report")?;
 
-    Ok(document.descendants().filter(|node| node.has_tag_name("testcase")).map(result).collect())
+    Ok(document.descendants().filter(|node| node.has_tag_name("testcase")).map(timed_result).collect())
+}
+
+fn timed_result(case: Node<'_, '_>) -> TestResult {
+    result(case).with_seconds(case.attribute("time"))
 }
 
 fn result(case: Node<'_, '_>) -> TestResult {
@@ -70,7 +74,7 @@ mod tests {
     #[test]
     fn notes_decide_the_outcome_unless_the_test_failed() {
         let report = r#"<testsuites><testsuite name="b">
-<testcase name="passes" classname="b"><system-err>a log line</system-err></testcase>
+<testcase name="passes" classname="b" time="1.5"><system-err>a log line</system-err></testcase>
 <testcase name="skips" classname="b"><system-err>
 test outcome: skipped: no Go; run `apt-get install golang`
 </system-err></testcase>
@@ -87,7 +91,7 @@ stack backtrace:</failure>
 </testsuite></testsuites>"#;
 
         let expected = [
-            TestResult::new(Outcome::Passed, "b passes", ""),
+            TestResult::new(Outcome::Passed, "b passes", "").with_seconds(Some("1.5")),
             TestResult::new(Outcome::Skipped, "b skips", "no Go; run `apt-get install golang`"),
             TestResult::new(Outcome::Flaky, "b retries", "first; second"),
             TestResult::new(Outcome::Failed, "b fails", "panicked at a.rs:1: duplicate sample"),

@@ -1,33 +1,56 @@
-//! `cargo xtask test`: installs the test runner and Debian's servers, runs the tests and prints the summary.
+//! `cargo xtask test`: installs what the selected tests need, runs them and prints the summary.
 
 mod junit;
 mod libtest;
+mod needs;
 mod nextest;
+mod progress;
+mod selection;
 
 use std::process::Stdio;
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
 
+use self::needs::Need;
+pub use self::selection::{Selection, Tier};
 use crate::summary::{Outcome, Summary, TestResult};
-use crate::{debian, run, tools};
+use crate::{run, tools, windows};
+
+const HELP: &str = "\
+cargo xtask test [ARGS]                  the first tier: no root, no servers and no real-time deadlines
+cargo xtask test --gate [ARGS]           the tests with real processes that .ci/run adds
+cargo xtask test --full [AREA]… [ARGS]   all tests, or those of some areas
+
+ARGS narrow the tier as in `cargo nextest list`, for example `-p delivery` or a part of a test's name.
+";
 
 /// The file under the target directory that `.ci/run` includes in its summary.
 const RESULTS_FILE: &str = "test-results.tsv";
 
-/// Runs all tests, or those that `arguments` select as they do for `cargo nextest list`.
+/// Runs the tests that `arguments` select.
 ///
 /// # Errors
-/// Fails if a download or the build fails, or a test fails.
+/// Fails if a prerequisite is missing, a download or the build fails, or a test fails.
 pub fn run(arguments: &[String]) -> Result<()> {
-    let mut selection = arguments.to_vec();
-    if !arguments.iter().any(|argument| argument.starts_with("-p") || argument.starts_with("--package")) {
-        selection.insert(0, "--workspace".to_owned());
+    let help = format!("{HELP}Areas: {}", selection::area_names());
+    if arguments.iter().any(|argument| argument == "--help" || argument == "-h") {
+        println!("{help}");
+        return Ok(());
     }
+
+    let selection = Selection::parse(arguments)?;
     let mut summary = run_selected(&selection)?;
+    ensure!(!summary.results.is_empty(), "no test of this tier matches the arguments\n\n{help}");
 
     // nextest does not run doctests, and Cargo does not understand nextest's filters.
-    if arguments.iter().all(|argument| argument == "--locked") {
-        summary.results.extend(run_doctests(&selection)?);
+    if selection.is_whole_tier() && selection.tier != Tier::Gate {
+        summary.results.extend(run_doctests(&selection.cargo_arguments())?);
+    }
+
+    if selection.is_everything() {
+        let benchmarks = run::succeed(run::cargo().args(["build", "--workspace", "--benches"]));
+        summary.results.push(step_result("build of the benchmarks", benchmarks));
+        summary.results.push(step_result("cargo xtask windows", windows::run(&[])));
     }
 
     summary.write(&run::target_dir().join(RESULTS_FILE))?;
@@ -37,12 +60,25 @@ pub fn run(arguments: &[String]) -> Result<()> {
 /// Installs the prerequisites and runs the selected tests, without doctests.
 ///
 /// # Errors
-/// Fails if a download or the build fails. A failed test is part of the summary.
-pub fn run_selected(selection: &[String]) -> Result<Summary> {
+/// Fails if a prerequisite is missing, or a download or the build fails. A failed test is part of the summary.
+pub fn run_selected(selection: &Selection) -> Result<Summary> {
     tools::install_test_runner()?;
-    let debian_root = debian::fetch(debian::TEST_PACKAGES)?;
+    let listing = nextest::Listing::build(selection)?;
 
-    Ok(Summary { results: nextest::run(selection, &debian_root)? })
+    let mut needs = needs::of_tests(selection.tier, &listing.selected_tests());
+    if selection.is_everything() {
+        needs.extend(windows::TOOLS.map(|(program, package)| Need::Program(program, package)));
+    }
+    let environment = needs::provide(&needs)?;
+
+    Ok(Summary { results: nextest::run(selection, &listing, environment)? })
+}
+
+fn step_result(name: &str, result: Result<()>) -> TestResult {
+    match result {
+        Ok(()) => TestResult::new(Outcome::Passed, name, ""),
+        Err(error) => TestResult::new(Outcome::Failed, name, &format!("{error:#}")),
+    }
 }
 
 /// Runs the doctests of the packages that `selection` selects.

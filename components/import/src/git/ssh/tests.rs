@@ -74,7 +74,8 @@ const NOBODY: u32 = 65534;
 impl Server {
     async fn start() -> Self {
         let debian_root = std::env::var_os("COLLECTOR_TEST_DEBIAN_ROOT").map(PathBuf::from);
-        let debian_root = debian_root.expect("run the tests with `cargo xtask test`, which installs OpenSSH");
+        let debian_root =
+            debian_root.expect("run the tests with `cargo xtask test --full`, which installs OpenSSH");
         let dir = tempfile::tempdir().unwrap();
         let metadata = dir.path().metadata().unwrap();
         let (user, group) =
