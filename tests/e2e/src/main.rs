@@ -5,6 +5,7 @@
 
 mod cluster;
 mod guide;
+mod history;
 mod image;
 mod installation;
 mod mock;

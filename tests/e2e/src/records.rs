@@ -36,6 +36,7 @@ pub struct Records {
 #[derive(Deserialize, Serialize)]
 pub struct Sample {
     pub timestamp: i64,
+    pub arrival: i64,
     /// The number of the scrape, starting at 1. `None` is a staleness marker.
     pub number: Option<u64>,
     /// The IP address of the pod that sent the sample.

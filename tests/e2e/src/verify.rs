@@ -7,11 +7,10 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use aggregate_verifier::{Periods, Samples, Setup, Verdict};
+use loadtest::history::ViolationKind;
+use loadtest::targets::Targets;
 
 use crate::records::{Line, Records, SCRAPE_COUNTER, Sample};
-
-/// A crash may cost the scrape that was running, and the one that waited for its request to fill.
-const MAX_LOST_IN_CRASH: u64 = 2;
 
 /// The data that an installation must deliver. All times are in milliseconds.
 #[derive(Default)]
@@ -81,57 +80,22 @@ impl Findings {
     }
 
     fn check_series(&mut self, name: &str, samples: &[Sample], expected: &Expected, until: i64) {
-        let mut newest: Option<&Sample> = None;
-        let mut scrapes = Vec::new();
-        for sample in samples {
-            let is_verified = sample.timestamp >= expected.since;
-            let Some(number) = sample.number else {
-                if is_verified {
-                    self.invalid.push(format!("staleness marker: {name}: {}", describe(sample)));
+        let history = crate::history::of_series(samples, expected, until);
+
+        for violation in loadtest::history::verify(&history).violations {
+            let (findings, summary) = match violation.kind {
+                ViolationKind::LostScrape | ViolationKind::MissedScrape => {
+                    (&mut self.missing, "missing samples")
                 }
-                continue;
+                ViolationKind::Duplicate => (&mut self.invalid, "duplicate sample"),
+                ViolationKind::OutOfOrder => (&mut self.invalid, "out-of-order sample"),
+                ViolationKind::StalenessMarker => (&mut self.invalid, "staleness marker"),
+                _ => (&mut self.invalid, "invalid sample"),
             };
-            scrapes.push((sample.timestamp, number, sample));
-            match newest {
-                Some(newest) if sample.timestamp < newest.timestamp => {
-                    if is_verified {
-                        let (older, newer) = (describe(sample), describe(newest));
-                        self.invalid
-                            .push(format!("out-of-order sample: {name}: {older} arrived after {newer}"));
-                    }
-                }
-                _ => newest = Some(sample),
-            }
-        }
 
-        scrapes.sort_by_key(|&(timestamp, number, _)| (timestamp, number));
-        if let Some(&(timestamp, number, first)) = scrapes.first()
-            && timestamp >= expected.since
-            && number != 1
-        {
-            self.missing.push(format!("missing samples: {name}: the first is {}", describe(first)));
-        }
-        for pair in scrapes.windows(2).filter(|pair| pair[1].0 >= expected.since) {
-            let ((start, previous, before), (end, number, after)) = (pair[0], pair[1]);
-            let between = || format!("{name}: {} and {}", describe(before), describe(after));
-            let is_downtime =
-                expected.downtimes.iter().any(|downtime| start < downtime.end && downtime.start < end);
-            let is_crash = expected.crashes.iter().any(|crash| start < crash.end && crash.start < end);
-            let allowed_loss = if is_crash { MAX_LOST_IN_CRASH } else { 0 };
-
-            // The margins tolerate a scrape that starts up to three quarters of an interval late.
-            if end - start < expected.interval / 4 || number <= previous {
-                self.invalid.push(format!("duplicate sample: {}", between()));
-            } else if number > previous + 1 + allowed_loss {
-                let missing_count = number - previous - 1;
-                self.missing.push(format!("missing samples: {missing_count} not delivered in {}", between()));
-            } else if end - start > expected.interval * 7 / 4 && !is_downtime && !is_crash {
-                let gap = end - start;
-                self.missing.push(format!("missing samples: no scrape for {gap} ms in {}", between()));
-            }
-        }
-        if let Some(newest) = newest.filter(|newest| newest.timestamp < until) {
-            self.missing.push(format!("missing samples: {name}: none after {}", describe(newest)));
+            let message = violation.message.replacen(&Targets::instance(0), name, 1);
+            let time = time_of_day(history.start_ms + violation.at_ms);
+            findings.push(format!("{summary}: {message} ({time})"));
         }
     }
 
@@ -197,12 +161,6 @@ fn time_of_day(timestamp: i64) -> String {
     format!("{:02}:{:02}:{:02}.{millis:03}", seconds / 3600 % 24, seconds / 60 % 60, seconds % 60)
 }
 
-fn describe(sample: &Sample) -> String {
-    let time = time_of_day(sample.timestamp);
-    let number = sample.number.map_or_else(String::new, |number| format!("#{number} "));
-    format!("{number}at {time} from {}", sample.sender)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -215,11 +173,15 @@ mod tests {
     fn check(samples: &[(i64, u64)], expected: &Expected) -> Vec<String> {
         let sample = |&(second, number): &(i64, u64)| Sample {
             timestamp: second * 1000,
+            arrival: second * 1000,
             number: (number > 0).then_some(number),
             sender: "a".to_owned(),
         };
+        let scrapes = samples.iter().filter(|(_, number)| *number > 0);
+        let until = scrapes.map(|(second, _)| second * 1000).fold(3000, i64::max);
+
         let series = [("s".to_owned(), samples.iter().map(sample).collect())].into();
-        let findings = verify(&Records { series, ..Records::default() }, expected, 3000);
+        let findings = verify(&Records { series, ..Records::default() }, expected, until);
         [findings.invalid, findings.missing].concat()
     }
 
@@ -240,18 +202,33 @@ mod tests {
     #[test]
     fn each_sample_fault_is_reported() {
         for (samples, finding) in [
-            (&[(1, 1), (3, 2)][..], "missing samples: no scrape for 2000 ms"),
-            (&[(1, 1), (3, 3)], "missing samples: 1 not delivered"),
-            (&[(2, 2), (3, 3)], "missing samples: s: the first is #2"),
-            (&[(1, 1), (2, 2)], "missing samples: s: none after #2 at 00:00:02.000 from a"),
+            (&[(1, 1), (3, 2)][..], "missing samples: s: not scraped between"),
+            (&[(1, 1), (3, 3)], "missing samples: s: scrape 2 by a pod never arrived"),
+            (&[(2, 2), (3, 3)], "missing samples: s: scrape 1 by a pod never arrived"),
+            (&[(1, 1), (2, 2)], "missing samples: s: no later scrape"),
             (&[(2, 1), (2, 1), (3, 2)], "duplicate sample"),
-            (&[(2, 1), (2, 2), (3, 3)], "duplicate sample"),
-            (&[(1, 1), (3, 3), (2, 2)], "out-of-order sample: s: #2"),
+            (&[(2, 1), (3, 1)], "duplicate sample"),
+            (&[(1, 1), (3, 3), (2, 2)], "out-of-order sample: s: sent by a"),
             (&[(2, 1), (3, 2), (4, 0)], "staleness marker"),
         ] {
             let findings = check(samples, &expected());
             assert!(findings.len() == 1 && findings[0].starts_with(finding), "{samples:?}: {findings:?}");
         }
+    }
+
+    #[test]
+    fn second_scrape_of_a_slot_is_a_duplicate() {
+        assert!(check(&[(2, 1), (2, 2), (3, 3)], &expected())[0].starts_with("duplicate sample"));
+    }
+
+    #[test]
+    fn crash_permits_only_its_last_scrapes_and_a_timely_takeover() {
+        let mut expected = expected();
+        expected.crashes.push(10_500..11_000);
+
+        assert!(check(&[(8, 1), (20, 4)], &expected).is_empty());
+        assert!(check(&[(5, 1), (20, 7)], &expected)[0].contains("never arrived"));
+        assert!(check(&[(10, 1), (40, 2)], &expected)[0].contains("not scraped"));
     }
 
     #[test]

@@ -1,8 +1,7 @@
 //! Verifies `prometheus.aggregate`: computes the aggregates of one counter from its raw samples, and compares
 //! them with the aggregates that a cluster wrote.
 //!
-//! The crate shares no code with the aggregation engine. It is separate from `loadtest` so that the
-//! end-to-end suite can use it without building that crate. All times are Unix milliseconds.
+//! The crate shares no code with the aggregation engine. All times are Unix milliseconds.
 
 mod compare;
 mod expected;

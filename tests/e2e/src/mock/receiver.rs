@@ -115,6 +115,7 @@ impl Receiver {
             if name.value == SCRAPE_COUNTER {
                 let samples = series.samples.iter().map(|sample| Sample {
                     timestamp: sample.timestamp,
+                    arrival: now(),
                     number: (!sample.value.is_nan()).then_some(sample.value as u64),
                     sender: sender.to_owned(),
                 });
