@@ -3,10 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 
-use model::stale::is_stale;
-use parking_lot::Mutex;
-use prost::Message as _;
-use proto::prometheus::WriteRequest;
+use loadtest::receiver::{Receiver, Recorder};
 use testkit::server::{Server, build_response};
 use testkit::until;
 
@@ -15,8 +12,8 @@ use crate::support::{TIMEOUT, get};
 
 const TOTAL: &str = "requests_total:1s_without_pod_total";
 
-fn config(target: &Server, receiver: &Server, max_groups: usize) -> String {
-    let (address, url) = (target.address(), receiver.url("/write"));
+fn config(target: &Server, receiver: &Receiver, max_groups: usize) -> String {
+    let (address, url) = (target.address(), receiver.url());
     format!(
         r#"
 prometheus.scrape "app" {{
@@ -60,25 +57,11 @@ async fn total_continues_through_reload_and_restart() {
         response
     })
     .await;
-    let received: Arc<Mutex<Vec<(String, f64)>>> = Arc::default();
-    let store = received.clone();
-    let receiver = Server::start(move |request| {
-        let body = snap::raw::Decoder::new().decompress_vec(request.body()).unwrap();
-        for series in WriteRequest::decode(&body[..]).unwrap().timeseries {
-            let name = &series.labels.iter().find(|label| label.name == "__name__").unwrap().value;
-            store.lock().extend(series.samples.iter().map(|sample| (name.clone(), sample.value)));
-        }
-        build_response(204, "")
-    })
-    .await;
-    let values = |metric: &str| -> Vec<f64> {
-        let received = received.lock();
-        received
-            .iter()
-            .filter(|(name, value)| name == metric && !is_stale(*value))
-            .map(|(_, value)| *value)
-            .collect()
-    };
+
+    let recorder = Arc::new(Recorder::default());
+    let receiver = Receiver::start(recorder.clone()).await.unwrap();
+    let values = |metric| recorder.values(metric);
+
     let dir = tempfile::tempdir().unwrap();
     let (process, api) = start(dir.path(), "aggregate", &config(&target, &receiver, 10));
     until("the total starts", || values(TOTAL).contains(&0.0)).await;

@@ -4,9 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
-use parking_lot::Mutex;
-use prost::Message as _;
-use proto::prometheus::WriteRequest;
+use loadtest::receiver::{Receiver, Recorder};
 use testkit::server::{Server, build_response};
 
 use crate::rollouts::wait_until_ready;
@@ -43,27 +41,24 @@ struct Stored {
     ended: BTreeSet<(String, String)>,
 }
 
-async fn start_receiver(stored: Arc<Mutex<Stored>>) -> Server {
-    Server::start(move |request| {
-        let body = snap::raw::Decoder::new().decompress_vec(request.body()).unwrap();
-        let mut stored = stored.lock();
+/// Sorts the series that arrived after the first `skipped`.
+fn stored(recorder: &Recorder, skipped: usize) -> Stored {
+    let mut stored = Stored::default();
 
-        for series in WriteRequest::decode(&body[..]).unwrap().timeseries {
-            let has_ended = series.samples.iter().any(|sample| sample.value.is_nan());
-            let set = if has_ended { &mut stored.ended } else { &mut stored.live };
-            set.insert((series.labels[0].value.clone(), series.labels[1].value.clone()));
-        }
-        build_response(204, "")
-    })
-    .await
+    for recorded in &recorder.series()[skipped..] {
+        let has_ended = recorded.series.samples.iter().any(|sample| sample.value.is_nan());
+        let set = if has_ended { &mut stored.ended } else { &mut stored.live };
+        set.insert((recorded.label("__name__").to_owned(), recorded.label("instance").to_owned()));
+    }
+    stored
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn removed_or_failed_target_ends_exactly_the_series_that_no_node_continues() {
     let dir = tempfile::tempdir().unwrap();
     std::fs::write(dir.path().join("config.alloy"), CONFIG).unwrap();
-    let stored = Arc::new(Mutex::new(Stored::default()));
-    let receiver = start_receiver(stored.clone()).await;
+    let recorder = Arc::new(Recorder::default());
+    let receiver = Receiver::start(recorder.clone()).await.unwrap();
     let has_failed = Arc::new(AtomicBool::new(false));
     let is_failing = has_failed.clone();
     let target = Server::start(move |request| {
@@ -89,15 +84,15 @@ async fn removed_or_failed_target_ends_exactly_the_series_that_no_node_continues
     };
     let all_of = |name: &str| BTreeSet::from_iter((0..PAIRS).map(|pair| (name.to_owned(), pair.to_string())));
     let wait_for_samples = async |name: &str| {
-        stored.lock().live.clear();
+        let skipped = recorder.series().len();
         wait_until("every target is scraped", TIMEOUT, async || {
-            stored.lock().live.is_superset(&all_of(name))
+            stored(&recorder, skipped).live.is_superset(&all_of(name))
         })
         .await;
     };
 
     discover(&[]);
-    let environment = [("URL", receiver.url("/write")), ("TARGETS", file.display().to_string())];
+    let environment = [("URL", receiver.url()), ("TARGETS", file.display().to_string())];
     let (_first, seed) = start_node_in_dir(dir.path(), "first", None, &[], &environment);
     wait_until_ready(&seed).await;
     let (_second, address) = start_node_in_dir(dir.path(), "second", Some(&seed), &[], &environment);
@@ -107,16 +102,17 @@ async fn removed_or_failed_target_ends_exactly_the_series_that_no_node_continues
     wait_for_samples("removed").await;
 
     discover(&["kept"]);
-    wait_until("the series have ended", TIMEOUT, async || stored.lock().ended.len() >= PAIRS).await;
+    wait_until("the series have ended", TIMEOUT, async || stored(&recorder, 0).ended.len() >= PAIRS).await;
     wait_for_samples("kept").await;
-    assert_eq!(stored.lock().ended, all_of("removed"));
+    assert_eq!(stored(&recorder, 0).ended, all_of("removed"));
 
-    stored.lock().ended.clear();
+    let skipped = recorder.series().len();
     discover(&["kept", "failing"]);
     wait_for_samples("failing").await;
 
     has_failed.store(true, Relaxed);
-    wait_until("the series have ended", TIMEOUT, async || stored.lock().ended.len() >= PAIRS).await;
+    wait_until("the series have ended", TIMEOUT, async || stored(&recorder, skipped).ended.len() >= PAIRS)
+        .await;
     wait_for_samples("kept").await;
-    assert_eq!(stored.lock().ended, all_of("failing"));
+    assert_eq!(stored(&recorder, skipped).ended, all_of("failing"));
 }

@@ -2,12 +2,9 @@
 //! fails.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 
-use parking_lot::Mutex;
-use prost::Message as _;
-use proto::prometheus::{Exemplar, TimeSeries, WriteRequest};
-use testkit::server::{Server, build_response};
+use loadtest::receiver::{FaultDuration, InjectedFailure, Receiver, Recorder};
+use proto::prometheus::{Exemplar, TimeSeries};
 use tokio::process::Command;
 
 use crate::support::push_collector::{PushCollector, series, write_request};
@@ -17,26 +14,21 @@ use crate::support::{TIMEOUT, collector, free_port, wait_until};
 struct Pipeline {
     collector: PushCollector,
     port: u16,
-    receiver_is_up: Arc<AtomicBool>,
-    stored: Arc<Mutex<Vec<TimeSeries>>>,
-    _receiver: Server,
+    recorder: Arc<Recorder>,
+    receiver: Receiver,
 }
 
 impl Pipeline {
     async fn start(receiver_is_up: bool, batch_send_deadline: &str) -> Self {
-        let receiver_is_up = Arc::new(AtomicBool::new(receiver_is_up));
-        let stored = Arc::new(Mutex::new(Vec::new()));
-        let (is_up, store) = (receiver_is_up.clone(), stored.clone());
-        let receiver = Server::start(move |request| {
-            if !is_up.load(SeqCst) {
-                return build_response(503, "down");
-            }
-            let decompressed = snap::raw::Decoder::new().decompress_vec(request.body()).unwrap();
-            store.lock().extend(WriteRequest::decode(&decompressed[..]).unwrap().timeseries);
-            build_response(204, "")
-        })
-        .await;
-        let (port, url) = (free_port(), receiver.url("/write"));
+        let recorder = Arc::new(Recorder::default());
+        let receiver = Receiver::start(recorder.clone()).await.unwrap();
+        if !receiver_is_up {
+            receiver
+                .faults()
+                .fail(InjectedFailure { status: 503, retry_after: None }, FaultDuration::UntilHealed);
+        }
+
+        let (port, url) = (free_port(), receiver.url());
         let config = format!(
             r#"
 prometheus.receive_http "in" {{
@@ -54,13 +46,7 @@ prometheus.remote_write "out" {{
 }}
 "#
         );
-        Self {
-            collector: PushCollector::start(&config).await,
-            port,
-            receiver_is_up,
-            stored,
-            _receiver: receiver,
-        }
+        Self { collector: PushCollector::start(&config).await, port, recorder, receiver }
     }
 
     async fn push(&self, timeseries: Vec<TimeSeries>) {
@@ -69,8 +55,9 @@ prometheus.remote_write "out" {{
 
     /// The numbers of samples and exemplars that the receiver has stored.
     fn stored(&self) -> (usize, usize) {
-        let stored = self.stored.lock();
-        let count = |field: fn(&TimeSeries) -> usize| stored.iter().map(field).sum();
+        let stored = self.recorder.series();
+        let count =
+            |field: fn(&TimeSeries) -> usize| stored.iter().map(|recorded| field(&recorded.series)).sum();
         (count(|series| series.samples.len()), count(|series| series.exemplars.len()))
     }
 
@@ -84,7 +71,7 @@ prometheus.remote_write "out" {{
 
     /// Restarts the stopped collector with a working receiver, and asserts what the receiver stores in total.
     async fn recover(mut self, expected: (usize, usize)) {
-        self.receiver_is_up.store(true, SeqCst);
+        self.receiver.faults().heal();
         self.collector.restart().await;
         wait_until("the backlog is delivered", TIMEOUT, || async { self.stored() >= expected }).await;
         self.collector.terminate().await;

@@ -1,17 +1,17 @@
-//! A real cluster scrapes Debian's node_exporter into Debian's Prometheus while its membership changes. A
+//! A real cluster scrapes Debian's node_exporter into a real Prometheus while its membership changes. A
 //! graceful leave or a join loses nothing, and a crash loses only the slots within the detection time.
 
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use crate::support::deadlines::{expect_on_time, with_deadlines};
 use crate::support::{Prometheus, TIMEOUT, sleep_secs, wait_until};
+use loadtest::clock::now_ms;
 use loadtest::local_cluster::{ClusterOptions, LocalCluster, metric_sum};
+use loadtest::loss_model::TAKEOVER_MS;
 use loadtest::verifier::SlotGrid;
 
 const TARGETS: usize = 6;
 const INTERVAL_MS: i64 = 1000;
-/// A crash is detected through lost connections. The new owner must scrape within 5 s of the crash.
-const DETECTION_MS: i64 = 5000;
 
 fn config(targets: &[String], write_url: &str) -> String {
     let targets: Vec<String> =
@@ -60,10 +60,6 @@ async fn assert_no_scrape_lost(prometheus: &Prometheus, period: std::ops::Range<
         let timed_out = up[&instance].iter().filter(|(_, value)| value == "0").count();
         assert!(skipped <= timed_out, "{instance} served scrapes that were not stored: {counts:?}");
     }
-}
-
-fn now_ms() -> i64 {
-    SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap().as_millis() as i64
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -126,7 +122,7 @@ async fn changing_cluster_scrapes_every_target_once_per_interval() {
                 );
                 for (at, missed) in irregular_intervals(samples, crash - 2 * INTERVAL_MS, end) {
                     expect_on_time(
-                        (1..=DETECTION_MS / INTERVAL_MS).contains(&missed),
+                        (1..=TAKEOVER_MS / INTERVAL_MS).contains(&missed),
                         format_args!(
                             "{selector} of {instance}: {missed} slots missed after the crash, at {at}"
                         ),
