@@ -21,6 +21,7 @@ mod clustering;
 mod compare;
 mod compose;
 mod dead_ends;
+mod defaults;
 mod delivery_reports;
 mod durability;
 mod equal_labels;

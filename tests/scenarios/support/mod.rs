@@ -159,7 +159,17 @@ pub async fn node_exporter(dir: &Path) -> (Process, String) {
     (process, address)
 }
 
-/// Debian's Prometheus as a receiver of remote write.
+/// Returns the binary that the variable `PROMETHEUS` names, or else Debian's.
+pub fn prometheus_program() -> PathBuf {
+    std::env::var_os("PROMETHEUS").map_or_else(|| debian_program("prometheus"), PathBuf::from)
+}
+
+/// Returns the time between two values of [`Prometheus::evaluate_range`].
+pub fn range_step_ms(period_ms: &Range<i64>) -> i64 {
+    (period_ms.end - period_ms.start) / 50 + 1
+}
+
+/// A real Prometheus as a receiver of remote write.
 pub struct Prometheus {
     process: Process,
     address: String,
@@ -181,15 +191,12 @@ impl Prometheus {
         Self { process, address }
     }
 
-    /// Starts Prometheus with the content of its configuration file. The variable `PROMETHEUS` selects
-    /// another binary than Debian's.
+    /// Starts Prometheus with the content of its configuration file.
     pub async fn start_at(dir: &Path, address: String, config_text: &str) -> Self {
         let config = dir.join("prometheus.yml");
         std::fs::write(&config, config_text).unwrap();
 
-        let binary =
-            std::env::var_os("PROMETHEUS").map_or_else(|| debian_program("prometheus"), PathBuf::from);
-        let mut command = Command::new(binary);
+        let mut command = Command::new(prometheus_program());
         command.arg("--web.enable-remote-write-receiver").arg(format!("--web.listen-address={address}"));
         command.arg(format!("--config.file={}", config.display()));
         command.arg(format!("--storage.tsdb.path={}", dir.join("tsdb").display()));
@@ -247,7 +254,7 @@ impl Prometheus {
     ) -> BTreeMap<String, Vec<f64>> {
         let query: String = url::form_urlencoded::byte_serialize(expression.as_bytes()).collect();
         let [start, end] = [period_ms.start, period_ms.end].map(|time| time as f64 / 1000.0);
-        let step = (period_ms.end - period_ms.start) / 50 + 1;
+        let step = range_step_ms(period_ms);
 
         let url = format!(
             "http://{}/api/v1/query_range?query={query}&start={start}&end={end}&step={step}ms",
@@ -271,6 +278,12 @@ impl Prometheus {
             .iter()
             .map(|series| (series["metric"].to_string(), values(series)))
             .collect()
+    }
+
+    /// Returns whether this is Prometheus 3 or later, whose ranges exclude their start. A binary from
+    /// `go install` reports no version.
+    pub async fn is_version_3(&self) -> bool {
+        self.evaluate("count_over_time(vector(1)[2s:1s])", 10_000).await == Some(2.0)
     }
 
     /// One of Prometheus' own counters.
