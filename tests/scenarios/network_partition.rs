@@ -7,7 +7,7 @@ use std::path::Path;
 use std::process::Stdio;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
-use crate::support::{collector, debian_program, sleep_secs, wait_until};
+use crate::support::{collector, debian_program, prometheus_program, sleep_secs, wait_until};
 use loadtest::process::Process;
 use serde_json::Value;
 use tokio::process::{Child, Command};
@@ -127,7 +127,7 @@ impl TestNetwork {
         std::fs::write(dir.join("prometheus.yml"), "").unwrap();
 
         let mut command = self.in_node(NODES);
-        command.arg(debian_program("prometheus")).arg("--web.enable-remote-write-receiver");
+        command.arg(prometheus_program()).arg("--web.enable-remote-write-receiver");
         command.arg(format!("--web.listen-address={PROMETHEUS}"));
         command.arg(format!("--config.file={}", dir.join("prometheus.yml").display()));
         command.arg(format!("--storage.tsdb.path={}", dir.join("tsdb").display()));
@@ -290,7 +290,9 @@ async fn samples_of_a_site_that_was_cut_off_arrive_before_those_of_its_next_owne
     let healed_at = UNIX_EPOCH.elapsed().unwrap().as_secs();
     network.set_link(1, "up").await;
 
-    let query = format!("count_over_time(node_load1[8s] @ {})", healed_at - 2);
+    // Eight seconds have four scrapes. A late timestamp can cross the edge of one range, but not of both.
+    let is_complete = |end: u64| format!("count_over_time(node_load1[8s] @ {end}) == 4");
+    let query = [healed_at - 2, healed_at - 1].map(is_complete).join(" or ");
     wait_until("the last samples of the partition are stored", Duration::from_secs(90), || async {
         network.count_series(&query).await == Some(TARGETS)
     })

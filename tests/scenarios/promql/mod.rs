@@ -8,4 +8,5 @@ mod restarts;
 mod rig;
 mod rule_changes;
 #[cfg(feature = "usage")]
+mod spikes;
 mod usage;

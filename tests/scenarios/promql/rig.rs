@@ -13,7 +13,8 @@ use tempfile::TempDir;
 use testkit::server::{Server, build_response};
 use tokio::time::Instant;
 
-use crate::support::{Prometheus, TIMEOUT, collector, node_exporter, sleep_secs};
+use super::spikes::{overcounts, peak};
+use crate::support::{Prometheus, TIMEOUT, collector, node_exporter, range_step_ms, sleep_secs};
 
 const PODS: usize = 8;
 
@@ -207,22 +208,30 @@ impl<Cluster> Rig<Cluster> {
         (!is_equal).then(|| format!("{query}\nraw: {raw:.2?}\nreduced: {reduced:.2?}"))
     }
 
-    /// Checks that no result since a time is too high. The tolerance covers an increase that is one or two
-    /// windows late.
+    /// Checks that no series of any query has been too high since a time, in its peak or in its increase.
     pub async fn assert_no_spikes(&self, queries: &[&str], since_ms: i64) {
         let period = since_ms..now_ms();
+        let step_secs = range_step_ms(&period) as f64 / 1000.0;
 
         for query in queries {
             let raw = self.raw.evaluate_range(query, &period).await;
             let reduced = self.reduced.evaluate_range(query, &period).await;
-            let [raw_peak, peak] =
-                [&raw, &reduced].map(|result| result.values().flatten().copied().fold(0.0, f64::max));
-
-            let tolerance = if query.contains("rate(") { 1.5 } else { 1.0 };
             assert!(
-                0.0 < peak && peak <= tolerance * raw_peak,
+                !raw.is_empty() && raw.keys().eq(reduced.keys()),
                 "{query}\nraw: {raw:.2?}\nreduced: {reduced:.2?}"
             );
+
+            for ((labels, raw), reduced) in raw.iter().zip(reduced.values()) {
+                let is_too_high = if query.contains("rate(") {
+                    overcounts(reduced, peak(raw), step_secs)
+                } else {
+                    peak(reduced) > peak(raw)
+                };
+                assert!(
+                    peak(reduced) > 0.0 && !is_too_high,
+                    "{query}: {labels}, every {step_secs} s\nraw: {raw:.2?}\nreduced: {reduced:.2?}"
+                );
+            }
         }
     }
 }
