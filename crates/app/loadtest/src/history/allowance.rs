@@ -44,6 +44,8 @@ pub enum Allowance {
     Partition,
     /// The node was suspended.
     Stall,
+    /// A removed target has no markers because its owner exited before it had discovered the removal.
+    UndiscoveredRemoval,
 }
 
 /// A slot without a scrape.
@@ -228,6 +230,13 @@ pub(super) fn missing_marker(history: &History, target: usize, pending: TimeRang
         });
         (kill.storage_lost && had_backlog).then_some(Allowance::StorageLost)
     };
+
+    // Such a node cannot distinguish the target from one that only it discovers, and that continues.
+    let removed_ms = *history.removed_ms.get(&target)?;
+    let undiscovered = TimeRange::new(removed_ms, history.discovered_ms(removed_ms));
+    if history.stops.iter().any(|stop| was_owner(&stop.node) && undiscovered.contains(stop.span.to_ms)) {
+        return Some(Allowance::UndiscoveredRemoval);
+    }
 
     let is_split = history.partitions.iter().any(|partition| partition.span.overlaps(pending));
     history.kills.iter().filter_map(allowed_by).min().or(is_split.then_some(Allowance::Partition))
