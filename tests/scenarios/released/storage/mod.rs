@@ -7,6 +7,7 @@
 pub mod archive;
 mod expected;
 mod received;
+mod release_dccd0074;
 mod restored;
 mod version_1_1;
 
