@@ -114,6 +114,9 @@ impl Drain {
             bail!("cannot count the remaining items: {}: {}", problem.file.display(), problem.cause);
         }
         let Progress { rejected, unconfirmed, last_error, stopped_by } = progress;
+
+        // The writers count unconfirmed items as failed too.
+        let rejected = rejected.saturating_sub(unconfirmed);
         let remaining = after.items;
         let undelivered = remaining + rejected + unconfirmed;
         let delivered = before.items.saturating_sub(undelivered);

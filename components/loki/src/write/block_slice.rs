@@ -1,8 +1,10 @@
 //! Copies some lines of a block, so that a line that the receiver rejects does not cost its neighbors.
 
+use delivery::StreamId;
 use prost::encoding::encode_varint;
 use proto::wire::{Malformed, Reader};
 use proto::write;
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::block::BlockContent;
 use super::open_blocks::compress_fragment;
@@ -17,11 +19,7 @@ type Line<'a> = (&'a [u8], &'a [u8]);
 
 /// Returns a block with the lines whose row `is_selected`.
 pub(super) fn select(block: &BlockContent, is_selected: &dyn Fn(usize) -> bool) -> BlockContent {
-    let mut body = Vec::with_capacity(10 + block.compressed.len());
-    encode_varint(u64::from(block.uncompressed_len), &mut body);
-    body.extend_from_slice(&block.compressed);
-    // This component encoded the block and a checksum protects it on disk, so it decodes.
-    let decompressed = snap::raw::Decoder::new().decompress_vec(&body).unwrap_or_default();
+    let decompressed = decompress(block);
     let lines = lines(&decompressed).unwrap_or_default();
 
     let rows: Vec<usize> = (0..block.entries as usize).filter(|row| is_selected(*row)).collect();
@@ -43,6 +41,23 @@ pub(super) fn select(block: &BlockContent, is_selected: &dyn Fn(usize) -> bool) 
         compressed: compress_fragment(&uncompressed),
         ..*block
     }
+}
+
+/// Returns the stream and the length of each run of lines with the same labels.
+pub(super) fn streams(block: &BlockContent) -> Vec<(StreamId, usize)> {
+    let decompressed = decompress(block);
+    let lines = lines(&decompressed).unwrap_or_default();
+
+    lines.chunk_by(|a, b| a.0 == b.0).map(|run| (StreamId(xxh3_64(run[0].0)), run.len())).collect()
+}
+
+fn decompress(block: &BlockContent) -> Vec<u8> {
+    let mut body = Vec::with_capacity(10 + block.compressed.len());
+    encode_varint(u64::from(block.uncompressed_len), &mut body);
+    body.extend_from_slice(&block.compressed);
+
+    // This component encoded the block and a checksum protects it on disk, so it decodes.
+    snap::raw::Decoder::new().decompress_vec(&body).unwrap_or_default()
 }
 
 /// Decodes the lines of a block. Labels come first in each of its streams.
@@ -84,6 +99,14 @@ mod tests {
             uncompressed_len: uncompressed.len() as u32,
             compressed: compress_fragment(&uncompressed),
         }
+    }
+
+    #[test]
+    fn runs_with_the_same_labels_have_the_same_stream() {
+        let runs = streams(&block(&[("a", &["0", "1"]), ("b", &["2"]), ("a", &["3"])]));
+
+        let [(first, 2), (second, 1), (third, 1)] = runs[..] else { panic!("{runs:?}") };
+        assert!(first == third && first != second);
     }
 
     #[test]

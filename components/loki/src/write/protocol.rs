@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use component::{ClassifiedError, ErrorKind};
-use delivery::{BuiltRequest, Outcome, Protocol, RejectedRows, Response};
+use delivery::{BuiltRequest, Outcome, Protocol, RejectedRows, Response, StreamId};
 use http::{HeaderMap, HeaderName, HeaderValue, header};
 use prost::encoding::encode_varint;
 use sink::{HttpResponse, Poster};
@@ -114,6 +114,10 @@ impl Protocol for Loki {
         block_slice::select(&block.content, &|row| rows.contains(&row)).into()
     }
 
+    fn streams(&self, block: &Block) -> Vec<(StreamId, usize)> {
+        block_slice::streams(&block.content)
+    }
+
     fn remainder(&self, block: &Block, is_resolved: &dyn Fn(usize) -> bool) -> Option<Block> {
         let has_resolved_rows = (0..block.content.entries as usize).any(is_resolved);
 
@@ -137,12 +141,11 @@ impl Protocol for Loki {
             .map_or_else(Response::transport_error, |http_response| classify(&http_response, request));
         match response.outcome {
             Outcome::Accepted => metrics.record_sent(request.entries, request.body.len()),
-            Outcome::Partial(rejected) => {
-                let (lost, unconfirmed) = rejected.split_counts(request.entries);
+            Outcome::Partial(RejectedRows::Exactly(rejected)) => {
+                let lost = rejected.min(request.entries);
                 let bytes = |entries: usize| request.body.len() * entries / request.entries.max(1);
-                let reason = if response.status == 429 { "stream_limited" } else { "ingester_error" };
-                metrics.record_dropped(reason, lost, bytes(lost));
-                let stored = request.entries - lost - unconfirmed;
+                metrics.record_dropped(drop_reason(&response), lost, bytes(lost));
+                let stored = request.entries - lost;
                 metrics.record_sent(stored, bytes(stored));
             }
             _ => {}
@@ -159,8 +162,11 @@ impl Protocol for Loki {
     }
 
     fn count_drop(&self, request: &Request, response: &Response) {
-        let reason = if response.status == 429 { "rate_limited" } else { "ingester_error" };
-        self.tenant_metrics(request).record_dropped(reason, request.entries, request.body.len());
+        self.tenant_metrics(request).record_dropped(
+            drop_reason(response),
+            request.entries,
+            request.body.len(),
+        );
     }
 
     fn on_complete(&self, request: &Request) {
@@ -213,6 +219,15 @@ impl Options {
     pub fn default_tenant(&self) -> &str {
         let configured = self.tenant.as_ref().filter(|tenant| !tenant.is_sensitive());
         configured.and_then(|tenant| tenant.to_str().ok()).unwrap_or_default()
+    }
+}
+
+/// Returns the label `reason` for the lines that are dropped after a response.
+const fn drop_reason(response: &Response) -> &'static str {
+    match (response.status, response.outcome) {
+        (429, Outcome::Partial(_)) => "stream_limited",
+        (429, _) => "rate_limited",
+        _ => "ingester_error",
     }
 }
 

@@ -136,9 +136,9 @@ fn receipt() -> (Receipt, Arc<Mutex<Option<bool>>>) {
 }
 
 #[tokio::test]
-async fn line_is_retried_after_failures_and_after_a_rejection_that_no_success_has_followed() {
+async fn line_is_retried_after_failures_and_after_a_rejection_that_an_empty_request_gets_too() {
     // The fifth request has no lines.
-    let (_server, receiver, url) = receiver(&[500, 429, 401, 400, 204, 400]);
+    let (_server, receiver, url) = receiver(&[500, 429, 401, 400, 400, 400]);
     let dir = tempfile::tempdir().unwrap();
     let (component, input, setup) = write(dir.path(), &url, "");
     let (receipt, outcome) = receipt();

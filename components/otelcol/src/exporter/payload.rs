@@ -17,13 +17,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use bytes::{Buf as _, BufMut as _, Bytes};
-use delivery::{Codec, MalformedRecord, OrderRequirement, Payload, RecordHeader, Records};
+use delivery::{Codec, MalformedRecord, OrderRequirement, Payload, RecordHeader, Records, StreamId};
 use model::{Receipt, Rejection};
-use otlp::{Entry, Kind, Level, Telemetry};
+use otlp::{Entry, Kind, Level, RequestWriter, Telemetry};
 use parking_lot::Mutex;
 
 use super::queue::ITEM_BYTES;
-use super::route::stream_hash;
+use super::route::digest;
 
 /// The record kind. Kinds 1 to 4 are used for metrics and 5 for log entries.
 const RECORD_KIND: u8 = 6;
@@ -134,6 +134,24 @@ impl QueuedTelemetry {
         combined
     }
 
+    /// Returns the identity and the item count of each resource, in order.
+    pub(super) fn resources(&self, kind: Kind) -> Vec<(StreamId, usize)> {
+        let telemetry = self.telemetry(kind);
+        let mut resources = Vec::new();
+
+        for group in telemetry.resources() {
+            let identity = u128::from_le_bytes(digest(group.resource().attributes())) as u64;
+
+            // Validation counts the items. It cannot fail, because the resource comes from a valid request.
+            let mut request = Vec::new();
+            RequestWriter::new(&mut request).encoded_resource_group(group.content());
+            let items = Telemetry::validate(kind, request.into()).map_or(0, |alone| alone.items());
+
+            resources.push((StreamId(identity), items));
+        }
+        resources
+    }
+
     /// Returns the items in `rows`, without receipts.
     pub fn slice(&self, kind: Kind, rows: Range<usize>) -> Self {
         let mut numbers = 0..;
@@ -205,18 +223,6 @@ impl Payload for QueuedTelemetry {
 
     fn order(&self) -> OrderRequirement {
         if self.content.source == ORDERED { OrderRequirement::ByRow } else { OrderRequirement::Preferred }
-    }
-
-    fn series(&self) -> impl Iterator<Item = u64> {
-        let mut series = Vec::new();
-        if self.content.source == ORDERED {
-            drop(self.telemetry(Kind::Metrics).rewrite(Level::Item, &mut |point| {
-                series.push(stream_hash(point));
-                true
-            }));
-        }
-
-        series.into_iter()
     }
 
     fn rows(&self) -> usize {
@@ -304,21 +310,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn data_points_have_the_same_series_if_name_and_attributes_match() {
-        let point =
-            |host| format!(r#"{{"attributes":[{{"key":"host","value":{{"stringValue":"{host}"}}}}]}}"#);
-        let points = [point("a"), point("b"), point("a")].join(",");
-        let metric = |name| format!(r#"{{"name":"{name}","gauge":{{"dataPoints":[{points}]}}}}"#);
-        let metrics = [metric("x"), metric("y")].join(",");
+    fn resources_with_the_same_attributes_have_the_same_identity() {
+        let resource = |host: &str, points: &str| {
+            let attributes = format!(r#"[{{"key":"host","value":{{"stringValue":"{host}"}}}}]"#);
+            let scope = format!(r#"{{"metrics":[{{"name":"x","gauge":{{"dataPoints":[{points}]}}}}]}}"#);
+            format!(r#"{{"resource":{{"attributes":{attributes}}},"scopeMetrics":[{scope}]}}"#)
+        };
+        let resources = [resource("a", "{},{}"), resource("b", "{}"), resource("a", "{}")].join(",");
 
-        let json = format!(r#"{{"resourceMetrics":[{{"scopeMetrics":[{{"metrics":[{metrics}]}}]}}]}}"#);
+        let json = format!(r#"{{"resourceMetrics":[{resources}]}}"#);
         let bytes = otlp::from_json(Kind::Metrics, json.as_bytes()).unwrap();
         let telemetry = Telemetry::validate(Kind::Metrics, bytes.into()).unwrap();
         let payload = QueuedTelemetry::new(telemetry, ORDERED, Box::default(), AckMode::Queued);
 
-        let series: Vec<u64> = payload.series().collect();
-        let first_rows = series.iter().filter_map(|id| series.iter().position(|other| other == id));
-        assert_eq!(Vec::from_iter(first_rows), [0, 1, 0, 3, 4, 3]);
+        let runs = payload.resources(Kind::Metrics);
+        let [(first, 2), (second, 1), (third, 1)] = runs[..] else { panic!("{runs:?}") };
+        assert!(first == third && first != second);
     }
 
     #[test]

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use component::{ClassifiedError, ErrorKind};
-use delivery::{BuiltRequest, Endpoint, Outcome, Payload as _, Protocol, Response};
+use delivery::{BuiltRequest, Endpoint, Outcome, Payload as _, Protocol, RejectedRows, Response, StreamId};
 use http::{HeaderMap, HeaderName, HeaderValue, header};
 use jiff::Timestamp;
 use net::{BodyEncoding, Encoding, grpc};
@@ -150,6 +150,10 @@ impl Protocol for Sender {
         payload.slice(self.options.kind, rows)
     }
 
+    fn streams(&self, payload: &QueuedTelemetry) -> Vec<(StreamId, usize)> {
+        payload.resources(self.options.kind)
+    }
+
     fn remainder(
         &self,
         payload: &QueuedTelemetry,
@@ -180,18 +184,20 @@ impl Protocol for Sender {
             }
             _ => Response::unsendable("the request was built for another transport".to_owned()),
         };
-        // The numbers of lost and unconfirmed items, if the server accepted the request.
-        let undelivered_counts = match response.outcome {
-            Outcome::Accepted => Some((0, 0)),
-            Outcome::Partial(rejected) => Some(rejected.split_counts(request.items)),
+        let lost = match response.outcome {
+            Outcome::Accepted => Some(0),
+            Outcome::Partial(RejectedRows::Exactly(rejected)) => Some(rejected.min(request.items)),
             _ => None,
         };
-        if let Some((lost, unconfirmed)) = undelivered_counts {
-            self.metrics.sent.inc_by((request.items - lost - unconfirmed) as u64);
+        if let Some(lost) = lost {
+            self.metrics.sent.inc_by((request.items - lost) as u64);
             self.metrics.failed.inc_by(lost as u64);
         }
         if let Some(backend) = &self.backend {
-            backend.observe(started.elapsed(), undelivered_counts.is_some());
+            backend.observe(
+                started.elapsed(),
+                matches!(response.outcome, Outcome::Accepted | Outcome::Partial(_)),
+            );
         }
         response
     }

@@ -27,10 +27,6 @@ const BASE64: GeneralPurpose = GeneralPurpose::new(
 /// would make the telemetry appear lost.
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(300);
 
-/// Loki's response with `allow_structured_metadata: false` (`pkg/validation/validate.go`). It looks like a
-/// partial write, but Loki turns the fields of almost every OTLP record into structured metadata.
-const LOKI_METADATA_DISALLOWED: &str = "includes structured metadata, but this feature is disallowed";
-
 /// Classifies an HTTP response.
 pub fn http(raw_response: &HttpResponse) -> Response {
     let response = raw_response.classify(|| {
@@ -45,9 +41,6 @@ pub fn http(raw_response: &HttpResponse) -> Response {
             partial_success_in_json(&raw_response.body)
                 .unwrap_or_else(|| partial_success(&raw_response.body)),
         ),
-        Outcome::Partial(_) if response.message.contains(LOKI_METADATA_DISALLOWED) => {
-            Response { outcome: Outcome::Rejected, ..response }
-        }
         _ => response,
     }
 }
@@ -235,7 +228,7 @@ mod tests {
     #[test]
     fn disallowed_structured_metadata_is_not_a_partial_write() {
         let text = b"stream '{app=\"a\"}' includes structured metadata, but this feature is disallowed.";
-        assert_eq!(http(&mock_response(400, &[], text)).outcome, Outcome::Rejected);
+        assert_eq!(http(&mock_response(400, &[], text)).outcome, Outcome::Failed);
     }
 
     #[test]

@@ -67,7 +67,7 @@ async fn profiles_arrive_with_labels_and_upload_parameters() {
 }
 
 #[tokio::test]
-async fn retryable_failures_are_retried_and_rejections_are_dropped_after_a_success() {
+async fn retryable_failures_are_retried_and_rejections_are_set_aside() {
     let responses = AtomicUsize::new(0);
     let server = Server::start(move |request| match responses.fetch_add(1, Ordering::SeqCst) {
         0 => build_response(503, "{\"code\":\"unavailable\"}"),
@@ -94,11 +94,11 @@ async fn retryable_failures_are_retried_and_rejections_are_dropped_after_a_succe
 
     receiver.consume(profile(&[("__name__", "bad")], None));
     let is_isolated = |line: &str| line.starts_with("collector_queue_isolated_total") && line.ends_with(" 1");
-    testkit::until("the profile is kept", || setup.metrics().text().lines().any(is_isolated)).await;
+    testkit::until("the profile is set aside", || setup.metrics().text().lines().any(is_isolated)).await;
 
     receiver.consume(profile(&[("__name__", "b")], None));
-    testkit::until("the profile is dropped", || has_count("dropped_profiles_total", 1)).await;
-    assert!(has_count("sent_profiles_total", 2));
+    testkit::until("the profile is sent", || has_count("sent_profiles_total", 2)).await;
+    assert!(has_count("dropped_profiles_total", 1));
 }
 
 #[tokio::test]
@@ -124,6 +124,6 @@ async fn failing_profile_does_not_block_other_profiles() {
     }
     testkit::until("the valid profiles arrive", || count("sent") == 60).await;
     let drained = component.shutdown(Duration::ZERO).await;
-    assert_eq!((drained[0].1.lost, count("dropped")), (0, 0));
-    assert!(drained[0].1.on_disk >= 20, "the failing profiles must stay queued");
+    assert_eq!(drained[0].1.lost, 0);
+    assert_eq!(drained[0].1.on_disk + count("dropped"), 20, "each failing profile is queued or counted");
 }

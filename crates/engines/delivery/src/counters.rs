@@ -31,7 +31,7 @@ pub struct Counters<T> {
     pub pauses_expired: IntCounter,
     /// Adopted from departing nodes.
     pub adopted: IntCounter,
-    /// In partially rejected requests, and not accounted for by the response.
+    /// Counted as failed after a partial write, although the receiver may have stored them.
     pub unconfirmed: IntCounter,
     /// Moved to the isolation queue.
     pub isolated: IntCounter,

@@ -1,5 +1,5 @@
 //! Delivery to an endpoint: a bounded, durable queue, shards that keep the order of each source, and one
-//! policy for retrying, splitting, isolating and dropping requests.
+//! policy for retrying, splitting and giving up requests.
 //!
 //! The crate is independent of signals and wire formats. A signal provides a [`Payload`], a [`Codec`] for its
 //! records on disk, and a [`Protocol`] that encodes requests and classifies responses.
@@ -9,7 +9,6 @@ mod config;
 mod counters;
 mod delivery;
 mod endpoint;
-mod evidence;
 mod files;
 mod ordering;
 mod partition_key;
@@ -29,8 +28,6 @@ mod spool;
 mod spooler;
 mod status;
 #[cfg(test)]
-mod structure_tests;
-#[cfg(test)]
 mod testing;
 mod worker;
 
@@ -45,7 +42,7 @@ pub use error_kind::{ClassifiedError, ErrorKind};
 pub use files::create_private_directory;
 pub use ordering::{Activity, BacklogReport, Coordinator, Decision, MAX_ROUND_SOURCES, PeerState, Round};
 pub use payload::{Codec, MalformedRecord, OrderRequirement, Payload, RecordHeader};
-pub use protocol::{BuiltRequest, Protocol, SearchStep};
+pub use protocol::{BuiltRequest, Protocol, StreamId};
 pub use queue::{EnqueueError, Release};
 pub use records::Records;
 pub use response::{Outcome, RejectedRows, Response, classify, is_web_page, is_wrong_url};

@@ -3,8 +3,10 @@
 //! All data enters the main queue. When a request of a tenant fails, the tenant gets a partition, and its
 //! payloads move there as they reach the head of their lane, which keeps their order. A partition has its own
 //! shards and backoff, and a fair share of the endpoint's disk quota. It is removed once it has drained, so a
-//! healthy tenant costs no files or tasks. The isolation queue is one more partition, for rows that keep
-//! failing while others succeed.
+//! healthy tenant costs no files or tasks.
+//!
+//! The isolation queue is a partition that tenants share. Release 1.1.0 stored rejected rows in it. It now
+//! only receives the failed requests of tenants for which no partition is left.
 
 use std::collections::btree_map::{BTreeMap, Entry};
 use std::io;
@@ -220,9 +222,6 @@ impl<P: Payload> Partitions<P> {
             let remainder = worker.remainder(&payload);
             let has_arrived = remainder.as_ref().is_some_and(|remainder| remainder.rows() == 0);
             let payload = remainder.unwrap_or(payload);
-            if key == PartitionKey::Isolation {
-                self.main.evidence.lock().kept_rows += payload.rows() as u64;
-            }
 
             let is_full = is_memory_full && !partition.disk_is_usable();
             if !has_arrived && (is_full || partition.try_enqueue(payload).is_err()) {
@@ -241,15 +240,18 @@ impl<P: Payload> Partitions<P> {
 
     /// Stops all partitions, which may send until `deadline`. Adds what remains to `undelivered`.
     pub async fn stop(&self, deadline: Instant, undelivered: &mut Undelivered<P>) {
-        // Tenants may isolate rows until they have stopped. Isolated rows are not worth waiting for.
-        for role in [QueueRole::Tenant, QueueRole::Isolation] {
+        // Isolated rows are not worth waiting for, and move to their tenants until their queue has stopped.
+        let mut stopped = Vec::new();
+        for role in [QueueRole::Isolation, QueueRole::Tenant] {
             let timeout = if role == QueueRole::Tenant { deadline - Instant::now() } else { Duration::ZERO };
             let workers =
                 Vec::from_iter(self.workers.lock().await.extract_if(.., |key, _| key.role() == role));
 
             let stops = workers.into_iter().map(|(_, worker)| stop_partition(worker, timeout, &self.moves));
-            join_all(stops).await.into_iter().for_each(|older| undelivered.prepend(older));
+            stopped.extend(join_all(stops).await);
         }
+
+        stopped.into_iter().rev().for_each(|older| undelivered.prepend(older));
     }
 }
 

@@ -51,12 +51,6 @@ pub trait Payload: Clone + Send + Sync + 'static {
         OrderRequirement::Preferred
     }
 
-    /// Identifies the series of each row, if the receiver depends on the order within a series. A probe
-    /// overtakes no older row of its series. Called only after failures.
-    fn series(&self) -> impl Iterator<Item = u64> {
-        std::iter::empty()
-    }
-
     /// Returns the number of samples or lines.
     fn rows(&self) -> usize;
 

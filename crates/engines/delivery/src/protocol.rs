@@ -6,8 +6,8 @@ use std::ops::Range;
 use crate::payload::Payload;
 use crate::response::Response;
 
-/// Encodes requests, sends them and classifies the responses. Retrying, splitting, isolating and
-/// dropping follow the one policy in `shards`. A protocol may only guide the search for invalid times.
+/// Encodes requests, sends them and classifies the responses. Retrying, splitting and giving up follow
+/// the one policy in `shards`.
 pub trait Protocol: Sized + Send + Sync + 'static {
     /// The payload type of the queue.
     type Payload: Payload;
@@ -35,19 +35,13 @@ pub trait Protocol: Sized + Send + Sync + 'static {
     }
 
     /// Sends a request once and classifies the response. `attempt` counts from zero. The protocol counts
-    /// accepted and partially rejected rows in its metrics here.
+    /// the rows in its metrics here if the response shows how many of them were stored.
     fn send(&self, request: &Self::Request, attempt: u32) -> impl Future<Output = Response> + Send;
 
-    /// Sends a rejected request again, in a form of which the receiver stores the valid rows. Returns `None`
-    /// if there is no such form.
-    fn resend(&self, _: &Self::Request, _: &Response) -> impl Future<Output = Option<Response>> + Send {
-        async { None }
-    }
-
-    /// Returns how to proceed with the rows of a payload that were rejected for a time. The last argument is
-    /// whether the search is paced, because the isolation queue is long.
-    fn plan_search(&self, _: &Self::Payload, _: Range<usize>, _: &Response, _: bool) -> SearchStep<Self> {
-        SearchStep::Halve
+    /// Divides a payload into runs of rows of one stream, and returns the stream and the length of each.
+    /// Called only after failures.
+    fn streams(&self, payload: &Self::Payload) -> Vec<(StreamId, usize)> {
+        vec![(StreamId(payload.source()), payload.rows())]
     }
 
     /// Sends a request without rows, with the tenant and the credentials of `payload`. The response shows
@@ -57,16 +51,11 @@ pub trait Protocol: Sized + Send + Sync + 'static {
     /// Counts a request whose rows will be sent again, in the same request or in others.
     fn count_retry(&self, request: &Self::Request);
 
-    /// Counts a request whose rows are dropped.
+    /// Counts a request whose rows are given up, or that was stored to an unknown extent.
     fn count_drop(&self, request: &Self::Request, response: &Response);
 
     /// Called once when the rows of a request leave the queue: delivered, dropped or filtered out.
     fn on_complete(&self, _request: &Self::Request) {}
-
-    /// Returns whether the receiver has accepted newer data in place of a payload, from any node.
-    fn is_outdated(&self, _payload: &Self::Payload) -> bool {
-        false
-    }
 
     /// Returns whether rows can expire while they wait, so that a request must be built again for each retry.
     fn has_retention_limit(&self) -> bool {
@@ -77,22 +66,9 @@ pub trait Protocol: Sized + Send + Sync + 'static {
     fn tick(&self) {}
 }
 
-/// The next step of a search in the rejected rows of one payload.
-pub enum SearchStep<R: Protocol> {
-    /// Halve the rows. Without budget, they move to the isolation queue.
-    Halve,
-    /// Halve them in their lane, whatever the budget. In the isolation queue, the next payload would overtake
-    /// the valid ones.
-    HalveInOrder,
-    /// Like `Halve`, for a paced search that has stopped finding valid rows.
-    HalveSlowly,
-    /// Replace the payload with one that differs only in the order of these rows, and split before this row.
-    Reorder(R::Payload, usize),
-    /// Search them in the isolation queue, because most are probably invalid.
-    Isolate,
-    /// Drop them without a search.
-    Drop,
-}
+/// Identifies a target, a log stream or an OTLP resource. Different streams may overtake each other.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct StreamId(pub u64);
 
 /// An encoded request and the rows that it covers.
 pub struct BuiltRequest<R> {

@@ -51,18 +51,18 @@ pub enum Outcome {
 pub enum RejectedRows {
     /// The response accounts for every row.
     Exactly(usize),
-    /// The response lists only the first errors.
-    AtLeast(usize),
+    /// The response gives no number.
+    Unknown,
 }
 
 impl RejectedRows {
-    /// Divides a request of `rows` into the rows that are known to be rejected, and those that the response
-    /// does not account for.
+    /// Returns how many of the `rows` of a request count as failed. Without a number, all of them do, as in
+    /// Prometheus.
     #[must_use]
-    pub fn split_counts(self, rows: usize) -> (usize, usize) {
+    pub fn count(self, rows: usize) -> usize {
         match self {
-            Self::Exactly(rejected) => (rejected.min(rows), 0),
-            Self::AtLeast(rejected) => (rejected.min(rows), rows.saturating_sub(rejected)),
+            Self::Exactly(rejected) => rejected.min(rows),
+            Self::Unknown => rows,
         }
     }
 }
@@ -99,7 +99,22 @@ impl Response {
 
     /// Whether the failure probably applies to all data of one tenant, and not to other tenants.
     pub(crate) fn may_be_specific_to_tenant(&self) -> bool {
-        self.is_denied() || self.is_throttled() || self.outcome == Outcome::Rejected
+        self.is_denied() || self.is_throttled() || matches!(self.status, 400 | 409 | 422)
+    }
+
+    /// Whether receivers and firewalls are known to fail in this way for the data of one request.
+    pub(crate) fn may_be_caused_by_data(&self) -> bool {
+        let is_reset = self.error_kind == ErrorKind::ConnectionClosed;
+
+        (is_reset || matches!(self.status, 400 | 403 | 409 | 422 | 500)) && self.retry_after.is_none()
+    }
+
+    /// Returns a failure as a rejection, without a final remark such as "(the samples are kept…)".
+    pub(crate) fn to_rejection(&self) -> Self {
+        let cause = self.message.rsplit_once(" (the ").map_or(&*self.message, |(cause, _)| cause);
+        let message = format!("{cause} (only this data fails; the receiver accepts other data)");
+
+        Self::new(Outcome::Rejected, self.status, message)
     }
 
     /// Returns the reported cause, with the tenant of the `payload` that it concerns.
@@ -159,6 +174,20 @@ const TRANSPORT_ERRORS: [&str; 8] = [
     "cannot read request body",
     "unexpected EOF",
     "i/o timeout",
+];
+
+/// Loki's response with `allow_structured_metadata: false` (`pkg/validation/validate.go`). It looks like a
+/// partial write, but a setting is wrong.
+const LOKI_METADATA_DISALLOWED: &str = "includes structured metadata, but this feature is disallowed";
+
+/// Texts with which a 500 means invalid data.
+const INVALID_DATA_MESSAGES: [&str; 3] = [
+    // The OTLP endpoint of Prometheus, for delta metrics.
+    "invalid temporality",
+    // Prometheus before 2.50, if it has an out-of-order window.
+    "too old sample",
+    // Loki, for a name of structured metadata without a letter or digit.
+    "normalization for label name",
 ];
 
 /// Texts with which another status means 413.
@@ -239,10 +268,10 @@ pub fn classify(status: u16, text: &str) -> Outcome {
         _ if is_web_page(text) || is_wrong_url(status, text) => Outcome::Failed,
         200..=299 => Outcome::Accepted,
         400 | 429 | 500 if contains_any(&SIZE_LIMIT_MESSAGES) => Outcome::TooLarge,
-        400 | 409 | 422 if contains_any(&PARTIAL_WRITE_MESSAGES) => {
-            Outcome::Partial(RejectedRows::AtLeast(1))
-        }
-        429 if contains_any(&CARDINALITY_LIMIT_MESSAGES) => Outcome::Partial(RejectedRows::AtLeast(1)),
+        400 if text.contains(LOKI_METADATA_DISALLOWED) => Outcome::Failed,
+        500 if contains_any(&INVALID_DATA_MESSAGES) => Outcome::Rejected,
+        400 | 409 | 422 if contains_any(&PARTIAL_WRITE_MESSAGES) => Outcome::Partial(RejectedRows::Unknown),
+        429 if contains_any(&CARDINALITY_LIMIT_MESSAGES) => Outcome::Partial(RejectedRows::Unknown),
         429 if contains_any(&GENERIC_SIZE_LIMIT_MESSAGES) => Outcome::TooLarge,
         400 if !text.contains('{') && contains_any(&TRANSPORT_ERRORS) => Outcome::Failed,
         400 | 409 | 422 => Outcome::Rejected,
@@ -310,14 +339,19 @@ mod tests {
     fn per_row_limit_is_not_a_request_limit() {
         for text in ["stream '{}' has structured metadata too large: '9' bytes", "TRACE_TOO_LARGE: too large"]
         {
-            assert_eq!(classify(400, text), Outcome::Partial(RejectedRows::AtLeast(1)), "{text}");
+            assert_eq!(classify(400, text), Outcome::Partial(RejectedRows::Unknown), "{text}");
         }
     }
 
     #[test]
-    fn rows_not_listed_in_response_are_unconfirmed() {
-        assert_eq!(RejectedRows::Exactly(2).split_counts(10), (2, 0));
-        assert_eq!(RejectedRows::AtLeast(2).split_counts(10), (2, 8));
-        assert_eq!(RejectedRows::AtLeast(20).split_counts(10), (10, 0));
+    fn known_texts_make_a_500_a_rejection() {
+        for text in [
+            r#"invalid temporality and type combination for metric "calls""#,
+            "too old sample",
+            r#"normalization for label name "." resulted in invalid name "_""#,
+        ] {
+            assert_eq!(classify(500, text), Outcome::Rejected, "{text}");
+            assert_eq!(classify(503, text), Outcome::Failed, "{text}");
+        }
     }
 }

@@ -299,7 +299,7 @@ impl<P: Payload> Spool<P> {
             queue.push_replayed(read, now);
             queue.finish_write(self.log.backlog(), now);
 
-            // A shard must not count the rows both here and on disk when it decides to drop isolated ones.
+            // This is set under the lock, so that the rows never count both here and on disk.
             counters.disk_rows.set(self.log.unread_samples() as i64);
         });
     }

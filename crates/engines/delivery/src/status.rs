@@ -41,6 +41,8 @@ pub struct Status {
     pub slow_at: Option<Instant>,
     /// The last permanent rejection. A later success clears it, unless rejections keep recurring.
     pub rejected: Option<Failure>,
+    /// Whether that rejection shows that the endpoint delivers nothing.
+    pub rejects_everything: bool,
     /// The last error of isolated data, if it shows nothing about the delivery of new data.
     pub isolated: Option<Failure>,
     /// Set while the disk is failing, with the start time and the latest error.
@@ -64,6 +66,12 @@ pub struct Status {
 }
 
 impl Status {
+    /// Returns whether the endpoint fails to deliver or to keep valid data. Some rejected data is no failure.
+    #[must_use]
+    pub const fn is_failing(&self) -> bool {
+        self.dropping.is_some() || self.disk.is_some() || self.retrying.is_some() || self.rejects_everything
+    }
+
     /// Returns the endpoint's errors, most severe first. The message is empty if there are none.
     #[must_use]
     pub fn error(&self) -> ClassifiedError {
@@ -82,6 +90,22 @@ impl Status {
 pub(crate) const INCIDENT_WINDOW: Duration = Duration::from_secs(150);
 /// A request that is rejected this soon after a success may have been in flight before it.
 const IN_FLIGHT_WINDOW: Duration = Duration::from_secs(5);
+/// An endpoint fails once the receiver has rejected everything for this long.
+const MAX_TOTAL_REJECTION: Duration = Duration::from_secs(300);
+
+/// What a loss shows about the rest of the data.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum LossScope {
+    /// The receiver has stored other rows of the request, or may have.
+    Rows {
+        /// The rows that count as lost although they may be stored.
+        unconfirmed: usize,
+    },
+    /// It has stored nothing of the request.
+    Request,
+    /// The data was valid, and has run out of retries.
+    Endpoint,
+}
 
 /// Tracks how long a rejection stays in the status. The next accepted request normally clears it. If
 /// rejections continue, as with one invalid series among valid ones, the loss is ongoing, and the status
@@ -94,14 +118,23 @@ pub(crate) struct RejectionTracker {
     /// When it first accepted a request after the first rejection.
     accepted_at: Option<Instant>,
     is_recurring: bool,
+    /// The first rejection since the receiver last stored anything.
+    total_since: Option<Instant>,
+    /// See [`Status::rejects_everything`].
+    pub is_total: bool,
 }
 
 impl RejectionTracker {
     /// Records a rejection.
-    pub fn record_rejection(&mut self, failure: Failure, now: Instant) {
+    pub fn record_rejection(&mut self, failure: Failure, scope: LossScope, now: Instant) {
         if self.last.as_ref().is_none_or(|(at, _)| now >= *at + INCIDENT_WINDOW) {
-            *self = Self::default();
+            *self = Self { total_since: self.total_since, ..Self::default() };
         }
+
+        let is_partial = matches!(scope, LossScope::Rows { .. });
+        self.total_since = (!is_partial).then_some(self.total_since.unwrap_or(now));
+        self.is_total = scope == LossScope::Endpoint
+            || self.total_since.is_some_and(|at| now >= at + MAX_TOTAL_REJECTION);
 
         self.is_recurring |= self.accepted_at.is_some_and(|at| now >= at + IN_FLIGHT_WINDOW);
         self.last = Some((now, failure));
@@ -110,6 +143,9 @@ impl RejectionTracker {
 
     /// Records an accepted request. Those before the first rejection of an incident do not count.
     pub fn accepted(&mut self, now: Instant) {
+        self.total_since = None;
+        self.is_total = false;
+
         self.accepted = true;
         self.accepted_at.get_or_insert(now);
     }
@@ -160,11 +196,17 @@ mod tests {
         let now = Instant::now();
         let second = Duration::from_secs(1);
         assert_eq!(rejections.current(now), None);
-        (0..60).for_each(|at| rejections.record_rejection(Failure::new(None, "no"), now + second * at));
+        (0..60).for_each(|at| {
+            rejections.record_rejection(Failure::new(None, "no"), LossScope::Request, now + second * at)
+        });
         assert!(rejections.current(now + second * 60).is_some());
         rejections.accepted(now + second * 61);
         assert_eq!(rejections.current(now + second * 61), None);
-        rejections.record_rejection(Failure::new(None, "was in flight"), now + second * 62);
+        rejections.record_rejection(
+            Failure::new(None, "was in flight"),
+            LossScope::Request,
+            now + second * 62,
+        );
         rejections.accepted(now + second * 63);
         assert_eq!(rejections.current(now + second * 63), None);
     }
@@ -175,12 +217,20 @@ mod tests {
         let now = Instant::now();
         let minute = Duration::from_secs(60);
         for scrape in 0..5 {
-            rejections.record_rejection(Failure::new(None, "one bad series"), now + minute * scrape);
+            rejections.record_rejection(
+                Failure::new(None, "one bad series"),
+                LossScope::Request,
+                now + minute * scrape,
+            );
             rejections.accepted(now + minute * scrape);
         }
         assert!(rejections.current(now + minute * 6).is_some());
         assert_eq!(rejections.current(now + minute * 7), None);
-        rejections.record_rejection(Failure::new(None, "unrelated rejection"), now + minute * 20);
+        rejections.record_rejection(
+            Failure::new(None, "unrelated rejection"),
+            LossScope::Request,
+            now + minute * 20,
+        );
         rejections.accepted(now + minute * 20);
         assert_eq!(rejections.current(now + minute * 20), None);
     }

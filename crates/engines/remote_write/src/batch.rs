@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use delivery::{OrderRequirement, Payload};
 use memory::Budget;
-use model::{Batch, Layout};
+use model::Batch;
 
 use crate::codec::ColumnCodec;
 use crate::encode::Tally;
@@ -55,48 +55,6 @@ impl From<Batch> for QueuedBatch {
 }
 
 impl QueuedBatch {
-    /// Returns the batch with the postponed `rows` behind the other `rows`. Both groups keep their order,
-    /// and the rest of the batch keeps its position.
-    pub(crate) fn with_rows_postponed(
-        &self,
-        rows: Range<usize>,
-        is_postponed: impl Fn(usize) -> bool,
-    ) -> Self {
-        let batch = &self.0;
-        let is_moved = |row: usize| rows.contains(&row) && is_postponed(row);
-        let sections: [&dyn Fn(usize) -> bool; 3] =
-            [&|row| row < rows.end && !is_moved(row), &is_moved, &|row| row >= rows.end];
-
-        let mut chunks = Vec::new();
-        let mut old_rows: Vec<usize> = Vec::with_capacity(batch.len());
-        for contains in sections {
-            chunks.extend_from_slice(batch.layout.filter(contains).chunks());
-            old_rows.extend((0..batch.len()).filter(|row| contains(*row)));
-        }
-
-        let mut new_rows = vec![0_u32; batch.len()];
-        for (new_row, old_row) in (0..).zip(&old_rows) {
-            new_rows[*old_row] = new_row;
-        }
-
-        let details = batch.details.as_ref().map(|details| {
-            let mut details = details.remap_rows(|row| Some(new_rows[row as usize]));
-            details.histograms.sort_by_key(|(row, _)| *row);
-            details.exemplars.sort_by_key(|(row, _)| *row);
-            details.created.sort_by_key(|(row, _)| *row);
-            Arc::new(details)
-        });
-
-        let reordered = Batch {
-            layout: Arc::new(Layout::new(chunks)),
-            values: old_rows.iter().map(|row| batch.values[*row]).collect(),
-            timestamps: batch.timestamps.as_ref().map(|all| old_rows.iter().map(|row| all[*row]).collect()),
-            details,
-            ..batch.clone()
-        };
-        Self(reordered, self.1.clone())
-    }
-
     /// Returns the samples in `rows`.
     pub(crate) fn slice(&self, rows: Range<usize>) -> Self {
         let others: Vec<u32> = (0..rows.start).chain(rows.end..self.0.len()).map(|row| row as u32).collect();
@@ -137,10 +95,6 @@ impl Payload for QueuedBatch {
     /// Rows with one timestamp are different series. A pushed batch may repeat a series.
     fn order(&self) -> OrderRequirement {
         if self.0.timestamps.is_none() { OrderRequirement::ByPayload } else { OrderRequirement::ByRow }
-    }
-
-    fn series(&self) -> impl Iterator<Item = u64> {
-        self.0.layout.iter().map(|series| series.stable_hash())
     }
 
     fn rows(&self) -> usize {
@@ -215,8 +169,8 @@ fn is_valid_row_list<T>(list: &[(u32, T)], rows: usize, precedes: fn(&u32, &u32)
 
 #[cfg(test)]
 mod tests {
-    use model::Details;
-    use testkit::{histogram, samples};
+    use model::Layout;
+    use testkit::samples;
 
     use super::*;
 
@@ -230,27 +184,6 @@ mod tests {
             let share = (batches * labels) as f64 / (limit_mib << 20) as f64;
             assert!((0.12..0.13).contains(&share), "{share} of {limit_mib} MiB");
         }
-    }
-
-    #[test]
-    fn postponed_rows_keep_their_values_timestamps_and_details() {
-        let histograms = [(1, histogram(1.0)), (2, histogram(2.0))].into();
-        let mut batch = samples(1, 1, &[0.0, 1.0, 2.0, 3.0, 4.0])
-            .with_details(Details { histograms, ..Details::default() });
-        batch.timestamps = Some(vec![10, 11, 12, 13, 14].into());
-
-        let QueuedBatch(reordered, _) =
-            QueuedBatch::from(batch.clone()).with_rows_postponed(1..4, |row| row == 1);
-
-        let contents = |batch: &Batch, row: usize| {
-            let (series, timestamp, value) = batch.iter().nth(row).unwrap();
-            let sum = batch.details.as_ref().unwrap().histogram(row as u32).map(|histogram| histogram.sum);
-            (series.to_labels(), timestamp, value, sum)
-        };
-        for (row, old_row) in [0, 2, 3, 1, 4].into_iter().enumerate() {
-            assert_eq!(contents(&reordered, row), contents(&batch, old_row));
-        }
-        assert_eq!(validate_batch(&reordered), Ok(()));
     }
 
     #[test]

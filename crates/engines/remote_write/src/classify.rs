@@ -90,7 +90,10 @@ pub fn classify(response: &Response, request: RequestInfo) -> Classification {
         // Thanos responds with 409, and Amazon Managed Service for Prometheus with an empty 400, after
         // storing the valid samples. The specification forbids a retry.
         (status, _, None) if status == 409 || text.is_empty() || outcome != Outcome::Rejected => {
-            Outcome::Partial(RejectedRows::AtLeast(rejected_samples(text).max(1)))
+            match rejected_samples(text) {
+                0 => Outcome::Partial(RejectedRows::Unknown),
+                rows => Outcome::Partial(RejectedRows::Exactly(rows)),
+            }
         }
         _ => outcome,
     })
@@ -150,7 +153,9 @@ pub fn describe(result: &Result<Response, PostError>) -> String {
         _ if is_not_from_receiver && response.status != 413 => {
             " (the samples are kept: check `url`, the response is not from a remote write receiver)"
         }
-        500..=599 => " (the samples are kept and will be retried)",
+        500..=599 if delivery::classify(response.status, text) == Outcome::Failed => {
+            " (the samples are kept and will be retried)"
+        }
         _ => "",
     };
 
@@ -164,7 +169,7 @@ mod tests {
 
     const SENT: Tally = Tally { samples: 10, histograms: 3, exemplars: 2 };
     const ACCEPTED: Classification = Classification::Data(Outcome::Accepted);
-    const PARTIAL: Classification = Classification::Data(Outcome::Partial(RejectedRows::AtLeast(1)));
+    const PARTIAL: Classification = Classification::Data(Outcome::Partial(RejectedRows::Unknown));
     const REJECTED: Classification = Classification::Data(Outcome::Rejected);
     const RETRY: Classification = Classification::Data(Outcome::Failed);
     const TOO_LARGE: Classification = Classification::Data(Outcome::TooLarge);
@@ -231,10 +236,7 @@ mod tests {
             assert_eq!(classify_text(status, text, plain()), PARTIAL, "{status} {text}");
         }
         let thanos = "2 errors: add 3 samples: out of order sample; add 4 samples: out of bounds";
-        assert_eq!(
-            classify_text(409, thanos, plain()),
-            Classification::Data(Outcome::Partial(RejectedRows::AtLeast(7)))
-        );
+        assert_eq!(classify_text(409, thanos, plain()), exactly(7));
     }
 
     #[test]

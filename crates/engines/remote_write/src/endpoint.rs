@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use delivery::{DrainResult, Endpoint, OpenedDelivery, SendOrder, StartError, Status};
+use delivery::{DrainResult, Endpoint, OpenedDelivery, StartError, Status};
 use model::flow::{Consume, QueueControl, Samples};
 use model::{Batch, Labels};
 use parking_lot::Mutex;
@@ -12,7 +12,6 @@ use tokio::task::JoinSet;
 use tracing::error;
 use transfer::Adapter;
 
-use crate::accepted::AcceptedScrapes;
 use crate::backlog::BacklogAdapter;
 use crate::batch::{QueuedBatch, validate_batch};
 use crate::config::Config;
@@ -145,12 +144,6 @@ impl Delivery {
         Arc::new(BacklogAdapter::new(self.input.clone(), self.route.0.clone()))
     }
 
-    /// Returns what the receiver has accepted lately, if it needs samples in order across a cluster.
-    #[must_use]
-    pub fn accepted_scrapes(&self) -> Option<Arc<AcceptedScrapes>> {
-        self.route.0.accepted.clone()
-    }
-
     /// Returns the way to the receiver.
     #[must_use]
     pub fn route(&self) -> Route {
@@ -196,19 +189,12 @@ fn sender(
         None => (relabeling(config.relabel.clone()), None),
     };
 
-    let is_ordered = config.is_clustered && config.queue.order == SendOrder::Strict;
-    let accepted =
-        is_ordered.then(|| Arc::new(AcceptedScrapes::new(config.external_labels.clone(), config.labeling)));
-
     Sender {
-        accepted,
         encoders,
         tenant_encoders,
         verbatim_encoders: new_encoders(&config, &Labels::empty(), None),
         router,
         negotiation: Negotiation::new(config.encoding),
-        partial_writes: Mutex::default(),
-        search: Mutex::default(),
         reporter,
         families,
         direct: post,

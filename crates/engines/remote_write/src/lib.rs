@@ -5,7 +5,6 @@
 //! [`Config`] and an implementation of [`Post`], and passes [`Delivery::consumer`] to the producers of
 //! batches.
 
-mod accepted;
 mod backlog;
 mod batch;
 mod classify;
@@ -17,17 +16,14 @@ mod endpoint;
 mod metadata;
 mod metrics;
 mod negotiation;
-mod partial_write;
 mod replica;
 mod reports;
 mod retention;
 mod route;
-mod search;
 mod send;
 mod sender;
 mod tenants;
 
-pub use accepted::{AcceptedScrapes, SharedScrape};
 pub use batch::{FIRST_PUSH_SOURCE, QueuedBatch};
 pub use config::{Config, ConfigError, MetadataConfig};
 pub use delivery::MalformedRecord;

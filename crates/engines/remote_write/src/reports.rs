@@ -15,8 +15,8 @@ use crate::negotiation::Encoding;
 
 /// The interval at which persistent failures are logged.
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
-/// Dropped histograms are logged this often. They usually reflect a setting, not an incident.
-const HISTOGRAM_LOG_INTERVAL: Duration = Duration::from_secs(3600);
+/// Losses that reflect a setting, not an incident, are logged this often.
+const ADVICE_LOG_INTERVAL: Duration = Duration::from_secs(3600);
 
 /// Reports the events of one endpoint.
 pub(crate) struct Reporter {
@@ -29,6 +29,7 @@ pub(crate) struct Reporter {
     disabled_log: Mutex<LogRateLimiter>,
     unsupported_log: Mutex<LogRateLimiter>,
     tenant_log: Mutex<LogRateLimiter>,
+    rollback_log: Mutex<LogRateLimiter>,
 }
 
 /// What happens to a metadata request that failed.
@@ -50,6 +51,7 @@ impl Reporter {
             disabled_log,
             unsupported_log,
             tenant_log,
+            rollback_log: Mutex::default(),
         }
     }
 
@@ -87,7 +89,7 @@ impl Reporter {
     /// Reports native histograms that the endpoint is not configured to send.
     pub fn report_disabled_histograms(&self, histograms: usize) {
         self.metrics.disabled_histograms.inc_by(histograms as u64);
-        if self.disabled_log.lock().check(Instant::now(), HISTOGRAM_LOG_INTERVAL).is_some() {
+        if self.disabled_log.lock().check(Instant::now(), ADVICE_LOG_INTERVAL).is_some() {
             warn!(
                 parent: &self.parent,
                 remote_name = &*self.name,
@@ -100,7 +102,7 @@ impl Reporter {
 
     /// Reports that histograms with custom buckets were left out of a request.
     pub fn report_unsupported_histograms(&self) {
-        if self.unsupported_log.lock().check(Instant::now(), HISTOGRAM_LOG_INTERVAL).is_some() {
+        if self.unsupported_log.lock().check(Instant::now(), ADVICE_LOG_INTERVAL).is_some() {
             warn!(
                 parent: &self.parent,
                 remote_name = &*self.name,
@@ -122,6 +124,19 @@ impl Reporter {
                 samples_total = self.metrics.tenant_fallbacks.get(),
                 "sending samples to the default tenant; raise max_tenants, or fix tenant label values that \
                  are not valid header text"
+            );
+        }
+    }
+
+    /// Recommends 2.0 after a 1.0 request with several samples was given up for the time of some of them.
+    pub fn report_rollback(&self) {
+        if self.rollback_log.lock().check(Instant::now(), ADVICE_LOG_INTERVAL).is_some() {
+            warn!(
+                parent: &self.parent,
+                remote_name = &*self.name,
+                url = &*self.url,
+                "valid samples may have been rejected together with invalid ones; Prometheus 3 stores them \
+                 with remote write 2.0 (protobuf_message)"
             );
         }
     }

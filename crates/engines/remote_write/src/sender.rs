@@ -7,14 +7,13 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
-use delivery::{BuiltRequest, ErrorKind, Outcome, Protocol, SearchStep};
+use delivery::{BuiltRequest, ErrorKind, Outcome, Protocol, RejectedRows};
 use futures_util::future::BoxFuture;
 use http::{HeaderMap, HeaderName, HeaderValue};
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 use tracing::Instrument as _;
 
-use crate::accepted::{AcceptedScrapes, Scrape};
 use crate::batch::{Labeling, QueuedBatch};
 use crate::classify::{Classification, RequestInfo, classify, describe, error_kind, unwritten};
 use crate::config::Config;
@@ -22,10 +21,8 @@ use crate::encode::{Encoder, Message, RowCounts, Scratch, Tally, TemplateUsage};
 use crate::metadata::FamilyTracker;
 use crate::metrics::{EndpointMetrics, TenantCounts};
 use crate::negotiation::{Compression, Encoding, Negotiation, NegotiationAction};
-use crate::partial_write::{PartialWrites, convert_to_v2};
 use crate::reports::Reporter;
 use crate::retention::{millis, now_millis};
-use crate::search::SearchPlanner;
 use crate::send::{self, BoxedPost, PostError, Response};
 use crate::tenants::{Router, TenantConfig};
 
@@ -45,12 +42,8 @@ pub(crate) struct Sender {
     pub verbatim_encoders: Encoders,
     pub router: Option<Arc<Router>>,
     pub negotiation: Negotiation,
-    pub partial_writes: Mutex<PartialWrites>,
-    pub search: Mutex<SearchPlanner>,
     pub reporter: Arc<Reporter>,
     pub families: Arc<FamilyTracker>,
-    /// Exists if other nodes can overtake samples that depend on their order.
-    pub accepted: Option<Arc<AcceptedScrapes>>,
     /// The endpoint's own client.
     pub direct: BoxedPost,
     /// Replaces that client while it cannot reach the receiver.
@@ -87,7 +80,6 @@ pub(crate) struct ShardState {
 }
 
 /// An encoded request.
-#[derive(Clone)]
 pub(crate) struct EncodedRequest {
     body: Bytes,
     counts: RowCounts,
@@ -95,10 +87,6 @@ pub(crate) struct EncodedRequest {
     tenant: Option<Arc<str>>,
     /// The series of a request with one sample, for messages.
     series: Option<Box<str>>,
-    /// The scrapes that begin in the request, for [`AcceptedScrapes`].
-    scrapes: Vec<Scrape>,
-    /// The batches with the rows that it covers, for the [`SearchPlanner`].
-    parts: Vec<(QueuedBatch, Range<usize>)>,
 }
 
 impl Protocol for Sender {
@@ -126,78 +114,10 @@ impl Protocol for Sender {
             self.count_stored(request, result, response.outcome);
         }
 
-        if response.outcome == Outcome::Accepted {
-            self.record_accepted(request);
-        }
-
-        if let Some(accepted) = &self.accepted {
-            let has_one_row = request.series.is_some();
-
-            match response.outcome {
-                // A probe overtakes the other rows of its scrape, so it shows nothing about those.
-                Outcome::Accepted if !has_one_row => accepted.record(&request.scrapes),
-                Outcome::Rejected if response.is_about_time() => {
-                    accepted.record_rejection(request.scrapes.first().copied().filter(|_| has_one_row));
-                }
-                _ => {}
-            }
-        }
-
         if let (Some(series), Outcome::Rejected | Outcome::TooLarge) = (&request.series, response.outcome) {
             response.message = format!("{} (series {series})", response.message);
         }
         response
-    }
-
-    async fn resend(
-        &self,
-        rejected: &EncodedRequest,
-        rejection: &delivery::Response,
-    ) -> Option<delivery::Response> {
-        let [(batch, rows)] = &rejected.parts[..] else { return None };
-        if !rejection.is_about_time() || rows.len() < 2 {
-            return None;
-        }
-
-        // The receiver logs each rejected sample, so an outdated backlog is left to the paced search.
-        if self.is_outdated(batch) || self.search.lock().has_expired(batch, rows.clone(), rejection) {
-            return None;
-        }
-
-        if rejected.encoding != PROBE_ENCODING || !self.partial_writes.lock().is_allowed(Instant::now()) {
-            return None;
-        }
-
-        let encoding = Encoding { message: Message::V2, compression: Compression::Snappy };
-        let request = EncodedRequest { body: convert_to_v2(&rejected.body)?, encoding, ..rejected.clone() };
-        self.count_retry(rejected);
-
-        let result = self.attempt(&request, 1).await;
-        let response = self.classify(&result, request.counts.sent, encoding);
-
-        match (&result, response.outcome) {
-            (Ok(result), Outcome::Accepted | Outcome::Partial(_)) if result.written.is_reported() => {
-                self.count_stored(&request, result, response.outcome);
-                self.record_partial_write(&request, response.outcome);
-                Some(response)
-            }
-            // A receiver without 2.0 might fail in this way every time, whereas this one has an outage.
-            (_, Outcome::Failed) if self.partial_writes.lock().is_supported() => Some(response),
-            _ => {
-                self.partial_writes.lock().record_unsupported(Instant::now());
-                None
-            }
-        }
-    }
-
-    fn plan_search(
-        &self,
-        batch: &QueuedBatch,
-        rows: Range<usize>,
-        rejection: &delivery::Response,
-        is_paced: bool,
-    ) -> SearchStep<Self> {
-        self.search.lock().plan(batch, rows, rejection, is_paced)
     }
 
     async fn send_empty(&self, batch: &QueuedBatch) -> delivery::Response {
@@ -212,10 +132,15 @@ impl Protocol for Sender {
         self.count_for_tenant(request, TenantCounts { retried, ..TenantCounts::default() });
     }
 
-    fn count_drop(&self, request: &EncodedRequest, _: &delivery::Response) {
+    fn count_drop(&self, request: &EncodedRequest, response: &delivery::Response) {
         self.reporter.metrics.count(request.counts.sent, |kind| &kind.failed);
         let failed = request.counts.sent.samples + request.counts.sent.histograms;
         self.count_for_tenant(request, TenantCounts { failed, ..TenantCounts::default() });
+
+        let is_rollback = response.outcome == Outcome::Rejected && response.is_about_time();
+        if is_rollback && failed > 1 && request.encoding.message == Message::V1 {
+            self.reporter.report_rollback();
+        }
     }
 
     fn on_complete(&self, request: &EncodedRequest) {
@@ -223,10 +148,6 @@ impl Protocol for Sender {
         if request.counts.unsupported > 0 {
             self.reporter.report_unsupported_histograms();
         }
-    }
-
-    fn is_outdated(&self, batch: &QueuedBatch) -> bool {
-        self.accepted.as_ref().is_some_and(|accepted| accepted.is_outdated(batch))
     }
 
     fn has_retention_limit(&self) -> bool {
@@ -239,12 +160,6 @@ impl Protocol for Sender {
         if let Some(router) = &self.router {
             router.sweep();
         }
-        if let Some(accepted) = &self.accepted {
-            accepted.sweep();
-        }
-
-        let search_series = self.search.lock().sweep(Instant::now());
-        self.reporter.metrics.search_series.set(search_series as i64);
 
         let all_encoders = [&self.encoders, &self.verbatim_encoders].into_iter().chain(&self.tenant_encoders);
         let mut current = [TemplateUsage::default(); 6];
@@ -290,12 +205,8 @@ impl Sender {
         request.limit(max_bytes);
 
         let mut rows = 0;
-        let mut parts = Vec::new();
-        let mut scrapes = Vec::new();
+        let mut first_row = None;
         for (queued, from) in payloads {
-            let accepted = self.accepted.as_ref().filter(|_| from == 0);
-            let scrape = accepted.and_then(|accepted| accepted.identify(&queued));
-
             let QueuedBatch(batch, envelope) = &queued;
             let min_timestamp = self.min_timestamp(envelope.arrival_time, now);
             let encoder = match envelope.labeling {
@@ -304,21 +215,17 @@ impl Sender {
             };
             let to = encoder.add(&mut request, batch, from, min_timestamp, scratch);
             rows += to - from;
-            scrapes.extend(scrape.filter(|_| to > from));
 
             let is_full = to < batch.len();
-            parts.extend((to > from).then_some((queued, from..to)));
+            first_row = first_row.or((to > from).then_some((queued, from)));
             if is_full {
                 break;
             }
         }
 
-        let series = match parts.first() {
-            Some((queued, covered)) if rows == 1 => {
-                queued.0.layout.iter().nth(covered.start).map(|series| series.to_labels().to_string().into())
-            }
-            _ => None,
-        };
+        let series = first_row.filter(|_| rows == 1).and_then(|(queued, row)| {
+            queued.0.layout.iter().nth(row).map(|series| series.to_labels().to_string().into())
+        });
 
         let counts = request.counts;
         let uncompressed_len = request.uncompressed_len();
@@ -333,7 +240,7 @@ impl Sender {
         };
 
         BuiltRequest {
-            request: EncodedRequest { body, counts, encoding, tenant, series, scrapes, parts },
+            request: EncodedRequest { body, counts, encoding, tenant, series },
             rows,
             kept_rows: rows.saturating_sub(counts.dropped.samples + counts.dropped.histograms),
             is_empty: counts.sent.total() == 0,
@@ -387,34 +294,6 @@ impl Sender {
         self.reporter.metrics.tenants.count(request.tenant.as_ref(), counts);
     }
 
-    /// Records an accepted request for later searches.
-    fn record_accepted(&self, request: &EncodedRequest) {
-        let mut search = self.search.lock();
-        if let Some(latest) = request.counts.latest {
-            search.record_timestamp(request.tenant.clone(), latest);
-        }
-
-        let now = Instant::now();
-        for (batch, rows) in &request.parts {
-            search.record_accepted(batch, rows.clone(), now);
-        }
-    }
-
-    /// Records the outcome of a request with one batch that was resent as 2.0.
-    fn record_partial_write(&self, request: &EncodedRequest, outcome: Outcome) {
-        let sent = request.counts.sent.samples + request.counts.sent.histograms;
-        let rejected = match outcome {
-            Outcome::Partial(rejected) => rejected.split_counts(sent).0,
-            _ => 0,
-        };
-        self.partial_writes.lock().record_result(sent, rejected, Instant::now());
-
-        // A scrape that a newer one has overtaken may still have some series that have ended since.
-        if let Some(accepted) = self.accepted.as_ref().filter(|_| rejected > sent / 2) {
-            accepted.record_rejection(request.scrapes.first().copied());
-        }
-    }
-
     /// Counts a request of which the receiver stored all or part.
     fn count_stored(&self, request: &EncodedRequest, response: &Response, outcome: Outcome) {
         let sent = request.counts.sent;
@@ -424,9 +303,19 @@ impl Sender {
         }
 
         let rejected = match outcome {
-            Outcome::Partial(rejected) => rejected.split_counts(sent.samples + sent.histograms).0,
+            Outcome::Partial(RejectedRows::Exactly(rows)) => rows.min(sent.samples + sent.histograms),
             _ => 0,
         };
+        let has_stored = outcome == Outcome::Accepted || rejected < sent.samples + sent.histograms;
+        if has_stored && let Some(latest) = request.counts.latest {
+            EndpointMetrics::set_max_timestamp(&metrics.highest_sent, latest);
+        }
+
+        // The queue either keeps such a request, or counts all of it as failed.
+        if outcome == Outcome::Partial(RejectedRows::Unknown) {
+            return;
+        }
+
         // Without 2.0 headers, the kinds of the rejected rows are unknown.
         let samples = rejected.min(sent.samples);
         let estimate = Tally { samples, histograms: rejected - samples, exemplars: 0 };
@@ -437,11 +326,6 @@ impl Sender {
         let failed = not_stored.samples + not_stored.histograms;
         let accepted = (sent.samples + sent.histograms).saturating_sub(failed);
         self.count_for_tenant(request, TenantCounts { accepted, retried: 0, failed });
-
-        let has_stored = outcome == Outcome::Accepted || rejected < sent.samples + sent.histograms;
-        if has_stored && let Some(latest) = request.counts.latest {
-            EndpointMetrics::set_max_timestamp(&metrics.highest_sent, latest);
-        }
     }
 
     /// Classifies the result of a request that contained `sent`, and falls back to another encoding if the

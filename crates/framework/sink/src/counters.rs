@@ -37,7 +37,7 @@ pub fn queue_counters(metrics: &Metrics, rows: &str) -> Result<Counters<usize>, 
         adopted: counter("adopted", format!("Total {rows} received from departing nodes."))?,
         unconfirmed: counter(
             "unconfirmed",
-            format!("Number of {rows} in partially rejected requests that the response did not account for."),
+            format!("Number of {rows} that count as failed after a partial write, but may be stored."),
         )?,
         isolated: counter("isolated", format!("Number of {rows} moved to the isolation queue."))?,
         partitions: gauge(

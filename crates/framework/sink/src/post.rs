@@ -95,7 +95,9 @@ impl HttpResponse {
             }
             401 | 403 => format!(" (the {rows} are kept: check the endpoint's credentials)"),
             404 | 405 | 410 => format!(" (the {rows} are kept: check `url`, {url})"),
-            500..=599 => format!(" (the {rows} are kept and will be retried)"),
+            500..=599 if delivery::classify(self.status, &self.excerpt) == Outcome::Failed => {
+                format!(" (the {rows} are kept and will be retried)")
+            }
             _ => String::new(),
         };
         let colon = if text.is_empty() { "" } else { ": " };

@@ -106,7 +106,7 @@ impl<W: Writer> RunningEndpoint<W> {
 
     fn error_in(&self, status: &Status) -> Option<EndpointError> {
         let error = status.error();
-        if !error.message.is_empty() {
+        if status.is_failing() {
             return Some(EndpointError { error, probe: ProbeEffect::Fails });
         }
 
@@ -115,12 +115,11 @@ impl<W: Writer> RunningEndpoint<W> {
             return Some(EndpointError { error: cause, probe: ProbeEffect::Fails });
         }
 
-        // An invalid item waits for the next success, and the search in an outdated backlog can last for an
-        // hour. New data arrives normally meanwhile.
-        let isolated = status.isolated.as_ref().map(|failure| failure.kind.error(&*failure.message));
+        // A few rejected series are routine with many receivers, and the other data arrives normally.
+        let rejection = status.rejected.is_some().then_some(error);
 
         self.delivery.stall().or_else(|| {
-            let error = self.idle_probe.failure().or(isolated)?;
+            let error = rejection.or_else(|| self.idle_probe.failure())?;
             Some(EndpointError { error, probe: ProbeEffect::Passes })
         })
     }

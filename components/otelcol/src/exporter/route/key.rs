@@ -59,7 +59,7 @@ impl RoutingKey {
 }
 
 /// Hashes the identity of a data point's series.
-pub(in crate::exporter) fn stream_hash(entry: &Entry<'_>) -> u64 {
+fn stream_hash(entry: &Entry<'_>) -> u64 {
     let temporality = i32::from(entry.data.temporality()) as u8;
     // The type as numbered by `pmetric.MetricType`, the monotonic flag and the temporality.
     let type_bytes = match entry.data.kind() {

@@ -11,7 +11,7 @@ use model::flow::{Capacity, Consume, NoQueue, QueueControl, Signal as _};
 use otlp::{Kind, Otlp, Telemetry};
 
 pub use key::RoutingKey;
-pub(super) use key::{digest, stream_hash};
+pub(super) use key::digest;
 use ring::Ring;
 
 type BackendInput = Arc<dyn Consume<Otlp>>;

@@ -196,7 +196,7 @@ impl Sender {
             return Err(self.describe(error));
         }
 
-        // A retry can contain a row that the queue has sent as a probe meanwhile.
+        // A retry can contain a row that the queue has sent in another request meanwhile.
         let is_unsent = |row: &&Row| row.message.is_some() && self.sent_rows.state(row.id).is_none();
         let unsent: Vec<&Row> = request.rows.iter().filter(is_unsent).collect();
         if unsent.is_empty() {

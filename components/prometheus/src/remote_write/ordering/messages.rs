@@ -32,13 +32,6 @@ pub(super) enum Request {
         address: Address,
         sources: Vec<u64>,
     },
-    /// Requests the newest accepted scrapes of these sources, as a list of [`remote_write::SharedScrape`].
-    /// Releases up to 1.1.0 reject it.
-    Accepted {
-        #[serde(flatten)]
-        address: Address,
-        sources: Vec<u64>,
-    },
     /// `node` leaves with undelivered samples on its disk. The response is empty.
     KeepsBacklog {
         #[serde(flatten)]
@@ -167,6 +160,12 @@ mod tests {
 
         response.omit_transferred(Duration::from_millis(49));
         assert_eq!(response.oldest, []);
+    }
+
+    /// Release 1.1.0 sends this request, and continues without a response.
+    #[test]
+    fn request_for_accepted_scrapes_is_declined() {
+        assert!(decode::<Request>(br#"{"accepted":{"endpoint":"e","sources":[7]}}"#).is_err());
     }
 
     #[test]

@@ -6,7 +6,6 @@ mod fetch;
 mod flags;
 mod handover;
 mod messages;
-mod overtaken;
 mod rounds;
 #[cfg(test)]
 mod tests;
@@ -23,8 +22,7 @@ use futures_util::future::join_all;
 use model::flow::QueueControl as _;
 use parking_lot::Mutex;
 use remote_write::{
-    AcceptedScrapes, Adapter, BacklogReport, Delivery, DrainResult, EndpointQueue, MAX_ROUND_SOURCES,
-    QueuedBatch,
+    Adapter, BacklogReport, Delivery, DrainResult, EndpointQueue, MAX_ROUND_SOURCES, QueuedBatch,
 };
 use scrape::TargetRegistry;
 use sink::{EndpointKey, Impairment};
@@ -138,7 +136,6 @@ struct Endpoints(Mutex<HashMap<String, Arc<BacklogReporter>>>);
 struct BacklogReporter {
     destination: Destination,
     backlog: Mutex<BacklogSource>,
-    accepted: Option<Arc<AcceptedScrapes>>,
     absent: Mutex<AbsentNodes>,
     witness: Arc<Mutex<Witness>>,
     /// The sources that were held when the endpoint stopped for its replacement.
@@ -217,7 +214,6 @@ impl SampleOrdering {
         let reporter = Arc::new(BacklogReporter {
             destination,
             backlog: Mutex::new(BacklogSource::Live(queue.clone(), peers.clone())),
-            accepted: delivery.accepted_scrapes(),
             absent: Mutex::new(absent),
             witness: endpoints.get(name).map(|replaced| replaced.witness.clone()).unwrap_or_default(),
             held_sources: Mutex::default(),
@@ -233,8 +229,7 @@ impl SampleOrdering {
 
         let rounds = OrderingTask::new(peers.clone(), delivery, reporter.clone(), directory, self.wait);
         let fetching = fetch::fetch_backlogs(peers.clone(), reporter.witness.clone());
-        let comparing = overtaken::fetch_accepted_scrapes(peers.clone(), reporter.clone());
-        let task = async move { tokio::join!(rounds.run(), fetching, comparing) };
+        let task = async move { tokio::join!(rounds.run(), fetching) };
         let task = attribution::spawn(task.in_current_span()).abort_handle();
         OrderingRegistration { peers, reporter, task }
     }
@@ -293,9 +288,7 @@ impl Endpoints {
 
     fn respond(&self, body: &[u8]) -> Result<Bytes, String> {
         match messages::decode(body)? {
-            Request::Oldest { sources, .. }
-            | Request::Waiting { sources, .. }
-            | Request::Accepted { sources, .. }
+            Request::Oldest { sources, .. } | Request::Waiting { sources, .. }
                 if sources.len() > MAX_ROUND_SOURCES =>
             {
                 Err("the request has too many sources".to_owned())
@@ -316,11 +309,6 @@ impl Endpoints {
                 let waiting = self.find(&address)?.waiting_sources().ok_or("the holds are unknown")?;
                 sources.retain(|source| waiting.contains(source));
                 Ok(messages::encode(&sources))
-            }
-            Request::Accepted { address, sources } => {
-                let reporter = self.find(&address)?;
-                let scrapes = reporter.accepted.as_ref().map(|accepted| accepted.share(&sources));
-                Ok(messages::encode(&scrapes.unwrap_or_default()))
             }
             Request::KeepsBacklog { address, node, sources } => {
                 let reporter = self.find(&address)?;

@@ -17,7 +17,6 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::budget::{Account, Quota};
 use crate::config::{Config, WhenFull};
 use crate::counters::{Counters, GaugeShare};
-use crate::evidence::Evidence;
 use crate::partition_key::PartitionKey;
 use crate::payload::Payload;
 use crate::queue::{EnqueueError, Limits, Queue, Resolution, Storage};
@@ -51,10 +50,6 @@ pub struct Endpoint<P: Payload> {
     activity: Mutex<Observation>,
     /// The health of the endpoint; see `reports`.
     health: Mutex<HealthState>,
-    /// In a main queue, what the shards of all queues know about rejections.
-    pub(crate) evidence: Mutex<Evidence>,
-    /// In a main queue, ends the backoff of the isolation queue after a rejection.
-    pub(crate) retry_isolated: Notify,
     /// The partitions of a main queue. The `partitions` module runs them.
     pub(crate) partitions: RwLock<BTreeMap<PartitionKey, Arc<Self>>>,
     /// The [`Log::unconfirmed_file`], while the replay waits for its frames to be confirmed.
@@ -89,8 +84,6 @@ impl<P: Payload> Endpoint<P> {
             hold_begun: Notify::new(),
             activity: Mutex::default(),
             health: Mutex::default(),
-            evidence: Mutex::default(),
-            retry_isolated: Notify::new(),
             partitions: RwLock::default(),
             unconfirmed: Mutex::new(log.map(Log::unconfirmed_file).filter(|file| file.exists())),
             config,

@@ -11,8 +11,9 @@ use super::Endpoint;
 use crate::partition_key::PartitionKey;
 use crate::payload::Payload;
 use crate::queue::{Disk, Queue};
+use crate::response::Outcome;
 use crate::spool::{Damage, LostRows};
-use crate::status::{Failure, INCIDENT_WINDOW, LogRateLimiter, RejectionTracker, Status};
+use crate::status::{Failure, INCIDENT_WINDOW, LogRateLimiter, LossScope, RejectionTracker, Status};
 
 /// The interval at which persistent failures are logged.
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
@@ -37,6 +38,7 @@ pub(super) struct HealthState {
     /// The status, without the fields that are computed on demand.
     status: Status,
     delivered_at: Option<Instant>,
+    rejected_at: Option<Instant>,
     /// Not in the status, because it can include credentials.
     delivered_partition: String,
     /// When the receiver last stored data of each tenant. Entries expire after
@@ -54,7 +56,7 @@ pub(super) struct HealthState {
     reject_log: LogRateLimiter,
     /// The rows that were rejected since a message last counted them.
     unlogged_lost: usize,
-    /// The same for rows that may have been rejected.
+    /// Those of them that the receiver may have stored.
     unlogged_unconfirmed: usize,
     /// By event.
     warning_logs: BTreeMap<&'static str, LogRateLimiter>,
@@ -77,24 +79,36 @@ impl HealthState {
         let damage = self.damage.as_ref().filter(|(at, ..)| now < *at + INCIDENT_WINDOW);
         let dropping = overflow.map(|loss| &loss.failure).or(damage.map(|(.., failure)| failure));
 
-        Status { rejected: self.rejections.current(now), dropping: dropping.cloned(), ..self.status.clone() }
+        let rejected = self.rejections.current(now);
+        let rejects_everything = rejected.is_some() && self.rejections.is_total;
+
+        Status { rejected, rejects_everything, dropping: dropping.cloned(), ..self.status.clone() }
     }
 }
 
 impl<P: Payload> Endpoint<P> {
     /// Notes that the receiver stored data.
-    pub(crate) fn record_accepted(&self, payload: &P) {
+    pub(crate) fn record_accepted(&self, payload: &P, outcome: Outcome) {
         let mut health = self.health.lock();
         payload.partition().clone_into(&mut health.delivered_partition);
         health.status.delivered_at = Some(SystemTime::now());
         health.delivered_at = Some(Instant::now());
-        health.rejections.accepted(Instant::now());
         health.served_tenants.insert(PartitionKey::for_payload(payload), Instant::now());
+
+        // A partial write is reported as a loss, because it may have stored nothing.
+        if outcome == Outcome::Accepted {
+            health.rejections.accepted(Instant::now());
+        }
     }
 
-    /// Returns whether the receiver has lately stored data of the tenant of `payload`.
-    pub(crate) fn has_served(&self, payload: &P) -> bool {
-        self.health.lock().served_tenants.contains_key(&PartitionKey::for_payload(payload))
+    /// Notes that the receiver has rejected a whole request.
+    pub(crate) fn record_rejected(&self) {
+        self.health.lock().rejected_at = Some(Instant::now());
+    }
+
+    /// Returns when the receiver last rejected a whole request of this queue.
+    pub(crate) fn rejected_at(&self) -> Option<Instant> {
+        self.health.lock().rejected_at
     }
 
     /// Forgets the tenants that were last served more than `window` ago.
@@ -168,13 +182,13 @@ impl<P: Payload> Endpoint<P> {
         }
     }
 
-    /// Reports a request of which `lost` rows are dropped, and the receiver may have rejected `unconfirmed`
-    /// more.
-    pub(crate) fn report_loss(&self, event: &str, lost: usize, unconfirmed: usize, error: &ClassifiedError) {
+    /// Reports a request of which `lost` rows count as failed.
+    pub(crate) fn report_loss(&self, event: &str, lost: usize, scope: LossScope, error: &ClassifiedError) {
+        let unconfirmed = if let LossScope::Rows { unconfirmed } = scope { unconfirmed } else { 0 };
         self.counters.unconfirmed.inc_by(unconfirmed as u64);
 
         let mut health = self.health.lock();
-        health.rejections.record_rejection(Failure::new(None, error.clone()), Instant::now());
+        health.rejections.record_rejection(Failure::new(None, error.clone()), scope, Instant::now());
         health.unlogged_lost += lost;
         health.unlogged_unconfirmed += unconfirmed;
 

@@ -143,7 +143,7 @@ impl<P: Payload> Endpoint<P> {
 
     /// Returns the recent outcome of the requests to the receiver.
     pub fn activity(&self) -> Activity {
-        let is_rejected = self.evidence.lock().rejected_at.is_some_and(|at| at.elapsed() < DELIVERING_WINDOW);
+        let is_rejected = self.rejected_at().is_some_and(|at| at.elapsed() < DELIVERING_WINDOW);
 
         if self.accepted_at().is_some_and(|at| at.elapsed() < DELIVERING_WINDOW) {
             Activity::Delivering

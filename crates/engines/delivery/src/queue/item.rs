@@ -1,5 +1,5 @@
-//! A batch in the queue, and which of its rows are resolved. Rows are usually resolved in order; probes and
-//! partitions resolve them out of order.
+//! A batch in the queue, and which of its rows are resolved. Rows are usually resolved in order; comparisons
+//! and partitions resolve them out of order.
 
 use std::ops::Range;
 
@@ -88,11 +88,6 @@ impl<P: Payload> Slice<P> {
     /// Returns a slice of some of its rows.
     pub fn part(&self, rows: Range<usize>) -> Self {
         Self { rows, ..self.clone() }
-    }
-
-    /// Returns a slice of one of its rows.
-    pub fn row(&self, row: usize) -> Self {
-        self.part(row..row + 1)
     }
 }
 

@@ -185,13 +185,6 @@ impl<P: Payload> Lanes<P> {
         if indexes.any(|index| items[index].record.is_some()) { Storage::Disk } else { Storage::Memory }
     }
 
-    /// Replaces the payload of `slice` with one that differs only in the order of those rows.
-    pub fn reorder(&mut self, lane: usize, slice: &Slice<P>, payload: P) {
-        if let Some(item) = self.lanes[lane].items.iter_mut().find(|item| item.order == slice.order) {
-            item.payload = payload;
-        }
-    }
-
     /// Marks rows as resolved. Removes and returns their item if they were its last ones.
     pub(super) fn resolve(
         &mut self,

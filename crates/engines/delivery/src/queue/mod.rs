@@ -313,8 +313,14 @@ impl<P: Payload> Queue<P> {
 
         let has_empty_lane = self.lanes.iter().any(|lane| lane.items.is_empty());
         match if has_empty_lane { ReceiverState::Working } else { self.receiver } {
-            ReceiverState::Working if self.memory.pressure() < Pressure::Spill => self.limits.front,
-            ReceiverState::Working | ReceiverState::Slow => self.limits.front_while_failing,
+            ReceiverState::Working | ReceiverState::FailingAlone
+                if self.memory.pressure() < Pressure::Spill =>
+            {
+                self.limits.front
+            }
+            ReceiverState::Working | ReceiverState::FailingAlone | ReceiverState::Slow => {
+                self.limits.front_while_failing
+            }
             // What arrives now is a backlog by the time that the receiver recovers.
             ReceiverState::Failing => self.limits.front_while_failing.min(self.max_ahead_of_live_data()),
         }

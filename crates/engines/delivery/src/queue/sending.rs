@@ -59,6 +59,17 @@ impl<P: Payload> Queue<P> {
             }
         }
 
+        self.fill_front(now);
+    }
+
+    /// Lets the front grow to its full size although requests fail, until the next failure.
+    pub fn read_ahead(&mut self, now: Instant) {
+        self.receiver = ReceiverState::FailingAlone;
+        self.fill_front(now);
+    }
+
+    /// Moves waiting data to the front, and wakes the spool if it has work.
+    fn fill_front(&mut self, now: Instant) {
         if self.promote_from_back(now) {
             self.release_ready();
         }

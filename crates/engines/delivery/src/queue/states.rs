@@ -28,6 +28,8 @@ pub(super) enum ReceiverState {
     /// The response is overdue.
     Slow,
     Failing,
+    /// Like `Failing`, and the front has no other data to compare the request with.
+    FailingAlone,
 }
 
 /// Whether batches can leave memory.

@@ -18,25 +18,16 @@ const RESHARD_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Adjusts the number of shards, and runs the periodic work of the protocol and the partitions.
 pub(super) async fn maintain<R: Protocol>(context: Arc<ShardContext<R>>) {
-    let ShardContext { queue: endpoint, config, needs_shards, .. } = &*context;
+    let ShardContext { queue: endpoint, config, .. } = &*context;
     let mut sizer = ShardSizer::default();
     let mut ticks = interval_at(Instant::now() + sizing::INTERVAL, sizing::INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
 
-    // A change waits for every request, so it must not be repeated at once, or while one keeps failing.
-    let mut may_grow = true;
     loop {
-        tokio::select! {
-            _ = ticks.tick() => run_periodic_work(&context).await,
-            () = needs_shards.notified(), if may_grow => {
-                may_grow = false;
-                reshard(endpoint, config.max_shards).await;
-                continue;
-            }
-        }
+        ticks.tick().await;
+        run_periodic_work(&context).await;
 
         let observation = endpoint.observe();
-        may_grow = !observation.failed;
 
         let lanes = endpoint.with_queue(|queue| queue.lanes.len());
         let recommendation = sizer.evaluate(config, lanes, observation);

@@ -8,19 +8,21 @@
 //! |---|---|---|
 //! | accepted, or stored in part | The rows leave the queue. | this one |
 //! | interrupted | The first rows leave the queue, and the others form a new request. | this one |
-//! | rejected as a whole | Split between payloads, then rows. Only rejected rows are dropped. | `splits` |
-//! | rejected, and not to be split | Drop if the rows are proven invalid, else isolate. | `rejection` |
-//! | too large | Split, and build smaller requests for a while. | `splits`, `size_limit` |
-//! | failed, with a tenant | Move the tenant to a partition with its own backoff. | `partitions` |
-//! | failed | Retry with backoff, and probe with single rows. | `failure`, `attempts`, `probe` |
-//! | failed while probes succeed | Split, and move the failing rows to the isolation queue. | `failure` |
+//! | rejected like an empty request | A setting is wrong, so it counts as failed. | `empty_request` |
+//! | rejected | Halve within the budget, and give up what remains. | `rejection`, `request_budget` |
+//! | too large | Halve, and build smaller requests for a while. | `rejection`, `size_limit` |
+//! | failed | Retry with backoff. A tenant moves to a partition first. | `failure`, `partitions` |
+//! | failed while other data succeeds | It counts as rejected. | `comparison` |
 
 mod attempts;
+mod comparison;
+mod empty_request;
 mod failure;
 mod maintenance;
-mod probe;
 mod rejection;
 mod request;
+mod request_budget;
+mod set_aside;
 mod splits;
 #[cfg(test)]
 mod tests;
@@ -29,29 +31,36 @@ use std::pin::pin;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use hashbrown::HashMap;
+use parking_lot::Mutex;
 use tokio::runtime::Handle;
-use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
 use crate::config::QueueConfig;
 use crate::endpoint::Endpoint;
-use crate::partition_key::QueueRole;
+use crate::partition_key::{PartitionKey, QueueRole};
 use crate::partitions::{Partitions, StartFn};
 use crate::protocol::{BuiltRequest, Protocol};
 use crate::queue::{Position, Resolution, Slice, Step};
 use crate::read_gate::ReadGate;
-use crate::response::{Outcome, Response};
-use crate::size_limit::{LearnedSizeLimit, MIN_LIMIT};
+use crate::response::{Outcome, RejectedRows, Response};
+use crate::size_limit::LearnedSizeLimit;
+use crate::status::LossScope;
 use attempts::RetryState;
+use comparison::Evidence;
+use empty_request::EmptyRequests;
 use request::{Request, first_rows};
+use request_budget::RequestBudget;
 use splits::{SplitCause, SplitStack};
 
 /// A receiver that takes longer than this to respond counts as failing for the purpose of memory limits.
 const SLOW_RESPONSE: Duration = Duration::from_secs(2);
-/// For this long after an isolation, a failed request is split without delay. An invalid series usually
-/// returns with every scrape.
-const SUSPECT_PERIOD: Duration = Duration::from_secs(150);
+
+/// The state that the shards of all queues of an endpoint share.
+struct PolicyState {
+    budget: Mutex<RequestBudget>,
+    empty_requests: EmptyRequests,
+    evidence: Mutex<Evidence>,
+}
 
 /// The state that the shards of one queue share.
 pub(crate) struct ShardContext<R: Protocol> {
@@ -66,14 +75,18 @@ pub(crate) struct ShardContext<R: Protocol> {
     pub size_limit: LearnedSizeLimit,
     /// In a partition that a failure has created, the end of the backoff from that failure.
     pub resume_at: Option<Instant>,
-    /// Notified when a search for rejected payloads would be faster with more shards.
-    pub needs_shards: Notify,
+    policy: Arc<PolicyState>,
 }
 
 impl<R: Protocol> ShardContext<R> {
     /// Returns a function that starts the tasks of an endpoint's queues on `handle`.
     pub fn starter(protocol: Arc<R>, main: Arc<Endpoint<R::Payload>>, handle: Handle) -> StartFn<R::Payload> {
         let tenant_gate = ReadGate::new(memory::budget());
+        let policy = Arc::new(PolicyState {
+            budget: Mutex::new(RequestBudget::new(Instant::now())),
+            empty_requests: EmptyRequests::default(),
+            evidence: Mutex::default(),
+        });
 
         Box::new(move |worker, role, resume_at, partitions| {
             let context = Arc::new(Self {
@@ -85,7 +98,7 @@ impl<R: Protocol> ShardContext<R> {
                 config: worker.endpoint.config.queue.clone(),
                 size_limit: LearnedSizeLimit::default(),
                 resume_at,
-                needs_shards: Notify::new(),
+                policy: policy.clone(),
             });
 
             // Only tenants share their allowance, so the other queues can always read.
@@ -99,6 +112,22 @@ impl<R: Protocol> ShardContext<R> {
             worker.spawn(maintenance::maintain(context), &handle);
         })
     }
+
+    /// Sends a request once. Returns the response, and how long it took.
+    async fn transmit(&self, request: &Request<R>, attempt: u32) -> (Response, Duration) {
+        let started = Instant::now();
+        let mut sending = pin!(self.protocol.send(&request.built.request, attempt));
+        let response = match timeout(SLOW_RESPONSE, &mut sending).await {
+            Ok(response) => response,
+            Err(_) => {
+                self.queue.record_slow_response();
+                sending.await
+            }
+        };
+
+        self.queue.set_denied(response.is_denied());
+        (response, started.elapsed())
+    }
 }
 
 /// A shard. It runs until it is aborted; shards beyond the current number of lanes only wait.
@@ -111,16 +140,10 @@ pub(crate) struct Shard<R: Protocol> {
     retry_state: RetryState,
     /// The state that the next request continues, with its count of failures and its backoff.
     carried_retry_state: Option<RetryState>,
-    /// When this shard last isolated rows that failed while probes succeeded.
-    isolated_at: Option<Instant>,
-    /// In the isolation queue, when each payload first failed there, by source and time.
-    first_failures: HashMap<(u64, i64), Instant>,
 }
 
 /// The result of an attempt, once the policy has handled every final outcome.
 enum AttemptResult {
-    /// The receiver stored rows, and the request is resolved.
-    Stored,
     /// The request is resolved, or other requests replace it.
     Finished,
     /// The request is still in the lane.
@@ -137,9 +160,7 @@ impl<R: Protocol> Shard<R> {
             carried_retry_state: None,
             context,
             state: R::Shard::default(),
-            splits: SplitStack::new(Instant::now()),
-            isolated_at: None,
-            first_failures: HashMap::new(),
+            splits: SplitStack::default(),
         };
 
         if let Some(at) = shard.context.resume_at {
@@ -178,11 +199,9 @@ impl<R: Protocol> Shard<R> {
         let BuiltRequest { kept_rows, rows, .. } = request.built;
         self.context.queue.with_queue(|queue| queue.lanes.record_kept_rows(kept_rows, rows));
 
-        let has_isolated_recently = self.isolated_at.is_some_and(|at| at.elapsed() < SUSPECT_PERIOD);
         let new_state = || RetryState::new(&self.context.config, Instant::now());
 
         self.retry_state = self.carried_retry_state.take().unwrap_or_else(new_state);
-        self.retry_state.is_suspect = self.splits.is_split_for(SplitCause::Failure) || has_isolated_recently;
         self.deliver(request).await;
     }
 
@@ -200,67 +219,63 @@ impl<R: Protocol> Shard<R> {
 
     /// Builds a request from `first` and the rows after it, up to `end`.
     fn build(&mut self, first: Slice<R::Payload>, end: Position) -> Request<R> {
-        let ShardContext { protocol, size_limit, role, .. } = &*self.context;
-        // Isolated payloads fail for reasons of their own, so they do not share requests.
-        let end = if *role == QueueRole::Isolation { first.end() } else { end };
+        let ShardContext { protocol, size_limit, .. } = &*self.context;
 
         let following = self.slices(first.end(), end);
         Request::build(&**protocol, first, following, size_limit.limit(Instant::now()), &mut self.state)
     }
 
-    /// Sends a request once, and handles every outcome except a failure and an unverified rejection.
-    async fn attempt(&mut self, request: &Request<R>, attempt: u32) -> AttemptResult {
-        let context = self.context.clone();
-        let Request { built, slices, .. } = request;
-        let started = Instant::now();
-        if built.is_empty {
-            self.finish(request, started);
-            return AttemptResult::Finished;
+    /// Sends a request once, and handles every outcome except a failure. Returns the duration too.
+    async fn attempt(&mut self, request: &Request<R>, attempt: u32) -> (AttemptResult, Duration) {
+        if request.built.is_empty {
+            self.finish(request, Instant::now());
+            return (AttemptResult::Finished, Duration::ZERO);
         }
 
-        // A success is evidence only against rows that were rejected before this request started.
-        let rows_on_trial = context.main.evidence.lock().rows_on_trial();
+        let (response, elapsed) = self.context.transmit(request, attempt).await;
 
-        let mut sending = pin!(context.protocol.send(&built.request, attempt));
-        let mut response = match timeout(SLOW_RESPONSE, &mut sending).await {
-            Ok(response) => response,
-            Err(_) => {
-                context.queue.record_slow_response();
-                sending.await
-            }
-        };
-
-        // The receiver logs each invalid row of a resent request, so isolated rows are left to the search.
-        if response.outcome == Outcome::Rejected && context.role != QueueRole::Isolation {
-            response = context.protocol.resend(&built.request, &response).await.unwrap_or(response);
+        let budget = &self.context.policy.budget;
+        if self.splits.is_split_for(SplitCause::Content) {
+            budget.lock().withhold(elapsed, Instant::now());
+        } else if attempt == 0 && response.outcome == Outcome::Accepted {
+            budget.lock().record_accepted(Instant::now());
         }
-        context.queue.set_denied(response.is_denied());
 
-        let now = Instant::now();
-        let elapsed = now - started;
+        (self.handle(request, response, elapsed).await, elapsed)
+    }
+
+    /// Acts on the response to a request that took `elapsed`.
+    async fn handle(&mut self, request: &Request<R>, response: Response, elapsed: Duration) -> AttemptResult {
+        if self.may_be_wrong_setting(request, &response).await {
+            return AttemptResult::Failed(response);
+        }
+
         match response.outcome {
             Outcome::Accepted | Outcome::Partial(_) => {
-                context.size_limit.record_success(built.bytes, elapsed);
-                self.splits.refund(elapsed, now);
-                self.record_stored(request, &response, rows_on_trial);
-                self.finish(request, started);
-                return AttemptResult::Stored;
+                self.context.size_limit.record_success(request.built.bytes, elapsed);
+                self.record_stored(request, &response);
+                self.finish(request, Instant::now() - elapsed);
+                AttemptResult::Finished
             }
-            Outcome::Interrupted(rows) => self.resolve(&first_rows(slices.clone(), rows), Resolution::Final),
-            Outcome::Renegotiated => {}
-            Outcome::Rejected => return self.search_rejected(request, response, elapsed).await,
-            Outcome::Failed => return AttemptResult::Failed(response),
-            Outcome::TooLarge if self.splits.split(slices, SplitCause::Limit, now) => {
-                context.size_limit.lower(built.bytes, None, now);
-                let event = "request is too large for the receiver; sending smaller requests";
-                context.main.warn(event, &response.message);
+            Outcome::Interrupted(rows) => {
+                self.resolve_first_rows(request, rows);
+                self.replace(request)
             }
-            // No receiver has such a low limit, so the response is probably about something else.
-            Outcome::TooLarge if built.bytes < MIN_LIMIT => return AttemptResult::Failed(response),
-            Outcome::TooLarge | Outcome::Unsendable => return self.discard(request, &response),
-        }
+            Outcome::Rejected => {
+                self.context.queue.record_processed(0, elapsed);
+                self.context.queue.record_rejected();
 
-        self.replace(request)
+                if self.halve(request) {
+                    self.replace(request)
+                } else {
+                    self.give_up(request, &response).await
+                }
+            }
+            Outcome::Renegotiated => self.replace(request),
+            Outcome::TooLarge => self.shrink(request, response).await,
+            Outcome::Unsendable => self.give_up(request, &response).await,
+            Outcome::Failed => AttemptResult::Failed(response),
+        }
     }
 
     /// Counts a request that other requests replace.
@@ -269,63 +284,38 @@ impl<R: Protocol> Shard<R> {
         AttemptResult::Finished
     }
 
-    /// Reports a request of which the receiver has stored some or all rows.
-    fn record_stored(&mut self, request: &Request<R>, response: &Response, rows_on_trial: Option<u64>) {
-        let ShardContext { queue, main, role, .. } = &*self.context;
+    /// Reports a request of which the receiver has stored the valid rows.
+    fn record_stored(&self, request: &Request<R>, response: &Response) {
+        let ShardContext { protocol, queue, main, policy, .. } = &*self.context;
         queue.report_recovery();
-        main.record_accepted(request.first());
+        main.record_accepted(request.first(), response.outcome);
+        policy.evidence.lock().record_success(PartitionKey::for_payload(request.first()), Instant::now());
 
-        if let Outcome::Partial(rejected) = response.outcome {
-            let (lost, unconfirmed) = rejected.split_counts(request.built.kept_rows);
-            let error = response.describe(request.first());
-            main.report_loss("the receiver rejected part of a request", lost, unconfirmed, &error);
-
-            // The response does not identify the rejected rows, so no sender can be sure of a success.
-            if response.status >= 400 {
-                request.reject(response.status, &error.message);
+        let Outcome::Partial(rejected) = response.outcome else {
+            if !response.message.is_empty() {
+                let warning = response.describe(request.first());
+                main.warn("the receiver accepted a request with a warning", &warning.message);
             }
             return;
-        }
-
-        self.splits.follows_success |= self.splits.is_split_for(SplitCause::Rejection);
-
-        if !response.message.is_empty() {
-            let warning = response.describe(request.first());
-            main.warn("the receiver accepted a request with a warning", &warning.message);
-        }
-
-        let rejected_at = queue.evidence.lock().rejected_at;
-        let mut evidence = main.evidence.lock();
-        if *role == QueueRole::Isolation && self.splits.current_end().is_none() {
-            evidence.recovered_rows += request.built.rows as u64;
-        }
-
-        // The setting may have been corrected only briefly, which the isolated rows show only if sent now.
-        let counts = *role != QueueRole::Isolation || evidence.record_found(rejected_at, Instant::now());
-        if evidence.record_success(rows_on_trial.filter(|_| counts)) {
-            main.retry_isolated.notify_one();
-        }
-    }
-
-    /// Drops the rows of a request, reports the loss, and passes the status to senders that wait for it.
-    fn discard(&mut self, request: &Request<R>, response: &Response) -> AttemptResult {
-        let error = response.describe(request.first());
-        let event = match response.outcome {
-            Outcome::Unsendable => "failed to build a request; dropping its data",
-            Outcome::Failed => "retry limit reached; dropping the request",
-            _ => "the receiver rejected a request; its data is dropped",
         };
 
-        self.context.queue.clear_retrying();
-        self.context.protocol.count_drop(&request.built.request, response);
+        let rows = request.built.kept_rows;
+        let scope = match rejected {
+            RejectedRows::Exactly(lost) if lost >= rows => LossScope::Request,
+            RejectedRows::Exactly(_) => LossScope::Rows { unconfirmed: 0 },
+            RejectedRows::Unknown => {
+                protocol.count_drop(&request.built.request, response);
+                LossScope::Rows { unconfirmed: rows.saturating_sub(1) }
+            }
+        };
 
-        // The main queue has already reported these rejections, and its status must recover with new data.
-        let reporter = if self.is_time_search(response) { &self.context.queue } else { &self.context.main };
-        reporter.report_loss(event, request.built.kept_rows, 0, &error);
+        let error = response.describe(request.first());
+        main.report_loss("the receiver rejected part of a request", rejected.count(rows), scope, &error);
 
-        request.reject(response.status, &error.message);
-        self.finish(request, Instant::now());
-        AttemptResult::Finished
+        // The response does not identify the rejected rows, so no sender can be sure of a success.
+        if response.status >= 400 {
+            request.reject(response.status, &error.message);
+        }
     }
 
     /// Removes the rows of a request from the queue.
@@ -333,6 +323,10 @@ impl<R: Protocol> Shard<R> {
         self.context.protocol.on_complete(&request.built.request);
         self.resolve(&request.slices, Resolution::Final);
         self.context.queue.record_processed(request.built.rows, started.elapsed());
+    }
+
+    fn resolve_first_rows(&self, request: &Request<R>, rows: usize) {
+        self.resolve(&first_rows(request.slices.clone(), rows), Resolution::Final);
     }
 
     fn resolve(&self, slices: &[Slice<R::Payload>], resolution: Resolution) {

@@ -101,10 +101,7 @@ const GAUGES: [(&str, &str); 15] = [
         "collector_remote_write_partitions",
         "Number of separate queues for failing tenants and isolated samples.",
     ),
-    (
-        "collector_remote_write_search_series",
-        "Series that the search for samples with a rejected time remembers, up to 200,000.",
-    ),
+    ("collector_remote_write_search_series", "Deprecated: always zero."),
 ];
 
 /// Counters; the order is that of the fields of [`EndpointMetrics`].
@@ -160,7 +157,7 @@ const COUNTERS: [(&str, &str); 23] = [
     ),
     (
         "collector_remote_write_unconfirmed_samples_total",
-        "Samples in partially rejected requests that the response did not account for.",
+        "Samples that count as failed after a partial write, although the receiver may have stored them.",
     ),
     ("collector_remote_write_isolated_samples_total", "Samples moved to the isolation queue."),
     (
@@ -206,7 +203,6 @@ pub(crate) struct EndpointMetrics {
     pub message_version: IntGauge,
     pub paused: IntGauge,
     pub partitions: IntGauge,
-    pub search_series: IntGauge,
     pub bytes: IntCounter,
     pub enqueue_retries: IntCounter,
     pub metadata: IntCounter,
@@ -297,7 +293,7 @@ impl Metrics {
             gauges @ ..,
         ] = self.gauges.each_ref().map(|family| family.with_label_values(&label_values));
         let [queue_bytes, disk_bytes, disk_max_bytes, disk_samples, template_bytes, gauges @ ..] = gauges;
-        let [message_version, paused, partitions, search_series] = gauges;
+        let [message_version, paused, partitions, _search_series] = gauges;
 
         let [
             bytes,
@@ -345,7 +341,6 @@ impl Metrics {
             message_version,
             paused,
             partitions,
-            search_series,
             bytes,
             enqueue_retries,
             metadata,

@@ -176,9 +176,12 @@ async fn only_the_rejected_request_is_dropped() {
     let mut all: Vec<_> = expected.into_iter().chain(target.samples(1)).collect();
     all.sort_by(|a, b| (a.1, &a.0).cmp(&(b.1, &b.0)));
     assert_eq!(accepted, all, "all samples except the rejected ones were accepted exactly once");
-    // The response names one sample, and this receiver stores the valid ones.
+    // The response gives no number, so the whole request counts, as in Prometheus.
     let unconfirmed = metric(&registry, "collector_remote_write_unconfirmed_samples_total", "");
-    assert_eq!((metric(&registry, FAILED, ""), unconfirmed), (1.0, rejected.len() as f64 - 1.0));
+    assert_eq!(
+        (metric(&registry, FAILED, ""), unconfirmed),
+        (rejected.len() as f64, rejected.len() as f64 - 1.0)
+    );
     assert!(delivery.status().rejected.is_none(), "the receiver accepts requests again");
 }
 

@@ -63,7 +63,7 @@ async fn respond(
     let mut received = received.lock();
     let (status, text) = match received.len() + 1 {
         n if n % 3 == 0 => (StatusCode::SERVICE_UNAVAILABLE, "later"),
-        n if n % 5 == 0 => (StatusCode::BAD_REQUEST, "err-mimir-sample-out-of-order"),
+        n if n % 5 == 0 => (StatusCode::BAD_REQUEST, "too old (err-mimir-sample-timestamp-too-old)"),
         _ => (StatusCode::NO_CONTENT, ""),
     };
     received.push((status, parts.headers, body));

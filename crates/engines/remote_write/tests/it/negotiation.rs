@@ -244,9 +244,11 @@ async fn status_400_is_a_rejection_once_zstd_is_confirmed() {
         delivery.flush();
         sleep(SECOND).await;
     }
-    assert_eq!(encodings(&receiver.received()), ["1.0 zstd"; 3]);
+
+    // The third request is empty.
+    assert_eq!(encodings(&receiver.received()), ["1.0 zstd", "1.0 zstd", "1.0", "1.0 zstd"]);
     let unconfirmed = metric(&registry, "collector_remote_write_unconfirmed_samples_total", "");
-    assert_eq!((metrics_by_kind(&registry, "failed_total")[0], unconfirmed), (1.0, 99.0));
+    assert_eq!((metrics_by_kind(&registry, "failed_total")[0], unconfirmed), (100.0, 99.0));
 }
 
 #[tokio::test(start_paused = true)]

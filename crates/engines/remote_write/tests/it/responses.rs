@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::receiver::{MockReceiver, MockResponse, NOW, Target, config, metric, samples_of, start};
+use crate::receiver::{MockReceiver, MockResponse, NOW, Target, config, metric, start};
 use model::{Batch, Layout, LayoutBuilder};
 use remote_write::{DiskConfig, DrainResult};
 use tokio::time::{Instant, sleep};
@@ -163,70 +163,18 @@ async fn shutdown_is_immediate_when_receiver_is_down() {
     assert!(started.elapsed() < SECOND, "{:?}", started.elapsed());
 }
 
-/// Every tenth series of a [`Target`].
-const REJECTED_SERIES: &str = "7_total";
-
 #[tokio::test(start_paused = true)]
-async fn valid_samples_arrive_although_hundreds_of_series_are_always_rejected() {
+async fn samples_are_kept_while_a_gateway_responds_to_everything_with_an_empty_400() {
     let receiver = MockReceiver::default();
-    receiver.set_default_response(MockResponse::RejectSeriesInPart(REJECTED_SERIES));
-    let target = Target::new(1, 2000);
-    let (delivery, registry) = start(config(|_| {}), &receiver);
-
-    for scrape in 0..10 {
-        delivery.consumer().consume(target.batch(scrape));
-        delivery.flush();
-        sleep(SECOND).await;
-    }
-
-    let resent = receiver.received().into_iter().filter(|request| request.is_v2());
-    let resent: Vec<_> = resent.flat_map(|request| samples_of(request.message())).collect();
-    assert!(resent == Vec::from_iter((0..10).flat_map(|scrape| target.samples(scrape))), "{}", resent.len());
-
-    assert_eq!(receiver.received().len(), 20);
-    assert_eq!(metric(&registry, FAILED, ""), 2000.0);
-    assert_eq!(metric(&registry, "collector_remote_write_isolated_samples_total", ""), 0.0);
-}
-
-#[tokio::test(start_paused = true)]
-async fn rejected_samples_are_searched_if_the_receiver_does_not_report_a_partial_write() {
-    for response in [
-        // Prometheus before 2.54 decodes the message as an empty one.
-        MockResponse::Status(204),
-        MockResponse::Status(415),
-        MockResponse::Status(500),
-        MockResponse::ConnectionReset,
-    ] {
-        let rejection = MockResponse::RejectSeries(REJECTED_SERIES);
-        let receiver = MockReceiver::with_script([rejection.clone(), response]);
-        receiver.set_default_response(rejection);
-        let (delivery, registry) = start(config(|_| {}), &receiver);
-
-        delivery.consumer().consume(Target::new(1, 20).batch(0));
-        delivery.flush();
-        sleep(SECOND).await;
-
-        assert_eq!((receiver.samples().len(), metric(&registry, FAILED, "")), (18, 2.0));
-        assert_eq!(receiver.received().iter().filter(|request| request.is_v2()).count(), 1);
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn outage_does_not_end_partial_writes() {
-    let rejection = MockResponse::RejectSeriesInPart(REJECTED_SERIES);
-    let receiver = MockReceiver::with_script(vec![rejection.clone(); 3]);
-    receiver.extend_script([MockResponse::Status(503)]);
-    receiver.set_default_response(rejection);
+    receiver.set_default_response(MockResponse::Text(400, ""));
     let target = Target::new(1, 100);
     let (delivery, registry) = start(config(|_| {}), &receiver);
 
-    for scrape in 0..2 {
-        delivery.consumer().consume(target.batch(scrape));
-        delivery.flush();
-        sleep(SECOND).await;
-    }
+    delivery.consumer().consume(target.batch(0));
+    sleep(60 * SECOND).await;
+    assert!(delivery.status().is_failing());
 
-    let versions: Vec<_> = receiver.received().iter().map(|request| request.is_v2()).collect();
-    assert_eq!(versions, [false, true].repeat(3));
-    assert_eq!(metric(&registry, FAILED, ""), 20.0);
+    receiver.set_default_response(MockResponse::Status(200));
+    assert_eq!(receiver.wait_for_samples(100).await, target.samples(0));
+    assert_eq!(metric(&registry, FAILED, ""), 0.0);
 }

@@ -1,4 +1,4 @@
-//! A receiver that rolls back a whole request for the time of one sample, and does not support 2.0.
+//! A receiver that rolls back a whole request for the time of one sample, as Prometheus does with 1.0.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http::HeaderMap;
-use model::{Batch, Layout};
+use model::Batch;
 use parking_lot::Mutex;
 use prometheus::Registry;
-use remote_write::{Delivery, FIRST_PUSH_SOURCE, Metrics, Post, PostError, Response};
+use remote_write::{Delivery, Metrics, Post, PostError, Response};
 use tokio::runtime::Handle;
 use tokio::time::sleep;
 
@@ -62,11 +62,8 @@ impl Receiver {
 }
 
 impl Post for Receiver {
-    async fn post(&self, headers: HeaderMap, body: Bytes) -> Result<Response, PostError> {
+    async fn post(&self, _: HeaderMap, body: Bytes) -> Result<Response, PostError> {
         sleep(self.latency).await;
-        if headers["x-prometheus-remote-write-version"] != "0.1.0" {
-            return Ok(Response { status: 415, ..Response::default() });
-        }
 
         Ok(match self.store(decode(&body)) {
             Ok(()) => Response { status: 204, ..Response::default() },
@@ -125,165 +122,42 @@ impl Pipeline {
 }
 
 #[tokio::test(start_paused = true)]
-async fn valid_samples_keep_up_although_hundreds_of_series_are_always_rejected() {
-    let cases: [(&str, Validator); 3] = [
-        ("scattered", |row, _| (row % 5 == 3).then_some(OUT_OF_ORDER)),
-        ("middle", |row, _| (400..600).contains(&row).then_some(OUT_OF_ORDER)),
-        ("end", |row, _| (row >= 800).then_some("duplicate sample for timestamp")),
-    ];
-    for (case, validator) in cases {
-        // Testing the invalid samples of a scrape takes twice the interval.
-        let pipeline = Pipeline::start(50, validator);
-        pipeline.scrape(&Target::new(1, 1000), 0..20, 10 * SECOND).await;
-        assert_eq!(pipeline.stored(), 20 * 800, "{case}");
+async fn series_that_is_always_rejected_costs_no_other_sample() {
+    let pipeline = Pipeline::start(50, |row, _| (row == 700).then_some(OUT_OF_ORDER));
 
-        sleep(10 * MINUTE).await;
-        assert_eq!(pipeline.failed(), 20 * 200, "{case}");
-    }
+    pipeline.scrape(&Target::new(1, 1000), 0..20, 15 * SECOND).await;
+
+    assert_eq!((pipeline.stored(), pipeline.failed()), (20 * 999, 20));
 }
 
 #[tokio::test(start_paused = true)]
-async fn valid_samples_keep_up_if_the_rejected_series_come_first() {
-    let pipeline = Pipeline::start(50, |row, _| (row < 200).then_some(OUT_OF_ORDER));
-    pipeline.scrape(&Target::new(1, 1000), 0..20, 10 * SECOND).await;
-
-    assert_eq!(pipeline.stored(), 20 * 800);
-}
-
-#[tokio::test(start_paused = true)]
-async fn several_targets_with_rejected_series_lose_no_valid_samples() {
-    let pipeline = Pipeline::start(20, |row, _| (row % 5 == 3).then_some(OUT_OF_ORDER));
-    let targets = [1, 2, 3].map(|source| Target::new(source, 500));
+async fn target_with_many_rejected_series_costs_other_targets_nothing() {
+    let pipeline = Pipeline::start(50, |row, _| (row >= 100 && row % 5 == 3).then_some(OUT_OF_ORDER));
+    let targets = [Target::new(1, 100), Target::new(2, 1000), Target::new(3, 100)];
 
     for time in 0..20 {
         targets.iter().for_each(|target| pipeline.send(target.batch(time)));
-        sleep(5 * SECOND).await;
+        sleep(15 * SECOND).await;
     }
 
-    assert_eq!(pipeline.stored(), 3 * 20 * 400);
+    for (series, ..) in [&targets[0], &targets[2]].into_iter().flat_map(|target| target.samples(0)) {
+        assert_eq!(pipeline.storage.lock().series[&series].len(), 20, "{series}");
+    }
+    assert_eq!(pipeline.stored() + pipeline.failed(), 20 * 1200);
+    assert!(pipeline.requests() <= 20 + 64 + 2 * 300, "{} requests", pipeline.requests());
 }
 
 #[tokio::test(start_paused = true)]
-async fn series_that_becomes_valid_among_rejected_ones_loses_nothing() {
-    let pipeline = Pipeline::start(5, |row, time| {
-        let has_recovered = row == 250 && time >= 5;
-        (row >= 200 && !has_recovered).then_some(OUT_OF_ORDER)
-    });
-    pipeline.scrape(&Target::new(1, 300), 0..10, 10 * SECOND).await;
-
-    assert_eq!(pipeline.stored(), 10 * 200 + 5);
-    assert_eq!(metric(&pipeline.registry, "collector_remote_write_search_series", "") as usize, 300);
-}
-
-/// A crashed node returns after another node has continued all series but a few that have ended.
-#[tokio::test(start_paused = true)]
-async fn ended_series_arrive_although_the_search_in_an_outdated_backlog_seems_fruitless() {
-    const SCRAPES: usize = 25;
-    const SERIES: usize = 1500;
-    const ENDED_ROW: usize = 1400;
-
-    let pipeline = Pipeline::start(1, |row, _| (row != ENDED_ROW).then_some(OUT_OF_ORDER));
-    pipeline.scrape(&Target::new(1, SERIES), 0..SCRAPES as i64, Duration::ZERO).await;
-    sleep(30 * MINUTE).await;
-
-    assert_eq!((pipeline.stored(), pipeline.failed()), (SCRAPES, SCRAPES * (SERIES - 1)));
-}
-
-#[tokio::test(start_paused = true)]
-async fn scrape_that_is_out_of_bounds_is_not_searched() {
-    let pipeline = Pipeline::start(0, |_, time| (time == 0).then_some("out of bounds"));
-    pipeline.scrape(&Target::new(1, 200), 0..2, SECOND).await;
-
-    assert_eq!((pipeline.stored(), pipeline.failed(), pipeline.requests()), (200, 200, 2));
-}
-
-#[tokio::test(start_paused = true)]
-async fn scrapes_that_are_too_old_for_every_series_are_not_searched() {
-    let pipeline = Pipeline::start(10, |_, time| (time < HOUR_MS).then_some("too old sample"));
+async fn expired_backlog_costs_its_own_requests_and_the_budget() {
+    let pipeline = Pipeline::start(50, |_, time| (time < HOUR_MS).then_some("too old sample"));
     let target = Target::new(1, 250);
 
-    pipeline.scrape(&target, 0..80, Duration::ZERO).await;
+    (0..200).for_each(|time| pipeline.send(target.batch(time)));
+    sleep(10 * SECOND).await;
     pipeline.send(target.batch(2 * HOUR_MS));
-    sleep(10 * MINUTE).await;
-
-    assert_eq!((pipeline.stored(), pipeline.failed()), (250, 80 * 250));
-    assert!(pipeline.requests() < 2000, "{} requests", pipeline.requests());
-}
-
-#[tokio::test(start_paused = true)]
-async fn time_of_a_scrape_with_older_samples_does_not_expire_other_scrapes() {
-    let pipeline = Pipeline::start(0, |row, _| (row == 5).then_some("too old sample"));
-
-    let mut lagging = Target::new(1, 2).batch(2 * HOUR_MS);
-    lagging.timestamps = Some(vec![NOW; 2].into());
-    pipeline.send(lagging);
-    sleep(SECOND).await;
-
-    pipeline.scrape(&Target::new(2, 10), 0..1, SECOND).await;
-    assert_eq!((pipeline.stored(), pipeline.failed()), (2 + 9, 1));
-}
-
-/// The size of a backlog whose search is paced.
-const OUTDATED_ROWS: usize = 50_000;
-/// The rows of each batch in it.
-const BATCH_ROWS: usize = 250;
-
-/// Starts an endpoint whose receiver rejects every row of a large backlog, which consists of `batch`.
-fn with_outdated_backlog(batch: impl Fn(i64) -> Batch) -> Pipeline {
-    let pipeline = Pipeline::start(1, |_, time| (time < HOUR_MS / 2).then_some(OUT_OF_ORDER));
-    (0..OUTDATED_ROWS / BATCH_ROWS).for_each(|number| pipeline.send(batch(number as i64)));
-    pipeline
-}
-
-/// Returns a push whose samples all belong to one series.
-fn push(number: i64) -> Batch {
-    let series = Target::new(FIRST_PUSH_SOURCE, 1).layout.chunks()[0].clone();
-    let layout = Arc::new(Layout::new(vec![series; BATCH_ROWS]));
-    let first = NOW + number * BATCH_ROWS as i64;
-
-    let mut batch = Batch::new(FIRST_PUSH_SOURCE, layout, first, vec![1.0; BATCH_ROWS]);
-    batch.timestamps = Some((first..).take(BATCH_ROWS).collect());
-    batch
-}
-
-#[tokio::test(start_paused = true)]
-async fn fruitless_search_in_the_scrapes_of_a_crashed_node_ends() {
-    let target = Target::new(1, BATCH_ROWS);
-    let pipeline = with_outdated_backlog(|number| target.batch(number));
-    sleep(5 * MINUTE).await;
-
-    assert_eq!(pipeline.failed(), OUTDATED_ROWS);
-    assert!(pipeline.requests() < 45_000, "{} requests", pipeline.requests());
-}
-
-#[tokio::test(start_paused = true)]
-async fn fruitless_search_in_pushes_slows_down_and_is_no_error_of_the_endpoint() {
-    let pipeline = with_outdated_backlog(push);
     sleep(MINUTE).await;
 
-    let earlier_requests = pipeline.requests();
-    sleep(MINUTE).await;
-    let requests = pipeline.requests() - earlier_requests;
-    assert!((1..=310).contains(&requests), "{requests} requests in a minute");
-
-    pipeline.send(Target::new(1, 1).batch(HOUR_MS / 2));
-    sleep(SECOND).await;
-    assert_eq!(pipeline.stored(), 1);
-
-    let status = pipeline.delivery.status();
-    assert_eq!(status.error().message, "");
-    assert!(status.isolated.unwrap().message.contains(OUT_OF_ORDER));
-}
-
-#[tokio::test(start_paused = true)]
-async fn fruitless_search_in_pushes_ends_after_an_hour() {
-    let pipeline = with_outdated_backlog(push);
-    sleep(MINUTE).await;
-    assert!(pipeline.failed() < 5000, "recent rows must be searched");
-
-    pipeline.send(Target::new(1, 1).batch(2 * HOUR_MS));
-    sleep(MINUTE).await;
-
-    assert_eq!(pipeline.failed(), OUTDATED_ROWS);
-    assert!(pipeline.requests() < 10_000, "{} requests", pipeline.requests());
+    assert_eq!((pipeline.stored(), pipeline.failed()), (250, 50_000));
+    assert!(pipeline.requests() <= 26 + 64 + 2 * 10, "{} requests", pipeline.requests());
+    assert_eq!(metric(&pipeline.registry, "collector_remote_write_isolated_samples_total", ""), 0.0);
 }

@@ -19,8 +19,6 @@ const ROW_BYTES: usize = 1000;
 const MAX_REQUEST_ROWS: usize = 4000;
 /// From this ID on, the receiver depends on the order of the rows.
 const POINTS: u32 = 500_000;
-/// Each multiple of this ID begins another series.
-const SERIES: u32 = 1_000_000;
 const LATENCY: Duration = Duration::from_millis(300);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -50,10 +48,6 @@ impl Payload for Rows {
 
     fn order(&self) -> OrderRequirement {
         if self.ids[0] >= POINTS { OrderRequirement::ByRow } else { OrderRequirement::Preferred }
-    }
-
-    fn series(&self) -> impl Iterator<Item = u64> {
-        self.ids.iter().filter(|id| **id >= POINTS).map(|id| u64::from(id / SERIES))
     }
 
     fn rows(&self) -> usize {
@@ -291,27 +285,6 @@ async fn receiver_that_rejects_everything_for_a_while_gets_all_points_in_order()
 }
 
 #[tokio::test(start_paused = true)]
-async fn valid_rows_behind_thousands_of_invalid_ones_need_no_backoff() {
-    let pipeline = Pipeline::start(|request| invalid_below(request, POINTS + 3000));
-    pipeline.state().bytes_per_second = 1e9;
-    pipeline.send("", POINTS..POINTS + 3010);
-
-    while pipeline.state().stored.is_empty() {
-        assert!(pipeline.delivery.endpoint().own_status().retrying.is_none());
-        sleep(SECOND).await;
-    }
-    assert_eq!(pipeline.state().stored, all(POINTS + 3000..POINTS + 3010));
-
-    // The invalid rows are dropped while the receiver accepts other data.
-    for id in POINTS + 3010..POINTS + 3100 {
-        pipeline.send("", id..id + 1);
-        sleep(MINUTE).await;
-    }
-    pipeline.state().dropped.sort_unstable();
-    assert_eq!(pipeline.state().dropped, all(POINTS..POINTS + 3000));
-}
-
-#[tokio::test(start_paused = true)]
 async fn rows_that_arrive_singly_are_kept() {
     let pipeline = Pipeline::start(reject_all);
     for id in 0..10 {
@@ -338,31 +311,11 @@ async fn single_rows_of_alternating_tenants_are_kept() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn lone_invalid_row_is_dropped_after_the_next_success() {
-    let validators: [Validator; 2] = [
-        |request| invalid_below(request, 1),
-        |request| invalid_below(request, 1).or(request.ids.is_empty().then(|| "no rows".to_owned())),
-    ];
-    for validator in validators {
-        let pipeline = Pipeline::start(validator);
-        pipeline.send("", 0..1);
-        sleep(MINUTE).await;
-        assert!(pipeline.state().dropped.is_empty());
-
-        pipeline.send("", 1..2);
-        sleep(MINUTE).await;
-        assert_eq!(pipeline.state().dropped, [0]);
-        assert!(pipeline.delivery.endpoint().status().retrying.is_none());
-    }
-}
-
-#[tokio::test(start_paused = true)]
 async fn tenant_whose_rows_are_all_rejected_is_kept_while_others_are_accepted() {
     let pipeline = Pipeline::start(|request| (request.tenant == "a").then(|| "unknown tenant".to_owned()));
     pipeline.send("b", 100..101);
     pipeline.send("a", 0..3);
 
-    // That is longer than isolated rows are kept otherwise.
     for id in 101..1000 {
         pipeline.send("b", id..id + 1);
         sleep(SECOND * 6).await;
@@ -387,7 +340,7 @@ async fn unreadable_tenant_keeps_even_a_single_row() {
 
 #[tokio::test(start_paused = true)]
 async fn invalid_rows_at_the_head_of_a_new_queue_are_dropped() {
-    for (rows, valid) in [(2, 1), (50, 49), (50, 45), (120, 20)] {
+    for (rows, valid) in [(2, 1), (50, 49), (50, 45), (70, 20)] {
         // Valid rows have IDs from 1000.
         let pipeline = Pipeline::start(|request| invalid_below(request, 1000));
         let first = 1000 + valid - rows;
@@ -395,12 +348,6 @@ async fn invalid_rows_at_the_head_of_a_new_queue_are_dropped() {
         sleep(10 * MINUTE).await;
         assert_eq!(pipeline.stored_sorted(), all(1000..1000 + valid));
 
-        // A row that had its turn during the last success waits for another one.
-        pipeline.send("", 2000..2001);
-        sleep(MINUTE).await;
-
-        // Rows take turns in the isolation queue, so they are dropped in any order.
-        pipeline.state().dropped.sort_unstable();
         assert_eq!(pipeline.state().dropped, all(first..1000));
     }
 }
@@ -411,8 +358,6 @@ async fn rejections_about_time_drop_the_data_without_a_success() {
     pipeline.send("", 0..21);
     sleep(5 * MINUTE).await;
 
-    // The isolation queue finishes the search.
-    pipeline.state().dropped.sort_unstable();
     assert_eq!(pipeline.state().dropped, all(0..21));
 }
 
@@ -426,32 +371,6 @@ async fn wrong_setting_causes_no_drops_or_isolation_in_hours() {
     pipeline.state().validator = accept_all;
     sleep(MINUTE).await;
     assert_eq!(pipeline.stored_sorted(), all(0..200));
-}
-
-#[tokio::test(start_paused = true)]
-async fn invalid_row_is_isolated_if_requests_without_data_get_the_same_response() {
-    for (first, wait) in [(0, MINUTE), (POINTS, 20 * MINUTE)] {
-        let pipeline = Pipeline::start(|request| {
-            request.ids.first().is_none_or(|id| id % POINTS == 0).then(|| "bad request".to_owned())
-        });
-        pipeline.send("", first..first + 1);
-        pipeline.send("", first + 1..first + 100);
-        sleep(wait).await;
-
-        assert_eq!(pipeline.stored_sorted(), all(first + 1..first + 100));
-        assert_eq!(pipeline.delivery.endpoint().counters.isolated.get(), 1);
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn probe_does_not_overtake_older_samples_of_its_series() {
-    let pipeline = Pipeline::start(|request| invalid_below(request, 4 * SERIES));
-    let valid = all(4 * SERIES..4 * SERIES + 30);
-    let ids = [vec![SERIES, 2 * SERIES, 3 * SERIES], valid.clone()].concat();
-    assert!(pipeline.delivery.endpoint().enqueue(Rows { tenant: "", ids }));
-
-    sleep(MINUTE).await;
-    assert_eq!(pipeline.state().stored, valid);
 }
 
 #[tokio::test(start_paused = true)]

@@ -12,8 +12,11 @@ use tokio::runtime::Handle;
 use crate::{
     BufferConfig, BuiltRequest, Codec, Config, Counters, Delivery, DiskConfig, DrainResult, Endpoint,
     MalformedRecord, OpenedDelivery, OrderRequirement, Outcome, Payload, Protocol, QueueConfig, RecordHeader,
-    Records, Response, Status, WhenFull, classify,
+    Records, Response, Status, StreamId, WhenFull, classify,
 };
+
+/// Each multiple of this ID begins another stream within a source.
+pub const IDS_PER_STREAM: u32 = 10_000_000;
 
 /// Rows of one tenant. It serves as payload and as request.
 #[derive(Clone, Debug)]
@@ -60,10 +63,6 @@ impl Payload for Items {
             series if self.rows() <= series.into() => OrderRequirement::ByPayload,
             _ => OrderRequirement::ByRow,
         }
-    }
-
-    fn series(&self) -> impl Iterator<Item = u64> {
-        self.ids.iter().filter_map(|id| id.checked_rem(self.series.into()).map(u64::from))
     }
 
     fn rows(&self) -> usize {
@@ -131,8 +130,6 @@ struct MockProtocol {
     max_rows: usize,
     script: Mutex<Script>,
     latency: Mutex<Duration>,
-    /// The IDs of the rows that another node has overtaken.
-    outdated: Mutex<Range<u32>>,
     recorded: Mutex<RequestLog>,
 }
 
@@ -202,8 +199,11 @@ impl Protocol for MockProtocol {
         self.script.lock()(&Items::new(&items.tenant, 0..0))
     }
 
-    fn is_outdated(&self, items: &Items) -> bool {
-        self.outdated.lock().contains(&items.ids[0])
+    fn streams(&self, items: &Items) -> Vec<(StreamId, usize)> {
+        let stream_of = |id: u32| StreamId(items.source() + u64::from(id / IDS_PER_STREAM));
+        let runs = items.ids.chunk_by(|left, right| stream_of(*left) == stream_of(*right));
+
+        runs.map(|run| (stream_of(run[0]), run.len())).collect()
     }
 
     fn count_retry(&self, _: &Items) {}
@@ -249,7 +249,6 @@ impl Harness {
             max_rows,
             script: Mutex::new(script),
             latency: Mutex::default(),
-            outdated: Mutex::default(),
             recorded: Mutex::default(),
         });
         let opened = OpenedDelivery::new(&config, |_| Counters::unregistered()).unwrap();
@@ -277,10 +276,6 @@ impl Harness {
 
     pub fn set_latency(&self, latency: Duration) {
         *self.mock.latency.lock() = latency;
-    }
-
-    pub fn set_outdated(&self, ids: Range<u32>) {
-        *self.mock.outdated.lock() = ids;
     }
 
     pub fn send(&self, items: Items) {

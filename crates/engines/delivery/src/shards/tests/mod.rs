@@ -1,10 +1,9 @@
 //! The delivery policy against a scripted receiver, in simulated time.
 
-mod corrected_settings;
+mod comparisons;
 mod mock;
+mod rejections;
 mod remainders;
-mod time_errors;
-mod wrong_settings;
 
 use std::time::Duration;
 
@@ -48,107 +47,16 @@ async fn rejected_request_is_split_until_only_invalid_row_is_dropped() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn invalid_row_search_is_bounded_and_spares_other_payloads() {
-    let script = |request: &Items| respond(if request.ids.iter().any(|id| *id < 1000) { 400 } else { 200 });
-    let harness = Harness::start(|config| config.queue.min_backoff = 5 * SECOND, script);
-    [0..1000, 1000..1010].into_iter().for_each(|ids| harness.send(Items::new("", ids)));
-    sleep(SECOND).await;
-    assert_eq!(harness.stored(), (1000..1010).collect::<Vec<_>>());
+async fn request_above_an_unrecognized_size_limit_shrinks() {
+    for status in [429, 500] {
+        let script = move |request: &Items| respond(if request.ids.len() > 30_000 { status } else { 200 });
+        let harness = Harness::start(|config| config.queue.max_samples_per_send = 100_000, script);
 
-    // The budget covers 128 rejections. Verifying a rejected part also takes a request without data.
-    assert!(harness.requests() < 280, "{}", harness.requests());
-
-    // The isolation queue continues the search after its first backoff.
-    sleep(MINUTE).await;
-    assert_eq!(harness.dropped().len(), 1000);
-}
-
-#[tokio::test(start_paused = true)]
-async fn valid_rows_arrive_although_invalid_ones_exceed_the_search_budget() {
-    let is_invalid = |id: &u32| id.is_multiple_of(3);
-    let script = move |request: &Items| respond(if request.ids.iter().any(is_invalid) { 400 } else { 200 });
-    let harness = Harness::start(|_| {}, script);
-    harness.send(Items::new("", 0..600));
-    sleep(MINUTE).await;
-
-    assert_eq!(harness.stored_sorted(), (0..600).filter(|id| !is_invalid(id)).collect::<Vec<_>>());
-    assert_eq!(harness.dropped().len(), 200);
-    assert!(harness.status().retrying.is_none());
-}
-
-#[tokio::test(start_paused = true)]
-async fn unrecognized_size_limit_is_found_by_probing() {
-    let harness = Harness::start(|_| {}, |request| respond(if request.ids.len() > 300 { 429 } else { 200 }));
-    harness.send(Items::new("", 0..1000));
-    sleep(10 * MINUTE).await;
-    assert_eq!(harness.stored_sorted(), (0..1000).collect::<Vec<_>>());
-    assert_eq!(harness.counters().isolated.get(), 0);
-}
-
-#[tokio::test(start_paused = true)]
-async fn failing_row_is_isolated_and_delivered_after_recovery() {
-    for status in [0, 403, 429, 500, 503] {
-        let harness = Harness::start(|_| {}, failing_on(0, status));
-        harness.send(Items::new("", 0..500));
-        sleep(10 * MINUTE).await;
-        assert_eq!(harness.stored_sorted(), (1..500).collect::<Vec<_>>(), "{status}");
-        assert_eq!(harness.counters().isolated.get(), 1, "{status}");
-        assert!(harness.status().isolated.unwrap().message.starts_with("isolated data"), "{status}");
-        harness.set_script(|_| respond(200));
+        harness.send(Items::new("", 0..100_000));
         sleep(MINUTE).await;
-        assert_eq!((harness.stored().last(), harness.dropped()), (Some(&0), vec![]), "{status}");
-        assert!(harness.status().isolated.is_none() && directories(harness.directory()).unwrap().is_empty());
-    }
-}
 
-#[tokio::test(start_paused = true)]
-async fn series_failing_in_every_scrape_causes_no_lag_or_reordering() {
-    // In the last row, no probe is left in the same scrape.
-    for row in [0, 7, 99] {
-        let is_invalid = move |id: &u32| id % 100 == row;
-        let harness = Harness::start(
-            |_| {},
-            move |request| respond(if request.ids.iter().any(is_invalid) { 500 } else { 200 }),
-        );
-        for scrape in 0..60 {
-            harness.send(Items::scrape(scrape, 100));
-            sleep(SECOND).await;
-        }
-        assert_eq!(
-            harness.stored_sorted(),
-            (0..6000).filter(|id| !is_invalid(id)).collect::<Vec<_>>(),
-            "{row}"
-        );
-        assert!(is_ordered_by_series(&harness.stored(), 100), "{row}");
+        assert!(harness.stored().into_iter().eq(0..100_000), "{status}");
     }
-}
-
-#[tokio::test(start_paused = true)]
-async fn mostly_invalid_target_still_delivers_valid_series() {
-    let is_invalid = |id: &u32| id % 10 >= 2;
-    let script = move |request: &Items| respond(if request.ids.iter().any(is_invalid) { 500 } else { 200 });
-    let harness = Harness::start(|_| {}, script);
-    for scrape in 0..20 {
-        harness.send(Items::scrape(scrape, 10));
-        sleep(MINUTE).await;
-    }
-    sleep(HOUR / 2).await;
-    assert_eq!(harness.stored_sorted(), (0..200).filter(|id| !is_invalid(id)).collect::<Vec<_>>());
-    assert!(is_ordered_by_series(&harness.stored(), 10));
-}
-
-#[tokio::test(start_paused = true)]
-async fn isolated_rows_expire_only_while_other_data_is_accepted() {
-    let harness = Harness::start(|_| {}, failing_on(0, 500));
-    harness.send(Items::new("", 0..10));
-    sleep(MINUTE).await;
-    harness.set_script(|_| respond(500));
-    sleep(2 * HOUR).await;
-    assert!(harness.dropped().is_empty(), "the receiver may be down");
-    harness.set_script(failing_on(0, 500));
-    harness.send(Items::new("", 10..11));
-    sleep(MINUTE).await;
-    assert_eq!(harness.dropped(), [0]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -181,40 +89,7 @@ async fn outage_causes_no_drops_isolation_or_reordering() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn recovery_between_a_failure_and_a_probe_keeps_each_series_in_order() {
-    for (series, failures) in [1, 4].into_iter().flat_map(|series| (1..30).map(move |count| (series, count)))
-    {
-        let mut requests = 0;
-        let script = move |_: &Items| {
-            requests += 1;
-            respond(if requests <= failures { 500 } else { 200 })
-        };
-        let harness = Harness::start(|_| {}, script);
-
-        // Each payload has several points of each series.
-        for first in (0..60).step_by(12) {
-            harness.send(Items { series, ..Items::new("", first..first + 12) });
-        }
-        sleep(5 * MINUTE).await;
-
-        assert_eq!(harness.stored_sorted(), Vec::from_iter(0..60));
-        assert!(is_ordered_by_series(&harness.stored(), series.into()), "after {failures} failures");
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn push_that_fails_with_a_point_of_every_series_does_not_block_later_ones() {
-    let script = |request: &Items| respond(if request.ids.iter().any(|id| *id < 4) { 500 } else { 200 });
-    let harness = Harness::start(|_| {}, script);
-    harness.send(Items { series: 4, ..Items::new("", 0..100) });
-    sleep(20 * MINUTE).await;
-
-    assert_eq!(harness.stored_sorted(), Vec::from_iter(4..100));
-    assert!(is_ordered_by_series(&harness.stored(), 4));
-}
-
-#[tokio::test(start_paused = true)]
-async fn retry_after_applies_to_probes_and_new_partitions() {
+async fn retry_after_applies_to_new_partitions() {
     for tenant in ["", "a"] {
         let harness = Harness::start(|_| {}, |_| Response { retry_after: Some(MINUTE), ..respond(429) });
         harness.send(Items::new(tenant, 0..10));

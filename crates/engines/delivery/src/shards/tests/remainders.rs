@@ -54,25 +54,6 @@ async fn restarts_send_each_row_once_and_before_the_backlog() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn accepted_probe_is_not_repeated_after_a_restart() {
-    let mut has_accepted = false;
-    let accepting_one_probe = move |request: &Items| {
-        let is_accepted = request.ids.len() == 1 && !has_accepted;
-        has_accepted |= is_accepted;
-        respond(if is_accepted { 200 } else { 503 })
-    };
-
-    let harness = Harness::start(|_| {}, accepting_one_probe);
-    harness.send(Items::new("", 0..100));
-    sleep(MINUTE).await;
-    let [probe] = harness.stored()[..] else { panic!("{:?}", harness.stored()) };
-
-    let (_, harness) = harness.restart(accepting(0..100)).await;
-    sleep(MINUTE).await;
-    assert_eq!(harness.stored(), Vec::from_iter((0..100).filter(|id| *id != probe)));
-}
-
-#[tokio::test(start_paused = true)]
 async fn stopped_queue_counts_only_the_remainder() {
     let harness = Harness::start(|config| config.queue.max_samples_per_send = 10, accepting_requests(3));
     harness.send(Items::new("", 0..100));
@@ -90,21 +71,18 @@ async fn stop_during_a_move_leaves_the_rows_in_one_queue() {
     let notify = responded.clone();
     let script = move |request: &Items| {
         notify.notify_one();
-        respond(match request.ids[..] {
-            [] => 200,
-            [0] => 503,
-            _ => 400,
-        })
+        respond(if request.tenant.is_empty() { 503 } else { 401 })
     };
     let harness = Harness::start(|config| config.queue.min_shards = 2, script);
 
     // While another shard retries, a stop does not wait for responses.
     harness.send(Items::new("", 0..1));
     sleep(SECOND).await;
-    harness.send(Items { source: 1, ..Items::new("", 1..2) });
+    let moving = Items { source: 1, ..Items::new("a", 1..2) };
+    harness.send(moving.clone());
 
-    // The shard continues from a response until it waits for the write of the isolation queue.
-    while !harness.endpoint().has_partition(PartitionKey::Isolation) {
+    // The shard continues from a response until it waits for the write of the partition.
+    while !harness.endpoint().has_partition(PartitionKey::for_payload(&moving)) {
         responded.notified().await;
     }
 

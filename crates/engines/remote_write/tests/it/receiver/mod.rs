@@ -45,8 +45,6 @@ pub enum MockResponse {
     SizeLimit(usize),
     /// 400 if a series with this text is in it, as Prometheus does it, else 200.
     RejectSeries(&'static str),
-    /// Like `RejectSeries` after 50 ms. Of a 2.0 message, it stores the other series, like Prometheus 3.
-    RejectSeriesInPart(&'static str),
     /// 429 to this tenant, else 200.
     ThrottleTenant(&'static str),
     /// 400 to a message of 2.0, else 200.
@@ -264,15 +262,6 @@ impl Post for MockReceiver {
             MockResponse::RejectSeries(rejected_series) => {
                 let is_rejected = received.count_samples(rejected_series) > 0;
                 (if is_rejected { 400 } else { 200 }, None, "out of order sample\n")
-            }
-            MockResponse::RejectSeriesInPart(rejected_series) => {
-                sleep(Duration::from_millis(50)).await;
-                let rejected = received.count_samples(rejected_series);
-                if received.is_v2() {
-                    written.samples = Some(received.tally().samples - rejected);
-                }
-
-                (if rejected > 0 { 400 } else { 200 }, None, "out of order sample\n")
             }
             MockResponse::ThrottleTenant(tenant) => {
                 (if received.header("x-scope-orgid") == tenant { 429 } else { 200 }, None, "")

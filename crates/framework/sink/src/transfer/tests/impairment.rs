@@ -217,10 +217,8 @@ async fn receiver_that_is_slow_or_hangs_for_all_nodes_impairs_none() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn node_whose_data_is_all_invalid_keeps_its_targets_while_it_can_isolate_the_data() {
-    // Without a disk, the isolation queue holds 32 rows.
-    assert_eq!(first_node_impairment_after(30, [REJECTING, PROMPT, PROMPT]).await, None);
-    assert_eq!(first_node_impairment([REJECTING, PROMPT, PROMPT]).await.as_deref(), Some("invalid"));
+async fn node_whose_data_is_all_invalid_keeps_its_targets() {
+    assert_eq!(first_node_impairment([REJECTING, PROMPT, PROMPT]).await, None);
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,0 +1,189 @@
+//! Rejected requests: the budget, the empty request, the counters and the health.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+
+use tokio::time::sleep;
+
+use super::mock::{Harness, IDS_PER_STREAM, Items, respond};
+use super::{HOUR, MINUTE, SECOND, failing_for, failing_on};
+use crate::partition_key::directories;
+use crate::{Outcome, RejectedRows, Response, RetryLimit, classify};
+
+/// Gives every request with rows this response, and accepts the empty request.
+fn rejecting_rows(response: Response) -> impl FnMut(&Items) -> Response + Send {
+    move |request| if request.ids.is_empty() { respond(200) } else { response.clone() }
+}
+
+fn partial_write(rejected: RejectedRows) -> Response {
+    Response::new(Outcome::Partial(rejected), 400, "status 400".to_owned())
+}
+
+/// Sends a scrape of 100 series per minute.
+async fn scrape_for(harness: &Harness, minutes: u32) {
+    for number in 0..minutes {
+        harness.send(Items::scrape(number, 100));
+        sleep(MINUTE).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn receiver_that_rejects_everything_for_a_day_gets_a_bounded_rate() {
+    const MINUTES: usize = 24 * 60;
+    let harness = Harness::start(|config| config.buffer.disk = None, rejecting_rows(respond(400)));
+
+    scrape_for(&harness, MINUTES as u32).await;
+
+    // Each scrape costs its own request, an empty one, and the upper half of the bucket.
+    assert!(harness.requests() <= MINUTES * (2 + 34), "{}", harness.requests());
+    assert_eq!(harness.dropped().len(), MINUTES * 100);
+}
+
+#[tokio::test(start_paused = true)]
+async fn shards_and_tenants_share_one_budget() {
+    let too_old = Response::new(Outcome::Rejected, 400, "too old sample".to_owned());
+    let harness = Harness::start(|config| config.queue.min_shards = 8, rejecting_rows(too_old));
+
+    for source in 0..40 {
+        (0..20).for_each(|_| harness.send(Items { source, ..Items::new(&source.to_string(), 0..100) }));
+    }
+    sleep(SECOND).await;
+
+    assert_eq!(harness.dropped().len(), 80_000);
+    assert!(harness.requests() <= 40 + 64 + 2, "{}", harness.requests());
+}
+
+#[tokio::test(start_paused = true)]
+async fn invalid_streams_leave_the_budget_that_saves_the_others_of_their_payload() {
+    let is_invalid = |id: &u32| (id / IDS_PER_STREAM).is_multiple_of(3);
+    let script = move |request: &Items| respond(if request.ids.iter().any(is_invalid) { 400 } else { 200 });
+    let harness = Harness::start(|_| {}, script);
+
+    let mut ids: Vec<u32> = (0..10).flat_map(|stream| (stream * IDS_PER_STREAM..).take(190)).collect();
+    harness.send(Items { ids: ids.clone(), ..Items::new("", 0..0) });
+    sleep(SECOND).await;
+
+    ids.retain(|id| !is_invalid(id));
+    assert_eq!(harness.stored(), ids);
+}
+
+#[tokio::test(start_paused = true)]
+async fn halving_ends_on_a_slow_link_and_still_finds_a_single_row() {
+    let harness = Harness::start(|_| {}, rejecting_rows(respond(400)));
+    harness.set_latency(SECOND);
+
+    harness.send(Items::new("", 0..2000));
+    sleep(MINUTE).await;
+    assert_eq!(harness.dropped().len(), 2000);
+
+    harness.set_script(failing_on(1234, 400));
+    harness.send(Items::new("", 0..2000));
+    sleep(MINUTE).await;
+    assert_eq!(harness.stored().len(), 1999);
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_rows_that_a_correction_can_make_valid_are_set_aside() {
+    for (status, text, set_aside) in [
+        (400, "invalid label", 5),
+        (413, "", 5),
+        (500, "invalid temporality", 5),
+        (400, "out of order sample", 0),
+        (500, "too old sample", 0),
+    ] {
+        let response = Response::new(classify(status, text), status, text.to_owned());
+        let harness = Harness::start(|_| {}, rejecting_rows(response));
+
+        harness.send(Items::new("", 0..5));
+        sleep(SECOND).await;
+
+        assert_eq!((harness.dropped().len(), harness.counters().isolated.get()), (5, set_aside), "{text}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn data_is_kept_while_an_empty_request_every_ten_seconds_is_rejected_alike() {
+    for response in [respond(400), respond(413), partial_write(RejectedRows::Unknown)] {
+        let empty_requests = Arc::new(AtomicUsize::new(0));
+        let counted = empty_requests.clone();
+        let script = move |request: &Items| {
+            counted.fetch_add(request.ids.is_empty().into(), Relaxed);
+            response.clone()
+        };
+        let harness = Harness::start(|config| config.queue.min_shards = 4, script);
+
+        (0..20).for_each(|source| harness.send(Items { source, ..Items::scrape(source.into(), 10) }));
+        sleep(HOUR).await;
+        assert!(harness.status().is_failing());
+        assert!(empty_requests.load(Relaxed) <= 361, "{empty_requests:?}");
+
+        harness.set_script(|_| respond(200));
+        sleep(MINUTE).await;
+        assert_eq!(harness.stored_sorted(), Vec::from_iter(0..200));
+        assert!(harness.dropped().is_empty());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn partial_write_without_a_number_counts_the_whole_request() {
+    let harness = Harness::start(|_| {}, rejecting_rows(partial_write(RejectedRows::Unknown)));
+
+    scrape_for(&harness, 1).await;
+
+    assert_eq!((harness.dropped().len(), harness.counters().unconfirmed.get()), (100, 99));
+}
+
+#[tokio::test(start_paused = true)]
+async fn endpoint_fails_only_after_everything_is_rejected_for_five_minutes() {
+    for (response, fails) in [
+        (respond(400), true),
+        (partial_write(RejectedRows::Exactly(100)), true),
+        (partial_write(RejectedRows::Exactly(1)), false),
+        (partial_write(RejectedRows::Unknown), false),
+    ] {
+        let harness = Harness::start(|_| {}, rejecting_rows(response.clone()));
+
+        scrape_for(&harness, 4).await;
+        assert!(harness.status().rejected.is_some() && !harness.status().is_failing(), "{response:?}");
+
+        scrape_for(&harness, 3).await;
+        assert_eq!(harness.status().is_failing(), fails, "{response:?}");
+
+        harness.set_script(failing_on(99, 400));
+        scrape_for(&harness, 1).await;
+        assert!(!harness.status().is_failing(), "{response:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn endpoint_that_drops_valid_data_at_its_retry_limit_fails() {
+    let harness =
+        Harness::start(|config| config.queue.retry_limit = RetryLimit::from_retries(1), |_| respond(503));
+
+    scrape_for(&harness, 1).await;
+
+    assert!(harness.status().retrying.is_none() && harness.status().is_failing());
+}
+
+#[tokio::test(start_paused = true)]
+async fn stored_isolation_queue_drains_to_each_tenant_and_is_removed() {
+    // A queue whose first request never ends keeps all tenants in one log.
+    let earlier = Harness::start(|_| {}, |_| respond(200));
+    earlier.set_latency(HOUR);
+    (0..6).for_each(|id| earlier.send(Items::new(["a", "b"][id as usize % 2], id..id + 1)));
+    let log = earlier.stop().await;
+
+    let install = |config: &mut crate::Config| {
+        let partitions = config.buffer.disk.as_ref().unwrap().directory.join("partitions");
+        std::fs::create_dir(&partitions).unwrap();
+        std::fs::rename(log.path(), partitions.join("isolated")).unwrap();
+    };
+    let harness = Harness::start(install, failing_for("a", 401));
+    sleep(MINUTE).await;
+    assert_eq!(harness.stored(), [1, 3, 5]);
+
+    harness.set_script(|_| respond(200));
+    sleep(MINUTE).await;
+    assert_eq!(harness.stored(), [1, 3, 5, 0, 2, 4]);
+    assert!(directories(harness.directory()).unwrap().is_empty());
+}
