@@ -110,7 +110,7 @@ async fn dropped_histograms_and_partial_rejections_are_logged() {
     let (process, _) = start(directory.path(), "collector", &config);
     wait_for_log_line(&process, &["level=warn", "remote_name=with ", "custom buckets"]).await;
     wait_for_log_line(&process, &["level=warn", "remote_name=without ", "send_native_histograms"]).await;
-    wait_for_log_line(&process, &["rejected part of a request", "lost=2 ", "unconfirmed="]).await;
+    wait_for_log_line(&process, &["rejected part of a request", "lost=2 "]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

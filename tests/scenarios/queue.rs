@@ -280,7 +280,8 @@ async fn verify_reports_the_file_and_offset_of_a_corrupt_record() {
 async fn drain_does_not_report_a_partial_write_as_delivered() {
     let (collector, _unavailable_receiver) = collector_with_backlog().await;
     collector.kill().await;
-    let receiver = Server::start(|_| build_response(400, "err-mimir-sample-out-of-order")).await;
+    let receiver =
+        Server::start(|_| build_response(400, "too old (err-mimir-sample-timestamp-too-old)")).await;
     let url = format!("--url={}", receiver.url(""));
     let (code, report) =
         queue_json(collector.root(), &["drain", &url, "--component=prometheus.remote_write.w"]).await;

@@ -58,9 +58,11 @@ pub async fn collect_names(binary: &Path, names: &mut BTreeSet<String>) {
     }
     write_corrupt_queue(dir);
 
-    let receiver =
-        Server::start(|request| build_response(if request.uri().path() == "/loki" { 204 } else { 400 }, ""))
-            .await;
+    let receiver = Server::start(|request| match request.uri().path() {
+        "/loki" => build_response(204, ""),
+        _ => build_response(400, "too old (err-mimir-sample-timestamp-too-old)"),
+    })
+    .await;
     for line in FILE_COMMANDS {
         collect_command_names(binary, dir, line, &receiver.address().to_string(), names).await;
     }

@@ -34,6 +34,21 @@ pub(super) const KAFKA_ERRORS: [(u16, i16); 6] = [
 
 /// The response of Prometheus to samples that are too old.
 const OUT_OF_ORDER: &str = "out of order sample\n";
+/// The 500 of Prometheus for delta metrics.
+const INVALID_TEMPORALITY: &str = "invalid temporality and type combination for metric \"calls\"";
+/// The 500 of Loki for a name of structured metadata.
+const INVALID_NAME: &str = "normalization for label name \"_\" resulted in invalid name \"_\"";
+
+/// What a writer must do with the affected data.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Action {
+    /// Retry it until the receiver recovers.
+    Keep,
+    /// Count it as failed.
+    GiveUp,
+    /// Count it as failed once other data has succeeded for a while.
+    Compare,
+}
 
 /// What the receiver does with a request that contains affected data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,7 +84,7 @@ impl Behavior {
             all.extend(KAFKA_ERRORS.map(|(status, _)| behavior(Fault::Status(status), "", false)));
             return all;
         }
-        for status in [400, 401, 404, 409, 413, 429, 500, 503] {
+        for status in [400, 401, 403, 404, 409, 413, 429, 500, 503] {
             // Thanos responds with 409, and Amazon Managed Service for Prometheus with an empty 400, after
             // storing the valid samples.
             let is_partial = |text: &str| {
@@ -107,14 +122,27 @@ impl Behavior {
         }
     }
 
-    /// Returns whether the receiver rejects the data, instead of failing.
-    pub const fn is_rejection(self) -> bool {
-        matches!(self.fault, Fault::Status(400 | 409))
-    }
+    /// Returns the action that the delivery contract specifies.
+    pub fn action(self, writer: Writer, scope: Scope) -> Action {
+        let is_grpc = writer.protocol() == Writer::OtlpGrpcTraces;
+        let is_kafka = writer == Writer::KafkaLogs;
+        let has_other_data = scope == Scope::Item || scope == Scope::Tenant && !writer.has_tenants();
+        let is_about_data = [OUT_OF_ORDER, INVALID_TEMPORALITY, INVALID_NAME].contains(&self.text)
+            || self.text.contains("too old");
 
-    /// Returns whether this is a rejection that a wrong setting could explain if it applies to all items.
-    pub fn may_be_caused_by_settings(self) -> bool {
-        self.is_rejection() && !self.stores_valid_items && self.text != OUT_OF_ORDER
+        match self.fault {
+            _ if is_about_data => Action::GiveUp,
+            Fault::Status(409) if self.stores_valid_items => Action::GiveUp,
+            // Without a text, this gRPC code means a rate limit.
+            Fault::Status(413) if is_grpc && self.text.is_empty() => Action::Keep,
+            // The empty request fails too, except that of Kafka, which only requests metadata.
+            Fault::Status(400 | 409 | 413) if scope == Scope::Everything && !is_kafka => Action::Keep,
+            Fault::Status(400 | 409 | 413) => Action::GiveUp,
+            Fault::Status(403 | 500) if has_other_data && !is_kafka => Action::Compare,
+            // Over gRPC, only the stream is reset, and the connection stays open.
+            Fault::Reset if has_other_data && !is_grpc => Action::Compare,
+            _ => Action::Keep,
+        }
     }
 }
 
@@ -123,10 +151,9 @@ fn text(writer: Writer, status: u16) -> &'static str {
         (400, Writer::RemoteWrite | Writer::OtlpHttpMetrics) => OUT_OF_ORDER,
         (400, _) => "proto: illegal wireType 7",
         (401, _) => "no org id",
+        (403, _) => "request blocked",
         (404, _) => "404 page not found",
-        (409, Writer::RemoteWrite) => {
-            "store locally for endpoint receive-0:10901: add 1 samples: out of order sample"
-        }
+        (409, Writer::RemoteWrite) => "store locally for endpoint receive-0:10901: conflict",
         (409, _) => "conflict",
         (413, Writer::OtlpGrpcTraces) => "grpc: received message larger than max (4194305 vs. 4194304)",
         (413, _) => "request body too large: 4194305 bytes, limit: 4194304 bytes",
@@ -137,9 +164,8 @@ fn text(writer: Writer, status: u16) -> &'static str {
             "ingestion rate limit exceeded for user a (limit: 4194304 bytes/sec) while attempting to ingest '3' lines totaling '30' bytes"
         }
         (429, _) => "the tenant exceeded the ingestion rate limit (err-mimir-tenant-max-ingestion-rate)",
-        (500, Writer::Loki | Writer::OtlpHttpLogs) => {
-            "normalization for label name \"_\" resulted in invalid name \"_\""
-        }
+        (500, Writer::Loki | Writer::OtlpHttpLogs) => INVALID_NAME,
+        (500, Writer::OtlpHttpMetrics) => INVALID_TEMPORALITY,
         (500, _) => "failed pushing to ingester ingester-0: context deadline exceeded",
         _ => "distributor is unavailable (current state: Starting)",
     }
@@ -151,6 +177,7 @@ pub(super) const fn grpc_code(status: u16) -> u16 {
         200 => 0,
         400 => 3,
         401 => 16,
+        403 => 7,
         404 => 12,
         409 => 6,
         413 | 429 => 8,

@@ -1,5 +1,6 @@
 //! The receiver matrix: every writer against every behavior of a receiver, for one item, one tenant or all
-//! data. Each case verifies which items arrive, and that the writer's metrics report the true loss.
+//! data. Each case verifies which items arrive, how many requests that takes, and that the writer's metrics
+//! report the true loss.
 
 mod behavior;
 mod coverage;
@@ -11,11 +12,12 @@ mod syslog;
 mod unreachable;
 mod writer;
 
+use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use behavior::{Behavior, Fault};
+use behavior::{Action, Behavior, Fault};
 pub use outage::UnacknowledgedWriter;
 use receiver::Receiver;
 pub use writer::Writer;
@@ -28,8 +30,13 @@ const PAYLOADS: usize = 9;
 const ITEMS_PER_PAYLOAD: usize = 3;
 /// Invalid items: one at the very head of the queue, and one inside a later payload.
 const INVALID_ITEMS: [usize; 2] = [0, 13];
-/// In an outage, the receiver recovers after this many requests, which is enough for a probe.
+/// In an outage, the receiver recovers after this many requests, which is enough to begin a comparison.
 const OUTAGE_REQUESTS: usize = 10;
+/// How often other data arrives during a comparison.
+const VALID_ROW_INTERVAL: Duration = Duration::from_millis(500);
+/// The shortest backoff of the writers after their first retries, with jitter.
+const BACKOFF: Duration = Duration::from_millis(20);
+const TENANTS: usize = 3;
 
 /// The data that a fault affects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,7 +58,7 @@ impl Scope {
 }
 
 const fn tenant_of(payload: usize) -> usize {
-    payload % 3
+    payload % TENANTS
 }
 
 /// One cell of the matrix, with a component and a receiver of its own.
@@ -107,6 +114,26 @@ impl Case {
         self.writer.block(&self.label, self.receiver.address(), timeout)
     }
 
+    /// Returns the most requests that the receiver may get in a fault of this `duration`.
+    fn request_limit(&self, action: Action, duration: Duration) -> usize {
+        let items = PAYLOADS * ITEMS_PER_PAYLOAD;
+        let normal = if self.writer == Writer::Pyroscope { items } else { PAYLOADS };
+        let empty = TENANTS * (1 + duration.as_secs() as usize / 10);
+
+        let halvings = match self.scope {
+            _ if self.behavior.stores_valid_items && action == Action::GiveUp => 0,
+            Scope::Item => INVALID_ITEMS.len() * items.next_power_of_two().ilog2() as usize,
+            Scope::Tenant => PAYLOADS + items / TENANTS,
+            Scope::Everything => items,
+        };
+
+        // Each tenant has its own backoff, during which it may send one request for comparison.
+        let backoffs = 3 + duration.div_duration_f64(BACKOFF) as usize;
+        let retries = if action == Action::GiveUp { 0 } else { 2 * TENANTS * backoffs };
+
+        normal + empty + 2 * halvings + retries
+    }
+
     fn run(&self, harness: &Harness, timeout: Duration) -> Result<(), String> {
         let id = format!("{}.{}", self.writer.component(), self.label);
         let exports = harness.exports(&id).ok_or("the component has no exports")?;
@@ -126,32 +153,39 @@ impl Case {
         let (affected, unaffected): (BTreeSet<_>, BTreeSet<_>) =
             (0..PAYLOADS * ITEMS_PER_PAYLOAD).partition(|item| self.scope.affects(*item));
 
-        self.writer.send(&exports, 0..PAYLOADS)?;
-        wait("unaffected items were blocked or dropped", &|| {
-            let is_done = has_stored(&unaffected);
-            if !is_done {
-                // The same exports have just accepted the payloads.
-                let _ = self.writer.scrape_healthy_target(&exports);
-            }
-            is_done
-        })?;
+        let action = self.behavior.action(self.writer, self.scope);
         let [lost, unconfirmed, pending] = self.writer.metrics();
-        let may_keep_rejected = self.behavior.may_be_caused_by_settings() && self.scope == Scope::Everything;
-        let is_permanent_rejection = self.behavior.is_rejection() && !may_keep_rejected;
-        if is_permanent_rejection && self.behavior.may_be_caused_by_settings() {
-            // The last rejected items wait until the receiver accepts later data.
-            wait("rejected items were kept although later data was accepted", &|| {
-                let is_done = sum(lost) >= affected.len() as u64;
-                if !is_done {
-                    let _ = self.writer.send_valid_row(&exports);
+        let started = Instant::now();
+        self.writer.send(&exports, 0..PAYLOADS)?;
+
+        if action == Action::Compare {
+            let sent_at = Cell::new(started);
+            wait("failing items were kept although other data was accepted", &|| {
+                if sent_at.get().elapsed() >= VALID_ROW_INTERVAL {
+                    sent_at.set(Instant::now());
+
+                    // The same exports have just accepted the payloads.
+                    let _ = self.writer.send_valid_rows(&exports);
                 }
-                is_done
+                sum(lost) >= affected.len() as u64
             })?;
         }
-        if is_permanent_rejection {
-            wait("rejected items were retried", &|| self.receiver.requests() > 0 && sum(pending) == 0)?;
-        } else if self.scope == Scope::Everything {
+
+        let has_other_tenants = self.scope == Scope::Tenant && self.writer.has_tenants();
+        if action != Action::Keep || has_other_tenants {
+            wait("unaffected items were blocked or dropped", &|| has_stored(&unaffected))?;
+        }
+
+        if action != Action::Keep {
+            wait("rejected items were retried", &|| sum(lost) >= affected.len() as u64 && sum(pending) == 0)?;
+        } else if !has_other_tenants {
             wait("the requests were not retried", &|| self.receiver.requests() >= OUTAGE_REQUESTS)?;
+        }
+
+        let requests = self.receiver.requests();
+        let limit = self.request_limit(action, started.elapsed());
+        if requests > limit {
+            return Err(format!("the fault caused {requests} requests, and the limit is {limit}"));
         }
 
         self.receiver.recover();
@@ -159,10 +193,7 @@ impl Case {
         let mut expected: BTreeSet<_> = (PAYLOADS * ITEMS_PER_PAYLOAD..).take(ITEMS_PER_PAYLOAD).collect();
         expected.extend(&unaffected);
         wait("later items did not arrive", &|| has_stored(&expected))?;
-        // A single item that gets 413 while others are accepted may have been dropped by now.
-        let may_be_too_large = self.behavior.fault == Fault::Status(413) && self.scope != Scope::Everything;
-        let may_drop = is_permanent_rejection || may_be_too_large;
-        if !may_drop {
+        if action == Action::Keep {
             expected.extend(&affected);
             wait("items were lost although the receiver recovered", &|| has_stored(&expected))?;
         }
@@ -170,14 +201,14 @@ impl Case {
 
         let stored = self.receiver.stored();
         let distinct: BTreeSet<usize> = stored.iter().copied().collect();
-        if is_permanent_rejection && distinct != expected {
+        if distinct != expected {
             return Err(format!("rejected items were sent again; stored: {stored:?}"));
         }
         if distinct.len() != stored.len() && self.behavior.fault != Fault::Timeout {
             return Err(format!("items arrived twice; stored: {stored:?}"));
         }
         let missing = affected.difference(&distinct).count() as u64;
-        let is_reported = || (sum(lost)..=sum(lost) + sum(unconfirmed)).contains(&missing);
+        let is_reported = || (sum(lost).saturating_sub(sum(unconfirmed))..=sum(lost)).contains(&missing);
         wait("the metrics do not report the loss", &is_reported)
             .map_err(|error| format!("{error}; missing {missing}, reported as lost {}", sum(lost)))
     }

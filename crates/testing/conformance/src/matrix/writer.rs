@@ -15,7 +15,7 @@ use model::{Batch, LayoutBuilder, Receipt};
 use otlp::{Kind, Origin, Otlp, Telemetry};
 use syntax::Value;
 
-use super::{ITEMS_PER_PAYLOAD, tenant_of};
+use super::{INVALID_ITEMS, ITEMS_PER_PAYLOAD, tenant_of};
 use crate::harness::poll_until;
 
 /// Blocks that the blocks of all cases may refer to.
@@ -30,6 +30,8 @@ otelcol.auth.headers "tenant" {
 
 /// Precedes the three-digit number of an item.
 const MARKER: &str = "item_";
+/// A stream without items. Those with items have the number of their tenant.
+const OTHER_STREAM: usize = 3;
 /// The time of the first payload, in milliseconds.
 const TIME: i64 = 1_790_000_000_000;
 
@@ -189,21 +191,19 @@ impl Writer {
         format!("{} \"{label}\" {{\n{body}\n}}\n", self.component())
     }
 
-    /// Sends a scrape without items if the writer is for scrapes, which never stop arriving. A row waits for
-    /// the same row of earlier scrapes, so it may need later data as evidence against an invalid one.
-    pub(super) fn scrape_healthy_target(self, exports: &Value) -> Result<(), String> {
-        if self != Self::RemoteWrite {
-            return Ok(());
-        }
-        send_to_receiver::<Samples>(exports, (), Flush::Now, |receiver| {
-            receiver.consume(testkit::samples(3, TIME, &[1.0; 4]))
-        })
+    /// Returns whether the writer's block separates the tenants.
+    pub(super) const fn has_tenants(self) -> bool {
+        !matches!(self, Self::RemoteWrite | Self::Pyroscope)
     }
 
-    /// Sends a valid row that is no item of the matrix.
-    pub(super) fn send_valid_row(self, exports: &Value) -> Result<(), String> {
-        let payload = Payload { markers: vec!["valid".to_owned()], ..Payload::new(1) };
-        self.send_payloads(exports, std::iter::once(payload), Flush::Now)
+    /// Sends a row of another stream, which is no item of the matrix, for each tenant with an invalid item.
+    pub(super) fn send_valid_rows(self, exports: &Value) -> Result<(), String> {
+        let payloads = INVALID_ITEMS.into_iter().map(|item| Payload {
+            stream: OTHER_STREAM,
+            markers: vec!["valid".to_owned()],
+            ..Payload::new(item / ITEMS_PER_PAYLOAD)
+        });
+        self.send_payloads(exports, payloads, Flush::Now)
     }
 
     /// Sends payloads to the receiver among `exports`, and flushes it.
@@ -284,6 +284,7 @@ pub(super) fn send_to_receiver<S: Signal>(
 /// The items of one original request.
 pub(super) struct Payload {
     tenant: usize,
+    stream: usize,
     time: i64,
     markers: Vec<String>,
 }
@@ -292,7 +293,7 @@ impl Payload {
     pub fn new(number: usize) -> Self {
         let items = (number * ITEMS_PER_PAYLOAD..).take(ITEMS_PER_PAYLOAD);
         let markers = items.map(|item| format!("{MARKER}{item:03}")).collect();
-        Self { tenant: tenant_of(number), time: TIME + number as i64, markers }
+        Self { tenant: tenant_of(number), stream: tenant_of(number), time: TIME + number as i64, markers }
     }
 
     /// Extends each item to `bytes` with hexadecimal digits, which Snappy cannot compress.
@@ -312,14 +313,16 @@ impl Payload {
     fn samples(self) -> Batch {
         let mut layout = LayoutBuilder::default();
         self.markers.iter().for_each(|name| layout.push([("__name__", name.as_str())].into_iter()).unwrap());
-        Batch::new(self.tenant as u64, Arc::new(layout.finish()), self.time, vec![1.0; self.markers.len()])
+        Batch::new(self.stream as u64, Arc::new(layout.finish()), self.time, vec![1.0; self.markers.len()])
     }
 
     fn send_lines(self, receiver: &Receiver<Logs>) {
         let time = self.time * 1_000_000;
         let entries: Vec<_> =
             self.markers.iter().map(|line| Entry { time, line, stream: 0, metadata: 0 }).collect();
-        let streams = [[("app", "matrix"), (TENANT, &*tenant_name(self.tenant))].into_iter().collect()];
+        let streams = [[("app", &*self.stream.to_string()), (TENANT, &*tenant_name(self.tenant))]
+            .into_iter()
+            .collect()];
         receiver.consume(Lines {
             entries: &entries,
             streams: &streams,
@@ -329,7 +332,7 @@ impl Payload {
     }
 
     fn profiles(self) -> impl Iterator<Item = Profile> {
-        let service = tenant_name(self.tenant);
+        let service = tenant_name(self.stream);
         self.markers.into_iter().map(move |marker| Profile {
             time: self.time,
             labels: [("__name__", "cpu"), ("service_name", &*service)].into_iter().collect(),
@@ -349,8 +352,9 @@ impl Payload {
         };
         let items = self.markers.iter().map(|marker| item.replace('%', marker)).collect::<Vec<_>>().join(",");
         let tenant = tenant_name(self.tenant);
-        let resource =
-            format!(r#"{{"attributes":[{{"key":"tenant","value":{{"stringValue":"{tenant}"}}}}]}}"#);
+        let attributes = [("tenant", &tenant), ("stream", &self.stream.to_string())]
+            .map(|(key, value)| format!(r#"{{"key":"{key}","value":{{"stringValue":"{value}"}}}}"#));
+        let resource = format!(r#"{{"attributes":[{}]}}"#, attributes.join(","));
         let json = format!(
             r#"{{"resource{plural}":[{{"resource":{resource},"scope{plural}":[{{"{list}":[{items}]}}]}}]}}"#
         );

@@ -13,8 +13,14 @@ use crate::{Config, ErrorKind, Response};
 const SENDERS: u32 = 5;
 const ROWS_PER_PUSH: u32 = 20;
 
-/// The defaults of an OTLP exporter for metrics.
+/// A disk queue has periodic work, which slows down hours of simulated time.
+fn in_memory(config: &mut Config) {
+    config.buffer.disk = None;
+}
+
+/// The shards and the backoff of an OTLP exporter for metrics.
 fn gateway(config: &mut Config) {
+    in_memory(config);
     config.queue.max_shards = 1;
     config.queue.min_backoff = 5 * SECOND;
     config.queue.max_backoff = 30 * SECOND;
@@ -63,10 +69,10 @@ async fn other_senders_wait_only_until_the_cause_is_confirmed() {
         assert!(harness.dropped().is_empty());
 
         push(&harness, 9..20).await;
-        for number in 20..400 {
+        for number in (20..400).step_by(20) {
             assert_stored_in_order(&harness, 1..SENDERS, number);
             assert!(!harness.status().is_failing());
-            push(&harness, number..number + 1).await;
+            push(&harness, number..number + 20).await;
         }
 
         // Each payload may cost a request, its retry, and the budget of a second.
@@ -98,7 +104,12 @@ async fn successes_of_another_shard_confirm_the_cause_and_only_its_row_is_given_
 
 #[tokio::test(start_paused = true)]
 async fn payload_that_fills_the_front_is_compared_with_data_from_the_disk() {
-    let harness = Harness::start(gateway, failing_on(0, 500));
+    let large_requests = |config: &mut Config| {
+        config.queue.max_shards = 1;
+        config.queue.max_samples_per_send = 50_000;
+        config.queue.min_backoff = 5 * SECOND;
+    };
+    let harness = Harness::start(large_requests, failing_on(0, 500));
     harness.send(Items::new("", 0..600_000));
     sleep(SECOND).await;
 
@@ -113,7 +124,7 @@ async fn payload_that_fills_the_front_is_compared_with_data_from_the_disk() {
 
 #[tokio::test(start_paused = true)]
 async fn failure_without_other_data_is_an_outage() {
-    let harness = Harness::start(|_| {}, failing_on(0, 500));
+    let harness = Harness::start(in_memory, failing_on(0, 500));
 
     (0..20).for_each(|number| harness.send(Items::scrape(number, 10)));
     sleep(HOUR).await;
@@ -126,7 +137,7 @@ async fn outage_that_ends_at_any_request_loses_and_reorders_nothing() {
     for failures in 1..40 {
         let mut requests = 0..;
         let script = move |_: &Items| respond(if requests.next() < Some(failures) { 500 } else { 200 });
-        let harness = Harness::start(|_| {}, script);
+        let harness = Harness::start(in_memory, script);
 
         push(&harness, 0..10).await;
         sleep(5 * MINUTE).await;
@@ -158,7 +169,7 @@ async fn random_failures_confirm_nothing() {
     for (seed, failure_rate) in (0..).zip([0.04, 0.3, 0.5, 0.7, 0.9]) {
         let mut random = StdRng::seed_from_u64(seed);
         let script = move |_: &Items| respond(if random.random_bool(failure_rate) { 500 } else { 200 });
-        let harness = Harness::start(|_| {}, script);
+        let harness = Harness::start(in_memory, script);
 
         push(&harness, 0..100).await;
         sleep(3 * HOUR).await;

@@ -113,9 +113,9 @@ async fn data_is_kept_while_an_empty_request_every_ten_seconds_is_rejected_alike
         let harness = Harness::start(|config| config.queue.min_shards = 4, script);
 
         (0..20).for_each(|source| harness.send(Items { source, ..Items::scrape(source.into(), 10) }));
-        sleep(HOUR).await;
+        sleep(5 * MINUTE).await;
         assert!(harness.status().is_failing());
-        assert!(empty_requests.load(Relaxed) <= 361, "{empty_requests:?}");
+        assert!(empty_requests.load(Relaxed) <= 31, "{empty_requests:?}");
 
         harness.set_script(|_| respond(200));
         sleep(MINUTE).await;
