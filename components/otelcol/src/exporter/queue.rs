@@ -6,7 +6,7 @@ use std::time::Duration;
 use delivery::{BufferConfig, Config, DEFAULT_MEMORY_BYTES, QueueConfig, RetryLimit, WhenFull};
 use otlp::Kind;
 use sink::DiskQueue;
-use syntax::Block;
+use syntax::{Block, ByteSize};
 
 use super::payload::AckMode;
 use crate::storage::Storage;
@@ -35,6 +35,9 @@ pub struct SendingQueue {
     /// Make clients wait until their data is delivered or written to disk. If retries are disabled, they wait
     /// for the server's response.
     pub wait_for_result: bool,
+    /// Maximum size of the requests that this node sends per second and signal, before compression and
+    /// including retries. The rest waits in the queue. 0 means no limit. Not available in Alloy.
+    pub max_bytes_per_second: ByteSize,
     /// The `handler` export of an `otelcol.storage` component. If set, the queue is stored there, and clients
     /// are acknowledged only after their data is written to disk or delivered.
     pub storage: Option<Storage>,
@@ -167,6 +170,7 @@ impl SendingQueue {
                     elapsed: Some(retry.max_elapsed_time).filter(|limit| !limit.is_zero()),
                 },
                 order: delivery::SendOrder::Strict,
+            rate_limit: delivery::RateLimit::bytes(self.max_bytes_per_second.0),
             },
             buffer: BufferConfig { memory_bytes: DEFAULT_MEMORY_BYTES.max(memory), disk: Some(disk) },
             when_full: if self.block_on_overflow { WhenFull::StopAll } else { WhenFull::Reject },

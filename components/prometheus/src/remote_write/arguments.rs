@@ -120,6 +120,9 @@ pub struct QueueConfig {
     pub retry_on_http_429: bool,
     /// Maximum age of a sample. Older samples are dropped. 0 means no limit.
     pub sample_age_limit: Duration,
+    /// Maximum number of samples that this node sends per second, including retries. The rest waits in the
+    /// queue. 0 means no limit. Not available in Alloy.
+    pub max_samples_per_second: u64,
 }
 
 /// Settings for sending metric metadata.

@@ -330,6 +330,7 @@ fn config(
             max_backoff: queue.max_backoff.max(queue.min_backoff),
             retry_on_http_429: queue.retry_on_http_429,
             sample_age_limit: queue.sample_age_limit,
+            rate_limit: remote_write::RateLimit::rows(queue.max_samples_per_second),
             order: if endpoint.accepts_out_of_order { SendOrder::LiveFirst } else { SendOrder::Strict },
             ..QueueConfig::default()
         },

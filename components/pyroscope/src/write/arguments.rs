@@ -6,7 +6,7 @@ use std::time::Duration;
 use component::ClassifiedError;
 use net::{HttpClientConfig, HttpUrl};
 use sink::DiskQueue;
-use syntax::{Block, Secret};
+use syntax::{Block, ByteSize, Secret};
 
 /// Sends profiles to one or more Pyroscope servers.
 #[derive(Block, Clone, Debug, PartialEq)]
@@ -52,6 +52,9 @@ pub struct Endpoint {
     /// Retry requests that receive status 429 (Too Many Requests).
     #[syntax(default = true)]
     pub retry_on_http_429: bool,
+    /// Maximum size of the requests that this node sends per second, including retries. The rest
+    /// waits in the queue. 0 means no limit. Not available in Alloy.
+    pub max_bytes_per_second: ByteSize,
     /// HTTP client settings: TLS, proxies and authentication.
     #[syntax(squash)]
     pub http_client: HttpClientConfig,

@@ -171,6 +171,7 @@ fn config(name: &str, endpoint: &Endpoint, dir: &Path) -> Config {
             sample_age_limit: Duration::ZERO,
             retry_limit: RetryLimit::from_retries(endpoint.max_backoff_retries),
             order: delivery::SendOrder::Strict,
+            rate_limit: delivery::RateLimit::bytes(endpoint.max_bytes_per_second.0),
         },
         buffer: BufferConfig {
             memory_bytes: DEFAULT_MEMORY_BYTES,

@@ -1,5 +1,6 @@
 //! The configuration of an endpoint, with Alloy's defaults. The component parses and validates it.
 
+use std::num::NonZeroU64;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -55,6 +56,31 @@ pub struct QueueConfig {
     pub retry_limit: RetryLimit,
     /// Whether new data may overtake a backlog.
     pub order: SendOrder,
+    /// The send rate limit, over all shards and tenants. Retries count too.
+    pub rate_limit: Option<RateLimit>,
+}
+
+/// The most that an endpoint sends per second.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RateLimit {
+    /// Rows, after write relabeling.
+    Rows(NonZeroU64),
+    /// Bytes of requests, before compression.
+    Bytes(NonZeroU64),
+}
+
+impl RateLimit {
+    /// Limits the rows per second. Zero means no limit.
+    #[must_use]
+    pub fn rows(limit: u64) -> Option<Self> {
+        NonZeroU64::new(limit).map(Self::Rows)
+    }
+
+    /// Limits the bytes per second. Zero means no limit.
+    #[must_use]
+    pub fn bytes(limit: u64) -> Option<Self> {
+        NonZeroU64::new(limit).map(Self::Bytes)
+    }
 }
 
 /// The order in which a queue sends the data of a source.
@@ -133,6 +159,7 @@ impl Default for QueueConfig {
             sample_age_limit: Duration::ZERO,
             retry_limit: RetryLimit::default(),
             order: SendOrder::default(),
+            rate_limit: None,
         }
     }
 }

@@ -51,6 +51,10 @@ pub struct Counters<T> {
     pub shards: GaugeShare,
     /// Shards that the incoming and outgoing rates call for.
     pub shards_desired: GaugeShare,
+    /// The age of the oldest undelivered data in seconds. The main queue sets it for its partitions too.
+    pub oldest_age: GaugeShare,
+    /// Seconds for which the send rate limit has delayed requests.
+    pub rate_limited: IntCounter,
 }
 
 impl<T: Clone> Counters<T> {

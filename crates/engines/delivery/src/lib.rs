@@ -17,6 +17,7 @@ mod payload;
 mod protocol;
 mod queue;
 mod range_set;
+mod rate_limit;
 mod read_gate;
 mod records;
 mod response;
@@ -29,11 +30,13 @@ mod spooler;
 mod status;
 #[cfg(test)]
 mod testing;
+#[cfg(test)]
+mod throughput_tests;
 mod worker;
 
 pub use config::{
     BufferConfig, Config, DEFAULT_DISK_BYTES, DEFAULT_MEMORY_BYTES, DiskConfig, MIN_DISK_BYTES, QueueConfig,
-    RetryLimit, SendOrder, VOLUME_PERCENT, WhenFull,
+    RateLimit, RetryLimit, SendOrder, VOLUME_PERCENT, WhenFull,
 };
 pub use counters::{Counters, GaugeShare, PendingGauge};
 pub use delivery::{Delivery, OpenedDelivery, StartError};

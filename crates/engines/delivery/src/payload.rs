@@ -23,6 +23,23 @@ pub trait Payload: Clone + Send + Sync + 'static {
     /// Returns the source ID. Payloads of one source keep their order, but other sources may overtake them.
     fn source(&self) -> u64;
 
+    /// Selects the lane, unless the source still has payloads in one. Sources that write the same series
+    /// should agree on it, so that they keep their order too.
+    fn affinity(&self) -> u64 {
+        self.source()
+    }
+
+    /// Whether the rows may be sent concurrently, because none depends on another. It must be cheap for
+    /// [`OrderRequirement::ByPayload`].
+    fn has_distinct_series(&self) -> bool {
+        false
+    }
+
+    /// Returns the last row up to `row` before which the payload is cheap to divide.
+    fn boundary_before(&self, row: usize) -> usize {
+        row
+    }
+
     /// Whether the source can move between the nodes of a cluster. Only the payloads of such sources are
     /// sorted by [`Payload::time`] when they come from several nodes.
     fn can_move(_source: u64) -> bool {

@@ -27,8 +27,20 @@ pub(crate) struct Observation {
     pub busy: Duration,
     /// The queued samples beyond those needed to fill requests.
     pub backlog: f64,
-    /// Whether any request failed, which makes the timing meaningless.
-    pub failed: bool,
+    /// The requests that have ended, including retries.
+    pub requests: u64,
+    /// Those of them that have failed.
+    pub failures: u64,
+    /// Whether a rate limit has applied: the receiver's or that of the endpoint.
+    pub is_throttled: bool,
+}
+
+impl Observation {
+    /// Returns whether more shards would only add to the receiver's load. Occasional failures are normal
+    /// behind a load balancer, and must not prevent growth.
+    fn is_obstructed(&self) -> bool {
+        self.is_throttled || self.failures * 2 > self.requests
+    }
 }
 
 /// The moving averages of the observations.
@@ -62,7 +74,7 @@ impl ShardSizer {
         observed: Observation,
     ) -> Recommendation {
         let rows_in = smooth(&mut self.rows_in, observed.rows_in);
-        if observed.failed || observed.rows_out == 0.0 {
+        if observed.is_obstructed() || observed.rows_out == 0.0 {
             return Recommendation { desired: current, change: None };
         }
 
@@ -87,7 +99,13 @@ mod tests {
     }
 
     fn observation(rows_in: f64, rows_out: f64, busy_seconds: u64, backlog: f64) -> Observation {
-        Observation { rows_in, rows_out, busy: Duration::from_secs(busy_seconds), backlog, failed: false }
+        Observation {
+            rows_in,
+            rows_out,
+            busy: Duration::from_secs(busy_seconds),
+            backlog,
+            ..Observation::default()
+        }
     }
 
     #[test]
@@ -130,12 +148,21 @@ mod tests {
     }
 
     #[test]
-    fn small_deviations_and_failures_keep_shard_count() {
+    fn occasional_failures_allow_growth_unless_they_are_throttling() {
+        let observed = Observation { requests: 50, failures: 2, ..observation(30_000.0, 10_000.0, 10, 0.0) };
+        assert_eq!(ShardSizer::default().evaluate(&shards(1, 50), 1, observed).change, Some(3));
+
+        let throttled = Observation { is_throttled: true, ..observed };
+        assert_eq!(ShardSizer::default().evaluate(&shards(1, 50), 1, throttled).change, None);
+    }
+
+    #[test]
+    fn small_deviations_and_outages_keep_shard_count() {
         assert_eq!(
             ShardSizer::default().evaluate(&shards(1, 50), 10, observation(122_000.0, 100_000.0, 100, 0.0)),
             Recommendation { desired: 13, change: None }
         );
-        let failed = Observation { failed: true, ..observation(1e6, 100.0, 10, 1e6) };
+        let failed = Observation { requests: 10, failures: 6, ..observation(1e6, 100.0, 10, 1e6) };
         assert_eq!(
             ShardSizer::default().evaluate(&shards(1, 50), 2, failed),
             Recommendation { desired: 2, change: None }

@@ -51,6 +51,8 @@ pub struct Status {
     pub dropping: Option<Failure>,
     /// A task of the endpoint has panicked. The endpoint does not work until it is started again.
     pub crashed: Option<Failure>,
+    /// Set while the send rate limit causes a backlog.
+    pub rate_limited: Option<Failure>,
     /// Shards that send in parallel.
     pub shards: usize,
     /// Samples in memory that are not acknowledged.

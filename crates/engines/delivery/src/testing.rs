@@ -113,6 +113,8 @@ impl Counters<usize> {
             disk_rows: GaugeShare::default(),
             shards: GaugeShare::default(),
             shards_desired: GaugeShare::default(),
+            oldest_age: GaugeShare::default(),
+            rate_limited: counter(),
         }
     }
 }

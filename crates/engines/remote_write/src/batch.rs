@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use delivery::{OrderRequirement, Payload};
 use memory::Budget;
-use model::Batch;
+use model::{Batch, Details, Layout};
 
 use crate::codec::ColumnCodec;
 use crate::encode::Tally;
@@ -55,11 +55,63 @@ impl From<Batch> for QueuedBatch {
 }
 
 impl QueuedBatch {
-    /// Returns the samples in `rows`.
+    /// Returns the samples in `rows`. A fan-out calls this for every request of a large scrape, so it does
+    /// not visit the other rows, and whole chunks keep their identity and thus their templates.
     pub(crate) fn slice(&self, rows: Range<usize>) -> Self {
-        let others: Vec<u32> = (0..rows.start).chain(rows.end..self.0.len()).map(|row| row as u32).collect();
-        Self(self.0.clone().without_rows(&others, self.0.layout.without_rows(&others)), self.1.clone())
+        let batch = &self.0;
+
+        let mut chunks = Vec::new();
+        let mut start = 0;
+        for chunk in batch.layout.chunks() {
+            let kept = rows.start.saturating_sub(start)..rows.end.saturating_sub(start).min(chunk.len());
+            start += chunk.len();
+
+            match kept.len() {
+                0 => {}
+                len if len == chunk.len() => chunks.push(chunk.clone()),
+                _ => chunks.push(Arc::new(chunk.select(kept.collect()))),
+            }
+        }
+
+        let details = batch.details.as_deref().map(|details| Details {
+            histograms: slice_row_list(&details.histograms, &rows),
+            exemplars: slice_row_list(&details.exemplars, &rows),
+            created: slice_row_list(&details.created, &rows),
+        });
+        let slice = Batch {
+            layout: Arc::new(Layout::new(chunks)),
+            values: batch.values[rows.clone()].into(),
+            timestamps: batch.timestamps.as_ref().map(|all| all[rows].into()),
+            ..batch.clone()
+        };
+        Self(slice.with_details(details.unwrap_or_default()), self.1.clone())
     }
+}
+
+/// Returns the entries of `rows` in a sorted list, numbered from the first of those rows.
+fn slice_row_list<T: Clone>(list: &[(u32, T)], rows: &Range<usize>) -> Box<[(u32, T)]> {
+    let index_of = |bound: usize| list.partition_point(|(row, _)| (*row as usize) < bound);
+    let entries = &list[index_of(rows.start)..index_of(rows.end)];
+
+    entries.iter().map(|(row, value)| (row - rows.start as u32, value.clone())).collect()
+}
+
+/// Returns a hash of the target's final labels: those that the first and the last series share. They come
+/// from the series, because components may have changed them, and the disk queue stores nothing else.
+fn hash_target_labels(layout: &Layout) -> Option<u64> {
+    let first = layout.iter().next()?;
+    let last_chunk = layout.chunks().last()?;
+    let last = last_chunk.series(last_chunk.len().checked_sub(1)?);
+
+    // Without an instance, many unrelated sources would share a lane.
+    if first.get("instance")? != last.get("instance")? {
+        return None;
+    }
+
+    let mut hasher = DefaultHasher::new();
+    let shared = first.iter().filter(|(name, value)| *name != "__name__" && last.get(name) == Some(*value));
+    shared.for_each(|label| label.hash(&mut hasher));
+    Some(hasher.finish())
 }
 
 impl Payload for QueuedBatch {
@@ -69,6 +121,26 @@ impl Payload for QueuedBatch {
 
     fn source(&self) -> u64 {
         self.0.source
+    }
+
+    /// Two jobs that scrape a target through different URLs have different sources, but the same series.
+    fn affinity(&self) -> u64 {
+        let source = self.0.source;
+        if Self::can_move(source) { hash_target_labels(&self.0.layout).unwrap_or(source) } else { source }
+    }
+
+    /// Exemplars without samples must follow the batch that creates their series.
+    fn has_distinct_series(&self) -> bool {
+        !self.0.is_exemplars_only() && (self.0.timestamps.is_none() || self.0.layout.duplicates().is_none())
+    }
+
+    /// Templates cover whole chunks.
+    fn boundary_before(&self, row: usize) -> usize {
+        let ends = self.0.layout.chunks().iter().scan(0, |end, chunk| {
+            *end += chunk.len();
+            Some(*end)
+        });
+        ends.take_while(|end| *end <= row).last().unwrap_or(0)
     }
 
     fn partition(&self) -> &str {
@@ -169,10 +241,56 @@ fn is_valid_row_list<T>(list: &[(u32, T)], rows: usize, precedes: fn(&u32, &u32)
 
 #[cfg(test)]
 mod tests {
-    use model::Layout;
+    use model::LayoutBuilder;
     use testkit::samples;
 
     use super::*;
+
+    /// Returns a batch of series with a name and an instance.
+    fn scrape(source: u64, series: &[(&str, &str)]) -> QueuedBatch {
+        let mut layout = LayoutBuilder::default();
+        for (name, instance) in series {
+            layout.push([("__name__", *name), ("instance", *instance)].into_iter()).unwrap();
+        }
+        Batch::new(source, Arc::new(layout.finish()), 1, vec![0.0; series.len()]).into()
+    }
+
+    #[test]
+    fn affinity_follows_the_labels_of_the_target() {
+        let affinity = scrape(1, &[("a", "x"), ("b", "x")]).affinity();
+
+        assert_eq!(scrape(2, &[("up", "x")]).affinity(), affinity);
+        assert_ne!(scrape(1, &[("up", "y")]).affinity(), affinity);
+        assert_eq!(scrape(3, &[("a", "x"), ("a", "y")]).affinity(), 3, "federation has no common instance");
+    }
+
+    #[test]
+    fn explicit_timestamps_prevent_a_fan_out_only_if_a_series_repeats() {
+        for (second, is_distinct) in [("b", true), ("a", false)] {
+            let mut queued = scrape(1, &[("a", "x"), (second, "x")]);
+            queued.0.timestamps = Some([1, 2].into());
+            assert_eq!(queued.has_distinct_series(), is_distinct);
+        }
+    }
+
+    #[test]
+    fn slice_keeps_its_rows_and_shares_whole_chunks() {
+        let values: Vec<f64> = (0..2000).map(f64::from).collect();
+        let created = [(499, 1), (500, 2), (1099, 3), (1100, 4)].into();
+        let mut batch = samples(1, 1, &values).with_details(Details { created, ..Details::default() });
+        batch.timestamps = Some((0..2000).collect());
+
+        let queued = QueuedBatch::from(batch.clone());
+        assert_eq!([511, 512, 1100].map(|row| queued.boundary_before(row)), [0, 512, 1024]);
+
+        let QueuedBatch(slice, _) = queued.slice(500..1100);
+        let rows = |batch: &Batch| -> Vec<_> {
+            batch.iter().map(|(series, timestamp, value)| (series.to_labels(), timestamp, value)).collect()
+        };
+        assert_eq!(rows(&slice), rows(&batch)[500..1100]);
+        assert_eq!(*slice.details.unwrap().created, [(0, 2), (599, 3)]);
+        assert!(Arc::ptr_eq(&slice.layout.chunks()[1], &batch.layout.chunks()[1]));
+    }
 
     #[test]
     fn full_front_keeps_an_eighth_of_the_budget_alive_in_labels() {

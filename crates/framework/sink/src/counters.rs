@@ -57,5 +57,15 @@ pub fn queue_counters(metrics: &Metrics, rows: &str) -> Result<Counters<usize>, 
             "shards_desired",
             "Number of shards required by the incoming and outgoing rates.".to_owned(),
         )?,
+        oldest_age: gauge(
+            "oldest_undelivered_age_seconds",
+            format!(
+                "Age of the oldest {rows} that the receiver has not acknowledged, or 0 if there are none."
+            ),
+        )?,
+        rate_limited: counter(
+            "rate_limited_seconds",
+            "Total time for which max_bytes_per_second has delayed requests.".to_owned(),
+        )?,
     })
 }

@@ -117,9 +117,10 @@ impl<W: Writer> RunningEndpoint<W> {
 
         // A few rejected series are routine with many receivers, and the other data arrives normally.
         let rejection = status.rejected.is_some().then_some(error);
+        let rate_limited = status.rate_limited.as_ref().map(|failure| failure.kind.error(&*failure.message));
 
         self.delivery.stall().or_else(|| {
-            let error = rejection.or_else(|| self.idle_probe.failure())?;
+            let error = rate_limited.or(rejection).or_else(|| self.idle_probe.failure())?;
             Some(EndpointError { error, probe: ProbeEffect::Passes })
         })
     }

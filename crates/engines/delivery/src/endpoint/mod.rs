@@ -2,6 +2,7 @@
 
 mod partition_view;
 mod reports;
+mod throughput;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -20,6 +21,7 @@ use crate::counters::{Counters, GaugeShare};
 use crate::partition_key::PartitionKey;
 use crate::payload::Payload;
 use crate::queue::{EnqueueError, Limits, Queue, Resolution, Storage};
+use crate::rate_limit::RateLimiter;
 use crate::sizing::Observation;
 use crate::spool::Log;
 use crate::status::Status;
@@ -46,6 +48,8 @@ pub struct Endpoint<P: Payload> {
     pub(crate) lanes: Box<[Notify]>,
     pub(crate) spool: Notify,
     pub(crate) hold_begun: Notify,
+    /// Partitions use that of their main queue.
+    rate_limiter: Option<Mutex<RateLimiter>>,
     /// The activity since the shard count was last evaluated.
     activity: Mutex<Observation>,
     /// The health of the endpoint; see `reports`.
@@ -82,6 +86,7 @@ impl<P: Payload> Endpoint<P> {
             lanes: (0..config.queue.max_shards).map(|_| Notify::new()).collect(),
             spool: Notify::new(),
             hold_begun: Notify::new(),
+            rate_limiter: config.queue.rate_limit.map(|limit| RateLimiter::new(limit, Instant::now()).into()),
             activity: Mutex::default(),
             health: Mutex::default(),
             partitions: RwLock::default(),

@@ -159,8 +159,6 @@ impl<P: Payload> Endpoint<P> {
 
     /// Records in the status that the queue's requests fail.
     pub(crate) fn record_failure(&self, error: &ClassifiedError) {
-        self.activity.lock().failed = true;
-
         let mut health = self.health.lock();
         health.failing_since.get_or_insert_with(Instant::now);
         health.status.failed_attempts += 1;
@@ -220,6 +218,16 @@ impl<P: Payload> Endpoint<P> {
         if let Some(suppressed) = limiter.check(Instant::now(), LOG_INTERVAL) {
             log!(warn, self, cause, suppressed, "{event}");
         }
+    }
+
+    /// Reports that the send rate limit causes a backlog, or with `None` that it does not.
+    pub(super) fn report_rate_limit(&self, cause: Option<String>) {
+        if let Some(cause) = &cause {
+            self.warn("the send rate limit causes a backlog", cause);
+        }
+
+        let status = &mut self.health.lock().status;
+        status.rate_limited = cause.map(|cause| Failure::new(status.rate_limited.as_ref(), cause));
     }
 
     /// Notes that a task of the queue has panicked. The panic hook logs the cause.

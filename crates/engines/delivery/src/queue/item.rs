@@ -20,6 +20,8 @@ pub(super) struct Item<P: Payload> {
     pub order: u64,
     pub payload: P,
     pub origin: Origin,
+    /// When it arrived, or was read from disk.
+    pub queued_at: Instant,
     /// When to write it to disk.
     pub spill_at: Instant,
     /// When to send it, even if the request does not fill.

@@ -15,6 +15,7 @@
 
 mod disk_index;
 mod disk_io;
+mod fan_out;
 mod holds;
 mod item;
 mod lanes;
@@ -28,7 +29,7 @@ mod states;
 mod tests;
 
 use std::collections::VecDeque;
-use std::time::Duration;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use hashbrown::HashSet;
 use memory::{Budget, Pressure};
@@ -36,8 +37,9 @@ use tokio::time::Instant;
 
 pub(crate) use disk_index::DiskIndex;
 pub(crate) use disk_io::PendingWrite;
+pub(crate) use fan_out::Headroom;
 pub(crate) use holds::{Epoch, Parked};
-use holds::{HeldTotals, Holds};
+use holds::{HeldTotals, Hold, Holds};
 use item::{Item, ItemId};
 pub(crate) use item::{Position, Resolution, Slice, Storage};
 use lanes::Lanes;
@@ -264,6 +266,7 @@ impl<P: Payload> Queue<P> {
             footprint: payload.footprint(),
             payload,
             origin: Origin::Backlog,
+            queued_at: now,
             spill_at: self.schedule.next_spill(&self.limits, now),
             due: now + self.limits.deadline,
             resolved: RangeSet::default(),
@@ -277,7 +280,7 @@ impl<P: Payload> Queue<P> {
     /// Returns whether new batches pile up in the lane of `item`. They would be a backlog in front of those
     /// that arrive after the receiver has recovered.
     fn is_lane_congested(&self, item: &Item<P>, now: Instant) -> bool {
-        let lane = &self.lanes[self.lanes.index_of(item.payload.source())];
+        let lane = &self.lanes[self.lanes.index_for(&item.payload)];
         let max_rows = self.lanes.ready_rows().saturating_mul(BACKLOG_REQUESTS_PER_LANE);
         if !self.has_disk() || lane.rows < max_rows {
             return false;
@@ -369,6 +372,29 @@ impl<P: Payload> Queue<P> {
         let has_backlog = self.holds.has_parked() || self.has_older_outside_front();
 
         waits_for_receiver || has_backlog || self.lanes.items().chain(self.holds.items()).any(is_late)
+    }
+
+    /// Returns the age of the oldest undelivered batch, or `None` if all batches have yet to be read.
+    ///
+    /// A new batch counts from its arrival, so that old log lines do not look like a backlog. The others have
+    /// waited elsewhere, which only their timestamps show. The log is read in order, so its oldest records
+    /// are in the front.
+    pub fn oldest_age(&self, now: Instant, wall_time: SystemTime) -> Option<Duration> {
+        let since_epoch = wall_time.duration_since(UNIX_EPOCH).unwrap_or_default();
+        let since = |time: i64| since_epoch.saturating_sub(Duration::from_millis(time.max(0) as u64));
+
+        let sendable = self.lanes.items().map(|item| match item.origin {
+            Origin::Live => now - item.queued_at,
+            Origin::Backlog => since(item.payload.time()).max(now - item.queued_at),
+        });
+        let held = self.holds.sources.values().flat_map(Hold::time_bounds).map(since);
+        let unwritten = self.back.front().map(|item| now - item.queued_at);
+
+        let oldest = sendable.chain(held).max();
+        if oldest.is_none() && self.backlog.has_records() {
+            return None;
+        }
+        Some(oldest.max(unwritten).unwrap_or_default())
     }
 
     /// Adds an item to its lane, unless its source is held.

@@ -206,8 +206,7 @@ impl<P: Payload> Queue<P> {
         let pause = self.holds.sources.get(&source).and_then(|hold| hold.pause);
         let awaited = pause.map_or(Release::All, |pause| pause.awaited);
 
-        let lane = &self.lanes[self.lanes.index_of(source)];
-        let is_in_lane = lane.items.iter().any(|item| item.payload.source() == source);
+        let is_in_lane = self.lanes.index_of(source).is_some();
         // A local queue indexes held sources only.
         let is_unknown = !self.is_coordinated() && self.backlog.has_records();
         !is_in_lane && !is_unknown && !self.times_outside_lane(source).any(|time| awaited.allows(time))

@@ -2,6 +2,7 @@
 
 use tokio::time::Instant;
 
+use super::fan_out::LaneMode;
 use super::{Intake, Queue, ReceiverState, Resolution, Slice, SpoolState};
 use crate::payload::Payload;
 
@@ -17,17 +18,26 @@ pub(crate) enum Step {
 impl<P: Payload> Queue<P> {
     /// Returns the next action for the shard of `lane`.
     pub fn step(&self, lane: usize, now: Instant) -> Step {
+        // Resharding waits for whole parts.
+        if self.lanes.parts.contains_key(&lane) && self.intake != Intake::Halted {
+            return Step::Send;
+        }
+
         let Some(lane) = self.lanes.get(lane) else { return Step::Wait(None) };
         let Some(first) = lane.items.front() else { return Step::Wait(None) };
 
-        // Resharding needs a moment without requests in flight, so no lane may start another one.
-        if self.lanes.target_count.is_some() || self.intake == Intake::Halted {
+        if !self.may_start_requests() || matches!(lane.mode, LaneMode::FanOut(_)) {
             return Step::Wait(None);
         }
 
         let is_draining = self.intake != Intake::Open || self.backlog.has_records();
         let is_due = self.schedule.is_due(first, now) || is_draining;
         if is_due || lane.rows >= self.lanes.ready_rows() { Step::Send } else { Step::Wait(Some(first.due)) }
+    }
+
+    /// Returns false after a halt, and while resharding waits for a moment without requests in flight.
+    pub(super) fn may_start_requests(&self) -> bool {
+        self.lanes.target_count.is_none() && self.intake != Intake::Halted
     }
 
     /// Makes all currently queued data due. The back is due once it reaches the front.

@@ -10,6 +10,7 @@ use crate::endpoint::{Endpoint, SERVED_WINDOW, log};
 use crate::partition_key::QueueRole;
 use crate::payload::Payload;
 use crate::protocol::Protocol;
+use crate::queue::Headroom;
 use crate::sizing::{self, ShardSizer};
 
 /// How long a change of the shard count waits for requests in flight. Without a limit, one slow request would
@@ -27,7 +28,8 @@ pub(super) async fn maintain<R: Protocol>(context: Arc<ShardContext<R>>) {
         ticks.tick().await;
         run_periodic_work(&context).await;
 
-        let observation = endpoint.observe();
+        let mut observation = endpoint.observe();
+        observation.is_throttled |= context.main.headroom() == Headroom::Exhausted;
 
         let lanes = endpoint.with_queue(|queue| queue.lanes.len());
         let recommendation = sizer.evaluate(config, lanes, observation);
@@ -52,6 +54,7 @@ async fn run_periodic_work<R: Protocol>(context: &ShardContext<R>) {
         && let Some(partitions) = partitions.upgrade()
     {
         protocol.tick();
+        endpoint.report_backlog();
         endpoint.expire_served(SERVED_WINDOW);
         partitions.remove_drained().await;
     }

@@ -1,8 +1,8 @@
 //! Shards, and the delivery policy for all signals.
 //!
 //! A shard sends the payloads of its lane one request at a time, so that the payloads of a source arrive in
-//! order. `sizing` chooses the number of shards. The protocol classifies each response, and the policy
-//! decides what follows:
+//! order. `sizing` chooses the number of lanes, and idle shards share a large scrape (`queue::fan_out`). The
+//! protocol classifies each response, and the policy decides what follows:
 //!
 //! | Outcome | Action | Module |
 //! |---|---|---|
@@ -115,6 +115,8 @@ impl<R: Protocol> ShardContext<R> {
 
     /// Sends a request once. Returns the response, and how long it took.
     async fn transmit(&self, request: &Request<R>, attempt: u32) -> (Response, Duration) {
+        self.main.wait_for_rate_limit(request.built.kept_rows, request.built.bytes).await;
+
         let started = Instant::now();
         let mut sending = pin!(self.protocol.send(&request.built.request, attempt));
         let response = match timeout(SLOW_RESPONSE, &mut sending).await {
@@ -126,11 +128,12 @@ impl<R: Protocol> ShardContext<R> {
         };
 
         self.queue.set_denied(response.is_denied());
+        self.queue.record_response(&response, started.elapsed());
         (response, started.elapsed())
     }
 }
 
-/// A shard. It runs until it is aborted; shards beyond the current number of lanes only wait.
+/// A shard. It runs until it is aborted; shards beyond the current number of lanes only join fan-outs.
 pub(crate) struct Shard<R: Protocol> {
     lane: usize,
     context: Arc<ShardContext<R>>,
@@ -172,6 +175,10 @@ impl<R: Protocol> Shard<R> {
         }
 
         loop {
+            if shard.splits.current_end().is_none() {
+                queue.update_fan_out(lane, shard.context.main.headroom());
+            }
+
             // The parts of a split request are due, because the request was.
             let head_start = shard.splits.current_end().map(|_| shard.context.config.batch_send_deadline);
             let due_by = Instant::now() + head_start.unwrap_or_default();

@@ -74,7 +74,7 @@ const TIMESTAMP_GAUGES: [(&str, &str); 3] = [
 ];
 
 /// Gauges with whole numbers; the order is that of the fields of [`EndpointMetrics`].
-const GAUGES: [(&str, &str); 15] = [
+const GAUGES: [(&str, &str); 16] = [
     ("prometheus_remote_storage_shard_capacity", "Minimum queue capacity per shard, in samples."),
     ("prometheus_remote_storage_shards", "Number of shards that send in parallel."),
     ("prometheus_remote_storage_shards_max", "Maximum number of shards."),
@@ -84,6 +84,10 @@ const GAUGES: [(&str, &str); 15] = [
         "Number of shards required by the incoming and outgoing sample rates.",
     ),
     ("prometheus_remote_storage_max_samples_per_send", "Maximum number of samples per request."),
+    (
+        "collector_remote_write_oldest_undelivered_age_seconds",
+        "Age of the oldest sample that the receiver has not acknowledged, or 0 if there is none.",
+    ),
     ("collector_remote_write_queue_bytes", "Memory used by queued batches, in bytes."),
     ("collector_remote_write_disk_bytes", "Disk space used by the queue, in bytes."),
     (
@@ -105,7 +109,7 @@ const GAUGES: [(&str, &str); 15] = [
 ];
 
 /// Counters; the order is that of the fields of [`EndpointMetrics`].
-const COUNTERS: [(&str, &str); 23] = [
+const COUNTERS: [(&str, &str); 24] = [
     ("prometheus_remote_storage_bytes_total", "Total compressed bytes sent, excluding metadata."),
     ("prometheus_remote_storage_enqueue_retries_total", "Total batches rejected because the queue was full."),
     ("prometheus_remote_storage_metadata_total", "Total metadata entries sent."),
@@ -121,6 +125,10 @@ const COUNTERS: [(&str, &str); 23] = [
     (
         "collector_remote_write_metadata_dropped_total",
         "Total metadata entries dropped because the limit on metric families was exceeded.",
+    ),
+    (
+        "collector_remote_write_rate_limited_seconds_total",
+        "Total time for which max_samples_per_second has delayed requests.",
     ),
     ("collector_remote_write_refused_samples_total", "Total samples rejected because the queue was full."),
     (
@@ -195,6 +203,7 @@ pub(crate) struct EndpointMetrics {
     pub shards_min: IntGauge,
     pub shards_desired: IntGauge,
     pub max_samples_per_send: IntGauge,
+    pub oldest_age: IntGauge,
     pub queue_bytes: IntGauge,
     pub disk_bytes: IntGauge,
     pub disk_max_bytes: IntGauge,
@@ -210,6 +219,7 @@ pub(crate) struct EndpointMetrics {
     pub metadata_retried: IntCounter,
     pub metadata_bytes: IntCounter,
     pub metadata_dropped: IntCounter,
+    pub rate_limited: IntCounter,
     pub rejected: IntCounter,
     pub fallbacks: IntCounter,
     pub templates_built: IntCounter,
@@ -290,6 +300,7 @@ impl Metrics {
             shards_min,
             shards_desired,
             max_samples_per_send,
+            oldest_age,
             gauges @ ..,
         ] = self.gauges.each_ref().map(|family| family.with_label_values(&label_values));
         let [queue_bytes, disk_bytes, disk_max_bytes, disk_samples, template_bytes, gauges @ ..] = gauges;
@@ -303,6 +314,7 @@ impl Metrics {
             metadata_retried,
             metadata_bytes,
             metadata_dropped,
+            rate_limited,
             counters @ ..,
         ] = self.counters.each_ref().map(|family| family.with_label_values(&label_values));
         let [rejected, fallbacks, templates_built, templates_widened, counters @ ..] = counters;
@@ -333,6 +345,7 @@ impl Metrics {
             shards_min,
             shards_desired,
             max_samples_per_send,
+            oldest_age,
             queue_bytes,
             disk_bytes,
             disk_max_bytes,
@@ -348,6 +361,7 @@ impl Metrics {
             metadata_retried,
             metadata_bytes,
             metadata_dropped,
+            rate_limited,
             rejected,
             fallbacks,
             templates_built,
@@ -403,6 +417,8 @@ impl EndpointMetrics {
             disk_rows: self.disk_samples.clone().into(),
             shards: self.shards.clone().into(),
             shards_desired: self.shards_desired.clone().into(),
+            oldest_age: self.oldest_age.clone().into(),
+            rate_limited: self.rate_limited.clone(),
         }
     }
 

@@ -62,6 +62,6 @@ fn batches_do_not_pile_up_behind_a_slow_request_or_beside_an_empty_lane() {
         queue.enqueue(BatchFactory::new(10).batch(7, second as i64), now).unwrap();
     }
 
-    let index = queue.lanes.index_of(7);
+    let index = queue.lanes.index_of(7).unwrap();
     assert_eq!(lane(&mut queue, index).len(), BACKLOG_REQUESTS_PER_LANE);
 }

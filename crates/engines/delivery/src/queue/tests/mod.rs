@@ -105,6 +105,25 @@ fn batch_from_another_node_or_from_disk_is_a_backlog_at_once() {
 }
 
 #[test]
+fn age_counts_from_the_arrival_or_for_replayed_batches_from_the_timestamp() {
+    let source = BatchFactory::new(10);
+    let now = Instant::now();
+    let wall_time = UNIX_EPOCH + Duration::from_secs(1000);
+    let mut queue = disk_queue(10, now);
+    assert_eq!(queue.oldest_age(now, wall_time), Some(Duration::ZERO));
+
+    queue.enqueue(source.batch(1, 0), now).unwrap();
+    assert_eq!(queue.oldest_age(now + DEADLINE, wall_time), Some(DEADLINE));
+
+    queue.push_replayed(vec![(0, source.batch(2, 400_000))], now);
+    assert_eq!(queue.oldest_age(now, wall_time), Some(Duration::from_secs(600)));
+
+    queue.finish_write(DiskBacklog::Unread, now);
+    queue.complete(0, 2, 0, now);
+    assert_eq!(queue.oldest_age(now, wall_time), None, "the rest is on disk");
+}
+
+#[test]
 fn shared_memory_moves_batches_to_disk_but_rejects_none() {
     let source = BatchFactory::new(10);
     let now = Instant::now();
@@ -445,13 +464,14 @@ fn failing_lane_does_not_block_other_lanes() {
     let small = limits(1, 100, true).front;
     let mut queue = Queue::new(Limits { front_while_failing: small, ..limits(10, 100, true) }, 2, 100);
     queue.finish_write(DiskBacklog::Drained, now);
-    let other = (2..).find(|other| queue.lanes.index_of(*other) != queue.lanes.index_of(1)).unwrap();
+    let lane_of = |id| queue.lanes.index_for(&source.batch(id, 0));
+    let other = (2..).find(|other| lane_of(*other) != lane_of(1)).unwrap();
     for at in 1..=3 {
         queue.enqueue(source.batch(1, at), now).unwrap();
     }
     queue.mark_failing();
     queue.enqueue(source.batch(other, 4), now).unwrap();
-    let other_lane = queue.lanes.index_of(other);
+    let other_lane = queue.lanes.index_of(other).unwrap();
     assert_eq!(lane(&mut queue, other_lane), [4]);
 }
 

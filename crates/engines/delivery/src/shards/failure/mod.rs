@@ -53,6 +53,11 @@ impl<R: Protocol> Shard<R> {
                 return;
             }
 
+            if self.retry_state.failures > 1 && self.return_part() {
+                context.queue.report_retry(self.retry_state.failures, &response.describe(request.first()));
+                return sleep(self.retry_state.delay(&response)).await;
+            }
+
             if !response.may_be_caused_by_data() {
                 comparison = Comparison::default();
             } else if self.trace_failure(&request, &response, &mut comparison).await {
@@ -80,6 +85,11 @@ impl<R: Protocol> Shard<R> {
                 request = self.build(first, request.end());
             }
         }
+    }
+
+    /// Leaves the part of a fan-out to the shard of its lane. Returns whether this shard had one.
+    fn return_part(&self) -> bool {
+        self.context.queue.with_queue(|queue| queue.return_part(self.lane))
     }
 
     /// Halves a large request that keeps failing, as one above the burst size of a rate limit does. The first
@@ -153,6 +163,11 @@ impl<R: Protocol> Shard<R> {
         let Some(partitions) = self.context.partitions.upgrade() else { return false };
         if !partitions.has_backlog(PartitionKey::for_payload(&first.payload)).await {
             return false;
+        }
+
+        // The shard of the lane moves the scrape in one piece.
+        if self.return_part() {
+            return true;
         }
 
         let is_overtaking = self.context.queue.with_queue(|queue| queue.is_overtaking());
