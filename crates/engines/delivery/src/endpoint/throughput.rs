@@ -1,6 +1,6 @@
 //! How fast an endpoint sends: fan-out, the send rate limit, and the reports on a backlog.
 
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
@@ -69,7 +69,7 @@ impl<P: Payload> Endpoint<P> {
         let previous = Duration::from_secs(gauge.get().unsigned_abs());
         let age_of = |endpoint: &Self| {
             endpoint
-                .with_queue(|queue| queue.oldest_age(Instant::now(), SystemTime::now()))
+                .with_queue(|queue| queue.oldest_age(Instant::now(), wall_clock::now()))
                 .unwrap_or(previous)
         };
 
