@@ -200,7 +200,15 @@ fn latest_acquisition_ms(history: &History, scrape: &Scrape, kill: &Kill) -> Opt
         history.stops.iter().filter(move |stop| stop.span.overlaps(between))
     };
     let transferred = stops().any(|stop| stop.node == scrape.client);
-    scraped.max(stops().filter(|_| transferred).map(|stop| stop.span.to_ms).max())
+    let inherited = stops().filter(|_| transferred).map(|stop| stop.span.to_ms).max();
+
+    // A node that the receiver denies transfers its backlog too. The recipient syncs it at once.
+    let until_kill = TimeRange::new(scrape.at_ms, kill.span.to_ms);
+    let was_denied = |denial: &ImpairedNode| denial.node == scrape.client && denial.span.overlaps(until_kill);
+    let evacuated =
+        (scrape.at_ms < kill.span.to_ms && history.denials.iter().any(was_denied)).then_some(scrape.at_ms);
+
+    scraped.max(inherited).max(evacuated)
 }
 
 /// A removed target without staleness markers. They were `pending` from its last stored scrape until they
@@ -284,8 +292,11 @@ pub(super) fn out_of_order(history: &History, timestamp_ms: i64, arrival_ms: i64
         // Peers must wait for a node whose requests had been failing.
         let covers_last_seconds =
             |outage: &TimeRange| outage.contains(last_seconds.from_ms) && outage.contains(kill.span.from_ms);
+
+        // The samples of a slow target enter the queue long after their timestamp.
+        let scraping = TimeRange::new(timestamp_ms, timestamp_ms + history.latency_near(timestamp_ms));
         !kill.storage_lost
-            && last_seconds.contains(timestamp_ms)
+            && last_seconds.overlaps(scraping)
             && !history.outages.iter().any(covers_last_seconds)
     };
     let is_unawaited = history.kills.iter().any(is_from_last_seconds);
