@@ -21,7 +21,7 @@ impl Failure {
     /// Returns a failure that began with `previous`, or else begins now.
     pub(crate) fn new(previous: Option<&Self>, error: impl Into<ClassifiedError>) -> Self {
         let ClassifiedError { kind, message } = error.into();
-        let at = previous.map_or_else(SystemTime::now, |previous| previous.at);
+        let at = previous.map_or_else(wall_clock::now, |previous| previous.at);
         Self { at, message: message.into(), kind }
     }
 }

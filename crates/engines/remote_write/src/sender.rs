@@ -4,7 +4,7 @@
 use std::cell::RefCell;
 use std::ops::Range;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use bytes::Bytes;
 use delivery::{BuiltRequest, ErrorKind, Outcome, Protocol, RejectedRows};
@@ -363,7 +363,7 @@ impl Sender {
         let message = if is_success { String::new() } else { describe(result) };
 
         let retry_after = response.retry_after.as_deref();
-        let retry_after = retry_after.and_then(|value| delivery::retry_after(value, SystemTime::now()));
+        let retry_after = retry_after.and_then(|value| delivery::retry_after(value, wall_clock::now()));
         delivery::Response {
             outcome,
             status: response.status,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use error_kind::{ClassifiedError, ErrorKind};
 use tokio::time::Instant;
@@ -91,7 +91,7 @@ impl<P: Payload> Endpoint<P> {
     pub(crate) fn record_accepted(&self, payload: &P, outcome: Outcome) {
         let mut health = self.health.lock();
         payload.partition().clone_into(&mut health.delivered_partition);
-        health.status.delivered_at = Some(SystemTime::now());
+        health.status.delivered_at = Some(wall_clock::now());
         health.delivered_at = Some(Instant::now());
         health.served_tenants.insert(PartitionKey::for_payload(payload), Instant::now());
 

@@ -1,7 +1,7 @@
 //! Tests an in-memory endpoint against a scripted receiver, in tokio's simulated time.
 
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, UNIX_EPOCH};
 
 use crate::receiver::{MockReceiver, MockResponse, Target, config, decode, metric, start};
 use model::flow::{Capacity, Downstream as _};
@@ -337,7 +337,7 @@ async fn shutdown_stops_at_deadline_and_reports_lost_samples() {
 }
 
 fn wall_clock() -> i64 {
-    i64::try_from(SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis()).unwrap()
+    i64::try_from(wall_clock::now().duration_since(UNIX_EPOCH).unwrap().as_millis()).unwrap()
 }
 
 #[tokio::test(start_paused = true)]
