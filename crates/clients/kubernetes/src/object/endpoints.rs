@@ -3,8 +3,9 @@
 use model::labels::Pairs;
 use serde::Deserialize;
 
-use super::json::{nullable, pairs};
-use super::{Meta, Object, Resource};
+use super::json::nullable;
+use super::meta::shared_pairs;
+use super::{Meta, Object, Resource, Shared};
 
 /// All addresses behind a service of the same name, up to 1000.
 #[derive(Debug, Default, PartialEq, Deserialize)]
@@ -52,7 +53,7 @@ pub struct Address {
     #[serde(deserialize_with = "nullable")]
     pub hostname: Box<str>,
     /// The node that it is on, if that is known.
-    pub node_name: Option<Box<str>>,
+    pub node_name: Option<Shared<str>>,
     /// The object at this address.
     pub target_ref: Option<Box<Reference>>,
 }
@@ -63,10 +64,10 @@ pub struct Address {
 pub struct Reference {
     /// The kind, such as `Pod` or `Node`.
     #[serde(deserialize_with = "nullable")]
-    pub kind: Box<str>,
+    pub kind: Shared<str>,
     /// Its namespace.
     #[serde(deserialize_with = "nullable")]
-    pub namespace: Box<str>,
+    pub namespace: Shared<str>,
     /// Its name.
     #[serde(deserialize_with = "nullable")]
     pub name: Box<str>,
@@ -126,14 +127,14 @@ pub struct Endpoint {
     /// Its host name.
     pub hostname: Option<Box<str>>,
     /// The node that it is on.
-    pub node_name: Option<Box<str>>,
+    pub node_name: Option<Shared<str>>,
     /// The object at this address.
     pub target_ref: Option<Box<Reference>>,
     /// The zone that it is in.
-    pub zone: Option<Box<str>>,
+    pub zone: Option<Shared<str>>,
     /// The topology from `v1beta1`.
-    #[serde(deserialize_with = "pairs")]
-    pub deprecated_topology: Pairs,
+    #[serde(deserialize_with = "shared_pairs")]
+    pub deprecated_topology: Shared<Pairs>,
 }
 
 /// The conditions of the endpoint.

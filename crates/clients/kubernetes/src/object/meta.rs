@@ -5,6 +5,7 @@ use serde::{Deserialize, Deserializer};
 
 use super::Shared;
 use super::json::{nullable, pairs};
+use crate::target::TemplateCell;
 
 /// The metadata of an object.
 #[derive(Debug, Default, PartialEq, Deserialize)]
@@ -60,9 +61,11 @@ pub struct Controller {
     pub uid: Box<str>,
     #[serde(deserialize_with = "nullable")]
     controller: bool,
+    #[serde(skip)]
+    pub(crate) template: TemplateCell,
 }
 
-fn shared_pairs<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Shared<Pairs>, D::Error> {
+pub(super) fn shared_pairs<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Shared<Pairs>, D::Error> {
     Ok(Box::new(pairs(deserializer)?).into())
 }
 

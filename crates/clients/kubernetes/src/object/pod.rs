@@ -1,15 +1,12 @@
 //! Pods.
 
-use std::sync::OnceLock;
-
-use model::Labels;
 use serde::{Deserialize, Deserializer};
 
 use super::json::nullable;
 use super::{Meta, Object, Resource, Shared};
 
 /// A pod.
-#[derive(Debug, Default, Deserialize)]
+#[derive(Debug, Default, PartialEq, Deserialize)]
 #[serde(default)]
 pub struct Pod {
     /// The object's metadata.
@@ -21,15 +18,6 @@ pub struct Pod {
     /// The observed state.
     #[serde(deserialize_with = "nullable")]
     pub status: PodStatus,
-    /// Caches the labels that its targets share, for all consumers.
-    #[serde(skip)]
-    pub(crate) labels: OnceLock<Labels>,
-}
-
-impl PartialEq for Pod {
-    fn eq(&self, other: &Self) -> bool {
-        (&self.metadata, &self.spec, &self.status) == (&other.metadata, &other.spec, &other.status)
-    }
 }
 
 impl Object for Pod {

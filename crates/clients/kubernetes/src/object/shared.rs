@@ -18,6 +18,12 @@ impl<T: ?Sized + Hash + PartialEq + Send + Sync + 'static> From<Box<T>> for Shar
     }
 }
 
+impl<T: ?Sized> Clone for Shared<T> {
+    fn clone(&self) -> Self {
+        Self(self.0.clone())
+    }
+}
+
 impl<T: ?Sized> Deref for Shared<T> {
     type Target = T;
 

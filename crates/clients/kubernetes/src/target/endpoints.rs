@@ -1,11 +1,13 @@
 //! Role `endpoints`: a target for each address and port behind a service, and for the other ports of the pods
 //! there.
 
+use std::cell::OnceCell;
 use std::sync::Arc;
 
 use model::{Labels, LabelsBuilder};
 
 use super::pod::{add_container, add_port};
+use super::template::PodTemplate;
 use super::{ADDRESS, LabelList, NAMESPACE, ObjectLookup, Related, Source, host_port};
 use crate::object::{Address, Endpoints, Meta, Object, Pod, Port, Service};
 
@@ -121,6 +123,10 @@ pub(super) fn common_labels<O: Object>(kind: &str, object: &O, related: &Related
 pub(super) struct ServiceTargets<'a> {
     common: &'a LabelList,
     related: &'a Related,
+    /// The labels that the targets with a pod share.
+    template: OnceCell<PodTemplate>,
+    /// The labels that the other targets share.
+    without_pod: OnceCell<Labels>,
     targets: Vec<Labels>,
     /// The pods, each with its ports that the service exposes.
     pods: Vec<(Arc<Pod>, Vec<u32>)>,
@@ -128,13 +134,25 @@ pub(super) struct ServiceTargets<'a> {
 
 impl<'a> ServiceTargets<'a> {
     pub fn new(common: &'a LabelList, related: &'a Related) -> Self {
-        Self { common, related, targets: Vec::new(), pods: Vec::new() }
+        Self {
+            common,
+            related,
+            template: OnceCell::new(),
+            without_pod: OnceCell::new(),
+            targets: Vec::new(),
+            pods: Vec::new(),
+        }
     }
 
     /// Returns the base labels of a target, without those of its address and port.
     pub fn base_labels(&self, pod: Option<&Arc<Pod>>) -> LabelsBuilder {
-        let mut labels = pod.map(|pod| self.related.pod_labels(pod)).unwrap_or_default();
-        self.common.apply_to(&mut labels);
+        let Some(pod) = pod else {
+            return self.without_pod.get_or_init(|| self.common.clone().build()).to_builder();
+        };
+
+        let template = self.template.get_or_init(|| PodTemplate::new(pod, self.common.clone()));
+        let mut labels = template.labels_of(pod);
+        self.related.add_workload(&mut labels, pod);
         labels
     }
 

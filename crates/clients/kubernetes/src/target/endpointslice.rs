@@ -81,10 +81,14 @@ impl Endpoint {
                 );
             }
         }
-        let texts = [("hostname", &self.hostname), ("node_name", &self.node_name), ("zone", &self.zone)];
+        let texts = [
+            ("hostname", self.hostname.as_deref()),
+            ("node_name", self.node_name.as_deref()),
+            ("zone", self.zone.as_deref()),
+        ];
         for (name, text) in texts {
             if let Some(text) = text {
-                labels.add(format!("__meta_kubernetes_endpointslice_endpoint_{name}"), &**text);
+                labels.add(format!("__meta_kubernetes_endpointslice_endpoint_{name}"), text);
             }
         }
         for (name, value) in self.deprecated_topology.iter() {

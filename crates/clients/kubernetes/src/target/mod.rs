@@ -11,6 +11,7 @@ mod pod;
 mod segments;
 mod service;
 mod subset;
+mod template;
 mod workload;
 
 use std::cell::RefCell;
@@ -29,6 +30,7 @@ use dependents::Dependency;
 pub use finder::{FindTargets, Finder, Selection, Selector, wait_for_change};
 pub use pod::pod_targets;
 pub use subset::Subset;
+pub(crate) use template::TemplateCell;
 pub use workload::WorkloadLabels;
 use workload::{Controllers, Workload};
 

@@ -29,11 +29,12 @@ impl Source for Pod {
         if let Some(namespace) = &related.namespace {
             extra.add_attached("namespace", namespace.meta());
         }
-        let mut common = related.pod_labels(self);
+        let mut common = self.labels();
+        related.add_workload(&mut common, self);
         extra.apply_to(&mut common);
-        let common = common.build();
+
         let target = |(container, is_init): (&Container, bool), port: Option<&ContainerPort>| {
-            let mut labels = common.to_builder();
+            let mut labels = common.clone();
             let ip = &self.status.pod_ip;
             match port {
                 None => labels.set(ADDRESS, ip),
@@ -69,6 +70,13 @@ pub(super) fn add_container(labels: &mut LabelsBuilder, container: &Container, i
         .set("__meta_kubernetes_pod_container_init", if is_init { "true" } else { "false" });
 }
 
+pub(super) fn remove_container(labels: &mut LabelsBuilder) {
+    labels
+        .remove("__meta_kubernetes_pod_container_name")
+        .remove("__meta_kubernetes_pod_container_image")
+        .remove("__meta_kubernetes_pod_container_init");
+}
+
 pub(super) fn add_port(labels: &mut LabelsBuilder, port: &ContainerPort, protocol: &str) {
     labels
         .set("__meta_kubernetes_pod_container_port_name", &port.name)
@@ -77,30 +85,6 @@ pub(super) fn add_port(labels: &mut LabelsBuilder, port: &ContainerPort, protoco
 }
 
 impl Pod {
-    /// Returns the labels that all targets of the pod share. They are computed once and cached.
-    pub(super) fn labels(&self) -> &Labels {
-        self.labels.get_or_init(|| {
-            let Self { metadata, spec, status, .. } = self;
-            let ready =
-                if status.ready.is_empty() { "unknown".to_owned() } else { status.ready.to_lowercase() };
-            let mut labels = LabelList::default();
-            labels
-                .add("__meta_kubernetes_pod_ip", &*status.pod_ip)
-                .add("__meta_kubernetes_pod_ready", ready)
-                .add("__meta_kubernetes_pod_phase", &*status.phase)
-                .add("__meta_kubernetes_pod_node_name", &*spec.node_name)
-                .add("__meta_kubernetes_pod_host_ip", &*status.host_ip)
-                .add("__meta_kubernetes_pod_uid", &*metadata.uid)
-                .add_meta("pod", metadata);
-            if let Some(controller) = &metadata.controller {
-                labels
-                    .add("__meta_kubernetes_pod_controller_kind", &*controller.kind)
-                    .add("__meta_kubernetes_pod_controller_name", &*controller.name);
-            }
-            labels.build()
-        })
-    }
-
     /// All containers, and whether they are init containers.
     pub(super) fn containers(&self) -> impl Iterator<Item = (&Container, bool)> {
         let regular = self.spec.containers.iter().map(|container| (container, false));

@@ -89,16 +89,14 @@ fn owner<O: Object>(
 }
 
 impl Related {
-    /// Returns the labels that all targets of a pod share.
-    pub(super) fn pod_labels(&self, pod: &Pod) -> LabelsBuilder {
-        let mut labels = pod.labels().to_builder();
+    /// Adds the requested workload labels of a pod.
+    pub(super) fn add_workload(&self, labels: &mut LabelsBuilder, pod: &Pod) {
         if self.workloads.is_empty() {
-            return labels;
+            return;
         }
 
         for (name, value) in self.workloads.get(&pod.metadata.key()).iter().flat_map(|workload| &workload.0) {
             labels.set(name, value);
         }
-        labels
     }
 }
