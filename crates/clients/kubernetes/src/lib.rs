@@ -4,6 +4,7 @@
 //! `docs/development/adr/0017-kubernetes-watches.md` explains why the project has its own client.
 
 mod access;
+mod admission;
 mod api;
 mod arguments;
 mod backoff;
@@ -28,6 +29,7 @@ mod tracker;
 mod watches;
 
 pub use access::{Access, HostEnvironment};
+pub use admission::shortage_message;
 pub use api::Api;
 pub use arguments::ClientArguments;
 pub use changes::{ChangeBatch, Changes};

@@ -1,5 +1,5 @@
-//! Keeps a set of objects in sync with the API server across failures. The published set is always complete:
-//! the old set remains until a new one has been read.
+//! Keeps a set of objects in sync with the API server across failures. The old set remains until a new one
+//! has been read. While memory is short, new objects are omitted, but updates and deletions still apply.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -8,6 +8,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use crate::admission::Admission;
 use crate::api::Api;
 use crate::backoff::WatchRetry;
 use crate::error::RequestError;
@@ -25,8 +26,6 @@ const WATCH_GRACE: Duration = Duration::from_secs(30);
 const MIN_HEALTHY_DURATION: Duration = Duration::from_secs(5);
 /// The set is relisted after this many consecutive watches without events.
 const MAX_EMPTY_WATCHES: u32 = 3;
-/// The memory of what components derive from an object, such as its targets.
-const DERIVED_BYTES: usize = 2048;
 
 pub(crate) struct Reflector {
     api: Arc<Api>,
@@ -39,11 +38,25 @@ pub(crate) struct Reflector {
     empty_watches: u32,
     /// Whether a streaming list ended before the initial set was complete.
     use_pagination: bool,
+    admission: Admission,
+    /// Whether the last watch was ended to fetch the omitted objects.
+    is_relist_due: bool,
 }
 
 impl Reflector {
     pub fn new(api: Arc<Api>, kind: Kind, query: Query, published: Arc<watch::Sender<WatchState>>) -> Self {
-        Self { api, kind, query, published, version: None, empty_watches: 0, use_pagination: false }
+        let admission = Admission::new(memory::budget());
+        Self {
+            api,
+            kind,
+            query,
+            published,
+            version: None,
+            empty_watches: 0,
+            use_pagination: false,
+            admission,
+            is_relist_due: false,
+        }
     }
 
     /// Runs forever.
@@ -69,6 +82,9 @@ impl Reflector {
 
     /// Lists the set if necessary, then processes changes until the watch ends.
     async fn attempt(&mut self) -> Result<(), RequestError> {
+        if std::mem::take(&mut self.is_relist_due) {
+            self.version = None;
+        }
         if self.version.is_none() && (self.use_pagination || self.api.uses_paginated_lists()) {
             self.list().await?;
         }
@@ -101,7 +117,7 @@ impl Reflector {
             Some(401 | 403 | 404 | 429) => false,
             Some(_) => true,
             // The stream started and ended early, or else the server is unreachable.
-            None => self.use_pagination,
+            None => self.use_pagination && !is_memory_shortage(error),
         }
     }
 
@@ -124,8 +140,10 @@ impl Reflector {
             self.clear_failure();
             return self.process_watch(lines, duration).await;
         }
+
+        self.admission.begin_list();
         let result = self.process_watch(lines, duration).await;
-        if self.version.is_none() {
+        if self.version.is_none() && !result.as_ref().is_err_and(is_memory_shortage) {
             // A proxy ended the stream, or the server does not support it. A retry would fail too, so use a
             // list request, as client-go does.
             self.use_pagination = true;
@@ -147,6 +165,10 @@ impl Reflector {
                     has_events = true;
                     if let Err(error) = self.process_event(&line, &mut initial_set) {
                         break error;
+                    }
+                    if initial_set.is_none() && self.admission.should_relist() {
+                        self.is_relist_due = true;
+                        return Ok(());
                     }
                 }
                 Err(StreamEnd::TooLong) => {
@@ -182,19 +204,13 @@ impl Reflector {
         match Event::read(line, self.kind.read)? {
             Event::Applied(ParsedObject { key, version, object }) => {
                 match initial_set {
-                    Some(objects) => {
-                        let object = self.reuse_unchanged(&key, object);
-                        objects.insert(key, object);
-                        self.admit(objects.len())?;
-                    }
-                    None => {
-                        self.admit(self.count_with(&key))?;
-                        self.upsert(key, object);
-                    }
+                    Some(objects) => self.add_listed(objects, key, object)?,
+                    None => self.apply(key, object),
                 }
                 self.record_version(version, initial_set);
             }
             Event::Deleted(meta) => {
+                self.admission.forget(&meta.key());
                 match initial_set {
                     Some(objects) => drop(objects.remove(&*meta.key())),
                     None => self.remove(&meta.key()),
@@ -214,6 +230,10 @@ impl Reflector {
             }
             Event::Unreadable => {}
         }
+
+        if initial_set.is_none() {
+            self.report_shortage();
+        }
         Ok(())
     }
 
@@ -226,15 +246,15 @@ impl Reflector {
 
     /// Reads the set page by page.
     async fn list(&mut self) -> Result<(), RequestError> {
+        self.admission.begin_list();
+
         let mut objects = ObjectMap::new();
         let mut next = String::new();
         loop {
             let page = self.query.page_with(&self.api, self.kind.resource, &next, self.kind.read).await?;
             for ParsedObject { key, object, .. } in page.objects {
-                let object = self.reuse_unchanged(&key, object);
-                objects.insert(key, object);
+                self.add_listed(&mut objects, key, object)?;
             }
-            self.admit(objects.len())?;
 
             next = page.next;
             if next.is_empty() {
@@ -245,28 +265,52 @@ impl Reflector {
         }
     }
 
-    /// Checks that the published set may grow to `count` objects.
-    fn admit(&self, count: usize) -> Result<(), RequestError> {
-        let published = self.published.borrow().objects.len();
-        let admitted = memory::budget().admit_growth(published * DERIVED_BYTES, count * DERIVED_BYTES);
-
-        admitted.map_err(|error| RequestError::new(format!("found at least {count} objects: {error}")))
-    }
-
-    fn count_with(&self, key: &str) -> usize {
-        let objects = &self.published.borrow().objects;
-        objects.len() + usize::from(!objects.contains_key(key))
-    }
-
-    /// Reuses the known object if it is unchanged, so that the old and new sets share memory.
-    fn reuse_unchanged(&self, key: &str, object: ErasedObject) -> ErasedObject {
+    /// Adds an object to a list that is being read, if it fits.
+    fn add_listed(
+        &mut self,
+        list: &mut ObjectMap,
+        key: Arc<str>,
+        mut object: ErasedObject,
+    ) -> Result<(), RequestError> {
         let published = self.published.borrow();
-        let existing = published.objects.get(key).filter(|existing| (self.kind.is_same)(existing, &object));
-        existing.cloned().unwrap_or(object)
+
+        if !published.is_complete {
+            self.admission.admit_first_list(list.len() + 1)?;
+        } else if let Some(existing) = published.objects.get(&key) {
+            // The old and the new set share the memory of unchanged objects.
+            if (self.kind.is_same)(existing, &object) {
+                object = existing.clone();
+            }
+        } else if !self.admission.admit_listed(&key, published.objects.len()) {
+            return Ok(());
+        }
+
+        list.insert(key, object);
+        Ok(())
+    }
+
+    /// Publishes a changed object, or a new one that fits.
+    fn apply(&mut self, key: Arc<str>, object: ErasedObject) {
+        let fits = {
+            let objects = &self.published.borrow().objects;
+            objects.contains_key(&key) || self.admission.admit(&key, objects.len())
+        };
+
+        if fits {
+            self.upsert(key, object);
+        }
+    }
+
+    fn report_shortage(&self) {
+        let bytes = self.admission.missing_bytes();
+        self.published
+            .send_if_modified(|published| std::mem::replace(&mut published.missing_bytes, bytes) != bytes);
     }
 
     /// Replaces the set.
-    fn publish(&self, objects: ObjectMap) {
+    fn publish(&mut self, objects: ObjectMap) {
+        self.admission.end_list();
+
         self.published.send_modify(|published| {
             let previous = std::mem::take(&mut published.objects);
             for (key, object) in &objects {
@@ -282,6 +326,7 @@ impl Reflector {
             published.objects = Arc::new(objects.into_iter().collect());
             published.changes.reset();
             published.is_complete = true;
+            published.missing_bytes = self.admission.missing_bytes();
             published.last_error = None;
         });
     }
@@ -327,5 +372,100 @@ impl Reflector {
 
     fn clear_failure(&self) {
         self.published.send_if_modified(|published| published.last_error.take().is_some());
+    }
+}
+
+/// Returns whether a list was rejected by this process. Otherwise only a response sets a delay.
+fn is_memory_shortage(error: &RequestError) -> bool {
+    error.status.is_none() && error.retry_after.is_some()
+}
+
+#[cfg(test)]
+mod tests {
+    use memory::Budget;
+    use serde_json::json;
+    use testkit::kubernetes::ApiServer;
+    use testkit::until;
+
+    use super::*;
+    use crate::object::Pod;
+    use crate::{Access, Watches};
+
+    /// So low that no list is exempt as a small one.
+    const LIMIT: usize = 64 << 10;
+
+    fn reflector(server: &ApiServer, budget: &'static Budget) -> (Reflector, watch::Receiver<WatchState>) {
+        let access = Access::Server { url: server.url().parse().unwrap(), client: Box::default() };
+        let (sender, state) = watch::channel(WatchState::default());
+        let api = Watches::shared().api(&access);
+
+        let reflector = Reflector::new(api, Kind::of::<Pod>(), Query::default(), Arc::new(sender));
+        (Reflector { admission: Admission::new(budget), ..reflector }, state)
+    }
+
+    fn add(server: &ApiServer, name: &str) {
+        server
+            .apply(json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name, "namespace": "a"}}));
+    }
+
+    fn keys(state: &watch::Receiver<WatchState>) -> Vec<String> {
+        state.borrow().objects.keys().map(ToString::to_string).collect()
+    }
+
+    #[tokio::test]
+    async fn watch_omits_only_additions_until_memory_is_available() {
+        static BUDGET: Budget = Budget::new(LIMIT);
+        let server = ApiServer::start().await;
+        add(&server, "old");
+        let (reflector, state) = reflector(&server, &BUDGET);
+        tokio::spawn(reflector.run());
+        until("the first list", || keys(&state) == ["a/old"]).await;
+
+        BUDGET.observe(LIMIT);
+        add(&server, "omitted");
+        server.delete("pods", "a", "old");
+        add(&server, "replacement");
+        until("the replacement", || keys(&state) == ["a/replacement"]).await;
+        assert!(state.borrow().missing_bytes > 0);
+        assert_eq!(server.requests().len(), 1, "the watch continues");
+
+        BUDGET.observe(0);
+        tokio::time::pause();
+        tokio::time::advance(Duration::from_secs(60)).await;
+        tokio::time::resume();
+        server.delete("pods", "a", "replacement");
+        until("the omitted pod", || keys(&state) == ["a/omitted"]).await;
+        assert_eq!(state.borrow().missing_bytes, 0);
+    }
+
+    #[tokio::test]
+    async fn relist_without_memory_applies_deletions() {
+        static BUDGET: Budget = Budget::new(LIMIT);
+        let server = ApiServer::start().await;
+        add(&server, "deleted");
+        add(&server, "kept");
+        let (mut reflector, state) = reflector(&server, &BUDGET);
+        reflector.list().await.unwrap();
+
+        BUDGET.observe(LIMIT);
+        server.delete("pods", "a", "deleted");
+        add(&server, "new-1");
+        add(&server, "new-2");
+        reflector.list().await.unwrap();
+
+        assert_eq!(keys(&state), ["a/kept"]);
+    }
+
+    #[tokio::test]
+    async fn rejected_first_list_is_not_repeated_immediately() {
+        static BUDGET: Budget = Budget::new(LIMIT);
+        BUDGET.observe(LIMIT);
+        let server = ApiServer::start().await;
+        add(&server, "p");
+
+        let error = reflector(&server, &BUDGET).0.attempt().await.unwrap_err();
+
+        assert!(error.message.contains("selectors") && error.retry_after.is_some(), "{error}");
+        assert_eq!(server.requests().len(), 1);
     }
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 use net::ClassifiedError;
 use tokio::time::Instant;
 
+use crate::admission::shortage_message;
 use crate::error::{RequestError, permission_hint};
 use crate::object::Resource;
 use crate::watches::EventCounts;
@@ -32,6 +33,8 @@ pub struct WatchStatus {
     pub objects: usize,
     /// Whether the initial list has completed.
     pub is_complete: bool,
+    /// The memory that the omitted objects need, or 0 if all fit.
+    pub missing_bytes: usize,
     /// When the watch began.
     pub started: Option<Instant>,
     /// When requests started to fail, and the latest error.
@@ -51,6 +54,9 @@ impl WatchStatus {
     pub fn failure(&self) -> Option<ClassifiedError> {
         let plural = self.resource.plural;
         let Some((since, error)) = self.last_error.as_ref() else {
+            if self.missing_bytes > 0 {
+                return Some(shortage_message(&format!("new {plural}"), self.missing_bytes).into());
+            }
             if self.is_complete {
                 return None;
             }

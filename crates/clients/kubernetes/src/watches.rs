@@ -65,6 +65,8 @@ pub(crate) struct WatchState {
     pub changes: ChangeLog,
     /// Whether the initial list has completed.
     pub is_complete: bool,
+    /// The memory that the omitted objects need, or 0 if all fit.
+    pub missing_bytes: usize,
     /// When the watch began.
     pub started: Option<Instant>,
     /// When requests started to fail, and the latest error.
@@ -264,6 +266,7 @@ impl<O: Object> AnyView for View<O> {
             failures: published.failures - seen_failures,
             objects: published.objects.len(),
             is_complete: published.is_complete,
+            missing_bytes: published.missing_bytes,
             started: published.started,
             last_error: published.last_error.clone(),
         }

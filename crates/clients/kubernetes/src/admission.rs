@@ -1,0 +1,112 @@
+//! Decides which objects of a watch fit into the memory budget.
+
+use std::collections::BTreeSet;
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
+use std::time::Duration;
+
+use memory::Budget;
+use tokio::time::Instant;
+
+use crate::error::RequestError;
+
+/// The memory of an object in the indexes of its consumers. The object itself is in the measured usage once
+/// it has been read, and its targets are admitted separately.
+const INDEX_BYTES: usize = 512;
+/// The memory of a typical object that has yet to be read, including [`INDEX_BYTES`].
+const OBJECT_BYTES: usize = 2048;
+/// The minimum time between lists that a shortage of memory causes. Each can be a gigabyte.
+const RELIST_INTERVAL: Duration = Duration::from_secs(60);
+
+/// Describes that `bytes` are missing for `subject`, with the remedies.
+#[must_use]
+pub fn shortage_message(subject: &str, bytes: usize) -> String {
+    format!(
+        "not enough memory for {subject}: about {} MiB is needed; raise --memory.limit, or select fewer objects \
+         by namespace or with label and field selectors",
+        bytes.div_ceil(1 << 20)
+    )
+}
+
+/// Tracks the objects that one watch omits.
+pub(crate) struct Admission {
+    budget: &'static Budget,
+    /// The hashes of their keys.
+    omitted: BTreeSet<u64>,
+    /// The size of the set when the current shortage began. Up to it, new objects replace deleted ones.
+    ceiling: Option<usize>,
+    /// The number of new objects in the list that is being read.
+    unpublished: usize,
+    listed_at: Instant,
+}
+
+impl Admission {
+    pub fn new(budget: &'static Budget) -> Self {
+        Self { budget, omitted: BTreeSet::new(), ceiling: None, unpublished: 0, listed_at: Instant::now() }
+    }
+
+    /// Starts a list, which offers the omitted objects again.
+    pub fn begin_list(&mut self) {
+        self.omitted.clear();
+        self.unpublished = 0;
+    }
+
+    /// Records that a list has been published.
+    pub fn end_list(&mut self) {
+        self.unpublished = 0;
+        self.listed_at = Instant::now();
+        self.ceiling.take_if(|_| self.omitted.is_empty());
+    }
+
+    /// Checks that the first list may have `count` objects. It is accepted or rejected as a whole.
+    pub fn admit_first_list(&self, count: usize) -> Result<(), RequestError> {
+        self.budget.admit_growth(0, count * INDEX_BYTES).map_err(|_| RequestError {
+            retry_after: Some(RELIST_INTERVAL),
+            ..RequestError::new(shortage_message(&format!("the first {count} objects"), count * OBJECT_BYTES))
+        })
+    }
+
+    /// Like [`Self::admit`], for a new object in a later list.
+    pub fn admit_listed(&mut self, key: &str, published: usize) -> bool {
+        let fits = self.admit(key, published);
+        self.unpublished += usize::from(fits);
+        fits
+    }
+
+    /// Returns whether a new object may join the `published` ones, and otherwise records it as omitted.
+    pub fn admit(&mut self, key: &str, published: usize) -> bool {
+        let count = published + self.unpublished + 1;
+        let fits = self.ceiling.is_some_and(|ceiling| count <= ceiling)
+            || self.budget.admit_growth(published * INDEX_BYTES, count * INDEX_BYTES).is_ok();
+
+        if fits {
+            self.forget(key);
+        } else {
+            self.omitted.insert(hash(key));
+            self.ceiling.get_or_insert(published);
+        }
+        fits
+    }
+
+    /// Records that an object is no longer missing.
+    pub fn forget(&mut self, key: &str) {
+        if self.omitted.remove(&hash(key)) && self.omitted.is_empty() {
+            self.ceiling = None;
+        }
+    }
+
+    /// Returns the memory that the omitted objects need.
+    pub fn missing_bytes(&self) -> usize {
+        self.omitted.len() * OBJECT_BYTES
+    }
+
+    /// Returns whether the omitted objects would fit now. A watch does not send them again.
+    pub fn should_relist(&self) -> bool {
+        !self.omitted.is_empty()
+            && self.listed_at.elapsed() >= RELIST_INTERVAL
+            && self.missing_bytes() <= self.budget.capacity_for_growth()
+    }
+}
+
+fn hash(key: &str) -> u64 {
+    BuildHasherDefault::<DefaultHasher>::new().hash_one(key)
+}
