@@ -8,7 +8,7 @@ use component::discovery::{DiscoveredTargets, Discovery, RefreshResult};
 use component::{ClassifiedError, Permission};
 use kubernetes::object::{EndpointSlice, Endpoints, Ingress, Node, Pod, Service};
 use kubernetes::target::{FindTargets, Finder, wait_for_change};
-use kubernetes::{AnyView, WatchStatus};
+use kubernetes::{AnyView, WatchStatus, shortage_message};
 use prometheus::{GaugeVec, IntCounter, IntCounterVec, IntGaugeVec, Opts, Registry};
 
 pub use arguments::{Arguments, AttachMetadata, Namespaces, Role, Selectors};
@@ -89,12 +89,16 @@ impl Discovery for Kubernetes {
             // Read the watch status first, so that `changed` detects any later change.
             let statuses: Vec<WatchStatus> = finder.watches().into_iter().map(AnyView::take_status).collect();
             metrics.observe(&statuses);
-            let failures: Vec<_> = statuses.iter().filter_map(WatchStatus::failure).collect();
+            let mut failures: Vec<_> = statuses.iter().filter_map(WatchStatus::failure).collect();
             let missing: Vec<String> = statuses.iter().filter_map(WatchStatus::missing).collect();
             let targets = finder.targets();
             if let Some(targets) = &targets {
                 self.targets = targets.len();
             }
+            if let bytes @ 1.. = finder.missing_bytes() {
+                failures.push(shortage_message("new targets", bytes).into());
+            }
+
             if targets.is_some() || !failures.is_empty() || !missing.is_empty() {
                 let warnings: Vec<String> = missing.into_iter().chain(finder.warnings()).collect();
                 let targets = targets.map(DiscoveredTargets::Incremental);

@@ -284,7 +284,7 @@ impl<K: MonitorKind> Operator<K> {
         let previous = std::mem::replace(&mut self.monitors, Monitors::new(&arguments));
         self.monitors.inherit(previous);
         (self.arguments_changed, self.is_dirty) = (true, true);
-        self.targets = MonitorTargets::new(&arguments);
+        self.targets.update(&arguments);
         self.arguments = arguments;
     }
 
@@ -299,6 +299,7 @@ impl<K: MonitorKind> Operator<K> {
         while self.stopping_jobs.try_join_next().is_some() {}
         // Reading the events has marked them as seen.
         self.is_dirty |= !self.is_synced
+            || self.targets.shortage().is_some()
             || statuses.iter().any(|status| status.failures > 0 || status.events != EventCounts::default());
         if monitors_synced {
             if std::mem::take(&mut self.is_dirty) {
@@ -400,7 +401,9 @@ impl<K: MonitorKind> Operator<K> {
     }
 
     fn report_health(&mut self, setup: &Setup, statuses: &[WatchStatus], monitors_synced: bool) {
-        let errors: Vec<ClassifiedError> = statuses.iter().filter_map(WatchStatus::failure).collect();
+        let shortage = self.targets.shortage().map(ClassifiedError::from);
+        let errors: Vec<ClassifiedError> =
+            statuses.iter().filter_map(WatchStatus::failure).chain(shortage).collect();
         let failures: Vec<String> = errors.iter().map(ToString::to_string).collect();
         let missing: Vec<String> = statuses.iter().filter_map(WatchStatus::missing).collect();
         self.failure_log.update(setup.id(), &failures.join("; "));

@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::marker::PhantomData;
 
 use futures_util::future::select_all;
-use kubernetes::WatchStatus;
 use kubernetes::object::Meta;
 use kubernetes::target::{FindTargets, Selection, Subset, wait_for_change};
+use kubernetes::{WatchStatus, shortage_message};
 use model::LabelsList;
 use model::labels::Pairs;
 
@@ -64,6 +64,15 @@ impl<K: MonitorKind> MonitorTargets<K> {
         Self { options: options.clone(), finders: BTreeMap::new(), kind: PhantomData }
     }
 
+    /// Applies new arguments. Targets are kept if possible, because a second copy may not fit into memory.
+    pub fn update(&mut self, options: &Arguments) {
+        let has_same_access = options.client.access() == self.options.client.access();
+
+        // A discovery that was limited to namespaces tries cluster-wide access again.
+        self.finders.retain(|_, discovery| has_same_access && discovery.namespaces.is_none());
+        self.options = options.clone();
+    }
+
     /// Updates the watches to cover these selections.
     fn watch<'a>(&mut self, selections: impl Iterator<Item = &'a ObjectSelection>) {
         let mut required: BTreeMap<WatchSet, BTreeSet<String>> = BTreeMap::new();
@@ -117,9 +126,21 @@ impl<K: MonitorKind> MonitorTargets<K> {
         self.finders.values().flat_map(|discovery| discovery.finder.warnings()).collect()
     }
 
-    /// Returns the targets of a job, or `None` during the initial sync.
+    /// Returns the targets of a job, or `None` during the initial sync and while none fit into memory.
     pub fn targets_of(&self, job: &str) -> Option<LabelsList> {
-        self.finders.values().find_map(|discovery| Some(discovery.jobs.get(job)?.targets.clone()))
+        let job = self.finders.values().find_map(|discovery| discovery.jobs.get(job))?;
+        (!job.subsets.iter().all(Subset::is_rejected)).then(|| job.targets.clone())
+    }
+
+    /// Describes the jobs whose targets do not all fit into memory, if there are any.
+    pub fn shortage(&self) -> Option<String> {
+        let jobs = self.finders.values().flat_map(|discovery| &discovery.jobs);
+        let missing =
+            jobs.map(|(name, job)| (job.subsets.iter().map(Subset::missing_bytes).sum::<usize>(), name));
+
+        let (_, largest) = missing.clone().max().filter(|(bytes, _)| *bytes > 0)?;
+        let total = missing.map(|(bytes, _)| bytes).sum();
+        Some(shortage_message(&format!("new targets, such as those of {largest}"), total))
     }
 
     /// Whether all targets are known.

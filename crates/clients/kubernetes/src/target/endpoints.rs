@@ -49,6 +49,11 @@ impl Source for Endpoints {
         related.service()
     }
 
+    fn target_count(&self, related: &Related) -> usize {
+        let ports = self.subsets.iter().flat_map(|subset| subset.all_addresses().map(|_| subset.ports.len()));
+        ports.enumerate().map(|(index, ports)| related.address_target_count(index, ports)).sum()
+    }
+
     fn targets(&self, related: &Related) -> Vec<Labels> {
         let common = common_labels("endpoints", self, related);
         let mut service_targets = ServiceTargets::new(&common, related);

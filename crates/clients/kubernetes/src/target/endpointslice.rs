@@ -37,6 +37,11 @@ impl Source for EndpointSlice {
         related.service()
     }
 
+    fn target_count(&self, related: &Related) -> usize {
+        let ports = self.endpoints.iter().map(|endpoint| endpoint.addresses.len() * self.ports.len());
+        ports.enumerate().map(|(index, ports)| related.address_target_count(index, ports)).sum()
+    }
+
     fn targets(&self, related: &Related) -> Vec<Labels> {
         if related.service.as_ref().is_some_and(|service| service.is_secondary_ip_family(&self.address_type))
         {

@@ -1,14 +1,15 @@
-//! Incrementally derives targets from one kind of object. Only the targets of changed objects are rebuilt.
+//! Incrementally derives targets from one kind of object. Targets are built only for selected objects, and
+//! rebuilt only for changed ones.
 
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use futures_util::future::select_all;
 use model::{Labels, LabelsList};
 
 use super::dependents::{Dependency, Dependents};
-use super::segments::Segments;
 use super::workload::{Controllers, WorkloadLabels};
 use super::{ObjectLookup, Related, Source, Subset};
 use crate::access::Access;
@@ -58,10 +59,14 @@ impl Selection {
 
 /// The interface of a finder, independent of the object kind.
 pub trait FindTargets: Send {
-    /// Returns all targets ordered by object name, or `None` while [`Self::refresh`] returns false.
+    /// Returns all targets ordered by object name, or `None` while [`Self::refresh`] returns false or the
+    /// first list does not fit into memory.
     fn targets(&mut self) -> Option<LabelsList>;
 
-    /// Rebuilds the targets of changed objects. Returns false until all initial lists have completed.
+    /// Returns the memory for the targets that [`Self::targets`] has omitted, or 0 if all fit.
+    fn missing_bytes(&self) -> usize;
+
+    /// Reads the changes of the watches. Returns false until all initial lists have completed.
     /// Namespaces with denied access do not block the others.
     fn refresh(&mut self) -> bool;
 
@@ -84,10 +89,13 @@ pub struct Finder<S> {
     namespaces: Option<View<Namespace>>,
     workloads: WorkloadLabels,
     cached: BTreeMap<Arc<str>, CachedTargets<S>>,
-    segments: Segments,
+    /// The estimated number of targets of all objects.
+    target_count: usize,
+    /// The selection of all objects, once [`FindTargets::targets`] has been called.
+    all: Option<Subset>,
     dependents: Dependents,
     refreshes: u64,
-    /// The keys whose targets the last refresh has rebuilt.
+    /// The keys whose targets the last refresh has invalidated.
     changed: Vec<Arc<str>>,
     /// The number of scopes that the last refresh has read.
     complete_scopes: usize,
@@ -109,13 +117,31 @@ struct CachedTargets<S> {
     object: Arc<S>,
     /// `None` if there are none, which is usual for pods.
     related: Option<Box<Related>>,
-    targets: Box<[Labels]>,
+    /// The subsets that select the object own its targets.
+    targets: RefCell<Option<Weak<[Labels]>>>,
 }
 
 impl<S: Source> CachedTargets<S> {
     fn new(object: Arc<S>, related: Related) -> Self {
-        let targets = object.targets(&related).into_boxed_slice();
-        Self { object, related: (!related.is_empty()).then(|| Box::new(related)), targets }
+        Self {
+            object,
+            related: (!related.is_empty()).then(|| Box::new(related)),
+            targets: RefCell::default(),
+        }
+    }
+
+    fn target_count(&self) -> usize {
+        self.object.target_count(self.related())
+    }
+
+    /// Builds the targets, unless a subset already has them.
+    fn targets(&self) -> Arc<[Labels]> {
+        let mut shared = self.targets.borrow_mut();
+        let existing = shared.as_ref().and_then(Weak::upgrade);
+        let targets = existing.unwrap_or_else(|| self.object.targets(self.related()).into());
+
+        *shared = Some(Arc::downgrade(&targets));
+        targets
     }
 
     fn related(&self) -> &Related {
@@ -153,7 +179,8 @@ impl<S: Source> Finder<S> {
             namespaces: selection.namespace_labels.then(|| selection.view(access, "")),
             workloads: selection.workloads,
             cached: BTreeMap::new(),
-            segments: Segments::default(),
+            target_count: 0,
+            all: None,
             dependents: Dependents::default(),
             refreshes: 0,
             changed: Vec::new(),
@@ -225,21 +252,23 @@ impl<S: Source> Finder<S> {
                 return;
             }
             self.dependents.remove(&key, lookup.dependencies(&*cached.object));
+            self.target_count -= cached.target_count();
         }
         self.warnings.remove(&key);
         self.changed.push(key.clone());
 
         let Some(object) = object else {
             self.cached.remove(&key);
-            return self.segments.record_removal(&key);
+            return;
         };
 
         self.warnings.extend(object.warning().map(|warning| (key.clone(), warning)));
         self.dependents.insert(&key, lookup.dependencies(&*object));
-        self.segments.record_update(&key);
 
         let related = object.related(lookup);
-        self.cached.insert(key, CachedTargets::new(object, related));
+        let cached = CachedTargets::new(object, related);
+        self.target_count += cached.target_count();
+        self.cached.insert(key, cached);
     }
 }
 
@@ -266,9 +295,14 @@ impl<S: Source> FindTargets for Finder<S> {
             return None;
         }
 
-        Some(self.segments.rebuild(|range| {
-            self.cached.range::<str, _>(range).flat_map(|(_, cached)| &cached.targets).cloned().collect()
-        }))
+        let mut all = self.all.take().unwrap_or_else(|| Subset::new(""));
+        let targets = self.select(&mut all, &|_| true);
+
+        (!self.all.insert(all).is_rejected()).then_some(targets)
+    }
+
+    fn missing_bytes(&self) -> usize {
+        self.all.as_ref().map_or(0, Subset::missing_bytes)
     }
 
     fn refresh(&mut self) -> bool {
@@ -316,19 +350,25 @@ impl<S: Source> FindTargets for Finder<S> {
         let keys: Vec<&Arc<str>> = if is_consecutive {
             self.changed.iter().filter(|key| key.starts_with(&subset.prefix)).collect()
         } else {
-            subset.clear();
+            let deleted: Vec<_> =
+                subset.keys().filter(|key| !self.cached.contains_key(*key)).cloned().collect();
+            deleted.iter().for_each(|key| subset.remove(key));
+
             let entries = self.cached.range::<str, _>((Bound::Included(&*subset.prefix), Bound::Unbounded));
             entries.map(|(key, _)| key).take_while(|key| key.starts_with(&subset.prefix)).collect()
         };
 
         for key in keys {
-            if self.cached.get(key).is_some_and(|cached| matches(cached.selector_meta())) {
-                subset.insert(key);
-            } else {
-                subset.remove(key);
+            match self.cached.get(key).filter(|cached| matches(cached.selector_meta())) {
+                Some(cached) => subset.select(key, cached.target_count(), || cached.targets()),
+                None => subset.remove(key),
             }
         }
-        subset.targets(|key| self.cached.get(key).map_or(&[], |cached| &cached.targets))
+
+        subset.admit(self.target_count, |key| {
+            self.cached.get(key).map(CachedTargets::targets).unwrap_or_default()
+        });
+        subset.targets()
     }
 
     fn warnings(&self) -> Vec<String> {
@@ -379,4 +419,31 @@ fn by_namespace<O: Object>(view: &View<O>) -> Option<(String, Objects<O>)> {
 /// Waits until any watch reports a change. Cancel-safe.
 pub async fn wait_for_change(finder: &mut dyn FindTargets) {
     select_all(finder.watches().into_iter().map(AnyView::change)).await;
+}
+
+#[cfg(test)]
+mod tests {
+    use testkit::kubernetes::{ApiServer, synthetic_pod};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn targets_exist_only_while_their_object_is_selected() {
+        let server = ApiServer::start().await;
+        (0..3).for_each(|number| server.apply(synthetic_pod(number, 0)));
+        let access = Access::Server { url: server.url().parse().unwrap(), client: Box::default() };
+        let mut finder = Finder::<Pod>::new(&access, &Selection::default());
+        testkit::until("the first list", || finder.refresh()).await;
+        let built = || {
+            finder.cached.values().filter_map(|cached| cached.targets.borrow().as_ref()?.upgrade()).count()
+        };
+
+        let mut subset = Subset::new("");
+        finder.select(&mut subset, &|meta| meta.is_some_and(|meta| meta.name.ends_with('1')));
+        assert_eq!(built(), 1);
+
+        drop(subset);
+        assert_eq!(built(), 0);
+        assert_eq!(finder.targets().unwrap().len(), finder.target_count);
+    }
 }

@@ -10,6 +10,10 @@ impl Source for Ingress {
         Related { namespace: lookup.namespace(&self.metadata.namespace), ..Related::default() }
     }
 
+    fn target_count(&self, _: &Related) -> usize {
+        self.spec.rules.iter().map(|rule| rule.http.as_ref().map_or(1, |http| http.paths.len())).sum()
+    }
+
     fn targets(&self, related: &Related) -> Vec<Labels> {
         let mut common = LabelList::default();
         common

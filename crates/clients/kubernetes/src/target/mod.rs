@@ -45,6 +45,9 @@ pub trait Source: Object {
     /// The targets.
     fn targets(&self, related: &Related) -> Vec<Labels>;
 
+    /// Estimates the number of targets without building them. It is 0 only if there are none.
+    fn target_count(&self, related: &Related) -> usize;
+
     /// Returns a warning about the object itself.
     fn warning(&self) -> Option<String> {
         None
@@ -167,6 +170,13 @@ static NO_RELATED: Related = Related {
 impl Related {
     fn service(&self) -> Option<&Meta> {
         self.service.as_ref().map(|service| service.meta())
+    }
+
+    /// Estimates the targets of the address at `index`, for which the service has `ports`. The other ports of
+    /// its pod are targets too.
+    fn address_target_count(&self, index: usize, ports: usize) -> usize {
+        let containers = self.pods.get(index).into_iter().flatten().flat_map(|pod| pod.containers());
+        ports.max(containers.map(|(container, _)| container.ports.len()).sum())
     }
 
     fn is_empty(&self) -> bool {

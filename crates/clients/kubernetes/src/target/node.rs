@@ -14,6 +14,10 @@ impl Source for Node {
         Related::default()
     }
 
+    fn target_count(&self, _: &Related) -> usize {
+        1
+    }
+
     fn targets(&self, _: &Related) -> Vec<Labels> {
         let addresses = &self.status.addresses;
         let first_of_type = |kind: &str| addresses.iter().find(|address| &*address.kind == kind);

@@ -16,6 +16,13 @@ impl Source for Pod {
         }
     }
 
+    fn target_count(&self, _: &Related) -> usize {
+        if self.status.pod_ip.is_empty() {
+            return 0;
+        }
+        self.containers().map(|(container, _)| container.ports.len().max(1)).sum()
+    }
+
     /// If nodes are watched, a pod on an unwatched node has no targets.
     fn targets(&self, related: &Related) -> Vec<Labels> {
         if self.status.pod_ip.is_empty() || related.nodes.iter().any(Option::is_none) {

@@ -10,6 +10,10 @@ impl Source for Service {
         Related { namespace: lookup.namespace(&self.metadata.namespace), ..Related::default() }
     }
 
+    fn target_count(&self, _: &Related) -> usize {
+        self.spec.ports.len()
+    }
+
     fn targets(&self, related: &Related) -> Vec<Labels> {
         let Self { metadata, spec, .. } = self;
         let mut common = LabelList::default();

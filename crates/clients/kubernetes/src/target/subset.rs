@@ -1,11 +1,17 @@
-//! The targets of those objects that one monitor selects.
+//! The targets of those objects that one consumer selects, within the memory budget.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use memory::Budget;
 use model::{Labels, LabelsList};
 
 use super::segments::Segments;
+
+/// The memory of a label set.
+const LABELS_BYTES: usize = 512;
+/// The memory of a label set and of its relabeled copy.
+const TARGET_BYTES: usize = 2 * LABELS_BYTES;
 
 /// The state of one selection among the objects of one finder; see [`super::FindTargets::select`].
 pub struct Subset {
@@ -13,7 +19,14 @@ pub struct Subset {
     pub(super) prefix: String,
     /// The number of the finder's refresh that the subset reflects.
     pub(super) refresh: Option<u64>,
-    keys: BTreeSet<Arc<str>>,
+    budget: &'static Budget,
+    members: BTreeMap<Arc<str>, Arc<[Labels]>>,
+    /// The number of targets of all members.
+    len: usize,
+    /// The selected objects whose targets have not been built, each with their estimated number.
+    waiting: BTreeMap<Arc<str>, usize>,
+    /// The number of targets when all last fitted. Up to it, new objects replace deleted ones.
+    ceiling: Option<usize>,
     segments: Segments,
 }
 
@@ -21,30 +34,136 @@ impl Subset {
     /// Creates a subset of one namespace, or of all if `namespace` is empty.
     #[must_use]
     pub fn new(namespace: &str) -> Self {
-        let prefix = if namespace.is_empty() { String::new() } else { format!("{namespace}/") };
-        Self { prefix, refresh: None, keys: BTreeSet::new(), segments: Segments::default() }
+        Self {
+            prefix: if namespace.is_empty() { String::new() } else { format!("{namespace}/") },
+            refresh: None,
+            budget: memory::budget(),
+            members: BTreeMap::new(),
+            len: 0,
+            waiting: BTreeMap::new(),
+            ceiling: None,
+            segments: Segments::default(),
+        }
     }
 
-    pub(super) fn clear(&mut self) {
-        self.keys.clear();
-        self.segments = Segments::default();
+    /// Returns the memory that the omitted targets need, or 0 if all fit.
+    #[must_use]
+    pub fn missing_bytes(&self) -> usize {
+        self.waiting.values().sum::<usize>() * TARGET_BYTES
     }
 
-    /// Adds an object, or records that its targets have changed.
-    pub(super) fn insert(&mut self, key: &Arc<str>) {
-        self.keys.insert(key.clone());
-        self.segments.record_update(key);
+    /// Returns whether the subset is empty because its first list has not fitted yet.
+    #[must_use]
+    pub fn is_rejected(&self) -> bool {
+        self.ceiling.is_none()
+    }
+
+    /// Iterates over the keys of the selected objects.
+    pub(super) fn keys(&self) -> impl Iterator<Item = &Arc<str>> {
+        self.members.keys().chain(self.waiting.keys())
+    }
+
+    /// Selects a new or changed object with about `count` targets. Those of a member are rebuilt regardless
+    /// of the budget, because that is how the deleted pods of a service disappear.
+    pub(super) fn select(&mut self, key: &Arc<str>, count: usize, build: impl FnOnce() -> Arc<[Labels]>) {
+        if count == 0 {
+            self.remove(key);
+        } else if self.members.contains_key(key) {
+            self.insert(key.clone(), build());
+        } else {
+            self.waiting.insert(key.clone(), count);
+        }
+    }
+
+    fn insert(&mut self, key: Arc<str>, targets: Arc<[Labels]>) {
+        self.segments.record_update(&key);
+        self.len += targets.len();
+        self.len -= self.members.insert(key, targets).map_or(0, |previous| previous.len());
     }
 
     pub(super) fn remove(&mut self, key: &str) {
-        if self.keys.remove(key) {
+        self.waiting.remove(key);
+
+        if let Some(targets) = self.members.remove(key) {
+            self.len -= targets.len();
             self.segments.record_removal(key);
         }
     }
 
-    pub(super) fn targets<'a>(&mut self, targets_of: impl Fn(&str) -> &'a [Labels]) -> LabelsList {
+    /// Builds the targets of the waiting objects, if they fit. `total` counts the targets of all the finder's
+    /// objects: the budget exempts small lists, but hundreds of small monitors make a large one.
+    pub(super) fn admit(&mut self, total: usize, build: impl Fn(&str) -> Arc<[Labels]>) {
+        let total_bytes = total * TARGET_BYTES;
+        let fits =
+            self.budget.admit_growth(total_bytes.saturating_sub(self.missing_bytes()), total_bytes).is_ok();
+
+        for (key, count) in std::mem::take(&mut self.waiting) {
+            if fits || self.ceiling.is_some_and(|ceiling| self.len + count <= ceiling) {
+                let targets = build(&key);
+                self.budget.anticipate(targets.len() * LABELS_BYTES);
+                self.insert(key, targets);
+            } else {
+                self.waiting.insert(key, count);
+            }
+        }
+
+        if fits {
+            self.ceiling = Some(self.len);
+        }
+    }
+
+    pub(super) fn targets(&mut self) -> LabelsList {
         self.segments.rebuild(|range| {
-            self.keys.range::<str, _>(range).flat_map(|key| targets_of(key)).cloned().collect()
+            self.members.range::<str, _>(range).flat_map(|(_, targets)| targets.iter()).cloned().collect()
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const LIMIT: usize = 64 << 10;
+
+    fn build(key: &str) -> Arc<[Labels]> {
+        Arc::new([Labels::from_iter([("name", key)])])
+    }
+
+    /// Selects further objects, and returns the names of all targets.
+    fn select(subset: &mut Subset, keys: &[&str]) -> String {
+        for key in keys {
+            subset.select(&Arc::from(*key), 1, || build(key));
+        }
+        subset.admit(100, build);
+
+        subset.targets().iter().filter_map(|labels| labels.get("name")).collect()
+    }
+
+    #[test]
+    fn oversized_list_is_rejected_before_it_is_built() {
+        static BUDGET: Budget = Budget::new(LIMIT);
+        let mut subset = Subset { budget: &BUDGET, ..Subset::new("") };
+
+        subset.select(&Arc::from("a"), 100, || panic!("built"));
+        subset.admit(100, |_| panic!("built"));
+
+        assert!(subset.is_rejected());
+        assert_eq!(subset.missing_bytes(), 100 * TARGET_BYTES);
+    }
+
+    #[test]
+    fn new_objects_replace_deleted_ones_while_memory_is_short() {
+        static BUDGET: Budget = Budget::new(LIMIT);
+        let mut subset = Subset { budget: &BUDGET, ..Subset::new("") };
+        assert_eq!(select(&mut subset, &["a", "b"]), "ab");
+
+        BUDGET.observe(LIMIT);
+        assert_eq!(select(&mut subset, &["b", "c", "d"]), "ab");
+        subset.remove("a");
+        assert_eq!(select(&mut subset, &[]), "bc");
+
+        BUDGET.observe(0);
+        assert_eq!(select(&mut subset, &[]), "bcd");
+        assert_eq!(subset.missing_bytes(), 0);
     }
 }
