@@ -307,6 +307,11 @@ impl<K: MonitorKind> Operator<K> {
             }
             self.secrets.retain(self.monitors.references());
         }
+
+        for instance in self.jobs.values_mut().filter_map(RunningJob::take_idle_instance) {
+            self.stopping_jobs.spawn(attribution::inherit(instance.stop(Stop::Removed)));
+        }
+
         self.is_synced = monitors_synced && self.targets.is_complete() && !self.secrets.is_loading();
         self.report_health(setup, &statuses, monitors_synced);
     }
@@ -378,11 +383,9 @@ impl<K: MonitorKind> Operator<K> {
         };
         // Keep the previous targets while the new ones are loading.
         let Some(discovered) = discovered else { return Ok(running) };
-        let Some(mut running) = running else {
-            return RunningJob::start(name, job, &discovered, &self.arguments, setup, &self.services)
-                .map(Some);
-        };
-        running.update(job, &discovered, &self.arguments);
+
+        let mut running = running.unwrap_or_else(|| RunningJob::new(job));
+        running.update(name, job, &discovered, &self.arguments, setup, &self.services)?;
         Ok(Some(running))
     }
 
@@ -425,10 +428,8 @@ impl<K: MonitorKind> Operator<K> {
         self.invalid_monitors.set(invalid_monitors.len() as i64);
         let mut monitors_without_targets =
             self.monitor_infos.iter().filter(|info| info.targets == 0 && info.reconcile_error.is_empty());
-        let unhealthy_jobs =
-            self.jobs.iter().filter(|(_, job)| job.health().state == component::HealthState::Unhealthy);
         let unhealthy_jobs: Vec<(&String, ClassifiedError)> =
-            unhealthy_jobs.map(|(name, job)| (name, job.health().error())).collect();
+            self.jobs.iter().filter_map(|(name, job)| Some((name, job.failure()?))).collect();
         let targets: usize = self.jobs.values().map(RunningJob::targets).sum();
         let mut parts =
             vec![format!("{} {} with {targets} targets", self.monitor_infos.len(), K::RESOURCE.plural)];

@@ -1,70 +1,125 @@
-//! Runs a job as a separate `prometheus.scrape` instance.
+//! Runs a job as a separate `prometheus.scrape` instance, while it has targets.
 
 use std::sync::Arc;
+use std::time::Duration;
 
-use component::{BuildError, Health, InstanceControl, Services, Setup, Stop, Targets};
+use component::{BuildError, ClassifiedError, HealthState, InstanceControl, Services, Setup, Stop, Targets};
 use model::{Labels, LabelsList, ListCache};
 use tokio::task::JoinHandle;
+use tokio::time::Instant;
 
 use super::Arguments;
 use super::job::Job;
 use crate::scrape::{self, Scrape};
 
-/// A running job.
+/// How long an instance outlives its last target. This covers the staleness markers, and a workload that is
+/// recreated.
+pub(super) const IDLE_TIMEOUT: Duration = Duration::from_secs(300);
+
+/// A job whose targets are known.
 pub(super) struct RunningJob {
-    control: InstanceControl,
-    task: JoinHandle<Result<(), component::RunError>>,
     job: Arc<Job>,
-    arguments: scrape::Arguments,
     /// Caches the relabeling result of each current target, because few targets change at a time.
     targets: ListCache<Labels>,
+    /// `None` without targets. Many monitors match nothing, and an instance has tasks and timers.
+    instance: Option<Box<ScrapeInstance>>,
+}
+
+/// The `prometheus.scrape` of a job.
+pub(super) struct ScrapeInstance {
+    control: InstanceControl,
+    task: JoinHandle<Result<(), component::RunError>>,
+    arguments: scrape::Arguments,
+    updated_at: Instant,
 }
 
 impl RunningJob {
-    /// Starts a job under a name.
-    pub fn start(
+    /// Creates a job without targets.
+    pub fn new(job: &Arc<Job>) -> Self {
+        Self { job: job.clone(), targets: ListCache::default(), instance: None }
+    }
+
+    /// Applies the current job, component arguments and targets. The first target starts an instance.
+    pub fn update(
+        &mut self,
         name: &str,
         job: &Arc<Job>,
         discovered: &LabelsList,
         options: &Arguments,
         setup: &Setup,
         services: &Services,
-    ) -> Result<Self, BuildError> {
-        let mut targets = ListCache::default();
-        let arguments = arguments(job, relabel_targets(job, &mut targets, discovered), options);
-        let instance = setup.subcomponent::<Scrape>(name, arguments.clone(), services.clone())?;
-        let task = attribution::spawn(instance.run);
-        Ok(Self { control: instance.control, task, job: job.clone(), arguments, targets })
-    }
-
-    /// Applies the current job, component arguments and targets.
-    pub fn update(&mut self, job: &Arc<Job>, discovered: &LabelsList, options: &Arguments) {
-        if !job.produces_same_targets(&self.job) {
+    ) -> Result<(), BuildError> {
+        let previous = std::mem::replace(&mut self.job, job.clone());
+        let is_same_job = Arc::ptr_eq(job, &previous);
+        if !is_same_job && !job.produces_same_targets(&previous) {
             self.targets.clear();
         }
         let targets = relabel_targets(job, &mut self.targets, discovered);
-        let is_unchanged = Arc::ptr_eq(job, &self.job)
-            && targets == self.arguments.targets
-            && options.forward_to == self.arguments.forward_to
-            && options.clustering == self.arguments.clustering;
-        if !is_unchanged {
-            self.job = job.clone();
-            self.arguments = arguments(job, targets, options);
-            self.control.update(Arc::new(self.arguments.clone()));
+
+        match &mut self.instance {
+            Some(instance) if is_same_job && instance.is_current(&targets, options) => {}
+            Some(instance) => instance.update(arguments(job, targets, options)),
+            None if targets.0.is_empty() => {}
+            None => {
+                let instance =
+                    ScrapeInstance::start(name, arguments(job, targets, options), setup, services)?;
+                self.instance = Some(Box::new(instance));
+            }
         }
+        Ok(())
     }
 
-    /// Returns the health of the scrape instance.
-    pub fn health(&self) -> Health {
-        self.control.health()
+    /// Returns the error of the instance, if it is unhealthy.
+    pub fn failure(&self) -> Option<ClassifiedError> {
+        let health = self.instance.as_ref()?.control.health();
+        (health.state == HealthState::Unhealthy).then(|| health.error())
     }
 
     /// Returns the number of targets.
     pub fn targets(&self) -> usize {
-        self.arguments.targets.0.len()
+        self.instance.as_ref().map_or(0, |instance| instance.arguments.targets.0.len())
+    }
+
+    /// Removes the instance if it has had no targets for [`IDLE_TIMEOUT`]. The caller must stop it.
+    pub fn take_idle_instance(&mut self) -> Option<Box<ScrapeInstance>> {
+        let is_empty = self.targets() == 0;
+        self.instance.take_if(|instance| is_empty && instance.updated_at.elapsed() >= IDLE_TIMEOUT)
     }
 
     /// Stops the job and waits for it to finish.
+    pub async fn stop(self, stop: Stop) {
+        if let Some(instance) = self.instance {
+            instance.stop(stop).await;
+        }
+    }
+}
+
+impl ScrapeInstance {
+    fn start(
+        name: &str,
+        arguments: scrape::Arguments,
+        setup: &Setup,
+        services: &Services,
+    ) -> Result<Self, BuildError> {
+        let instance = setup.subcomponent::<Scrape>(name, arguments.clone(), services.clone())?;
+        let task = attribution::spawn(instance.run);
+
+        Ok(Self { control: instance.control, task, arguments, updated_at: Instant::now() })
+    }
+
+    fn is_current(&self, targets: &Targets, options: &Arguments) -> bool {
+        *targets == self.arguments.targets
+            && options.forward_to == self.arguments.forward_to
+            && options.clustering == self.arguments.clustering
+    }
+
+    fn update(&mut self, arguments: scrape::Arguments) {
+        self.control.update(Arc::new(arguments.clone()));
+        self.arguments = arguments;
+        self.updated_at = Instant::now();
+    }
+
+    /// Stops the instance and waits for it to finish.
     pub async fn stop(self, stop: Stop) {
         self.control.stop(stop);
         // A panic has already been logged.

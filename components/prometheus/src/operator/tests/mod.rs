@@ -493,3 +493,33 @@ fn invalid_arguments_are_rejected() {
         .to_string();
     assert!(error.contains("In for label a requires values"), "{error}");
 }
+
+#[tokio::test]
+async fn monitor_has_a_scrape_instance_only_while_it_has_targets() {
+    let server = shop_cluster(target().await).await;
+    let harness = Harness::start::<PodMonitor>(&server, "");
+    let skip = async |duration| {
+        tokio::time::pause();
+        tokio::time::advance(duration).await;
+        tokio::time::resume();
+    };
+    let select = async |port: &str, expected: &str| {
+        server.apply(monitor("PodMonitor", "web", json!({"podMetricsEndpoints": [{"port": port}]})));
+        skip(MIN_RECONCILE_INTERVAL).await;
+        harness.wait_for_health(expected).await;
+    };
+
+    select("other", "1 match no targets").await;
+    assert!(harness.registry.pools().is_empty());
+
+    select("http", "with 1 targets").await;
+    select("other", "1 match no targets").await;
+    assert_eq!(harness.registry.pools().len(), 1);
+
+    skip(running::IDLE_TIMEOUT).await;
+    until("the instance stops", || harness.registry.pools().is_empty()).await;
+
+    select("http", "with 1 targets").await;
+    assert_eq!(harness.targets().len(), 1);
+    harness.stop().await;
+}
