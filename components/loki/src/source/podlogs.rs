@@ -277,7 +277,7 @@ struct PodLogsRule {
 
 impl PodLogsRule {
     fn new(resource: &Arc<PodLogs>) -> Result<Self, String> {
-        let rules = relabel_configs("relabelings", &resource.spec.relabelings)?;
+        let rules = relabel_configs("relabelings", &resource.spec.relabelings, NameScheme::Legacy)?;
         let meta = &resource.metadata;
         let mut labels = LabelsBuilder::default();
         labels.set("__meta_kubernetes_podlogs_namespace", &meta.namespace);

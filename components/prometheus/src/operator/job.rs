@@ -186,6 +186,18 @@ impl JobBuilder<'_> {
         Ok(selection)
     }
 
+    /// Returns which label names the rules of a monitor may write.
+    pub fn name_scheme(&self, common: &CommonSpec) -> NameScheme {
+        if self.validation_scheme(common) == "utf8" { NameScheme::Utf8 } else { NameScheme::Legacy }
+    }
+
+    fn validation_scheme(&self, common: &CommonSpec) -> String {
+        match common.name_validation_scheme.as_str() {
+            "" => self.options.scrape.metric_name_validation_scheme.clone(),
+            scheme => scheme.to_lowercase(),
+        }
+    }
+
     fn scrape_class(&self, common: &CommonSpec) -> Result<Option<&ScrapeClass>, String> {
         scrape_class::select(&self.options.scrape_class, &common.scrape_class)
     }
@@ -222,11 +234,12 @@ impl JobBuilder<'_> {
                 .map_err(|error| error.to_string())?;
         }
 
+        let names = self.name_scheme(common);
         let class_rules = class.iter().flat_map(|class| &class.metric_rule).map(RuleBlock::config);
         let mut metric_rules: Vec<Config> = class_rules.collect::<Result<_, _>>()?;
-        metric_rules.extend(relabel_configs("metricRelabelings", &settings.metric_relabelings)?);
+        metric_rules.extend(relabel_configs("metricRelabelings", &settings.metric_relabelings, names)?);
 
-        let compile = |rules| Rules::with_names(rules, NameScheme::Legacy).map_err(|error| error.to_string());
+        let compile = |rules| Rules::with_names(rules, names).map_err(|error| error.to_string());
         arguments.operated =
             OperatorSettings { relabeling: compile(metric_rules)?, job_labels_are_final: true };
         Ok(Job { default_labels: default_labels(&arguments), rules: compile(rules)?, arguments, source })
@@ -270,10 +283,7 @@ impl JobBuilder<'_> {
                 Some(quantity) => bucket_factor(quantity)?,
                 None => defaults.native_histogram_min_bucket_factor,
             },
-            metric_name_validation_scheme: match common.name_validation_scheme.as_str() {
-                "" => defaults.metric_name_validation_scheme.clone(),
-                scheme => scheme.to_lowercase(),
-            },
+            metric_name_validation_scheme: self.validation_scheme(common),
             metric_name_escaping_scheme: match common.name_escaping_scheme.as_str() {
                 "AllowUTF8" => "allow-utf-8".to_owned(),
                 scheme => scheme.to_lowercase(),

@@ -82,6 +82,6 @@ fn job(
     }
 
     rules.extend(builder.class_rules(common)?);
-    rules.extend(relabel_configs("relabelings", &endpoint.relabelings)?);
+    rules.extend(relabel_configs("relabelings", &endpoint.relabelings, builder.name_scheme(common))?);
     builder.job(job_name, namespace, endpoint, common, rules, JobSource::Objects(selection))
 }

@@ -63,7 +63,7 @@ fn job(builder: &JobBuilder<'_>, name: &str, namespace: &str, raw_spec: &Value) 
         (None, None) => return Err("`targets` must contain staticConfig or ingress".to_owned()),
     };
     rules.extend(builder.class_rules(&common)?);
-    rules.extend(relabel_configs("relabelingConfigs", own_rules)?);
+    rules.extend(relabel_configs("relabelingConfigs", own_rules, builder.name_scheme(&common))?);
 
     builder.job(name, namespace, &settings, &common, rules, source)
 }

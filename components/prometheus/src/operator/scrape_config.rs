@@ -116,7 +116,7 @@ impl ScrapeConfig {
             rules.push(set_literal("job", job_label));
         }
         // `instance` defaults to the address, as for every target.
-        rules.extend(relabel_configs("relabelings", &settings.relabelings)?);
+        rules.extend(relabel_configs("relabelings", &settings.relabelings, builder.name_scheme(&common))?);
 
         builder.job(job_name, namespace, &settings, &common, rules, source)
     }

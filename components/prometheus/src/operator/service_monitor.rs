@@ -80,7 +80,7 @@ fn job(
 
     let mut rules = generated_rules(builder.initial_rules()?, endpoint, common, role);
     rules.extend(builder.class_rules(common)?);
-    rules.extend(relabel_configs("relabelings", &endpoint.relabelings)?);
+    rules.extend(relabel_configs("relabelings", &endpoint.relabelings, builder.name_scheme(common))?);
 
     builder.job(name, namespace, endpoint, common, rules, JobSource::Objects(selection))
 }

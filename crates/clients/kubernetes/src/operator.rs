@@ -72,7 +72,7 @@ pub struct Relabeling {
 ///
 /// # Errors
 /// Fails if a rule is invalid.
-pub fn relabel_configs(field: &str, rules: &[Relabeling]) -> Result<Vec<Config>, String> {
+pub fn relabel_configs(field: &str, rules: &[Relabeling], names: NameScheme) -> Result<Vec<Config>, String> {
     let rule = |rule: &Relabeling| {
         let or_default =
             |text: &str, default: &str| if text.is_empty() { default.to_owned() } else { text.to_owned() };
@@ -90,14 +90,14 @@ pub fn relabel_configs(field: &str, rules: &[Relabeling]) -> Result<Vec<Config>,
     let rules: Vec<Config> = rules.iter().map(rule).collect::<Result<_, String>>()?;
     let is_allowed = |character: char| character.is_ascii_alphanumeric() || "_${}".contains(character);
     let invalid_index = rules.iter().position(|rule| !rule.target_label.chars().all(is_allowed));
-    if let Some(index) = invalid_index {
+    if let Some(index) = invalid_index.filter(|_| names == NameScheme::Legacy) {
         return Err(format!(
             "{field}: rule {}: {:?} is not a valid label name",
             index + 1,
             rules[index].target_label
         ));
     }
-    match Rules::with_names(rules.clone(), NameScheme::Legacy) {
+    match Rules::with_names(rules.clone(), names) {
         Ok(_) => Ok(rules),
         Err(error) => Err(format!("{field}: {error}")),
     }

@@ -523,3 +523,20 @@ async fn monitor_has_a_scrape_instance_only_while_it_has_targets() {
     assert_eq!(harness.targets().len(), 1);
     harness.stop().await;
 }
+
+#[tokio::test]
+async fn rules_write_utf8_names_only_with_that_scheme() {
+    let server = ApiServer::start().await;
+    let rules = json!([{"targetLabel": "service.name", "replacement": "web"}]);
+    let spec = json!({"podMetricsEndpoints": [{"relabelings": rules, "metricRelabelings": rules}]});
+    let build = async |scheme: &str| {
+        let block = format!("scrape {{ metric_name_validation_scheme = {scheme:?} }}");
+        let options = arguments(&server, "", &block, &MetricsReceiver::new("to"));
+        build_jobs::<PodMonitor>(&options, monitor("PodMonitor", "web", spec.clone())).await.remove(0).1
+    };
+
+    let target = build("utf8").await.unwrap().target(&model::Labels::empty()).unwrap();
+
+    assert_eq!(target.0.get("service.name"), Some("web"));
+    assert!(build("legacy").await.is_err_and(|error| error.contains("not a valid label name")));
+}
