@@ -2,11 +2,11 @@
 
 use cluster::Cluster;
 use component::{Setup, Targets};
-use memory::{Charge, ChargeKind, Restriction};
+use memory::{Budget, Charge, ChargeKind, Restriction};
 
 use super::{Arguments, replica};
 
-/// The memory of a target on every node.
+/// The memory of a label set on every node, even if it duplicates another.
 const KNOWN_BYTES: usize = 1024;
 /// The additional memory of a target on its owner, while it yields or is down.
 const OWNED_BYTES: usize = 3072;
@@ -15,21 +15,41 @@ const LIMIT_DIVISOR: usize = 2;
 
 /// The part of a job's targets that the node keeps: the start of the list, which is the same on all nodes.
 pub(super) struct Allowance {
+    budget: &'static Budget,
     charge: Charge,
+    /// The number of label sets.
     kept: usize,
+    /// How many targets they are. Annotation rules give all ports of a pod the same address.
+    distinct: usize,
+}
+
+/// The memory on this node, for all replicas.
+#[derive(Clone, Copy)]
+struct Cost {
+    per_label_set: usize,
+    /// The mean over the targets of all nodes.
+    per_target: usize,
 }
 
 impl Allowance {
     pub(super) fn new() -> Self {
-        Self { charge: memory::budget().charge(ChargeKind::Targets, 0), kept: 0 }
+        Self::within(memory::budget())
     }
 
-    /// Returns the targets that fit.
+    fn within(budget: &'static Budget) -> Self {
+        Self { budget, charge: budget.charge(ChargeKind::Targets, 0), kept: 0, distinct: 0 }
+    }
+
+    /// Returns the label sets that fit. Call [`Self::charge`] once they have been deduplicated.
     pub(super) fn admit(&mut self, arguments: &Arguments, setup: &Setup) -> Targets {
-        let target_bytes = target_bytes(arguments, setup);
+        let cost = Cost::of(arguments, setup);
         let list = &arguments.targets.0;
-        self.kept = list.len().min(self.capacity(target_bytes));
-        self.charge.resize(self.kept * target_bytes);
+        let kept = list.len().min(self.capacity(cost));
+
+        // Other jobs must not be granted the same memory while the targets are built.
+        self.distinct = kept.min(self.distinct + kept.saturating_sub(self.kept));
+        self.kept = kept;
+        self.charge.resize(self.bytes(cost));
 
         Targets(if self.kept == list.len() {
             list.clone()
@@ -38,11 +58,17 @@ impl Allowance {
         })
     }
 
+    /// Records that the admitted label sets have become `distinct` targets.
+    pub(super) fn charge(&mut self, distinct: usize, arguments: &Arguments, setup: &Setup) {
+        self.distinct = distinct;
+        self.charge.resize(self.bytes(Cost::of(arguments, setup)));
+    }
+
     /// Returns whether the targets should be admitted again, because all or notably more or fewer of them
     /// fit.
     pub(super) fn is_outdated(&self, arguments: &Arguments, setup: &Setup) -> bool {
         let wanted = arguments.targets.0.len();
-        let fitting = wanted.min(self.capacity(target_bytes(arguments, setup)));
+        let fitting = wanted.min(self.capacity(Cost::of(arguments, setup)));
 
         fitting != self.kept && (fitting == wanted || fitting.abs_diff(self.kept) > self.kept / 16)
     }
@@ -51,27 +77,91 @@ impl Allowance {
     pub(super) fn report(&self, arguments: &Arguments) -> Option<String> {
         let wanted = arguments.targets.0.len();
         (self.kept < wanted).then(|| {
-            memory::budget().restrict(Restriction::Yielding);
+            self.budget.restrict(Restriction::Yielding);
             format!("only the first {} of {wanted} targets fit into memory", self.kept)
         })
     }
 
-    fn capacity(&self, target_bytes: usize) -> usize {
-        let budget = memory::budget();
+    fn bytes(&self, cost: Cost) -> usize {
+        self.kept * cost.per_label_set + self.distinct * cost.per_target
+    }
+
+    /// Returns how many label sets fit. Further ones count as distinct until they have been admitted, so a
+    /// long list with duplicates can take several steps.
+    fn capacity(&self, cost: Cost) -> usize {
+        let budget = self.budget;
+        let used = self.bytes(cost);
         let of_other_jobs = budget.charged(ChargeKind::Targets).saturating_sub(self.charge.bytes());
         let by_share = budget.share(LIMIT_DIVISOR).saturating_sub(of_other_jobs);
-        let by_usage = self.kept * target_bytes + budget.capacity_for_growth();
+        let by_usage = used + budget.capacity_for_growth();
 
-        // A large job cannot displace a small one.
-        by_share.min(by_usage).max(budget.small_reservation()) / target_bytes
+        // A large job cannot displace a small one, but hundreds of small ones must not exceed the limit.
+        let small = budget.small_reservation();
+        let guaranteed = if budget.admits_state() { small } else { small.min(used) };
+        let available = by_share.min(by_usage).max(guaranteed);
+
+        match available.checked_sub(used) {
+            Some(spare) => self.kept + spare / (cost.per_label_set + cost.per_target),
+            None => available / used.div_ceil(self.kept.max(1)),
+        }
     }
 }
 
-/// Returns the mean memory of a target on this node.
-fn target_bytes(arguments: &Arguments, setup: &Setup) -> usize {
-    let is_clustered = arguments.clustering.as_ref().is_some_and(|clustering| clustering.enabled);
-    let cluster = setup.services().get::<Cluster>().filter(|_| is_clustered);
-    let nodes = cluster.map_or(1, |cluster| cluster.peers().len().max(1));
+impl Cost {
+    fn of(arguments: &Arguments, setup: &Setup) -> Self {
+        let is_clustered = arguments.clustering.as_ref().is_some_and(|clustering| clustering.enabled);
+        let cluster = setup.services().get::<Cluster>().filter(|_| is_clustered);
+        let nodes = cluster.map_or(1, |cluster| cluster.peers().len().max(1));
+        let replicas = replica::desired_count(arguments, setup).max(1) as usize;
 
-    (KNOWN_BYTES + OWNED_BYTES / nodes) * replica::desired_count(arguments, setup).max(1) as usize
+        Self { per_label_set: KNOWN_BYTES * replicas, per_target: OWNED_BYTES / nodes * replicas }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use component::Services;
+    use model::Labels;
+
+    use super::*;
+
+    const LIMIT: usize = 8 << 20;
+
+    /// Returns how many label sets are finally kept, if each target has `ports` of them.
+    fn kept(budget: &'static Budget, label_sets: usize, ports: usize) -> usize {
+        let setup = Setup::detached("scrape", Path::new("/nowhere"), Services::default());
+        let mut arguments: Arguments =
+            syntax::decode_str("targets = []\nforward_to = []", &syntax::Scope::new()).unwrap();
+        arguments.targets =
+            Targets((0..label_sets).map(|n| Labels::from_iter([("n", n.to_string())])).collect());
+
+        let mut allowance = Allowance::within(budget);
+        while allowance.is_outdated(&arguments, &setup) {
+            let admitted = allowance.admit(&arguments, &setup);
+            allowance.charge(admitted.0.len().div_ceil(ports), &arguments, &setup);
+            assert!(allowance.charge.bytes() <= LIMIT / LIMIT_DIVISOR);
+        }
+        allowance.kept
+    }
+
+    #[test]
+    fn duplicates_are_not_charged_as_scraped_targets() {
+        static BUDGET: Budget = Budget::new(LIMIT);
+
+        assert_eq!(kept(&BUDGET, 1800, 3), 1800);
+        assert_eq!(kept(&BUDGET, 1800, 1), 1024);
+    }
+
+    #[test]
+    fn small_job_starts_unless_new_state_is_rejected() {
+        static BUDGET: Budget = Budget::new(LIMIT);
+
+        BUDGET.observe(BUDGET.percent(76));
+        assert_eq!(kept(&BUDGET, 5, 1), 5);
+
+        BUDGET.observe(LIMIT);
+        assert_eq!(kept(&BUDGET, 5, 1), 0);
+    }
 }

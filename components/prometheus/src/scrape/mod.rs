@@ -143,6 +143,9 @@ impl Scrape {
         self.local_exporters.check(&self.arguments, is_clustered && self.pool.is_some(), setup);
         let targets = &self.allowance.admit(&self.arguments, setup);
         self.replicas.iter_mut().for_each(|replica| replica.apply_targets(targets));
+
+        let distinct = self.replicas.first().map_or(0, |replica| replica.engine.overview().targets);
+        self.allowance.charge(distinct, &self.arguments, setup);
     }
 
     async fn update(&mut self, arguments: Arguments, setup: &Setup) {
