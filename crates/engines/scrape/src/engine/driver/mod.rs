@@ -2,6 +2,7 @@
 //! state from finished scrapes.
 
 mod renumbering;
+mod shutdown;
 
 use std::cell::Cell;
 use std::sync::Arc;
@@ -658,30 +659,6 @@ impl Driver {
         } else {
             self.shared.deps.metrics.slots_skipped.inc();
         }
-    }
-
-    /// Finishes the shutdown of the engine.
-    fn finish(mut self) {
-        self.shared.inbox.close();
-        self.shared.deferred.flush_all(&self.shared);
-
-        if self.stopping == Some(StopReason::Removed) {
-            // No target of this job continues any series.
-            self.shared.current.lock().builder = <_>::default();
-
-            let now = self.now();
-            for entry in self.entries.values_mut() {
-                // A target that left earlier is marked stale at its missed slot.
-                let timestamp = entry.leaving.map_or(now, |pending_stale| pending_stale.timestamp.min(now));
-                mark_stale(&self.shared, entry, timestamp, &self.job);
-            }
-            for key in self.leaving.orphaned_keys() {
-                self.end_orphans(key);
-            }
-            self.shared.admissions.outlive_job();
-        }
-        self.shared.deps.metrics.owned.sub(self.entries.values().filter(|entry| entry.owned).count() as i64);
-        self.shared.deps.sink.for_each_queue((), |queue| queue.flush());
     }
 }
 

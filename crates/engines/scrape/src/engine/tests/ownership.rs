@@ -207,6 +207,21 @@ async fn removed_target_goes_stale_after_retire() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn shutdown_sends_the_markers_of_retired_targets_only() {
+    for (is_retired, expected) in [(true, 2), (false, 0)] {
+        let harness = harness_with_removed_target().await;
+        if is_retired {
+            harness.engine.retire(key("t"));
+        }
+
+        harness.engine.stop(StopReason::Continued).await;
+
+        let samples = harness.take_samples();
+        assert_eq!(samples.iter().filter(|line| line.ends_with("stale")).count(), expected, "{samples:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn removed_target_continues_on_node_that_has_it() {
     let old_owner = assigned_harness(|_| respond("a 1\nb 2\n"));
     old_owner.engine.own(key("t"), slot(0), None);
