@@ -8,6 +8,7 @@ mod corrections;
 mod expressions;
 mod foreign_names;
 mod relabel;
+mod replica_label;
 mod targets;
 mod time_layout;
 mod urls;
@@ -64,6 +65,8 @@ fn have_same_cause(lint: &Diagnostic, other: &Diagnostic) -> bool {
 }
 
 fn lint_module(body: &Body, warnings: &mut Vec<Diagnostic>) {
+    replica_label::lint(body, warnings);
+
     for block in body.blocks() {
         match block.full_name().as_str() {
             "declare" | "foreach" | "template" => lint_module(&block.body, warnings),
