@@ -8,6 +8,40 @@ use crate::harness::{MemoryNode, clock, memory_addr as addr, wait_until};
 use crate::memory::{NAMES, all_see, cluster};
 
 #[tokio::test(start_paused = true)]
+async fn churn_is_a_mismatch_only_if_a_node_keeps_lacking_keys() {
+    let network = Network::new();
+    let clock = clock();
+    let nodes = cluster(&network, &clock, 3).await;
+    nodes.iter().for_each(|node| node.cluster.set_config_hash("abc"));
+    let claims: Vec<_> = nodes.iter().map(|node| node.cluster.claims("scrape")).collect();
+    let is_reported =
+        || nodes.iter().any(|node| node.metric("collector_cluster_target_set_mismatch") != Some(0.0));
+
+    // The nodes take turns at reading a list that changes each second, so no two have the same keys.
+    let mut second = 0_u64;
+    let mut step = async |missing_on_last: u64| {
+        let node = (second % 3) as usize;
+        let stable = if node == 2 { missing_on_last..30 } else { 0..30 };
+        let keys = stable.chain(100 + second..110 + second).map(|n| n.wrapping_mul(0x9e37_79b9_7f4a_7c15));
+
+        claims[node].set_keys(keys.map(|key| KeySpec { key, interval_ms: 60_000 }).collect());
+        second += 1;
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    };
+
+    for _ in 0..200 {
+        step(0).await;
+        assert!(!is_reported());
+    }
+    for (missing_on_last, expected) in [(30, true), (0, false)] {
+        for _ in 0..180 {
+            step(missing_on_last).await;
+        }
+        assert_eq!(is_reported(), expected);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn target_set_mismatch_is_reported_after_two_minutes() {
     const MISMATCH: &str = "collector_cluster_target_set_mismatch";
     let network = Network::new();

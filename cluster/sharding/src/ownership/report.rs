@@ -70,6 +70,19 @@ impl Ownership {
             .collect()
     }
 
+    /// Returns the keys that this node holds and that a peer has reported as undiscovered, each with the
+    /// peer's name. This visits every key.
+    pub fn keys_missing_on_peers(&self) -> impl Iterator<Item = (&Name, u64)> {
+        let entries = self.domains.values().flat_map(|domain| &domain.keys);
+        let held = entries.filter(|(_, entry)| matches!(entry.token, TokenState::Held(_)));
+        let missing = held.flat_map(move |(key, entry)| {
+            entry.undiscovered_by.iter().filter_map(move |peer| Some((&self.peers.get(*peer)?.name, *key)))
+        });
+
+        // A lagging node also reports the keys as unknown that it leaves to others.
+        missing.filter(|(name, _)| !self.view.lagging.contains(*name))
+    }
+
     /// Returns the nodes that lag in the current view.
     #[must_use]
     pub fn lagging(&self) -> &BTreeSet<Name> {

@@ -68,7 +68,7 @@ impl Keys {
     }
 
     pub(super) fn each_second(&mut self, cx: &Context) {
-        self.target_sets.compare(cx);
+        self.target_sets.compare(cx, self.leases.machine());
         self.leases.report_metrics(&cx.metrics);
         self.leases.log_handovers();
     }

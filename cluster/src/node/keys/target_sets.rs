@@ -1,6 +1,9 @@
 //! Detects peers that have the same configuration but have discovered different keys. The cause is a failing
 //! or lagging discovery on either node, or keys that depend on node-specific values. This does not affect
 //! ownership.
+//!
+//! Digests detect any difference, but only while a set rests: under churn, each node batches the changes at
+//! its own moments, so no two digests are equal. Then the evidence is a single key that a peer keeps lacking.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -12,7 +15,7 @@ use tokio::time::Instant;
 use crate::{
     membership::{Record, State},
     node::context::Context,
-    ownership::{KeysDigest, Name},
+    ownership::{KeysDigest, Name, Ownership},
 };
 
 /// How long discovered keys may differ before a warning. Most discoveries poll once a minute by default, so
@@ -26,6 +29,15 @@ const PUBLISH_INTERVAL: Duration = Duration::from_secs(10);
 /// The number of digests kept per node. At one per [`PUBLISH_INTERVAL`], this covers more than
 /// [`DIFFERS_AFTER`].
 const MAX_DIGESTS: usize = 16;
+
+/// A set with this many new digests within [`DIFFERS_AFTER`] may never rest long enough to match.
+const MIN_CHURN_CHANGES: usize = 4;
+
+/// The interval between searches for the keys that peers lack. A search visits every key.
+const SEARCH_INTERVAL: Duration = Duration::from_secs(30);
+
+/// The number of missing keys that are tracked per peer. It is far above those of one batch of changes.
+const MAX_MISSING_KEYS: usize = 1024;
 
 /// A change to log.
 #[derive(Debug, PartialEq, Eq)]
@@ -42,6 +54,7 @@ pub(super) struct TargetSets {
     own: DigestHistory,
     /// When a changed digest was last published.
     published: Option<Instant>,
+    searched: Option<Instant>,
     peers: BTreeMap<Name, PeerComparison>,
 }
 
@@ -51,6 +64,8 @@ struct PeerComparison {
     history: DigestHistory,
     /// When both nodes last had the same keys, not necessarily simultaneously, since one may lag.
     last_matched: Instant,
+    /// The keys that this node holds and the peer lacks, each with the number of searches that found it.
+    missing_keys: BTreeMap<u64, u32>,
     differs: bool,
 }
 
@@ -67,6 +82,11 @@ impl DigestHistory {
         if self.0.len() > MAX_DIGESTS {
             self.0.pop_front();
         }
+    }
+
+    /// Returns how often the digest has changed within [`DIFFERS_AFTER`].
+    fn recent_changes(&self, now: Instant) -> usize {
+        self.0.iter().rev().skip(1).filter(|(_, at)| now - *at < DIFFERS_AFTER).count()
     }
 
     /// When a digest was in force last.
@@ -91,7 +111,13 @@ impl TargetSets {
     }
 
     /// Logs the peers whose keys have differed for too long or match again.
-    pub(super) fn compare(&mut self, cx: &Context) {
+    pub(super) fn compare(&mut self, cx: &Context, machine: &Ownership) {
+        let is_unmatched = self.peers.values().any(|peer| cx.now - peer.last_matched >= PUBLISH_INTERVAL);
+        if is_unmatched && self.searched.is_none_or(|at| cx.now - at >= SEARCH_INTERVAL) {
+            self.searched = Some(cx.now);
+            self.track_missing_keys(machine);
+        }
+
         let findings = self.find_changes(cx.me(), cx.members.alive(), cx.now);
         cx.metrics.target_set_mismatch.set(self.count() as i64);
 
@@ -110,6 +136,17 @@ impl TargetSets {
                     tracing::info!(peer = %name, "the peer's discovered targets match this node's again")
                 }
             }
+        }
+    }
+
+    fn track_missing_keys(&mut self, machine: &Ownership) {
+        let mut by_peer: BTreeMap<&Name, Vec<u64>> = BTreeMap::new();
+        for (name, key) in machine.keys_missing_on_peers() {
+            by_peer.entry(name).or_default().push(key);
+        }
+
+        for (name, peer) in &mut self.peers {
+            peer.set_missing_keys(by_peer.remove(name).unwrap_or_default());
         }
     }
 
@@ -151,11 +188,12 @@ impl TargetSets {
                 generation,
                 history: DigestHistory::default(),
                 last_matched: now,
+                missing_keys: BTreeMap::new(),
                 differs: false,
             });
 
             peer.compare(&self.own, (ours, theirs), now);
-            let differs = now.duration_since(peer.last_matched) >= DIFFERS_AFTER;
+            let differs = peer.is_mismatch(&self.own, now);
             match (std::mem::replace(&mut peer.differs, differs), differs) {
                 (false, true) => findings.push(MismatchChange::Differs {
                     name: name.clone(),
@@ -174,6 +212,26 @@ impl TargetSets {
 }
 
 impl PeerComparison {
+    fn set_missing_keys(&mut self, mut keys: Vec<u64>) {
+        let searches = |key: &u64| self.missing_keys.get(key).map_or(1, |count| count.saturating_add(1));
+
+        // The oldest keys are the evidence, so new ones must not displace them.
+        keys.sort_by_cached_key(|key| std::cmp::Reverse(searches(key)));
+        self.missing_keys = keys.iter().take(MAX_MISSING_KEYS).map(|key| (*key, searches(key))).collect();
+    }
+
+    fn is_mismatch(&self, own: &DigestHistory, now: Instant) -> bool {
+        if now - self.last_matched < DIFFERS_AFTER {
+            return false;
+        }
+
+        // An occasional change does not end a mismatch that has been reported.
+        let changes = own.recent_changes(now).min(self.history.recent_changes(now));
+        let is_resting = changes == 0 || self.differs && changes < MIN_CHURN_CHANGES;
+
+        is_resting || self.missing_keys.values().any(|searches| SEARCH_INTERVAL * *searches > DIFFERS_AFTER)
+    }
+
     fn compare(&mut self, own: &DigestHistory, (ours, theirs): (KeysDigest, KeysDigest), now: Instant) {
         self.history.record(theirs, now);
         for last_matched in [own.last(theirs), self.history.last(ours)].into_iter().flatten() {
