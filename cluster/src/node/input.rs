@@ -98,6 +98,11 @@ pub(super) enum KeysInput {
     Placement(PlacementResult),
     /// Requests the status of each key.
     Owners(oneshot::Sender<Vec<Owner>>),
+    /// Requests the status of some keys, each with its domain.
+    OwnersOf {
+        keys: Vec<(String, u64)>,
+        reply: oneshot::Sender<Vec<Option<Owner>>>,
+    },
     /// Requests the placement table in use.
     Table(oneshot::Sender<Arc<Table>>),
     /// Requests a snapshot of the placement inputs.

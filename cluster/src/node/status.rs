@@ -130,6 +130,17 @@ impl StatusReader {
         self.commands.request(KeysInput::Owners).await.unwrap_or_default()
     }
 
+    /// Returns the status of each pair of domain and key, or `None` for one that this node does not know.
+    pub async fn owners_of(&self, keys: Vec<(String, u64)>) -> Vec<Option<Owner>> {
+        let count = keys.len();
+        let mut owners =
+            self.commands.request(|reply| KeysInput::OwnersOf { keys, reply }).await.unwrap_or_default();
+
+        // A stopped node does not respond.
+        owners.resize(count, None);
+        owners
+    }
+
     /// Returns whether this node holds or is handing over keys of a domain. Dropping the domain's
     /// [`crate::Claims`] while this is true discards their handover state.
     pub async fn holds_any(&self, domain: &str) -> bool {

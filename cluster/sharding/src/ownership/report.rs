@@ -15,9 +15,16 @@ impl Ownership {
             .domains
             .values()
             .flat_map(|domain| domain.keys.iter().map(move |(key, entry)| (domain, *key, entry)));
-        let visible =
-            entries.filter(|(_, _, entry)| entry.discovered() || !matches!(entry.token, TokenState::Idle));
+        let visible = entries.filter(|(_, _, entry)| is_visible(entry));
         visible.map(|(domain, key, entry)| self.owner(&domain.name, key, entry))
+    }
+
+    /// Returns the status of a key, if [`Self::owners`] includes it.
+    #[must_use]
+    pub fn find_owner(&self, domain: &str, key: u64) -> Option<Owner> {
+        let domain = self.domains.get(domain)?;
+        let entry = domain.keys.get(&key).filter(|entry| is_visible(entry))?;
+        Some(self.owner(&domain.name, key, entry))
     }
 
     /// Returns the status of one key.
@@ -117,4 +124,8 @@ impl Ownership {
             last_move: entry.last_move.clone(),
         }
     }
+}
+
+fn is_visible(entry: &Entry) -> bool {
+    entry.discovered() || !matches!(entry.token, TokenState::Idle)
 }

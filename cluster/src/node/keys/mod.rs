@@ -49,6 +49,10 @@ impl Keys {
                 }
             }
             KeysInput::Owners(reply) => drop(reply.send(self.leases.machine().owners().collect())),
+            KeysInput::OwnersOf { keys, reply } => {
+                let owners = keys.iter().map(|(domain, key)| self.leases.machine().find_owner(domain, *key));
+                drop(reply.send(owners.collect()));
+            }
             KeysInput::Table(reply) => drop(reply.send(self.leases.machine().table().clone())),
             KeysInput::Snapshot(reply) => drop(reply.send(self.leases.snapshot(cx))),
             KeysInput::Candidates { domain, key, reply } => {

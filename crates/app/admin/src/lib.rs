@@ -9,6 +9,7 @@ mod listener;
 mod membership;
 mod reload;
 mod response_memory;
+mod response_stream;
 #[cfg(test)]
 mod testing;
 mod topology;

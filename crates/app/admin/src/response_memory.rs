@@ -12,6 +12,14 @@ use crate::error_response;
 /// Responses up to this size are not charged, so that an operator can inspect a node that is out of memory.
 const FREE_BYTES: usize = 1 << 20;
 
+/// A buffer may use the memory limit divided by this, so that inspecting a node does not shed its load.
+const BUFFER_DIVISOR: usize = 16;
+
+/// Returns the approximate memory of a target with these labels, as a JSON tree and as text.
+pub(crate) fn target_bytes(labels: &model::Labels) -> usize {
+    (3 << 10) + 300 * labels.len()
+}
+
 /// Reserves memory for a response or for the data that it is built from.
 pub(crate) fn reserve(budget: &'static Budget, bytes: usize) -> Result<Reservation, Exhausted> {
     budget.reserve(if bytes > FREE_BYTES { bytes } else { 0 })
@@ -56,7 +64,7 @@ pub(crate) async fn charge(budget: &'static Budget, response: Response) -> Respo
     }
 }
 
-/// A response body that is charged while it is written. Writing fails when the budget is exhausted.
+/// A response body that is charged while it is written. Writing fails beyond its share of the budget.
 pub(crate) struct ResponseBuffer {
     budget: &'static Budget,
     data: Vec<u8>,
@@ -82,6 +90,10 @@ impl ResponseBuffer {
 impl io::Write for ResponseBuffer {
     fn write(&mut self, data: &[u8]) -> io::Result<usize> {
         let needed = self.data.len() + data.len();
+        if needed > self.budget.share(BUFFER_DIVISOR) {
+            return Err(io::Error::other(format!("the data exceeds 1/{BUFFER_DIVISOR} of --memory.limit")));
+        }
+
         if needed > self.reservation.as_ref().map_or(FREE_BYTES, Reservation::bytes) {
             let bytes = needed + FREE_BYTES;
             match &mut self.reservation {

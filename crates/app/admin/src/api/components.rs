@@ -6,7 +6,7 @@ use axum::Json;
 use axum::body::{Body, Bytes};
 use axum::extract::{Path, Request, State};
 use axum::http::request::Parts;
-use axum::http::{StatusCode, Uri, header};
+use axum::http::{StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 use cluster::{LostNode, Peer};
 use futures_util::future::BoxFuture;
@@ -14,8 +14,7 @@ use runtime::Controller;
 use serde_json::{Value, json};
 use tokio::runtime::Handle;
 
-use crate::response_memory::{ResponseBuffer, unavailable};
-use crate::{Api, error_response, respond_on_data_runtime, run_on_data_runtime};
+use crate::{Api, error_response, respond_on_data_runtime, response_stream, run_on_data_runtime};
 
 /// The number of displayed digits of a configuration hash, enough to distinguish those in a cluster.
 const SHORT_HASH_LEN: usize = 8;
@@ -72,17 +71,12 @@ async fn list_components(api: Api, module: String) -> Response {
 /// One component with arguments, exports and debug info.
 pub async fn detail(State(api): State<Api>, Path(id): Path<String>) -> Response {
     let data = api.data_runtime.clone();
-    // Also serialize off the control runtime: a component may have ten thousand targets.
-    let lookup = async move {
-        let component = api.controller.component(&id).await?;
-        let mut body = ResponseBuffer::new(memory::budget());
-        Some(match component.write_json(&mut body) {
-            Ok(()) => ([(header::CONTENT_TYPE, "application/json")], body.into_bytes()).into_response(),
-            Err(error) => unavailable(&error),
-        })
-    };
-    let lookup = run_on_data_runtime(&data, lookup).await.flatten();
-    lookup.unwrap_or_else(|| (StatusCode::NOT_FOUND, "no such component\n").into_response())
+    let lookup = async move { api.controller.component(&id).await };
+
+    match run_on_data_runtime(&data, lookup).await.flatten() {
+        Some(component) => response_stream::json(&data, move |mut out| component.write_json(&mut out)).await,
+        None => (StatusCode::NOT_FOUND, "no such component\n").into_response(),
+    }
 }
 
 /// `/api/v1/log/{id}`: a component's recent log lines, newest first.

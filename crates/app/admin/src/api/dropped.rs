@@ -1,6 +1,7 @@
 //! `/api/v1/dropped`: discovered targets that are not scraped, and the rule that dropped each.
 
 use std::collections::{HashMap, HashSet};
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::num::NonZeroU32;
 
 use axum::Json;
@@ -16,7 +17,7 @@ use serde_json::json;
 
 use crate::api::listing::contains_all_words;
 use crate::api::origin;
-use crate::{Api, respond_on_data_runtime};
+use crate::{Api, respond_on_data_runtime, response_memory, success};
 
 const ADDRESS: &str = "__address__";
 /// The default and maximum page size.
@@ -66,8 +67,15 @@ pub(crate) async fn list(State(api): State<Api>, Query(query): Query<DroppedQuer
     let data = api.data_runtime.clone();
     let response = async move {
         let (count, dropped) = page(&api, &query, ScrapedElsewhere::Include);
-        let items: Vec<_> = dropped.iter().map(to_json).collect();
-        Json(json!({ "status": "success", "data": { "count": count, "dropped": items } })).into_response()
+        let bytes = dropped.iter().map(|target| response_memory::target_bytes(&target.labels)).sum();
+        let _reservation = match response_memory::reserve(memory::budget(), bytes) {
+            Ok(reservation) => reservation,
+            Err(error) => return response_memory::unavailable(&format_args!("{error}; set a lower limit")),
+        };
+
+        let mut data = json!({ "count": count });
+        data["dropped"] = dropped.iter().map(to_json).collect();
+        Json(success(data, Vec::new())).into_response()
     };
     respond_on_data_runtime(&data, response).await
 }
@@ -143,8 +151,8 @@ fn visit_dropped(api: &Api, scraped_elsewhere: ScrapedElsewhere, visit: &mut Vis
     unlisted
 }
 
-/// Finds dropped targets by address, URL, instance or job.
-pub(crate) fn find(api: &Api, search: &str) -> Vec<DroppedTarget> {
+/// Finds dropped targets by address, URL, instance or job. Returns their number and the first `limit`.
+pub(crate) fn find(api: &Api, search: &str, limit: usize) -> (usize, Vec<DroppedTarget>) {
     let without_scheme = search.split_once("://").map_or(search, |(_, without_scheme)| without_scheme);
     let address = without_scheme.split('/').next().unwrap_or_default();
     // With or without its port.
@@ -158,14 +166,16 @@ pub(crate) fn find(api: &Api, search: &str) -> Vec<DroppedTarget> {
             || is_named
             || job_components.contains(&target.component)
     };
+    let mut count = 0;
     let mut found = Vec::new();
     visit_dropped(api, ScrapedElsewhere::Include, &mut |describe| {
         let target = describe();
         if matches(&target) {
-            found.push(target);
+            count += 1;
+            found.extend((count <= limit).then_some(target));
         }
     });
-    found
+    (count, found)
 }
 
 /// Returns the scrape components with this `job_name` or ID, and all components upstream of them.
@@ -205,14 +215,24 @@ struct ComponentResults {
     reasons: Vec<String>,
 }
 
+/// Identifies a label set, so that a request need not keep a relabeled copy of every target.
+#[derive(PartialEq, Eq, Hash)]
+struct LabelsHash(u64);
+
+impl LabelsHash {
+    fn of(labels: &Labels) -> Self {
+        Self(BuildHasherDefault::<DefaultHasher>::new().hash_one(labels))
+    }
+}
+
 /// The results of all `discovery.relabel` components.
 #[derive(Default)]
 struct RelabelResults {
     components: Vec<ComponentResults>,
     /// The targets that are scraped, before and after each relabeling.
-    scraped: HashSet<Labels>,
+    scraped: HashSet<LabelsHash>,
     /// Maps each kept target to its labels before relabeling.
-    inputs_by_output: HashMap<Labels, Vec<Labels>>,
+    inputs_by_output: HashMap<LabelsHash, Vec<LabelsHash>>,
 }
 
 /// Whether a target that one component drops is scraped through another.
@@ -245,7 +265,10 @@ impl RelabelResults {
             let rule_index = rules.iter().position(|rule| !rule.apply(&mut labels));
             dropping_rules.push(rule_index.and_then(|index| NonZeroU32::new(index as u32 + 1)));
             if rule_index.is_none() {
-                self.inputs_by_output.entry(labels.build()).or_default().push(target.clone());
+                self.inputs_by_output
+                    .entry(LabelsHash::of(&labels.build()))
+                    .or_default()
+                    .push(LabelsHash::of(target));
             }
         }
         let reasons = configs.iter().map(|config| {
@@ -257,7 +280,8 @@ impl RelabelResults {
 
     /// Marks the dropped targets that are scraped through another component. This happens when several
     /// components split one discovery's targets.
-    fn mark_scraped(mut self, mut pending: Vec<Labels>) -> Self {
+    fn mark_scraped(mut self, scraped: Vec<Labels>) -> Self {
+        let mut pending: Vec<_> = scraped.iter().map(LabelsHash::of).collect();
         while let Some(target) = pending.pop() {
             pending.extend(self.inputs_by_output.remove(&target).into_iter().flatten());
             self.scraped.insert(target);
@@ -274,7 +298,7 @@ impl RelabelResults {
                 let Some(rule) = rule else { continue };
                 let rule = rule.get() as usize;
 
-                if self.scraped.contains(target) == is_scraped {
+                if self.scraped.contains(&LabelsHash::of(target)) == is_scraped {
                     visit(&|| DroppedTarget {
                         component: component.id.clone(),
                         rule: Some(rule),

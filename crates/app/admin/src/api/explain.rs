@@ -1,8 +1,6 @@
 //! `/api/v1/cluster/explain?target=…`: a target's origin, its owner, the reason for the assignment, and the
 //! next candidates. Any node can serve it.
 
-use std::collections::BTreeMap;
-
 use axum::Json;
 use axum::body::Bytes;
 use axum::extract::{Query, State};
@@ -99,20 +97,15 @@ async fn views(
     node_name: &str,
     keys: &ViewRequest,
 ) -> Vec<Option<View>> {
-    let owners: BTreeMap<(String, u64), Owner> = status
-        .owners()
-        .await
-        .into_iter()
-        .map(|owner| ((owner.domain.to_string(), owner.key), owner))
-        .collect();
-    let view = |key: &(String, u64)| {
-        let mut view = ownership::view(node_name, owners.get(key)?);
+    let owners = status.owners_of(keys.clone()).await;
+    let view = |(key, owner): (&(String, u64), Option<Owner>)| {
+        let mut view = ownership::view(node_name, &owner?);
         if view.is_held() {
             view.targets = Some(targets::scraped(target_registry, &key.0, key.1));
         }
         Some(view)
     };
-    keys.iter().map(view).collect()
+    keys.iter().zip(owners).map(view).collect()
 }
 
 /// Handles `/api/v1/cluster/explain`.
@@ -129,12 +122,11 @@ async fn build_response(api: &Api, search: &str) -> Response {
     }
     let mut matches = find(api, search);
     let found = matches.len();
-    let dropped = dropped::find(api, search);
-    let mut drop_descriptions: Vec<String> =
-        dropped.iter().take(MAX_MATCHES).map(DroppedTarget::describe).collect();
-    if dropped.len() > MAX_MATCHES {
+    let (dropped_count, dropped) = dropped::find(api, search, MAX_MATCHES);
+    let mut drop_descriptions: Vec<String> = dropped.iter().map(DroppedTarget::describe).collect();
+    if dropped_count > MAX_MATCHES {
         drop_descriptions
-            .push(format!("{} more are dropped; see /api/v1/dropped", dropped.len() - MAX_MATCHES));
+            .push(format!("{} more are dropped; see /api/v1/dropped", dropped_count - MAX_MATCHES));
     }
     if found == 0 {
         let hint = if drop_descriptions.is_empty() {

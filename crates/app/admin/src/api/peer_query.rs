@@ -49,8 +49,18 @@ pub(crate) async fn query_one<T: DeserializeOwned>(
     node: &str,
     kind: &'static str,
 ) -> Result<T, String> {
+    query_one_with(cluster, node, kind, Bytes::new()).await
+}
+
+/// Queries one node.
+pub(crate) async fn query_one_with<T: DeserializeOwned>(
+    cluster: &Cluster,
+    node: &str,
+    kind: &'static str,
+    body: Bytes,
+) -> Result<T, String> {
     let deadline = Instant::now() + PEER_TIMEOUT;
-    let (_, response) = send_request(cluster.clone(), node.to_owned(), kind, Bytes::new(), deadline).await;
+    let (_, response) = send_request(cluster.clone(), node.to_owned(), kind, body, deadline).await;
 
     serde_json::from_slice(&response?).map_err(|error| error.to_string())
 }

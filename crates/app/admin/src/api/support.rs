@@ -8,6 +8,7 @@ use axum::body::Body;
 use axum::extract::{Query, State};
 use axum::http::{Request, StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use futures_util::TryStreamExt as _;
 use jiff::Timestamp;
 use serde::Deserialize;
 use serde_json::json;
@@ -81,9 +82,7 @@ async fn collect(api: &Api, duration: Duration) -> ZipResult<Files> {
     for (path, name) in CAPTURED_ROUTES {
         files.push((name.to_owned(), fetch_route(api, path).await));
     }
-    let details = component_details(api).await;
-    let details =
-        details.unwrap_or_else(|error| json!({ "error": error.to_string() }).to_string().into_bytes());
+    let details = component_details(api).await.unwrap_or_else(error_json);
     let text = |name: &str, text: String| (name.to_owned(), syntax::redacted(&text, &[]).into_bytes());
     files.push(("collector-component-details.json".to_owned(), details));
     files.push(text("alloy-metadata.yaml", metadata()));
@@ -115,14 +114,32 @@ async fn component_details(api: &Api) -> std::io::Result<Vec<u8>> {
     Ok(buffer.into_vec())
 }
 
-/// Returns the response body of a local route.
+fn error_json(error: std::io::Error) -> Vec<u8> {
+    json!({ "error": error.to_string() }).to_string().into_bytes()
+}
+
+/// Returns the response body of a local route. Of too many targets, it lists the failing ones first.
 async fn fetch_route(api: &Api, path: &str) -> Vec<u8> {
-    let Ok(request) = Request::get(path).body(Body::empty()) else { return Vec::new() };
+    let body = match read_route(api, path).await {
+        Err(_) if path == "/api/v1/targets" => read_route(api, "/api/v1/targets?limit=500").await,
+        body => body,
+    };
+    body.unwrap_or_else(error_json)
+}
+
+async fn read_route(api: &Api, path: &str) -> std::io::Result<Vec<u8>> {
+    let request = Request::get(path).body(Body::empty()).map_err(std::io::Error::other)?;
     let response = match crate::routes(api.clone(), "", crate::Pprof::Enabled).oneshot(request).await {
         Ok(response) => response,
         Err(never) => match never {},
     };
-    axum::body::to_bytes(response.into_body(), usize::MAX).await.unwrap_or_default().into()
+
+    let mut chunks = response.into_body().into_data_stream();
+    let mut buffer = ResponseBuffer::new(memory::budget());
+    while let Some(chunk) = chunks.try_next().await.map_err(std::io::Error::other)? {
+        buffer.write_all(&chunk)?;
+    }
+    Ok(buffer.into_vec())
 }
 
 fn metadata() -> String {

@@ -19,13 +19,6 @@ pub(super) struct TargetIdentity<'a> {
     pub labels: BTreeMap<&'a str, &'a str>,
 }
 
-/// A claim key within its pool.
-#[derive(PartialEq, Eq, Hash)]
-pub(super) struct PoolKey<'a> {
-    pool: &'a str,
-    key: &'a str,
-}
-
 impl<'a> TargetIdentity<'a> {
     /// Reads the identity of `target`. Missing fields are empty, as are all fields of a malformed target.
     pub fn of(target: &'a Value) -> Self {
@@ -33,8 +26,8 @@ impl<'a> TargetIdentity<'a> {
     }
 
     /// Returns the key under which the cluster assigns the target.
-    pub fn pool_key(&self) -> PoolKey<'a> {
-        PoolKey { pool: self.scrape_pool, key: self.key }
+    pub fn claim_key(&self) -> u64 {
+        u64::from_str_radix(self.key, 16).unwrap_or_default()
     }
 }
 

@@ -1,17 +1,15 @@
 //! `/component/{id}/arguments/{name}` and `…/exports/{name}`: a long list, such as ten thousand targets.
 
-use axum::Json;
 use axum::extract::{Path, Query, State};
 use axum::http::StatusCode;
-use axum::response::{IntoResponse, Response};
-use serde_json::json;
+use axum::response::Response;
 use syntax::{Statement, Value};
 
 use super::PageRequest;
 use super::page::{self, Column, Control, Field, Form, Inline, Page, Part, Table, count, text};
 use super::targets::pages;
 use crate::api::dropped::DroppedQuery;
-use crate::{Api, error_response, respond_on_data_runtime, success};
+use crate::{Api, error_response, respond_on_data_runtime, response_stream};
 
 /// Elements of a page.
 const PAGE_SIZE: usize = 50;
@@ -71,13 +69,15 @@ pub(crate) async fn as_json(
                 &format!("no list exists at {path:?}"),
             );
         };
-        let elements: Vec<String> = matches
-            .iter()
-            .skip(query.after)
-            .take(query.limit)
-            .map(|(_, element)| element.to_string())
-            .collect();
-        Json(success(json!({ "count": matches.len(), "elements": elements }), Vec::new())).into_response()
+
+        response_stream::json(&api.data_runtime, move |out| {
+            write!(out, r#"{{"data":{{"count":{},"elements":["#, matches.len())?;
+            for (index, (_, element)) in matches.iter().skip(query.after).take(query.limit).enumerate() {
+                response_stream::write_element(out, index, &element.to_string().into())?;
+            }
+            out.write_all(br#"]},"status":"success"}"#)
+        })
+        .await
     };
     respond_on_data_runtime(&data, response).await
 }

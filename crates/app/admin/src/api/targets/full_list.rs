@@ -1,0 +1,183 @@
+//! Writes the list of all targets, without holding more than a few pages of it.
+
+use std::io::{self, Write};
+
+use axum::response::Response;
+use cluster::Cluster;
+use scrape::PoolTargets;
+use serde_json::{Map, Value, json};
+
+use super::pages::{PAGE_SIZE, Page, PageRequest, PoolTarget, REQUEST_KIND, TargetFormat, all_targets};
+use super::unowned::{Fingerprint, ScrapedTargets};
+use super::{TargetsQuery, labels_json, too_large, with_owner};
+use crate::api::peer_query::{self, PARTIAL_PREFIX};
+use crate::api::target_fields::TargetIdentity;
+use crate::response_stream::{self, write_element};
+use crate::{Api, response_memory};
+
+/// The number of targets in the first pages of all peers together. Those are requested concurrently, so that
+/// the timeouts of unresponsive nodes do not add up.
+const FIRST_PAGES_SIZE: usize = 2 * PAGE_SIZE;
+/// The memory of a target in a page, as received and as decoded.
+const PAGED_TARGET_BYTES: usize = 16 << 10;
+
+/// Responds with the targets that the query selects.
+pub(super) async fn respond(api: Api, query: TargetsQuery) -> Response {
+    let paged = if query.scope == "cluster" { api.targets.counts().1.min(FIRST_PAGES_SIZE) } else { 0 };
+    let reservation = match response_memory::reserve(memory::budget(), paged * PAGED_TARGET_BYTES) {
+        Ok(reservation) => reservation,
+        Err(error) => return too_large(error),
+    };
+
+    let runtime = api.data_runtime.clone();
+    response_stream::json(&runtime, move |out| {
+        let _reservation = reservation;
+        let scraped = ScrapedTargets::default();
+        ListWriter { api: &api, query: &query, out, written: 0, scraped, warnings: Vec::new() }.write()
+    })
+    .await
+}
+
+struct ListWriter<'a> {
+    api: &'a Api,
+    query: &'a TargetsQuery,
+    out: &'a mut dyn Write,
+    /// The number of active targets so far.
+    written: usize,
+    scraped: ScrapedTargets,
+    warnings: Vec<String>,
+}
+
+impl ListWriter<'_> {
+    fn write(mut self) -> io::Result<()> {
+        let mut pools = self.api.targets.pools();
+        pools.retain(|pool| self.query.includes_pool(&pool.pool));
+
+        self.out.write_all(br#"{"data":{"activeTargets":["#)?;
+        if self.query.includes_state("active") {
+            self.write_active(&pools)?;
+        }
+
+        let counts: Map<String, Value> =
+            pools.iter().map(|pool| (pool.pool.clone(), pool.dropped_count.into())).collect();
+        write!(self.out, r#"],"droppedTargetCounts":{},"droppedTargets":["#, Value::from(counts))?;
+        if self.query.includes_state("dropped") {
+            self.write_dropped(&pools)?;
+        }
+
+        self.out.write_all(br#"]},"status":"success""#)?;
+        if !self.warnings.is_empty() {
+            write!(self.out, r#","warnings":{}"#, json!(self.warnings))?;
+        }
+        self.out.write_all(b"}")
+    }
+
+    fn write_active(&mut self, pools: &[PoolTargets]) -> io::Result<()> {
+        let api = self.api;
+        let name = api.cluster.as_ref().and_then(local_node_name).unwrap_or_else(|| api.name.to_string());
+        let (owned, mut others): (Vec<_>, Vec<_>) =
+            all_targets(pools).partition(|(_, target)| target.status().owned);
+        self.write_local(&owned, &name)?;
+
+        let Some(cluster) = api.cluster.as_ref().filter(|_| self.query.scope == "cluster") else {
+            return Ok(());
+        };
+        self.write_peers(cluster)?;
+
+        // A node that has not responded may own any of the others.
+        if self.warnings.is_empty() {
+            std::mem::take(&mut self.scraped).retain_unowned(&mut others, Fingerprint::of_local);
+            self.write_local(&others, "")?;
+        }
+        Ok(())
+    }
+
+    fn write_local(&mut self, targets: &[PoolTarget<'_>], owner: &str) -> io::Result<()> {
+        let format = TargetFormat {
+            runtime: self.api.data_runtime.clone(),
+            status: self.api.cluster.as_ref().map(Cluster::status),
+            is_brief: self.query.brief,
+        };
+        format.apply(targets).try_for_each(|target| self.write_target(target, owner))
+    }
+
+    fn write_peers(&mut self, cluster: &Cluster) -> io::Result<()> {
+        let limit = (FIRST_PAGES_SIZE / cluster.peers().len().max(1)).clamp(1, PAGE_SIZE);
+        let request = PageRequest { after: None, limit: Some(limit), brief: self.query.brief };
+        let body = serde_json::to_vec(&request)?.into();
+
+        let responses = peer_query::query_others::<Page>(self.api, REQUEST_KIND, body, "its targets");
+        let (pages, warnings) = self.api.data_runtime.block_on(responses);
+        self.warnings = warnings;
+
+        pages.into_iter().try_for_each(|(peer, page)| self.write_peer(cluster, &peer, page))
+    }
+
+    /// Writes the targets of a peer, beginning with its first page.
+    fn write_peer(&mut self, cluster: &Cluster, peer: &str, mut page: Page) -> io::Result<()> {
+        let mut request = PageRequest { after: None, limit: Some(PAGE_SIZE), brief: self.query.brief };
+
+        loop {
+            // `None` sorts first, so this ends after the last page, and after one that makes no progress.
+            let next = self.write_page(peer, page)?;
+            if next <= request.after {
+                return Ok(());
+            }
+            request.after = next;
+
+            let body = serde_json::to_vec(&request)?.into();
+            match self.api.data_runtime.block_on(peer_query::query_one_with(
+                cluster,
+                peer,
+                REQUEST_KIND,
+                body,
+            )) {
+                Ok(next_page) => page = next_page,
+                Err(error) => {
+                    self.warnings
+                        .push(format!("{PARTIAL_PREFIX}{peer} did not report all its targets: {error}"));
+                    return Ok(());
+                }
+            }
+        }
+    }
+
+    /// Returns the last pool and key of the page, if another page follows.
+    fn write_page(&mut self, peer: &str, page: Page) -> io::Result<Option<(String, u64)>> {
+        let mut last = None;
+
+        for element in page {
+            let Some(text) = element else { return Ok(last) };
+            let Ok(target @ Value::Object(_)) = serde_json::from_str(text.get()) else { continue };
+
+            let identity = TargetIdentity::of(&target);
+            last = Some((identity.scrape_pool.to_owned(), identity.claim_key()));
+            if self.query.includes_pool(identity.scrape_pool) {
+                self.scraped.insert(Fingerprint::of_reported(&identity));
+                self.write_target(target, peer)?;
+            }
+        }
+        Ok(None)
+    }
+
+    fn write_target(&mut self, target: Value, owner: &str) -> io::Result<()> {
+        write_element(self.out, self.written, &with_owner(target, owner))?;
+        self.written += 1;
+        Ok(())
+    }
+
+    fn write_dropped(&mut self, pools: &[PoolTargets]) -> io::Result<()> {
+        let all = pools.iter().flat_map(|pool| pool.dropped.iter().map(move |dropped| (&pool.pool, dropped)));
+
+        for (index, (pool, dropped)) in all.enumerate() {
+            let mut target = json!({ "scrapePool": pool, "reason": dropped.reason.to_string() });
+            target["discoveredLabels"] = labels_json(&dropped.discovered);
+            write_element(self.out, index, &target)?;
+        }
+        Ok(())
+    }
+}
+
+fn local_node_name(cluster: &Cluster) -> Option<String> {
+    cluster.peers().iter().find(|peer| peer.is_self).map(|peer| peer.name.clone())
+}
