@@ -9,7 +9,6 @@ use serde::{Deserialize, Serialize};
 use super::client::ClientArgs;
 use super::reason;
 use super::table::table;
-use super::target_list::{Target, TargetList};
 use super::watch::Watch;
 
 /// List the nodes and how many targets each scrapes
@@ -31,13 +30,11 @@ impl Nodes {
         let is_standalone = matches!(&peers[..], [peer] if !peer.clustered);
         let lost: Vec<LostNode> = peers.iter().flat_map(|peer| &peer.lost_nodes).cloned().collect();
 
-        let list: TargetList<Target> =
-            self.asked.get_data("/api/v1/targets?scope=cluster&state=active").await?;
-        let targets = list.active_targets;
+        let shares: Shares = self.asked.get_data("/api/v1/cluster/nodes").await?;
 
-        let mut nodes = nodes(peers, &targets);
+        let mut nodes = nodes(peers, &shares);
         if !is_standalone {
-            reason::annotate(&mut nodes, &targets);
+            reason::annotate(&mut nodes, &shares);
         }
         self.asked.format_output(&nodes[..], |nodes| {
             let note = if is_standalone {
@@ -48,6 +45,26 @@ impl Nodes {
             nodes_table(nodes, &lost) + note
         })
     }
+}
+
+/// The used fields of `/api/v1/cluster/nodes`.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(super) struct Shares {
+    pub(super) nodes: BTreeMap<String, Share>,
+    /// The number of targets that no node scrapes.
+    pub(super) unowned: u64,
+}
+
+/// The targets that one node scrapes. Releases before 1.2.0 report only their number.
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(super) struct Share {
+    pub(super) targets: u64,
+    pub(super) samples: u64,
+    /// Their cost in samples per minute.
+    pub(super) load: u64,
+    pub(super) largest_loads: Vec<u64>,
 }
 
 /// The displayed fields of `/api/v0/web/peers`.
@@ -149,13 +166,11 @@ pub(super) struct NodeRow {
     pub(super) reason: Option<String>,
 }
 
-fn nodes(peers: Vec<Peer>, targets: &[Target]) -> Vec<NodeRow> {
-    let mut shares: BTreeMap<&str, (u64, u64)> = BTreeMap::new();
-    for target in targets {
-        let (target_count, sample_count) = shares.entry(target.owner.as_str()).or_default();
-        *target_count += 1;
-        *sample_count += target.samples;
-    }
+fn nodes(peers: Vec<Peer>, shares: &Shares) -> Vec<NodeRow> {
+    let owned = shares.nodes.iter().map(|(name, share)| (name.as_str(), (share.targets, share.samples)));
+    let mut shares: BTreeMap<&str, (u64, u64)> = owned.chain([("", (shares.unowned, 0))]).collect();
+    shares.retain(|_, (targets, _)| *targets > 0);
+
     let mut nodes: Vec<NodeRow> = peers
         .into_iter()
         .map(|peer| {
@@ -179,7 +194,7 @@ fn nodes(peers: Vec<Peer>, targets: &[Target]) -> Vec<NodeRow> {
         })
         .collect();
     nodes.sort_by(|left, right| left.name.cmp(&right.name));
-    // Targets without an owner, or whose owner left between the requests.
+    // Targets without an owner, or whose owner joined between the requests.
     let unowned = shares.into_iter().map(|(name, (targets, samples))| {
         let name = if name.is_empty() { "(unowned)" } else { name };
         NodeRow { name: name.to_owned(), targets, samples, ..NodeRow::default() }
@@ -276,9 +291,8 @@ mod tests {
 
     #[test]
     fn table_lists_node_shares_and_unowned_targets() {
-        let target =
-            |owner: &str, samples: u64| Target { owner: owner.to_owned(), samples, ..Target::default() };
-        let targets = [target("n1", 5), target("n1", 6), target("", 0)];
+        let shares = json!({ "nodes": { "n1": { "targets": 2, "samples": 11 } }, "unowned": 1 });
+        let shares: Shares = serde_json::from_value(shares).unwrap();
         let expected = "\
 NODE       ADDRESS  STATE          TARGETS  SAMPLES  LOAD/S  DISCOVERED   CONFIG            ZONE  CLOCK SKEW  VERSION  REASON
 n1         n1:1     participant    2        11       1.5     3            abcdef            east              1.0
@@ -287,6 +301,6 @@ n2         n2:1     participant    0        0        1.5     2 (differs)  0ff1ce
 n3         n3:1     lost 40 s ago
 ";
         let lost = LostNode { name: "n3".to_owned(), addr: "n3:1".to_owned(), lost_seconds_ago: 40 };
-        assert_eq!(nodes_table(&nodes(vec![peer("n2", 2), peer("n1", 3)], &targets), &[lost]), expected);
+        assert_eq!(nodes_table(&nodes(vec![peer("n2", 2), peer("n1", 3)], &shares), &[lost]), expected);
     }
 }

@@ -1,7 +1,6 @@
 //! Explains an unusual share: a node has no targets, or a few targets dominate its load.
 
-use super::nodes::{NodeRow, NodeState};
-use super::target_list::Target;
+use super::nodes::{NodeRow, NodeState, Shares};
 
 /// A target is heavy if its load is at least an even share divided by this.
 const HEAVY_DIVISOR: u64 = 4;
@@ -9,20 +8,21 @@ const HEAVY_DIVISOR: u64 = 4;
 const OVERLOAD_PERCENT: u64 = 115;
 
 /// Gives a reason to each node that needs one.
-pub(super) fn annotate(nodes: &mut [NodeRow], targets: &[Target]) {
-    let total: u64 = targets.iter().filter_map(|target| target.load).sum();
+pub(super) fn annotate(nodes: &mut [NodeRow], shares: &Shares) {
+    let total: u64 = shares.nodes.values().map(|share| share.load).sum();
+    let targets: u64 = nodes.iter().map(|node| node.targets).sum();
     let participants = nodes.iter().filter(|node| node.state == NodeState::Participant).count();
     let even_share = total.checked_div(participants as u64).unwrap_or_default();
 
     for node in nodes.iter_mut().filter(|node| node.state != NodeState::NotMember) {
         let node_loads =
-            targets.iter().filter(|target| target.owner == node.name).filter_map(|target| target.load);
+            shares.nodes.get(&node.name).into_iter().flat_map(|share| &share.largest_loads).copied();
         let heavy_loads: Vec<u64> =
             node_loads.filter(|load| *load > 0 && *load >= even_share / HEAVY_DIVISOR).collect();
         let heavy_load: u64 = heavy_loads.iter().sum();
 
         node.reason = match node.targets {
-            0 => Some(reason_for_no_targets(node, targets.len(), participants, total)),
+            0 => Some(reason_for_no_targets(node, targets as usize, participants, total)),
             _ if heavy_load * 100 > even_share * OVERLOAD_PERCENT => Some(format!(
                 "{} {}% of the cluster's load",
                 count_phrase(heavy_loads.len()),
@@ -69,19 +69,18 @@ mod tests {
         }
     }
 
-    fn targets(loads: &[(&str, u64)]) -> Vec<Target> {
-        loads
-            .iter()
-            .map(|(owner, load)| Target {
-                owner: (*owner).to_owned(),
-                load: Some(*load),
-                ..Target::default()
-            })
-            .collect()
+    fn targets(loads: &[(&str, u64)]) -> Shares {
+        let mut shares = Shares::default();
+        for &(owner, load) in loads {
+            let share = shares.nodes.entry(owner.to_owned()).or_default();
+            share.load += load;
+            share.largest_loads.push(load);
+        }
+        shares
     }
 
-    fn reasons(mut nodes: Vec<NodeRow>, targets: &[Target]) -> Vec<Option<String>> {
-        annotate(&mut nodes, targets);
+    fn reasons(mut nodes: Vec<NodeRow>, shares: &Shares) -> Vec<Option<String>> {
+        annotate(&mut nodes, shares);
         nodes.into_iter().map(|node| node.reason).collect()
     }
 

@@ -29,8 +29,6 @@ pub(super) struct Target {
     pub(super) last_error: String,
     /// The number of samples in its last scrape.
     pub(super) samples: u64,
-    /// Its cost in samples per minute, if it is known.
-    pub(super) load: Option<u64>,
 }
 
 /// A target that cannot be scraped.
@@ -83,7 +81,7 @@ mod tests {
 
         let targets = decode::<TargetList<Target>>(&data).unwrap().active_targets;
 
-        assert_eq!((&targets[0].health, targets[0].load), (&Health::Down, None));
-        assert_eq!((targets[1].health.as_str(), targets[1].load), ("paused", Some(60)));
+        assert_eq!(targets[0].health, Health::Down);
+        assert_eq!(targets[1].health.as_str(), "paused");
     }
 }

@@ -45,20 +45,31 @@ impl Targets {
 
     async fn query_once(&self) -> Result<String> {
         self.asked.ensure_collector().await?;
-        let list: TargetList<Value> = self.asked.get_data("/api/v1/targets?scope=cluster").await?;
-        let mut targets = list.active_targets.iter().map(decode).collect::<Result<Vec<Target>>>()?;
-        let hints = self.hints(&targets);
-
-        if self.asked.output == Output::Json {
-            hints.iter().for_each(|hint| eprintln!("Hint: {hint}"));
-
-            // JSON output has all fields of the response, not only those of `Target`.
-            let matching: Vec<&Value> = std::iter::zip(&list.active_targets, &targets)
-                .filter(|(_, target)| self.matches_filters(target))
-                .map(|(json, _)| json)
-                .collect();
-            return format_json(&matching);
+        match self.asked.output {
+            Output::Json => self.query_json().await,
+            Output::Table => self.query_table().await,
         }
+    }
+
+    /// JSON output has all fields of the response, not only those of `Target`.
+    async fn query_json(&self) -> Result<String> {
+        let list: TargetList<Value> =
+            self.asked.get_data("/api/v1/targets?scope=cluster&state=active").await?;
+        let targets = list.active_targets.iter().map(decode).collect::<Result<Vec<Target>>>()?;
+        self.hints(&targets).iter().for_each(|hint| eprintln!("Hint: {hint}"));
+
+        let matching: Vec<&Value> = std::iter::zip(&list.active_targets, &targets)
+            .filter(|(_, target)| self.matches_filters(target))
+            .map(|(json, _)| json)
+            .collect();
+        format_json(&matching)
+    }
+
+    async fn query_table(&self) -> Result<String> {
+        let list: TargetList<Target> =
+            self.asked.get_data("/api/v1/targets?scope=cluster&brief=true").await?;
+        let mut targets = list.active_targets;
+        let hints = self.hints(&targets);
 
         let total = targets.len();
         targets.retain(|target| self.matches_filters(target));

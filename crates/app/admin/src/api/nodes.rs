@@ -17,8 +17,11 @@ use crate::{Api, respond_on_data_runtime, success};
 /// The kind of the peer request.
 const REQUEST_KIND: &str = "node figures";
 
+/// The number of target loads that a node reports. More targets than this do not dominate its share.
+const MAX_LARGEST_LOADS: usize = 32;
+
 /// The statistics of a node.
-#[derive(Clone, Copy, Debug, Default, Deserialize, PartialEq, Serialize)]
+#[derive(Clone, Debug, Default, Deserialize, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct NodeStats {
     /// Targets that it scrapes.
@@ -31,6 +34,14 @@ pub(crate) struct NodeStats {
     pub in_other_zones: u64,
     /// Based on the last scrapes.
     pub samples_per_second: f64,
+    /// The number of samples in the last scrapes.
+    pub samples: u64,
+    /// The cost of its targets in samples per minute.
+    pub load: u64,
+    /// The costs of its largest targets, in descending order.
+    pub largest_loads: Vec<u64>,
+    /// The clustered targets that it has discovered, including those of other nodes.
+    pub discovered: u64,
     /// Resident memory.
     pub memory_bytes: u64,
     /// The largest delivery lag.
@@ -66,6 +77,10 @@ fn local_stats(api: &Api, zone: &str) -> NodeStats {
         ..NodeStats::default()
     };
     for pool in api.targets.pools() {
+        if pool.is_shared {
+            stats.discovered += pool.targets.len() as u64;
+        }
+
         let targets = pool.targets.iter().map(|target| (target, target.status()));
         for (target, status) in targets.filter(|(_, status)| status.owned) {
             stats.targets += 1;
@@ -74,8 +89,14 @@ fn local_stats(api: &Api, zone: &str) -> NodeStats {
             stats.in_other_zones +=
                 u64::from(!zone.is_empty() && target.zone().is_some_and(|target_zone| target_zone != zone));
             stats.samples_per_second += status.samples as f64 / target.interval.as_secs_f64();
+            stats.samples += status.samples as u64;
+            stats.largest_loads.extend(status.load_per_minute(target.interval));
         }
     }
+
+    stats.load = stats.largest_loads.iter().sum();
+    stats.largest_loads.sort_unstable_by_key(|load| std::cmp::Reverse(*load));
+    stats.largest_loads.truncate(MAX_LARGEST_LOADS);
     stats
 }
 
@@ -84,7 +105,13 @@ pub(crate) async fn list(State(api): State<Api>) -> Response {
     let data = api.data_runtime.clone();
     let response = async move {
         let (nodes, warnings) = cluster_wide(&api).await;
-        Json(success(json!({ "nodes": nodes }), warnings)).into_response()
+
+        // A node that has not responded may own any target.
+        let discovered =
+            nodes.get(&*api.name).filter(|_| warnings.is_empty()).map_or(0, |node| node.discovered);
+        let unowned = nodes.values().fold(discovered, |rest, node| rest.saturating_sub(node.shared));
+
+        Json(success(json!({ "nodes": nodes, "unowned": unowned }), warnings)).into_response()
     };
     respond_on_data_runtime(&data, response).await
 }

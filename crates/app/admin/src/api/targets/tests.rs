@@ -136,3 +136,13 @@ async fn targets_of_a_failing_node_are_not_listed_as_unowned() {
     assert_eq!(shares(&response), [("n1", 30)]);
     assert!(response["warnings"][0].as_str().unwrap().contains("n2"));
 }
+
+#[tokio::test(start_paused = true)]
+async fn node_statistics_agree_with_the_list() {
+    let [(api, _), _] = &start_nodes().await;
+
+    let response = get(api, "/api/v1/cluster/nodes").await;
+
+    assert_eq!(response["data"]["unowned"], 3);
+    assert_eq!(response["data"]["nodes"]["n2"]["samples"], 2 * 567);
+}
