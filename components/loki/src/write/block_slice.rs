@@ -51,6 +51,15 @@ pub(super) fn streams(block: &BlockContent) -> Vec<(StreamId, usize)> {
     lines.chunk_by(|a, b| a.0 == b.0).map(|run| (StreamId(xxh3_64(run[0].0)), run.len())).collect()
 }
 
+/// Visits the labels of each stream of a block, with its number of lines.
+pub(super) fn visit_streams(block: &BlockContent, visit: &mut dyn FnMut(&str, usize)) {
+    let decompressed = decompress(block);
+
+    for stream in lines(&decompressed).unwrap_or_default().chunk_by(|a, b| a.0 == b.0) {
+        visit(&String::from_utf8_lossy(stream[0].0), stream.len());
+    }
+}
+
 fn decompress(block: &BlockContent) -> Vec<u8> {
     let mut body = Vec::with_capacity(10 + block.compressed.len());
     encode_varint(u64::from(block.uncompressed_len), &mut body);

@@ -110,6 +110,10 @@ impl Protocol for Loki {
         BuiltRequest { request, rows, kept_rows: rows, is_empty: rows == 0, bytes }
     }
 
+    fn visit_origins(&self, block: &Block, visit: &mut dyn FnMut(&str, usize)) {
+        block_slice::visit_streams(&block.content, visit);
+    }
+
     fn slice(&self, block: &Block, rows: Range<usize>) -> Block {
         block_slice::select(&block.content, &|row| rows.contains(&row)).into()
     }

@@ -34,7 +34,7 @@ use std::time::Duration;
 
 use ::otlp::{Kind, Otlp};
 use component::{BuildError, Setup};
-use delivery::{Delivery, DrainResult, OpenedDelivery, Payload as _, Status, Undelivered};
+use delivery::{DeadLetters, Delivery, DrainResult, OpenedDelivery, Payload as _, Status, Undelivered};
 use http::HeaderValue;
 use model::flow::Consume;
 use net::{BodyEncoding, CloudAuthConfig, Encoding, Http2Use, HttpClientConfig, HttpUrl};
@@ -378,6 +378,10 @@ impl RunningDelivery for RunningEndpoint {
             drained.on_disk = drained.on_disk.saturating_sub(moved.unwrap_or(0));
         }
         drained
+    }
+
+    fn dead_letters(&self) -> Arc<DeadLetters> {
+        self.delivery.endpoint().dead_letters()
     }
 
     fn impairment(&self) -> Option<&Arc<Impairment>> {

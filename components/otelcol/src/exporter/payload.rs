@@ -152,6 +152,17 @@ impl QueuedTelemetry {
         resources
     }
 
+    /// Visits the `service.name` of each item.
+    pub(super) fn visit_services(&self, kind: Kind, visit: &mut dyn FnMut(&str, usize)) {
+        drop(self.telemetry(kind).rewrite(Level::Item, &mut |entry| {
+            match entry.resource.attributes().get("service.name") {
+                Some(otlp::Value::Text(name)) => visit(&name, 1),
+                _ => visit("", 1),
+            }
+            true
+        }));
+    }
+
     /// Returns the items in `rows`, without receipts.
     pub fn slice(&self, kind: Kind, rows: Range<usize>) -> Self {
         let mut numbers = 0..;

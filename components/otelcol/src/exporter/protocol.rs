@@ -146,6 +146,10 @@ impl Protocol for Sender {
         BuiltRequest { request, rows: items, kept_rows: items, is_empty: items == 0, bytes }
     }
 
+    fn visit_origins(&self, payload: &QueuedTelemetry, visit: &mut dyn FnMut(&str, usize)) {
+        payload.visit_services(self.options.kind, visit);
+    }
+
     fn slice(&self, payload: &QueuedTelemetry, rows: Range<usize>) -> QueuedTelemetry {
         payload.slice(self.options.kind, rows)
     }

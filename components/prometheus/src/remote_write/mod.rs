@@ -23,8 +23,8 @@ use model::Batch;
 use model::flow::{Consume, QueueControl, Samples};
 use net::{CloudAuthConfig, HttpClientConfig, HttpUrl};
 use remote_write::{
-    BufferConfig, Config, Content, Delivery, DrainResult, MetadataConfig, Metrics, QueueConfig, QueuedBatch,
-    Retention, SendOrder, SettingsHash, Status,
+    BufferConfig, Config, Content, DeadLetters, Delivery, DrainResult, MetadataConfig, Metrics, QueueConfig,
+    QueuedBatch, Retention, SendOrder, SettingsHash, Status,
 };
 use scrape::TargetRegistry;
 use sink::{
@@ -250,6 +250,10 @@ impl RunningDelivery for RunningEndpoint {
             Some(ordering) if deadline.is_zero() => ordering.stop_for_replacement(self.delivery).await,
             _ => self.delivery.shutdown(deadline).await,
         }
+    }
+
+    fn dead_letters(&self) -> Arc<DeadLetters> {
+        self.delivery.queue().dead_letters()
     }
 
     fn impairment(&self) -> Option<&Arc<Impairment>> {

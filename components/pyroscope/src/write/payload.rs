@@ -22,7 +22,7 @@ use model::profiles::{Profile, Upload};
 use prost::Message as _;
 
 use crate::messages::{Label, PushRequest, Sample, Series};
-use crate::names;
+use crate::names::{self, NAME, SERVICE};
 
 /// The record kind. Kinds 1 to 4 are used for metrics, 5 for log entries and 6 for OTLP.
 const RECORD_KIND: u8 = 7;
@@ -61,6 +61,20 @@ impl From<Profile> for QueuedProfile {
             None => (None, encode_push_request(profile)),
         };
         Self(Arc::new(Content { source, time, upload, body }))
+    }
+}
+
+impl QueuedProfile {
+    /// Returns the `service_name` of the profile, or else the application name of an upload.
+    pub(super) fn service(&self) -> Option<String> {
+        let Some(upload) = &self.0.upload else {
+            let series = PushRequest::decode(self.0.body.clone()).ok()?.series.pop()?;
+            return series.labels.into_iter().find(|label| label.name == SERVICE).map(|label| label.value);
+        };
+
+        let name = upload.query.strip_prefix("name=")?.split('&').next()?;
+        let labels = names::parse(&names::percent_decode(name)).ok()?;
+        labels.get(SERVICE).or_else(|| labels.get(NAME)).map(str::to_owned)
     }
 }
 

@@ -98,6 +98,10 @@ impl Protocol for Pyroscope {
         BuiltRequest { is_empty: request.is_none(), bytes: size(&request), request, rows, kept_rows: rows }
     }
 
+    fn visit_origins(&self, profile: &QueuedProfile, visit: &mut dyn FnMut(&str, usize)) {
+        visit(&profile.service().unwrap_or_default(), 1);
+    }
+
     /// A payload has one row.
     fn slice(&self, profile: &QueuedProfile, _: Range<usize>) -> QueuedProfile {
         profile.clone()

@@ -33,7 +33,7 @@ pub struct Counters<T> {
     pub adopted: IntCounter,
     /// Counted as failed after a partial write, although the receiver may have stored them.
     pub unconfirmed: IntCounter,
-    /// Moved to the isolation queue.
+    /// Rejected, and passed to the dead-letter queue.
     pub isolated: IntCounter,
     /// Partitions that exist now, including the isolation queue.
     pub partitions: GaugeShare,

@@ -148,6 +148,7 @@ impl<P: Payload> Delivery<P> {
         // The main queue stops first, because it moves data to the partitions until then.
         let mut undelivered = self.main.stop(deadline, close, &self.partitions.moves).await;
         self.partitions.stop(until, &mut undelivered).await;
+        self.endpoint().dead_letter_store.close().await;
 
         self.endpoint().log_suppressed_losses();
         undelivered

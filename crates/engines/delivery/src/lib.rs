@@ -7,6 +7,7 @@
 mod budget;
 mod config;
 mod counters;
+mod dead_letters;
 mod delivery;
 mod endpoint;
 mod files;
@@ -39,6 +40,10 @@ pub use config::{
     RateLimit, RetryLimit, SendOrder, VOLUME_PERCENT, WhenFull,
 };
 pub use counters::{Counters, GaugeShare, PendingGauge};
+pub use dead_letters::{
+    DeadLetterGroup, DeadLetterRegistry, DeadLetterSummary, DeadLetters, DropReason, EndpointId,
+    ReplayReport, read_dead_letters,
+};
 pub use delivery::{Delivery, OpenedDelivery, StartError};
 pub use endpoint::Endpoint;
 pub use error_kind::{ClassifiedError, ErrorKind};

@@ -28,6 +28,12 @@ pub trait Protocol: Sized + Send + Sync + 'static {
     /// Copies some rows of a payload, without its receipts. Called only after failures.
     fn slice(&self, payload: &Self::Payload, rows: Range<usize>) -> Self::Payload;
 
+    /// Names the targets, streams or services of a rejected payload for the operator. The calls of `visit`
+    /// cover each row once, with a name and a number of rows. An empty name means an unknown origin.
+    fn visit_origins(&self, payload: &Self::Payload, visit: &mut dyn FnMut(&str, usize)) {
+        visit("", payload.rows());
+    }
+
     /// Copies what is still to be sent of a payload, when its queue stops or it moves to the disk of a
     /// partition. `None` keeps all of it. The protocol may then forget which of its rows have arrived.
     fn remainder(&self, _: &Self::Payload, _is_resolved: &dyn Fn(usize) -> bool) -> Option<Self::Payload> {

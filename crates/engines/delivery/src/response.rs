@@ -243,7 +243,7 @@ const TIME_ERRORS: [&str; 4] = ["out of bounds", "out of order", "too old", "dup
 const ID_SUFFIXES: [&str; 4] = ["_id", "-id", "Id", "ID"];
 
 /// Returns a message up to its first remark in parentheses, which may quote the data.
-fn without_remarks(message: &str) -> &str {
+pub(crate) fn without_remarks(message: &str) -> &str {
     message.split_once(" (").map_or(message, |(text, _)| text)
 }
 

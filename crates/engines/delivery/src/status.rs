@@ -43,8 +43,6 @@ pub struct Status {
     pub rejected: Option<Failure>,
     /// Whether that rejection shows that the endpoint delivers nothing.
     pub rejects_everything: bool,
-    /// The last error of isolated data, if it shows nothing about the delivery of new data.
-    pub isolated: Option<Failure>,
     /// Set while the disk is failing, with the start time and the latest error.
     pub disk: Option<Failure>,
     /// Set while samples are dropped for lack of capacity, with the start time, the count and the cause.

@@ -86,6 +86,18 @@ impl QueuedBatch {
         };
         Self(slice.with_details(details.unwrap_or_default()), self.1.clone())
     }
+
+    /// Visits each run of samples with the same `job` and `instance`, with its length.
+    pub(crate) fn visit_targets(&self, visit: &mut dyn FnMut(&str, usize)) {
+        const NAMES: [&str; 2] = ["job", "instance"];
+        let targets = Vec::from_iter(self.0.layout.iter().map(|series| NAMES.map(|name| series.get(name))));
+
+        for run in targets.chunk_by(|a, b| a == b) {
+            let labels =
+                NAMES.iter().zip(run[0]).filter_map(|(name, value)| Some(format!("{name}={}", value?)));
+            visit(&Vec::from_iter(labels).join(" "), run.len());
+        }
+    }
 }
 
 /// Returns the entries of `rows` in a sorted list, numbered from the first of those rows.

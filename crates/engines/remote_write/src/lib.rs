@@ -26,12 +26,12 @@ mod tenants;
 
 pub use batch::{FIRST_PUSH_SOURCE, QueuedBatch};
 pub use config::{Config, ConfigError, MetadataConfig};
-pub use delivery::MalformedRecord;
 pub use delivery::{Activity, BacklogReport, Coordinator, Decision, MAX_ROUND_SOURCES, PeerState, Round};
 pub use delivery::{
     BufferConfig, DEFAULT_DISK_BYTES, DEFAULT_MEMORY_BYTES, DiskConfig, DrainResult, FINAL_RESPONSE_TIMEOUT,
     Failure, MIN_DISK_BYTES, QueueConfig, RateLimit, SendOrder, StartError, Status, VOLUME_PERCENT,
 };
+pub use delivery::{DeadLetters, MalformedRecord};
 pub use encode::{Content, Message, Relabel, Tally};
 pub use endpoint::{Delivery, EndpointQueue, MetricsGuard};
 pub use metrics::Metrics;

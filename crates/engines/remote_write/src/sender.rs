@@ -103,6 +103,10 @@ impl Protocol for Sender {
         SCRATCH.with_borrow_mut(|scratch| self.encode(payloads, max_bytes, shard, scratch))
     }
 
+    fn visit_origins(&self, batch: &QueuedBatch, visit: &mut dyn FnMut(&str, usize)) {
+        batch.visit_targets(visit);
+    }
+
     fn slice(&self, batch: &QueuedBatch, rows: Range<usize>) -> QueuedBatch {
         batch.slice(rows)
     }

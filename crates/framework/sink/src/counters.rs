@@ -39,7 +39,7 @@ pub fn queue_counters(metrics: &Metrics, rows: &str) -> Result<Counters<usize>, 
             "unconfirmed",
             format!("Number of {rows} that count as failed after a partial write, but may be stored."),
         )?,
-        isolated: counter("isolated", format!("Number of {rows} moved to the isolation queue."))?,
+        isolated: counter("isolated", format!("Number of {rows} set aside as dead letters."))?,
         partitions: gauge(
             "partitions",
             "Number of separate queues for failing tenants and isolated data.".to_owned(),

@@ -25,6 +25,13 @@ pub fn is_drained<P: Payload>(dir: &Path) -> bool {
         && delivery::inspect::<P>(dir, &mut |_, _| {}).problem_count == 0
 }
 
+/// Returns the rows of the queue in `dir`, including its dead letters. Correcting an endpoint often changes
+/// its directory, and the dead letters must follow it to be replayed.
+fn stored_rows<P: Payload>(dir: &Path) -> io::Result<u64> {
+    let dead_letters = delivery::read_dead_letters(dir).map_or(0, |(summary, _)| summary.items());
+    Ok(delivery::rows_on_disk::<P>(dir)? + dead_letters)
+}
+
 /// Records the URL that a queue belongs to. Errors are ignored, because an endpoint without a disk queue may
 /// have no directory.
 pub(crate) fn record_receiver(dir: &Path, url: &HttpUrl) {
@@ -84,7 +91,7 @@ pub(crate) fn reconcile_orphans<P: Payload>(component: &str, data_path: &Path, c
     for unconfigured_dir in
         subdirectories(&data_path.join(QUEUES_DIR)).iter().filter(|dir| !configured_dirs.contains(dir))
     {
-        if is_drained::<P>(unconfigured_dir) {
+        if is_drained::<P>(unconfigured_dir) && orphans.iter().all(|(dir, _)| dir != unconfigured_dir) {
             drop(std::fs::remove_dir_all(unconfigured_dir));
         }
     }
@@ -124,7 +131,7 @@ pub(crate) fn adopt_from_renamed<P: Payload>(
             let old = component.join(QUEUES_DIR).join(name);
             let has_other_receiver = std::fs::read_to_string(old.join(RECEIVER_FILE))
                 .is_ok_and(|recorded| recorded != receiver_hash(url));
-            let rows = if has_other_receiver { 0 } else { delivery::rows_on_disk::<P>(&old).unwrap_or(0) };
+            let rows = if has_other_receiver { 0 } else { stored_rows::<P>(&old).unwrap_or(0) };
             // `report_orphaned_components` reports the queues that cannot be taken over.
             if rows > 0 && !delivery::is_in_use(&old) && move_queue::<P>(&old, dir).is_ok() {
                 tracing::info!(component_id = setup.id(), rows, from = %component.display(), "adopted the disk queue of a renamed component");
@@ -197,7 +204,7 @@ pub(crate) fn orphaned_component_message(rows: &str) -> String {
 /// Returns a component's non-empty queues that match `predicate`, with the number of rows in each.
 fn queues<P: Payload>(data_path: &Path, predicate: impl Fn(&PathBuf) -> bool) -> Vec<(PathBuf, u64)> {
     let dirs = subdirectories(&data_path.join(QUEUES_DIR)).into_iter().filter(predicate);
-    let counted = dirs.filter_map(|dir| delivery::rows_on_disk::<P>(&dir).ok().map(|rows| (dir, rows)));
+    let counted = dirs.filter_map(|dir| stored_rows::<P>(&dir).ok().map(|rows| (dir, rows)));
     counted.filter(|(_, rows)| *rows > 0).collect()
 }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use component::Metrics;
-use delivery::{Delivery, DrainResult, Payload, Status};
+use delivery::{DeadLetters, Delivery, DrainResult, Payload, Status};
 
 use crate::transfer::{Impairment, Transfer};
 use crate::writer::RunningDelivery;
@@ -31,6 +31,10 @@ impl<P: Payload> RunningDelivery for QueuedEndpoint<P> {
 
     async fn shutdown(self, deadline: Duration) -> DrainResult {
         self.delivery.shutdown(deadline).await
+    }
+
+    fn dead_letters(&self) -> Arc<DeadLetters> {
+        self.delivery.endpoint().dead_letters()
     }
 
     fn impairment(&self) -> Option<&Arc<Impairment>> {

@@ -13,7 +13,9 @@ use component::{
     BuildError, ClassifiedError, Component, Context, EndpointFailure, ErrorKind, Event, HealthCause,
     ProbeEffect, Receiver, RunError, Setup, Stop, UnstableFeature,
 };
-use delivery::{DrainResult, FINAL_RESPONSE_TIMEOUT, Payload, Status};
+use delivery::{
+    DeadLetterRegistry, DeadLetters, DrainResult, EndpointId, FINAL_RESPONSE_TIMEOUT, Payload, Status,
+};
 use futures_util::future::{join, join_all};
 use model::flow::{Consume, Owned, Signal};
 use net::{Client, ClientOptions, CloudAuthConfig, HttpClientConfig};
@@ -137,6 +139,9 @@ pub struct StartedEndpoint<W: Writer> {
 pub trait RunningDelivery: Send + 'static {
     /// Returns the endpoint's status.
     fn status(&self) -> Status;
+
+    /// Returns the endpoint's dead-letter queue.
+    fn dead_letters(&self) -> Arc<DeadLetters>;
 
     /// Returns the error of a receiver that keeps requests from finishing, if they have no timeout.
     fn stall(&self) -> Option<EndpointError> {
@@ -335,6 +340,11 @@ impl<W: Writer> WriterComponent<W> {
             ClassifiedError::from(error).context(format_args!("endpoint {}", endpoint.url()))
         })?;
         queue_dirs::record_receiver(&dir, endpoint.url());
+
+        if let Some(registry) = setup.services().get::<DeadLetterRegistry>() {
+            let id = EndpointId { component: setup.id().to_owned(), endpoint: name.clone() };
+            registry.register(id, &delivery.dead_letters());
+        }
 
         let sibling = self.endpoints.iter().find(|running| running.shares_receiver_with(&endpoint));
         let idle_probe = IdleProbe::new(connection_check, sibling.map(|running| &running.idle_probe));

@@ -85,6 +85,10 @@ impl Protocol for Sender {
         BuiltRequest { rows, kept_rows: rows, is_empty: rows == 0, bytes: request.bytes, request }
     }
 
+    fn visit_origins(&self, payload: &QueuedTelemetry, visit: &mut dyn FnMut(&str, usize)) {
+        payload.visit_services(Kind::Logs, visit);
+    }
+
     fn slice(&self, payload: &QueuedTelemetry, rows: Range<usize>) -> QueuedTelemetry {
         payload.slice(Kind::Logs, rows)
     }

@@ -19,6 +19,10 @@ const MAX_HEADROOM: u64 = 16 << 20;
 const EXEMPT_DIVISOR: u64 = 32;
 /// The queues on a memory-backed volume may use the memory limit divided by this.
 const MEMORY_DIVISOR: usize = 4;
+/// Dead letters may use this part of a quota, and those of all quotas this part of the volume's budget.
+const SPARE_PERCENT: u64 = 10;
+/// Together with the logs, they stay below this part, so that they are gone before backpressure starts.
+const SPARE_CEILING_PERCENT: u64 = 80;
 
 /// Identifies a log.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -223,6 +227,17 @@ impl Ledger {
         let logs = self.quotas.get(&key.quota).map_or(1, |quota| quota.logs.len().max(1));
         let volume_share = self.capacity() / self.quotas.len().max(1) as u64;
         volume_share.min(self.quota_max(key.quota)) / logs as u64
+    }
+
+    /// Returns the space for the dead letters of a quota.
+    pub fn spare_bytes(&self, quota: u64) -> u64 {
+        let spare = |capacity: u64, used: u64| {
+            let percent = capacity / 100;
+            (percent * SPARE_CEILING_PERCENT).saturating_sub(used).min(percent * SPARE_PERCENT)
+        };
+
+        let of_volume = spare(self.capacity(), self.total(CLAIMED)) / self.quotas.len().max(1) as u64;
+        spare(self.quota_max(quota), self.quota_total(quota).claimed).min(of_volume)
     }
 
     /// Returns whether both levels have `bytes` of unused space.

@@ -61,6 +61,10 @@ impl Volume {
         Ok(volume)
     }
 
+    fn is_stale(&self) -> bool {
+        self.measured_at.lock().elapsed() >= MEASURE_INTERVAL
+    }
+
     /// Measures the free space again. On an error, the previous estimate remains in effect.
     fn refresh(&self, directory: &Path) {
         *self.measured_at.lock() = Instant::now();
@@ -110,6 +114,15 @@ impl Quota {
         self.ledger().quota_max(self.id)
     }
 
+    /// Returns the space for the endpoint's dead letters. They have no account, so they never count against
+    /// a log, and must shrink as this value does. `directory` is on the volume. May block.
+    pub fn spare_bytes(&self, directory: &Path) -> u64 {
+        if self.volume.is_stale() {
+            self.volume.refresh(directory);
+        }
+        self.ledger().spare_bytes(self.id)
+    }
+
     /// Adds a log in `directory` that already has `stored` bytes on disk.
     pub fn open_account(self: &Arc<Self>, directory: &Path, stored: u64) -> Arc<Account> {
         let eviction_requested = Arc::new(Notify::new());
@@ -142,9 +155,8 @@ impl Account {
     /// Reserves space for a write. The reservation lasts until [`Account::set_stored`]. May block.
     pub fn reserve(&self, bytes: u64) -> Admission {
         let volume = &self.quota.volume;
-        let is_stale = volume.measured_at.lock().elapsed() >= MEASURE_INTERVAL;
         // Data is never dropped because of an outdated measurement.
-        if is_stale || !self.quota.ledger().fits(self.key, bytes) {
+        if volume.is_stale() || !self.quota.ledger().fits(self.key, bytes) {
             volume.refresh(&self.directory);
         }
         self.quota.ledger().reserve(self.key, bytes)

@@ -18,6 +18,7 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::budget::{Account, Quota};
 use crate::config::{Config, WhenFull};
 use crate::counters::{Counters, GaugeShare};
+use crate::dead_letters::{DeadLetterStore, DeadLetters};
 use crate::partition_key::PartitionKey;
 use crate::payload::Payload;
 use crate::queue::{EnqueueError, Limits, Queue, Resolution, Storage};
@@ -59,6 +60,8 @@ pub struct Endpoint<P: Payload> {
     /// The [`Log::unconfirmed_file`], while the replay waits for its frames to be confirmed.
     pub(crate) unconfirmed: Mutex<Option<PathBuf>>,
     pub(crate) config: Config,
+    /// In a main queue, the rejected data of all queues.
+    pub(crate) dead_letter_store: DeadLetterStore<P>,
     /// The disk budget of the log, while the log is open.
     account: Weak<Account>,
     /// The span of the owning component, because logging can occur in the tasks of other components.
@@ -77,6 +80,7 @@ impl<P: Payload> Endpoint<P> {
             log.account.protect();
         }
 
+        let quota = log.map_or_else(Weak::new, |log| Arc::downgrade(&log.account.quota));
         Self {
             name: config.name.clone(),
             url: config.url.clone(),
@@ -91,6 +95,7 @@ impl<P: Payload> Endpoint<P> {
             health: Mutex::default(),
             partitions: RwLock::default(),
             unconfirmed: Mutex::new(log.map(Log::unconfirmed_file).filter(|file| file.exists())),
+            dead_letter_store: DeadLetterStore::new(&config, quota),
             config,
             account: log.map_or_else(Weak::new, |log| Arc::downgrade(&log.account)),
             span: tracing::Span::current(),
@@ -167,6 +172,11 @@ impl<P: Payload> Endpoint<P> {
     /// Returns the undelivered rows in memory and on disk.
     pub(crate) fn backlog_rows(&self) -> u64 {
         self.with_queue(|queue| queue.usage().rows) as u64 + self.counters.disk_rows.get().unsigned_abs()
+    }
+
+    /// Returns the endpoint's dead-letter queue.
+    pub fn dead_letters(&self) -> Arc<DeadLetters> {
+        self.dead_letter_store.state.clone()
     }
 
     /// Returns whether the endpoint still accepts data.

@@ -20,6 +20,7 @@ mod empty_request;
 mod failure;
 mod maintenance;
 mod rejection;
+mod replay;
 mod request;
 mod request_budget;
 mod set_aside;
@@ -108,6 +109,9 @@ impl<R: Protocol> ShardContext<R> {
 
             for lane in 0..context.config.max_shards {
                 worker.spawn(Shard::run(lane, context.clone()), &handle);
+            }
+            if role == QueueRole::Main {
+                worker.spawn(replay::run(context.clone()), &handle);
             }
             worker.spawn(maintenance::maintain(context), &handle);
         })

@@ -18,6 +18,7 @@ pub use inspect::{Cause, Inspection, Problem, inspect};
 pub use log::Log;
 pub(crate) use log::{MIN_SEGMENTS, SEGMENT_BYTES};
 pub use peek::rows_on_disk;
+pub(crate) use record::RecordReader;
 
 #[doc(hidden)]
 pub use self::{record::fuzz as fuzz_segment, state_files::fuzz as fuzz_acknowledged};

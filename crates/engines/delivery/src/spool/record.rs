@@ -5,13 +5,14 @@ use std::io::{self, BufRead as _, BufReader, Read, Seek};
 use std::path::Path;
 
 use crate::files::{self, File};
+use crate::payload::Codec;
 use crate::records::{HEADER_LEN, MARKER, checksum};
 
 /// The buffer size for read-ahead.
 const WINDOW_BYTES: usize = 64 << 10;
 
 /// Reads the records of a file one after the other.
-pub(super) struct RecordReader {
+pub(crate) struct RecordReader {
     file: BufReader<File>,
     /// The expected offset of the next record.
     pub position: u64,
@@ -56,6 +57,18 @@ impl RecordReader {
         let mut content = vec![0; len]; // not longer than the file
         self.file.read_exact(&mut content)?;
         Ok((checksum(length, &content) == u32::from_le_bytes([c0, c1, c2, c3])).then_some(content))
+    }
+
+    /// Decodes the payload of the record that was just read. Returns `None` if it, or a record that it
+    /// depends on, is corrupt.
+    pub fn decode<C: Codec>(&mut self, codec: &mut C, content: &[u8]) -> io::Result<Option<C::Payload>> {
+        let end = self.position;
+
+        let mut failure = None;
+        let payload = codec.decode_stored(content, &mut |offset| {
+            self.read_at(offset, end).map_err(|error| failure = Some(error)).ok()?
+        });
+        failure.map_or(Ok(payload.ok()), Err)
     }
 
     /// Returns the offset of the first intact record at or after `from`, or `end` if there is none.

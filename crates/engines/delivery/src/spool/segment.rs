@@ -220,13 +220,7 @@ impl<C: Codec> Reader<C> {
     /// corrupt.
     pub fn decode(&mut self) -> io::Result<Option<C::Payload>> {
         let content = std::mem::take(&mut self.content);
-        let end = self.offset();
-
-        let mut failure = None;
-        let payload = self.codec.decode_stored(&content, &mut |offset| {
-            self.records.read_at(offset, end).map_err(|error| failure = Some(error)).ok()?
-        });
-        failure.map_or(Ok(payload.ok()), Err)
+        self.records.decode(&mut self.codec, &content)
     }
 }
 

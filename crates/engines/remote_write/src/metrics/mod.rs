@@ -167,7 +167,7 @@ const COUNTERS: [(&str, &str); 24] = [
         "collector_remote_write_unconfirmed_samples_total",
         "Samples that count as failed after a partial write, although the receiver may have stored them.",
     ),
-    ("collector_remote_write_isolated_samples_total", "Samples moved to the isolation queue."),
+    ("collector_remote_write_isolated_samples_total", "Samples set aside as dead letters."),
     (
         "collector_remote_write_unsent_histograms_total",
         "Native histograms dropped because send_native_histograms is false.",

@@ -4,6 +4,7 @@ mod comparisons;
 mod mock;
 mod rejections;
 mod remainders;
+mod replays;
 
 use std::time::Duration;
 

@@ -1,0 +1,97 @@
+//! A dead letter: a rejected payload, and a note about its sources and the rejection.
+
+use std::collections::BTreeMap;
+use std::time::UNIX_EPOCH;
+
+use serde::{Deserialize, Serialize};
+
+use crate::payload::Payload;
+use crate::protocol::Protocol;
+use crate::response::{Response, without_remarks};
+
+/// Stands for the sources or reasons beyond a limit.
+pub(super) const OTHER: &str = "(other)";
+/// The sources that a note names. A scrape has one, and a batch of pushes a few.
+const MAX_SOURCES: usize = 32;
+/// Longer names of sources and tenants are cut.
+const MAX_NAME_BYTES: usize = 200;
+/// Longer reasons are cut. Receivers state the cause first, and then list the items.
+const MAX_REASON_BYTES: usize = 400;
+/// Reasons are the same if they begin with this many equal words. The rest usually names an item.
+const COMPARED_WORDS: usize = 12;
+
+/// A rejected payload.
+pub(crate) struct Letter<P> {
+    pub note: Note,
+    pub payload: P,
+}
+
+/// Describes a rejected payload without its content or credentials.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Note {
+    /// The time of the rejection, in milliseconds since the epoch.
+    pub time: i64,
+    /// See [`Response::status`].
+    pub status: u16,
+    pub reason: String,
+    pub tenant: Option<String>,
+    /// The rows of each source. The name is empty if the source is unknown.
+    pub sources: BTreeMap<String, u64>,
+}
+
+impl<P: Payload> Letter<P> {
+    /// Describes a payload that has just been rejected with `response`.
+    pub fn new(protocol: &impl Protocol<Payload = P>, payload: P, response: &Response) -> Self {
+        let mut note = Note {
+            time: now_millis(),
+            status: response.status,
+            reason: cut(&syntax::redact_urls(&response.message), MAX_REASON_BYTES),
+            tenant: payload.tenant().map(|tenant| cut(tenant, MAX_NAME_BYTES)),
+            sources: BTreeMap::new(),
+        };
+
+        protocol.visit_origins(&payload, &mut |name, rows| note.add_source(name, rows as u64));
+        Self { note, payload }
+    }
+}
+
+impl Note {
+    /// Returns the rows of the payload.
+    pub fn rows(&self) -> u64 {
+        self.sources.values().sum()
+    }
+
+    /// Returns whether both payloads were rejected for the same reason.
+    pub fn has_same_reason(&self, other: &Self) -> bool {
+        self.status == other.status && is_same_reason(&self.reason, &other.reason)
+    }
+
+    fn add_source(&mut self, name: &str, rows: u64) {
+        // The `instance` of a probe is a URL, which can have a password.
+        let name = cut(&syntax::redact_urls(name), MAX_NAME_BYTES);
+        let fits = self.sources.len() < MAX_SOURCES || self.sources.contains_key(&name);
+
+        *self.sources.entry(if fits { name } else { OTHER.to_owned() }).or_default() += rows;
+    }
+}
+
+/// Compares errors without their numbers, metric names, labels and remarks, which differ between any two.
+pub(super) fn is_same_reason(left: &str, right: &str) -> bool {
+    let [left, right] = [left, right].map(|reason| {
+        let words = without_remarks(reason).split([' ', ':', ',']).filter(|word| !word.is_empty());
+        words.filter(|word| word.chars().all(char::is_alphabetic)).take(COMPARED_WORDS)
+    });
+    left.eq(right)
+}
+
+/// Returns the time in milliseconds since the epoch.
+pub(super) fn now_millis() -> i64 {
+    wall_clock::now().duration_since(UNIX_EPOCH).map_or(0, |now| now.as_millis() as i64)
+}
+
+fn cut(text: &str, max_bytes: usize) -> String {
+    if text.len() <= max_bytes {
+        return text.to_owned();
+    }
+    format!("{}…", &text[..text.floor_char_boundary(max_bytes)])
+}
