@@ -143,7 +143,12 @@ impl App {
         let gate = admin::gate::Gate::with_prefix(&self.options.flags.ui_path_prefix);
         let access_control = AccessControl { gate, ..AccessControl::default() };
         let cardinality = admin::Cardinality::default();
-        let registries = Services::default().with(targets.clone()).with(cardinality.writers.clone());
+        let dead_letters = delivery::DeadLetterRegistry::default();
+        dead_letters.register_metrics(metrics.registry())?;
+        let registries = Services::default()
+            .with(targets.clone())
+            .with(cardinality.writers.clone())
+            .with(dead_letters.clone());
         let controller = self.controller(address, cluster.clone(), &metrics, registries, &access_control)?;
         let flags = &self.options.flags;
         let node = Node::new(targets.clone(), cluster.is_some(), flags.scale_series, flags.scale_samples);
@@ -161,6 +166,7 @@ impl App {
             rates: Rates::default(),
             flows: Flows::default(),
             dead_ends: admin::DeadEnds::default(),
+            dead_letters,
             flags: self.options.effective_flags.as_slice().into(),
             cardinality,
             node,

@@ -1,14 +1,18 @@
-//! `collector queue` on queues that a real collector wrote while its receivers were down.
+//! `collector queue` on queues that a real collector wrote while its receivers were down or rejected data.
 
 use std::path::{Path, PathBuf};
 use std::process::Output;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use serde_json::{Value, json};
 use testkit::server::{Server, build_response};
 use tokio::process::Command;
 
+use crate::rollouts::{counting_target, scrape_numbers, wait_until_ready};
+use crate::support::node::start_node_in_dir;
 use crate::support::push_collector::{PushCollector, contains, series, write_request};
-use crate::support::{TIMEOUT, collector, free_port, wait_until};
+use crate::support::{TIMEOUT, collector, free_port, get, wait_until};
 
 /// A token that a sender forwards, and that the OTLP queue stores.
 const TOKEN: &str = "s3cr3t-t0ken";
@@ -16,8 +20,13 @@ const MODULE_WRITER: &str = "logs.nested/loki.write.w";
 
 /// Runs `collector queue` on the storage directory and the `otelcol.storage.file` directory.
 async fn queue(root: &Path, arguments: &[&str]) -> Output {
+    run_queue(root, &[arguments, &["--storage.path=data", "otelcol"]].concat()).await
+}
+
+/// Runs `collector queue` in `root`, and checks that it prints no credentials.
+async fn run_queue(root: &Path, arguments: &[&str]) -> Output {
     let mut command = Command::new(collector());
-    command.arg("queue").args(arguments).args(["--storage.path=data", "otelcol"]);
+    command.arg("queue").args(arguments);
     command.current_dir(root).kill_on_drop(true);
     let output = tokio::time::timeout(TIMEOUT, command.output()).await.unwrap().unwrap();
     assert!(!contains(&output.stdout, TOKEN) && !contains(&output.stderr, TOKEN), "{output:?}");
@@ -64,7 +73,19 @@ fn partition_segments(path: &Path) -> usize {
 /// Starts a collector whose receiver is down, and waits until [`BACKLOG`] is on disk.
 async fn collector_with_backlog() -> (PushCollector, Server) {
     let unavailable_receiver = Server::start(|_| build_response(503, "down")).await;
-    let url = unavailable_receiver.url("");
+    let collector = collector_with_data(&unavailable_receiver.url("")).await;
+
+    // Each failing tenant moves to a partition. Its items are on disk twice until the move is recorded, and
+    // a kill would leave both copies.
+    wait_until("the backlog is on disk", TIMEOUT, || async {
+        partition_segments(collector.root()) == 3 && backlog(collector.root()).await == BACKLOG
+    })
+    .await;
+    (collector, unavailable_receiver)
+}
+
+/// Starts a collector that writes to `url`, and pushes the data of [`BACKLOG`] to it.
+async fn collector_with_data(url: &str) -> PushCollector {
     let [metrics, logs, traces, profiles] = [(); 4].map(|()| free_port());
     let http = |port: u16| format!("http {{\nlisten_address = \"127.0.0.1\"\nlisten_port = {port}\n}}");
     let endpoint = format!("endpoint {{\nname = \"main\"\nurl = \"{url}\"\n}}");
@@ -132,17 +153,13 @@ otelcol.exporter.otlphttp "w" {{
         collector.push(logs, "/loki/api/v1/push", &[json, ("x-scope-orgid", tenant)], body.into()).await;
     }
     let span = json!({ "traceId": "01".repeat(16), "spanId": "02".repeat(8), "name": "span" });
-    let body = json!({ "resourceSpans": [{ "scopeSpans": [{ "spans": [span] }] }] }).to_string();
+    let resource = json!({ "attributes": [{ "key": "service.name", "value": { "stringValue": "shop" } }] });
+    let body = json!({ "resourceSpans": [{ "resource": resource, "scopeSpans": [{ "spans": [span] }] }] })
+        .to_string();
     let headers = [json, ("authorization", TOKEN), ("x-scope-orgid", "team-c")];
     collector.push(traces, "/v1/traces", &headers, body.into()).await;
     collector.push(profiles, "/ingest?name=app", &[], b"main;work 1".to_vec()).await;
-    // Each failing tenant moves to a partition. Its items are on disk twice until the move is recorded, and
-    // a kill would leave both copies.
-    wait_until("the backlog is on disk", TIMEOUT, || async {
-        partition_segments(collector.root()) == 3 && backlog(collector.root()).await == BACKLOG
-    })
-    .await;
-    (collector, unavailable_receiver)
+    collector
 }
 
 /// The first segment file of the remote write queue.
@@ -307,4 +324,104 @@ async fn failing_tenant_stays_in_its_partition_until_later_drain() {
     let (code, report) = queue_json(root, &["drain", &url, "--component", MODULE_WRITER]).await;
     assert_eq!((code, counts(&report)), (0, [2, 0, 0]), "{report}");
     assert_eq!(backlog(root).await, BACKLOG[2..]);
+}
+
+/// The rows of `dead-letters`, as `tenant source items`.
+async fn dead_letters(root: &Path, flags: &[&str]) -> Vec<String> {
+    let output = run_queue(root, &[&["dead-letters", "--output=json"], flags].concat()).await;
+    let listing: Value = serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{output:?}"));
+
+    let queues = listing["queues"].as_array().unwrap();
+    let rows = queues.iter().flat_map(|queue| queue["groups"].as_array().unwrap()).map(|group| {
+        let text = |field: &str| group[field].as_str().unwrap_or("-");
+        format!("{} {} {}", text("tenant"), text("source"), group["items"])
+    });
+    rows.collect()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn dead_letters_of_each_signal_follow_a_corrected_endpoint_and_are_replayed() {
+    let strict_receiver = Server::start(|request| {
+        let has_data = request.body().len() > 32 || request.uri().path() == "/ingest";
+        if has_data { build_response(400, "over the <limit>") } else { build_response(200, "") }
+    })
+    .await;
+    let mut collector = collector_with_data(&strict_receiver.url("")).await;
+    let root = &collector.root().to_owned();
+
+    let expected = [r#"team-a {job="j"} 2"#, r#"team-b {job="j"} 1"#, "team-c shop 1", "-  3", "- app 1"];
+    let server = format!("--server={}", collector.address);
+    wait_until("all data is set aside", TIMEOUT, async || dead_letters(root, &[&server]).await == expected)
+        .await;
+
+    let (_, page) = get(&format!("http://{}/", collector.address)).await;
+    assert!(page.contains("8 rejected items") && page.contains("shop") && !page.contains(TOKEN), "{page}");
+
+    let premature = run_queue(root, &["replay", &server]).await;
+    assert_eq!(premature.status.code(), Some(1));
+    assert!(contains(&premature.stdout, "Rejected again: 8"), "{premature:?}");
+    assert!(contains(&premature.stdout, "over the <limit>"), "{premature:?}");
+
+    collector.terminate().await;
+    assert_eq!(dead_letters(root, &["--storage.path=data", "--storage.path=otelcol"]).await, expected);
+
+    // The new name changes the directories of the queues.
+    let receiver = Server::start(|_| build_response(200, "")).await;
+    let config = std::fs::read_to_string(root.join("config.alloy")).unwrap();
+    let config = config.replace(&strict_receiver.url(""), &receiver.url("")).replace("main", "new");
+    std::fs::write(root.join("config.alloy"), config).unwrap();
+    collector.restart().await;
+
+    let server = format!("--server={}", collector.address);
+    let traces = run_queue(root, &["replay", &server, "--endpoint=traces"]).await;
+    assert!(traces.status.success() && contains(&traces.stdout, "Delivered:      1"), "{traces:?}");
+    let [request] = &receiver.take()[..] else { panic!("only the span is sent") };
+    assert_eq!(request.headers()["authorization"], TOKEN);
+
+    let others = run_queue(root, &["replay", &server]).await;
+    assert!(others.status.success() && contains(&others.stdout, "Delivered:      7"), "{others:?}");
+    assert!(dead_letters(root, &[&server]).await.is_empty());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn one_node_lists_and_replays_the_dead_letters_of_its_peer() {
+    let is_corrected = Arc::new(AtomicBool::new(false));
+    let accepts_all = is_corrected.clone();
+    let receiver = Server::start(move |request| {
+        let is_valid = accepts_all.load(Relaxed) || !scrape_numbers(request.body()).contains(&0);
+        if is_valid { build_response(204, "") } else { build_response(400, "value not allowed") }
+    })
+    .await;
+    let (target, _) = counting_target(0).await;
+
+    let directory = tempfile::tempdir().unwrap();
+    let root = directory.path();
+    let config = r#"
+prometheus.scrape "app" {
+  targets         = encoding.from_json(sys.env("TARGETS"))
+  scrape_interval = "1s"
+  scrape_timeout  = "1s"
+  forward_to      = [prometheus.remote_write.w.receiver]
+}
+prometheus.remote_write "w" {
+  endpoint { url = sys.env("URL") }
+}
+"#;
+    std::fs::write(root.join("config.alloy"), config).unwrap();
+    let environment = |targets: Value| [("URL", receiver.url("")), ("TARGETS", targets.to_string())];
+
+    let (_idle, address) = start_node_in_dir(root, "idle", None, &[], &environment(json!([])));
+    wait_until_ready(&address).await;
+    let targets = json!([{ "__address__": target.address().to_string(), "job": "j", "instance": "i" }]);
+    let _scraper = start_node_in_dir(root, "scraper", Some(&address), &[], &environment(targets));
+
+    let server = format!("--server={address}");
+    let is_listed = async || dead_letters(root, &[&server]).await == ["- job=j instance=i 1"];
+    wait_until("the sample is set aside", TIMEOUT, is_listed).await;
+
+    is_corrected.store(true, Relaxed);
+    receiver.take();
+    let output = run_queue(root, &["replay", &server]).await;
+    assert!(output.status.success() && contains(&output.stdout, "Delivered:      1"), "{output:?}");
+    assert!(receiver.take().iter().any(|request| scrape_numbers(request.body()) == [0]));
 }

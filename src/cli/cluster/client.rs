@@ -54,6 +54,11 @@ struct ApiError {
 }
 
 impl ClientArgs {
+    /// Returns the client for a command that has its own flags.
+    pub(in crate::cli) fn for_server(server: &str) -> Self {
+        Self { server: server.to_owned(), output: Output::Json }
+    }
+
     /// Formats a response as a table or as JSON, according to `--output`.
     pub(in crate::cli) fn format_output<T: Serialize + ?Sized>(
         &self,

@@ -28,12 +28,19 @@ pub struct Selection {
     /// Other directories to search, such as that of an otelcol.storage.file component, or a single queue
     #[arg(value_name = "DIR")]
     directories: Vec<PathBuf>,
+    #[command(flatten)]
+    filter: Filter,
+}
+
+/// Selects queues by name. An empty list selects all.
+#[derive(Args, Default)]
+pub struct Filter {
     /// Select only the queues of the component with this ID; repeatable
     #[arg(long, value_name = "ID")]
-    component: Vec<String>,
-    /// Select only the queues with this endpoint name, as `list` shows it; repeatable
+    pub component: Vec<String>,
+    /// Select only the queues with this endpoint name, as in the ENDPOINT column; repeatable
     #[arg(long, value_name = "NAME")]
-    endpoint: Vec<String>,
+    pub endpoint: Vec<String>,
 }
 
 /// The type of component that wrote a queue. It determines the record format.
@@ -59,6 +66,11 @@ pub struct DiskQueue {
 }
 
 impl Selection {
+    /// Selects among the queues in these directories.
+    pub fn in_directories(directories: Vec<PathBuf>, filter: Filter) -> Self {
+        Self { storage_path: None, directories, filter }
+    }
+
     /// Returns the selected queues, ordered by component and endpoint.
     ///
     /// # Errors
@@ -78,12 +90,11 @@ impl Selection {
             })?;
             search(&root, &mut queues)?;
         }
+        let Filter { component, endpoint } = &self.filter;
         let matches = |filter: &[String], name: &String| filter.is_empty() || filter.contains(name);
-        queues.retain(|queue| {
-            matches(&self.component, &queue.component) && matches(&self.endpoint, &queue.endpoint)
-        });
+        queues.retain(|queue| matches(component, &queue.component) && matches(endpoint, &queue.endpoint));
         anyhow::ensure!(
-            !queues.is_empty() || self.component.is_empty() && self.endpoint.is_empty(),
+            !queues.is_empty() || component.is_empty() && endpoint.is_empty(),
             "no queue matches --component and --endpoint; run `collector queue list` to see the queues"
         );
         queues.sort_by(|a, b| (&a.component, &a.endpoint).cmp(&(&b.component, &b.endpoint)));
@@ -197,8 +208,7 @@ mod tests {
     use super::*;
 
     fn discovered(directories: Vec<PathBuf>) -> Vec<String> {
-        let selection =
-            Selection { storage_path: None, directories, component: Vec::new(), endpoint: Vec::new() };
+        let selection = Selection::in_directories(directories, Filter::default());
         let line = |queue: &DiskQueue| format!("{} {} {}", queue.component, queue.endpoint, queue.signal);
         selection.queues().unwrap().iter().map(line).collect()
     }

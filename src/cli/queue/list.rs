@@ -41,6 +41,7 @@ impl List {
                     printable(&queue.path.to_string_lossy())
                 ));
             }
+            print_dead_letter_note(queue);
             if tenants.is_empty() {
                 tenants.insert(None, Backlog::default());
             }
@@ -61,11 +62,26 @@ impl List {
     }
 }
 
+/// Formats milliseconds since the epoch in RFC 3339 format, with whole seconds.
+pub fn format_time(millis: i64) -> Option<String> {
+    jiff::Timestamp::from_second(millis.div_euclid(1000)).ok().map(|timestamp| timestamp.to_string())
+}
+
+/// Mentions the dead letters of a queue, because the table has only the data that will be sent.
+fn print_dead_letter_note(queue: &DiskQueue) {
+    let items = delivery::read_dead_letters(&queue.path).map_or(0, |(summary, _)| summary.items());
+    if items > 0 {
+        let path = printable(&queue.path.to_string_lossy());
+        print_stderr(format_args!(
+            "Note: {path} also has rejected items ({items}); run `collector queue dead-letters` for details"
+        ));
+    }
+}
+
 impl Row<'_> {
     /// The timestamp of the oldest item in RFC 3339 format.
     fn oldest(&self) -> Option<String> {
-        let timestamp = jiff::Timestamp::from_second(self.backlog.oldest?.div_euclid(1000));
-        timestamp.ok().map(|timestamp| timestamp.to_string())
+        format_time(self.backlog.oldest?)
     }
 
     fn to_json(&self) -> Value {

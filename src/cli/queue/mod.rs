@@ -1,9 +1,12 @@
-//! `collector queue`: lists, verifies and drains the disk queues in a storage directory.
+//! `collector queue`: lists, verifies and drains disk queues, and shows and replays dead letters.
 
+mod dead_letters;
 mod discover;
 mod drain;
 mod list;
 mod receiver;
+mod replay;
+mod server;
 mod storage;
 mod tenants;
 mod verify;
@@ -18,9 +21,11 @@ Examples:
   collector queue list --storage.path /var/lib/collector
   collector queue verify --storage.path /var/lib/collector --output json
   collector queue drain --storage.path /var/lib/collector --component loki.write.default \\
-      --url https://loki.example.com/loki/api/v1/push --bearer-token-file token";
+      --url https://loki.example.com/loki/api/v1/push --bearer-token-file token
+  collector queue dead-letters
+  collector queue replay --component loki.write.default";
 
-/// List, verify or drain the disk queues in a storage directory
+/// Inspect or drain disk queues, and replay rejected data
 #[derive(Args)]
 #[command(after_help = EXAMPLES)]
 pub struct Queue {
@@ -36,6 +41,10 @@ enum Command {
     Verify(verify::Verify),
     /// Send one queue to a URL; exit with 1 unless every item was delivered
     Drain(Box<drain::Drain>),
+    /// Show the data that receivers have rejected, by source and reason
+    DeadLetters(dead_letters::DeadLetters),
+    /// Have a running collector or cluster send its dead letters again; exit with 1 if any are rejected
+    Replay(replay::Replay),
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -52,6 +61,8 @@ impl Queue {
             Command::List(list) => list.execute(),
             Command::Verify(verify) => verify.execute(),
             Command::Drain(drain) => drain.execute(),
+            Command::DeadLetters(dead_letters) => dead_letters.execute(),
+            Command::Replay(replay) => replay.execute(),
         }?;
         Ok(if succeeded { ExitCode::SUCCESS } else { ExitCode::FAILURE })
     }

@@ -13,6 +13,8 @@ use super::{TIMEOUT, collector, free_port};
 /// A collector whose working directory is temporary and contains its storage directory, `data`.
 pub struct PushCollector {
     process: Process,
+    /// The address of its API.
+    pub address: String,
     root: tempfile::TempDir,
 }
 
@@ -21,7 +23,8 @@ impl PushCollector {
     pub async fn start(config: &str) -> Self {
         let root = tempfile::tempdir().unwrap();
         std::fs::write(root.path().join("config.alloy"), config).unwrap();
-        Self { process: spawn(root.path()).await, root }
+        let (process, address) = spawn(root.path()).await;
+        Self { process, address, root }
     }
 
     /// The working directory.
@@ -42,7 +45,7 @@ impl PushCollector {
 
     /// Starts the stopped collector again on the same storage directory.
     pub async fn restart(&mut self) {
-        self.process = spawn(self.root.path()).await;
+        (self.process, self.address) = spawn(self.root.path()).await;
     }
 
     /// Posts `body` to a listener of the collector and asserts a successful response.
@@ -57,14 +60,14 @@ impl PushCollector {
     }
 }
 
-async fn spawn(root: &Path) -> Process {
+async fn spawn(root: &Path) -> (Process, String) {
     let address = format!("127.0.0.1:{}", free_port());
     let mut command = Command::new(collector());
     command.args(["run", "--stability.level=experimental", "--storage.path=data", "config.alloy"]);
     command.arg(format!("--server.http.listen-addr={address}")).current_dir(root);
     let process = Process::spawn("collector", command, &root.join("log")).unwrap();
     process.wait_until_ready(&format!("http://{address}/-/ready"), TIMEOUT).await.unwrap();
-    process
+    (process, address)
 }
 
 /// `count` series of the metric `name`, each with one sample.

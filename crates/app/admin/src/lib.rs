@@ -28,6 +28,7 @@ use serde_json::{Value, json};
 pub use api::cardinality::Cardinality;
 pub use api::components::call_component;
 pub use api::configuration::{Flag, FlagSource};
+pub use api::dead_letters::DeadLetterStatus;
 pub use api::flows::Flows;
 pub use api::metrics::{Metrics, encode_metrics};
 pub use api::ownership::compare_zones;
@@ -35,8 +36,8 @@ pub use api::peer_query::PEER_QUERY_TIMEOUT;
 pub use api::rates::Rates;
 use api::support::bundle;
 use api::{
-    cardinality, components, configuration, delivery, dropped, errors, explain, flows, graph, listing,
-    log_level, metrics, moves, nodes, playground, pprof, problems, scale, simulate, targets, watch,
+    cardinality, components, configuration, dead_letters, delivery, dropped, errors, explain, flows, graph,
+    listing, log_level, metrics, moves, nodes, playground, pprof, problems, scale, simulate, targets, watch,
 };
 pub use dead_ends::DeadEnds;
 pub use listener::connection_limit::ConnectionLimiter;
@@ -53,6 +54,7 @@ pub fn register_peer_handlers(api: &Api, cluster: &cluster::Cluster) {
     targets::register_peer_handlers(api, cluster);
     explain::register_peer_handlers(api, cluster);
     delivery::register_peer_handlers(api, cluster);
+    dead_letters::register_peer_handlers(api, cluster);
     flows::register_peer_handlers(api, cluster);
     scale::register_peer_handlers(api, cluster);
     problems::register_peer_handlers(api, cluster);
@@ -88,6 +90,8 @@ pub struct Api {
     pub flows: Flows,
     /// The components at which the data of a pipeline ends.
     pub dead_ends: DeadEnds,
+    /// The dead-letter queues of all writers.
+    pub dead_letters: ::delivery::DeadLetterRegistry,
     /// The flags of the process, with secrets masked.
     pub flags: Arc<[Flag]>,
     /// The cardinality scans of this node.
@@ -187,6 +191,8 @@ pub fn routes(api: Api, prefix: &str, pprof: Pprof) -> Router {
         .route("/api/v1/cluster/nodes", get(nodes::list))
         .route("/api/v1/cluster/explain", get(explain::explain))
         .route("/api/v1/cluster/delivery", get(delivery::list))
+        .route("/api/v1/cluster/dead-letters", get(dead_letters::list))
+        .route("/api/v1/cluster/dead-letters/replay", axum::routing::post(dead_letters::replay))
         .route("/api/v1/cluster/flows", get(flows::list))
         .route("/api/v1/cluster/scale", get(scale::get_scale))
         .route("/api/v1/cluster/simulate", get(simulate::simulate))

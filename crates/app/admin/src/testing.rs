@@ -50,6 +50,7 @@ fn api_with(families: Families, name: &str, storage: &Path, targets: TargetRegis
         rates: crate::Rates::default(),
         flows: crate::Flows::default(),
         dead_ends: crate::DeadEnds::default(),
+        dead_letters: delivery::DeadLetterRegistry::default(),
         flags: Arc::default(),
         cardinality: crate::Cardinality::default(),
         metrics: Arc::new(Metrics::new("", "", "").unwrap()),

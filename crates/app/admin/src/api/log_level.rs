@@ -85,7 +85,7 @@ fn level_response(logging: &Logging) -> Response {
 }
 
 /// Whether a request was sent on this machine, by its address: loopback or that of an interface.
-fn is_local(address: IpAddr, headers: &HeaderMap) -> bool {
+pub(crate) fn is_local(address: IpAddr, headers: &HeaderMap) -> bool {
     if PROXY_HEADERS.iter().any(|name| headers.contains_key(*name)) {
         return false;
     }

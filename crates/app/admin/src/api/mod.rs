@@ -3,6 +3,7 @@
 pub(crate) mod cardinality;
 pub(crate) mod components;
 pub(crate) mod configuration;
+pub(crate) mod dead_letters;
 pub(crate) mod delivery;
 pub(crate) mod dropped;
 pub(crate) mod errors;

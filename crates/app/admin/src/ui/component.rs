@@ -37,8 +37,11 @@ pub(super) async fn page(api: &Api, id: &str, request: &PageRequest) -> Option<P
     let id = &*owning_component;
     let component = api.controller.component(id).await?;
     let info = &component.info;
-    let ((mut problems, warnings), targets_section) =
-        tokio::join!(problems::cluster_wide(api), targets_section(api, id));
+    let ((mut problems, warnings), targets_section, dead_letters) = tokio::join!(
+        problems::cluster_wide(api),
+        targets_section(api, id),
+        super::dead_letters::section(api, Some(id))
+    );
     problems.retain(|problem| {
         problem
             .component
@@ -58,6 +61,7 @@ pub(super) async fn page(api: &Api, id: &str, request: &PageRequest) -> Option<P
     if !endpoints.rows.is_empty() {
         left.push(Part::Section("Destinations", vec![Part::Table(endpoints)]));
     }
+    left.extend(dead_letters);
     let components = api.controller.components();
     left.extend(nested_components(&components, &info.modules));
     left.extend(connections(&components, info));

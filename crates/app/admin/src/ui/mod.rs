@@ -7,6 +7,7 @@ mod cluster;
 mod component;
 mod compression;
 mod configuration;
+mod dead_letters;
 mod debug;
 mod graph;
 mod html;

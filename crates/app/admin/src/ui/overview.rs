@@ -33,8 +33,11 @@ pub(super) fn problem_counts(api: &Api) -> (usize, usize) {
 
 pub(super) async fn page(api: &Api, request: &PageRequest) -> Page {
     let components = api.controller.components();
-    let ((problems, mut warnings), (flows, unresponsive)) =
-        tokio::join!(problems::cluster_wide(api), flows::cluster_wide(api));
+    let ((problems, mut warnings), (flows, unresponsive), dead_letters) = tokio::join!(
+        problems::cluster_wide(api),
+        flows::cluster_wide(api),
+        super::dead_letters::section(api, None)
+    );
     // The same nodes usually miss both requests.
     if warnings.is_empty() {
         warnings = unresponsive;
@@ -66,6 +69,7 @@ pub(super) async fn page(api: &Api, request: &PageRequest) -> Page {
         Part::Section(titles[0], vec![Part::Table(throughput_table(&flows))]),
         Part::Section(titles[1], vec![Part::Table(endpoints(api, None))]),
     ];
+    left.extend(dead_letters);
     left.extend(notices::overview_section(&without_effect));
     left.push(super::resources::overview_section(&components));
     let (table, pages) = table(api, &components, &problems, request);

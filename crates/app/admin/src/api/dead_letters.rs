@@ -1,0 +1,190 @@
+//! `/api/v1/cluster/dead-letters`: the amounts, sources and reasons of rejected data on all nodes, and its
+//! replay. No route returns the data itself.
+
+use std::net::SocketAddr;
+
+use axum::body::Bytes;
+use axum::extract::{RawQuery, State};
+use axum::http::{HeaderMap, StatusCode, Uri};
+use axum::response::{IntoResponse, Response};
+use axum::{Extension, Json};
+use cluster::Cluster;
+use delivery::{DeadLetterRegistry, DeadLetterSummary, EndpointId, ReplayReport};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use crate::api::{log_level, peer_query, watch};
+use crate::{Api, bad_request, error_response, is_cross_origin, respond_on_data_runtime, success};
+
+/// The kind of the peer request.
+const REQUEST_KIND: &str = "dead_letters";
+
+/// The dead-letter queue of an endpoint on one node, in the format of the API and of the peer response.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct DeadLetterStatus {
+    /// The name of the node.
+    pub node: String,
+    /// The endpoint.
+    #[serde(flatten)]
+    pub id: EndpointId,
+    /// The number of stored items.
+    pub items: u64,
+    /// Their size on disk.
+    pub bytes: u64,
+    /// The items by source and reason.
+    pub groups: DeadLetterSummary,
+    /// The current or the last replay since the endpoint started.
+    pub replay: Option<ReplayReport>,
+}
+
+/// Selects queues. It is also the peer request. An empty list selects all.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct DeadLetterRequest {
+    pub components: Vec<String>,
+    pub endpoints: Vec<String>,
+    /// Whether to start a replay of the selected queues.
+    pub replay: bool,
+}
+
+impl DeadLetterRequest {
+    fn selects(&self, id: &EndpointId) -> bool {
+        let matches = |filter: &[String], name: &String| filter.is_empty() || filter.contains(name);
+        matches(&self.components, &id.component) && matches(&self.endpoints, &id.endpoint)
+    }
+
+    /// Applies the request to the queues of this node.
+    fn execute(&self, registry: &DeadLetterRegistry, node: &str) -> Vec<DeadLetterStatus> {
+        let mut statuses = Vec::new();
+        for (id, queue) in registry.queues().into_iter().filter(|(id, _)| self.selects(id)) {
+            if self.replay {
+                queue.start_replay();
+            }
+
+            // The report is read first, so that the amounts include all effects of a finished replay.
+            let replay = queue.replay();
+            let groups = queue.summary();
+            let node = node.to_owned();
+            statuses.push(DeadLetterStatus {
+                node,
+                id,
+                items: groups.items(),
+                bytes: queue.bytes(),
+                groups,
+                replay,
+            });
+        }
+        statuses
+    }
+}
+
+/// Registers the handler for peer requests.
+pub(crate) fn register_peer_handlers(api: &Api, cluster: &Cluster) {
+    let registry = api.dead_letters.clone();
+    let node = api.name.clone();
+    let data = api.data_runtime.clone();
+
+    cluster.on_request(REQUEST_KIND, move |body: Bytes| {
+        let registry = registry.clone();
+        let node = node.clone();
+        let response = data.spawn_blocking(move || {
+            let request: DeadLetterRequest = serde_json::from_slice(&body)?;
+            serde_json::to_vec(&request.execute(&registry, &node))
+        });
+
+        async move {
+            let encoded = response.await.map_err(|error| error.to_string())?;
+            encoded.map(Bytes::from).map_err(|error| error.to_string())
+        }
+    });
+}
+
+/// Applies a request to all nodes. Returns their queues, and a warning for each node that did not respond.
+pub(crate) async fn cluster_wide(
+    api: &Api,
+    request: &DeadLetterRequest,
+) -> (Vec<DeadLetterStatus>, Vec<String>) {
+    let body = json!(request).to_string().into();
+    let (responses, warnings) =
+        peer_query::query_others::<Vec<DeadLetterStatus>>(api, REQUEST_KIND, body, "its dead letters").await;
+
+    let mut queues = request.execute(&api.dead_letters, &api.name);
+    queues.extend(responses.into_iter().flat_map(|(_, remote)| remote));
+    queues.sort_by(|a, b| (&a.id, &a.node).cmp(&(&b.id, &b.node)));
+    (queues, warnings)
+}
+
+/// Handles `GET /api/v1/cluster/dead-letters`.
+pub(crate) async fn list(State(api): State<Api>, RawQuery(query): RawQuery) -> Response {
+    respond(api, query.as_deref(), DeadLetterRequest::default()).await
+}
+
+/// Handles `POST /api/v1/cluster/dead-letters/replay`.
+pub(crate) async fn replay(
+    State(api): State<Api>,
+    Extension(client): Extension<SocketAddr>,
+    uri: Uri,
+    headers: HeaderMap,
+) -> Response {
+    if !may_replay(client, &uri, &headers, api.controller.live_debugging()) {
+        let reason = "a replay can be started only through localhost, unless live debugging is enabled, and \
+                      never by another web site; run `collector queue replay` on the collector's machine or in \
+                      its pod";
+        return error_response(StatusCode::FORBIDDEN, "forbidden", reason);
+    }
+
+    respond(api, uri.query(), DeadLetterRequest { replay: true, ..DeadLetterRequest::default() }).await
+}
+
+/// A pod listens on all addresses, so this checks the client's address where live debugging checks the
+/// listener's. The host name prevents DNS rebinding.
+fn may_replay(client: SocketAddr, uri: &Uri, headers: &HeaderMap, live_debugging: Option<bool>) -> bool {
+    let is_local =
+        log_level::is_local(client.ip(), headers) && watch::is_local(&watch::request_host(headers, uri));
+
+    (is_local || live_debugging == Some(true)) && !is_cross_origin(headers, uri)
+}
+
+async fn respond(api: Api, query: Option<&str>, mut request: DeadLetterRequest) -> Response {
+    for (name, value) in url::form_urlencoded::parse(query.unwrap_or_default().as_bytes()) {
+        match &*name {
+            "component" => request.components.push(value.into_owned()),
+            "endpoint" => request.endpoints.push(value.into_owned()),
+            // A misspelled filter must not replay everything.
+            _ => return bad_request(&format!("unknown parameter {name:?}; use component or endpoint")),
+        }
+    }
+
+    let data = api.data_runtime.clone();
+    respond_on_data_runtime(&data, async move {
+        let (queues, warnings) = cluster_wide(&api, &request).await;
+        Json(success(json!({ "queues": queues }), warnings)).into_response()
+    })
+    .await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn replay_needs_a_local_client_or_live_debugging() {
+        for (client, (name, value), live_debugging, expected) in [
+            ("127.0.0.1:1", ("accept", "*/*"), None, true),
+            ("192.0.2.1:1", ("accept", "*/*"), None, false),
+            ("192.0.2.1:1", ("host", "collector.example"), Some(true), true),
+            ("127.0.0.1:1", ("host", "collector.example"), None, false),
+            ("127.0.0.1:1", ("x-forwarded-for", "192.0.2.1"), Some(false), false),
+            ("127.0.0.1:1", ("origin", "http://other.example"), Some(true), false),
+        ] {
+            let mut headers = HeaderMap::new();
+            headers.insert("host", "localhost:12345".parse().unwrap());
+            headers.insert(name, value.parse().unwrap());
+
+            let is_allowed =
+                may_replay(client.parse().unwrap(), &Uri::from_static("/"), &headers, live_debugging);
+            assert_eq!(is_allowed, expected, "{client} {name}");
+        }
+    }
+}

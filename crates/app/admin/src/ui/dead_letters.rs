@@ -1,0 +1,67 @@
+//! The section about dead letters, on the overview and on the page of a writer.
+
+use std::cmp::Reverse;
+
+use delivery::{DeadLetterGroup, DeadLetterSummary, EndpointId};
+
+use super::page::{self, Column, Inline, Line, Part, Table, link, text};
+use crate::Api;
+use crate::api::dead_letters::{self, DeadLetterRequest};
+
+/// The number of listed groups. The API has all of them.
+const MAX_ROWS: usize = 20;
+
+/// Lists the dead letters of all components or of one, added up over the nodes, if there are any.
+pub(super) async fn section(api: &Api, component: Option<&str>) -> Option<Part> {
+    // Only writers are worth a request to the other nodes.
+    api.dead_letters.queues().iter().find(|(id, _)| component.is_none_or(|wanted| id.component == wanted))?;
+
+    // The page already names the nodes that do not respond.
+    let components = Vec::from_iter(component.map(str::to_owned));
+    let request = DeadLetterRequest { components, ..DeadLetterRequest::default() };
+    let (queues, _) = dead_letters::cluster_wide(api, &request).await;
+
+    let mut groups = Vec::new();
+    for nodes in queues.chunk_by(|a, b| a.id == b.id) {
+        let summary = DeadLetterSummary::merged(nodes.iter().map(|queue| &queue.groups));
+        groups.extend(summary.groups().iter().map(|group| (&nodes[0].id, group.clone())));
+    }
+    if groups.is_empty() {
+        return None;
+    }
+    groups.sort_by_key(|(_, group)| Reverse(group.items));
+
+    let items = page::count(queues.iter().map(|queue| queue.items as usize).sum(), "rejected item");
+    let advice = vec![
+        Inline::Text(format!("{items} can be sent again. Correct the receiver, then run ")),
+        Inline::Code("collector queue replay".to_owned()),
+        Inline::Text(". ".to_owned()),
+        link("/api/v1/cluster/dead-letters", "View all as JSON"),
+    ];
+    let table = Table {
+        id: "dead-letters",
+        columns: vec![
+            Column::text("Endpoint"),
+            Column::text("Source"),
+            Column::numeric("Items"),
+            Column::text("Last rejected"),
+            Column::text("Reason"),
+        ],
+        rows: groups.iter().take(MAX_ROWS).map(|(id, group)| row(id, group)).collect(),
+        empty: Line::new(),
+    };
+    Some(Part::Section("Dead letters", vec![Part::Text(advice), Part::Table(table)]))
+}
+
+fn row(id: &EndpointId, group: &DeadLetterGroup) -> Vec<Line> {
+    let mut source = vec![Inline::Code(group.source.clone())];
+    source.extend(group.tenant.as_ref().map(|tenant| Inline::Muted(format!(" tenant {tenant}"))));
+
+    vec![
+        vec![page::component(&id.component), Inline::Muted(format!(" {}", id.endpoint))],
+        source,
+        text(page::number(group.items)),
+        Vec::from_iter(page::time_from_millis(group.last_rejected_ms).map(Inline::Time)),
+        text(&group.reason),
+    ]
+}
