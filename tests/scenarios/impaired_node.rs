@@ -1,4 +1,4 @@
-//! A node that the receiver denies or throttles, and for which no peer can relay.
+//! A node that the receiver denies or throttles.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Nodes with a target of their own, whose samples pass through a peer.
+//! Nodes with a target of their own, which they cannot give up when the receiver denies them.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -96,10 +96,10 @@ async fn start_receiver(is_expired: Arc<AtomicBool>, stored: Arc<Mutex<Vec<u64>>
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn node_delivers_through_its_peer_until_it_is_repaired() {
+async fn node_delivers_through_transfers_until_it_is_repaired() {
     let fixture = Fixture::start("shop").await;
     fixture.assert_backlog_arrives().await;
-    fixture.wait_for_health("sending through valid").await;
+    fixture.wait_for_health("401").await;
 
     fixture.is_expired.store(false, Relaxed);
     fixture.wait_for_health("delivering").await;
@@ -107,11 +107,11 @@ async fn node_delivers_through_its_peer_until_it_is_repaired() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn peer_of_another_tenant_is_no_relay() {
+async fn peer_of_another_tenant_gets_no_backlog() {
     let fixture = Fixture::start("bank").await;
 
-    // The node looks for a relay three times meanwhile.
-    let scrapes = fixture.scrapes.load(Relaxed) + 10;
+    // The node would have transferred its backlog by then.
+    let scrapes = fixture.scrapes.load(Relaxed) + 14;
     wait_until("there is a backlog", TIMEOUT, async || fixture.scrapes.load(Relaxed) > scrapes).await;
     assert!(fixture.stored.lock().is_empty());
 
@@ -151,10 +151,10 @@ async fn starting_node_that_delivers_only_through_its_peer_is_not_ready() {
     wait_until_ready(&seed).await;
 
     let (_expired, address) = start_node(dir.path(), "expired", Some(&seed), &receiver, "old", Some(&target));
-    wait_until("a scrape is relayed", TIMEOUT, async || !stored.lock().is_empty()).await;
+    wait_until("a scrape is transferred", TIMEOUT, async || !stored.lock().is_empty()).await;
 
     let later = scrapes.load(Relaxed) + 4;
-    wait_until("later scrapes are relayed", TIMEOUT, async || stored.lock().last() > Some(&later)).await;
+    wait_until("later scrapes are transferred", TIMEOUT, async || stored.lock().last() > Some(&later)).await;
 
     let (status, body) = get(&format!("http://{address}/-/ready")).await;
     assert!(status != 200 && body.contains("cannot deliver"), "{status} {body}");

@@ -7,7 +7,6 @@ mod deduplication;
 mod destination;
 mod ordering;
 mod post;
-mod relay;
 pub mod sent;
 mod series;
 mod tenant;
@@ -40,7 +39,6 @@ use destination::Destination;
 pub use ordering::BacklogWait;
 use ordering::{OrderingRegistration, SampleOrdering};
 use post::Poster;
-use relay::{Relay, RelayIdentity};
 use sent::{SentSeries, WriterRegistry};
 use series::ActiveSeries;
 
@@ -181,13 +179,7 @@ impl Writer for RemoteWrite {
             ordering.report_waits_to(transfer.impairment());
         }
 
-        let identity = RelayIdentity::new(destination, endpoint_config);
-        let cluster = setup.services().get::<Cluster>();
-        let was_relayed = transfer.as_ref().map(Transfer::relay_flag).unwrap_or_default();
-        let relay =
-            cluster.map(|cluster| Relay::start(&cluster, setup.id(), identity, &delivery, was_relayed));
-
-        let delivery = RunningEndpoint { delivery, transfer, ordering, relay };
+        let delivery = RunningEndpoint { delivery, transfer, ordering };
         Ok(StartedEndpoint { delivery, consumer, connection_check })
     }
 
@@ -231,16 +223,11 @@ pub struct RunningEndpoint {
     /// Its registration for sending and receiving backlog transfers.
     transfer: Option<Transfer<QueuedBatch>>,
     ordering: Option<OrderingRegistration>,
-    relay: Option<Relay>,
 }
 
 impl RunningDelivery for RunningEndpoint {
     fn status(&self) -> Status {
-        let mut status = self.delivery.status();
-
-        // A relay delivers the samples, but the operator must still repair this node.
-        status.retrying = status.retrying.or_else(|| self.relay.as_ref()?.failure());
-        status
+        self.delivery.status()
     }
 
     async fn shutdown(self, deadline: Duration) -> DrainResult {

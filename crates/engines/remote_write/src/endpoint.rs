@@ -197,8 +197,7 @@ fn sender(
         negotiation: Negotiation::new(config.encoding),
         reporter,
         families,
-        direct: post,
-        relay: Mutex::default(),
+        client: post,
         templates: Mutex::default(),
         config,
     }

@@ -44,10 +44,7 @@ pub(crate) struct Sender {
     pub negotiation: Negotiation,
     pub reporter: Arc<Reporter>,
     pub families: Arc<FamilyTracker>,
-    /// The endpoint's own client.
-    pub direct: BoxedPost,
-    /// Replaces that client while it cannot reach the receiver.
-    pub relay: Mutex<Option<BoxedPost>>,
+    pub client: BoxedPost,
     /// The template statistics at the last tick.
     pub templates: Mutex<[TemplateUsage; 6]>,
 }
@@ -288,10 +285,9 @@ impl Sender {
         headers
     }
 
-    /// Sends a request through the relay, or directly if there is none.
+    /// Sends a request with the endpoint's client.
     pub fn post(&self, headers: HeaderMap, body: Bytes) -> BoxFuture<'static, Result<Response, PostError>> {
-        let relay = self.relay.lock();
-        relay.as_ref().unwrap_or(&self.direct)(headers, body)
+        (self.client)(headers, body)
     }
 
     fn count_for_tenant(&self, request: &EncodedRequest, counts: TenantCounts) {

@@ -2,7 +2,6 @@
 //! bad rollout stops at its first node.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use cluster::{Backlogs, DiscoveryStatus, Peer, RequestError, State};
@@ -62,13 +61,6 @@ impl<P: Payload> Transfer<P> {
         self.probing = Some(attribution::spawn(probing).abort_handle());
         self
     }
-
-    /// Returns the flag to set before a peer sends the endpoint's requests. Its deliveries then no longer
-    /// show that this node works.
-    #[must_use]
-    pub fn relay_flag(&self) -> Arc<AtomicBool> {
-        self.endpoint.was_relayed.clone()
-    }
 }
 
 impl<P: Payload> Transfers<P> {
@@ -96,7 +88,7 @@ impl<P: Payload> Transfers<P> {
             // A new tenant can come with a token that the probes of the peers do not match.
             let has_delivered =
                 endpoint.queue.upgrade().is_some_and(|queue| queue.status().delivered_at.is_some());
-            if has_delivered && !endpoint.was_relayed.load(Ordering::Acquire) {
+            if has_delivered {
                 return;
             }
             let Some(own) = endpoint.admission_failure(&Reference::default()).await else { return };

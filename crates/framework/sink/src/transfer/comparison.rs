@@ -18,7 +18,7 @@ use crate::endpoint_key::EndpointKey;
 
 /// How often an endpoint is checked.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
-/// The number of consecutive checks that an endpoint must fail. A remote-write relay starts sooner.
+/// The number of consecutive checks that an endpoint must fail.
 const FAILED_CHECKS: u32 = 3;
 /// The number of checks that must find further failed attempts. The first may have begun in an outage.
 const CHECKS_WITH_NEW_FAILURES: u32 = 2;

@@ -12,7 +12,6 @@ mod probe;
 mod tests;
 
 use std::collections::BTreeMap;
-use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
@@ -64,8 +63,6 @@ struct Registered<P: Payload> {
     receiver: Arc<Receiver<P>>,
     queue: Weak<Endpoint<P>>,
     probe: OnceLock<Probe>,
-    /// Whether a peer has sent any of the endpoint's requests.
-    was_relayed: Arc<AtomicBool>,
     sharing: Sharing,
 }
 
@@ -160,7 +157,6 @@ impl<P: Payload> Transfers<P> {
             receiver,
             queue: Arc::downgrade(queue),
             probe: OnceLock::new(),
-            was_relayed: Arc::default(),
             sharing,
         });
         self.registry.lock().endpoints.push(endpoint.clone());
