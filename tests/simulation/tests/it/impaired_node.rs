@@ -40,6 +40,11 @@ fn assert_peers_take_over(interval: Duration, denial: Denial, cause: &str) {
 }
 
 #[test]
+fn denied_node_gives_its_targets_and_their_backlog_to_its_peers() {
+    assert_peers_take_over(INTERVALS[0], Denial::Status(401), "injected fault");
+}
+
+#[test]
 fn throttled_node_gives_up_its_targets() {
     assert_peers_take_over(INTERVALS[0], Denial::Status(429), "injected fault");
 }
@@ -50,6 +55,19 @@ fn node_whose_probes_succeed_while_its_data_is_denied_gives_up_its_targets() {
 }
 
 #[test]
+fn node_whose_connections_are_refused_gives_up_its_targets() {
+    assert_peers_take_over(INTERVALS[1], Denial::Refused, "connection refused");
+}
+
+#[test]
 fn node_whose_requests_time_out_gives_up_its_targets() {
     assert_peers_take_over(INTERVALS[0], Denial::Dropped, "no response");
+}
+
+#[test]
+fn denied_node_that_must_keep_its_targets_delivers_through_transfers() {
+    let outcome = deny(&[2, 3], INTERVALS[0], Denial::Status(401)).run();
+
+    outcome.assert_lossless();
+    assert_eq!(outcome.scrapers(75..120).len(), 2, "{}", outcome.describe());
 }

@@ -7,6 +7,7 @@ mod guarantees;
 mod impaired_node;
 mod late_return;
 mod rollouts;
+mod seeds;
 mod target_moves;
 mod testbed;
 mod virtual_time;
