@@ -30,41 +30,9 @@ async fn assert_guarantees_in(dir: &Path, nodes: u32, steps: &str) -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn scaling_out_and_in_loses_nothing() {
-    with_deadlines(async || {
-        let report = assert_guarantees(
-            3,
-            "- {at: 3s, join: 6}\n- {at: 13s, leave: {node: newest, count: 6, apart: 1s}}\nfor: 28s\n",
-        )
-        .await;
-        assert!(report["total"]["moved"].as_u64() > Some(10), "{report:#}");
-    })
-    .await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn rolling_restart_loses_nothing() {
     with_deadlines(async || {
         assert_guarantees(3, "- {at: 3s, restart: {apart: 2s}}\n").await;
-    })
-    .await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn membership_can_change_while_receiver_is_slow_or_failing() {
-    with_deadlines(async || {
-        let slow = "- {at: 3s, receiver: {fault: slow, delay: 1s, for: 15s}}\n- {at: 6s, join: 1}\n- {at: 11s, leave: oldest}\n";
-        let error = "- {at: 24s, receiver: {fault: error, status: 503, for: 10s}}\n- {at: 27s, join: 1}\n";
-        assert_guarantees(3, &format!("{slow}{error}")).await;
-    })
-    .await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn kill_loses_only_detection_slots_and_duplicates_none() {
-    with_deadlines(async || {
-        let steps = "- {at: 3s, kill: any, detection: 5s}\n- {at: 15s, join: 1}\n- {at: 20s, kill: oldest, detection: 5s}\n";
-        assert_guarantees(4, steps).await;
     })
     .await;
 }

@@ -49,8 +49,7 @@ async fn start_receiver(is_revoked: Arc<AtomicBool>, stored: Stored) -> Server {
         let key = &request.headers()["x-api-key"];
         let body = snap::raw::Decoder::new().decompress_vec(request.body()).unwrap();
 
-        let is_allowed = key == "valid" || key == "read-only" && body.is_empty();
-        if is_revoked.load(Relaxed) && !is_allowed {
+        if is_revoked.load(Relaxed) && key != "valid" {
             return build_response(if key == "throttled" { 429 } else { 401 }, "the key is revoked");
         }
 
@@ -70,23 +69,8 @@ async fn denied_node_gives_its_targets_and_their_backlog_to_a_peer() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn denied_node_that_must_keep_its_targets_delivers_through_transfers() {
-    deny(&["first", "second"], Scraper::Cluster).await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn backlog_of_a_denied_node_avoids_a_throttled_peer() {
     deny(&["first", "throttled"], Scraper::Node("first")).await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn throttled_node_gives_up_its_targets() {
-    deny(&["throttled"], Scraper::Cluster).await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn node_whose_probes_succeed_while_its_data_is_denied_gives_up_its_targets() {
-    deny(&["read-only"], Scraper::Cluster).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

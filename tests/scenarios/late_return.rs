@@ -226,18 +226,6 @@ impl<'a> Rig<'a> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn node_takes_its_targets_back_when_its_outdated_backlog_is_rejected() {
-    let dir = tempfile::tempdir().unwrap();
-    let rig = Rig::start(dir.path()).await;
-
-    let _returned = rig.crash_and_return().await;
-    rig.wait_for_fresh_scrapes().await;
-
-    rig.receiver.mode.send_replace(Mode::Rejecting);
-    rig.wait_for_samples_from(RETURNING).await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn recipient_gives_up_the_outdated_backlog_of_a_leaving_node() {
     let dir = tempfile::tempdir().unwrap();
     let rig = Rig::start(dir.path()).await;

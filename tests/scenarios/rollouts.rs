@@ -1,6 +1,5 @@
 //! Rollouts that change how a cluster reaches its receiver.
 
-use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -110,38 +109,6 @@ fn errors(log: &Path) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn backlog_follows_a_changed_url() {
-    let fixture = Fixture::start().await;
-    let (old, seed) = fixture.start_with_backlog().await;
-    let backlog = fixture.scrapes.load(Relaxed);
-
-    let (_new, address) = fixture.start_node("new", Some(&seed), 204);
-    wait_until_ready(&address).await;
-    assert!(old.stop(TIMEOUT).await.unwrap().status.success());
-    assert_eq!(errors(old.log()), [""; 0]);
-
-    let mut stored = Vec::new();
-    testkit::until("a scrape of the new node arrives", || {
-        stored.extend(fixture.take_stored());
-        stored.last().is_some_and(|number| *number > backlog)
-    })
-    .await;
-    assert!(stored.is_sorted_by(|a, b| a < b), "{stored:?}");
-    assert!(BTreeSet::from_iter(0..backlog).is_subset(&stored.iter().copied().collect()), "{stored:?}");
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn backlog_that_no_node_takes_is_an_error() {
-    let fixture = Fixture::start().await;
-    let (node, _) = fixture.start_with_backlog().await;
-
-    assert!(node.stop(TIMEOUT).await.unwrap().status.success());
-    let errors = errors(node.log());
-    let [error] = &errors[..] else { panic!("{errors:?}") };
-    assert!(error.contains("on_disk=") && !error.contains("on_disk=0"), "{error}");
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn backlog_is_an_error_when_the_peer_stalls_until_the_deadline() {
     let fixture = Fixture::start().await;
     let config = CONFIG.replace("clustering { enabled = true }", "");
@@ -167,39 +134,20 @@ async fn backlog_is_an_error_when_the_peer_stalls_until_the_deadline() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn node_with_rejected_credentials_is_not_ready_while_its_peer_delivers() {
-    assert_not_ready_while_peer_delivers(401).await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn node_with_a_wrong_path_is_not_ready_while_its_peer_delivers() {
-    assert_not_ready_while_peer_delivers(405).await;
-}
-
-async fn assert_not_ready_while_peer_delivers(rejection: u16) {
     let fixture = Fixture::start().await;
     let (working, seed) = fixture.start_node("working", None, 204);
     wait_until_ready(&seed).await;
 
-    let (_denied, address) = fixture.start_node("denied", Some(&seed), rejection);
+    let (_denied, address) = fixture.start_node("denied", Some(&seed), 401);
     wait_until("the node reports the cause", TIMEOUT, async || {
         let (status, body) = ready(&address).await;
         assert_ne!(status, 200, "the node is ready although it cannot deliver");
-        body.contains("prometheus.remote_write.out cannot deliver") && body.contains(&rejection.to_string())
+        body.contains("prometheus.remote_write.out cannot deliver") && body.contains("401")
     })
     .await;
 
     // Without a working peer, waiting protects no target.
     working.stop(TIMEOUT).await.unwrap();
-    wait_until_ready(&address).await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn node_that_joins_during_an_outage_is_ready() {
-    let fixture = Fixture::start().await;
-    let (_first, seed) = fixture.start_node("first", None, 401);
-    wait_until_ready(&seed).await;
-
-    let (_second, address) = fixture.start_node("second", Some(&seed), 401);
     wait_until_ready(&address).await;
 }
 

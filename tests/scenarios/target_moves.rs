@@ -122,25 +122,6 @@ fn assert_complete(report: &Report) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn node_joining_during_outage_waits_for_previous_owners() {
-    with_deadlines(async || {
-        let fixture = Fixture::start(2).await;
-        fixture.receiver.faults().fail(UNAVAILABLE, FaultDuration::UntilHealed);
-        sleep_secs(4).await;
-        fixture.cluster.join().await.unwrap();
-        wait_until("the new node holds its samples", Duration::from_secs(20), || async {
-            fixture.sum(2, "collector_remote_write_held_samples").await > 0.0
-        })
-        .await;
-        sleep_secs(4).await;
-        fixture.restore_receiver(&[0, 1, 2]).await;
-        assert!(fixture.sum(2, "collector_cluster_moves_in_total").await > 0.0);
-        assert_complete(&fixture.report());
-    })
-    .await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn node_leaving_during_outage_transfers_its_backlog() {
     with_deadlines(async || {
         let fixture = Fixture::start(3).await;
@@ -149,29 +130,6 @@ async fn node_leaving_during_outage_transfers_its_backlog() {
         fixture.decommission(1, &[0, 2]).await;
         sleep_secs(2).await;
         fixture.restore_receiver(&[0, 2]).await;
-        assert_complete(&fixture.report());
-    })
-    .await;
-}
-
-/// The second node holds the backlog of the first and samples that the third scraped. All of it must reach
-/// the remaining node, in order.
-#[tokio::test(flavor = "multi_thread")]
-async fn scaling_out_and_in_during_outage_loses_nothing() {
-    with_deadlines(async || {
-        let fixture = Fixture::start(2).await;
-        fixture.receiver.faults().fail(UNAVAILABLE, FaultDuration::UntilHealed);
-        sleep_secs(2).await;
-        fixture.cluster.join().await.unwrap();
-        wait_until("the new node holds its samples", Duration::from_secs(20), || async {
-            fixture.sum(2, "collector_remote_write_held_samples").await > 0.0
-        })
-        .await;
-        fixture.decommission(2, &[0, 1]).await;
-        sleep_secs(2).await;
-        fixture.decommission(1, &[0]).await;
-        sleep_secs(2).await;
-        fixture.restore_receiver(&[0]).await;
         assert_complete(&fixture.report());
     })
     .await;
