@@ -32,7 +32,6 @@ metadata:
     app.kubernetes.io/version: "1.2.0"
     app.kubernetes.io/managed-by: "Helm"
 automountServiceAccountToken: true
-
 ---
 # Source: collector/templates/configuration.yaml
 apiVersion: v1
@@ -230,7 +229,6 @@ rules:
     - /metrics/slis
     verbs:
     - get
-
 ---
 # Source: collector/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -251,7 +249,6 @@ subjects:
   - kind: ServiceAccount
     name: collector
     namespace: monitoring
-
 ---
 # Source: collector/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -275,7 +272,6 @@ rules:
     - get
     - list
     - watch
-
 ---
 # Source: collector/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -322,7 +318,6 @@ spec:
       port: 12345
       targetPort: 12345
       protocol: TCP
-
 ---
 # Source: collector/templates/services.yaml
 # Provides DNS names for the pods, so that they can discover each other before they are ready.

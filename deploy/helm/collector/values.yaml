@@ -4,6 +4,7 @@
 
 # Set to `cluster` for an autoscaled StatefulSet that distributes scrape targets across its pods. Keys whose default depends on
 # the preset are null or {} here, with a comment of the form "default; preset default". Explicit values always take precedence.
+# Maps are merged with the preset's.
 preset: ""
 
 nameOverride: null

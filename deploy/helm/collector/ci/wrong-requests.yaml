@@ -2,5 +2,6 @@
 preset: cluster
 alloy:
   resources:
+    requests: {}
     limits:
       memory: 1Gi

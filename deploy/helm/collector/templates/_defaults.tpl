@@ -4,6 +4,15 @@ Helm merges values.yaml with the user's values before any template runs, so keys
 values.yaml and get their default here.
 */ -}}
 {{- define "collector.prepare" -}}
+{{- /* The templates share the values. A second pass would mistake the defaults for the user's choices. */ -}}
+{{- if not .isPrepared -}}
+{{- include "collector.normalize" . -}}
+{{- include "collector.check" . -}}
+{{- $_ := set . "isPrepared" true -}}
+{{- end -}}
+{{- end -}}
+
+{{- define "collector.normalize" -}}
 {{- with .Values.agent }}{{ $_ := mustMergeOverwrite $.Values.alloy . }}{{ end -}}
 
 {{- /* Values copied from Alloy's chart refer to Alloy's image. Replace it regardless of the tag. */ -}}
@@ -27,18 +36,28 @@ values.yaml and get their default here.
 {{- /* An empty map also counts as unset, because values copied from Alloy's chart contain empty maps. */ -}}
 {{- if or (kindIs "invalid" $value) (and (kindIs "map" $value) (empty $value)) -}}
 {{- $_ := set $parent (last $keys) $default -}}
+{{- else if and (kindIs "map" $value) (kindIs "map" $default) -}}
+{{- include "collector.addDefaults" (list $value $default) -}}
 {{- end -}}
 {{- end -}}
-
-{{- /* Without a limit, the memory budget would be that of the whole machine. */ -}}
-{{- $resources := .Values.alloy.resources -}}
-{{- if and .Values.preset (not (hasKey $resources "limits")) -}}
-{{- $request := dig "requests" "memory" "0" $resources | toString -}}
-{{- $isSmall := regexMatch "^(0|([0-9]{1,2}|[1-4][0-9]{2}|50[0-9])Mi?)$" $request -}}
-{{- $_ := set $resources "limits" (dict "memory" (ternary "512Mi" (dig "requests" "memory" "" $resources) $isSmall)) -}}
 {{- end -}}
 
-{{- include "collector.check" . -}}
+{{- /*
+Takes the user's map and its defaults, and adds the missing keys. Null removes a key, and an empty map stays empty.
+Sprig's `merge` would overwrite false and 0.
+*/ -}}
+{{- define "collector.addDefaults" -}}
+{{- $values := first . -}}
+{{- range $key, $default := last . -}}
+  {{- $value := index $values $key -}}
+  {{- if not (hasKey $values $key) -}}
+    {{- $_ := set $values $key $default -}}
+  {{- else if kindIs "invalid" $value -}}
+    {{- $_ := unset $values $key -}}
+  {{- else if and $value (kindIs "map" $value) (kindIs "map" $default) -}}
+    {{- include "collector.addDefaults" (list $value $default) -}}
+  {{- end -}}
+{{- end -}}
 {{- end -}}
 
 {{- /* Keys with a default that depends on the preset or on other keys. */ -}}
@@ -84,36 +103,9 @@ alloy.clustering.enabled: true
 alloy.storagePath: /var/lib/collector
 alloy.initialDelaySeconds: 1
 alloy.periodSeconds: 5
-# Does not use /-/healthy, which also fails when only the receiver is down.
-alloy.livenessProbe:
-  tcpSocket:
-    port: {{ $alloy.listenPort }}
-{{- if and $alloy.extraPorts (semverCompare ">=1.30-0" .Capabilities.KubeVersion.Version) }}
-# Gives clients that push to the pod time to notice that it is terminating.
-alloy.lifecycle:
-  preStop:
-    sleep:
-      seconds: 5
-{{- end }}
-# The autoscaler needs a CPU request. A CPU limit would delay scrapes.
-alloy.resources:
-  requests: {cpu: 250m, memory: 512Mi}
-  limits: {memory: 512Mi}
-alloy.securityContext:
-  allowPrivilegeEscalation: false
-  readOnlyRootFilesystem: true
-  capabilities:
-    drop: [ALL]
-global.podSecurityContext:
-  runAsNonRoot: true
-  seccompProfile:
-    type: RuntimeDefault
-  {{- if $user }}
-  runAsUser: 473
-  runAsGroup: 473
-  fsGroup: 473
-  fsGroupChangePolicy: OnRootMismatch
-  {{- end }}
+{{ include "collector.presetHandlers" . }}
+{{ include "collector.presetResources" . }}
+{{ include "collector.presetSecurity" (list . $user) }}
 {{- if kindIs "invalid" .Values.rbac.rules }}
 # Restricts access to Secrets to the release namespace.
 rbac.localRules:
@@ -221,7 +213,9 @@ rbac.rules:
 {{- end -}}
 {{- if and (include "collector.hasAutoscaler" .) (not $scaling.signal.enabled) (not $scaling.metrics) -}}
 {{- range $resource, $target := dict "cpu" $scaling.targetCPUUtilizationPercentage "memory" $scaling.targetMemoryUtilizationPercentage -}}
-{{- if and $target (not (dig "requests" $resource "" ($.Values.alloy.resources | default dict))) -}}
+{{- /* Kubernetes uses the limit if there is no request. */ -}}
+{{- $resources := $.Values.alloy.resources | default dict -}}
+{{- if and $target (not (or (get ($resources.requests | default dict) $resource) (get ($resources.limits | default dict) $resource))) -}}
 {{- fail (printf "controller.autoscaling.horizontal: the utilization target is a percentage of the resource request, but alloy.resources.requests.%s is missing; set it" $resource) -}}
 {{- end -}}
 {{- end -}}

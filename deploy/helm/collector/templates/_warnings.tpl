@@ -34,6 +34,11 @@ version or Alloy's chart accepted must still install. `collector.check` has the 
   {{- printf "alloy.command: the image has no program %s, so the container cannot start; remove the key\n" . -}}
 {{- end -}}
 
+{{- $limits := ($alloy.resources | default dict).limits | default dict -}}
+{{- if and .Values.preset $limits (not $limits.memory) -}}
+  {{- print "alloy.resources.limits: there is no memory limit, so the collector may use all memory of its node; set limits.memory\n" -}}
+{{- end -}}
+
 {{- $isLoopback := regexMatch "^(127\\.|localhost$|\\[::1\\]$)" (toString $alloy.listenAddr) -}}
 {{- if and $isLoopback $alloy.enableHttpServerPort -}}
   {{- print "alloy.listenAddr: the readiness probe cannot reach a loopback address, so the pods never become ready; use 0.0.0.0, or set alloy.enableHttpServerPort to false\n" -}}

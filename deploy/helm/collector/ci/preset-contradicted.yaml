@@ -1,0 +1,23 @@
+# The preset omits the keys that contradict these values.
+# has: runAsUser: 0
+# lacks: runAsNonRoot
+# lacks: allowPrivilegeEscalation
+# lacks: - ALL
+# lacks: tcpSocket
+# lacks: sleep:
+# lacks: 250m
+# warns: alloy.resources.limits: there is no memory limit
+preset: cluster
+alloy:
+  securityContext:
+    runAsUser: 0
+  livenessProbe:
+    httpGet: {path: /-/ready, port: 12345}
+  lifecycle:
+    preStop:
+      httpGet: {path: /-/ready, port: 12345}
+  extraPorts:
+    - {name: push, port: 9999, targetPort: 9999}
+  resources:
+    limits:
+      cpu: 200m

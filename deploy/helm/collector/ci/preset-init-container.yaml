@@ -1,0 +1,10 @@
+# An init container that needs its image's user still starts.
+# has: type: RuntimeDefault
+# lacks: runAs
+preset: cluster
+global:
+  podSecurityContext:
+    fsGroup: 2000
+controller:
+  initContainers:
+    - {name: chown, image: busybox}
