@@ -318,6 +318,7 @@ spec:
       port: 12345
       targetPort: 12345
       protocol: TCP
+      appProtocol: "tcp"
 ---
 # Source: collector/templates/services.yaml
 # Provides DNS names for the pods, so that they can discover each other before they are ready.
@@ -344,6 +345,7 @@ spec:
       port: 12345
       targetPort: 12345
       protocol: TCP
+      appProtocol: "tcp"
 ---
 # Source: collector/templates/autoscaling.yaml
 apiVersion: autoscaling/v2
@@ -416,6 +418,7 @@ spec:
     metadata:
       annotations:
         kubectl.kubernetes.io/default-container: collector
+        cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: storage
       labels:
         app.kubernetes.io/name: "collector"
         app.kubernetes.io/instance: "collector"

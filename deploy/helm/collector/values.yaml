@@ -37,6 +37,8 @@ alloy:
     enabled: null # false; true
     name: ""
     portName: http
+    # New: the appProtocol of the HTTP port in both Services. With clustering, it defaults to tcp for service meshes. "" omits it.
+    appProtocol: null
     # New: the Secret that holds the shared cluster key. If no name is set, the chart generates a random key and keeps it on upgrades.
     # Set a name if the chart is rendered without cluster access, as in Argo CD, because every render would generate a new key.
     # No Secret is needed if extraArgs contains --cluster.key-file, --cluster.enable-tls or --cluster.insecure.

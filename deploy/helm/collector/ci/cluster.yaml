@@ -5,6 +5,7 @@
 # has: - "--cluster.enable-tls"
 # has: hostNetwork: true
 # has: serviceName: test-collector-cluster
+# has: appProtocol: "tcp"
 # lacks: status.podIP
 # lacks: podManagementPolicy
 # lacks: cluster-key

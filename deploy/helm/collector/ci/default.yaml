@@ -13,6 +13,7 @@
 # lacks: replicas:
 # lacks: kind: StatefulSet
 # lacks: -cluster
+# lacks: appProtocol
 # lacks: reloader
 # lacks: kind: HorizontalPodAutoscaler
 # lacks: kind: PodDisruptionBudget

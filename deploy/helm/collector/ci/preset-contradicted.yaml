@@ -7,6 +7,7 @@
 # lacks: sleep:
 # lacks: 250m
 # warns: alloy.resources.limits: there is no memory limit
+# warns: generate a new key each time
 preset: cluster
 alloy:
   securityContext:

@@ -9,6 +9,7 @@
 # lacks: serviceName
 # lacks: terminationGracePeriodSeconds: 60
 # warns: controller.volumeClaimTemplates: a deployment has no volume claims
+# warns: generate a new key each time
 preset: cluster
 global:
   podSecurityContext:

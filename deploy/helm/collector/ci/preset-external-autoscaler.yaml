@@ -2,6 +2,7 @@
 # has: kind: StatefulSet
 # lacks: replicas:
 # lacks: kind: HorizontalPodAutoscaler
+# warns: generate a new key each time
 preset: cluster
 controller:
   autoscaling:

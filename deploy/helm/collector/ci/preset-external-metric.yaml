@@ -2,6 +2,7 @@
 # has: kind: HorizontalPodAutoscaler
 # has: averageValue: 700m
 # lacks: type: Resource
+# warns: generate a new key each time
 preset: cluster
 alloy:
   resources:

@@ -7,6 +7,7 @@
 # has: secretName: shared-key
 # has: key: "collector.key"
 # has: --cluster.name=north
+# lacks: safe-to-evict
 # lacks: emptyDir
 # lacks: kind: Secret
 # lacks: kind: HorizontalPodAutoscaler

@@ -1,6 +1,7 @@
 # An init container that needs its image's user still starts.
 # has: type: RuntimeDefault
 # lacks: runAs
+# warns: generate a new key each time
 preset: cluster
 global:
   podSecurityContext:

@@ -10,6 +10,7 @@
 # has: tcpSocket:
 # lacks: 512Mi
 # lacks: runAsGroup
+# warns: generate a new key each time
 preset: cluster
 global:
   podSecurityContext:

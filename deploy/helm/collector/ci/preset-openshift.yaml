@@ -3,4 +3,5 @@
 # has: runAsNonRoot: true
 # lacks: runAsUser
 # lacks: fsGroup
+# warns: generate a new key each time
 preset: cluster

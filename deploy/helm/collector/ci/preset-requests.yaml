@@ -1,4 +1,5 @@
 # has: memory: 512Mi
+# warns: generate a new key each time
 preset: cluster
 alloy:
   resources:

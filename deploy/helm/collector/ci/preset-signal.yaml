@@ -6,6 +6,7 @@
 # has: maxReplicaCount: 50
 # lacks: kind: HorizontalPodAutoscaler
 # lacks: replicas:
+# warns: generate a new key each time
 preset: cluster
 alloy:
   uiPathPrefix: /ui

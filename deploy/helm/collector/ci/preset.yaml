@@ -6,6 +6,9 @@
 # has: secretName: test-collector-cluster-key
 # has: kind: HorizontalPodAutoscaler
 # has: name: test-collector-local
+# has: appProtocol: "tcp"
+# has: safe-to-evict-local-volumes: storage
 # lacks: replicas:
 # lacks: preStop
+# warns: generate a new key each time
 preset: cluster

@@ -135,6 +135,10 @@ alloy.periodSeconds: 10
 alloy.securityContext.runAsUser: 0
 {{- end }}
 {{- end }}
+{{- if or $alloy.clustering.enabled (and .Values.preset (kindIs "invalid" $alloy.clustering.enabled)) }}
+# Peers need HTTP/2, but a service mesh proxies a port whose name starts with "http" as HTTP/1.1.
+alloy.clustering.appProtocol: tcp
+{{- end }}
 {{- if not $budget.minAvailable }}
 controller.podDisruptionBudget.maxUnavailable: 1
 {{- end }}

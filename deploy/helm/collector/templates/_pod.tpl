@@ -1,9 +1,16 @@
 {{- define "collector.pod" -}}
 {{- $alloy := .Values.alloy -}}
 {{- $controller := .Values.controller -}}
+{{- $storage := include "collector.storageVolume" . -}}
+{{- $hasEmptyDir := has $storage (list "storage" "collector-storage") -}}
 metadata:
   annotations:
     kubectl.kubernetes.io/default-container: collector
+    {{- /* A leaving pod transfers its queues to its peers, so the volume need not keep a node alive. */}}
+    {{- $evictionKey := "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes" }}
+    {{- if and $hasEmptyDir $alloy.clustering.enabled (not (hasKey ($controller.podAnnotations | default dict) $evictionKey)) }}
+    {{ $evictionKey }}: {{ $storage }}
+    {{- end }}
     {{- with $controller.podAnnotations }}
     {{- toYaml . | nindent 4 }}
     {{- end }}
@@ -43,8 +50,7 @@ spec:
           - key: {{ $alloy.clustering.keySecret.key | quote }}
             path: key
     {{- end }}
-    {{- $storage := include "collector.storageVolume" . }}
-    {{- if has $storage (list "storage" "collector-storage") }}
+    {{- if $hasEmptyDir }}
     - name: {{ $storage }}
       emptyDir: {}
     {{- end }}

@@ -15,6 +15,9 @@ data:
 ---
 {{- $name := include "collector.keySecret" . }}
 {{- $present := lookup "v1" "Secret" (include "collector.namespace" .) $name | default dict }}
+{{- if not $present }}
+# WARNING: alloy.clustering.keySecret: `helm template` and Argo CD generate a new key each time, and pods with different keys reject each other; with those tools, create a Secret and set its name
+{{- end }}
 apiVersion: v1
 kind: Secret
 metadata:

@@ -26,6 +26,9 @@ spec:
       port: {{ $alloy.listenPort }}
       targetPort: {{ $alloy.listenPort }}
       protocol: TCP
+      {{- with $alloy.clustering.appProtocol }}
+      appProtocol: {{ . | quote }}
+      {{- end }}
       {{- if eq $service.type "NodePort" }}
       nodePort: {{ $service.nodePort }}
       {{- end }}
@@ -54,6 +57,9 @@ spec:
       port: {{ $alloy.listenPort }}
       targetPort: {{ $alloy.listenPort }}
       protocol: TCP
+      {{- with $alloy.clustering.appProtocol }}
+      appProtocol: {{ . | quote }}
+      {{- end }}
     {{- range $alloy.extraPorts }}
     {{- include "collector.port" . | nindent 4 }}
     {{- end }}
