@@ -132,6 +132,9 @@ data:
     prometheus.scrape "self" {
     	targets    = prometheus.exporter.self.default.targets
     	forward_to = [prometheus.remote_write.default.receiver]
+
+    	// Grafana assumes this interval. With a longer one, panels that show rates are empty.
+    	scrape_interval = "15s"
     }
 
     prometheus.remote_write "default" {

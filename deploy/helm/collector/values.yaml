@@ -29,6 +29,8 @@ alloy:
     create: true
     # The configuration, rendered as a template. If empty, nothing is collected, or the preset uses config/cluster.alloy.
     content: ""
+    # New: labels that the preset's configuration adds to all series. Set `cluster` if several releases write to one store.
+    externalLabels: {}
     # Name and key of the ConfigMap. They default to the release name and config.alloy.
     name: null
     key: null
@@ -97,6 +99,7 @@ image:
 rbac:
   create: true
   # Create Roles in these namespaces instead of a ClusterRole. The collector then has no access to nodes.
+  # The preset's configuration discovers pods only there. Your own needs `namespaces` in each discovery.
   namespaces: []
   # Defaults to the permissions that the Kubernetes components need, including all Secrets. The preset omits Secrets and ConfigMaps.
   rules: null

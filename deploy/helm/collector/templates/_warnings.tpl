@@ -3,9 +3,24 @@ Lists values that install but do not work as intended, one per line. These are n
 version or Alloy's chart accepted must still install. `collector.check` has the errors.
 */ -}}
 {{- define "collector.warnings" -}}
-{{- $warnings := print (include "collector.keyWarnings" .) (include "collector.containerWarnings" .) (include "collector.workloadWarnings" .) -}}
+{{- $warnings := print (include "collector.keyWarnings" .) (include "collector.configurationWarnings" .) (include "collector.containerWarnings" .) (include "collector.workloadWarnings" .) -}}
 {{- range splitList "\n" $warnings | compact -}}
   {{- printf "WARNING: %s\n" . -}}
+{{- end -}}
+{{- end -}}
+
+{{- define "collector.configurationWarnings" -}}
+{{- $configMap := .Values.alloy.configMap -}}
+{{- $content := toString $configMap.content -}}
+
+{{- $isPresetConfiguration := and .Values.preset $configMap.create (not $configMap.content) -}}
+{{- if and $configMap.externalLabels (not $isPresetConfiguration) -}}
+  {{- print "alloy.configMap.externalLabels: only the preset's configuration uses this key; move the labels to external_labels in your own\n" -}}
+{{- end -}}
+
+{{- $discovers := regexMatch `discovery\.kubernetes|prometheus\.operator` $content -}}
+{{- if and .Values.rbac.create .Values.rbac.namespaces $discovers (not (contains "namespaces" $content)) -}}
+  {{- print "rbac.namespaces: the configuration discovers in all namespaces, which the Roles do not allow; set `namespaces` in each discovery\n" -}}
 {{- end -}}
 {{- end -}}
 

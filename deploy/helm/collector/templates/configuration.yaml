@@ -6,10 +6,7 @@ kind: ConfigMap
 metadata:
   {{- include "collector.metadata" (list . "") | nindent 2 }}
 data:
-  {{- $content := tpl $alloy.configMap.content . | default (.Files.Get (printf "config/%s.alloy" (.Values.preset | default "default"))) }}
-  {{- /* The 2 sets the indentation explicitly, because the first line may be indented further. */}}
-  {{ include "collector.configMapKey" . }}: |2
-{{ regexReplaceAll "(?m)^(.)" (trimSuffix "\n" $content) "    ${1}" }}
+  {{- include "collector.configMapData" . }}
 {{- end }}
 {{- if and (include "collector.keySecret" .) (not $alloy.clustering.keySecret.name) }}
 ---

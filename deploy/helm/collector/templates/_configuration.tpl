@@ -1,0 +1,29 @@
+{{- /* The `data` of a ConfigMap with the configuration. */ -}}
+{{- define "collector.configMapData" -}}
+  {{- $content := tpl .Values.alloy.configMap.content . | default (include "collector.defaultConfiguration" .) }}
+  {{- /* The 2 sets the indentation explicitly, because the first line may be indented further. */}}
+  {{ include "collector.configMapKey" . }}: |2
+{{ regexReplaceAll "(?m)^(.)" (trimSuffix "\n" $content) "    ${1}" }}
+{{- end -}}
+
+{{- /* The files in config/ are not templates, so that users can copy and validate them. */ -}}
+{{- define "collector.defaultConfiguration" -}}
+{{- $content := .Files.Get (printf "config/%s.alloy" (.Values.preset | default "default")) -}}
+
+{{- /* Roles do not allow a list of all pods. */ -}}
+{{- if and .Values.rbac.create .Values.rbac.namespaces -}}
+  {{- $names := list -}}
+  {{- range .Values.rbac.namespaces }}{{ $names = append $names (quote .) }}{{ end -}}
+  {{- $role := `role = "pod"` -}}
+  {{- $content = replace $role (printf "%s\n\n\tnamespaces {\n\t\tnames = [%s]\n\t}" $role (join ", " $names)) $content -}}
+{{- end -}}
+
+{{- with .Values.alloy.configMap.externalLabels -}}
+  {{- $pairs := list -}}
+  {{- range $name, $value := . }}{{ $pairs = append $pairs (printf "%q = %s" $name (quote $value | default `""`)) }}{{ end -}}
+  {{- $writer := `prometheus.remote_write "default" {` -}}
+  {{- $content = replace $writer (printf "%s\n\texternal_labels = {%s}\n" $writer (join ", " $pairs)) $content -}}
+{{- end -}}
+
+{{- $content -}}
+{{- end -}}
