@@ -81,4 +81,5 @@ labels:
 {{- $alloy := .Values.alloy -}}
 {{- $service := printf "%s%s.%s.svc" (include "collector.fullname" .) (.Values.service.enabled | ternary "" "-cluster") (include "collector.namespace" .) -}}
 {{- printf "%s://%s:%v%s/api/v1/cluster/scale" (lower $alloy.listenScheme) $service $alloy.listenPort (trimSuffix "/" $alloy.uiPathPrefix) -}}
+{{- with .Values.controller.autoscaling.horizontal.signal.target }}?target={{ . }}{{ end -}}
 {{- end -}}
