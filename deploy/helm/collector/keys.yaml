@@ -68,6 +68,10 @@ alloy.securityContext: [map, "Security context of the container."]
 alloy.resources: [map, "Resource requests and limits. The memory limit is the collector's memory budget."]
 alloy.lifecycle: [map, "Lifecycle hooks. The image has no shell and no sleep program for exec hooks."]
 
+validation: [section, "A hook that validates the configuration and the flags."]
+validation.enabled: [flag, "Run the hook. By default, only upgrades do."]
+validation.resources: [map, "Resource requests and limits of the hook's pod."]
+
 image: [section, "The collector's image."]
 image.registry: [scalar, "Registry of the image."]
 image.repository: [scalar, "Repository of the image."]

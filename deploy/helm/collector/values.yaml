@@ -87,6 +87,12 @@ alloy:
   resources: {} # none; 250m of CPU, 512Mi of memory
   lifecycle: {} # none; 5 s preStop sleep if extraPorts is set
 
+# New: a hook that runs `collector validate`, so that a mistake in the configuration or the flags fails before it reaches a pod.
+validation:
+  # By default, only upgrades run it. Set it to true with Argo CD, which renders every change as an installation.
+  enabled: null
+  resources: {} # 50m to 500m of CPU, 64Mi to 256Mi of memory
+
 image:
   # The image is not published yet. Build it from the Dockerfile, push it, and set its location here.
   registry: ""

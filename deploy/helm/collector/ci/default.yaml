@@ -14,6 +14,7 @@
 # lacks: kind: StatefulSet
 # lacks: -cluster
 # lacks: appProtocol
+# lacks: helm.sh/hook
 # lacks: reloader
 # lacks: kind: HorizontalPodAutoscaler
 # lacks: kind: PodDisruptionBudget

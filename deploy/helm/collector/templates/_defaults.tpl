@@ -142,6 +142,12 @@ alloy.clustering.appProtocol: tcp
 {{- if not $budget.minAvailable }}
 controller.podDisruptionBudget.maxUnavailable: 1
 {{- end }}
+# `helm template` prints hooks as ordinary objects, and `kubectl apply` cannot update a Job.
+validation.enabled: {{ .Release.IsUpgrade }}
+# Small enough to be scheduled in a full cluster, and complete for resource quotas.
+validation.resources:
+  requests: {cpu: 50m, memory: 64Mi}
+  limits: {cpu: 500m, memory: 256Mi}
 rbac.rules:
   # discovery.kubernetes, loki.source.{kubernetes,kubernetes_events}, otelcol.processor.k8sattributes
   - apiGroups: [""]

@@ -1,0 +1,4 @@
+# helm: --is-upgrade
+# lacks: helm.sh/hook
+validation:
+  enabled: false
