@@ -179,14 +179,6 @@ pub(crate) fn max_lag_seconds(controller: &Controller) -> u64 {
     endpoints.iter().filter_map(|endpoint| endpoint.behind_seconds).max().unwrap_or(0)
 }
 
-/// Like [`max_lag_seconds`], but without endpoints that have never delivered. Their lag grows whatever the
-/// number of nodes is.
-pub(crate) fn max_lag_of_working_endpoints(controller: &Controller) -> u64 {
-    let endpoints = endpoints(&controller.gather_receivers());
-    let working = endpoints.iter().filter(|endpoint| endpoint.sent_samples > 0);
-    working.filter_map(|endpoint| endpoint.behind_seconds).max().unwrap_or(0)
-}
-
 /// The statistics of an endpoint.
 #[derive(Default)]
 struct Endpoint {

@@ -5,14 +5,16 @@ use std::time::Duration;
 
 use axum::Json;
 use axum::body::Bytes;
-use axum::extract::State;
+use axum::extract::{Query, State};
 use axum::response::{IntoResponse, Response};
 use cluster::Cluster;
+use serde::Deserialize;
 use serde_json::json;
 
-use crate::api::{delivery, peer_query};
-use crate::{Api, respond_on_data_runtime};
-use self_telemetry::scale::{Load, Recommendation, counts_each_target_once};
+use crate::api::delivery::{self, EndpointStatus};
+use crate::api::peer_query;
+use crate::{Api, bad_request, respond_on_data_runtime};
+use self_telemetry::scale::{Load, Recommendation, TargetUtilization, counts_each_target_once};
 
 /// The kind of the peer request.
 const REQUEST_KIND: &str = "scale";
@@ -36,12 +38,25 @@ pub(crate) fn register_peer_handlers(api: &Api, cluster: &Cluster) {
     });
 }
 
+/// The query parameters.
+#[derive(Deserialize)]
+pub(crate) struct ScaleQuery {
+    /// The value by which the caller divides `load`.
+    target: Option<String>,
+}
+
 /// Handles `/api/v1/cluster/scale`.
-pub(crate) async fn get_scale(State(api): State<Api>) -> Response {
+pub(crate) async fn get_scale(State(api): State<Api>, Query(query): Query<ScaleQuery>) -> Response {
+    let target = match query.target.as_deref().map(str::parse::<TargetUtilization>) {
+        None => TargetUtilization::DEFAULT,
+        Some(Ok(target)) => target,
+        Some(Err(error)) => return bad_request(&format!("target: {error}")),
+    };
+
     let data = api.data_runtime.clone();
     respond_on_data_runtime(&data, async move {
         let Recommendation { load, desired_replicas, reason } =
-            Recommendation::from_loads(&consistent_loads(&api).await);
+            Recommendation::from_loads(&consistent_loads(&api).await, target);
         Json(json!({ "load": load, "desired_replicas": desired_replicas, "reason": reason })).into_response()
     })
     .await
@@ -70,5 +85,37 @@ async fn node_loads(api: &Api) -> Vec<Option<Load>> {
 }
 
 fn local_load(api: &Api) -> Load {
-    api.node.load(delivery::max_lag_of_working_endpoints(&api.controller))
+    let endpoints = delivery::local_endpoints(&api.controller, &api.flows);
+    api.node.load(endpoints.iter().map(assumed_lag_seconds).max().unwrap_or(0))
+}
+
+/// Returns the lag of an endpoint. It is unknown until the first delivery, because a process that starts
+/// during an outage inherits a backlog of any age.
+fn assumed_lag_seconds(endpoint: &EndpointStatus) -> u64 {
+    if endpoint.sent_samples == 0 && endpoint.waiting_samples > 0 {
+        return u64::MAX;
+    }
+    endpoint.behind_seconds.unwrap_or(0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn backlog_counts_as_lag_until_the_first_delivery() {
+        let lag = |sent_samples, waiting_samples, behind_seconds| {
+            assumed_lag_seconds(&EndpointStatus {
+                sent_samples,
+                waiting_samples,
+                behind_seconds,
+                ..EndpointStatus::default()
+            })
+        };
+
+        assert_eq!(lag(0, 500, None), u64::MAX);
+        assert_eq!(lag(0, 500, Some(3)), u64::MAX);
+        assert_eq!(lag(100, 400, Some(3)), 3);
+        assert_eq!(lag(0, 0, None), 0);
+    }
 }

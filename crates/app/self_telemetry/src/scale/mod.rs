@@ -5,6 +5,8 @@ mod limits;
 #[cfg(test)]
 mod simulation;
 
+use std::str::FromStr;
+
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
 use prometheus::{Gauge, Opts};
@@ -20,8 +22,6 @@ const BASE_BYTES: f64 = 100.0 * 1_048_576.0;
 const SERIES_BYTES: f64 = 320.0;
 /// The CPU seconds budgeted per sample: more than twice its cost in that benchmark.
 const SAMPLE_SECONDS: f64 = 1.0 / 350_000.0;
-/// The target utilization, which leaves headroom for a crash or rollout.
-const TARGET_UTILIZATION: f64 = 0.7;
 /// Below this load, a node's targets are not the cause of its memory pressure. Every node keeps the list of
 /// all targets, for example, so more nodes would not relieve it.
 const MIN_DIVISIBLE_LOAD: f64 = 0.25;
@@ -146,6 +146,26 @@ fn load_under_pressure(measured: f64) -> f64 {
     if measured >= MIN_DIVISIBLE_LOAD { measured.max(1.0) } else { measured }
 }
 
+/// The load per node that an autoscaler aims for.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct TargetUtilization(f64);
+
+impl TargetUtilization {
+    /// The chart's default, which leaves headroom for growth and rollouts.
+    pub const DEFAULT: Self = Self(0.7);
+}
+
+impl FromStr for TargetUtilization {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        match text.parse::<f64>() {
+            Ok(target) if target.is_finite() && target > 0.0 => Ok(Self(target)),
+            _ => Err("expected the autoscaler's load per node as a number above 0, such as 0.7"),
+        }
+    }
+}
+
 /// A scaling recommendation.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Recommendation {
@@ -159,7 +179,10 @@ pub struct Recommendation {
 
 impl Recommendation {
     /// Computes a recommendation from the nodes' loads. `None` is a node that did not respond.
-    pub fn from_loads(nodes: &[Option<Load>]) -> Self {
+    ///
+    /// The target must be the autoscaler's own. With another one, the load that is meant to keep the current
+    /// nodes would add or remove some.
+    pub fn from_loads(nodes: &[Option<Load>], TargetUtilization(target): TargetUtilization) -> Self {
         let node_count = nodes.len() as f64;
         let responses: Vec<&Load> = nodes.iter().flatten().collect();
         let reported: f64 = responses.iter().map(|node| node.load).sum();
@@ -174,11 +197,11 @@ impl Recommendation {
         let pressured = responses.iter().filter(|node| node.memory_pressure && node.load >= 1.0).count();
         // The lowest load that keeps the current nodes, and adds one for each node under memory pressure.
         let min_nodes = if strained + unresponsive > 0 { node_count + pressured as f64 } else { 0.0 };
-        let min_load = TARGET_UTILIZATION * min_nodes;
+        let min_load = target * min_nodes;
         let reason = match (strained, unresponsive) {
             _ if sum >= min_load => {
                 format!(
-                    "total load is {sum:.2} times the capacity of one node; target utilization is {TARGET_UTILIZATION}"
+                    "total load is {sum:.2} times the capacity of one node; target utilization is {target}"
                 )
             }
             _ if pressured > 0 => {
@@ -191,7 +214,7 @@ impl Recommendation {
         };
         let load = sum.max(min_load);
         // Allow for floating-point error.
-        let desired_replicas = ((load / TARGET_UTILIZATION - 1e-9).ceil() as u64).max(1);
+        let desired_replicas = ((load / target - 1e-9).ceil() as u64).max(1);
         Self { load, desired_replicas, reason }
     }
 }
@@ -230,37 +253,65 @@ mod tests {
         Some(Load { load, ..Load::default() })
     }
 
+    fn recommend(nodes: &[Option<Load>]) -> Recommendation {
+        Recommendation::from_loads(nodes, TargetUtilization::DEFAULT)
+    }
+
+    #[test]
+    fn receiver_outage_keeps_the_size_at_any_target() {
+        let lagging = Some(Load { load: 0.1, strained: true, ..Load::default() });
+
+        for target in [0.3, 0.6, 0.7, 0.9] {
+            for nodes in 1..=20 {
+                let recommendation =
+                    Recommendation::from_loads(&vec![lagging; nodes], TargetUtilization(target));
+
+                assert_eq!(recommendation.desired_replicas, nodes as u64);
+                assert!((recommendation.load / target - nodes as f64).abs() < 1e-9, "{recommendation:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn target_must_be_a_positive_number() {
+        assert_eq!("0.6".parse(), Ok(TargetUtilization(0.6)));
+
+        for text in ["", "0", "-1", "60%", "NaN", "inf"] {
+            assert!(text.parse::<TargetUtilization>().is_err(), "{text}");
+        }
+    }
+
     #[test]
     fn replicas_follow_the_total_load() {
-        let recommendation = Recommendation::from_loads(&[node(0.7), node(0.7), node(0.7)]);
+        let recommendation = recommend(&[node(0.7), node(0.7), node(0.7)]);
         assert_eq!((recommendation.desired_replicas, recommendation.load), (3, 0.7 + 0.7 + 0.7));
-        assert_eq!(Recommendation::from_loads(&[node(2.0)]).desired_replicas, 3);
-        assert_eq!(Recommendation::from_loads(&[node(0.0), node(0.0)]).desired_replicas, 1);
+        assert_eq!(recommend(&[node(2.0)]).desired_replicas, 3);
+        assert_eq!(recommend(&[node(0.0), node(0.0)]).desired_replicas, 1);
     }
 
     #[test]
     fn no_scale_down_while_a_node_is_strained_or_unresponsive() {
         let strained = Some(Load { load: 0.1, strained: true, ..Load::default() });
-        let recommendation = Recommendation::from_loads(&[node(0.1), node(0.1), strained]);
+        let recommendation = recommend(&[node(0.1), node(0.1), strained]);
         assert_eq!(recommendation.desired_replicas, 3);
         assert!(recommendation.reason.contains("1 nodes are low on memory"), "{}", recommendation.reason);
-        let recommendation = Recommendation::from_loads(&[node(0.1), None]);
+        let recommendation = recommend(&[node(0.1), None]);
         assert!(
             recommendation.desired_replicas == 2 && recommendation.reason.contains("did not respond"),
             "{recommendation:?}"
         );
         assert_eq!(
-            Recommendation::from_loads(&[node(1.4), None]).desired_replicas,
+            recommend(&[node(1.4), None]).desired_replicas,
             4,
             "an unresponsive node is assumed to have the mean load"
         );
-        assert_eq!(Recommendation::from_loads(&[]).desired_replicas, 1);
+        assert_eq!(recommend(&[]).desired_replicas, 1);
     }
 
     #[test]
     fn memory_pressure_adds_a_node() {
         let pressured = Some(Load { load: 1.0, strained: true, memory_pressure: true, targets: None });
-        let recommendation = Recommendation::from_loads(&[node(0.1), node(0.1), pressured]);
+        let recommendation = recommend(&[node(0.1), node(0.1), pressured]);
         assert_eq!(recommendation.desired_replicas, 4);
         assert!(recommendation.reason.contains("memory pressure"), "{}", recommendation.reason);
     }
@@ -271,7 +322,7 @@ mod tests {
         for _ in 0..20 {
             let load = load_under_pressure(0.6 / nodes as f64);
             let pressured = Some(Load { load, strained: true, memory_pressure: true, targets: None });
-            nodes = Recommendation::from_loads(&vec![pressured; nodes]).desired_replicas as usize;
+            nodes = recommend(&vec![pressured; nodes]).desired_replicas as usize;
         }
         assert_eq!(nodes, 4);
     }
@@ -285,12 +336,8 @@ mod tests {
         assert_eq!(counts_each_target_once(&[with(1.0, 5), with(0.0, 0)]), Some(false));
         assert_eq!(counts_each_target_once(&[with(1.0, 5), with(2.0, 10)]), Some(false));
         assert_eq!(counts_each_target_once(&[with(1.0, 5), node(1.0)]), None);
-        assert_eq!(
-            Recommendation::from_loads(&[with(2.0, 10), None]).load,
-            2.0,
-            "the unresponsive node has no targets"
-        );
-        assert_eq!(Recommendation::from_loads(&[with(1.0, 5), None]).load, 2.0);
+        assert_eq!(recommend(&[with(2.0, 10), None]).load, 2.0, "the unresponsive node has no targets");
+        assert_eq!(recommend(&[with(1.0, 5), None]).load, 2.0);
     }
 
     #[test]

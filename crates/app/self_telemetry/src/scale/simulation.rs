@@ -4,8 +4,9 @@
 
 use std::collections::VecDeque;
 
-use super::{Load, Recommendation};
+use super::{Load, Recommendation, TargetUtilization};
 
+const TARGET: TargetUtilization = TargetUtilization::DEFAULT;
 const STEP_SECONDS: u64 = 15;
 /// Smaller deviations are ignored.
 const TOLERANCE: f64 = 0.1;
@@ -46,7 +47,7 @@ impl Autoscaler {
     }
 
     fn next(&mut self, now: u64, pods: u64, recommendation: &Recommendation) -> u64 {
-        let ratio = recommendation.load / (super::TARGET_UTILIZATION * pods as f64);
+        let ratio = recommendation.load / (TARGET.0 * pods as f64);
         let desired = if (ratio - 1.0).abs() <= TOLERANCE { pods } else { recommendation.desired_replicas };
         self.desired.push_back((now, desired));
         self.desired.retain(|(time, _)| time + 900 > now);
@@ -65,7 +66,7 @@ impl Autoscaler {
 }
 
 fn run(minutes: u64, series: impl Fn(f64) -> f64) -> SimulationResult {
-    let first = (series(0.0) / POD_SERIES / super::TARGET_UTILIZATION).ceil() as u64;
+    let first = (series(0.0) / POD_SERIES / TARGET.0).ceil() as u64;
     let mut pods = first.max(MIN_PODS);
     let mut scaler = Autoscaler { pods: VecDeque::from([(0, pods)]), desired: VecDeque::new() };
     let mut result = SimulationResult { max_pods: pods, ..SimulationResult::default() };
@@ -83,7 +84,7 @@ fn run(minutes: u64, series: impl Fn(f64) -> f64) -> SimulationResult {
         }
         let nodes: Vec<Option<Load>> =
             (0..ready_pods).map(|_| Some(Load { load, ..Load::default() })).collect();
-        let next = scaler.next(now, pods, &Recommendation::from_loads(&nodes));
+        let next = scaler.next(now, pods, &Recommendation::from_loads(&nodes, TARGET));
         if next != pods {
             let direction = if next > pods { 1 } else { -1 };
             result.changes += 1;
