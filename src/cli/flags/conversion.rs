@@ -35,11 +35,36 @@ pub struct ConversionFlags {
         value_name = "FLAGS"
     )]
     config_extra_args: Option<String>,
+    /// Distribute the targets of a file in another format across the cluster
+    #[arg(long, env = "COLLECTOR_CLUSTERING", num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = go_bool, value_name = "BOOL")]
+    clustering: Option<bool>,
+    /// Whether the node runs in a cluster. Validation copies it from the cluster's flags.
+    #[arg(skip)]
+    pub(super) is_cluster_member: bool,
 }
 
 impl ConversionFlags {
+    /// Rejects an unknown format, and `--clustering` without a conversion.
+    pub(super) fn check(&self) -> Result<()> {
+        if self.source_format()?.is_none() && self.clustering == Some(true) {
+            bail!(
+                "--clustering applies only to a file that --config.format converts; in Alloy's syntax, add \
+                 a clustering block to each scrape and start the nodes with --cluster.enabled"
+            );
+        }
+        Ok(())
+    }
+
+    const fn clustering(&self) -> Clustering {
+        match self.clustering {
+            Some(true) => Clustering::Enabled,
+            None if self.is_cluster_member => Clustering::Unspecified,
+            Some(false) | None => Clustering::Disabled,
+        }
+    }
+
     /// Returns the format to convert from, or `None` for Alloy's syntax.
-    pub(super) fn source_format(&self) -> Result<Option<Format>> {
+    fn source_format(&self) -> Result<Option<Format>> {
         let name = self.config_format.as_str();
         if ["", "alloy"].contains(&name) {
             return Ok(None);
@@ -60,14 +85,18 @@ impl ConversionFlags {
     pub fn read_source(&self, path: &Path) -> Result<Source> {
         let source = Source::read(path)?;
         let Some(format) = self.source_format()? else { return Ok(source) };
-        let converter = Converter {
+        Ok(source.converted(Arc::new(self.converter(path, format)))?)
+    }
+
+    fn converter(&self, path: &Path, format: Format) -> Converter {
+        Converter {
             path: path.to_owned(),
             format,
+            clustering: self.clustering(),
             bypass_errors: self.bypass_conversion_errors,
             extra_args: self.config_extra_args.clone().unwrap_or_default(),
             last: Mutex::new(None),
-        };
-        Ok(source.converted(Arc::new(converter))?)
+        }
     }
 }
 
@@ -75,6 +104,7 @@ impl ConversionFlags {
 struct Converter {
     path: PathBuf,
     format: Format,
+    clustering: Clustering,
     bypass_errors: bool,
     extra_args: String,
     /// The last input and its result. The file is polled for changes, and is usually unchanged.
@@ -100,7 +130,7 @@ impl Converter {
             files,
             Some(self.format),
             &self.extra_args,
-            Clustering::Disabled,
+            self.clustering,
             &mut report,
         )?;
         if report.has_errors() && !self.bypass_errors {
@@ -143,7 +173,7 @@ mod tests {
         ConversionFlags {
             config_format: "prometheus".to_owned(),
             bypass_conversion_errors,
-            config_extra_args: None,
+            ..ConversionFlags::default()
         }
     }
 
@@ -174,6 +204,30 @@ mod tests {
 
         let error = source.reread().unwrap_err().to_string();
         assert!(error.contains("a.jobs: line 1: scrape_configs added cannot be converted"), "{error}");
+    }
+
+    #[test]
+    fn cluster_member_shares_its_targets_or_warns() {
+        for (is_cluster_member, clustering, shares, warns) in [
+            (true, None, false, true),
+            (true, Some(true), true, false),
+            (true, Some(false), false, false),
+            (false, None, false, false),
+        ] {
+            let flags = ConversionFlags { clustering, is_cluster_member, ..prometheus_flags(false) };
+            let converter = flags.converter(Path::new("prometheus.yml"), Format::Prometheus);
+            let conversion = converter.convert("scrape_configs: [{job_name: a}]").unwrap();
+
+            assert_eq!(conversion.text.contains("clustering {"), shares, "{conversion:?}");
+            assert_eq!(conversion.warnings.concat().contains("--clustering"), warns, "{conversion:?}");
+        }
+    }
+
+    #[test]
+    fn clustering_requires_a_converted_file() {
+        let flags = ConversionFlags { clustering: Some(true), ..ConversionFlags::default() };
+
+        assert!(flags.check().unwrap_err().to_string().contains("a clustering block"));
     }
 
     #[test]

@@ -210,12 +210,13 @@ impl RunFlags {
     /// A flag is invalid. The message has the flag, the reason and a remedy.
     pub fn validated(mut self) -> Result<Self> {
         self.cluster.unset_empty_values();
+        self.conversion.is_cluster_member = self.cluster.enabled;
         self.check().map(|()| self)
     }
 
     fn check(&self) -> Result<()> {
         self.foreign.check()?;
-        self.conversion.source_format()?;
+        self.conversion.check()?;
         self.cluster.check()?;
         if self.memory_limit.is_some_and(|bytes| bytes < MIN_LIMIT) {
             bail!(

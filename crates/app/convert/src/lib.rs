@@ -91,6 +91,9 @@ pub enum Clustering {
     Enabled,
     /// The jobs are converted as they are.
     Disabled,
+    /// Like `Disabled`, for a cluster member whose user has made no choice. The report warns that every node
+    /// scrapes every target.
+    Unspecified,
 }
 
 /// Converts a file whose directory is unknown. Its relative paths stay relative.
@@ -141,16 +144,30 @@ pub fn convert_with_files(
         prometheus::resolve_files(config, text.lines().count(), files, report);
     }
 
-    let jobs_path = format.jobs_path();
-    if clustering == Clustering::Enabled
-        && (jobs_path.is_empty() || prometheus::enable_clustering(&mut node, jobs_path) == 0)
-    {
-        report.warn("--clustering has no effect: the file has no job that scrapes metrics");
-    }
+    apply_clustering(&mut node, format, clustering, report);
 
     match node.value {
         Value::Map(config) => Ok(format.convert(config, extra, report)),
         _ => Err("expected a YAML mapping; a configuration in Alloy's syntax needs no conversion".to_owned()),
+    }
+}
+
+/// Adds the requested `clustering` blocks, and warns if the choice does not suit the file.
+fn apply_clustering(node: &mut Node, format: Format, clustering: Clustering, report: &mut Report) {
+    let share_jobs = |node: &mut Node| match format.jobs_path() {
+        [] => 0,
+        path => prometheus::enable_clustering(node, path),
+    };
+
+    if clustering == Clustering::Enabled && share_jobs(node) == 0 {
+        report.warn("--clustering has no effect: the file has no job that scrapes metrics");
+    }
+
+    if clustering == Clustering::Unspecified && share_jobs(&mut node.clone()) > 0 {
+        report.warn(
+            "every node of the cluster scrapes all targets of this file; add --clustering to share them, or \
+             --clustering=false if they are local to each node",
+        );
     }
 }
 
