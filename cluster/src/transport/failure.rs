@@ -195,6 +195,9 @@ pub(crate) enum ConnectError {
     /// A server is listening, but does not serve this protocol over HTTP/2 on this path.
     #[error("{0}")]
     WrongProtocol(String),
+    /// The stream reached a collector as an HTTP/1 request.
+    #[error("a proxy between the nodes converts HTTP/2 to HTTP/1, which the peer rejects (505)")]
+    Http1Proxy,
     /// The server is Grafana Alloy.
     #[error("the peer is a Grafana Alloy node")]
     Alloy,
@@ -244,7 +247,7 @@ impl DialError {
         matches!(self, Self::Connect(ConnectError::Unreachable(_)))
     }
 
-    /// Returns whether a collector rejected this node's key, certificate, name, version or address.
+    /// Returns whether a collector rejected this node's key, certificate, name, version, address or proxy.
     /// Retrying does not help, and the rejection shows that a cluster exists.
     pub(crate) fn is_rejection(&self) -> bool {
         match self {
@@ -260,13 +263,16 @@ impl DialError {
                 )
             }
             Self::Connect(ConnectError::Tls { rejected, .. }) => *rejected,
+            Self::Connect(ConnectError::Http1Proxy) => true,
             _ => false,
         }
     }
 
     pub(crate) fn step(&self) -> Step {
         match self {
-            Self::Connect(ConnectError::WrongProtocol(_) | ConnectError::Alloy) => Step::Http,
+            Self::Connect(
+                ConnectError::WrongProtocol(_) | ConnectError::Http1Proxy | ConnectError::Alloy,
+            ) => Step::Http,
             Self::Connect(ConnectError::Tls { .. }) => Step::Tls,
             Self::Connect(_) => Step::Tcp,
             Self::Rejected { reason, .. } => reason.step(),
@@ -294,6 +300,10 @@ impl DialError {
                  clustering enabled"
             }
             Self::Connect(ConnectError::Tls { remedy, .. }) => remedy,
+            Self::Connect(ConnectError::Http1Proxy) => {
+                "make the proxy forward this port as TCP; in a service mesh, set appProtocol: tcp on the \
+                 port of every Service that selects the pods"
+            }
             Self::Connect(ConnectError::Alloy) => ALLOY_REMEDY,
             Self::Connect(_) => "check routes, firewalls and network policies between the nodes",
             Self::Rejected { reason, .. } => reason.remedy(),

@@ -128,13 +128,15 @@ fn to_connect_error(error: &hyper::Error, tls_error: Option<&TlsErrorSlot>) -> C
     }
 }
 
-fn check_response(response: &Response<Incoming>, is_tls: bool) -> Result<(), ConnectError> {
+fn check_response<B>(response: &Response<B>, is_tls: bool) -> Result<(), ConnectError> {
     let status = response.status();
     let is_cluster_content =
         response.headers().get(header::CONTENT_TYPE).is_some_and(|value| value == CONTENT_TYPE);
     match status {
         StatusCode::OK if is_cluster_content => Ok(()),
         StatusCode::UPGRADE_REQUIRED => Err(tls::tls_required_error(is_tls)),
+        // The request was sent over HTTP/2, so only a proxy can have changed its version.
+        StatusCode::HTTP_VERSION_NOT_SUPPORTED => Err(ConnectError::Http1Proxy),
         StatusCode::SERVICE_UNAVAILABLE => Err(ConnectError::WrongProtocol(
             "the peer is not accepting new streams at the moment (503)".into(),
         )),
@@ -272,4 +274,21 @@ fn error_response(status: StatusCode, message: &'static str) -> Response<StreamB
         .headers_mut()
         .insert(header::CONTENT_TYPE, header::HeaderValue::from_static("text/plain; charset=utf-8"));
     response
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::transport::DialError;
+
+    #[test]
+    fn response_to_a_downgraded_stream_is_a_rejection() {
+        let request = Request::post(PATH).version(Version::HTTP_11).body(()).unwrap();
+        let (status, message) = validate_request(&request).unwrap();
+
+        let error = DialError::from(check_response(&error_response(status, message), false).unwrap_err());
+
+        assert!(error.is_rejection(), "the node would start its own cluster: {error}");
+        assert!(error.remedy().contains("appProtocol"), "{}", error.remedy());
+    }
 }
