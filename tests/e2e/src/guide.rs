@@ -6,6 +6,7 @@ use crate::repository;
 
 const GUIDE: &str = "docs/get-started/kubernetes.md";
 const MIGRATION: &str = "docs/migrate/alloy-kubernetes.md";
+const OPERATOR: &str = "docs/migrate/prometheus-operator.md";
 
 /// A fenced code block, identified by its file and by text that occurs in no other block of that file.
 #[derive(Clone, Copy)]
@@ -13,6 +14,7 @@ pub struct CodeBlock(&'static str, &'static str);
 
 pub const VALUES: CodeBlock = CodeBlock(GUIDE, "# values.yaml");
 pub const INSTALL: CodeBlock = CodeBlock(GUIDE, "helm install collector");
+pub const UPGRADE: CodeBlock = CodeBlock(GUIDE, "--wait");
 pub const VOLUME_VALUES: CodeBlock = CodeBlock(GUIDE, "volumeClaimTemplates:");
 pub const ADD_VOLUMES: CodeBlock = CodeBlock(GUIDE, "--cascade=orphan");
 pub const CREATE_KEY: CodeBlock = CodeBlock(GUIDE, "create secret generic collector-key");
@@ -25,6 +27,8 @@ pub const REPLACEMENT_VALUES: CodeBlock = CodeBlock(MIGRATION, "# collector.yaml
 pub const PREVIEW_REPLACEMENT: CodeBlock = CodeBlock(MIGRATION, "helm template alloy");
 pub const REPLACE_STATEFULSET: CodeBlock = CodeBlock(MIGRATION, "delete statefulset alloy");
 pub const REPLACE_DAEMONSET: CodeBlock = CodeBlock(MIGRATION, "```sh\nhelm upgrade alloy");
+pub const OPERATOR_CONFIG: CodeBlock = CodeBlock(OPERATOR, "// config.alloy");
+pub const OPERATOR_INSTALL: CodeBlock = CodeBlock(OPERATOR, "helm install collector");
 pub const LOG_DAEMONSET_VALUES: CodeBlock = CodeBlock("docs/guides/logs.md", "type: daemonset");
 
 impl CodeBlock {
@@ -50,9 +54,10 @@ mod tests {
     use super::*;
 
     /// A block that no scenario uses is dead code, which the build rejects.
-    const TESTED_BLOCKS: [CodeBlock; 15] = [
+    const TESTED_BLOCKS: [CodeBlock; 18] = [
         VALUES,
         INSTALL,
+        UPGRADE,
         VOLUME_VALUES,
         ADD_VOLUMES,
         CREATE_KEY,
@@ -65,6 +70,8 @@ mod tests {
         PREVIEW_REPLACEMENT,
         REPLACE_STATEFULSET,
         REPLACE_DAEMONSET,
+        OPERATOR_CONFIG,
+        OPERATOR_INSTALL,
         LOG_DAEMONSET_VALUES,
     ];
 
@@ -77,8 +84,8 @@ mod tests {
 
     #[test]
     fn every_block_of_the_guide_is_tested() {
-        // Building and pushing the image requires Docker and a registry.
-        for block in blocks(GUIDE).unwrap().iter().filter(|block| !block.contains("docker push")) {
+        // Pushing the image requires a registry.
+        for block in blocks(GUIDE).unwrap().iter().filter(|block| !block.contains("skopeo copy")) {
             let is_tested =
                 TESTED_BLOCKS.iter().any(|CodeBlock(file, marker)| *file == GUIDE && block.contains(marker));
             assert!(is_tested, "no end-to-end scenario uses this block of {GUIDE}:\n{block}");

@@ -193,7 +193,9 @@ impl<'a> Installation<'a> {
     }
 
     fn pods_in(&self, namespace: &str) -> Result<Vec<Pod>> {
-        Ok(self.list("api/v1", namespace, "pods")?.iter().map(Pod::new).collect())
+        // The pod of the chart's validation hook can outlive the upgrade.
+        let pods = self.list("api/v1", namespace, "pods?labelSelector=%21job-name")?;
+        Ok(pods.iter().map(Pod::new).collect())
     }
 
     /// Lists the collector pods.

@@ -49,7 +49,8 @@ fn fetch_load(url: &Uri) -> Result<f64> {
     let address = authority.to_socket_addrs()?.next().context("the host has no address")?;
     let stream = TcpStream::connect_timeout(&address, TIMEOUT)?;
     stream.set_read_timeout(Some(TIMEOUT))?;
-    let body: Value = serde_json::from_str(&crate::proxy::get(stream, authority, url.path())?)?;
+    let path = url.path_and_query().context("the URL has no path")?.as_str();
+    let body: Value = serde_json::from_str(&crate::proxy::get(stream, authority, path)?)?;
     let load = body["load"].as_f64().with_context(|| format!("the response has no field `load`: {body}"))?;
     println!("load={load}");
     Ok(load)

@@ -75,6 +75,12 @@ pub const LANES: &[&[Scenario]] = &[
         scenario("operator", OPERATOR, operator::monitors, "The Prometheus Operator's CRDs and PodLogs"),
         scenario("rbac", OPERATOR, operator::rbac, "The rules from `collector rbac` cause no 403")
             .requires(Requirement::ControlPlane),
+        scenario(
+            "guide-operator",
+            ("agent", operator::setup_guide),
+            operator::guide,
+            "Guide: replace the Operator's agent",
+        ),
         scenario("log-daemonset", ("logs", logs::setup), logs::restart, "Restart the log DaemonSet"),
     ],
     // The first two both create the ClusterRole `collector` and scrape every annotated pod.
@@ -101,6 +107,7 @@ pub const LANES: &[&[Scenario]] = &[
     &[
         scenario("guide-key", CUSTOM, procedures::key, "Guide: install with an existing cluster key"),
         scenario("guide-config", CUSTOM, procedures::config, "Guide: change the configuration"),
+        scenario("guide-mistake", CUSTOM, procedures::mistake, "Guide: a mistake stops the upgrade"),
         scenario("guide-replicas", CUSTOM, procedures::replicas, "Guide: upgrade after `kubectl scale`"),
         scenario("guide-keda", CUSTOM, procedures::keda, "Guide: enable the load signal without KEDA")
             .requires(Requirement::NoMetricsAdapter),

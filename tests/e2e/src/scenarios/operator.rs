@@ -3,6 +3,7 @@
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
+use crate::guide;
 use crate::installation::Installation;
 
 /// The resources that `fixtures/operator.alloy` must request, so that the audit covers each component.
@@ -23,6 +24,9 @@ const RESOURCES: [&str; 15] = [
     "servicemonitors",
     "services",
 ];
+
+/// The scrape interval in the Operator guide.
+const GUIDE_INTERVAL_MS: i64 = 30_000;
 
 pub fn setup(env: &mut Installation) -> Result<()> {
     env.start_mocks(2, false)?;
@@ -46,6 +50,37 @@ pub fn monitors(env: &mut Installation) -> Result<()> {
     env.verify()?;
     env.create(&env.read("fixtures/token-monitor.yaml")?)?;
     env.expected.series += 2;
+    Ok(())
+}
+
+/// Installs the configuration of the Operator guide. The mocks' namespace takes the place of `monitoring`.
+pub fn setup_guide(env: &mut Installation) -> Result<()> {
+    env.expected.interval = GUIDE_INTERVAL_MS;
+    env.start_mocks(2, false)?;
+
+    // Two pods for each of the two monitors that may be scraped.
+    env.expected.series = 4;
+    env.sh("kubectl create namespace $NAMESPACE")?;
+    env.create(&env.read("fixtures/guide-monitors.yaml")?)?;
+
+    let config = env.documented(guide::OPERATOR_CONFIG)?;
+    env.write("config.alloy", &config.replace("\"monitoring\"", &format!("{:?}", env.apps_namespace)))?;
+    env.merge_fixture("values.yaml")?;
+    env.merge_json(json!({"controller": {"replicas": 2}}))?;
+
+    // Another lane has the ClusterRole `collector`.
+    env.sh(&env.documented(guide::OPERATOR_INSTALL)?.replace("install collector", "install $RELEASE"))?;
+    env.wait_for_cluster(2).map(drop)
+}
+
+/// Only monitors in the trusted namespace get the token, and the collectors send their own metrics.
+pub fn guide(env: &mut Installation) -> Result<()> {
+    env.verify()?;
+    env.wait_for("the collectors' own metrics", |env| Ok(env.records()?.load_series.len() == 2))?;
+
+    let targets = env.get(&env.namespace, &format!("{}-0:12345", env.release), "/api/v1/targets")?;
+    ensure!(targets.contains("/authenticated"), "the trusted monitor has no targets: {targets}");
+    ensure!(!targets.contains("/untrusted"), "a monitor in another namespace reads the token: {targets}");
     Ok(())
 }
 

@@ -24,12 +24,12 @@ pub fn chart(env: &mut Installation) -> Result<()> {
     // The documented adapter rule must select the load gauge of every pod.
     let rule: Value = serde_saphyr::from_str(&env.documented(guide::ADAPTER_RULE)?)?;
     let query = rule["externalRules"][0]["metricsQuery"].as_str().context("the rule has no metricsQuery")?;
-    let selector = r#"{job="integrations/self",instance=~"collector-[0-9]+"}"#;
+    let selector = r#"{cluster="production",job="integrations/self",instance=~"collector-[0-9]+"}"#;
     ensure!(query.contains(selector), "the adapter rule does not select {selector}");
     env.wait_for("the load gauge of every pod", |env| {
         let received = env.records()?.load_series;
         for pod in &pods {
-            let labels = format!("{{instance={},job=integrations/self}}", pod.name);
+            let labels = format!("{{cluster=production,instance={},job=integrations/self}}", pod.name);
             ensure!(received.contains(&labels), "expected {labels}, received {received:?}");
         }
         Ok(true)
@@ -90,6 +90,27 @@ pub fn config(env: &mut Installation) -> Result<()> {
     env.expected.series *= 2;
     ensure!(count_retained_pods(&before, &env.pods()?) == 3, "a pod was replaced");
     Ok(())
+}
+
+/// A misspelled argument or flag fails in Helm with its remedy, and changes nothing.
+pub fn mistake(env: &mut Installation) -> Result<()> {
+    let read_release = "kubectl get configmap,statefulset collector --namespace $NAMESPACE \
+        -o 'jsonpath={.items[*].data} {.items[*].spec}'";
+    let before = env.sh(read_release)?;
+
+    let upgrade = env.documented(guide::UPGRADE)?;
+    env.write("mistake.alloy", &env.read("config.alloy")?.replace("scrape_interval", "scrape_intervall"))?;
+
+    for (flag, message) in [
+        ("--set-file alloy.configMap.content=mistake.alloy", "/etc/alloy/config.alloy:"),
+        ("--set 'alloy.extraArgs={--cluster.nmae=a}'", "did you mean `--cluster.name`"),
+    ] {
+        expect_error(env.sh(&format!("{} {flag}", upgrade.trim_end())), message)?;
+        ensure!(env.sh(read_release)? == before, "{flag} changed the release");
+    }
+
+    // The failed hook must not block the corrected upgrade.
+    env.sh(&upgrade).map(drop)
 }
 
 pub fn replicas(env: &mut Installation) -> Result<()> {
