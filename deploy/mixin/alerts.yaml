@@ -121,32 +121,20 @@ groups:
           description: 'The certificate of {{ $labels.instance }} of {{ $labels.job }} expires in {{ $value | humanizeDuration }}. After that, its peers will reject it.'
           runbook_url: docs/operate/alerts.md#collectorcertificateexpires
 
-      - alert: CollectorFenced
-        expr: increase(collector_cluster_fences_total[10m]) > 0
+      - alert: CollectorScrapesDisturbed
+        expr: |
+          sum by (cluster, namespace, job, instance, cause) (
+               label_replace(increase(collector_cluster_fences_total[15m]), "cause", "stall", "", "")
+            or label_replace(increase(collector_cluster_handover_gap_slots_sum[15m]), "cause", "handover", "", "")
+            or label_replace(increase(collector_cluster_duplicates_stopped_total[15m]), "cause", "split", "", "")
+            or label_replace(increase(collector_clock_steps_total[15m]), "cause", "clock", "", "")
+          ) > 0
         labels:
-          severity: warning
+          severity: info
         annotations:
-          summary: A node stalled and suspended scraping until it had checked with its peers.
-          description: '{{ $labels.instance }} of {{ $labels.job }} stalled in the last 10 minutes because it was starved of CPU or its host was paused. Its targets missed some scrapes.'
-          runbook_url: docs/operate/alerts.md#collectorfenced
-
-      - alert: CollectorDuplicatesStopped
-        expr: increase(collector_cluster_duplicates_stopped_total[10m]) > 0
-        labels:
-          severity: warning
-        annotations:
-          summary: Two nodes scraped the same targets.
-          description: '{{ $labels.instance }} of {{ $labels.job }} stopped scraping {{ $value | humanize }} targets in the last 10 minutes because another node was also scraping them, for example after a network partition.'
-          runbook_url: docs/operate/alerts.md#collectorduplicatesstopped
-
-      - alert: CollectorHandoverGaps
-        expr: sum by (cluster, namespace, job, cluster_name) (increase(collector_cluster_handover_gap_slots_sum[15m])) > 0
-        labels:
-          severity: warning
-        annotations:
-          summary: Scrapes were missed during target handovers.
-          description: 'Target handovers in {{ $labels.job }} (cluster name "{{ $labels.cluster_name }}") left {{ $value | humanize }} slots unscraped in the last 15 minutes.'
-          runbook_url: docs/operate/alerts.md#collectorhandovergaps
+          summary: A node briefly missed or repeated scrapes.
+          description: '{{ $labels.instance }} of {{ $labels.job }} may have missed or repeated scrapes in the last 15 minutes (cause: {{ $labels.cause }}).'
+          runbook_url: docs/operate/alerts.md#collectorscrapesdisturbed
 
       - alert: CollectorTargetSetsDiffer
         expr: max by (cluster, namespace, job, instance, cluster_name) (collector_cluster_target_set_mismatch) > 0
@@ -177,15 +165,6 @@ groups:
           summary: The clocks of two nodes differ by more than a second.
           description: '{{ $labels.instance }} of {{ $labels.job }} has measured a clock offset of {{ $value | humanizeDuration }} to {{ $labels.peer }} for 5 minutes. A positive offset means that the peer is ahead.'
           runbook_url: docs/operate/alerts.md#collectorclockskew
-
-      - alert: CollectorClockStepped
-        expr: increase(collector_clock_steps_total[15m]) > 0
-        labels:
-          severity: warning
-        annotations:
-          summary: The wall clock of a node jumped by more than a second.
-          description: 'The wall clock of {{ $labels.instance }} of {{ $labels.job }} stepped {{ $labels.direction }} within the last 15 minutes.'
-          runbook_url: docs/operate/alerts.md#collectorclockstepped
 
   - name: collector_node
     rules:
@@ -230,19 +209,33 @@ groups:
           runbook_url: docs/operate/alerts.md#collectorconnectionscrowdedout
 
       - alert: CollectorMemoryPressure
+        # Targets that yield keep the level below 2.
         expr: |
-          max_over_time(collector_memory_pressure_level[5m]) >= 2
-          or increase(collector_memory_rejected_reservations_total[5m]) > 0
+          group by (cluster, namespace, job, instance) (
+               max_over_time(collector_memory_yielding_targets[5m]) > 0
+            or max_over_time(collector_memory_pressure_level[5m]) >= 2
+            or increase(collector_memory_rejected_reservations_total[5m]) > 0
+          )
         for: 10m
         labels:
           severity: warning
         annotations:
           summary: The collector has been shedding load for 10 minutes.
-          description: '{{ $labels.instance }} rejects pushed data or fails large scrapes to stay within its memory limit.'
+          description: '{{ $labels.instance }} skips targets or rejects pushed data to stay within its memory limit.'
           runbook_url: docs/operate/alerts.md#collectormemorypressure
 
   - name: collector_scrape
     rules:
+      - alert: CollectorMonitorBroken
+        expr: max by (cluster, namespace, job, component_id) (collector_operator_broken_monitors) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: A Prometheus Operator monitor cannot be applied.
+          description: '{{ $labels.component_id }} in {{ $labels.job }} cannot fully apply {{ $value }} monitors. Their targets may be missing now or after the next restart.'
+          runbook_url: docs/operate/alerts.md#collectormonitorbroken
+
       - alert: CollectorScrapesSkipped
         expr: sum by (cluster, namespace, job, instance, component_id) (rate(collector_scrape_slots_skipped_total[10m])) > 0
         for: 15m
@@ -290,16 +283,6 @@ groups:
           description: '{{ $labels.component_id }} in {{ $labels.job }} has been dropping new series of "{{ $labels.value }}" for 15 minutes.'
           runbook_url: docs/operate/alerts.md#collectorseriesbudgetexceeded
 
-      - alert: CollectorScrapedSamplesRefused
-        expr: sum by (cluster, namespace, job, instance, component_id) (rate(collector_scrape_samples_refused_total[5m])) > 0
-        for: 5m
-        labels:
-          severity: critical
-        annotations:
-          summary: Scraped samples are being lost because the downstream queues are full.
-          description: '{{ $labels.component_id }} on {{ $labels.instance }} ({{ $labels.job }}) is losing {{ $value | humanize }} samples per second because no component in its forward_to accepts them.'
-          runbook_url: docs/operate/alerts.md#collectorscrapedsamplesrefused
-
   - name: collector_aggregation
     rules:
       - alert: CollectorAggregationDropping
@@ -343,107 +326,114 @@ groups:
 
   - name: collector_delivery
     rules:
-      - alert: CollectorRemoteWriteFailing
+      - alert: CollectorNotReporting
+        # The collectors' own metrics share the path of the data, so no other alert can fire when that path fails.
         expr: |
-          sum by (cluster, namespace, job, instance, component_id, remote_name) (
-            rate(prometheus_remote_storage_samples_failed_total[5m])
-          ) > 0
-        for: 15m
-        labels:
-          severity: critical
-        annotations:
-          summary: A remote write endpoint is permanently rejecting samples.
-          description: '{{ $labels.remote_name }} has been rejecting {{ $value | humanize }} samples per second from {{ $labels.component_id }} on {{ $labels.instance }} for 15 minutes. These samples are lost.'
-          runbook_url: docs/operate/alerts.md#collectorremotewritefailing
-
-      - alert: CollectorRemoteWriteDropping
-        expr: |
-          sum by (cluster, namespace, job, instance, component_id, remote_name, reason) (
-            increase(prometheus_remote_storage_samples_dropped_total{reason!="dropped_series"}[15m])
-          ) > 0
-        labels:
-          severity: critical
-        annotations:
-          summary: Samples were dropped before they were sent.
-          description: '{{ $labels.component_id }} on {{ $labels.instance }} dropped {{ $value | humanize }} samples for {{ $labels.remote_name }} in the last 15 minutes (reason: {{ $labels.reason }}).'
-          runbook_url: docs/operate/alerts.md#collectorremotewritedropping
-
-      - alert: CollectorRemoteWriteBehind
-        expr: |
-          prometheus_remote_storage_queue_highest_timestamp_seconds
-            - prometheus_remote_storage_queue_highest_sent_timestamp_seconds
-          > 120
-        for: 15m
-        labels:
-          severity: warning
-        annotations:
-          summary: Remote write is falling behind.
-          description: '{{ $labels.remote_name }} has been {{ $value | humanizeDuration }} behind {{ $labels.component_id }} on {{ $labels.instance }} for 15 minutes.'
-          runbook_url: docs/operate/alerts.md#collectorremotewritebehind
-
-      - alert: CollectorRemoteWriteDiskFilling
-        expr: collector_remote_write_disk_bytes / (collector_remote_write_disk_max_bytes > 0) > 0.8
+          group by (cluster, namespace, job) (last_over_time(alloy_build_info[1d]))
+            unless
+          group by (cluster, namespace, job) (last_over_time(alloy_build_info[3m]))
         for: 5m
         labels:
           severity: critical
         annotations:
-          summary: The remote write disk queue is nearly full.
-          description: 'The disk queue of {{ $labels.component_id }} on {{ $labels.instance }} for {{ $labels.remote_name }} is at {{ $value | humanizePercentage }} of its capacity. When it is full, the oldest samples are dropped.'
-          runbook_url: docs/operate/alerts.md#collectorremotewritediskfilling
+          summary: No current data arrives from the collectors.
+          description: 'No node of {{ $labels.job }} has delivered current metrics for 8 minutes. The nodes are stopped, cannot write to the receiver, or are far behind.'
+          runbook_url: docs/operate/alerts.md#collectornotreporting
 
-      - alert: CollectorRemoteWriteDiskErrors
-        expr: increase(collector_remote_write_disk_errors_total[10m]) > 0
+      - alert: CollectorDataRejected
+        expr: |
+          sum by (cluster, namespace, job, component_id, remote_name, endpoint) (
+               increase(prometheus_remote_storage_samples_failed_total[15m]) > 0
+            or increase(loki_write_dropped_entries_total{reason!="queue_is_full"}[15m]) > 0
+            or increase(otelcol_exporter_send_failed_spans_total[15m]) > 0
+            or increase(otelcol_exporter_send_failed_metric_points_total[15m]) > 0
+            or increase(otelcol_exporter_send_failed_log_records_total[15m]) > 0
+          )
+        labels:
+          severity: warning
+        annotations:
+          summary: A receiver rejected data.
+          description: 'The receiver of {{ $labels.component_id }} in {{ $labels.job }} rejected data in the last 15 minutes.'
+          runbook_url: docs/operate/alerts.md#collectordatarejected
+
+      - alert: CollectorDeliveryFailing
+        expr: |
+          sum by (cluster, namespace, job, component_id, remote_name, endpoint) (
+               rate(prometheus_remote_storage_samples_failed_total[5m]) > 0
+            or rate(loki_write_dropped_entries_total{reason!="queue_is_full"}[5m]) > 0
+            or rate(otelcol_exporter_send_failed_spans_total[5m]) > 0
+            or rate(otelcol_exporter_send_failed_metric_points_total[5m]) > 0
+            or rate(otelcol_exporter_send_failed_log_records_total[5m]) > 0
+          )
+        for: 15m
+        labels:
+          severity: critical
+        annotations:
+          summary: A receiver keeps rejecting data.
+          description: 'The receiver of {{ $labels.component_id }} in {{ $labels.job }} has been rejecting data for 15 minutes.'
+          runbook_url: docs/operate/alerts.md#collectordeliveryfailing
+
+      - alert: CollectorDataDropped
+        expr: |
+          sum by (cluster, namespace, job, component_id, remote_name, endpoint, reason) (
+               increase(prometheus_remote_storage_samples_dropped_total{reason!="dropped_series"}[15m]) > 0
+            or increase(loki_write_dropped_entries_total{reason="queue_is_full"}[15m]) > 0
+            or label_replace(increase(collector_queue_disk_full_dropped_total[15m]) > 0, "reason", "disk_full", "", "")
+            or label_replace(increase(collector_queue_corrupt_total[15m]) > 0, "reason", "corrupt", "", "")
+            or label_replace(increase(collector_scrape_samples_refused_total[15m]) > 0, "reason", "queue_is_full", "", "")
+            or label_replace(increase(otelcol_exporter_enqueue_failed_spans_total[15m]) > 0, "reason", "queue_is_full", "", "")
+            or label_replace(increase(otelcol_exporter_enqueue_failed_metric_points_total[15m]) > 0, "reason", "queue_is_full", "", "")
+            or label_replace(increase(otelcol_exporter_enqueue_failed_log_records_total[15m]) > 0, "reason", "queue_is_full", "", "")
+          )
+        labels:
+          severity: critical
+        annotations:
+          summary: Data was dropped before it was sent.
+          description: '{{ $labels.component_id }} in {{ $labels.job }} dropped data in the last 15 minutes (reason: {{ $labels.reason }}).'
+          runbook_url: docs/operate/alerts.md#collectordatadropped
+
+      - alert: CollectorDeliveryBehind
+        # These gauges can wait in the backlog that they measure, so their newest sample may be old.
+        expr: |
+          max by (cluster, namespace, job, component_id, remote_name, endpoint) (
+               last_over_time(collector_remote_write_oldest_undelivered_age_seconds[30m])
+            or last_over_time(collector_queue_oldest_undelivered_age_seconds[30m])
+          ) > 180
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: Delivery is falling behind.
+          description: '{{ $labels.component_id }} in {{ $labels.job }} last reported undelivered data that was {{ $value | humanizeDuration }} old.'
+          runbook_url: docs/operate/alerts.md#collectordeliverybehind
+
+      - alert: CollectorQueueFilling
+        expr: |
+          max by (cluster, namespace, job, instance, component_id, remote_name, endpoint) (
+               collector_remote_write_disk_bytes / (collector_remote_write_disk_max_bytes > 0)
+            or collector_queue_disk_bytes / (collector_queue_disk_max_bytes > 0)
+          ) > 0.8
         for: 5m
         labels:
           severity: critical
         annotations:
-          summary: Writes to the remote write disk queue are failing.
-          description: '{{ $labels.component_id }} on {{ $labels.instance }} failed to write its queue for {{ $labels.remote_name }} to disk. Queued samples will be lost if the process exits.'
-          runbook_url: docs/operate/alerts.md#collectorremotewritediskerrors
+          summary: A disk queue is nearly full.
+          description: 'The disk queue of {{ $labels.component_id }} on {{ $labels.instance }} is at {{ $value | humanizePercentage }} of its capacity.'
+          runbook_url: docs/operate/alerts.md#collectorqueuefilling
 
-      - alert: CollectorRemoteWriteHeldBack
-        expr: min_over_time(collector_remote_write_held_samples[10m]) > 0
-        labels:
-          severity: warning
-        annotations:
-          summary: Samples from moved targets have been held back for 10 minutes.
-          description: '{{ $labels.component_id }} on {{ $labels.instance }} is holding back {{ $value }} samples for {{ $labels.remote_name }} until the samples queued on the previous owner are acknowledged.'
-          runbook_url: docs/operate/alerts.md#collectorremotewriteheldback
-
-      - alert: CollectorLogsFailing
+      - alert: CollectorQueueDiskErrors
         expr: |
           sum by (cluster, namespace, job, instance, component_id) (
-            increase(loki_write_batch_retries_total[5m])
+               increase(collector_remote_write_disk_errors_total[10m])
+            or increase(collector_queue_disk_errors_total[10m])
           ) > 0
-        for: 15m
-        labels:
-          severity: warning
-        annotations:
-          summary: Log delivery has been failing for 15 minutes.
-          description: '{{ $labels.component_id }} on {{ $labels.instance }} keeps retrying its requests. Log lines are queued on disk.'
-          runbook_url: docs/operate/alerts.md#collectorlogsfailing
-
-      - alert: CollectorLogsDropped
-        expr: |
-          sum by (cluster, namespace, job, instance, component_id) (
-            increase(loki_write_dropped_entries_total[15m])
-          ) > 0
-        labels:
-          severity: critical
-        annotations:
-          summary: Log lines were dropped.
-          description: '{{ $labels.component_id }} on {{ $labels.instance }} dropped {{ $value | humanize }} log lines in the last 15 minutes.'
-          runbook_url: docs/operate/alerts.md#collectorlogsdropped
-
-      - alert: CollectorLogsDiskFilling
-        expr: collector_queue_disk_bytes / (collector_queue_disk_max_bytes > 0) > 0.8
         for: 5m
         labels:
           severity: critical
         annotations:
-          summary: The disk queue for logs is nearly full.
-          description: 'The disk queue of {{ $labels.component_id }} on {{ $labels.instance }} is at {{ $value | humanizePercentage }} of its capacity. When it is full, sources are blocked or the oldest lines are dropped.'
-          runbook_url: docs/operate/alerts.md#collectorlogsdiskfilling
+          summary: Writes to a disk queue are failing.
+          description: '{{ $labels.component_id }} on {{ $labels.instance }} failed to write its queue to disk. Queued data will be lost if the process exits.'
+          runbook_url: docs/operate/alerts.md#collectorqueuediskerrors
 
   - name: collector_otlp
     rules:
@@ -461,53 +451,6 @@ groups:
           summary: An OpenTelemetry receiver is rejecting data.
           description: '{{ $labels.component_id }} on {{ $labels.instance }} has been rejecting {{ $value | humanize }} {{ $labels.items }} per second for 10 minutes. They are lost unless the senders retry.'
           runbook_url: docs/operate/alerts.md#collectorotlprefused
-
-      - alert: CollectorOtlpStalled
-        expr: |
-          sum by (cluster, namespace, job, instance, component_id) (
-            collector_queue_pending{component_id=~"otelcol.exporter.*"} + collector_queue_disk_pending
-          ) > 0
-            unless
-          sum by (cluster, namespace, job, instance, component_id) (
-               label_replace(rate(otelcol_exporter_sent_spans_total[5m]), "items", "spans", "", "")
-            or label_replace(rate(otelcol_exporter_sent_metric_points_total[5m]), "items", "metric points", "", "")
-            or label_replace(rate(otelcol_exporter_sent_log_records_total[5m]), "items", "log records", "", "")
-          ) > 0
-        for: 15m
-        labels:
-          severity: warning
-        annotations:
-          summary: An OpenTelemetry exporter has delivered nothing for 15 minutes.
-          description: '{{ $labels.component_id }} on {{ $labels.instance }} has {{ $value | humanize }} items in its queue and delivers none of them.'
-          runbook_url: docs/operate/alerts.md#collectorotlpstalled
-
-      - alert: CollectorOtlpDropped
-        expr: |
-          sum by (cluster, namespace, job, instance, component_id, items) (
-               label_replace(increase(otelcol_exporter_send_failed_spans_total[15m]), "items", "spans", "", "")
-            or label_replace(increase(otelcol_exporter_send_failed_metric_points_total[15m]), "items", "metric points", "", "")
-            or label_replace(increase(otelcol_exporter_send_failed_log_records_total[15m]), "items", "log records", "", "")
-          ) > 0
-        labels:
-          severity: critical
-        annotations:
-          summary: An OpenTelemetry exporter dropped data.
-          description: '{{ $labels.component_id }} on {{ $labels.instance }} dropped {{ $value | humanize }} {{ $labels.items }} in the last 15 minutes because the destination rejected them or the retries ran out.'
-          runbook_url: docs/operate/alerts.md#collectorotlpdropped
-
-      - alert: CollectorOtlpQueueFull
-        expr: |
-          sum by (cluster, namespace, job, instance, component_id, items) (
-               label_replace(increase(otelcol_exporter_enqueue_failed_spans_total[15m]), "items", "spans", "", "")
-            or label_replace(increase(otelcol_exporter_enqueue_failed_metric_points_total[15m]), "items", "metric points", "", "")
-            or label_replace(increase(otelcol_exporter_enqueue_failed_log_records_total[15m]), "items", "log records", "", "")
-          ) > 0
-        labels:
-          severity: critical
-        annotations:
-          summary: The queue of an OpenTelemetry exporter is full.
-          description: '{{ $labels.component_id }} on {{ $labels.instance }} rejected or evicted {{ $value | humanize }} {{ $labels.items }} in the last 15 minutes.'
-          runbook_url: docs/operate/alerts.md#collectorotlpqueuefull
 
   - name: collector_kafka
     rules:

@@ -221,50 +221,45 @@ tests:
               summary: 'The cluster certificate of a node expires soon.'
               description: 'The certificate of a of cluster expires in 9d 23h 45m 0s. After that, its peers will reject it.'
               runbook_url: 'docs/operate/alerts.md#collectorcertificateexpires'
-  - name: CollectorFenced
+  - name: CollectorScrapesDisturbed
     interval: 1m
     input_series:
-      - series: 'collector_cluster_fences_total{job="cluster",cluster_name="blue",instance="a"}'
-        values: '0x5 1x55'
+      - series: 'collector_cluster_fences_total{job="cluster",instance="a"}'
+        values: '0x10 5x50'
+      - series: 'collector_cluster_handover_gap_slots_sum{job="cluster",instance="a"}'
+        values: '0x10 5x50'
+      - series: 'collector_cluster_duplicates_stopped_total{job="cluster",instance="a"}'
+        values: '0x10 5x50'
+      - series: 'collector_clock_steps_total{job="cluster",instance="a"}'
+        values: '0x10 5x50'
     alert_rule_test:
-      - alertname: CollectorFenced
-        eval_time: 10m
+      - alertname: CollectorScrapesDisturbed
+        eval_time: 8m
+      - alertname: CollectorScrapesDisturbed
+        eval_time: 12m
         exp_alerts:
-          - exp_labels: {job: cluster, cluster_name: blue, instance: a, severity: warning}
+          - exp_labels: {job: cluster, instance: a, cause: stall, severity: info}
             exp_annotations:
-              summary: 'A node stalled and suspended scraping until it had checked with its peers.'
-              description: 'a of cluster stalled in the last 10 minutes because it was starved of CPU or its host was paused. Its targets missed some scrapes.'
-              runbook_url: 'docs/operate/alerts.md#collectorfenced'
-  - name: CollectorDuplicatesStopped
-    interval: 1m
-    input_series:
-      - series: 'collector_cluster_duplicates_stopped_total{job="cluster",cluster_name="blue",instance="a"}'
-        values: '0+1x60'
-    alert_rule_test:
-      - alertname: CollectorDuplicatesStopped
-        eval_time: 20m
-        exp_alerts:
-          - exp_labels: {job: cluster, cluster_name: blue, instance: a, severity: warning}
+              summary: 'A node briefly missed or repeated scrapes.'
+              description: 'a of cluster may have missed or repeated scrapes in the last 15 minutes (cause: stall).'
+              runbook_url: 'docs/operate/alerts.md#collectorscrapesdisturbed'
+          - exp_labels: {job: cluster, instance: a, cause: handover, severity: info}
             exp_annotations:
-              summary: 'Two nodes scraped the same targets.'
-              description: 'a of cluster stopped scraping 10 targets in the last 10 minutes because another node was also scraping them, for example after a network partition.'
-              runbook_url: 'docs/operate/alerts.md#collectorduplicatesstopped'
-  - name: CollectorHandoverGaps
-    interval: 1m
-    input_series:
-      - series: 'collector_cluster_handover_gap_slots_sum{job="cluster",cluster_name="blue",instance="a"}'
-        values: '0+1x60'
-      - series: 'collector_cluster_handover_gap_slots_sum{job="cluster",cluster_name="blue",instance="b"}'
-        values: '7x60'
-    alert_rule_test:
-      - alertname: CollectorHandoverGaps
-        eval_time: 20m
-        exp_alerts:
-          - exp_labels: {job: cluster, cluster_name: blue, severity: warning}
+              summary: 'A node briefly missed or repeated scrapes.'
+              description: 'a of cluster may have missed or repeated scrapes in the last 15 minutes (cause: handover).'
+              runbook_url: 'docs/operate/alerts.md#collectorscrapesdisturbed'
+          - exp_labels: {job: cluster, instance: a, cause: split, severity: info}
             exp_annotations:
-              summary: 'Scrapes were missed during target handovers.'
-              description: 'Target handovers in cluster (cluster name "blue") left 15 slots unscraped in the last 15 minutes.'
-              runbook_url: 'docs/operate/alerts.md#collectorhandovergaps'
+              summary: 'A node briefly missed or repeated scrapes.'
+              description: 'a of cluster may have missed or repeated scrapes in the last 15 minutes (cause: split).'
+              runbook_url: 'docs/operate/alerts.md#collectorscrapesdisturbed'
+          - exp_labels: {job: cluster, instance: a, cause: clock, severity: info}
+            exp_annotations:
+              summary: 'A node briefly missed or repeated scrapes.'
+              description: 'a of cluster may have missed or repeated scrapes in the last 15 minutes (cause: clock).'
+              runbook_url: 'docs/operate/alerts.md#collectorscrapesdisturbed'
+      - alertname: CollectorScrapesDisturbed
+        eval_time: 30m
   - name: CollectorTargetSetsDiffer
     interval: 1m
     input_series:
@@ -319,24 +314,6 @@ tests:
               summary: 'The clocks of two nodes differ by more than a second.'
               description: 'a of cluster has measured a clock offset of 2.5s to b for 5 minutes. A positive offset means that the peer is ahead.'
               runbook_url: 'docs/operate/alerts.md#collectorclockskew'
-  - name: CollectorClockStepped
-    interval: 1m
-    input_series:
-      - series: 'collector_clock_steps_total{job="cluster",instance="a",direction="backward"}'
-        values: '0x4 1x55'
-      - series: 'collector_clock_steps_total{job="cluster",instance="b",direction="backward"}'
-        values: '1x60'
-    alert_rule_test:
-      - alertname: CollectorClockStepped
-        eval_time: 3m
-      - alertname: CollectorClockStepped
-        eval_time: 6m
-        exp_alerts:
-          - exp_labels: {job: cluster, instance: a, direction: backward, severity: warning}
-            exp_annotations:
-              summary: 'The wall clock of a node jumped by more than a second.'
-              description: 'The wall clock of a of cluster stepped backward within the last 15 minutes.'
-              runbook_url: 'docs/operate/alerts.md#collectorclockstepped'
   - name: UnhealthyComponents
     interval: 1m
     input_series:
@@ -409,6 +386,24 @@ tests:
               summary: 'A node has reached its connection limit.'
               description: 'a of cluster has been closing connections for 5 minutes because more than 4,096 were open.'
               runbook_url: 'docs/operate/alerts.md#collectorconnectionscrowdedout'
+  - name: CollectorMonitorBroken
+    interval: 1m
+    input_series:
+      - series: 'collector_operator_broken_monitors{job="cluster",instance="a",component_id="all"}'
+        values: '0x5 2x50'
+      - series: 'collector_operator_broken_monitors{job="cluster",instance="b",component_id="all"}'
+        values: '0x5 2x50'
+    alert_rule_test:
+      - alertname: CollectorMonitorBroken
+        eval_time: 8m
+      - alertname: CollectorMonitorBroken
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {job: cluster, component_id: all, severity: warning}
+            exp_annotations:
+              summary: 'A Prometheus Operator monitor cannot be applied.'
+              description: 'all in cluster cannot fully apply 2 monitors. Their targets may be missing now or after the next restart.'
+              runbook_url: 'docs/operate/alerts.md#collectormonitorbroken'
   - name: CollectorScrapesSkipped
     interval: 1m
     input_series:
@@ -481,148 +476,275 @@ tests:
               summary: 'A series budget is exceeded.'
               description: 'prometheus.limit.x in cluster has been dropping new series of "shop" for 15 minutes.'
               runbook_url: 'docs/operate/alerts.md#collectorseriesbudgetexceeded'
-  - name: CollectorScrapedSamplesRefused
+  - name: CollectorNotReporting
     interval: 1m
     input_series:
-      - series: 'collector_scrape_samples_refused_total{job="cluster",instance="a",component_id="prometheus.scrape.x"}'
-        values: '0+120x60'
+      - series: 'alloy_build_info{job="cluster",instance="a",cluster="stopped"}'
+        values: '1x10'
+      # Neither a scale-in nor a short outage counts.
+      - series: 'alloy_build_info{job="cluster",instance="a",cluster="working"}'
+        values: '1x10 _x5 1x200'
+      - series: 'alloy_build_info{job="cluster",instance="b",cluster="working"}'
+        values: '1x10'
     alert_rule_test:
-      - alertname: CollectorScrapedSamplesRefused
-        eval_time: 3m
-      - alertname: CollectorScrapedSamplesRefused
+      - alertname: CollectorNotReporting
+        eval_time: 15m
+      - alertname: CollectorNotReporting
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {job: cluster, cluster: stopped, severity: critical}
+            exp_annotations:
+              summary: 'No current data arrives from the collectors.'
+              description: 'No node of cluster has delivered current metrics for 8 minutes. The nodes are stopped, cannot write to the receiver, or are far behind.'
+              runbook_url: 'docs/operate/alerts.md#collectornotreporting'
+      - alertname: CollectorNotReporting
+        eval_time: 3h
+        exp_alerts:
+          - exp_labels: {job: cluster, cluster: stopped, severity: critical}
+            exp_annotations:
+              summary: 'No current data arrives from the collectors.'
+              description: 'No node of cluster has delivered current metrics for 8 minutes. The nodes are stopped, cannot write to the receiver, or are far behind.'
+              runbook_url: 'docs/operate/alerts.md#collectornotreporting'
+  - name: CollectorDataRejected
+    interval: 1m
+    input_series:
+      - series: 'prometheus_remote_storage_samples_failed_total{job="cluster",instance="a",component_id="prometheus.remote_write.out",remote_name="mimir"}'
+        values: '0x10 5x50'
+      - series: 'loki_write_dropped_entries_total{job="cluster",instance="a",component_id="loki.write.out"}'
+        values: '0x10 5x50'
+      - series: 'otelcol_exporter_send_failed_spans_total{job="cluster",instance="a",component_id="otelcol.exporter.otlp.spans"}'
+        values: '0x10 5x50'
+      - series: 'otelcol_exporter_send_failed_metric_points_total{job="cluster",instance="a",component_id="otelcol.exporter.otlp.metric_points"}'
+        values: '0x10 5x50'
+      - series: 'otelcol_exporter_send_failed_log_records_total{job="cluster",instance="a",component_id="otelcol.exporter.otlp.log_records"}'
+        values: '0x10 5x50'
+      # A signal without failures must not hide another.
+      - series: 'otelcol_exporter_send_failed_spans_total{job="cluster",instance="a",component_id="otelcol.exporter.otlp.log_records"}'
+        values: '0x60'
+    alert_rule_test:
+      - alertname: CollectorDataRejected
+        eval_time: 8m
+      - alertname: CollectorDataRejected
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {job: cluster, component_id: prometheus.remote_write.out, remote_name: mimir, severity: warning}
+            exp_annotations:
+              summary: 'A receiver rejected data.'
+              description: 'The receiver of prometheus.remote_write.out in cluster rejected data in the last 15 minutes.'
+              runbook_url: 'docs/operate/alerts.md#collectordatarejected'
+          - exp_labels: {job: cluster, component_id: loki.write.out, severity: warning}
+            exp_annotations:
+              summary: 'A receiver rejected data.'
+              description: 'The receiver of loki.write.out in cluster rejected data in the last 15 minutes.'
+              runbook_url: 'docs/operate/alerts.md#collectordatarejected'
+          - exp_labels: {job: cluster, component_id: otelcol.exporter.otlp.spans, severity: warning}
+            exp_annotations:
+              summary: 'A receiver rejected data.'
+              description: 'The receiver of otelcol.exporter.otlp.spans in cluster rejected data in the last 15 minutes.'
+              runbook_url: 'docs/operate/alerts.md#collectordatarejected'
+          - exp_labels: {job: cluster, component_id: otelcol.exporter.otlp.metric_points, severity: warning}
+            exp_annotations:
+              summary: 'A receiver rejected data.'
+              description: 'The receiver of otelcol.exporter.otlp.metric_points in cluster rejected data in the last 15 minutes.'
+              runbook_url: 'docs/operate/alerts.md#collectordatarejected'
+          - exp_labels: {job: cluster, component_id: otelcol.exporter.otlp.log_records, severity: warning}
+            exp_annotations:
+              summary: 'A receiver rejected data.'
+              description: 'The receiver of otelcol.exporter.otlp.log_records in cluster rejected data in the last 15 minutes.'
+              runbook_url: 'docs/operate/alerts.md#collectordatarejected'
+      - alertname: CollectorDataRejected
+        eval_time: 30m
+  - name: CollectorDeliveryFailing
+    interval: 1m
+    input_series:
+      - series: 'prometheus_remote_storage_samples_failed_total{job="cluster",instance="a",component_id="prometheus.remote_write.out",remote_name="mimir"}'
+        values: '0+60x60'
+      - series: 'loki_write_dropped_entries_total{job="cluster",instance="a",component_id="loki.write.out"}'
+        values: '0+60x60'
+      - series: 'otelcol_exporter_send_failed_spans_total{job="cluster",instance="a",component_id="otelcol.exporter.otlp.spans"}'
+        values: '0+60x60'
+      - series: 'otelcol_exporter_send_failed_metric_points_total{job="cluster",instance="a",component_id="otelcol.exporter.otlp.metric_points"}'
+        values: '0+60x60'
+      - series: 'otelcol_exporter_send_failed_log_records_total{job="cluster",instance="a",component_id="otelcol.exporter.otlp.log_records"}'
+        values: '0+60x60'
+      - series: 'prometheus_remote_storage_samples_failed_total{job="cluster",instance="a",component_id="burst"}'
+        values: '0x10 5x50'
+    alert_rule_test:
+      - alertname: CollectorDeliveryFailing
+        eval_time: 13m
+      - alertname: CollectorDeliveryFailing
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {job: cluster, component_id: prometheus.remote_write.out, remote_name: mimir, severity: critical}
+            exp_annotations:
+              summary: 'A receiver keeps rejecting data.'
+              description: 'The receiver of prometheus.remote_write.out in cluster has been rejecting data for 15 minutes.'
+              runbook_url: 'docs/operate/alerts.md#collectordeliveryfailing'
+          - exp_labels: {job: cluster, component_id: loki.write.out, severity: critical}
+            exp_annotations:
+              summary: 'A receiver keeps rejecting data.'
+              description: 'The receiver of loki.write.out in cluster has been rejecting data for 15 minutes.'
+              runbook_url: 'docs/operate/alerts.md#collectordeliveryfailing'
+          - exp_labels: {job: cluster, component_id: otelcol.exporter.otlp.spans, severity: critical}
+            exp_annotations:
+              summary: 'A receiver keeps rejecting data.'
+              description: 'The receiver of otelcol.exporter.otlp.spans in cluster has been rejecting data for 15 minutes.'
+              runbook_url: 'docs/operate/alerts.md#collectordeliveryfailing'
+          - exp_labels: {job: cluster, component_id: otelcol.exporter.otlp.metric_points, severity: critical}
+            exp_annotations:
+              summary: 'A receiver keeps rejecting data.'
+              description: 'The receiver of otelcol.exporter.otlp.metric_points in cluster has been rejecting data for 15 minutes.'
+              runbook_url: 'docs/operate/alerts.md#collectordeliveryfailing'
+          - exp_labels: {job: cluster, component_id: otelcol.exporter.otlp.log_records, severity: critical}
+            exp_annotations:
+              summary: 'A receiver keeps rejecting data.'
+              description: 'The receiver of otelcol.exporter.otlp.log_records in cluster has been rejecting data for 15 minutes.'
+              runbook_url: 'docs/operate/alerts.md#collectordeliveryfailing'
+  - name: CollectorDataDropped
+    interval: 1m
+    input_series:
+      - series: 'prometheus_remote_storage_samples_dropped_total{job="cluster",instance="a",component_id="prometheus.remote_write.out",remote_name="mimir",reason="disk_full"}'
+        values: '0x10 5x50'
+      - series: 'prometheus_remote_storage_samples_dropped_total{job="cluster",instance="a",component_id="prometheus.remote_write.out",remote_name="mimir",reason="dropped_series"}'
+        values: '0x10 5x50'
+      - series: 'loki_write_dropped_entries_total{job="cluster",instance="a",component_id="loki.write.out",reason="queue_is_full"}'
+        values: '0x10 5x50'
+      - series: 'collector_queue_disk_full_dropped_total{job="cluster",instance="a",component_id="loki.write.out"}'
+        values: '0x10 5x50'
+      - series: 'collector_queue_corrupt_total{job="cluster",instance="a",component_id="loki.write.out"}'
+        values: '0x10 5x50'
+      - series: 'collector_scrape_samples_refused_total{job="cluster",instance="a",component_id="prometheus.scrape.x"}'
+        values: '0x10 5x50'
+      - series: 'otelcol_exporter_enqueue_failed_spans_total{job="cluster",instance="a",component_id="otelcol.exporter.otlp.spans"}'
+        values: '0x10 5x50'
+      - series: 'otelcol_exporter_enqueue_failed_metric_points_total{job="cluster",instance="a",component_id="otelcol.exporter.otlp.metric_points"}'
+        values: '0x10 5x50'
+      - series: 'otelcol_exporter_enqueue_failed_log_records_total{job="cluster",instance="a",component_id="otelcol.exporter.otlp.log_records"}'
+        values: '0x10 5x50'
+    alert_rule_test:
+      - alertname: CollectorDataDropped
+        eval_time: 8m
+      - alertname: CollectorDataDropped
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {job: cluster, component_id: prometheus.remote_write.out, remote_name: mimir, reason: disk_full, severity: critical}
+            exp_annotations:
+              summary: 'Data was dropped before it was sent.'
+              description: 'prometheus.remote_write.out in cluster dropped data in the last 15 minutes (reason: disk_full).'
+              runbook_url: 'docs/operate/alerts.md#collectordatadropped'
+          - exp_labels: {job: cluster, component_id: loki.write.out, reason: queue_is_full, severity: critical}
+            exp_annotations:
+              summary: 'Data was dropped before it was sent.'
+              description: 'loki.write.out in cluster dropped data in the last 15 minutes (reason: queue_is_full).'
+              runbook_url: 'docs/operate/alerts.md#collectordatadropped'
+          - exp_labels: {job: cluster, component_id: loki.write.out, reason: disk_full, severity: critical}
+            exp_annotations:
+              summary: 'Data was dropped before it was sent.'
+              description: 'loki.write.out in cluster dropped data in the last 15 minutes (reason: disk_full).'
+              runbook_url: 'docs/operate/alerts.md#collectordatadropped'
+          - exp_labels: {job: cluster, component_id: loki.write.out, reason: corrupt, severity: critical}
+            exp_annotations:
+              summary: 'Data was dropped before it was sent.'
+              description: 'loki.write.out in cluster dropped data in the last 15 minutes (reason: corrupt).'
+              runbook_url: 'docs/operate/alerts.md#collectordatadropped'
+          - exp_labels: {job: cluster, component_id: prometheus.scrape.x, reason: queue_is_full, severity: critical}
+            exp_annotations:
+              summary: 'Data was dropped before it was sent.'
+              description: 'prometheus.scrape.x in cluster dropped data in the last 15 minutes (reason: queue_is_full).'
+              runbook_url: 'docs/operate/alerts.md#collectordatadropped'
+          - exp_labels: {job: cluster, component_id: otelcol.exporter.otlp.spans, reason: queue_is_full, severity: critical}
+            exp_annotations:
+              summary: 'Data was dropped before it was sent.'
+              description: 'otelcol.exporter.otlp.spans in cluster dropped data in the last 15 minutes (reason: queue_is_full).'
+              runbook_url: 'docs/operate/alerts.md#collectordatadropped'
+          - exp_labels: {job: cluster, component_id: otelcol.exporter.otlp.metric_points, reason: queue_is_full, severity: critical}
+            exp_annotations:
+              summary: 'Data was dropped before it was sent.'
+              description: 'otelcol.exporter.otlp.metric_points in cluster dropped data in the last 15 minutes (reason: queue_is_full).'
+              runbook_url: 'docs/operate/alerts.md#collectordatadropped'
+          - exp_labels: {job: cluster, component_id: otelcol.exporter.otlp.log_records, reason: queue_is_full, severity: critical}
+            exp_annotations:
+              summary: 'Data was dropped before it was sent.'
+              description: 'otelcol.exporter.otlp.log_records in cluster dropped data in the last 15 minutes (reason: queue_is_full).'
+              runbook_url: 'docs/operate/alerts.md#collectordatadropped'
+      - alertname: CollectorDataDropped
+        eval_time: 30m
+  - name: CollectorDeliveryBehind
+    interval: 1m
+    input_series:
+      # The later samples of this node are still in its queue.
+      - series: 'collector_remote_write_oldest_undelivered_age_seconds{job="cluster",instance="a",component_id="prometheus.remote_write.out",remote_name="mimir"}'
+        values: '0+60x5'
+      - series: 'collector_queue_oldest_undelivered_age_seconds{job="cluster",instance="a",component_id="loki.write.out"}'
+        values: '0+60x60'
+      - series: 'collector_queue_oldest_undelivered_age_seconds{job="cluster",instance="a",component_id="recovered"}'
+        values: '0+60x8 5x50'
+    alert_rule_test:
+      - alertname: CollectorDeliveryBehind
+        eval_time: 13m
+      - alertname: CollectorDeliveryBehind
         eval_time: 15m
         exp_alerts:
-          - exp_labels: {job: cluster, instance: a, component_id: prometheus.scrape.x, severity: critical}
+          - exp_labels: {job: cluster, component_id: prometheus.remote_write.out, remote_name: mimir, severity: warning}
             exp_annotations:
-              summary: 'Scraped samples are being lost because the downstream queues are full.'
-              description: 'prometheus.scrape.x on a (cluster) is losing 2 samples per second because no component in its forward_to accepts them.'
-              runbook_url: 'docs/operate/alerts.md#collectorscrapedsamplesrefused'
-  - name: CollectorRemoteWriteFailing
+              summary: 'Delivery is falling behind.'
+              description: 'prometheus.remote_write.out in cluster last reported undelivered data that was 5m 0s old.'
+              runbook_url: 'docs/operate/alerts.md#collectordeliverybehind'
+          - exp_labels: {job: cluster, component_id: loki.write.out, severity: warning}
+            exp_annotations:
+              summary: 'Delivery is falling behind.'
+              description: 'loki.write.out in cluster last reported undelivered data that was 15m 0s old.'
+              runbook_url: 'docs/operate/alerts.md#collectordeliverybehind'
+  - name: CollectorQueueFilling
     interval: 1m
     input_series:
-      - series: 'prometheus_remote_storage_samples_failed_total{job="cluster",instance="a",component_id="prometheus.remote_write.out",remote_name="mimir",url="http://m"}'
-        values: '0+60x60'
+      - series: 'collector_remote_write_disk_bytes{job="cluster",instance="a",component_id="prometheus.remote_write.out",remote_name="mimir"}'
+        values: '90x60'
+      - series: 'collector_remote_write_disk_max_bytes{job="cluster",instance="a",component_id="prometheus.remote_write.out",remote_name="mimir"}'
+        values: '100x60'
+      - series: 'collector_queue_disk_bytes{job="cluster",instance="a",component_id="loki.write.out"}'
+        values: '90x60'
+      - series: 'collector_queue_disk_max_bytes{job="cluster",instance="a",component_id="loki.write.out"}'
+        values: '100x60'
     alert_rule_test:
-      - alertname: CollectorRemoteWriteFailing
-        eval_time: 13m
-      - alertname: CollectorRemoteWriteFailing
-        eval_time: 20m
+      - alertname: CollectorQueueFilling
+        eval_time: 3m
+      - alertname: CollectorQueueFilling
+        eval_time: 6m
         exp_alerts:
           - exp_labels: {job: cluster, instance: a, component_id: prometheus.remote_write.out, remote_name: mimir, severity: critical}
             exp_annotations:
-              summary: 'A remote write endpoint is permanently rejecting samples.'
-              description: 'mimir has been rejecting 1 samples per second from prometheus.remote_write.out on a for 15 minutes. These samples are lost.'
-              runbook_url: 'docs/operate/alerts.md#collectorremotewritefailing'
-  - name: CollectorRemoteWriteDropping
-    interval: 1m
-    input_series:
-      - series: 'prometheus_remote_storage_samples_dropped_total{job="cluster",instance="a",component_id="prometheus.remote_write.out",remote_name="mimir",url="http://m",reason="disk_full"}'
-        values: '0+60x60'
-      - series: 'prometheus_remote_storage_samples_dropped_total{job="cluster",instance="a",component_id="prometheus.remote_write.out",remote_name="mimir",url="http://m",reason="dropped_series"}'
-        values: '0+60x60'
-    alert_rule_test:
-      - alertname: CollectorRemoteWriteDropping
-        eval_time: 20m
-        exp_alerts:
-          - exp_labels: {job: cluster, instance: a, component_id: prometheus.remote_write.out, remote_name: mimir, reason: disk_full, severity: critical}
-            exp_annotations:
-              summary: 'Samples were dropped before they were sent.'
-              description: 'prometheus.remote_write.out on a dropped 900 samples for mimir in the last 15 minutes (reason: disk_full).'
-              runbook_url: 'docs/operate/alerts.md#collectorremotewritedropping'
-  - name: CollectorRemoteWriteBehind
-    interval: 1m
-    input_series:
-      - series: 'prometheus_remote_storage_queue_highest_timestamp_seconds{job="cluster",instance="a",component_id="prometheus.remote_write.out",remote_name="mimir",url="http://m"}'
-        values: '1000+60x60'
-      - series: 'prometheus_remote_storage_queue_highest_sent_timestamp_seconds{job="cluster",instance="a",component_id="prometheus.remote_write.out",remote_name="mimir",url="http://m"}'
-        values: '400+60x60'
-    alert_rule_test:
-      - alertname: CollectorRemoteWriteBehind
-        eval_time: 13m
-      - alertname: CollectorRemoteWriteBehind
-        eval_time: 16m
-        exp_alerts:
-          - exp_labels: {job: cluster, instance: a, component_id: prometheus.remote_write.out, remote_name: mimir, url: http://m, severity: warning}
-            exp_annotations:
-              summary: 'Remote write is falling behind.'
-              description: 'mimir has been 10m 0s behind prometheus.remote_write.out on a for 15 minutes.'
-              runbook_url: 'docs/operate/alerts.md#collectorremotewritebehind'
-  - name: CollectorRemoteWriteDiskFilling
-    interval: 1m
-    input_series:
-      - series: 'collector_remote_write_disk_bytes{job="cluster",instance="a",component_id="prometheus.remote_write.out",remote_name="mimir",url="http://m"}'
-        values: '90x60'
-      - series: 'collector_remote_write_disk_max_bytes{job="cluster",instance="a",component_id="prometheus.remote_write.out",remote_name="mimir",url="http://m"}'
-        values: '100x60'
-    alert_rule_test:
-      - alertname: CollectorRemoteWriteDiskFilling
-        eval_time: 3m
-      - alertname: CollectorRemoteWriteDiskFilling
-        eval_time: 6m
-        exp_alerts:
-          - exp_labels: {job: cluster, instance: a, component_id: prometheus.remote_write.out, remote_name: mimir, url: http://m, severity: critical}
-            exp_annotations:
-              summary: 'The remote write disk queue is nearly full.'
-              description: 'The disk queue of prometheus.remote_write.out on a for mimir is at 90% of its capacity. When it is full, the oldest samples are dropped.'
-              runbook_url: 'docs/operate/alerts.md#collectorremotewritediskfilling'
-  - name: CollectorRemoteWriteDiskErrors
-    interval: 1m
-    input_series:
-      - series: 'collector_remote_write_disk_errors_total{job="cluster",instance="a",component_id="prometheus.remote_write.out",remote_name="mimir",url="http://m"}'
-        values: '0+1x60'
-    alert_rule_test:
-      - alertname: CollectorRemoteWriteDiskErrors
-        eval_time: 3m
-      - alertname: CollectorRemoteWriteDiskErrors
-        eval_time: 16m
-        exp_alerts:
-          - exp_labels: {job: cluster, instance: a, component_id: prometheus.remote_write.out, remote_name: mimir, url: http://m, severity: critical}
-            exp_annotations:
-              summary: 'Writes to the remote write disk queue are failing.'
-              description: 'prometheus.remote_write.out on a failed to write its queue for mimir to disk. Queued samples will be lost if the process exits.'
-              runbook_url: 'docs/operate/alerts.md#collectorremotewritediskerrors'
-  - name: CollectorRemoteWriteHeldBack
-    interval: 1m
-    input_series:
-      - series: 'collector_remote_write_held_samples{job="cluster",instance="a",component_id="prometheus.remote_write.out",remote_name="mimir",url="http://m"}'
-        values: '0x5 5x60'
-    alert_rule_test:
-      - alertname: CollectorRemoteWriteHeldBack
-        eval_time: 16m
-        exp_alerts:
-          - exp_labels: {job: cluster, instance: a, component_id: prometheus.remote_write.out, remote_name: mimir, url: http://m, severity: warning}
-            exp_annotations:
-              summary: 'Samples from moved targets have been held back for 10 minutes.'
-              description: 'prometheus.remote_write.out on a is holding back 5 samples for mimir until the samples queued on the previous owner are acknowledged.'
-              runbook_url: 'docs/operate/alerts.md#collectorremotewriteheldback'
-  - name: CollectorLogsFailing
-    interval: 1m
-    input_series:
-      - series: 'loki_write_batch_retries_total{job="cluster",instance="a",component_id="loki.write.out"}'
-        values: '0+1x60'
-    alert_rule_test:
-      - alertname: CollectorLogsFailing
-        eval_time: 25m
-        exp_alerts:
-          - exp_labels: {job: cluster, instance: a, component_id: loki.write.out, severity: warning}
-            exp_annotations:
-              summary: 'Log delivery has been failing for 15 minutes.'
-              description: 'loki.write.out on a keeps retrying its requests. Log lines are queued on disk.'
-              runbook_url: 'docs/operate/alerts.md#collectorlogsfailing'
-  - name: CollectorLogsDropped
-    interval: 1m
-    input_series:
-      - series: 'loki_write_dropped_entries_total{job="cluster",instance="a",component_id="loki.write.out"}'
-        values: '0x10 15x50'
-    alert_rule_test:
-      - alertname: CollectorLogsDropped
-        eval_time: 20m
-        exp_alerts:
+              summary: 'A disk queue is nearly full.'
+              description: 'The disk queue of prometheus.remote_write.out on a is at 90% of its capacity.'
+              runbook_url: 'docs/operate/alerts.md#collectorqueuefilling'
           - exp_labels: {job: cluster, instance: a, component_id: loki.write.out, severity: critical}
             exp_annotations:
-              summary: 'Log lines were dropped.'
-              description: 'loki.write.out on a dropped 15 log lines in the last 15 minutes.'
-              runbook_url: 'docs/operate/alerts.md#collectorlogsdropped'
+              summary: 'A disk queue is nearly full.'
+              description: 'The disk queue of loki.write.out on a is at 90% of its capacity.'
+              runbook_url: 'docs/operate/alerts.md#collectorqueuefilling'
+  - name: CollectorQueueDiskErrors
+    interval: 1m
+    input_series:
+      - series: 'collector_remote_write_disk_errors_total{job="cluster",instance="a",component_id="prometheus.remote_write.out",remote_name="mimir"}'
+        values: '0+1x60'
+      - series: 'collector_queue_disk_errors_total{job="cluster",instance="a",component_id="loki.write.out"}'
+        values: '0+1x60'
+    alert_rule_test:
+      - alertname: CollectorQueueDiskErrors
+        eval_time: 3m
+      - alertname: CollectorQueueDiskErrors
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: {job: cluster, component_id: prometheus.remote_write.out, instance: a, severity: critical}
+            exp_annotations:
+              summary: 'Writes to a disk queue are failing.'
+              description: 'prometheus.remote_write.out on a failed to write its queue to disk. Queued data will be lost if the process exits.'
+              runbook_url: 'docs/operate/alerts.md#collectorqueuediskerrors'
+          - exp_labels: {job: cluster, component_id: loki.write.out, instance: a, severity: critical}
+            exp_annotations:
+              summary: 'Writes to a disk queue are failing.'
+              description: 'loki.write.out on a failed to write its queue to disk. Queued data will be lost if the process exits.'
+              runbook_url: 'docs/operate/alerts.md#collectorqueuediskerrors'
   - name: CollectorAggregationDropping
     interval: 1m
     input_series:
@@ -677,22 +799,6 @@ tests:
               summary: 'An aggregation rule matches no series.'
               description: 'Rule http of prometheus.aggregate.a has matched no samples on any node of cluster for an hour.'
               runbook_url: 'docs/operate/alerts.md#collectoraggregationruleunused'
-  - name: CollectorLogsDiskFilling
-    interval: 1m
-    input_series:
-      - series: 'collector_queue_disk_bytes{job="cluster",instance="a",component_id="loki.write.out"}'
-        values: '90x60'
-      - series: 'collector_queue_disk_max_bytes{job="cluster",instance="a",component_id="loki.write.out"}'
-        values: '100x60'
-    alert_rule_test:
-      - alertname: CollectorLogsDiskFilling
-        eval_time: 10m
-        exp_alerts:
-          - exp_labels: {job: cluster, instance: a, component_id: loki.write.out, severity: critical}
-            exp_annotations:
-              summary: 'The disk queue for logs is nearly full.'
-              description: 'The disk queue of loki.write.out on a is at 90% of its capacity. When it is full, sources are blocked or the oldest lines are dropped.'
-              runbook_url: 'docs/operate/alerts.md#collectorlogsdiskfilling'
   - name: CollectorMemoryPressure
     interval: 1m
     input_series:
@@ -700,14 +806,27 @@ tests:
         values: '2x60'
       - series: 'collector_memory_pressure_level{job="cluster",instance="b"}'
         values: '1x60'
+      - series: 'collector_memory_yielding_targets{job="cluster",instance="b"}'
+        values: '0x60'
+      - series: 'collector_memory_pressure_level{job="cluster",instance="c"}'
+        values: '1x60'
+      - series: 'collector_memory_yielding_targets{job="cluster",instance="c"}'
+        values: '30x60'
     alert_rule_test:
+      - alertname: CollectorMemoryPressure
+        eval_time: 8m
       - alertname: CollectorMemoryPressure
         eval_time: 15m
         exp_alerts:
           - exp_labels: {job: cluster, instance: a, severity: warning}
             exp_annotations:
               summary: 'The collector has been shedding load for 10 minutes.'
-              description: 'a rejects pushed data or fails large scrapes to stay within its memory limit.'
+              description: 'a skips targets or rejects pushed data to stay within its memory limit.'
+              runbook_url: 'docs/operate/alerts.md#collectormemorypressure'
+          - exp_labels: {job: cluster, instance: c, severity: warning}
+            exp_annotations:
+              summary: 'The collector has been shedding load for 10 minutes.'
+              description: 'c skips targets or rejects pushed data to stay within its memory limit.'
               runbook_url: 'docs/operate/alerts.md#collectormemorypressure'
   - name: CollectorOtlpRefused
     interval: 1m
@@ -739,94 +858,6 @@ tests:
               summary: 'An OpenTelemetry receiver is rejecting data.'
               description: 'otelcol.receiver.otlp.in on a has been rejecting 3 log records per second for 10 minutes. They are lost unless the senders retry.'
               runbook_url: 'docs/operate/alerts.md#collectorotlprefused'
-  - name: CollectorOtlpStalled
-    interval: 1m
-    input_series:
-      - series: 'collector_queue_pending{job="cluster",instance="a",component_id="otelcol.exporter.otlp.out"}'
-        values: '100x60'
-      - series: 'collector_queue_disk_pending{job="cluster",instance="a",component_id="otelcol.exporter.otlp.out"}'
-        values: '400x60'
-      - series: 'otelcol_exporter_sent_spans_total{job="cluster",instance="a",component_id="otelcol.exporter.otlp.out"}'
-        values: '7x60'
-      - series: 'collector_queue_pending{job="cluster",instance="busy",component_id="otelcol.exporter.otlp.out"}'
-        values: '100x60'
-      - series: 'collector_queue_disk_pending{job="cluster",instance="busy",component_id="otelcol.exporter.otlp.out"}'
-        values: '400x60'
-      - series: 'otelcol_exporter_sent_log_records_total{job="cluster",instance="busy",component_id="otelcol.exporter.otlp.out"}'
-        values: '0+60x60'
-      - series: 'collector_queue_pending{job="cluster",instance="idle",component_id="otelcol.exporter.otlp.out"}'
-        values: '0x60'
-      - series: 'collector_queue_disk_pending{job="cluster",instance="idle",component_id="otelcol.exporter.otlp.out"}'
-        values: '0x60'
-    alert_rule_test:
-      - alertname: CollectorOtlpStalled
-        eval_time: 20m
-        exp_alerts:
-          - exp_labels: {job: cluster, instance: a, component_id: otelcol.exporter.otlp.out, severity: warning}
-            exp_annotations:
-              summary: 'An OpenTelemetry exporter has delivered nothing for 15 minutes.'
-              description: 'otelcol.exporter.otlp.out on a has 500 items in its queue and delivers none of them.'
-              runbook_url: 'docs/operate/alerts.md#collectorotlpstalled'
-  - name: CollectorOtlpDropped
-    interval: 1m
-    input_series:
-      - series: 'otelcol_exporter_send_failed_spans_total{job="cluster",instance="a",component_id="otelcol.exporter.otlp.out"}'
-        values: '0+1x60'
-      - series: 'otelcol_exporter_send_failed_metric_points_total{job="cluster",instance="a",component_id="otelcol.exporter.otlp.out"}'
-        values: '0+2x60'
-      - series: 'otelcol_exporter_send_failed_log_records_total{job="cluster",instance="a",component_id="otelcol.exporter.otlp.out"}'
-        values: '0+3x60'
-      - series: 'otelcol_exporter_send_failed_spans_total{job="cluster",instance="recovered",component_id="otelcol.exporter.otlp.out"}'
-        values: '9x60'
-    alert_rule_test:
-      - alertname: CollectorOtlpDropped
-        eval_time: 20m
-        exp_alerts:
-          - exp_labels: {job: cluster, instance: a, component_id: otelcol.exporter.otlp.out, items: spans, severity: critical}
-            exp_annotations:
-              summary: 'An OpenTelemetry exporter dropped data.'
-              description: 'otelcol.exporter.otlp.out on a dropped 15 spans in the last 15 minutes because the destination rejected them or the retries ran out.'
-              runbook_url: 'docs/operate/alerts.md#collectorotlpdropped'
-          - exp_labels: {job: cluster, instance: a, component_id: otelcol.exporter.otlp.out, items: metric points, severity: critical}
-            exp_annotations:
-              summary: 'An OpenTelemetry exporter dropped data.'
-              description: 'otelcol.exporter.otlp.out on a dropped 30 metric points in the last 15 minutes because the destination rejected them or the retries ran out.'
-              runbook_url: 'docs/operate/alerts.md#collectorotlpdropped'
-          - exp_labels: {job: cluster, instance: a, component_id: otelcol.exporter.otlp.out, items: log records, severity: critical}
-            exp_annotations:
-              summary: 'An OpenTelemetry exporter dropped data.'
-              description: 'otelcol.exporter.otlp.out on a dropped 45 log records in the last 15 minutes because the destination rejected them or the retries ran out.'
-              runbook_url: 'docs/operate/alerts.md#collectorotlpdropped'
-  - name: CollectorOtlpQueueFull
-    interval: 1m
-    input_series:
-      - series: 'otelcol_exporter_enqueue_failed_spans_total{job="cluster",instance="a",component_id="otelcol.exporter.otlp.out"}'
-        values: '0+1x60'
-      - series: 'otelcol_exporter_enqueue_failed_metric_points_total{job="cluster",instance="a",component_id="otelcol.exporter.otlp.out"}'
-        values: '0+2x60'
-      - series: 'otelcol_exporter_enqueue_failed_log_records_total{job="cluster",instance="a",component_id="otelcol.exporter.otlp.out"}'
-        values: '0+3x60'
-      - series: 'otelcol_exporter_enqueue_failed_spans_total{job="cluster",instance="recovered",component_id="otelcol.exporter.otlp.out"}'
-        values: '9x60'
-    alert_rule_test:
-      - alertname: CollectorOtlpQueueFull
-        eval_time: 20m
-        exp_alerts:
-          - exp_labels: {job: cluster, instance: a, component_id: otelcol.exporter.otlp.out, items: spans, severity: critical}
-            exp_annotations:
-              summary: 'The queue of an OpenTelemetry exporter is full.'
-              description: 'otelcol.exporter.otlp.out on a rejected or evicted 15 spans in the last 15 minutes.'
-              runbook_url: 'docs/operate/alerts.md#collectorotlpqueuefull'
-          - exp_labels: {job: cluster, instance: a, component_id: otelcol.exporter.otlp.out, items: metric points, severity: critical}
-            exp_annotations:
-              summary: 'The queue of an OpenTelemetry exporter is full.'
-              description: 'otelcol.exporter.otlp.out on a rejected or evicted 30 metric points in the last 15 minutes.'
-              runbook_url: 'docs/operate/alerts.md#collectorotlpqueuefull'
-          - exp_labels: {job: cluster, instance: a, component_id: otelcol.exporter.otlp.out, items: log records, severity: critical}
-            exp_annotations:
-              summary: 'The queue of an OpenTelemetry exporter is full.'
-              description: 'otelcol.exporter.otlp.out on a rejected or evicted 45 log records in the last 15 minutes.'
-              runbook_url: 'docs/operate/alerts.md#collectorotlpqueuefull'
   - name: CollectorKafkaLagging
     interval: 1m
     input_series:
