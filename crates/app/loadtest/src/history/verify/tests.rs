@@ -434,7 +434,7 @@ fn only_a_crash_of_a_possible_owner_before_markers_are_due_excuses_them() {
 fn owner_that_exits_before_it_discovers_a_removal_writes_no_markers() {
     let unmarked = || HistoryBuilder::new().scrape("a", 0..10).remove(10, &[]);
 
-    unmarked().stop("a", 10).expect(&[], &[(Allowance::UndiscoveredRemoval, 1)]);
+    unmarked().stop("a", 10).expect(&[], &[(Allowance::UnconfirmedRemoval, 1)]);
     unmarked().stop("b", 10).expect(&[ViolationKind::StalenessMarker], &[]);
 }
 
