@@ -420,7 +420,7 @@ prometheus.remote_write "w" {
     wait_until("the sample is set aside", TIMEOUT, is_listed).await;
 
     is_corrected.store(true, Relaxed);
-    receiver.take();
+    drop(receiver.take());
     let output = run_queue(root, &["replay", &server]).await;
     assert!(output.status.success() && contains(&output.stdout, "Delivered:      1"), "{output:?}");
     assert!(receiver.take().iter().any(|request| scrape_numbers(request.body()) == [0]));
