@@ -342,7 +342,9 @@ async fn dead_letters(root: &Path, flags: &[&str]) -> Vec<String> {
 #[tokio::test(flavor = "multi_thread")]
 async fn dead_letters_of_each_signal_follow_a_corrected_endpoint_and_are_replayed() {
     let strict_receiver = Server::start(|request| {
-        let has_data = request.body().len() > 32 || request.uri().path() == "/ingest";
+        // An empty request has only the framing of gzip or snappy.
+        let framing_bytes = if request.uri().path() == "/v1/traces" { 32 } else { 1 };
+        let has_data = request.body().len() > framing_bytes;
         if has_data { build_response(400, "over the <limit>") } else { build_response(200, "") }
     })
     .await;

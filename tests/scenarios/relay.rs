@@ -141,7 +141,7 @@ fn start_node(
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn starting_node_that_delivers_only_through_its_peer_is_not_ready() {
+async fn denied_starting_node_is_not_ready_and_transfers_its_samples_when_it_stops() {
     let dir = tempfile::tempdir().unwrap();
     let stored: Arc<Mutex<Vec<u64>>> = Arc::default();
     let receiver = start_receiver(Arc::new(AtomicBool::new(true)), stored.clone()).await;
@@ -150,14 +150,17 @@ async fn starting_node_that_delivers_only_through_its_peer_is_not_ready() {
     let (_valid, seed) = start_node(dir.path(), "valid", None, &receiver, "new", None);
     wait_until_ready(&seed).await;
 
-    let (_expired, address) = start_node(dir.path(), "expired", Some(&seed), &receiver, "old", Some(&target));
-    wait_until("a scrape is transferred", TIMEOUT, async || !stored.lock().is_empty()).await;
+    let (expired, address) = start_node(dir.path(), "expired", Some(&seed), &receiver, "old", Some(&target));
+    wait_until("there is a backlog", TIMEOUT, async || scrapes.load(Relaxed) > 4).await;
+    wait_until("the node reports why it is not ready", TIMEOUT, async || {
+        let (status, body) = get(&format!("http://{address}/-/ready")).await;
+        status != 200 && body.contains("cannot deliver")
+    })
+    .await;
 
-    let later = scrapes.load(Relaxed) + 4;
-    wait_until("later scrapes are transferred", TIMEOUT, async || stored.lock().last() > Some(&later)).await;
-
-    let (status, body) = get(&format!("http://{address}/-/ready")).await;
-    assert!(status != 200 && body.contains("cannot deliver"), "{status} {body}");
+    expired.signal(Signal::Terminate);
+    wait_until("the backlog is stored", TIMEOUT, async || stored.lock().len() >= 4).await;
+    assert_eq!(stored.lock()[..4], [0, 1, 2, 3]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
