@@ -78,7 +78,9 @@ impl Note {
 /// Compares errors without their numbers, metric names, labels and remarks, which differ between any two.
 pub(super) fn is_same_reason(left: &str, right: &str) -> bool {
     let [left, right] = [left, right].map(|reason| {
-        let words = without_remarks(reason).split([' ', ':', ',']).filter(|word| !word.is_empty());
+        // Prometheus repeats its error in one line for each item.
+        let first_line = without_remarks(reason).lines().next().unwrap_or_default();
+        let words = first_line.split([' ', ':', ',']).filter(|word| !word.is_empty());
         words.filter(|word| word.chars().all(char::is_alphabetic)).take(COMPARED_WORDS)
     });
     left.eq(right)

@@ -139,7 +139,8 @@ mod tests {
         let mut summary = DeadLetterSummary::default();
         summary.add(&note("a", "label too long: 2049 bytes in http_requests{path=\"/x\"}", 1));
         summary.add(&note("a", "label too long: 3000 bytes in rpc_calls{path=\"/y\"}", 2));
-        summary.add(&note("a", "series limit reached", 4));
+        summary.add(&note("a", "series limit reached", 3));
+        summary.add(&note("a", "series limit reached\nseries limit reached", 1));
         summary.add(&note("b", "series limit reached", 8));
 
         assert_eq!(Vec::from_iter(summary.groups().iter().map(|group| group.items)), [3, 4, 8]);
