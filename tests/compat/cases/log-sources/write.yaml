@@ -526,6 +526,3 @@ differences:
   - summary: "A zero `remote_timeout` in `loki.write` is an error at load time. Alloy loads it, and every request times out."
     reason: "The error names the argument at load time. Alloy starts, but loses the data."
     cases: ['arguments \[.* > remote_timeout = "0s"\]']
-  - summary: '`loki.write` sends lines again after a 400 or 422, and drops them only if they are rejected again. Alloy drops them at once.'
-    reason: The cause may be a wrong setting that has been corrected since.
-    cases: [responses]

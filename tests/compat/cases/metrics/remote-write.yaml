@@ -419,3 +419,6 @@ differences:
   - summary: "A zero `remote_timeout` in `prometheus.remote_write` is an error at load time. Alloy loads it, and every request times out."
     reason: "The error names the argument at load time. Alloy starts, but delivers nothing."
     cases: ['arguments \[.* > remote_timeout = "0s"\]']
+  - summary: "`prometheus.remote_write` sends an empty request after a 400. Alloy drops the samples at once."
+    reason: "If that request is rejected too, a setting is wrong, and the data is kept."
+    cases: [retries]

@@ -290,6 +290,6 @@ differences:
   - summary: "`num_consumers = 0` in `sending_queue` is an error at load time. Alloy loads it and exports nothing."
     reason: "The error names the argument at load time. Alloy starts, but loses the data."
     cases: ['queue-arguments \[.* > num_consumers = 0\]']
-  - summary: "`otelcol.exporter.otlphttp` sends data again after a 400 or 422, and drops it only if it is rejected again. Alloy drops it at once."
-    reason: "The cause may be a wrong setting that has been corrected since."
+  - summary: "`otelcol.exporter.otlphttp` sends an empty request after a 400 or 422. Alloy drops the data at once."
+    reason: "If that request is rejected too, a setting is wrong, and the data is kept."
     cases: [final-statuses]
