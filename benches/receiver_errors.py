@@ -7,6 +7,7 @@ subset of the series give the results:
 
   stored    The share of the served samples that the receiver has in the end.
   age       The highest age that the newest stored sample of any series has reached. It includes the scrape interval.
+  last age  The same for the last interval alone, which shows whether the agent has caught up.
   requests  The write requests that have reached the proxy.
 
 The light scenarios run concurrently, and then each large one per receiver. The exit code is 1 if the collector stores
@@ -92,6 +93,7 @@ class Result:
     agent: str
     stored: float
     age: float
+    last_age: float
     requests: int
 
 
@@ -318,13 +320,16 @@ class Trial:
         for replica in range(scenario.replicas):
             self.start_agent(f"agent-{replica}", targets.address, f"http://{proxy.address}")
 
-        ages = []
-        while (now := self.elapsed()) < scenario.duration + scenario.drain:
+        end = scenario.duration + scenario.drain
+        ages = {}
+        while (now := self.elapsed()) < end:
             self.check_processes()
-            ages += [now - float(oldest["value"][1]) / 1000 for oldest in self.query("min(max_over_time(probe[1h]))")]
+            for oldest in self.query("min(max_over_time(probe[1h]))"):
+                ages[now] = round(now - float(oldest["value"][1]) / 1000, 1)
             time.sleep(POLL_SECONDS)
 
-        figures = (round(self.stored_share(), 4), round(max(ages, default=now), 1), self.requests)
+        last_age = max((age for at, age in ages.items() if at >= end - scenario.interval), default=end)
+        figures = (round(self.stored_share(), 4), max(ages.values(), default=end), last_age, self.requests)
         return Result(scenario.name, scenario.targets * scenario.series, self.receiver, self.agent, *figures)
 
 
@@ -374,14 +379,14 @@ def main() -> int:
     light = [(scenario, name) for scenario in selected if scenario.targets > 1 for name in scenario.receivers]
     large = [[(scenario, name)] for scenario in selected if scenario.targets == 1 for name in arguments.large_receivers]
 
-    print("| Scenario | Receiver | Agent | Stored | Highest age | Requests |\n|---|---|---|---|---|---|")
+    print("| Scenario | Receiver | Agent | Stored | Highest age | Last age | Requests |\n|---|---|---|---|---|---|---|")
     results = []
     with tempfile.TemporaryDirectory() as directory:
         arguments.directory = arguments.directory or Path(directory)
         for rows in [light, *large]:
             for result in run_concurrently(arguments, rows):
                 results.append(result)
-                line = "| {scenario} | {receiver} | {agent} | {stored:.1%} | {age:.0f} s | {requests} |"
+                line = "| {scenario} | {receiver} | {agent} | {stored:.1%} | {age:.0f} s | {last_age:.0f} s | {requests} |"
                 print(line.format(**asdict(result)), flush=True)
 
     if arguments.output:
