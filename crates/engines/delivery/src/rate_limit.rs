@@ -55,9 +55,10 @@ impl RateLimiter {
         self.saturated_since.filter(|_| now < self.refilled_at).map(|since| now - since)
     }
 
-    /// Returns the whole seconds for which the limit has delayed requests since the last call.
-    pub fn take_limited_seconds(&mut self) -> u64 {
-        let seconds = self.limited.as_secs();
+    /// Returns the whole seconds for which the limit has delayed requests in the time `elapsed` since the
+    /// last call. Reservations beyond that count later.
+    pub fn take_limited_seconds(&mut self, elapsed: Duration) -> u64 {
+        let seconds = self.limited.min(elapsed).as_secs();
         self.limited -= Duration::from_secs(seconds);
         seconds
     }
@@ -77,6 +78,16 @@ mod tests {
         let now = start + 3600 * SECOND;
         let delays = [500; 5].map(|rows| limiter.reserve(rows, 1 << 20, now).as_millis());
         assert_eq!(delays, [0, 0, 0, 500, 1000]);
+    }
+
+    #[test]
+    fn limited_time_does_not_exceed_the_elapsed_time() {
+        let now = Instant::now();
+        let mut limiter = RateLimiter::new(RateLimit::rows(100).unwrap(), now);
+        limiter.reserve(1500, 0, now);
+        limiter.reserve(1500, 0, now);
+
+        assert_eq!([10 * SECOND; 3].map(|elapsed| limiter.take_limited_seconds(elapsed)), [10, 5, 0]);
     }
 
     #[test]

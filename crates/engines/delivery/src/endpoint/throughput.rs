@@ -9,6 +9,7 @@ use crate::config::RateLimit;
 use crate::payload::Payload;
 use crate::queue::Headroom;
 use crate::response::{Outcome, Response};
+use crate::sizing;
 
 /// The rate limit counts as the cause of a backlog after it has applied for this long without a break. It may
 /// spread a large scrape over its interval without a report.
@@ -78,7 +79,7 @@ impl<P: Payload> Endpoint<P> {
         gauge.set(age.as_secs() as i64);
 
         if let Some(limiter) = &self.rate_limiter {
-            self.counters.rate_limited.inc_by(limiter.lock().take_limited_seconds());
+            self.counters.rate_limited.inc_by(limiter.lock().take_limited_seconds(sizing::INTERVAL));
             self.report_rate_limit(self.describe_rate_limit(age));
         }
     }
