@@ -57,6 +57,9 @@ pub struct Endpoint {
     /// Whether to retry requests that fail with status 429.
     #[syntax(default = true)]
     pub retry_on_http_429: bool,
+    /// Maximum size of the requests that this node sends per second, before compression and
+    /// including retries. The rest waits in the queue. 0 means no limit. Not available in Alloy.
+    pub max_bytes_per_second: ByteSize,
     /// TLS, proxy and authentication settings.
     #[syntax(squash)]
     pub http_client: HttpClientConfig,
@@ -83,9 +86,6 @@ pub struct QueueConfig {
     /// Whether a full queue blocks the sources even if other receivers have capacity. By default, sources
     /// block only if no receiver accepts their lines. Alloy's default is true.
     pub block_on_overflow: bool,
-    /// Maximum size of the requests that this node sends per second, before compression and
-    /// including retries. The rest waits in the queue. 0 means no limit. Not available in Alloy.
-    pub max_bytes_per_second: ByteSize,
 }
 
 /// Alloy's write-ahead log.

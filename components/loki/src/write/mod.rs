@@ -225,7 +225,7 @@ fn config(name: &str, endpoint: &Endpoint, dir: &Path) -> Config {
             // Alloy counts the first attempt too.
             retry_limit: RetryLimit { retries: endpoint.max_backoff_retries.checked_sub(1), elapsed: None },
             order: delivery::SendOrder::Strict,
-            rate_limit: delivery::RateLimit::bytes(queue.max_bytes_per_second.0),
+            rate_limit: delivery::RateLimit::bytes(endpoint.max_bytes_per_second.0),
         },
         buffer: BufferConfig {
             memory_bytes: DEFAULT_MEMORY_BYTES.max(size(queue.capacity)),
