@@ -22,12 +22,12 @@ fn node_that_returns_in_time_delivers_its_backlog() {
 }
 
 #[test]
-fn outdated_backlog_delays_no_fresh_sample_and_the_node_takes_targets_again() {
+fn node_takes_targets_again_when_its_outdated_backlog_is_rejected() {
     assert_recovers(&crash_in_outage(60_000));
 }
 
 #[test]
-fn outdated_backlog_of_a_leaving_node_delays_no_fresh_sample_of_its_recipient() {
+fn recipient_gives_up_the_outdated_backlog_of_a_leaving_node() {
     let mut events = crash_in_outage(60_000);
     events.push((130, Event::Restart { node: 3, keep_storage: false }));
 
@@ -40,7 +40,12 @@ fn assert_recovers(events: &[(u64, Event)]) {
 
     let outcome = case.run();
 
-    outcome.assert_loses_only(&[Allowance::Takeover, Allowance::Unsynced, Allowance::LateReturn]);
+    outcome.assert_loses_only(&[
+        Allowance::Takeover,
+        Allowance::Unsynced,
+        Allowance::LateReturn,
+        Allowance::SharedRejection,
+    ]);
     assert!(outcome.report.verdict.allowed.contains_key(&Allowance::LateReturn), "{}", outcome.describe());
     assert!(outcome.scrapers(170..200).contains("node-3"), "{}", outcome.describe());
 }

@@ -18,7 +18,8 @@ use crate::virtual_time::now_ms;
 pub const AGGREGATES_URL: &str = "http://aggregates.invalid/write";
 /// The time between storing a request and the arrival of its response.
 const LATENCY: Duration = Duration::from_millis(20);
-const SLOW_LATENCY: Duration = Duration::from_secs(1);
+/// As in the chaos tests. The verifier derives from it how long a rejected request may delay others.
+const SLOW_LATENCY: Duration = Duration::from_millis(300);
 
 /// What a node experiences during [`Fault::ExpiredToken`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
