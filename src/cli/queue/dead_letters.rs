@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use admin::DeadLetterStatus;
-use anyhow::Result;
+use anyhow::{Context as _, Result};
 use clap::Args;
 use delivery::{DeadLetterGroup, EndpointId};
 use serde_json::json;
@@ -34,7 +34,9 @@ impl DeadLetters {
     pub fn execute(self) -> Result<bool> {
         let listing = if self.storage_paths.is_empty() {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-            runtime.block_on(self.server.list(&self.filter))?
+            runtime
+                .block_on(self.server.list(&self.filter))
+                .context("cannot list the dead letters (for a stopped collector, use --storage.path)")?
         } else {
             read_storage(&Selection::in_directories(self.storage_paths, self.filter))?
         };

@@ -111,6 +111,9 @@ fn print_result(listing: &Listing) {
             queue.replay.as_ref().map(|report| report.rejected.groups()).unwrap_or_default()
         });
         print!("\nThese items were rejected again, and stay in the dead-letter queue:\n{table}");
+        println!(
+            "If they are out of order or too old, raise the receiver's limit, such as out_of_order_time_window."
+        );
     }
 
     for DeadLetterStatus { node, id, replay, .. } in &listing.queues {

@@ -28,7 +28,7 @@ pub struct Server {
 #[derive(Default, Serialize, Deserialize)]
 pub struct Listing {
     pub queues: Vec<DeadLetterStatus>,
-    /// One for each node that is missing.
+    /// One for each node or selected name that is missing.
     #[serde(default)]
     pub warnings: Vec<String>,
 }
@@ -59,7 +59,7 @@ impl Server {
         let path = if query.is_empty() { path.to_owned() } else { format!("{path}?{query}") };
 
         let client = ClientArgs::for_server(&self.server);
-        let ApiResponse { data, warnings } =
+        let ApiResponse { data, mut warnings } =
             client.send(method, &path, Bytes::new(), REQUEST_TIMEOUT).await?;
 
         ensure!(
@@ -67,6 +67,14 @@ impl Server {
             "no running endpoint matches --component and --endpoint; run `collector queue dead-letters` \
              without them to see the names"
         );
+
+        let has_component = |id: &String| data.queues.iter().any(|queue| queue.id.component == *id);
+        let has_endpoint = |name: &String| data.queues.iter().any(|queue| queue.id.endpoint == *name);
+        let components = filter.component.iter().filter(|id| !has_component(id));
+        let endpoints = filter.endpoint.iter().filter(|name| !has_endpoint(name));
+        warnings
+            .extend(components.chain(endpoints).map(|name| format!("{name:?} matches no running endpoint")));
+
         Ok(Listing { warnings, ..data })
     }
 }
