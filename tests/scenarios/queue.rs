@@ -341,7 +341,14 @@ async fn dead_letters(root: &Path, flags: &[&str]) -> Vec<String> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn dead_letters_of_each_signal_follow_a_corrected_endpoint_and_are_replayed() {
-    let strict_receiver = Server::start(|request| {
+    let is_up = Arc::new(AtomicBool::new(false));
+    let responds = is_up.clone();
+    let strict_receiver = Server::start(move |request| {
+        // The OTLP sender waits until its span is on disk, and would get an earlier rejection itself.
+        if !responds.load(Relaxed) {
+            return build_response(503, "starting");
+        }
+
         // An empty request has only the framing of gzip or snappy.
         let framing_bytes = if request.uri().path() == "/v1/traces" { 32 } else { 1 };
         let has_data = request.body().len() > framing_bytes;
@@ -350,6 +357,7 @@ async fn dead_letters_of_each_signal_follow_a_corrected_endpoint_and_are_replaye
     .await;
     let mut collector = collector_with_data(&strict_receiver.url("")).await;
     let root = &collector.root().to_owned();
+    is_up.store(true, Relaxed);
 
     let expected = [r#"team-a {job="j"} 2"#, r#"team-b {job="j"} 1"#, "team-c shop 1", "-  3", "- app 1"];
     let server = format!("--server={}", collector.address);
