@@ -261,10 +261,11 @@ pub(super) fn missing_marker(history: &History, target: usize, pending: TimeRang
 
 /// Missing samples with these timestamps. The rejected samples beside them need an allowance of their own.
 pub(super) fn shared_rejection(history: &History, target: usize, timestamps: TimeRange) -> Option<Allowance> {
-    let mut rolled_back = history.writes.iter().filter(|write| write.outcome == Outcome::RolledBack);
+    let with_outcome = |outcome| history.writes.iter().filter(move |write| write.outcome == outcome);
 
-    rolled_back
-        .any(|write| write.target == target && timestamps.contains(write.timestamp_ms))
+    with_outcome(Outcome::RolledBack)
+        .filter(|write| write.target == target && timestamps.contains(write.timestamp_ms))
+        .any(|write| with_outcome(Outcome::Rejected).any(|cause| cause.arrival_ms == write.arrival_ms))
         .then_some(Allowance::SharedRejection)
 }
 
