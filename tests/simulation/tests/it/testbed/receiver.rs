@@ -18,8 +18,6 @@ use crate::virtual_time::now_ms;
 pub const AGGREGATES_URL: &str = "http://aggregates.invalid/write";
 /// The time between storing a request and the arrival of its response.
 const LATENCY: Duration = Duration::from_millis(20);
-/// As in the chaos tests. The verifier derives from it how long a rejected request may delay others.
-const SLOW_LATENCY: Duration = Duration::from_millis(300);
 
 /// What a node experiences during [`Fault::ExpiredToken`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,7 +41,8 @@ impl Transport for Uplink {
             self.check_connection(&head.uri).await?;
             let response = self.respond(&head.uri, &body).await;
 
-            sleep(if self.surroundings.has(Fault::SlowLinks) { SLOW_LATENCY } else { LATENCY }).await;
+            let is_slow = self.surroundings.has(Fault::SlowLinks);
+            sleep(if is_slow { self.surroundings.options.slow_response } else { LATENCY }).await;
             Ok(response.map(|text| Bytes::from(text).into()))
         })
     }
