@@ -47,7 +47,7 @@ pub trait Protocol: Sized + Send + Sync + 'static {
     /// Divides a payload into runs of rows of one stream, and returns the stream and the length of each.
     /// Called only after failures.
     fn streams(&self, payload: &Self::Payload) -> Vec<(StreamId, usize)> {
-        vec![(StreamId(payload.source()), payload.rows())]
+        vec![(StreamId(payload.affinity()), payload.rows())]
     }
 
     /// Sends a request without rows, with the tenant and the credentials of `payload`. The response shows

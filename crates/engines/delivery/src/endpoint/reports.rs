@@ -199,7 +199,7 @@ impl<P: Payload> Endpoint<P> {
     pub(crate) fn log_suppressed_losses(&self) {
         let mut health = self.health.lock();
         if health.unlogged_lost + health.unlogged_unconfirmed > 0 {
-            self.log_losses(&mut health, "more data was dropped since the previous message", None);
+            self.log_losses(&mut health, "more data has failed since the previous message", None);
         }
     }
 

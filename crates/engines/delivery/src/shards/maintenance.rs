@@ -54,6 +54,7 @@ async fn run_periodic_work<R: Protocol>(context: &ShardContext<R>) {
         && let Some(partitions) = partitions.upgrade()
     {
         protocol.tick();
+        context.policy.rejected_targets.lock().expire(Instant::now());
         endpoint.report_backlog();
         endpoint.expire_served(SERVED_WINDOW);
         partitions.remove_drained().await;

@@ -19,6 +19,7 @@ mod comparison;
 mod empty_request;
 mod failure;
 mod maintenance;
+mod rejected_targets;
 mod rejection;
 mod replay;
 mod request;
@@ -49,8 +50,9 @@ use crate::status::LossScope;
 use attempts::RetryState;
 use comparison::Evidence;
 use empty_request::EmptyRequests;
+use rejected_targets::RejectedTargets;
 use request::{Request, first_rows};
-use request_budget::RequestBudget;
+use request_budget::{Expense, RequestBudget};
 use splits::{SplitCause, SplitStack};
 
 /// A receiver that takes longer than this to respond counts as failing for the purpose of memory limits.
@@ -61,6 +63,7 @@ struct PolicyState {
     budget: Mutex<RequestBudget>,
     empty_requests: EmptyRequests,
     evidence: Mutex<Evidence>,
+    rejected_targets: Mutex<RejectedTargets>,
 }
 
 /// The state that the shards of one queue share.
@@ -87,6 +90,7 @@ impl<R: Protocol> ShardContext<R> {
             budget: Mutex::new(RequestBudget::new(Instant::now())),
             empty_requests: EmptyRequests::default(),
             evidence: Mutex::default(),
+            rejected_targets: Mutex::default(),
         });
 
         Box::new(move |worker, role, resume_at, partitions| {
@@ -230,10 +234,23 @@ impl<R: Protocol> Shard<R> {
 
     /// Builds a request from `first` and the rows after it, up to `end`.
     fn build(&mut self, first: Slice<R::Payload>, end: Position) -> Request<R> {
-        let ShardContext { protocol, size_limit, .. } = &*self.context;
+        let ShardContext { protocol, size_limit, policy, .. } = &*self.context;
+        let is_rejected_target = policy.rejected_targets.lock().contains(&first.payload);
 
-        let following = self.slices(first.end(), end);
-        Request::build(&**protocol, first, following, size_limit.limit(Instant::now()), &mut self.state)
+        let mut has_skipped = false;
+        let following = self.slices(first.end(), end).filter(|slice| {
+            let may_share = policy.rejected_targets.lock().contains(&slice.payload) == is_rejected_target;
+            has_skipped |= !may_share;
+            may_share
+        });
+        let request =
+            Request::build(&**protocol, first, following, size_limit.limit(Instant::now()), &mut self.state);
+
+        // The skipped scrapes need another request, which is sent even if the budget is used up.
+        if has_skipped {
+            self.try_spend(Expense::SingleRequest);
+        }
+        request
     }
 
     /// Sends a request once, and handles every outcome except a failure. Returns the duration too.
@@ -272,16 +289,7 @@ impl<R: Protocol> Shard<R> {
                 self.resolve_first_rows(request, rows);
                 self.replace(request)
             }
-            Outcome::Rejected => {
-                self.context.queue.record_processed(0, elapsed);
-                self.context.queue.record_rejected();
-
-                if self.halve(request) {
-                    self.replace(request)
-                } else {
-                    self.give_up(request, &response).await
-                }
-            }
+            Outcome::Rejected => self.handle_rejection(request, &response, elapsed).await,
             Outcome::Renegotiated => self.replace(request),
             Outcome::TooLarge => self.shrink(request, response).await,
             Outcome::Unsendable => self.give_up(request, &response).await,

@@ -1,5 +1,7 @@
 //! The policy for rejected requests: halve them within the budget, and give up what remains.
 
+use std::time::Duration;
+
 use tokio::time::Instant;
 
 use super::request::Request;
@@ -13,7 +15,48 @@ use crate::response::{Outcome, RejectedRows, Response};
 use crate::size_limit::MIN_LIMIT;
 use crate::status::LossScope;
 
+/// With slower responses, the search in one scrape takes about as long as a scrape interval.
+const SLOW_REJECTION: Duration = Duration::from_millis(500);
+
 impl<R: Protocol> Shard<R> {
+    /// Halves or gives up a request that was rejected after `elapsed`.
+    pub(super) async fn handle_rejection(
+        &mut self,
+        request: &Request<R>,
+        response: &Response,
+        elapsed: Duration,
+    ) -> AttemptResult {
+        let now = Instant::now();
+        self.context.queue.record_processed(0, elapsed);
+        self.context.queue.record_rejected();
+
+        if self.has_one_target(request) {
+            self.context.policy.rejected_targets.lock().record(request.first(), now);
+        }
+
+        let delays_others = elapsed >= SLOW_REJECTION
+            && self.has_rejected_targets(request)
+            && self.context.queue.with_queue(|queue| queue.is_behind(now));
+        if !delays_others && self.halve(request) {
+            return self.replace(request);
+        }
+        self.give_up(request, response).await
+    }
+
+    /// Returns whether a request has one source that is a single stream. A source of logs or OTLP has many.
+    fn has_one_target(&self, request: &Request<R>) -> bool {
+        let target = request.first().affinity();
+
+        R::Payload::can_move(request.first().source())
+            && request.slices.iter().all(|slice| slice.payload.affinity() == target)
+            && self.context.protocol.streams(request.first()) == [(StreamId(target), request.first().rows())]
+    }
+
+    /// Returns whether a request consists of targets that keep being rejected.
+    fn has_rejected_targets(&self, request: &Request<R>) -> bool {
+        self.context.policy.rejected_targets.lock().contains(request.first())
+    }
+
     /// Returns whether a rejection may have another cause than the data, so that the request must be kept.
     pub(super) async fn may_be_wrong_setting(&mut self, request: &Request<R>, response: &Response) -> bool {
         let is_ambiguous = match response.outcome {
@@ -59,7 +102,8 @@ impl<R: Protocol> Shard<R> {
             several => several.to_vec(),
         };
 
-        let expense = if parts.len() > 1 { Expense::HalvingBetween } else { Expense::HalvingWithin };
+        let may_save_others = parts.len() > 1 && !self.has_rejected_targets(request);
+        let expense = if may_save_others { Expense::HalvingBetween } else { Expense::HalvingWithin };
         self.try_spend(expense) && self.splits.split(&parts, SplitCause::Content)
     }
 

@@ -12,8 +12,8 @@ const REQUESTS_PER_SECOND: f64 = 2.0;
 /// What an endpoint spends its budget on.
 #[derive(Clone, Copy)]
 pub(super) enum Expense {
-    /// A request that does not wait for its backoff.
-    EarlyRetry,
+    /// A request that does not wait for its backoff, or that keeps targets apart.
+    SingleRequest,
     /// The two halves of a request with several scrapes, pushes or streams.
     HalvingBetween,
     /// The two halves of one of those.
@@ -34,7 +34,7 @@ impl RequestBudget {
     /// Takes the tokens for an expense. Returns false if there are too few.
     pub fn try_spend(&mut self, expense: Expense, now: Instant) -> bool {
         let (cost, required) = match expense {
-            Expense::EarlyRetry => (1.0, 1.0),
+            Expense::SingleRequest => (1.0, 1.0),
             Expense::HalvingBetween => (2.0, 2.0),
             // A sender with many invalid rows must leave the tokens that separate it from the others.
             Expense::HalvingWithin => (2.0, CAPACITY / 2.0),

@@ -129,7 +129,7 @@ impl<R: Protocol> Shard<R> {
             sleep_until(round_end).await;
 
             let blocks_tenant = self.needs_partition(request.first()) != needed_partition;
-            if is_last_round || blocks_tenant || is_receiver_up && self.try_spend(Expense::EarlyRetry) {
+            if is_last_round || blocks_tenant || is_receiver_up && self.try_spend(Expense::SingleRequest) {
                 return;
             }
         }

@@ -187,3 +187,42 @@ async fn stored_isolation_queue_drains_to_each_tenant_and_is_removed() {
     assert_eq!(harness.stored(), [1, 3, 5, 0, 2, 4]);
     assert!(directories(harness.directory()).unwrap().is_empty());
 }
+
+/// Returns whether a row of [`scrape_ten_targets`] belongs to the last target.
+fn is_of_last_target(id: u32) -> bool {
+    id % 200 >= 180
+}
+
+fn scrape_ten_targets(harness: &Harness, number: u32) {
+    for source in 0..10 {
+        harness.send(Items { source, ..Items::scrape(number * 10 + u32::from(source), 20) });
+    }
+}
+
+fn rejecting_last_series(request: &Items) -> Response {
+    respond(if request.ids.iter().any(|id| id % 200 == 199) { 400 } else { 200 })
+}
+
+#[tokio::test(start_paused = true)]
+async fn invalid_series_in_a_backlog_costs_other_targets_nothing() {
+    let harness = Harness::start(|_| {}, rejecting_last_series);
+
+    (0..200).for_each(|number| scrape_ten_targets(&harness, number));
+    sleep(SECOND).await;
+
+    assert_eq!(harness.stored().into_iter().filter(|id| !is_of_last_target(*id)).count(), 200 * 180);
+    assert!(harness.requests() <= 2 * 20 + 64, "{}", harness.requests());
+}
+
+#[tokio::test(start_paused = true)]
+async fn invalid_series_does_not_keep_other_targets_behind_on_a_slow_link() {
+    let harness = Harness::start(|config| config.queue.max_shards = 1, rejecting_last_series);
+    harness.set_latency(SECOND);
+
+    for number in 0..20 {
+        scrape_ten_targets(&harness, number);
+        sleep(5 * SECOND).await;
+    }
+
+    assert_eq!(harness.stored().into_iter().filter(|id| !is_of_last_target(*id)).count(), 20 * 180);
+}
