@@ -131,7 +131,10 @@ impl Case {
         let backoffs = 3 + duration.div_duration_f64(BACKOFF) as usize;
         let retries = if action == Action::GiveUp { 0 } else { 2 * TENANTS * backoffs };
 
-        normal + empty + 2 * halvings + retries
+        // The broker counts batches, and the Kafka client may divide a request into several.
+        let batches = if self.writer == Writer::KafkaLogs { ITEMS_PER_PAYLOAD } else { 1 };
+
+        batches * (normal + empty + 2 * halvings + retries)
     }
 
     fn run(&self, harness: &Harness, timeout: Duration) -> Result<(), String> {
@@ -143,7 +146,9 @@ impl Case {
                 if started.elapsed() > timeout {
                     return Err(format!("{failure_message}; stored: {:?}", self.receiver.stored()));
                 }
-                std::thread::sleep(Duration::from_millis(25));
+
+                // Reading a metric gathers those of all cases, so frequent polls would starve the writers.
+                std::thread::sleep((started.elapsed() / 2).clamp(BACKOFF, VALID_ROW_INTERVAL));
             }
             Ok(())
         };
@@ -167,7 +172,7 @@ impl Case {
                     // The same exports have just accepted the payloads.
                     let _ = self.writer.send_valid_rows(&exports);
                 }
-                sum(lost) >= affected.len() as u64
+                has_stored(&unaffected) && sum(lost) >= affected.len() as u64
             })?;
         }
 
