@@ -58,6 +58,7 @@ const WORKSPACE_CRATES: &[&str] = &[
     "kubernetes",
     "kubernetes_sync",
     "language_server",
+    "lifecycle",
     "loadtest",
     "local_components",
     "loki_components",
@@ -440,6 +441,8 @@ mod tests {
                 "conformance",
                 "aggregate_verifier",
                 "e2e",
+                "simulation",
+                "wall_clock",
                 "workspace_hack",
                 "xtask",
             ]
