@@ -13,7 +13,8 @@ pub fn root() -> PathBuf {
 
 /// Returns Cargo's target directory.
 pub fn target_dir() -> PathBuf {
-    std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| root().join("target"), PathBuf::from)
+    // Cargo runs in the root, while installers run in other directories and need an absolute path.
+    root().join(std::env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "target".into()))
 }
 
 /// A cargo command in the workspace's root.

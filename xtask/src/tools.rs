@@ -153,7 +153,11 @@ impl Tool {
         let mut command = self.install_command(&prefix);
         let installer = command.get_program().display().to_string();
         run::succeed(&mut command).with_context(|| {
-            let hint = if installer == "micromamba" { MICROMAMBA_HINT } else { "" };
+            let hint = match installer.as_str() {
+                "micromamba" => MICROMAMBA_HINT,
+                "go" => " (1.26.7 or later)",
+                _ => "",
+            };
             format!(
                 "cannot install {}; check that {installer} is installed{hint} and can download packages",
                 self.name

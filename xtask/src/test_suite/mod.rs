@@ -65,7 +65,12 @@ pub fn run_selected(selection: &Selection) -> Result<Summary> {
     tools::install_test_runner()?;
     let listing = nextest::Listing::build(selection)?;
 
-    let mut needs = needs::of_tests(selection.tier, &listing.selected_tests());
+    let tests = listing.selected_tests();
+    if tests.is_empty() {
+        return Ok(Summary::default());
+    }
+
+    let mut needs = needs::of_tests(selection.tier, &tests);
     if selection.is_everything() {
         needs.extend(windows::TOOLS.map(|(program, package)| Need::Program(program, package)));
     }

@@ -50,6 +50,7 @@ const NEEDS: &[(&str, &[Need])] = &[
     ("scenarios ", &[Debian(debian::SCENARIO_PACKAGES), Need::Prometheus]),
     ("scenarios browser", &[Program("chromium", "chromium fonts-dejavu-core")]),
     ("scenarios compose::", &[IP]),
+    ("scenarios examples::", &[IP]),
     ("scenarios network_partition::", &[IP, Program("/usr/sbin/nft", "nftables")]),
     ("scenarios opentelemetry::", &[Python, Parts("opentelemetry-sdk")]),
     (
@@ -66,7 +67,7 @@ const NEEDS: &[(&str, &[Need])] = &[
     ("real_servers::data_stores::kafka", &[JDK, MAVEN, Go, Parts("kafka kafka_exporter")]),
     ("real_servers::data_stores::mongodb", &[Micromamba, Python, Go, Parts("mongod mongodb_exporter")]),
     ("real_servers::databases::", &[Debian(debian::SERVER_PACKAGES)]),
-    ("real_servers::host::", &[Root, Debian(debian::SERVER_PACKAGES)]),
+    ("real_servers::host::", &[Root, IP, Program("curl", "curl"), Debian(debian::SERVER_PACKAGES)]),
     ("real_servers::kafka_delivery::", KAFKA),
     ("real_servers::servers::", &[Debian(debian::SERVER_PACKAGES)]),
     ("real_servers::services::cloudwatch", &[Python, Go, Parts("moto yace")]),
@@ -157,7 +158,7 @@ impl Need {
                 "Python with venv is not installed; run `apt-get install python3-venv`"
             }
             Go | Self::Prometheus if tools::find_in_path("go").is_none() => {
-                "Go is not installed; run `micromamba install --channel conda-forge go`"
+                "Go 1.26 is not installed; run `micromamba install --channel conda-forge go`"
             }
             Micromamba if tools::find_in_path("micromamba").is_none() => {
                 "micromamba is not installed; run `conda install --channel conda-forge micromamba`"
