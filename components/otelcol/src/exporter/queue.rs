@@ -170,7 +170,7 @@ impl SendingQueue {
                     elapsed: Some(retry.max_elapsed_time).filter(|limit| !limit.is_zero()),
                 },
                 order: delivery::SendOrder::Strict,
-            rate_limit: delivery::RateLimit::bytes(self.max_bytes_per_second.0),
+                rate_limit: delivery::RateLimit::bytes(self.max_bytes_per_second.0),
             },
             buffer: BufferConfig { memory_bytes: DEFAULT_MEMORY_BYTES.max(memory), disk: Some(disk) },
             when_full: if self.block_on_overflow { WhenFull::StopAll } else { WhenFull::Reject },
