@@ -14,7 +14,7 @@ use anyhow::{Context as _, Result, ensure};
 use self::needs::Need;
 pub use self::selection::{Selection, Tier};
 use crate::summary::{Outcome, Summary, TestResult};
-use crate::{run, tools, windows};
+use crate::{run, tools, windows, workspace};
 
 const HELP: &str = "\
 cargo xtask test [ARGS]                  the first tier: no root, no servers and no real-time deadlines
@@ -44,7 +44,12 @@ pub fn run(arguments: &[String]) -> Result<()> {
 
     // nextest does not run doctests, and Cargo does not understand nextest's filters.
     if selection.is_whole_tier() && selection.tier != Tier::Gate {
-        summary.results.extend(run_doctests(&selection.cargo_arguments())?);
+        // `--doc` overrides `doctest = false`, and rustdoc takes seconds to find that a crate has no test.
+        let undocumented = workspace::packages()?.into_iter().filter(|package| !package.runs_doctests);
+        let mut arguments = selection.cargo_arguments();
+        arguments.extend(undocumented.map(|package| format!("--exclude={}", package.name)));
+
+        summary.results.extend(run_doctests(&arguments)?);
     }
 
     if selection.is_everything() {
