@@ -55,6 +55,7 @@ struct ApiError {
 
 impl ClientArgs {
     /// Returns the client for a command that has its own flags.
+    #[cfg(all(feature = "loki", feature = "otelcol", feature = "pyroscope"))]
     pub(in crate::cli) fn for_server(server: &str) -> Self {
         Self { server: server.to_owned(), output: Output::Json }
     }
