@@ -200,7 +200,7 @@ impl<P: Payload> Queue<P> {
     }
 
     /// Leaves the rows of a failing part to the shard of their lane, and stops the fan-out. Only that shard
-    /// then retries during an outage, and it can send other data to tell an outage from invalid rows. Returns
+    /// then retries during an outage, and it can send other data to distinguish an outage from invalid rows. Returns
     /// whether `shard` had a part.
     pub fn return_part(&mut self, shard: usize) -> bool {
         let Some(part) = self.lanes.parts.get_mut(&shard) else { return false };
