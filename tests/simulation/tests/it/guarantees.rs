@@ -78,7 +78,7 @@ fn short_partition_costs_nothing_and_long_partition_converges() {
     let cut_off = |for_ms| Case::new(4, INTERVALS[0], &[(5, Event::Partition { node: 4, for_ms })]).run();
 
     cut_off(3_000).assert_lossless();
-    cut_off(60_000).assert_loses_only(&[Allowance::Partition, Allowance::SharedRejection]);
+    cut_off(60_000).assert_loses_only(&[Allowance::Partition]);
 }
 
 #[test]

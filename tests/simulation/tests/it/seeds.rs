@@ -5,7 +5,7 @@ use loadtest::chaos::{Event, Impairment, Schedule, Seeds, Step};
 use crate::case::{Case, INTERVALS};
 use crate::testbed::{Crash, Denial, Options};
 
-const DEFAULT_SEEDS: &str = "1-4";
+const DEFAULT_SEEDS: &str = "1-5";
 /// The events of an unstretched schedule start within this time.
 const LENGTH_MS: u64 = 20_000;
 /// Below the default scrape timeout of 10 s.

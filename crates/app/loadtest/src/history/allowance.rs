@@ -5,7 +5,7 @@
 
 use std::ops::Range;
 
-use super::{History, ImpairedNode, Kill, Outcome, Stall, TimeRange};
+use super::{History, ImpairedNode, Kill, Stall, TimeRange};
 use crate::aggregation::{Periods, Setup};
 use crate::loss_model::{CONSENT_MS, OUTPUT_LAG_MS, RECOVERY_MS, TAKEOVER_MS, UNSYNCED_MS};
 use crate::targets::Scrape;
@@ -48,8 +48,6 @@ pub enum Allowance {
     Stall,
     /// A removed target has no markers because its owner exited before it knew that no node lists it.
     UnconfirmedRemoval,
-    /// The samples shared a request with rejected ones, and the budget for halving it was spent.
-    SharedRejection,
 }
 
 /// A slot without a scrape.
@@ -257,16 +255,6 @@ pub(super) fn missing_marker(history: &History, target: usize, pending: TimeRang
 
     let is_split = history.partitions.iter().any(|partition| partition.span.overlaps(pending));
     history.kills.iter().filter_map(allowed_by).min().or(is_split.then_some(Allowance::Partition))
-}
-
-/// Missing samples with these timestamps. The rejected samples beside them need an allowance of their own.
-pub(super) fn shared_rejection(history: &History, target: usize, timestamps: TimeRange) -> Option<Allowance> {
-    let with_outcome = |outcome| history.writes.iter().filter(move |write| write.outcome == outcome);
-
-    with_outcome(Outcome::RolledBack)
-        .filter(|write| write.target == target && timestamps.contains(write.timestamp_ms))
-        .any(|write| with_outcome(Outcome::Rejected).any(|cause| cause.arrival_ms == write.arrival_ms))
-        .then_some(Allowance::SharedRejection)
 }
 
 /// A scrape with `up == 0`. The targets never fail, so only a timeout on an overloaded machine explains it.

@@ -12,19 +12,13 @@ use crate::targets::Targets;
 const DELIVERY_MS: i64 = TAKEOVER_MS + 2_500;
 /// The additional time that the cluster may need to work around an impaired node.
 const IMPAIRMENT_MS: i64 = 10_000;
-/// The time in which a node spends its budget of 64 requests on a rejection, if each takes 300 ms.
-const HALVING_MS: i64 = 20_000;
 
 /// Returns a violation for each time that a target was stale for longer than the events allow.
 pub fn late_samples(history: &History) -> Vec<Violation> {
     let mut newest = BTreeMap::new();
     let mut violations = Vec::new();
-    let mut last_rejection_ms = i64::MIN;
 
     for write in &history.writes {
-        if write.outcome == Outcome::Rejected {
-            last_rejection_ms = write.arrival_ms;
-        }
         if write.metric != Metric::Up || !matches!(write.outcome, Outcome::Stored | Outcome::Deduplicated) {
             continue;
         }
@@ -37,12 +31,7 @@ pub fn late_samples(history: &History) -> Vec<Violation> {
         let stale = TimeRange::new(*newest_ms, write.arrival_ms);
         *newest_ms = write.timestamp_ms.max(*newest_ms);
 
-        // Newer samples wait while a rejected request is halved, and a scrape may be given up with it.
-        let halving_ms = if stale.contains(last_rejection_ms) { HALVING_MS + history.interval_ms } else { 0 };
-
-        if stale.to_ms > deadline_ms(history, stale) + halving_ms
-            && allowance::freeze(history, stale.to_ms).is_none()
-        {
+        if stale.to_ms > deadline_ms(history, stale) && allowance::freeze(history, stale.to_ms).is_none() {
             let target = Targets::instance(write.target);
             violations.push(Violation {
                 kind: ViolationKind::LateSample,

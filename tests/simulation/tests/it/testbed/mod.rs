@@ -57,8 +57,6 @@ pub struct Options {
     pub aggregation: bool,
     pub crash: Crash,
     pub denial: Denial,
-    /// The response time of the receiver while links are slow. The default is that of the chaos tests.
-    pub slow_response: Duration,
 }
 
 /// What fails when a node is killed.
@@ -78,7 +76,6 @@ impl Default for Options {
             aggregation: false,
             crash: Crash::Process,
             denial: Denial::Status(401),
-            slow_response: Duration::from_millis(300),
         }
     }
 }

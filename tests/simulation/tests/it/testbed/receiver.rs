@@ -18,6 +18,7 @@ use crate::virtual_time::now_ms;
 pub const AGGREGATES_URL: &str = "http://aggregates.invalid/write";
 /// The time between storing a request and the arrival of its response.
 const LATENCY: Duration = Duration::from_millis(20);
+const SLOW_LATENCY: Duration = Duration::from_secs(1);
 
 /// What a node experiences during [`Fault::ExpiredToken`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,8 +42,7 @@ impl Transport for Uplink {
             self.check_connection(&head.uri).await?;
             let response = self.respond(&head.uri, &body).await;
 
-            let is_slow = self.surroundings.has(Fault::SlowLinks);
-            sleep(if is_slow { self.surroundings.options.slow_response } else { LATENCY }).await;
+            sleep(if self.surroundings.has(Fault::SlowLinks) { SLOW_LATENCY } else { LATENCY }).await;
             Ok(response.map(|text| Bytes::from(text).into()))
         })
     }

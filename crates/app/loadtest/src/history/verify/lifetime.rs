@@ -44,9 +44,7 @@ pub(super) fn check(history: &History, stream: Stream, deliveries: &Deliveries<'
 
     if open > 0 {
         let pending = TimeRange::new(last_ms, history.markers_due_ms(removed_ms));
-        let timestamps = TimeRange::new(last_ms + 1, pending.to_ms);
-        let allowance = allowance::missing_marker(history, target, pending)
-            .or_else(|| allowance::shared_rejection(history, target, timestamps));
+        let allowance = allowance::missing_marker(history, target, pending);
         let detail = format!("removed, but {open} series have no staleness marker");
         deviations.push(deviation(ViolationKind::StalenessMarker, removed_ms, &detail, allowance));
     }

@@ -314,7 +314,6 @@ fn check_losses<'a>(
             history.replicas == 1 && later && delivery.is_complete(history)
         };
         let overtaken_ms = deliveries().filter(overtakes).map(|delivery| delivery.first.arrival_ms).min();
-        let timestamps = TimeRange::new(scrape.at_ms - history.interval_ms / 2, scrape.at_ms);
         let arrived = if delivery.is_some() { "arrived incomplete" } else { "never arrived" };
         deviations.push(Deviation {
             kind: ViolationKind::LostScrape,
@@ -322,8 +321,7 @@ fn check_losses<'a>(
             at_ms: scrape.at_ms,
             detail: format!("scrape {} by {} {arrived}", scrape.seq, scrape.client),
             allowance: allowance::lost_scrape(history, scrape, overtaken_ms)
-                .or_else(|| allowance::superseded_scrape(history, target, scrape))
-                .or_else(|| allowance::shared_rejection(history, target, timestamps)),
+                .or_else(|| allowance::superseded_scrape(history, target, scrape)),
         });
     }
     lost
