@@ -28,6 +28,7 @@ impl Domain {
             let list = match self.keys.get_mut(key) {
                 Some(entry) if entry.discovered() && cx.may_own_key(&self.name, *key, entry) => {
                     entry.announced = true;
+                    entry.witness = Some(from);
 
                     // A requester with stale discovery cannot be a substitute, and must not cancel the claim.
                     if !cx.is_lagging() {
@@ -69,6 +70,7 @@ impl Domain {
     fn on_known(&mut self, cx: &mut Context<'_>, from: PeerId, key: u64) {
         let Some(entry) = self.keys.get_mut(&key).filter(|entry| entry.discovered()) else { return };
         entry.undiscovered_by.retain(|peer| *peer != from);
+        entry.witness = Some(from);
         if cx.candidate(key, entry) == Candidate::Peer(from) {
             entry.confirmed = Some(from);
         }

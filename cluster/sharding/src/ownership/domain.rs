@@ -19,6 +19,9 @@ const QUERY_RETRY_MS: u64 = 1_000;
 /// How long a terminating node waits when no peer can take over its keys, in milliseconds. A viewer may have
 /// become a participant, or a stalled node may return. Longer than the gossip propagation time.
 const LINGER_MS: u64 = 5_000;
+/// How long after it began to terminate a node still retains keys, in milliseconds. Shorter than its deadline
+/// for handovers, after which nobody could end their series.
+const LAST_RETENTION_MS: u64 = 8_000;
 
 /// What happens to keys that this node no longer discovers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -270,7 +273,11 @@ impl Domain {
         let pending_keys = self.pending_keys.iter().filter_map(|key| Some((*key, self.keys.get(key)?)));
         pending_keys.into_iter().all(|(key, entry)| match entry.token {
             TokenState::Idle => true,
-            TokenState::Held(_) => !lingering && cx.candidate(key, entry) == Candidate::Unassigned,
+            TokenState::Held(_) => {
+                !lingering
+                    && cx.candidate(key, entry) == Candidate::Unassigned
+                    && !cx.is_dropped_by_witness(entry)
+            }
             _ => false,
         })
     }
@@ -293,7 +300,9 @@ impl Entry {
             }
             (TokenState::Releasing(_), _) => true,
             (TokenState::Retained(retained), _) => {
-                let has_ended = retained.until_ms <= cx.now.mono_ms || cx.peers.ids().next().is_none();
+                let has_ended = retained.until_ms <= cx.now.mono_ms
+                    || cx.peers.ids().next().is_none()
+                    || cx.is_leaving_for(LAST_RETENTION_MS);
                 if has_ended {
                     self.end_series(cx, domain, key);
                 }
@@ -342,6 +351,14 @@ impl Entry {
 
                 // A node that still discovers the key can then claim it.
                 announce_forgotten(cx, domain, key);
+                false
+            }
+            // This node would exit before its own discovery reports the deletion.
+            (TokenState::Held(_), Candidate::Unassigned)
+                if cx.is_leaving_for(LINGER_MS) && cx.is_dropped_by_witness(self) =>
+            {
+                self.record_last_slot(cx.now.wall_ms);
+                self.end_series(cx, domain, key);
                 false
             }
             (TokenState::Held(_), _) => cx.terminating(),

@@ -31,6 +31,8 @@ pub(super) struct Entry {
     pub(super) confirmed: Option<PeerId>,
     /// Peers that reported that they have not discovered the key.
     pub(super) undiscovered_by: Vec<PeerId>,
+    /// The peer that most recently showed that it had discovered the key.
+    pub(super) witness: Option<PeerId>,
     /// The recipient of the last query, and when to retry it (monotonic ms).
     pub(super) queried: Option<(PeerId, u64)>,
     /// Responses to queries with lower numbers cannot prove a duplicate, because the key was not held here

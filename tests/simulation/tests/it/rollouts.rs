@@ -37,6 +37,19 @@ fn renamed_scrape_component_continues_its_series() {
 }
 
 #[test]
+fn node_that_leaves_before_it_discovers_a_removal_ends_the_series() {
+    let events = [
+        (0, Event::SlowDiscovery { delay_ms: 30_000, for_ms: 90_000 }),
+        (15, Event::Join { node: 3 }),
+        (68, Event::ReplaceTargets { count: 6 }),
+        (76, Event::Leave { node: 1 }),
+        (77, Event::Leave { node: 2 }),
+    ];
+
+    Case::new(2, INTERVALS[0], &events).run().assert_lossless();
+}
+
+#[test]
 fn backlog_that_no_node_takes_is_an_error() {
     run_script(503, async |cluster, log| {
         cluster.begin(Fault::ReceiverUnavailable);

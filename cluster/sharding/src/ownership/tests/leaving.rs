@@ -66,6 +66,42 @@ fn leaving_node_gives_up_keys_that_no_peer_discovers() {
     assert!(!harness.has_emitted("a", &Action::Drained), "the node must give peers time to discover the key");
     harness.advance(400);
     assert!(harness.has_emitted("a", &Action::Drained));
+    assert_eq!(harness.stops("a"), [], "its next process continues the series");
+}
+
+/// Returns a cluster in which only the leaving node "a" still discovers a deleted key.
+fn leaving_with_deleted_key(proposed_owner: &str) -> Harness {
+    let mut harness = cluster(&keys_owned_by(proposed_owner, &NAMES, 1));
+    harness.keys("b", []);
+    harness.keys("c", []);
+    harness.advance(4_500);
+
+    for name in NAMES {
+        harness.view_with_states(name, &LEAVING);
+    }
+    harness
+}
+
+#[test]
+fn leaving_node_ends_the_series_of_a_key_that_its_peers_have_dropped() {
+    for proposed_owner in NAMES {
+        let mut harness = leaving_with_deleted_key(proposed_owner);
+        harness.advance(5_200);
+
+        assert_eq!(harness.stops("a").last(), Some(&StopReason::Undiscovered));
+        assert!(harness.has_emitted("a", &Action::Drained));
+    }
+}
+
+#[test]
+fn retention_ends_before_the_deadline_of_a_leaving_node() {
+    let mut harness = leaving_with_deleted_key("a");
+    harness.advance(4_800);
+    harness.keys("a", []);
+    harness.advance(3_400);
+
+    assert_eq!(harness.stops("a"), [StopReason::Undiscovered]);
+    assert!(harness.has_emitted("a", &Action::Drained));
 }
 
 #[test]

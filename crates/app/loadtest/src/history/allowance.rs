@@ -12,8 +12,6 @@ use crate::targets::Scrape;
 
 /// The time from a batch's deadline until it is overdue and the node has published that.
 const OVERDUE_MS: i64 = 2_500;
-/// How long a leaving node waits for its targets to move or end.
-const HANDOVER_DEADLINE_MS: i64 = 10_000;
 /// Targets may still be moving to a node for this long after it became ready.
 const RAMP_UP_MS: i64 = 10_000;
 /// A stall of this length within one sampling period can make a node stop scraping, or its peers drop it.
@@ -46,8 +44,6 @@ pub enum Allowance {
     Partition,
     /// The node was suspended.
     Stall,
-    /// A removed target has no markers because its owner exited before it knew that no node lists it.
-    UnconfirmedRemoval,
 }
 
 /// A slot without a scrape.
@@ -240,18 +236,6 @@ pub(super) fn missing_marker(history: &History, target: usize, pending: TimeRang
         });
         (kill.storage_lost && had_backlog).then_some(Allowance::StorageLost)
     };
-
-    // The series may continue for all that the owner knows, if it exits before it has discovered the removal,
-    // or while it still waits for a peer to claim the target.
-    let removed_ms = *history.removed_ms.get(&target)?;
-    let undiscovered = TimeRange::new(removed_ms, history.discovered_ms(removed_ms));
-    let is_too_early = |stop: TimeRange| {
-        let has_timed_out = stop.to_ms - stop.from_ms >= HANDOVER_DEADLINE_MS;
-        undiscovered.contains(stop.to_ms) || (has_timed_out && undiscovered.overlaps(stop))
-    };
-    if history.stops.iter().any(|stop| was_owner(&stop.node) && is_too_early(stop.span)) {
-        return Some(Allowance::UnconfirmedRemoval);
-    }
 
     let is_split = history.partitions.iter().any(|partition| partition.span.overlaps(pending));
     history.kills.iter().filter_map(allowed_by).min().or(is_split.then_some(Allowance::Partition))

@@ -425,17 +425,9 @@ fn only_a_crash_of_a_possible_owner_before_markers_are_due_excuses_them() {
     let unmarked = || HistoryBuilder::new().scrape("a", 0..10).remove(10, &[]);
 
     unmarked().kill("a", 11, false).expect(&[], &[(Allowance::Unsynced, 1)]);
-    for run in [unmarked().stop("a", 11), unmarked().kill("b", 9, true), unmarked().kill("a", 23, true)] {
+    for run in [unmarked().stop("a", 10), unmarked().kill("b", 9, true), unmarked().kill("a", 23, true)] {
         run.expect(&[ViolationKind::StalenessMarker], &[]);
     }
-}
-
-#[test]
-fn owner_that_exits_before_it_discovers_a_removal_writes_no_markers() {
-    let unmarked = || HistoryBuilder::new().scrape("a", 0..10).remove(10, &[]);
-
-    unmarked().stop("a", 10).expect(&[], &[(Allowance::UnconfirmedRemoval, 1)]);
-    unmarked().stop("b", 10).expect(&[ViolationKind::StalenessMarker], &[]);
 }
 
 #[test]
