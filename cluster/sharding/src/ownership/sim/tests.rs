@@ -7,11 +7,13 @@ use super::verify::Summary;
 use crate::quorum;
 
 /// The default number of seeds.
-const SEEDS: u64 = 3_000;
+const SEEDS: u64 = 600;
 /// The default number of seeds for the `majority` policy.
 const MAJORITY_RUNS: u64 = 200;
 /// The default number of seeds with lagging nodes.
-const LAGGING_RUNS: u64 = 600;
+const LAGGING_RUNS: u64 = 120;
+/// The full tier runs this many times the default seeds.
+const FULL_FACTOR: u64 = 5;
 
 fn run(seed: u64, mutant: Option<Mutant>, verbose: bool) -> Result<Summary, String> {
     run_with(seed, |script| Cluster::new(script, mutant, verbose))
@@ -84,6 +86,18 @@ fn lagging_nodes_cause_no_missed_or_duplicate_scrape() {
         |script: Script| Cluster::new(script.with_lagging_nodes(), None, replayed.is_some());
 
     let failures: Vec<String> = seeds.filter_map(|seed| run_with(seed, lagging_cluster).err()).collect();
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
+}
+
+#[test]
+#[ignore = "slow; part of the full tier"]
+fn every_key_is_scraped_once_with_further_seeds() {
+    let (_, mut failures) = run_all(SEEDS..SEEDS * FULL_FACTOR);
+
+    let lagging_cluster = |script: Script| Cluster::new(script.with_lagging_nodes(), None, false);
+    let lagging_seeds = LAGGING_RUNS..LAGGING_RUNS * FULL_FACTOR;
+    failures.extend(lagging_seeds.filter_map(|seed| run_with(seed, lagging_cluster).err()));
+
     assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 

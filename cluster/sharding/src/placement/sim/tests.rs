@@ -4,7 +4,9 @@ use super::cluster::Cluster;
 use super::script::{CLASSES, Class};
 
 /// The default number of seeds.
-const SEEDS: u64 = 48;
+const SEEDS: u64 = 12;
+/// The number of seeds in the full tier.
+const FULL_SEEDS: u64 = 48;
 
 fn run(seed: u64, shares_by_mean: bool) -> Result<(), String> {
     let mut cluster = Cluster::new(seed, shares_by_mean);
@@ -16,12 +18,12 @@ fn env_number(variable: &str) -> Option<u64> {
     std::env::var(variable).ok().map(|text| text.parse().expect(variable))
 }
 
-fn failures(seeds: std::ops::Range<u64>, shares_by_mean: bool) -> Vec<String> {
+fn failures(seeds: std::ops::Range<u64>) -> Vec<String> {
     let threads = std::thread::available_parallelism().map_or(1, usize::from);
     std::thread::scope(|scope| {
         let worker = |first| {
             let seeds = seeds.clone().skip(first).step_by(threads);
-            move || seeds.filter_map(|seed| run(seed, shares_by_mean).err()).collect::<Vec<_>>()
+            move || seeds.filter_map(|seed| run(seed, false).err()).collect::<Vec<_>>()
         };
         let handles: Vec<_> = (0..threads).map(|first| scope.spawn(worker(first))).collect();
         handles.into_iter().flat_map(|handle| handle.join().unwrap()).collect()
@@ -32,19 +34,23 @@ fn failures(seeds: std::ops::Range<u64>, shares_by_mean: bool) -> Vec<String> {
 fn light_load_is_balanced_around_giants() {
     let seeds =
         env_number("SIM_SEED").map_or(0..env_number("SIM_SEEDS").unwrap_or(SEEDS), |seed| seed..seed + 1);
-    let failures = failures(seeds, false);
+    let failures = failures(seeds);
     assert!(failures.is_empty(), "{} runs failed:\n{}", failures.len(), failures.join("\n"));
 }
 
 #[test]
+#[ignore = "slow; part of the full tier"]
+fn light_load_is_balanced_with_further_seeds() {
+    assert_eq!(failures(SEEDS..FULL_SEEDS), [""; 0]);
+}
+
+#[test]
 fn simulation_detects_mean_based_shares() {
-    let failures = failures(0..30, true);
     for class in [Class::OneGiant, Class::SeveralGiants, Class::Thousands] {
-        assert!(
-            CLASSES.contains(&class)
-                && failures.iter().any(|failure| failure.contains(&format!("({class:?})"))),
-            "{failures:#?}"
-        );
+        let classes = (0..30).zip(CLASSES.iter().cycle());
+        let mut seeds = classes.filter(|(_, of_seed)| **of_seed == class).map(|(seed, _)| seed);
+
+        assert!(seeds.any(|seed| run(seed, true).is_err()), "not detected in {class:?}");
     }
 }
 

@@ -109,8 +109,10 @@ mod tests {
             (0..).zip(&log).for_each(|(record, (source, time, _))| index.push(*source, record, *time));
             for (record, (source, time, _)) in log.iter().enumerate().filter(|(_, entry)| entry.2) {
                 index.mark_read(*source, record as u64, *time);
+
+                let ranges = [index.range(0), index.range(1)];
                 for (source, time, _) in &log[record + 1..] {
-                    let range = index.range(*source);
+                    let range = ranges[*source as usize];
                     prop_assert!(range.is_some_and(|(oldest, newest)| (oldest..=newest).contains(time)));
                 }
             }

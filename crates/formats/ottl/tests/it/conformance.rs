@@ -17,9 +17,31 @@ const DEVIATIONS: &str = include_str!("reference/deviations.txt");
 /// The values of a record, by path.
 type Leaves = BTreeMap<String, Value>;
 
+/// An input, converted once for all statements.
+struct Record {
+    kind: Kind,
+    bytes: Vec<u8>,
+    leaves: Leaves,
+}
+
+impl Record {
+    fn new(json: &Value) -> Self {
+        let kind = match json {
+            json if json.get("resourceSpans").is_some() => Kind::Traces,
+            json if json.get("resourceLogs").is_some() => Kind::Logs,
+            _ => Kind::Metrics,
+        };
+        let bytes = otlp::from_json(kind, json.to_string().as_bytes()).unwrap();
+
+        Self { kind, leaves: leaves(&otlp::to_json(kind, &bytes)), bytes }
+    }
+}
+
 #[test]
 fn results_match_reference_implementation() {
     let records: BTreeMap<String, Value> = serde_json::from_str(RECORDS).unwrap();
+    let records: BTreeMap<_, _> =
+        records.into_iter().map(|(name, json)| (name, Record::new(&json))).collect();
     let deviations: Vec<&str> =
         DEVIATIONS.lines().filter_map(|line| line.strip_prefix("- ")).map(|line| line.trim()).collect();
     let (mut mismatches, mut seen) = (Vec::new(), std::collections::HashSet::new());
@@ -47,15 +69,9 @@ fn results_match_reference_implementation() {
 }
 
 /// Runs a statement or condition. Returns the result, the changes and the last error message.
-fn evaluate(context: &str, record: &Value, is_condition: bool, text: &str) -> (String, Leaves, String) {
-    let kind = match record {
-        record if record.get("resourceSpans").is_some() => Kind::Traces,
-        record if record.get("resourceLogs").is_some() => Kind::Logs,
-        _ => Kind::Metrics,
-    };
-    let bytes = otlp::from_json(kind, record.to_string().as_bytes()).unwrap();
-    let before = leaves(&otlp::to_json(kind, &bytes));
-    let telemetry = Telemetry::validate(kind, bytes.into()).unwrap();
+fn evaluate(context: &str, record: &Record, is_condition: bool, text: &str) -> (String, Leaves, String) {
+    let kind = record.kind;
+    let telemetry = Telemetry::validate(kind, record.bytes.clone().into()).unwrap();
     let context = Context::from_name(context).unwrap();
     let (statement, condition) = match is_condition {
         true => (None, Some(Condition::parse(text, context))),
@@ -102,7 +118,7 @@ fn evaluate(context: &str, record: &Value, is_condition: bool, text: &str) -> (S
     let bytes: Vec<u8> = telemetry.parts().iter().flat_map(|part| part.bytes.to_vec()).collect();
     Telemetry::validate(kind, bytes.clone().into()).unwrap();
     let after = leaves(&otlp::to_json(kind, &bytes));
-    (outcome, changes(&before, &after), message)
+    (outcome, changes(&record.leaves, &after), message)
 }
 
 fn changes(before: &Leaves, after: &Leaves) -> Leaves {
