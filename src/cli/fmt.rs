@@ -6,6 +6,7 @@ use std::process::ExitCode;
 
 use anyhow::{Context as _, Result, bail};
 use clap::{ArgAction, Args};
+use platform::atomic_file::{Durability, Replacement};
 use syntax::{Diagnostics, Sources};
 
 use super::diff::unified;
@@ -125,16 +126,11 @@ fn config_files(dir: &Path) -> Result<Vec<PathBuf>> {
 fn replace_file(file: &Path, text: &str) -> Result<()> {
     let write_atomically = || -> std::io::Result<()> {
         let file = file.canonicalize()?;
-        let mut temp_path = file.clone().into_os_string();
-        temp_path.push(".tmp");
         let permissions = std::fs::metadata(&file)?.permissions();
-        let written = std::fs::write(&temp_path, text)
-            .and_then(|()| std::fs::set_permissions(&temp_path, permissions))
-            .and_then(|()| std::fs::rename(&temp_path, &file));
-        if written.is_err() {
-            let _ = std::fs::remove_file(&temp_path); // it may not even exist
-        }
-        written
+
+        let replacement = Replacement::write(&file, text.as_bytes(), Durability::ProcessCrash)?;
+        replacement.file().set_permissions(permissions)?;
+        replacement.commit()
     };
     write_atomically().with_context(|| format!("failed to write {}", file.display()))
 }

@@ -3,7 +3,6 @@
 
 mod admissions;
 pub mod aggregate;
-mod atomic_file;
 mod downstream_state;
 pub mod echo;
 pub mod enrich;

@@ -6,9 +6,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
+use platform::atomic_file::{self, Durability};
 use xxhash_rust::xxh3::xxh3_64;
-
-use crate::atomic_file;
 
 /// The location of a state.
 #[derive(Clone)]
@@ -84,7 +83,7 @@ impl StateFile {
         state.reserve_exact(checksum.len());
         state.extend(checksum);
 
-        atomic_file::replace(&self.path, &state)
+        atomic_file::replace(&self.path, &state, Durability::PowerLoss)
     }
 
     /// The deletion must be durable first: restoring totals again after a crash would set them back, which

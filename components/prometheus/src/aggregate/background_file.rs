@@ -3,9 +3,8 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use platform::atomic_file::{self, Durability};
 use tokio::task::JoinHandle;
-
-use crate::atomic_file;
 
 /// A file with at most one change in progress. Failures are logged.
 pub(super) struct BackgroundFile {
@@ -25,7 +24,7 @@ impl BackgroundFile {
 
     /// Starts to replace the content with the result of `encode`.
     pub(super) fn replace(&mut self, encode: impl FnOnce() -> io::Result<Vec<u8>> + Send + 'static) {
-        self.start(|path| atomic_file::replace(path, &encode()?));
+        self.start(|path| atomic_file::replace(path, &encode()?, Durability::PowerLoss));
     }
 
     /// Waits for the change that is in progress.

@@ -12,10 +12,9 @@ use std::sync::Arc;
 use aggregate::GaugeRecord;
 use component::{MetricsReceiver, Setup};
 use parking_lot::Mutex;
+use platform::atomic_file::{self, Durability, Replacement};
 use serde::{Deserialize, Serialize};
 use tokio::runtime::{Handle, RuntimeFlavor};
-
-use crate::atomic_file;
 
 pub(super) const FILE_NAME: &str = "aggregate.gauges";
 
@@ -143,7 +142,7 @@ impl GaugeJournal {
         match File::options().append(true).open(&self.path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 let empty = self.encode(&GaugeRecord::default())?;
-                atomic_file::create(&self.path)?.write_all(&[empty.as_slice(), entries].concat())
+                atomic_file::replace(&self.path, &[empty.as_slice(), entries].concat(), Durability::PowerLoss)
             }
             file => file?.write_all(entries),
         }
@@ -165,21 +164,21 @@ impl GaugeJournal {
     /// Replaces the content with `record` and the entries since [`GaugeJournal::begin_rewrite`]. `None`
     /// removes the file. It blocks.
     pub(super) fn rewrite(&self, record: Option<&GaugeRecord>) -> io::Result<()> {
-        let temporary = record.map(|record| atomic_file::write_temporary(&self.path, &self.encode(record)?));
+        let temporary =
+            record.map(|record| Replacement::write(&self.path, &self.encode(record)?, Durability::PowerLoss));
 
         let mut appends = self.appends.lock();
         let recent = appends.during_rewrite.take().unwrap_or_default();
 
         match temporary.transpose()? {
-            Some((mut file, temporary_path)) => {
+            Some(replacement) => {
                 if !recent.is_empty() {
-                    file.write_all(&recent)?;
-                    file.sync_data()?;
+                    replacement.file().write_all(&recent)?;
+                    replacement.file().sync_data()?;
                 }
-                drop(file);
 
                 // The lock is held until the rename is durable, because undoing it would lose later entries.
-                atomic_file::rename(&temporary_path, &self.path)?;
+                replacement.commit()?;
             }
             None if recent.is_empty() => std::fs::remove_file(&self.path)?,
             // A reload has added a rule meanwhile.

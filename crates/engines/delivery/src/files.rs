@@ -4,9 +4,10 @@
 #[cfg(not(test))]
 pub(crate) use std::fs::File;
 use std::fs::{self, DirBuilder, OpenOptions};
-use std::io::{self, Write as _};
+use std::io;
 use std::path::{Path, PathBuf};
 
+use platform::atomic_file::{Durability, Replacement};
 use platform::fs::{DirBuilderExt as _, OpenOptionsExt as _, Stat};
 
 #[cfg(test)]
@@ -45,10 +46,7 @@ pub(crate) fn make_private(path: &Path) -> io::Result<()> {
 /// Makes the names of new files in a directory survive a power loss, if the file system supports that.
 pub(crate) fn sync_directory(path: &Path) -> io::Result<()> {
     inject(path)?;
-    platform::fs::sync_directory(path).or_else(|error| match error.kind() {
-        io::ErrorKind::InvalidInput | io::ErrorKind::Unsupported => Ok(()),
-        _ => Err(error),
-    })
+    platform::fs::sync_directory(path)
 }
 
 /// Returns the metadata of a file, or `None` if the file does not exist.
@@ -78,10 +76,11 @@ pub(crate) fn list(directory: &Path) -> io::Result<Vec<PathBuf>> {
 
 /// Replaces the content of a file atomically.
 pub(crate) fn replace(path: &Path, content: &[u8]) -> io::Result<()> {
-    let temporary = path.with_extension("new");
-    create(&temporary)?.write_all(content)?;
     inject(path)?;
-    fs::rename(temporary, path)
+    let replacement = Replacement::write(path, content, Durability::ProcessCrash)?;
+
+    inject(path)?;
+    replacement.commit()
 }
 
 /// Removes a file if it exists.

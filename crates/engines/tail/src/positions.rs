@@ -9,6 +9,8 @@ use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
+use platform::atomic_file::{self, Durability};
+
 use crate::slots::{Slot, Slots};
 
 /// The file name, which includes the format version.
@@ -218,14 +220,11 @@ impl Positions {
             line(&mut text, slot, '=', &entry.key);
             line(&mut text, slot, ' ', &entry.value);
         }
-        fs::create_dir_all(&self.dir)?;
-        let temp_path = self.dir.join(format!("{FILE_NAME}.new"));
-        let mut file = File::create(&temp_path)?;
-        file.write_all(text.as_bytes())?;
-        file.sync_data()?;
+
         // Some Windows file systems cannot replace an open file.
         self.file = None;
-        fs::rename(temp_path, self.dir.join(FILE_NAME))?;
+        atomic_file::replace(&self.dir.join(FILE_NAME), text.as_bytes(), Durability::PowerLoss)?;
+
         self.file_size = text.len() as u64;
         self.changes.clear();
         Ok(())

@@ -16,6 +16,7 @@ use component::{
 };
 use kubernetes::object::{Endpoints, Object as _};
 use otlp::Kind;
+use platform::atomic_file::{self, Durability};
 use sink::WriterComponent;
 use syntax::{Block, FromValue as _, Value};
 use tokio::task::JoinHandle;
@@ -367,13 +368,11 @@ fn persist_backends(dir: &Path, arguments: &Arguments, addresses: &[String]) -> 
     let persisted = fs::read_to_string(&file).unwrap_or_default();
     let removed = persisted.lines().map(str::to_owned).filter(|address| !addresses.contains(address));
     let former: Vec<String> = removed.filter(has_queue).collect();
-    let (temp_file, content) = (file.with_extension("new"), [addresses, &former].concat().join("\n"));
+
     // Errors are ignored: the queues are on the same disk and report its failures.
-    drop(
-        fs::create_dir_all(dir)
-            .and_then(|()| fs::write(&temp_file, content))
-            .and_then(|()| fs::rename(&temp_file, file)),
-    );
+    let content = [addresses, &former].concat().join("\n");
+    let _ = fs::create_dir_all(dir);
+    let _ = atomic_file::replace(&file, content.as_bytes(), Durability::ProcessCrash);
     former
 }
 

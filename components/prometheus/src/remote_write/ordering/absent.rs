@@ -6,12 +6,12 @@
 //! Only members that are behind are listed, so a restart of a healthy cluster waits for no one.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::{self, Write as _};
+use std::io;
 use std::path::Path;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use cluster::{LostNode, Peer, State};
-use platform::fs::OpenOptionsExt as _;
+use platform::atomic_file::{Durability, Replacement};
 use tokio::time::Instant;
 
 const PEERS_FILE: &str = "peers";
@@ -165,15 +165,13 @@ pub(super) fn save(directory: &Path, nodes: &BTreeMap<String, Option<Duration>>)
         Some(ago) => format!("{name}\t{}\n", now.saturating_sub(*ago).as_millis()),
         None => format!("{name}\n"),
     };
-    let temporary = path.with_extension("new");
-    let mut options = std::fs::File::options();
-    let mut file = options.write(true).create(true).truncate(true).mode(0o600).open(&temporary)?;
-    file.write_all(nodes.iter().map(line).collect::<String>().as_bytes())?;
+    let content: String = nodes.iter().map(line).collect();
+    let replacement = Replacement::write(&path, content.as_bytes(), Durability::ProcessCrash)?;
 
     // The next process compares this time with the start times of nodes, so it must come from their clock.
     // A file system that rejects the call has set its own time.
-    let _ = file.set_modified(wall_clock::now());
-    std::fs::rename(temporary, path)
+    let _ = replacement.file().set_modified(wall_clock::now());
+    replacement.commit()
 }
 
 #[cfg(test)]

@@ -112,7 +112,11 @@ pub fn symlink(original: impl AsRef<Path>, link: impl AsRef<Path>) -> io::Result
 /// # Errors
 /// Fails if the directory cannot be opened or flushed.
 pub fn sync_directory(path: impl AsRef<Path>) -> io::Result<()> {
-    os::sync_directory(path.as_ref())
+    os::sync_directory(path.as_ref()).or_else(|error| match error.kind() {
+        // Some network file systems cannot sync a directory.
+        io::ErrorKind::InvalidInput | io::ErrorKind::Unsupported => Ok(()),
+        _ => Err(error),
+    })
 }
 
 /// Returns the capacity of the file system that contains `path`.

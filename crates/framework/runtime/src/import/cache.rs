@@ -4,12 +4,12 @@
 //! The file is a JSON object with the fields `arguments` (see [`key`]), `directory`, `files` (pairs of name
 //! and text) and `sha256`, the hash of the JSON array of the other three. Earlier versions omit `sha256`.
 
-use std::fs::{self, OpenOptions};
-use std::io::{self, Write as _};
+use std::fs;
+use std::io;
 use std::path::Path;
 
 use component::{ErasedArguments, ModuleSourceData};
-use platform::fs::OpenOptionsExt as _;
+use platform::atomic_file::{self, Durability};
 use serde_json::{Value as Json, json};
 
 /// The name of the cache file in the import component's data directory.
@@ -26,14 +26,9 @@ pub(crate) fn key(arguments: &dyn ErasedArguments) -> String {
 /// Writes accepted content and the key of the arguments that it was fetched with. The content may contain
 /// secrets, so only the owner can read the file.
 pub(crate) fn write(dir: &Path, source: &ModuleSourceData, key: &str) -> io::Result<()> {
-    fs::create_dir_all(dir)?;
-    let temp_path = dir.join("definitions.next");
     let text =
         json!({ "directory": source.directory, "files": source.files, "arguments": key, "sha256": checksum(source, key) }).to_string();
-    let mut file = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&temp_path)?;
-    file.write_all(text.as_bytes())?;
-    file.sync_all()?;
-    fs::rename(temp_path, dir.join(CACHE_FILE))
+    atomic_file::replace(&dir.join(CACHE_FILE), text.as_bytes(), Durability::PowerLoss)
 }
 
 /// Reads the last accepted content and its key, if the cache is intact. A corrupt file is logged and
