@@ -7,6 +7,7 @@ use std::{
     net::{IpAddr, SocketAddr},
 };
 
+use byte_reader::{ByteReader as _, ReadError};
 use bytes::Bytes;
 
 use crate::membership::{Identity, MAX_NAME_BYTES};
@@ -48,6 +49,12 @@ pub(crate) enum InvalidGossip {
     Truncated,
 }
 
+impl From<ReadError> for InvalidGossip {
+    fn from(_: ReadError) -> Self {
+        Self::Truncated
+    }
+}
+
 impl fmt::Display for InvalidGossip {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -87,80 +94,55 @@ impl GossipMessage {
         if message.len() > MAX_BYTES {
             return Err(InvalidGossip::TooLong(message.len()));
         }
-        let (kind, mut input) = split_header(&message)?;
+
+        let mut input = &message[..];
+        let [.., kind] = input.take_array::<HEADER_BYTES>()?;
+
         // Other kinds have no parts, or are also unknown to chitchat.
-        let processes = if matches!(kind, SYN | SYN_ACK) { input.digest()? } else { Vec::new() };
-        let blocks = if matches!(kind, SYN_ACK | ACK) { input.blocks()? } else { 0 };
+        let processes = if matches!(kind, SYN | SYN_ACK) { read_digest(&mut input)? } else { Vec::new() };
+        let blocks = if matches!(kind, SYN_ACK | ACK) { read_blocks(&mut input)? } else { 0 };
         Ok(Self { from, message, processes, max_value_bytes: blocks * MAX_BLOCK_BYTES })
     }
 }
 
-fn split_header(message: &[u8]) -> Result<(u8, Reader<'_>), InvalidGossip> {
-    let (header, rest) = message.split_at_checked(HEADER_BYTES).ok_or(InvalidGossip::Truncated)?;
-    Ok((header[HEADER_BYTES - 1], Reader(rest)))
+fn read_digest(input: &mut &[u8]) -> Result<Vec<Identity>, InvalidGossip> {
+    let count = usize::from(input.take_u16_le()?);
+    if count > MAX_PROCESSES {
+        return Err(InvalidGossip::TooManyProcesses(count));
+    }
+    (0..count).map(|_| read_process(input)).collect()
 }
 
-struct Reader<'a>(&'a [u8]);
-
-impl<'a> Reader<'a> {
-    fn take(&mut self, bytes: usize) -> Result<&'a [u8], InvalidGossip> {
-        let (head, rest) = self.0.split_at_checked(bytes).ok_or(InvalidGossip::Truncated)?;
-        self.0 = rest;
-        Ok(head)
+fn read_process(input: &mut &[u8]) -> Result<Identity, InvalidGossip> {
+    let length = usize::from(input.take_u16_le()?);
+    if length > MAX_NAME_BYTES {
+        return Err(InvalidGossip::InvalidName(length));
     }
+    let name =
+        std::str::from_utf8(input.take_bytes(length)?).map_err(|_| InvalidGossip::InvalidName(length))?;
+    let generation = input.take_u64_le()?;
 
-    fn byte(&mut self) -> Result<u8, InvalidGossip> {
-        Ok(self.take(1)?[0])
-    }
+    let ip = if input.take_u8()? == 4 {
+        IpAddr::from(input.take_array::<4>()?)
+    } else {
+        IpAddr::from(input.take_array::<16>()?)
+    };
+    let port = input.take_u16_le()?;
 
-    fn length(&mut self) -> Result<usize, InvalidGossip> {
-        Ok(usize::from(u16::from_le_bytes(self.array()?)))
-    }
+    input.take_bytes(STATE_BYTES)?;
+    Ok(Identity { name: name.into(), generation, addr: SocketAddr::new(ip, port) })
+}
 
-    fn array<const N: usize>(&mut self) -> Result<[u8; N], InvalidGossip> {
-        let mut array = [0; N];
-        array.copy_from_slice(self.take(N)?);
-        Ok(array)
-    }
-
-    fn digest(&mut self) -> Result<Vec<Identity>, InvalidGossip> {
-        let count = self.length()?;
-        if count > MAX_PROCESSES {
-            return Err(InvalidGossip::TooManyProcesses(count));
+/// Skips the blocks of a delta and returns their number.
+fn read_blocks(input: &mut &[u8]) -> Result<usize, InvalidGossip> {
+    for count in 0..=MAX_BLOCKS {
+        if input.take_u8()? == NO_MORE_BLOCKS {
+            return Ok(count);
         }
-        (0..count).map(|_| self.process()).collect()
+        let length = usize::from(input.take_u16_le()?);
+        input.take_bytes(length)?;
     }
-
-    fn process(&mut self) -> Result<Identity, InvalidGossip> {
-        let length = self.length()?;
-        if length > MAX_NAME_BYTES {
-            return Err(InvalidGossip::InvalidName(length));
-        }
-        let name = std::str::from_utf8(self.take(length)?).map_err(|_| InvalidGossip::InvalidName(length))?;
-        let generation = u64::from_le_bytes(self.array()?);
-
-        let ip = if self.byte()? == 4 {
-            IpAddr::from(self.array::<4>()?)
-        } else {
-            IpAddr::from(self.array::<16>()?)
-        };
-        let port = u16::from_le_bytes(self.array()?);
-
-        self.take(STATE_BYTES)?;
-        Ok(Identity { name: name.into(), generation, addr: SocketAddr::new(ip, port) })
-    }
-
-    /// Skips the blocks of a delta and returns their number.
-    fn blocks(&mut self) -> Result<usize, InvalidGossip> {
-        for count in 0..=MAX_BLOCKS {
-            if self.byte()? == NO_MORE_BLOCKS {
-                return Ok(count);
-            }
-            let length = self.length()?;
-            self.take(length)?;
-        }
-        Err(InvalidGossip::TooManyBlocks)
-    }
+    Err(InvalidGossip::TooManyBlocks)
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@
 //! fields. Lists carry a `u32` count. Within a version, fields are only appended, and a decoder ignores
 //! trailing bytes.
 
+use byte_reader::ByteReader as _;
 use bytes::{BufMut, Bytes, BytesMut};
 use thiserror::Error;
 
@@ -259,24 +260,20 @@ fn decode_grants(input: &mut Reader<'_>) -> Result<Vec<Grant>, DecodeError> {
     Ok(grants)
 }
 
-/// The unread remainder of a frame.
+/// The unread remainder of a frame. Its errors name the field.
 struct Reader<'a> {
     rest: &'a [u8],
 }
 
 impl<'a> Reader<'a> {
     fn take(&mut self, field: &'static str, length: usize) -> Result<&'a [u8], DecodeError> {
-        let Some((head, rest)) = self.rest.split_at_checked(length) else {
-            return Err(DecodeError::Truncated { field, needed: length, remaining: self.rest.len() });
-        };
-        self.rest = rest;
-        Ok(head)
+        let remaining = self.rest.len();
+        self.rest.take_bytes(length).map_err(|_| DecodeError::Truncated { field, needed: length, remaining })
     }
 
     fn array<const N: usize>(&mut self, field: &'static str) -> Result<[u8; N], DecodeError> {
-        let mut array = [0; N];
-        array.copy_from_slice(self.take(field, N)?);
-        Ok(array)
+        let remaining = self.rest.len();
+        self.rest.take_array().map_err(|_| DecodeError::Truncated { field, needed: N, remaining })
     }
 
     fn u8(&mut self, field: &'static str) -> Result<u8, DecodeError> {

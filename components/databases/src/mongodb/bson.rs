@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use byte_reader::ByteReader as _;
+
 /// The maximum nesting depth of documents, well above the server's limit of 100.
 const MAX_DEPTH: usize = 200;
 
@@ -168,15 +170,11 @@ struct Reader<'a>(&'a [u8]);
 
 impl<'a> Reader<'a> {
     fn take(&mut self, count: usize) -> Result<&'a [u8], &'static str> {
-        let (bytes, rest) = self.0.split_at_checked(count).ok_or(TRUNCATED)?;
-        self.0 = rest;
-        Ok(bytes)
+        self.0.take_bytes(count).map_err(|_| TRUNCATED)
     }
 
     fn read_array<const N: usize>(&mut self) -> Result<[u8; N], &'static str> {
-        let (bytes, rest) = self.0.split_first_chunk().ok_or(TRUNCATED)?;
-        self.0 = rest;
-        Ok(*bytes)
+        self.0.take_array().map_err(|_| TRUNCATED)
     }
 
     fn length(&mut self) -> Result<usize, &'static str> {

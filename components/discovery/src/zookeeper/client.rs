@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use byte_reader::ByteReader as _;
 use component::{ClassifiedError, ErrorKind};
 use net::{BoxedStream, Dialer, TlsConfig};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -216,17 +217,13 @@ struct Reader<'a>(&'a [u8]);
 
 impl<'a> Reader<'a> {
     fn int(&mut self) -> Result<i32, String> {
-        let (number, rest) = self.0.split_first_chunk().ok_or("the server response is truncated")?;
-        self.0 = rest;
-        Ok(i32::from_be_bytes(*number))
+        self.0.take_array().map(i32::from_be_bytes).map_err(|_| "the server response is truncated".into())
     }
 
     /// Reads a buffer. A node without data has the length -1, which yields an empty slice.
     fn buffer(&mut self) -> Result<&'a [u8], String> {
         let length = usize::try_from(self.int()?).unwrap_or_default();
-        let (buffer, rest) = self.0.split_at_checked(length).ok_or("the server response is truncated")?;
-        self.0 = rest;
-        Ok(buffer)
+        self.0.take_bytes(length).map_err(|_| "the server response is truncated".into())
     }
 }
 

@@ -5,6 +5,8 @@
 
 use std::collections::HashMap;
 
+use byte_reader::ByteReader as _;
+
 const HEADER_BYTES: usize = 68;
 const CONSTANT_POOL_EVENT: u64 = 1;
 /// The maximum nesting of types and metadata elements.
@@ -20,9 +22,7 @@ struct Reader<'a>(&'a [u8]);
 
 impl<'a> Reader<'a> {
     fn bytes(&mut self, length: usize) -> Option<&'a [u8]> {
-        let (bytes, rest) = self.0.split_at_checked(length)?;
-        self.0 = rest;
-        Some(bytes)
+        self.0.take_bytes(length).ok()
     }
 
     /// Reads an integer. Unlike in protobuf, the ninth byte is the last and has eight value bits.

@@ -1,6 +1,7 @@
 //! The binary encoding of messages and state. Fixed-size numbers are little-endian. Input comes from peers
 //! or from disk, so every read is checked.
 
+use byte_reader::ByteReader as _;
 use model::source_state::SourceId;
 
 /// The first byte of every state.
@@ -83,22 +84,16 @@ impl<'a> Reader<'a> {
     }
 
     pub(crate) fn byte(&mut self) -> Option<u8> {
-        let (byte, rest) = self.0.split_first()?;
-        self.0 = rest;
-        Some(*byte)
+        self.0.take_u8().ok()
     }
 
     pub(crate) fn varint(&mut self) -> Option<u64> {
-        let mut reader = proto::wire::Reader::new(self.0);
-        let number = reader.varint().ok()?;
-        self.0 = reader.rest();
-        Some(number)
+        self.0.take_varint().ok()
     }
 
     /// Reads an item count. Each item takes at least one byte, so the input size bounds the count.
     pub(crate) fn count(&mut self) -> Option<usize> {
-        let count = usize::try_from(self.varint()?).ok()?;
-        (count <= self.0.len()).then_some(count)
+        self.0.take_count().ok()
     }
 
     pub(crate) fn flag(&mut self) -> Option<bool> {
@@ -106,9 +101,7 @@ impl<'a> Reader<'a> {
     }
 
     pub(crate) fn fixed(&mut self) -> Option<u64> {
-        let (head, rest) = self.0.split_first_chunk::<8>()?;
-        self.0 = rest;
-        Some(u64::from_le_bytes(*head))
+        self.0.take_u64_le().ok()
     }
 
     /// Reads a time or a duration. The limit keeps sums of such values from overflowing.
@@ -121,14 +114,11 @@ impl<'a> Reader<'a> {
     }
 
     pub(crate) fn bytes(&mut self) -> Option<&'a [u8]> {
-        let len = self.count()?;
-        let (head, rest) = self.0.split_at_checked(len)?;
-        self.0 = rest;
-        Some(head)
+        self.0.take_prefixed().ok()
     }
 
     pub(crate) fn text(&mut self) -> Option<&'a str> {
-        std::str::from_utf8(self.bytes()?).ok()
+        self.0.take_str().ok()
     }
 
     pub(crate) fn source(&mut self) -> Option<SourceId> {

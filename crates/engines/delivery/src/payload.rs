@@ -194,6 +194,12 @@ pub struct RecordHeader {
 #[error("malformed record content")]
 pub struct MalformedRecord;
 
+impl From<byte_reader::ReadError> for MalformedRecord {
+    fn from(_: byte_reader::ReadError) -> Self {
+        Self
+    }
+}
+
 /// Fuzzing entry point for a codec. Each record has a length prefix of one byte.
 pub fn fuzz_codec<C: Codec>(mut data: &[u8]) {
     let mut codec = C::default();

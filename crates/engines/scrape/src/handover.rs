@@ -11,6 +11,7 @@
 
 use std::sync::Arc;
 
+use byte_reader::{ByteReader as _, ReadError};
 use bytes::{BufMut, Bytes, BytesMut};
 use model::{Chunk, Labels, Layout, LayoutBuilder};
 
@@ -56,6 +57,12 @@ pub struct Handover {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("failed to decode the handover state: {0}")]
 pub struct HandoverError(&'static str);
+
+impl From<ReadError> for HandoverError {
+    fn from(error: ReadError) -> Self {
+        Self(error.message())
+    }
+}
 
 impl Handover {
     /// Encodes the state of a key's targets in at most `max` bytes, and omits the series of targets that do
@@ -163,20 +170,20 @@ impl Handover {
     /// # Errors
     /// Returns [`HandoverError`] for any malformed input.
     pub fn decode(bytes: &[u8]) -> Result<Vec<Self>, HandoverError> {
-        let mut input = Reader(bytes);
-        if input.byte()? != VERSION {
+        let mut input = bytes;
+        if input.take_u8()? != VERSION {
             return Err(HandoverError("unknown version"));
         }
 
         let mut targets = Vec::new();
-        for _ in 0..input.count()? {
+        for _ in 0..input.take_count()? {
             targets.push(decode_head(&mut input)?);
         }
 
         let mut budget = bytes.len().saturating_mul(MAX_EXPANSION);
         for target in &mut targets {
             let mut builder = LayoutBuilder::default();
-            for _ in 0..input.count()? {
+            for _ in 0..input.take_count()? {
                 decode_chunk(&mut input, &mut builder, target, &mut budget)?;
             }
             target.live = Arc::new(builder.finish());
@@ -189,20 +196,20 @@ impl Handover {
             }
         }
 
-        if !input.0.is_empty() {
+        if !input.is_empty() {
             return Err(HandoverError("trailing data after the last chunk"));
         }
         Ok(targets)
     }
 }
 
-fn decode_head(input: &mut Reader<'_>) -> Result<Handover, HandoverError> {
-    let id = TargetId(input.fixed64()?);
-    let last_timestamp = ScrapeTime::from_millis(input.fixed64()?.cast_signed());
+fn decode_head(input: &mut &[u8]) -> Result<Handover, HandoverError> {
+    let id = TargetId(u64::from_be_bytes(input.take_array()?));
+    let last_timestamp = ScrapeTime::from_millis(i64::from_be_bytes(input.take_array()?));
 
     let mut labels: Vec<(&str, &str)> = Vec::new();
-    for _ in 0..input.count()? {
-        let label = (input.text()?, input.text()?);
+    for _ in 0..input.take_count()? {
+        let label = (input.take_str()?, input.take_str()?);
         push_label(&mut labels, label)?;
     }
 
@@ -292,16 +299,16 @@ fn decode_exemplar(text: &str) -> Result<SentExemplar, HandoverError> {
 }
 
 fn decode_chunk(
-    input: &mut Reader<'_>,
+    input: &mut &[u8],
     builder: &mut LayoutBuilder,
     target: &mut Handover,
     budget: &mut usize,
 ) -> Result<(), HandoverError> {
     let mut symbols = Vec::new();
-    for _ in 0..input.count()? {
-        symbols.push(input.text()?);
+    for _ in 0..input.take_count()? {
+        symbols.push(input.take_str()?);
     }
-    let series = input.count()?;
+    let series = input.take_count()?;
 
     // A chunk without series may carry other state, which its first symbol identifies.
     if let (0, [EXEMPLARS, records @ ..]) = (series, &symbols[..]) {
@@ -321,8 +328,8 @@ fn decode_chunk(
 
     for _ in 0..series {
         let mut labels: Vec<(&str, &str)> = Vec::new();
-        for _ in 0..input.count()? {
-            let label = (input.symbol(&symbols)?, input.symbol(&symbols)?);
+        for _ in 0..input.take_count()? {
+            let label = (decode_symbol(input, &symbols)?, decode_symbol(input, &symbols)?);
             let remaining = budget.checked_sub(label.0.len() + label.1.len());
             *budget = remaining.ok_or(HandoverError("symbols are repeated too often"))?;
             push_label(&mut labels, label)?;
@@ -344,65 +351,9 @@ fn put_str(out: &mut BytesMut, text: &str) {
     out.put_slice(text.as_bytes());
 }
 
-/// The unread input.
-struct Reader<'a>(&'a [u8]);
-
-impl<'a> Reader<'a> {
-    fn take(&mut self, len: usize) -> Result<&'a [u8], HandoverError> {
-        let (head, rest) = self.0.split_at_checked(len).ok_or(HandoverError("unexpected end of input"))?;
-        self.0 = rest;
-        Ok(head)
-    }
-
-    fn byte(&mut self) -> Result<u8, HandoverError> {
-        Ok(self.take(1)?[0])
-    }
-
-    /// Reads a big-endian 64-bit number.
-    fn fixed64(&mut self) -> Result<u64, HandoverError> {
-        Ok(self.take(8)?.iter().fold(0, |value, byte| (value << 8) | u64::from(*byte)))
-    }
-
-    fn text(&mut self) -> Result<&'a str, HandoverError> {
-        let len = self.count()?;
-        std::str::from_utf8(self.take(len)?).map_err(|_| HandoverError("label is not valid UTF-8"))
-    }
-
-    /// Reads an item count. Each item takes at least one byte, so the input size bounds the count and the
-    /// allocation.
-    fn count(&mut self) -> Result<usize, HandoverError> {
-        let number = self.varint()?;
-        if number > self.0.len() as u64 {
-            Err(HandoverError("unexpected end of input"))
-        } else {
-            Ok(number as usize)
-        }
-    }
-
-    fn symbol(&mut self, symbols: &[&'a str]) -> Result<&'a str, HandoverError> {
-        let number = self.varint()?;
-        usize::try_from(number)
-            .ok()
-            .and_then(|index| symbols.get(index))
-            .copied()
-            .ok_or(HandoverError("symbol index out of range"))
-    }
-
-    fn varint(&mut self) -> Result<u64, HandoverError> {
-        let mut number = 0;
-        let mut shift = 0;
-        loop {
-            let byte = self.byte()?;
-            number |= u64::from(byte & 0x7f) << shift;
-            if byte < 0x80 {
-                return Ok(number);
-            }
-            shift += 7;
-            if shift > 56 {
-                return Err(HandoverError("varint is too large"));
-            }
-        }
-    }
+fn decode_symbol<'a>(input: &mut &[u8], symbols: &[&'a str]) -> Result<&'a str, HandoverError> {
+    let index = usize::try_from(input.take_varint()?).unwrap_or(usize::MAX);
+    symbols.get(index).copied().ok_or(HandoverError("symbol index out of range"))
 }
 
 #[cfg(test)]

@@ -36,6 +36,7 @@ const WORKSPACE_CRATES: &[&str] = &[
     "admin",
     "aggregate",
     "attribution",
+    "byte_reader",
     "cluster",
     "collector",
     "compare",

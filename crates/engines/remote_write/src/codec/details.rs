@@ -8,10 +8,10 @@
 //! ```
 //! Integers are varints, and signed integers use zigzag encoding. The counts of float histograms are f64.
 
+use byte_reader::ByteReader;
 use model::{Counts, Details, Exemplar, Histogram, ResetHint, Span};
 
 use super::MalformedRecord;
-use super::input::Input;
 use crate::encode::put_varint;
 
 /// The flag in a histogram's kind byte that marks float counts.
@@ -26,11 +26,11 @@ pub(super) fn put(out: &mut Vec<u8>, details: &Details) {
 }
 
 /// Reads all lists. Row numbers must be below `rows`.
-pub(super) fn read(input: &mut Input<'_>, rows: u32) -> Result<Details, MalformedRecord> {
+pub(super) fn read(input: &mut &[u8], rows: u32) -> Result<Details, MalformedRecord> {
     Ok(Details {
         histograms: read_rows(input, rows, read_histogram)?,
         exemplars: read_rows(input, rows, read_exemplar)?,
-        created: read_rows(input, rows, Input::signed)?,
+        created: read_rows(input, rows, |input| Ok(input.take_signed()?))?,
     })
 }
 
@@ -48,10 +48,10 @@ fn put_exemplar(out: &mut Vec<u8>, exemplar: &Exemplar) {
     });
 }
 
-fn read_exemplar(input: &mut Input<'_>) -> Result<Exemplar, MalformedRecord> {
-    let value = input.f64()?;
-    let timestamp = if input.u8()? > 0 { Some(input.signed()?) } else { None };
-    let labels = input.list(|input| Ok((input.text()?, input.text()?)))?;
+fn read_exemplar(input: &mut &[u8]) -> Result<Exemplar, MalformedRecord> {
+    let value = input.take_f64_le()?;
+    let timestamp = if input.take_u8()? > 0 { Some(input.take_signed()?) } else { None };
+    let labels = input.take_list(|input| Ok::<_, MalformedRecord>((input.take_str()?, input.take_str()?)))?;
     Ok(Exemplar { labels: labels.iter().copied().collect(), value, timestamp })
 }
 
@@ -88,38 +88,38 @@ fn put_histogram(out: &mut Vec<u8>, histogram: &Histogram) {
     put_list(out, &histogram.custom_values, |out, bound| put_f64(out, *bound));
 }
 
-fn read_span(input: &mut Input<'_>) -> Result<Span, MalformedRecord> {
-    let offset = i32::try_from(input.signed()?).map_err(|_| MalformedRecord)?;
-    let length = u32::try_from(input.varint()?).map_err(|_| MalformedRecord)?;
+fn read_span(input: &mut &[u8]) -> Result<Span, MalformedRecord> {
+    let offset = i32::try_from(input.take_signed()?).map_err(|_| MalformedRecord)?;
+    let length = u32::try_from(input.take_varint()?).map_err(|_| MalformedRecord)?;
     Ok(Span { offset, length })
 }
 
-fn read_histogram(input: &mut Input<'_>) -> Result<Histogram, MalformedRecord> {
-    let kind = input.u8()?;
-    let schema = i32::try_from(input.signed()?).map_err(|_| MalformedRecord)?;
-    let zero_threshold = input.f64()?;
-    let sum = input.f64()?;
+fn read_histogram(input: &mut &[u8]) -> Result<Histogram, MalformedRecord> {
+    let kind = input.take_u8()?;
+    let schema = i32::try_from(input.take_signed()?).map_err(|_| MalformedRecord)?;
+    let zero_threshold = input.take_f64_le()?;
+    let sum = input.take_f64_le()?;
 
     // The fields are read in the order in which they are written here.
     let counts = if kind & FLOAT == 0 {
         Counts::Integer {
-            count: input.varint()?,
-            zero_count: input.varint()?,
-            positive: input.list(Input::signed)?,
-            negative: input.list(Input::signed)?,
+            count: input.take_varint()?,
+            zero_count: input.take_varint()?,
+            positive: input.take_list(ByteReader::take_signed)?,
+            negative: input.take_list(ByteReader::take_signed)?,
         }
     } else {
         Counts::Float {
-            count: input.f64()?,
-            zero_count: input.f64()?,
-            positive: input.list(Input::f64)?,
-            negative: input.list(Input::f64)?,
+            count: input.take_f64_le()?,
+            zero_count: input.take_f64_le()?,
+            positive: input.take_list(ByteReader::take_f64_le)?,
+            negative: input.take_list(ByteReader::take_f64_le)?,
         }
     };
 
-    let positive_spans = input.list(read_span)?;
-    let negative_spans = input.list(read_span)?;
-    let custom_values = input.list(Input::f64)?;
+    let positive_spans = input.take_list(read_span)?;
+    let negative_spans = input.take_list(read_span)?;
+    let custom_values = input.take_list(ByteReader::take_f64_le)?;
     let reset_hint = HINTS[usize::from(kind & 3)];
 
     Ok(Histogram {
@@ -144,13 +144,16 @@ fn put_rows<T>(out: &mut Vec<u8>, rows: &[(u32, T)], put: impl Fn(&mut Vec<u8>, 
 }
 
 fn read_rows<'a, T>(
-    input: &mut Input<'a>,
+    input: &mut &'a [u8],
     rows: u32,
-    mut read_item: impl FnMut(&mut Input<'a>) -> Result<T, MalformedRecord>,
+    mut read_item: impl FnMut(&mut &'a [u8]) -> Result<T, MalformedRecord>,
 ) -> Result<Box<[(u32, T)]>, MalformedRecord> {
     let mut row = 0_u64;
-    input.list(|input| {
-        row = row.checked_add(input.varint()?).filter(|row| *row < u64::from(rows)).ok_or(MalformedRecord)?;
+    input.take_list(|input| {
+        row = row
+            .checked_add(input.take_varint()?)
+            .filter(|row| *row < u64::from(rows))
+            .ok_or(MalformedRecord)?;
         Ok((row as u32, read_item(input)?))
     })
 }

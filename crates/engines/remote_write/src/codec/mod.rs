@@ -22,7 +22,6 @@
 
 mod columns;
 mod details;
-pub(crate) mod input;
 #[cfg(test)]
 mod log_tests;
 mod stored_chunks;
@@ -31,6 +30,7 @@ mod tests;
 
 use std::sync::Arc;
 
+use byte_reader::ByteReader as _;
 use delivery::MalformedRecord;
 use model::{Batch, Chunk, ChunkBuilder, Layout, Metadata, MetricType};
 
@@ -40,7 +40,6 @@ use crate::batch::{Envelope, Labeling};
 use crate::encode::put_varint;
 use crate::tenants::is_valid_tenant;
 use details::put_text;
-use input::Input;
 
 const CHUNK: u8 = 1;
 const BATCH: u8 = 2;
@@ -109,9 +108,9 @@ impl DecompressionBudget {
 
 /// Returns the chunk number without decompressing, or `None` if the content is not a chunk.
 pub(crate) fn chunk_number(content: &[u8]) -> Option<u32> {
-    let mut input = Input(content);
-    match input.u8().ok()? {
-        CHUNK | CHUNK_WITH_FAMILIES => input.u32().ok(),
+    let mut input = content;
+    match input.take_u8().ok()? {
+        CHUNK | CHUNK_WITH_FAMILIES => input.take_u32_le().ok(),
         _ => None,
     }
 }
@@ -121,17 +120,17 @@ pub(crate) fn read<'a>(
     content: &'a [u8],
     budget: &mut DecompressionBudget,
 ) -> Result<RecordContent<'a>, MalformedRecord> {
-    let mut input = Input(content);
-    match input.u8()? {
+    let mut input = content;
+    match input.take_u8()? {
         kind @ (CHUNK | CHUNK_WITH_FAMILIES) => {
-            Ok(RecordContent::Chunk(input.u32()?, read_chunk(&decompress(input.0, budget)?, kind)?))
+            Ok(RecordContent::Chunk(input.take_u32_le()?, read_chunk(&decompress(input, budget)?, kind)?))
         }
         kind @ (BATCH | BATCH_WITH_DETAILS) => {
             read_batch(input, kind, Envelope::default()).map(RecordContent::Batch)
         }
         outer_kind @ (BATCH_WITH_ENVELOPE | LABELED_BATCH) => {
             let envelope = read_envelope(&mut input, outer_kind)?;
-            let kind @ (BATCH | BATCH_WITH_DETAILS) = input.u8()? else { return Err(MalformedRecord) };
+            let kind @ (BATCH | BATCH_WITH_DETAILS) = input.take_u8()? else { return Err(MalformedRecord) };
             read_batch(input, kind, envelope).map(RecordContent::Batch)
         }
         _ => Err(MalformedRecord),
@@ -194,9 +193,9 @@ pub(crate) fn put_envelope(out: &mut Vec<u8>, envelope: &Envelope) {
     }
 }
 
-fn read_envelope(input: &mut Input<'_>, kind: u8) -> Result<Envelope, MalformedRecord> {
-    let arrival_time = input.u64()? as i64;
-    let tenant = match input.text()? {
+fn read_envelope(input: &mut &[u8], kind: u8) -> Result<Envelope, MalformedRecord> {
+    let arrival_time = input.take_u64_le()? as i64;
+    let tenant = match input.take_str()? {
         "" => None,
         tenant if is_valid_tenant(tenant) => Some(Arc::from(tenant)),
         _ => return Err(MalformedRecord),
@@ -264,32 +263,34 @@ impl CompressedBatch<'_> {
             .then(|| planes_to_words(&planes[column..], rows).map(|word| word as i64).collect());
 
         match &self.details {
-            Some(compressed) => Ok(batch
-                .with_details(details::read(&mut Input(&decompress(compressed, budget)?), self.samples)?)),
+            Some(compressed) => {
+                Ok(batch
+                    .with_details(details::read(&mut &decompress(compressed, budget)?[..], self.samples)?))
+            }
             None => Ok(batch),
         }
     }
 }
 
 fn read_batch(
-    mut input: Input<'_>,
+    mut input: &[u8],
     kind: u8,
     envelope: Envelope,
 ) -> Result<CompressedBatch<'_>, MalformedRecord> {
-    let record = input.u64()?;
-    let samples = input.u32()?;
-    let source = input.u64()?;
-    let timestamp = input.u64()? as i64;
-    let has_row_timestamps = input.u8()? != 0;
+    let record = input.take_u64_le()?;
+    let samples = input.take_u32_le()?;
+    let source = input.take_u64_le()?;
+    let timestamp = input.take_u64_le()? as i64;
+    let has_row_timestamps = input.take_u8()? != 0;
 
-    let count = input.u32()? as usize;
-    let numbers = input.take(count.checked_mul(4).ok_or(MalformedRecord)?)?; // bounded by the input size
+    let count = input.take_u32_le()? as usize;
+    let numbers = input.take_bytes(count.checked_mul(4).ok_or(MalformedRecord)?)?; // bounded by the input size
     let chunks = numbers.as_chunks().0.iter().map(|bytes| u32::from_le_bytes(*bytes)).collect();
 
     let with_details = kind == BATCH_WITH_DETAILS;
-    let len = if with_details { input.u32()? as usize } else { input.0.len() };
-    let columns = input.take(len)?;
-    let details = with_details.then_some(input.0);
+    let len = if with_details { input.take_u32_le()? as usize } else { input.len() };
+    let columns = input.take_bytes(len)?;
+    let details = with_details.then_some(input);
 
     Ok(CompressedBatch {
         record,
@@ -305,8 +306,8 @@ fn read_batch(
 }
 
 fn read_chunk(uncompressed: &[u8], kind: u8) -> Result<Chunk, MalformedRecord> {
-    let mut input = Input(uncompressed);
-    let count = input.u32()? as usize;
+    let mut input = uncompressed;
+    let count = input.take_u32_le()? as usize;
     if count > MAX_SYMBOLS {
         return Err(MalformedRecord);
     }
@@ -315,14 +316,14 @@ fn read_chunk(uncompressed: &[u8], kind: u8) -> Result<Chunk, MalformedRecord> {
     let mut builder = ChunkBuilder::default();
     let mut symbols = Vec::with_capacity(count.min(uncompressed.len())); // each symbol takes at least a byte
     for _ in 0..count {
-        let text = input.text()?;
+        let text = input.take_str()?;
         symbols.push((builder.intern(text).map_err(|_| MalformedRecord)?, text.len()));
     }
 
     let mut series_symbols = Vec::new();
-    for _ in 0..input.u16()? {
-        let labels = usize::from(input.u16()?);
-        series_symbols.push(input.take(4 * labels)?.as_chunks::<4>().0);
+    for _ in 0..input.take_u16_le()? {
+        let labels = usize::from(input.take_u16_le()?);
+        series_symbols.push(input.take_bytes(4 * labels)?.as_chunks::<4>().0);
     }
     let families = if kind == CHUNK_WITH_FAMILIES {
         read_families(&mut input, series_symbols.len())?
@@ -349,26 +350,23 @@ fn read_chunk(uncompressed: &[u8], kind: u8) -> Result<Chunk, MalformedRecord> {
 }
 
 /// Reads the family metadata of `series` series.
-fn read_families(
-    input: &mut Input<'_>,
-    series: usize,
-) -> Result<Vec<Option<Arc<Metadata>>>, MalformedRecord> {
-    let families = input.list(read_metadata)?;
+fn read_families(input: &mut &[u8], series: usize) -> Result<Vec<Option<Arc<Metadata>>>, MalformedRecord> {
+    let families = input.take_list(read_metadata)?;
     (0..series).map(|_| read_family(input, &families)).collect()
 }
 
-fn read_metadata(input: &mut Input<'_>) -> Result<Arc<Metadata>, MalformedRecord> {
-    let kind = *TYPES.get(usize::from(input.u8()?)).ok_or(MalformedRecord)?;
-    let [family, help, unit] = [input.text()?, input.text()?, input.text()?].map(Into::into);
+fn read_metadata(input: &mut &[u8]) -> Result<Arc<Metadata>, MalformedRecord> {
+    let kind = *TYPES.get(usize::from(input.take_u8()?)).ok_or(MalformedRecord)?;
+    let [family, help, unit] = [input.take_str()?, input.take_str()?, input.take_str()?].map(Into::into);
     Ok(Metadata { family, kind, help, unit }.shared())
 }
 
 /// Reads a series' reference to `families`, which are numbered from one.
 fn read_family(
-    input: &mut Input<'_>,
+    input: &mut &[u8],
     families: &[Arc<Metadata>],
 ) -> Result<Option<Arc<Metadata>>, MalformedRecord> {
-    match usize::from(input.u16()?) {
+    match usize::from(input.take_u16_le()?) {
         0 => Ok(None),
         number => families.get(number - 1).cloned().map(Some).ok_or(MalformedRecord),
     }

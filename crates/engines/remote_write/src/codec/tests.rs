@@ -183,7 +183,7 @@ proptest! {
 
     #[test]
     fn garbage_details_are_rejected_without_panic(bytes in prop::collection::vec(any::<u8>(), 0..60)) {
-        if let Ok(details) = details::read(&mut Input(&bytes), 30) {
+        if let Ok(details) = details::read(&mut &bytes[..], 30) {
             prop_assert!(details.created.iter().all(|(row, _)| *row < 30));
         }
     }
@@ -218,8 +218,8 @@ fn out_of_range_detail_rows_are_rejected() {
     let details = Details { created: Box::new([(3, 1)]), ..Details::default() };
     let mut out = Vec::new();
     details::put(&mut out, &details);
-    assert_eq!(details::read(&mut Input(&out), 4).ok(), Some(details));
-    assert!(details::read(&mut Input(&out), 3).is_err());
+    assert_eq!(details::read(&mut &out[..], 4).ok(), Some(details));
+    assert!(details::read(&mut &out[..], 3).is_err());
 }
 
 #[test]
