@@ -1,6 +1,7 @@
 //! Slot arithmetic, and a clock that smooths small wall clock steps. Clock readings are passed as arguments;
 //! the caller handles timers and scraping.
 
+use std::num::NonZeroU64;
 use std::ops::Add;
 use std::time::Duration;
 
@@ -73,32 +74,33 @@ impl Add<u64> for SlotNumber {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SlotClock {
     phase_ms: u64,
-    interval_ms: u64,
+    interval_ms: NonZeroU64,
 }
 
 impl SlotClock {
     /// Creates the slots of `key`. An interval of 0 is treated as 1 ms.
     #[must_use]
     pub fn new(cluster: &str, key: ClaimKey, interval_ms: u64) -> Self {
-        Self { phase_ms: phase(cluster, key, interval_ms), interval_ms: interval_ms.max(1) }
+        let phase_ms = phase(cluster, key, interval_ms);
+        Self { phase_ms, interval_ms: NonZeroU64::new(interval_ms).unwrap_or(NonZeroU64::MIN) }
     }
 
     /// Returns the slot interval in milliseconds.
     #[must_use]
     pub fn interval_ms(&self) -> u64 {
-        self.interval_ms
+        self.interval_ms.get()
     }
 
     /// Returns the slot that contains `now_ms`, or 0 before the first slot after the epoch.
     #[must_use]
     pub fn slot_at(&self, now_ms: u64) -> SlotNumber {
-        SlotNumber(now_ms.saturating_sub(self.phase_ms) / self.interval_ms)
+        SlotNumber(now_ms.saturating_sub(self.phase_ms) / self.interval_ms.get())
     }
 
     /// The nominal instant of a slot in milliseconds since the epoch.
     #[must_use]
     pub fn instant(&self, slot: SlotNumber) -> u64 {
-        slot.0.saturating_mul(self.interval_ms).saturating_add(self.phase_ms)
+        slot.0.saturating_mul(self.interval_ms.get()).saturating_add(self.phase_ms)
     }
 
     /// The first slot that has not begun at `now_ms`.

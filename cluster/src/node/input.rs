@@ -98,6 +98,8 @@ pub(super) enum KeysInput {
     Placement(PlacementResult),
     /// Requests the status of each key.
     Owners(oneshot::Sender<Vec<Owner>>),
+    /// Requests the status of the keys that this node holds or is handing over.
+    LocalOwners(oneshot::Sender<Vec<Owner>>),
     /// Requests the status of some keys, each with its domain.
     OwnersOf {
         keys: Vec<(String, u64)>,

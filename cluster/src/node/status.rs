@@ -20,7 +20,7 @@ use super::{
 };
 use crate::{
     membership::{Record, table::Change},
-    ownership::{CandidateInfo, Owner, Phase},
+    ownership::{CandidateInfo, Owner},
     quorum::PartitionPolicy,
 };
 
@@ -130,6 +130,11 @@ impl StatusReader {
         self.commands.request(KeysInput::Owners).await.unwrap_or_default()
     }
 
+    /// Like [`Self::owners`], but only for the keys that this node holds or is handing over.
+    pub async fn local_owners(&self) -> Vec<Owner> {
+        self.commands.request(KeysInput::LocalOwners).await.unwrap_or_default()
+    }
+
     /// Returns the status of each pair of domain and key, or `None` for one that this node does not know.
     pub async fn owners_of(&self, keys: Vec<(String, u64)>) -> Vec<Option<Owner>> {
         let count = keys.len();
@@ -144,10 +149,7 @@ impl StatusReader {
     /// Returns whether this node holds or is handing over keys of a domain. Dropping the domain's
     /// [`crate::Claims`] while this is true discards their handover state.
     pub async fn holds_any(&self, domain: &str) -> bool {
-        let owners = self.owners().await;
-        owners
-            .iter()
-            .any(|owner| *owner.domain == *domain && !matches!(owner.phase, Phase::Idle | Phase::Wanting))
+        self.local_owners().await.iter().any(|owner| *owner.domain == *domain)
     }
 
     /// Returns the candidate owners of a key, in this node's order of preference.

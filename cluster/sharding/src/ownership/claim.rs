@@ -57,7 +57,7 @@ impl Entry {
             due_ms: cx.now.mono_ms,
             attempts: 0,
             last_ms: None,
-            departed_owner: self.departed_owner.take(),
+            departed_owner: self.departed_owner.take().and_then(|peer| cx.peers.retired_name(peer)),
         };
         want.request_from_all(cx, domain, key);
 
@@ -97,7 +97,11 @@ impl Entry {
         let Some(clock) = self.clock else { return };
 
         let current = clock.slot_at(cx.now.wall_ms);
-        let last = self.last_ms.max(want.last_ms).map(|last_ms| clock.slot_at(cx.clamp_timestamp(last_ms)));
+        let last = self
+            .history()
+            .last_ms
+            .max(want.last_ms)
+            .map(|last_ms| clock.slot_at(cx.clamp_timestamp(last_ms)));
         let first_slot = match last.filter(|last| last.next() >= current) {
             _ if cx.mutant(Mutant::CurrentSlotOnClaim) => current,
             Some(last) => clock.next_after(cx.now.wall_ms).max(last.next()),

@@ -81,7 +81,8 @@ impl Domain {
     /// duplicate.
     fn on_held(&mut self, cx: &mut Context<'_>, from: PeerId, round: u64, ClaimKey(key): ClaimKey) {
         let Some(entry) = self.keys.get_mut(&key) else { return };
-        let duplicate = matches!(entry.token, TokenState::Held(_)) && round >= entry.min_query_round;
+        let duplicate =
+            matches!(entry.token, TokenState::Held(_)) && round >= entry.history().min_query_round;
         if !duplicate || cx.candidate(key, entry) != Candidate::Peer(from) || cx.mutant(Mutant::DuplicateKept)
         {
             return;
@@ -116,8 +117,9 @@ impl Domain {
 
     /// Queries peers again about the keys that they confirmed or lacked, because a notification of a change
     /// may have been lost.
-    pub(super) fn audit(&self, cx: &mut Context<'_>) {
-        for (key, entry) in &self.keys {
+    pub(super) fn audit(&mut self, cx: &mut Context<'_>) {
+        for (key, entry) in &mut self.keys {
+            entry.prune_trail(cx.now.mono_ms);
             for peer in entry.peers_to_audit() {
                 cx.out.to(peer, &self.name).queries.push(*key);
             }

@@ -261,7 +261,7 @@ impl Domain {
             let last_ms = granted.last_ms;
 
             entry.release(cx.now.wall_ms, Some(cx.name(to)));
-            entry.last_ms = Some(last_ms);
+            entry.history_mut().last_ms = Some(last_ms);
             entry.add_to_trail(to, TrailReason::Taken, cx.now.mono_ms);
         }
     }
@@ -418,23 +418,23 @@ impl Entry {
             reason: start.reason.clone(),
         }));
         self.clear_trail();
-        self.min_query_round = cx.sequence;
+        self.history_mut().min_query_round = cx.sequence;
         self.queried = None;
-        self.last_move = Some(Move { at_ms: cx.now.wall_ms, arrived: true, peer });
+        self.history_mut().last_move = Some(Move { at_ms: cx.now.wall_ms, arrived: true, peer });
         cx.out.push_action(Action::Start(start));
     }
 
     /// Records that this node may have scraped all slots up to the current one.
     pub(super) fn record_last_slot(&mut self, wall_ms: u64) {
         if let (TokenState::Held(_) | TokenState::Releasing(_), Some(clock)) = (&self.token, self.clock) {
-            self.last_ms = Some(clock.instant(clock.slot_at(wall_ms)));
+            self.history_mut().last_ms = Some(clock.instant(clock.slot_at(wall_ms)));
         }
     }
 
     /// Returns the key to the idle state.
     pub(super) fn release(&mut self, wall_ms: u64, peer: Option<Name>) {
         if !matches!(self.token, TokenState::Wanting(_)) {
-            self.last_move = Some(Move { at_ms: wall_ms, arrived: false, peer });
+            self.history_mut().last_move = Some(Move { at_ms: wall_ms, arrived: false, peer });
         }
         self.token = TokenState::Idle;
         self.queried = None;

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use super::action::{Move, Phase, StartReason};
 use super::message::ClaimNumber;
 use super::peers::{PeerId, Peers};
+use super::thin_list::ThinList;
 use super::view::Name;
 use crate::placement::KeyPlacement;
 use crate::slots::{SlotClock, SlotNumber};
@@ -21,6 +22,8 @@ pub(super) const RETENTION_MS: u64 = 5_000;
 const MAX_TRAIL: usize = 4;
 
 /// The state of one key. An undiscovered key has an entry only while there is state to retain.
+///
+/// Every node has one for each target of the cluster, so its size matters.
 #[derive(Debug, Default)]
 pub(super) struct Entry {
     /// The key's slots, while it is discovered.
@@ -30,15 +33,28 @@ pub(super) struct Entry {
     /// The proposed owner, if it has confirmed that it has discovered the key.
     pub(super) confirmed: Option<PeerId>,
     /// Peers that reported that they have not discovered the key.
-    pub(super) undiscovered_by: Vec<PeerId>,
+    pub(super) undiscovered_by: ThinList<PeerId>,
     /// The peer that most recently showed that it had discovered the key.
     pub(super) witness: Option<PeerId>,
     /// The recipient of the last query, and when to retry it (monotonic ms).
     pub(super) queried: Option<(PeerId, u64)>,
+    trail: ThinList<Trail>,
+    /// Whether peers know that this node has discovered the key, and must be notified when that changes.
+    pub(super) announced: bool,
+    /// Monotonic ms until which the entry is kept if the key is not discovered.
+    pub(super) retain_until_ms: u64,
+    /// The previously proposed owner, if it has left.
+    pub(super) departed_owner: Option<PeerId>,
+    /// Most keys never come to this node.
+    history: Option<Box<TokenHistory>>,
+}
+
+/// What remains of the times when a key's token came to this node.
+#[derive(Debug, Clone)]
+pub(super) struct TokenHistory {
     /// Responses to queries with lower numbers cannot prove a duplicate, because the key was not held here
     /// yet.
     pub(super) min_query_round: u64,
-    trail: Vec<Trail>,
     /// The start of the last slot that may have been scraped here (ms since the epoch).
     pub(super) last_ms: Option<u64>,
     /// The number of the last granted want. Grants for this or an earlier want are duplicates.
@@ -46,14 +62,16 @@ pub(super) struct Entry {
     /// The number of the last want whose grant was declined. Resent grants must get the same response,
     /// because the sender acts on it.
     pub(super) declined_claim: ClaimNumber,
-    /// Whether peers know that this node has discovered the key, and must be notified when that changes.
-    pub(super) announced: bool,
-    /// Monotonic ms until which the entry is kept if the key is not discovered.
-    pub(super) retain_until_ms: u64,
-    /// The previously proposed owner, if it has left.
-    pub(super) departed_owner: Option<Name>,
     pub(super) last_move: Option<Move>,
 }
+
+static NO_HISTORY: TokenHistory = TokenHistory {
+    min_query_round: 0,
+    last_ms: None,
+    accepted_claim: ClaimNumber(0),
+    declined_claim: ClaimNumber(0),
+    last_move: None,
+};
 
 /// The state of a key's token on this node. Unrelated to the lease that a scrape loop checks.
 #[derive(Debug, Default)]
@@ -184,6 +202,14 @@ impl Entry {
         self.clock.is_some()
     }
 
+    pub(super) fn history(&self) -> &TokenHistory {
+        self.history.as_deref().unwrap_or(&NO_HISTORY)
+    }
+
+    pub(super) fn history_mut(&mut self) -> &mut TokenHistory {
+        self.history.get_or_insert_with(|| Box::new(NO_HISTORY.clone()))
+    }
+
     pub(super) fn phase(&self) -> Phase {
         match self.token {
             TokenState::Idle => Phase::Idle,
@@ -199,14 +225,14 @@ impl Entry {
     pub(super) fn forget_departed_peers(&mut self, peers: &Peers) {
         if let Some(peer) = self.confirmed.filter(|peer| !peers.is_alive(*peer)) {
             self.confirmed = None;
-            self.departed_owner = peers.retired_name(peer);
+            self.departed_owner = Some(peer);
         }
         self.undiscovered_by.retain(|peer| peers.is_alive(*peer));
         self.trail.retain(|trail| peers.is_alive(trail.peer));
         if let TokenState::Granted(granted) = &self.token
             && !peers.is_alive(granted.to)
         {
-            self.last_ms = Some(granted.last_ms);
+            self.history_mut().last_ms = Some(granted.last_ms);
             self.token = TokenState::Idle;
         }
     }
@@ -218,12 +244,10 @@ impl Entry {
 
         self.trail.retain(|trail| trail.peer != peer && trail.until_ms > mono_ms);
         if self.trail.len() == MAX_TRAIL {
-            self.trail.remove(0);
+            self.trail = self.trail[1..].iter().copied().collect();
         }
 
         let until_ms = mono_ms.saturating_add(TRAIL_MS);
-        // Most keys of other nodes have a trail of one peer.
-        self.trail.reserve_exact(1);
         self.trail.push(Trail { peer, taken, until_ms });
         self.retain_until_ms = self.retain_until_ms.max(until_ms);
     }
@@ -231,6 +255,11 @@ impl Entry {
     /// The peers that may hold the key.
     pub(super) fn trail(&self, mono_ms: u64) -> impl Iterator<Item = Trail> {
         self.trail.iter().copied().filter(move |trail| trail.until_ms > mono_ms)
+    }
+
+    /// Frees the expired part of the trail.
+    pub(super) fn prune_trail(&mut self, mono_ms: u64) {
+        self.trail.retain(|trail| trail.until_ms > mono_ms);
     }
 
     /// Clears the trail, because this node holds the token.

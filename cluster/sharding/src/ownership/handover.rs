@@ -208,7 +208,7 @@ impl Entry {
             self.trail(cx.now.mono_ms).filter(|trail| trail.peer != from).collect()
         };
         self.add_to_trail(from, TrailReason::ReportedFree, cx.now.mono_ms);
-        WantDecision::Free { last_ms: self.last_ms, trail }
+        WantDecision::Free { last_ms: self.history().last_ms, trail }
     }
 
     fn begin_release(
@@ -257,7 +257,7 @@ impl Entry {
     /// discovered here either, its series are retained for a while for another node.
     fn resume_after_decline(&mut self, cx: &mut Context<'_>, domain: &Name, key: u64, from: PeerId) {
         let TokenState::Granted(granted) = std::mem::take(&mut self.token) else { return };
-        self.last_ms = Some(granted.last_ms);
+        self.history_mut().last_ms = Some(granted.last_ms);
         if !cx.status.synced {
             return;
         }
@@ -290,19 +290,19 @@ impl Entry {
         is_scheduled: bool,
     ) -> GrantOutcome {
         // A grant is resent until it is acknowledged, so a repeated grant gets the same response.
-        if grant.claim <= self.accepted_claim {
+        if grant.claim <= self.history().accepted_claim {
             return GrantOutcome::Accepted;
         }
-        if grant.claim <= self.declined_claim {
+        if grant.claim <= self.history().declined_claim {
             return GrantOutcome::Declined;
         }
 
         let requested = (cx.status.min_valid_claim..=cx.claim_number()).contains(&grant.claim);
         let Some(clock) = self.clock.filter(|_| requested && !cx.status.drained) else {
-            self.declined_claim = self.declined_claim.max(grant.claim);
+            self.history_mut().declined_claim = self.history().declined_claim.max(grant.claim);
             return GrantOutcome::Declined;
         };
-        self.accepted_claim = self.accepted_claim.max(grant.claim);
+        self.history_mut().accepted_claim = self.history().accepted_claim.max(grant.claim);
 
         let started_ms = match &self.token {
             // After a partition heals there may be two tokens. Discard the incoming one.

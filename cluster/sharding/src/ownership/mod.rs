@@ -28,6 +28,7 @@ mod report;
 mod sim;
 #[cfg(test)]
 mod tests;
+mod thin_list;
 mod view;
 
 pub use action::{

@@ -3,6 +3,7 @@
 //! an earlier incarnation never applies to a later one.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::num::NonZeroU32;
 
 use super::view::{Name, Node, NodeState};
 
@@ -19,7 +20,7 @@ const MAX_RETIRED_NAMES: usize = 256;
 
 /// Identifies one incarnation of a peer. IDs increase in order of first contact and are never reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct PeerId(u32);
+pub(super) struct PeerId(NonZeroU32);
 
 /// The state of a peer.
 #[derive(Debug, Clone)]
@@ -216,11 +217,11 @@ impl Peers {
 
     /// Returns the ID that the next new peer will get. All current peers have lower IDs.
     pub(super) fn next_id(&self) -> PeerId {
-        PeerId(self.next)
+        PeerId(NonZeroU32::MIN.saturating_add(self.next))
     }
 
     fn add(&mut self, name: Name, incarnation: u64, status: PeerStatus) -> PeerId {
-        let id = PeerId(self.next);
+        let id = self.next_id();
         self.next += 1;
         self.by_name.insert(name.clone(), id);
         self.by_id.insert(id, Peer { name, incarnation, status });

@@ -11,12 +11,21 @@ use crate::placement::{Basis, WeightedKey};
 impl Ownership {
     /// Returns the status of each key that this node has discovered or holds, ordered by domain and key.
     pub fn owners(&self) -> impl Iterator<Item = Owner> {
+        self.owners_where(is_visible)
+    }
+
+    /// Like [`Self::owners`], but only for the keys that this node holds or is handing over.
+    pub fn local_owners(&self) -> impl Iterator<Item = Owner> {
+        self.owners_where(|entry| !matches!(entry.token, TokenState::Idle | TokenState::Wanting(_)))
+    }
+
+    fn owners_where(&self, is_included: fn(&Entry) -> bool) -> impl Iterator<Item = Owner> {
         let entries = self
             .domains
             .values()
             .flat_map(|domain| domain.keys.iter().map(move |(key, entry)| (domain, *key, entry)));
-        let visible = entries.filter(|(_, _, entry)| is_visible(entry));
-        visible.map(|(domain, key, entry)| self.owner(&domain.name, key, entry))
+        let included = entries.filter(move |(_, _, entry)| is_included(entry));
+        included.map(|(domain, key, entry)| self.owner(&domain.name, key, entry))
     }
 
     /// Returns the status of a key, if [`Self::owners`] includes it.
@@ -121,7 +130,7 @@ impl Ownership {
             basis: if is_primary_choice { proposal.basis(domain, key) } else { Basis::Fallback },
             since_ms: held.map(|held| held.since_ms),
             reason: held.map(|held| held.reason.clone()),
-            last_move: entry.last_move.clone(),
+            last_move: entry.history().last_move.clone(),
         }
     }
 }

@@ -49,6 +49,7 @@ impl Keys {
                 }
             }
             KeysInput::Owners(reply) => drop(reply.send(self.leases.machine().owners().collect())),
+            KeysInput::LocalOwners(reply) => drop(reply.send(self.leases.machine().local_owners().collect())),
             KeysInput::OwnersOf { keys, reply } => {
                 let owners = keys.iter().map(|(domain, key)| self.leases.machine().find_owner(domain, *key));
                 drop(reply.send(owners.collect()));

@@ -258,3 +258,8 @@ fn retained_keys_wait_for_batched_handover() {
     assert_eq!((phase(&harness, Phase::Releasing), phase(&harness, Phase::Left)), (4_096, 904));
     assert!(!harness.stops("a").contains(&StopReason::Undiscovered), "b is still requesting the keys");
 }
+
+#[test]
+fn key_of_another_node_has_a_small_entry() {
+    assert!(size_of::<crate::ownership::entry::Entry>() <= 128);
+}

@@ -36,7 +36,7 @@ pub(super) async fn cleared_sources(
     // Several components can scrape one target, and each acquires it separately.
     let mut uncertain = BTreeSet::new();
     let mut handed_over: BTreeMap<&str, Vec<u64>> = BTreeMap::new();
-    for target in peers.cluster.owners().await {
+    for target in peers.cluster.status().local_owners().await {
         if target.reason.is_none() || !sources.contains(&target.key) {
             continue;
         }

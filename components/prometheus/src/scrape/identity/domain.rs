@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
-use cluster::ownership::{KeySet, KeySpec, Name, Phase};
+use cluster::ownership::{KeySet, KeySpec, Name};
 use cluster::slots::SlotNumber;
 use cluster::{ClaimEvent, ClaimKey, Claims, Cluster, StartEvent};
 use futures_util::future::BoxFuture;
@@ -112,13 +112,9 @@ impl Domain {
 
     /// Whether the node still holds or is handing over a key whose last user is `member`.
     pub(super) async fn holds_any(&self, cluster: &Cluster, member: u64) -> bool {
-        let owners = cluster.owners().await;
+        let owners = cluster.status().local_owners().await;
         let routes = self.shared.routes.lock();
-        owners.iter().any(|owner| {
-            owner.domain == self.name
-                && !matches!(owner.phase, Phase::Idle | Phase::Wanting)
-                && routes.last_user(owner.key) == Some(member)
-        })
+        owners.iter().any(|owner| owner.domain == self.name && routes.last_user(owner.key) == Some(member))
     }
 }
 
