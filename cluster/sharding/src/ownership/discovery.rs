@@ -41,6 +41,7 @@ impl Domain {
                         && cx.candidate(*key, entry) == Candidate::Me;
                     if is_final_owner { &mut held } else { &mut known }
                 }
+                Some(entry) if entry.is_removal_delayed() => &mut known,
                 _ => &mut unknown,
             };
             list.push(*key);

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::action::{Action, Move, Start, StartReason, StopReason};
+use super::churn::ChangeCause;
 use super::context::{Candidate, Context};
 use super::digest::DomainDigest;
 use super::entry::{Entry, HeldKey, RETENTION_MS, Retained, TRAIL_MS, TokenState, TrailReason};
@@ -27,7 +28,7 @@ const LAST_RETENTION_MS: u64 = 8_000;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum ReleaseMode {
     /// Peers that still discover them may take them over with their series.
-    AllowHandover,
+    AllowHandover(ChangeCause),
     /// No handover takes place, because the state of their series is gone.
     NoHandover,
 }
@@ -40,6 +41,8 @@ pub(super) struct Domain {
     pub(super) keys: BTreeMap<u64, Box<Entry>>,
     /// The keys that `tick` must process. It removes those that need no further work.
     pub(super) pending_keys: BTreeSet<u64>,
+    /// The new keys that wait for their proposed owner, each after the end of its delay (monotonic ms).
+    pub(super) delayed: BTreeSet<(u64, u64)>,
     /// The digest of the discovered keys.
     pub(super) digest: DomainDigest,
     /// Whether the slots that a handover skips count as missed scrapes.
@@ -55,6 +58,7 @@ impl Domain {
             name,
             keys: BTreeMap::new(),
             pending_keys: BTreeSet::new(),
+            delayed: BTreeSet::new(),
             is_scheduled: true,
             undiscovered: BTreeSet::new(),
         }
@@ -89,25 +93,29 @@ impl Domain {
         }
         changed.extend(wanted);
 
-        self.undiscover(cx, &removed, ReleaseMode::AllowHandover);
-        for spec in changed {
-            self.discover(cx, spec);
-        }
+        self.update_keys(cx, &KeyChanges { changed, removed });
     }
 
     /// Applies the differences between the discovered keys and their next set.
     pub(super) fn update_keys(&mut self, cx: &mut Context<'_>, changes: &KeyChanges) {
-        self.undiscover(cx, &changes.removed, ReleaseMode::AllowHandover);
+        let discovered = self.keys.len().saturating_sub(self.undiscovered.len());
+        let is_running = discovered > 0 && discovered + changes.changed.len() > changes.removed.len();
+        let cause = if is_running && self.is_scheduled { ChangeCause::Churn } else { ChangeCause::Other };
+
+        self.undiscover(cx, &changes.removed, ReleaseMode::AllowHandover(cause));
         for spec in &changes.changed {
-            self.discover(cx, *spec);
+            self.discover(cx, *spec, cause);
         }
     }
 
-    fn discover(&mut self, cx: &mut Context<'_>, spec: KeySpec) {
+    fn discover(&mut self, cx: &mut Context<'_>, spec: KeySpec, cause: ChangeCause) {
         let key = spec.key;
         let by_host = cx.mutant(Mutant::PhaseByHost);
         let cluster = if by_host { &*cx.settings.me } else { cx.settings.cluster.as_str() };
         let clock = SlotClock::new(cluster, ClaimKey(key), spec.interval_ms);
+
+        // A key with an entry has been claimed before, so there is nothing to wait for.
+        let delay_ms = if self.keys.contains_key(&key) { 0 } else { cause.delay_ms(cx, clock) };
 
         let entry = self.keys.entry(key).or_insert_with(|| {
             Box::new(Entry::undiscovered(cx.key_placement(&self.name, key), cx.now.mono_ms))
@@ -121,7 +129,12 @@ impl Domain {
             self.digest.add(key);
         }
         entry.reschedule(cx, &self.name, key, clock);
-        self.process_key(cx, key);
+
+        if delay_ms > 0 && cx.candidate(key, entry) != Candidate::Me {
+            self.delayed.insert((cx.now.mono_ms.saturating_add(delay_ms), key));
+        } else {
+            self.process_key(cx, key);
+        }
     }
 
     /// Releases all keys without a handover, because the component and its handover state are gone.
@@ -137,12 +150,14 @@ impl Domain {
             let Some(entry) = self.keys.get_mut(key) else { continue };
             entry.record_last_slot(cx.now.wall_ms);
 
+            let mut delay_ms = 0;
             match (&entry.token, entry.clock, mode) {
-                (TokenState::Held(held), Some(clock), ReleaseMode::AllowHandover)
+                (TokenState::Held(held), Some(clock), ReleaseMode::AllowHandover(cause))
                     if cx.peers.ids().next().is_some() && !cx.mutant(Mutant::NoRetention) =>
                 {
                     // A peer whose discovery lags may still take the key over and continue its series.
-                    let until_ms = cx.now.mono_ms.saturating_add(RETENTION_MS);
+                    delay_ms = cause.delay_ms(cx, clock);
+                    let until_ms = cx.now.mono_ms.saturating_add(delay_ms + RETENTION_MS);
                     let retained = Retained { first_slot: held.first_slot, clock, until_ms };
                     entry.token = TokenState::Retained(Box::new(retained));
                     self.pending_keys.insert(*key);
@@ -154,7 +169,7 @@ impl Domain {
                 entry.token = TokenState::Idle;
             }
 
-            if std::mem::take(&mut entry.announced) {
+            if delay_ms == 0 && std::mem::take(&mut entry.announced) {
                 announced.push(*key);
             }
             if entry.clock.take().is_some() {
@@ -205,6 +220,8 @@ impl Domain {
 
     /// Processes the keys that have pending work.
     pub(super) fn tick(&mut self, cx: &mut Context<'_>) {
+        self.process_delayed(cx);
+
         let keys: Vec<u64> = self.pending_keys.iter().copied().collect();
         for key in keys {
             self.process_key(cx, key);
@@ -284,7 +301,7 @@ impl Domain {
 }
 
 /// Makes all peers skip this node in the order of preference of a key.
-fn announce_forgotten(cx: &mut Context<'_>, domain: &Name, key: u64) {
+pub(super) fn announce_forgotten(cx: &mut Context<'_>, domain: &Name, key: u64) {
     for peer in cx.peers.ids() {
         cx.out.to(peer, domain).forgot.push(key);
     }
@@ -293,6 +310,8 @@ fn announce_forgotten(cx: &mut Context<'_>, domain: &Name, key: u64) {
 impl Entry {
     /// Performs the due work for this key. Returns whether more is pending.
     pub(super) fn advance(&mut self, cx: &mut Context<'_>, domain: &Name, key: u64) -> bool {
+        self.announce_removal_if_due(cx, domain, key);
+
         match (&self.token, cx.candidate(key, self)) {
             (TokenState::Granted(_), _) => {
                 self.resend_grant(cx, domain, key);

@@ -9,6 +9,7 @@
 //! `entry` hold state, `outbox` batches messages and `codec` encodes them.
 
 mod action;
+mod churn;
 mod claim;
 mod codec;
 mod context;

@@ -121,6 +121,9 @@ pub struct Settings {
     /// The interval in milliseconds between audits, which verify that proposed owners still discover their
     /// keys.
     pub audit_ms: u64,
+    /// How many milliseconds apart healthy nodes may discover a change. Kubernetes discovery reports changes
+    /// every 5 s.
+    pub discovery_lag_ms: u64,
     /// Ring tokens per node. Only simulations lower this, to build rings faster.
     pub(crate) ring_tokens: u32,
 }
@@ -137,6 +140,7 @@ impl Settings {
             retry_ms: 200,
             response_timeout_ms: 10_000,
             audit_ms: 60_000,
+            discovery_lag_ms: 6_000,
             ring_tokens: TOKENS,
         }
     }

@@ -30,9 +30,9 @@ use super::{Arguments, Sink, job};
 use crate::admissions::{Checkpoints, Recovery, limits_behind};
 use crate::downstream_state;
 
-/// How long a removed component waits for the next event on its keys: 5 s for nodes that still have the
-/// component, plus the time of a handover.
-const REMOVAL_TIMEOUT: Duration = Duration::from_secs(8);
+/// How long a removed component waits for the next event on its keys: up to 11 s for nodes that still have
+/// the component, plus the time of a handover.
+const REMOVAL_TIMEOUT: Duration = Duration::from_secs(14);
 /// How often an idle removed replica checks whether it is still needed.
 const REMOVAL_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The targets that are found this long after the start may have been scraped by the previous process.

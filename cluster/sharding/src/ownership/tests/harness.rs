@@ -44,10 +44,9 @@ impl Harness {
             in_flight: VecDeque::new(),
         };
         for name in names {
-            harness.machines.insert(
-                (*name).to_owned(),
-                Ownership::new(Settings::new("test", *name, 1), harness.now(name)),
-            );
+            // Without delays, a test can follow the protocol message by message.
+            let settings = Settings { discovery_lag_ms: 0, ..Settings::new("test", *name, 1) };
+            harness.machines.insert((*name).to_owned(), Ownership::new(settings, harness.now(name)));
         }
         harness
     }

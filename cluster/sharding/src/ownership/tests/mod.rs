@@ -1,6 +1,7 @@
 //! Scenarios with a few machines and no delays, one per rule. The simulation covers arbitrary schedules.
 
 mod bounds;
+mod churn;
 mod claiming;
 mod discovery;
 mod fence;
