@@ -147,6 +147,8 @@ pub(crate) struct Shard<R: Protocol> {
     context: Arc<ShardContext<R>>,
     state: R::Shard,
     splits: SplitStack,
+    /// The time that rejected requests have taken since the shard last delivered data or was idle.
+    futile_time: Duration,
     /// The retry state of the current request, or of the previous one between requests.
     retry_state: RetryState,
     /// The state that the next request continues, with its count of failures and its backoff.
@@ -172,6 +174,7 @@ impl<R: Protocol> Shard<R> {
             context,
             state: R::Shard::default(),
             splits: SplitStack::default(),
+            futile_time: Duration::ZERO,
         };
 
         if let Some(at) = shard.context.resume_at {
@@ -191,7 +194,14 @@ impl<R: Protocol> Shard<R> {
             let head_start = shard.splits.current_end().map(|_| shard.context.config.batch_send_deadline);
             let due_by = Instant::now() + head_start.unwrap_or_default();
 
-            match queue.with_queue(|queue| queue.step(lane, due_by)) {
+            let step = queue.with_queue(|queue| queue.step(lane, due_by));
+
+            // A shard also waits while the lanes change, which does not end a backlog.
+            if step != Step::Send && !shard.futile_time.is_zero() && !shard.is_behind() {
+                shard.futile_time = Duration::ZERO;
+            }
+
+            match step {
                 Step::Send => {
                     shard.send().await;
                     queue.update_queue(|queue| queue.release(lane));
@@ -234,23 +244,35 @@ impl<R: Protocol> Shard<R> {
 
     /// Builds a request from `first` and the rows after it, up to `end`.
     fn build(&mut self, first: Slice<R::Payload>, end: Position) -> Request<R> {
-        let ShardContext { protocol, size_limit, policy, .. } = &*self.context;
+        let policy = self.context.policy.clone();
         let is_rejected_target = policy.rejected_targets.lock().contains(&first.payload);
 
         let mut has_skipped = false;
-        let following = self.slices(first.end(), end).filter(|slice| {
+        let mut following = self.slices(first.end(), end);
+        let sharing = following.by_ref().filter(|slice| {
             let may_share = policy.rejected_targets.lock().contains(&slice.payload) == is_rejected_target;
             has_skipped |= !may_share;
             may_share
         });
-        let request =
-            Request::build(&**protocol, first, following, size_limit.limit(Instant::now()), &mut self.state);
+        let request = self.build_from(first.clone(), sharing);
 
-        // The skipped scrapes need another request, which is sent even if the budget is used up.
-        if has_skipped {
-            self.try_spend(Expense::SingleRequest);
+        // The skipped scrapes cause an extra request, unless this one is full without them.
+        if has_skipped && following.next().is_none() && !self.try_spend(Expense::SingleRequest) {
+            let following = self.slices(first.end(), end);
+            return self.build_from(first, following);
         }
         request
+    }
+
+    /// Builds a request from `first` and as many of the `following` slices as fit.
+    fn build_from(
+        &mut self,
+        first: Slice<R::Payload>,
+        following: impl Iterator<Item = Slice<R::Payload>>,
+    ) -> Request<R> {
+        let ShardContext { protocol, size_limit, .. } = &*self.context;
+
+        Request::build(&**protocol, first, following, size_limit.limit(Instant::now()), &mut self.state)
     }
 
     /// Sends a request once, and handles every outcome except a failure. Returns the duration too.
@@ -280,6 +302,7 @@ impl<R: Protocol> Shard<R> {
 
         match response.outcome {
             Outcome::Accepted | Outcome::Partial(_) => {
+                self.futile_time = Duration::ZERO;
                 self.context.size_limit.record_success(request.built.bytes, elapsed);
                 self.record_stored(request, &response);
                 self.finish(request, Instant::now() - elapsed);

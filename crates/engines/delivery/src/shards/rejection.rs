@@ -6,7 +6,7 @@ use tokio::time::Instant;
 
 use super::request::Request;
 use super::request_budget::Expense;
-use super::splits::SplitCause;
+use super::splits::{SplitCause, SplitStack};
 use super::{AttemptResult, Shard};
 use crate::payload::Payload;
 use crate::protocol::{Protocol, StreamId};
@@ -15,8 +15,13 @@ use crate::response::{Outcome, RejectedRows, Response};
 use crate::size_limit::MIN_LIMIT;
 use crate::status::LossScope;
 
-/// With slower responses, the search in one scrape takes about as long as a scrape interval.
-const SLOW_REJECTION: Duration = Duration::from_millis(500);
+/// With slower responses, the search in one scrape takes a large part of a scrape interval.
+const SLOW_REJECTION: Duration = Duration::from_millis(250);
+/// If nothing is accepted in this time, a backlog is probably invalid as a whole. It equals the default batch
+/// deadline, and covers five halvings at one second each.
+const MAX_FUTILE_HALVING: Duration = Duration::from_secs(5);
+/// An outdated backlog ends at least this long before the fresh scrapes, because other nodes waited for it.
+const MIN_GAP_MS: i64 = 10_000;
 
 impl<R: Protocol> Shard<R> {
     /// Halves or gives up a request that was rejected after `elapsed`.
@@ -34,13 +39,47 @@ impl<R: Protocol> Shard<R> {
             self.context.policy.rejected_targets.lock().record(request.first(), now);
         }
 
-        let delays_others = elapsed >= SLOW_REJECTION
-            && self.has_rejected_targets(request)
-            && self.context.queue.with_queue(|queue| queue.is_behind(now));
-        if !delays_others && self.halve(request) {
+        self.futile_time += elapsed;
+        let may_all_be_invalid = response.is_about_time() || self.has_rejected_targets(request);
+
+        if may_all_be_invalid && self.futile_time > MAX_FUTILE_HALVING {
+            // The remaining halves join the next request.
+            self.splits = SplitStack::default();
+        } else if !(may_all_be_invalid && self.is_slow_search(request, elapsed)) && self.halve(request) {
             return self.replace(request);
         }
-        self.give_up(request, response).await
+
+        let outdated = self.outdated_part(request, response);
+        self.give_up(outdated.as_ref().unwrap_or(request), response).await
+    }
+
+    /// Returns whether overdue data would wait for a search within one scrape, at `elapsed` per request.
+    pub(super) fn is_slow_search(&self, request: &Request<R>, elapsed: Duration) -> bool {
+        elapsed >= SLOW_REJECTION
+            && request.slices.len() == 1
+            && self.has_one_target(request)
+            && self.is_behind()
+    }
+
+    pub(super) fn is_behind(&self) -> bool {
+        self.context.queue.with_queue(|queue| queue.is_behind(Instant::now()))
+    }
+
+    /// After an error about time, returns the payloads before the longest gap between those of the request.
+    /// The others may be fresh, so they get another attempt if the budget covers it.
+    fn outdated_part(&mut self, request: &Request<R>, response: &Response) -> Option<Request<R>> {
+        let mut times: Vec<i64> = request.slices.iter().map(|slice| slice.payload.time()).collect();
+        times.sort_unstable();
+
+        let (gap_ms, gap_start) =
+            times.windows(2).map(|pair| (pair[1].saturating_sub(pair[0]), pair[0])).max()?;
+        if !response.is_about_time() || gap_ms < MIN_GAP_MS || !self.try_spend(Expense::SingleRequest) {
+            return None;
+        }
+
+        let mut outdated = request.slices.iter().filter(|slice| slice.payload.time() <= gap_start).cloned();
+        let first = outdated.next()?;
+        Some(self.build_from(first, outdated))
     }
 
     /// Returns whether a request has one source that is a single stream. A source of logs or OTLP has many.
@@ -102,8 +141,11 @@ impl<R: Protocol> Shard<R> {
             several => several.to_vec(),
         };
 
-        let may_save_others = parts.len() > 1 && !self.has_rejected_targets(request);
-        let expense = if may_save_others { Expense::HalvingBetween } else { Expense::HalvingWithin };
+        let expense = match parts.len() {
+            0 | 1 => Expense::HalvingWithin,
+            _ if self.has_rejected_targets(request) => Expense::HalvingRejectedTargets,
+            _ => Expense::HalvingBetween,
+        };
         self.try_spend(expense) && self.splits.split(&parts, SplitCause::Content)
     }
 

@@ -12,11 +12,13 @@ const REQUESTS_PER_SECOND: f64 = 2.0;
 /// What an endpoint spends its budget on.
 #[derive(Clone, Copy)]
 pub(super) enum Expense {
-    /// A request that does not wait for its backoff, or that keeps targets apart.
+    /// A request that does not wait for its backoff, or that keeps valid data apart from rejected data.
     SingleRequest,
     /// The two halves of a request with several scrapes, pushes or streams.
     HalvingBetween,
-    /// The two halves of one of those.
+    /// The same, if all of them belong to targets that keep being rejected.
+    HalvingRejectedTargets,
+    /// The two halves of one scrape, push or stream.
     HalvingWithin,
 }
 
@@ -33,10 +35,11 @@ impl RequestBudget {
 
     /// Takes the tokens for an expense. Returns false if there are too few.
     pub fn try_spend(&mut self, expense: Expense, now: Instant) -> bool {
+        // Each expense leaves tokens for those that save more valid data per request.
         let (cost, required) = match expense {
             Expense::SingleRequest => (1.0, 1.0),
-            Expense::HalvingBetween => (2.0, 2.0),
-            // A sender with many invalid rows must leave the tokens that separate it from the others.
+            Expense::HalvingBetween => (2.0, CAPACITY / 8.0),
+            Expense::HalvingRejectedTargets => (2.0, CAPACITY / 4.0),
             Expense::HalvingWithin => (2.0, CAPACITY / 2.0),
         };
 

@@ -161,3 +161,38 @@ async fn expired_backlog_costs_its_own_requests_and_the_budget() {
     assert!(pipeline.requests() <= 26 + 64 + 2 * 10, "{} requests", pipeline.requests());
     assert_eq!(metric(&pipeline.registry, "collector_remote_write_isolated_samples_total", ""), 0.0);
 }
+
+#[tokio::test(start_paused = true)]
+async fn outdated_backlog_neither_costs_nor_delays_the_fresh_scrapes_behind_it() {
+    for latency_ms in [20, 300, 1_000] {
+        let pipeline = Pipeline::start(latency_ms, |_, time| (time < 120_000).then_some(OUT_OF_ORDER));
+        let targets = Vec::from_iter((0..30).map(|source| Target::new(source, 50)));
+
+        for round in [0, 15_000, 30_000, 45_000, 60_000, 120_000] {
+            for (index, target) in (0..).zip(&targets) {
+                pipeline.send(target.batch(round + index * 500));
+            }
+        }
+        sleep(15 * SECOND).await;
+
+        assert_eq!((pipeline.stored(), pipeline.failed()), (1_500, 7_500), "{latency_ms} ms");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn rejected_series_in_a_backlog_costs_other_targets_nothing() {
+    for latency_ms in [20, 300, 1_000] {
+        let pipeline = Pipeline::start(latency_ms, |row, _| (row == 200).then_some(OUT_OF_ORDER));
+        let targets =
+            Vec::from_iter((0..10).map(|source| Target::new(source, 200 + usize::from(source == 3))));
+
+        for round in 0..20 {
+            targets.iter().for_each(|target| pipeline.send(target.batch(round * 15_000)));
+        }
+        sleep(2 * MINUTE).await;
+
+        for (series, ..) in targets[..3].iter().chain(&targets[4..]).flat_map(|target| target.samples(0)) {
+            assert_eq!(pipeline.storage.lock().series[&series].len(), 20, "{latency_ms} ms: {series}");
+        }
+    }
+}

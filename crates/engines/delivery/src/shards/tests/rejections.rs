@@ -226,3 +226,22 @@ async fn invalid_series_does_not_keep_other_targets_behind_on_a_slow_link() {
 
     assert_eq!(harness.stored().into_iter().filter(|id| !is_of_last_target(*id)).count(), 20 * 180);
 }
+
+#[tokio::test(start_paused = true)]
+async fn separate_requests_for_rejected_targets_stay_within_the_budget() {
+    let harness = Harness::start(|config| config.queue.max_shards = 1, rejecting_last_series);
+    for number in 0..2 {
+        scrape_ten_targets(&harness, number);
+        sleep(SECOND).await;
+    }
+
+    // No request earns a token from now on, and each round would fit into one.
+    harness.set_script(rejecting_rows(partial_write(RejectedRows::Exactly(1))));
+    let before = harness.requests();
+    for number in 2..502 {
+        scrape_ten_targets(&harness, number);
+        sleep(SECOND / 50).await;
+    }
+
+    assert!(harness.requests() - before <= 500 + 64 + 2 * 10, "{}", harness.requests() - before);
+}
