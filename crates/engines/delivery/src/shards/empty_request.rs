@@ -19,8 +19,15 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 /// A tenant without rejections is forgotten after this time, which exceeds the longest default backoff.
 const RETENTION: Duration = Duration::from_secs(600);
 
-/// The last response for one tenant, and its time. It stays locked during a request, which all shards share.
-type LastResponse = Arc<tokio::sync::Mutex<Option<(Instant, Response)>>>;
+/// The last empty request of one tenant. It stays locked during a request, which all shards share.
+type LastResponse = Arc<tokio::sync::Mutex<Option<EmptyResponse>>>;
+
+/// The response to an empty request, and the one before it.
+struct EmptyResponse {
+    received_at: Instant,
+    current: Response,
+    previous: Option<Response>,
+}
 
 /// The responses to the empty requests of an endpoint.
 #[derive(Default)]
@@ -30,29 +37,31 @@ pub(super) struct EmptyRequests {
 }
 
 impl EmptyRequests {
-    /// Returns whether the `rejection` of a payload is about its data.
+    /// Returns whether the `rejection` of a payload that was sent at `sent_at` is about its data.
     pub async fn is_about_data<R: Protocol>(
         &self,
         protocol: &R,
         payload: &R::Payload,
         rejection: &Response,
+        sent_at: Instant,
     ) -> bool {
         let last = self.last_response(PartitionKey::for_payload(payload));
         let mut last = last.lock().await;
 
-        // A setting may be corrected between a rejection and the next empty request. So the previous response
-        // counts too, and the data gets one more attempt.
-        let was_about_data = last.as_ref().is_none_or(|(_, response)| differs(response, rejection));
-        if last.as_ref().is_some_and(|(at, _)| at.elapsed() < INTERVAL) {
-            return was_about_data;
+        if last.as_ref().is_none_or(|empty| empty.received_at.elapsed() >= INTERVAL) {
+            let response = timeout(TIMEOUT, protocol.send_empty(payload)).await;
+            let current = response.unwrap_or_else(|_| Response::transport_error("no response".to_owned()));
+            let previous = last.take().map(|empty| empty.current);
+
+            *last = Some(EmptyResponse { received_at: Instant::now(), current, previous });
         }
 
-        let response = timeout(TIMEOUT, protocol.send_empty(payload)).await;
-        let response = response.unwrap_or_else(|_| Response::transport_error("no response".to_owned()));
-        let is_about_data = was_about_data && differs(&response, rejection);
-
-        *last = Some((Instant::now(), response));
-        is_about_data
+        // A setting may be corrected between a rejection and the next empty request, which any shard may have
+        // sent. So the previous response counts too, and the data gets one more attempt.
+        last.as_ref().is_some_and(|empty| {
+            let previous = empty.previous.as_ref().filter(|_| sent_at <= empty.received_at);
+            differs(&empty.current, rejection) && previous.is_none_or(|previous| differs(previous, rejection))
+        })
     }
 
     fn last_response(&self, tenant: PartitionKey) -> LastResponse {

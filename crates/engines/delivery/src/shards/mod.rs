@@ -296,7 +296,7 @@ impl<R: Protocol> Shard<R> {
 
     /// Acts on the response to a request that took `elapsed`.
     async fn handle(&mut self, request: &Request<R>, response: Response, elapsed: Duration) -> AttemptResult {
-        if self.may_be_wrong_setting(request, &response).await {
+        if self.may_be_wrong_setting(request, &response, Instant::now() - elapsed).await {
             return AttemptResult::Failed(response);
         }
 

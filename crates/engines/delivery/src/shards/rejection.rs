@@ -97,7 +97,12 @@ impl<R: Protocol> Shard<R> {
     }
 
     /// Returns whether a rejection may have another cause than the data, so that the request must be kept.
-    pub(super) async fn may_be_wrong_setting(&mut self, request: &Request<R>, response: &Response) -> bool {
+    pub(super) async fn may_be_wrong_setting(
+        &mut self,
+        request: &Request<R>,
+        response: &Response,
+        sent_at: Instant,
+    ) -> bool {
         let is_ambiguous = match response.outcome {
             // A 500 counts as a rejection only if its text is known.
             Outcome::Rejected => response.status < 500,
@@ -112,7 +117,7 @@ impl<R: Protocol> Shard<R> {
         }
 
         let empty_requests = &self.context.policy.empty_requests;
-        !empty_requests.is_about_data(&*self.context.protocol, request.first(), response).await
+        !empty_requests.is_about_data(&*self.context.protocol, request.first(), response, sent_at).await
     }
 
     /// Halves a request that is too large, or gives up its only row.

@@ -188,7 +188,7 @@ impl<R: Protocol> Shard<R> {
 
         let (response, _) = self.context.transmit(&request, 0).await;
         let is_stored = matches!(response.outcome, Outcome::Accepted | Outcome::Partial(_));
-        if is_stored && !self.may_be_wrong_setting(&request, &response).await {
+        if is_stored && !self.may_be_wrong_setting(&request, &response, started).await {
             comparison.failed_streams.remove(&stream);
             self.record_stored(&request, &response);
             self.finish(&request, started);

@@ -245,3 +245,21 @@ async fn separate_requests_for_rejected_targets_stay_within_the_budget() {
 
     assert!(harness.requests() - before <= 500 + 64 + 2 * 10, "{}", harness.requests() - before);
 }
+
+#[tokio::test(start_paused = true)]
+async fn correction_loses_no_request_that_other_shards_have_in_flight() {
+    let wrong_setting = || partial_write(RejectedRows::Unknown);
+    let harness = Harness::start(|config| config.queue.min_shards = 4, move |_| wrong_setting());
+    harness.set_latency(20 * SECOND);
+
+    (0..20).for_each(|source| harness.send(Items { source, ..Items::scrape(source.into(), 10) }));
+    sleep(30 * SECOND).await;
+
+    // The second attempts have already been rejected, and their responses arrive after the correction.
+    harness.set_script(rejecting_rows(wrong_setting()));
+    sleep(20 * SECOND).await;
+    harness.set_script(|_| respond(200));
+    sleep(5 * MINUTE).await;
+
+    assert_eq!(harness.stored_sorted(), Vec::from_iter(0..200));
+}
