@@ -122,6 +122,11 @@ impl Behavior {
         }
     }
 
+    /// Returns whether only an empty request shows that the fault is not about the data.
+    pub fn needs_empty_request(self, writer: Writer, scope: Scope) -> bool {
+        self.action(writer, scope) == Action::Keep && self.action(writer, Scope::Item) == Action::GiveUp
+    }
+
     /// Returns the action that the delivery contract specifies.
     pub fn action(self, writer: Writer, scope: Scope) -> Action {
         let is_grpc = writer.protocol() == Writer::OtlpGrpcTraces;

@@ -187,6 +187,13 @@ impl Case {
             wait("the requests were not retried", &|| self.receiver.requests() >= OUTAGE_REQUESTS)?;
         }
 
+        // The retries may all belong to one tenant. For the others, the fault must not end between their first
+        // rejection and their empty request, because that is exactly how invalid data looks.
+        if self.behavior.needs_empty_request(self.writer, self.scope) {
+            let tenants = if self.writer.has_tenants() { TENANTS } else { 1 };
+            wait("a tenant sent no empty request", &|| self.receiver.empty_requests() >= tenants)?;
+        }
+
         let requests = self.receiver.requests();
         let limit = self.request_limit(action, started.elapsed());
         if requests > limit {

@@ -41,6 +41,7 @@ struct State {
     /// The items of each request that has entered the slow link.
     transfers: Vec<Vec<usize>>,
     requests: usize,
+    empty_requests: usize,
     stored: Vec<usize>,
 }
 
@@ -145,6 +146,11 @@ impl Receiver {
         self.state.lock().requests
     }
 
+    /// Returns how many of the requests had no items.
+    pub fn empty_requests(&self) -> usize {
+        self.state.lock().empty_requests
+    }
+
     /// Returns the stored items in order of arrival.
     pub fn stored(&self) -> Vec<usize> {
         self.state.lock().stored.clone()
@@ -202,6 +208,7 @@ impl Receiver {
     fn store(&self, items: Vec<usize>) -> Option<Fault> {
         let mut state = self.state.lock();
         state.requests += 1;
+        state.empty_requests += usize::from(items.is_empty());
 
         // Such a fault does not depend on the data, so it also affects requests without any.
         let is_down = !state.has_recovered && self.scope == Scope::Everything;
