@@ -11,7 +11,7 @@ use crate::status::INCIDENT_WINDOW;
 
 /// A request is the cause once this many of its failures have each followed a success of other data. If the
 /// receiver fails at random, that has a probability of about one in a million.
-const FAILURES_TO_CONFIRM: u32 = 10;
+pub(super) const FAILURES_TO_CONFIRM: u32 = 10;
 /// Those failures must span this time, so that a brief fault of a part of the receiver confirms nothing.
 const TIME_TO_CONFIRM: Duration = Duration::from_secs(10);
 /// A tenant without failures is forgotten after this time, which exceeds the longest default backoff.

@@ -22,13 +22,16 @@ use crate::protocol::{Protocol, StreamId};
 use crate::queue::{Position, Slice};
 use crate::response::{Outcome, Response};
 pub(super) use evidence::Evidence;
-use evidence::{Streak, TenantEvidence};
+use evidence::{FAILURES_TO_CONFIRM, Streak, TenantEvidence};
 
 /// While other data succeeds, this replaces a longer backoff, so that a confirmation takes about 10 s.
 const ROUND_INTERVAL: Duration = Duration::from_millis(750);
 /// One round in this many sends no other data. In strict alternation, a round-robin balancer could pass every
 /// attempt of the request to its one bad backend.
 const ROUNDS_PER_REPEAT: u32 = 4;
+/// Until this many other streams have failed, the next one need not wait for the backoff. A few senders often
+/// share a mistake.
+const FAILED_STREAMS_OF_OUTAGE: usize = 8;
 /// The most failed streams that a comparison remembers. Only an outage has that many.
 const MAX_FAILED_STREAMS: usize = 1024;
 
@@ -46,12 +49,21 @@ pub(super) struct Comparison {
     failed_streams: HashMap<StreamId, Instant>,
 }
 
+/// Data that may overtake a failing request.
+struct OtherData<P> {
+    stream: StreamId,
+    slice: Slice<P>,
+    /// Whether enough data for a confirmation waits behind it.
+    is_surplus: bool,
+}
+
 impl<R: Protocol> Shard<R> {
     /// Handles a failure that the data may have caused. Returns whether the request was halved or given up.
     pub(super) async fn trace_failure(
         &mut self,
         request: &Request<R>,
         failure: &Response,
+        elapsed: Duration,
         comparison: &mut Comparison,
     ) -> bool {
         let now = Instant::now();
@@ -77,7 +89,7 @@ impl<R: Protocol> Shard<R> {
             return is_repeated && has_several_parts && self.halve(request);
         }
 
-        if self.halve(request) {
+        if !self.is_slow_search(request, elapsed) && self.halve(request) {
             return true;
         }
 
@@ -117,13 +129,26 @@ impl<R: Protocol> Shard<R> {
                 searched_up_to = lane_end;
 
                 // A stream that has failed waits for the backoff, in case a more promising one arrives.
-                if let Some((stream, slice)) = self.select_other(request, comparison)
-                    && (is_last_round || !comparison.failed_streams.contains_key(&stream))
+                if let Some(other) = self.select_other(request, comparison)
+                    && (is_last_round || !comparison.failed_streams.contains_key(&other.stream))
                 {
-                    has_sent = true;
-                    is_receiver_up |= self.send_other(stream, slice, comparison).await;
+                    is_receiver_up |= self.send_other(other, comparison).await;
+
+                    let may_be_outage = comparison.failed_streams.len() >= FAILED_STREAMS_OF_OUTAGE;
+                    has_sent = is_receiver_up
+                        || is_last_round
+                        || may_be_outage
+                        || !self.try_spend(Expense::SingleRequest);
+                    searched_up_to = None;
                 }
             }
+
+            // Each invalid stream needs its own confirmation, and the valid ones must not wait for all of them.
+            while is_receiver_up
+                && Instant::now() < round_end
+                && let Some(other) = self.select_other(request, comparison).filter(|other| other.is_surplus)
+                && self.send_other(other, comparison).await
+            {}
 
             comparison.has_seen_success |= is_receiver_up;
             sleep_until(round_end).await;
@@ -137,11 +162,7 @@ impl<R: Protocol> Shard<R> {
 
     /// Returns the oldest data that may overtake a failing request. Streams that have failed come last, and
     /// take turns.
-    fn select_other(
-        &self,
-        failing: &Request<R>,
-        comparison: &Comparison,
-    ) -> Option<(StreamId, Slice<R::Payload>)> {
+    fn select_other(&self, failing: &Request<R>, comparison: &Comparison) -> Option<OtherData<R::Payload>> {
         // Such sources are spread over the shards, so the order of a stream holds only within each source.
         let is_unordered =
             failing.first().order() == OrderRequirement::Preferred && self.context.config.max_shards > 1;
@@ -149,35 +170,36 @@ impl<R: Protocol> Shard<R> {
         let lane = self.slices(Position::START, Position::END);
         let of_tenant = lane.filter(|slice| slice.payload.partition() == failing.first().partition());
 
-        let mut seen = HashSet::new();
+        let mut blocked = HashSet::new();
         let mut failed = Vec::new();
-        for (stream, slice) in of_tenant.flat_map(|slice| self.streams_of(&slice)) {
-            let is_oldest = seen.insert((stream, is_unordered.then(|| slice.payload.source())));
-            if !is_oldest || slice.position(slice.rows.start) < failing.end() {
-                continue;
-            }
+        let mut promising = of_tenant.flat_map(|slice| self.streams_of(&slice)).filter(|(stream, slice)| {
+            let key = (*stream, is_unordered.then(|| slice.payload.source()));
 
-            if !comparison.failed_streams.contains_key(&stream) {
-                return Some((stream, slice));
+            if slice.position(slice.rows.start) < failing.end() {
+                blocked.insert(key);
+            } else if comparison.failed_streams.contains_key(stream) && blocked.insert(key) {
+                failed.push(OtherData { stream: *stream, slice: slice.clone(), is_surplus: false });
             }
-            failed.push((stream, slice));
+            !blocked.contains(&key)
+        });
+
+        if let Some((stream, slice)) = promising.next() {
+            let is_surplus = promising.nth(FAILURES_TO_CONFIRM as usize).is_some();
+            return Some(OtherData { stream, slice, is_surplus });
         }
+        drop(promising);
 
         // One large stream can fill the small front of a failing queue, and keep all others on disk.
         if failed.is_empty() && self.context.role == QueueRole::Main {
             self.context.queue.update_queue(|queue| queue.read_ahead(Instant::now()));
         }
-        failed.into_iter().min_by_key(|(stream, _)| comparison.failed_streams.get(stream).copied())
+        failed.into_iter().min_by_key(|other| comparison.failed_streams.get(&other.stream).copied())
     }
 
     /// Sends data ahead of a failing request. Returns whether the receiver has stored it. Otherwise it stays
     /// in the lane, whatever the response was.
-    async fn send_other(
-        &mut self,
-        stream: StreamId,
-        slice: Slice<R::Payload>,
-        comparison: &mut Comparison,
-    ) -> bool {
+    async fn send_other(&mut self, other: OtherData<R::Payload>, comparison: &mut Comparison) -> bool {
+        let OtherData { stream, slice, .. } = other;
         let end = slice.end();
         let request = self.build(slice, end);
         let started = Instant::now();

@@ -60,7 +60,7 @@ impl<R: Protocol> Shard<R> {
 
             if !response.may_be_caused_by_data() {
                 comparison = Comparison::default();
-            } else if self.trace_failure(&request, &response, &mut comparison).await {
+            } else if self.trace_failure(&request, &response, elapsed, &mut comparison).await {
                 return;
             }
             context.queue.report_retry(self.retry_state.failures, &response.describe(request.first()));

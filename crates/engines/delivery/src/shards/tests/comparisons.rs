@@ -91,6 +91,21 @@ async fn several_invalid_senders_do_not_prevent_a_confirmation() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn other_senders_do_not_wait_for_the_confirmation_of_each_invalid_one() {
+    const MAX_DELAY_SECONDS: u32 = 15;
+    let harness = Harness::start(gateway, failing_for_senders(0..3, respond(500)));
+    harness.set_latency(SECOND / 20);
+
+    push(&harness, 0..MAX_DELAY_SECONDS).await;
+    for number in MAX_DELAY_SECONDS..120 {
+        let due = ids(SENDERS - 1, number - MAX_DELAY_SECONDS..number).start;
+        assert!(harness.stored().contains(&due), "after {number} s");
+
+        push(&harness, number..number + 1).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn successes_of_another_shard_confirm_the_cause_and_only_its_row_is_given_up() {
     let harness = Harness::start(|config| config.queue.min_shards = 2, failing_on(7, 500));
 
