@@ -107,10 +107,15 @@ async fn dropped_histograms_and_partial_rejections_are_logged() {
         endpoint("without", false),
     );
     let directory = tempfile::tempdir().unwrap();
-    let (process, _) = start(directory.path(), "collector", &config);
+    let (process, api) = start(directory.path(), "collector", &config);
     wait_for_log_line(&process, &["level=warn", "remote_name=with ", "custom buckets"]).await;
     wait_for_log_line(&process, &["level=warn", "remote_name=without ", "send_native_histograms"]).await;
     wait_for_log_line(&process, &["rejected part of a request", "lost=2 "]).await;
+
+    wait_until("the problem is a rejection, not a failure", TIMEOUT, async || {
+        get(&format!("http://{api}/api/v1/problems")).await.1.contains("A receiver rejects data")
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

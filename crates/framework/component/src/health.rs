@@ -60,6 +60,17 @@ pub enum ProbeEffect {
     Fails,
 }
 
+/// What is wrong with an endpoint, ordered by severity.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum EndpointCondition {
+    /// The receiver rejects some data, and the rest arrives.
+    Rejecting,
+    /// The send rate limit causes a backlog.
+    RateLimited,
+    /// The endpoint cannot deliver or keep its data.
+    Failing,
+}
+
 /// The delivery error of one endpoint.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EndpointFailure {
@@ -67,13 +78,19 @@ pub struct EndpointFailure {
     pub name: String,
     /// The error, without credentials.
     pub error: String,
+    /// What the error means for the endpoint's data.
+    pub condition: EndpointCondition,
 }
 
 impl EndpointFailure {
     /// Creates a failure, and removes credentials from the URLs in `error`.
     #[must_use]
     pub fn new(name: &str, error: &str) -> Self {
-        Self { name: name.to_owned(), error: syntax::redact_urls(error).into_owned() }
+        Self {
+            name: name.to_owned(),
+            error: syntax::redact_urls(error).into_owned(),
+            condition: EndpointCondition::Failing,
+        }
     }
 }
 

@@ -47,7 +47,9 @@ pub use enrichment::Enrichment;
 pub use error_kind::{ClassifiedError, ErrorKind};
 pub use failure_log::FailureLog;
 pub use fanout::Fanout;
-pub use health::{EndpointFailure, Health, HealthCause, HealthCell, HealthState, ProbeEffect};
+pub use health::{
+    EndpointCondition, EndpointFailure, Health, HealthCause, HealthCell, HealthState, ProbeEffect,
+};
 pub use inbox::{Inbox, dropped};
 pub use instance::{ErasedArguments, Instance, InstanceControl};
 pub use module_source::{ModuleSource, ModuleSourceData, SourceStatus};

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use component::{ProbeEffect, Stop};
+use component::{EndpointCondition, ProbeEffect, Stop};
 use delivery::{DrainResult, FINAL_RESPONSE_TIMEOUT, Payload as _, Status};
 use model::flow::Consume;
 
@@ -107,21 +107,25 @@ impl<W: Writer> RunningEndpoint<W> {
     fn error_in(&self, status: &Status) -> Option<EndpointError> {
         let error = status.error();
         if status.is_failing() {
-            return Some(EndpointError { error, probe: ProbeEffect::Fails });
+            return Some(EndpointError::failing(error, ProbeEffect::Fails));
         }
 
         // An impaired endpoint has no failing requests once its node has no targets.
         if let Some(cause) = self.delivery.impairment().and_then(|impairment| impairment.cause()) {
-            return Some(EndpointError { error: cause, probe: ProbeEffect::Fails });
+            return Some(EndpointError::failing(cause, ProbeEffect::Fails));
         }
 
         // A few rejected series are routine with many receivers, and the other data arrives normally.
-        let rejection = status.rejected.is_some().then_some(error);
-        let rate_limited = status.rate_limited.as_ref().map(|failure| failure.kind.error(&*failure.message));
+        let rejection = status.rejected.is_some().then_some((error, EndpointCondition::Rejecting));
+        let rate_limited = status
+            .rate_limited
+            .as_ref()
+            .map(|failure| (failure.kind.error(&*failure.message), EndpointCondition::RateLimited));
 
         self.delivery.stall().or_else(|| {
-            let error = rate_limited.or(rejection).or_else(|| self.idle_probe.failure())?;
-            Some(EndpointError { error, probe: ProbeEffect::Passes })
+            let unreachable = || Some((self.idle_probe.failure()?, EndpointCondition::Failing));
+            let (error, condition) = rate_limited.or(rejection).or_else(unreachable)?;
+            Some(EndpointError { error, probe: ProbeEffect::Passes, condition })
         })
     }
 

@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use cluster::Cluster;
 use component::{
-    BuildError, ClassifiedError, Component, Context, EndpointFailure, ErrorKind, Event, HealthCause,
-    ProbeEffect, Receiver, RunError, Setup, Stop, UnstableFeature,
+    BuildError, ClassifiedError, Component, Context, EndpointCondition, EndpointFailure, ErrorKind, Event,
+    HealthCause, ProbeEffect, Receiver, RunError, Setup, Stop, UnstableFeature,
 };
 use delivery::{
     DeadLetterRegistry, DeadLetters, DrainResult, EndpointId, FINAL_RESPONSE_TIMEOUT, Payload, Status,
@@ -180,6 +180,16 @@ pub struct EndpointError {
     pub error: ClassifiedError,
     /// Whether `/-/healthy` fails.
     pub probe: ProbeEffect,
+    /// Selects the summary in the list of problems.
+    pub condition: EndpointCondition,
+}
+
+impl EndpointError {
+    /// Returns the error of an endpoint that cannot deliver.
+    #[must_use]
+    pub const fn failing(error: ClassifiedError, probe: ProbeEffect) -> Self {
+        Self { error, probe, condition: EndpointCondition::Failing }
+    }
 }
 
 /// The state of an endpoint.
@@ -582,7 +592,10 @@ impl<W: Writer> WriterComponent<W> {
         let probe = failing.iter().map(|(_, failure)| failure.probe).fold(ProbeEffect::Passes, Ord::max);
         let failures: Vec<_> = failing
             .iter()
-            .map(|(name, failure)| EndpointFailure::new(name, &failure.error.message))
+            .map(|(name, failure)| EndpointFailure {
+                condition: failure.condition,
+                ..EndpointFailure::new(name, &failure.error.message)
+            })
             .collect();
 
         let rejected = setup.health().update_failure();

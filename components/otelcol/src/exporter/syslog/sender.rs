@@ -162,7 +162,7 @@ impl Sender {
 
         let address = self.arguments.address();
         let message = format!("{address} {cause}; check whether the server is frozen or overloaded");
-        Some(EndpointError { error: message.into(), probe })
+        Some(EndpointError::failing(message.into(), probe))
     }
 
     fn format(&self, record: &LogRecord<'_>) -> String {

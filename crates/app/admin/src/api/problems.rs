@@ -8,7 +8,7 @@ use axum::body::Bytes;
 use axum::extract::{Query, State};
 use axum::response::{IntoResponse, Response};
 use cluster::Cluster;
-use component::{HealthCause, HealthState};
+use component::{EndpointCondition, HealthCause, HealthState};
 use runtime::ComponentInfo;
 use scrape::{Health, PoolTargets};
 use serde::{Deserialize, Serialize};
@@ -235,10 +235,7 @@ pub(crate) fn local_problems(api: &Api) -> Vec<Problem> {
             HealthState::Unhealthy if down.contains(id) && health.cause == HealthCause::AllTargetsDown => {
                 continue;
             }
-            HealthState::Unhealthy if matches!(health.cause, HealthCause::Endpoints(_)) => {
-                (Severity::Unhealthy, "Delivery to an endpoint is failing")
-            }
-            HealthState::Unhealthy => (Severity::Unhealthy, "A component is unhealthy"),
+            HealthState::Unhealthy => summarize_unhealthy(&health.cause),
             HealthState::Exited => (Severity::Unhealthy, "A component has exited"),
             _ if health.is_degraded && api.dead_ends.contains(id) => {
                 problems.push(dead_end_problem(api, id, health));
@@ -261,6 +258,21 @@ pub(crate) fn local_problems(api: &Api) -> Vec<Problem> {
     problems.extend(memory_problem(api));
     sort(&mut problems);
     problems
+}
+
+/// Returns the severity and the summary for an unhealthy component.
+fn summarize_unhealthy(cause: &HealthCause) -> (Severity, &'static str) {
+    let HealthCause::Endpoints(failures) = cause else {
+        return (Severity::Unhealthy, "A component is unhealthy");
+    };
+
+    match failures.iter().map(|failure| failure.condition).max() {
+        Some(EndpointCondition::Rejecting) => (Severity::Degraded, "A receiver rejects data"),
+        Some(EndpointCondition::RateLimited) => (Severity::Degraded, "The send rate limit causes a backlog"),
+        Some(EndpointCondition::Failing) | None => {
+            (Severity::Unhealthy, "Delivery to an endpoint is failing")
+        }
+    }
 }
 
 /// Reports that the data of a pipeline ends at a component.
