@@ -131,10 +131,7 @@ impl Case {
         let backoffs = 3 + duration.div_duration_f64(BACKOFF) as usize;
         let retries = if action == Action::GiveUp { 0 } else { 2 * TENANTS * backoffs };
 
-        // The broker counts batches, and the Kafka client may divide a request into several.
-        let batches = if self.writer == Writer::KafkaLogs { ITEMS_PER_PAYLOAD } else { 1 };
-
-        batches * (normal + empty + 2 * halvings + retries)
+        normal + empty + 2 * halvings + retries
     }
 
     fn run(&self, harness: &Harness, timeout: Duration) -> Result<(), String> {
