@@ -65,7 +65,7 @@ class Scenario:
 
 
 def scenarios(large_series: int) -> list[Scenario]:
-    large = dict(targets=1, series=large_series, interval=30, latency=0.2, duration=125, drain=45)
+    large = dict(targets=1, series=large_series, interval=30, latency=0.2, duration=100, drain=40)
     return [
         # An ingress first loses its backends, and then its route.
         Scenario("proxy-outage", errors=((30, 60, 502), (60, 90, 404))),
@@ -365,6 +365,7 @@ def parse_arguments() -> argparse.Namespace:
     names = [scenario.name for scenario in scenarios(0)]
     parser.add_argument("--scenarios", nargs="+", choices=names, default=names)
     parser.add_argument("--agents", nargs="+", choices=AGENTS, default=AGENTS)
+    parser.add_argument("--receivers", nargs="+", choices=RECEIVERS, default=RECEIVERS, help="for the light scenarios")
     parser.add_argument("--large-series", type=int, default=1_000_000, help="the size of the large target")
     parser.add_argument("--large-receivers", nargs="+", choices=RECEIVERS, default=["victoria-metrics"])
     parser.add_argument("--directory", type=Path, help="a new directory in which to keep logs and data")
@@ -377,6 +378,7 @@ def main() -> int:
     selected = [scenario for scenario in scenarios(arguments.large_series) if scenario.name in arguments.scenarios]
 
     light = [(scenario, name) for scenario in selected if scenario.targets > 1 for name in scenario.receivers]
+    light = [(scenario, name) for scenario, name in light if name in arguments.receivers]
     large = [[(scenario, name)] for scenario in selected if scenario.targets == 1 for name in arguments.large_receivers]
 
     print("| Scenario | Receiver | Agent | Stored | Highest age | Last age | Requests |\n|---|---|---|---|---|---|---|")
