@@ -56,7 +56,7 @@ impl Budget {
         }
     }
 
-    /// Sets the limit. Call it before components are built, because they derive their bounds once.
+    /// Sets the limit. Shedding follows at once, but components keep the bounds that they have derived.
     pub fn set_limit(&self, limit: usize) {
         self.limit.store(limit, Relaxed);
     }
@@ -164,7 +164,8 @@ impl Budget {
         if fits { Ok(()) } else { Err(self.reject(growth)) }
     }
 
-    pub(crate) fn used_without_caches(&self) -> usize {
+    /// Returns the usage that evicting the caches would not free.
+    pub fn used_without_caches(&self) -> usize {
         self.used().saturating_sub(self.charged(ChargeKind::Cache))
     }
 

@@ -19,7 +19,7 @@ mod restrictions;
 
 pub use budget::{Budget, CachePolicy, budget};
 pub use charge::{Charge, ChargeKind};
-pub use claims::{Claim, ClaimTotals, REBALANCE_INTERVAL};
+pub use claims::{Claim, ClaimTotals, JobId, REBALANCE_INTERVAL};
 pub use pressure::Pressure;
 pub use reservation::{Exhausted, Reservation};
 pub use restrictions::{REMEDY, Restriction};

@@ -3,6 +3,7 @@
 //! The capacity is the difference between a share of the limit and the measured usage that no claim covers.
 //! An error in the size of the claims therefore changes the capacity by the same amount, and cancels out.
 
+mod job;
 #[cfg(test)]
 mod tests;
 
@@ -12,6 +13,9 @@ use std::time::Duration;
 use crate::budget::MAX_STATE_PERCENT;
 use crate::{Budget, Pressure, Restriction};
 
+use job::Job;
+pub use job::JobId;
+
 /// How often [`Budget::rebalance`] must be called.
 pub const REBALANCE_INTERVAL: Duration = Duration::from_millis(200);
 /// Other usage must last for this many rounds before claims yield to it.
@@ -20,6 +24,10 @@ const SUSTAINED_ROUNDS: usize = 50;
 const RECENT_ROUNDS: usize = 5;
 /// A target that has yielded is measured again after this many rounds, because it may have shrunk.
 const RETRY_ROUNDS: u64 = 300;
+/// The growth of a job is recent for one to two times this many rounds, which covers a rollout.
+const BASELINE_ROUNDS: u64 = 1500;
+/// A job that has grown by less than the limit divided by this is not the cause of a shortage.
+const MIN_GROWTH_DIVISOR: usize = 64;
 
 /// Claims are admitted up to this many percentage points less than they may keep, so that none alternates.
 const HYSTERESIS_PERCENT: u8 = 7;
@@ -30,7 +38,8 @@ const CEILING_PERCENT: u8 = 88;
 /// Claims may have the limit divided by this at any usage.
 const GUARANTEED_DIVISOR: usize = 64;
 
-/// The claim with the highest rank yields first: the largest, and among those of similar size the newest.
+/// Among jobs of equal rank, the claim with the highest rank yields first: the largest, and among those of
+/// similar size the newest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Rank {
     class: SizeClass,
@@ -65,12 +74,12 @@ struct Entry {
 /// The claims of a budget.
 #[derive(Debug)]
 pub(crate) struct Ledger {
-    entries: BTreeMap<Rank, Entry>,
+    /// The jobs that have claims, or had any in this round.
+    jobs: BTreeMap<JobId, Job>,
     demand: usize,
     held: usize,
     /// The number of entries that are not granted.
     denied: usize,
-    largest_held: SizeClass,
     arrivals: u64,
     round: u64,
     /// The unclaimed usage in the last rounds, newest first.
@@ -93,11 +102,10 @@ impl Capacity {
 impl Ledger {
     pub(crate) const fn new() -> Self {
         Self {
-            entries: BTreeMap::new(),
+            jobs: BTreeMap::new(),
             demand: 0,
             held: 0,
             denied: 0,
-            largest_held: SizeClass(0),
             arrivals: 0,
             round: 0,
             unclaimed: [0; SUSTAINED_ROUNDS],
@@ -124,46 +132,70 @@ impl Ledger {
         }
     }
 
-    fn insert(&mut self, rank: Rank, entry: Entry) {
+    fn entry(&self, job: JobId, rank: Rank) -> Option<&Entry> {
+        self.jobs.get(&job)?.entries.get(&rank)
+    }
+
+    fn insert(&mut self, job: JobId, rank: Rank, entry: Entry) {
         self.demand += entry.demand;
         self.held += entry.held;
         self.denied += usize::from(!entry.is_granted);
+
+        let job = self.jobs.entry(job).or_insert_with(Job::new);
+        job.demand += entry.demand;
         if entry.held > 0 {
-            self.largest_held = self.largest_held.max(rank.class);
+            job.largest_held = job.largest_held.max(Some(rank.class));
         }
-        self.entries.insert(rank, entry);
+        job.entries.insert(rank, entry);
     }
 
-    fn remove(&mut self, rank: Option<Rank>) {
-        if let Some(entry) = rank.and_then(|rank| self.entries.remove(&rank)) {
-            self.demand -= entry.demand;
-            self.held -= entry.held;
-            self.denied -= usize::from(!entry.is_granted);
+    fn remove(&mut self, job: JobId, rank: Option<Rank>) {
+        let Some(job) = self.jobs.get_mut(&job) else { return };
+        let Some(entry) = rank.and_then(|rank| job.entries.remove(&rank)) else { return };
+
+        job.demand -= entry.demand;
+        self.demand -= entry.demand;
+        self.held -= entry.held;
+        self.denied -= usize::from(!entry.is_granted);
+    }
+
+    fn rank_jobs(&mut self, min_growth: usize) {
+        self.jobs.retain(|_, job| !job.entries.is_empty());
+
+        // Growth stays recent for as long as the shortage lasts.
+        let is_baseline_due = self.denied == 0 && self.round.is_multiple_of(BASELINE_ROUNDS);
+        for job in self.jobs.values_mut() {
+            if is_baseline_due {
+                job.advance_baseline();
+            }
+            job.rank = job.rank_at(job.demand, min_growth);
         }
     }
 
     /// Grants the claims in the order of their ranks, as far as they fit.
     fn grant(&mut self, capacity: Capacity) {
-        if self.denied == 0 && self.demand <= capacity.for_new {
-            self.largest_held = self.entries.last_key_value().map_or(SizeClass(0), |(rank, _)| rank.class);
-            return;
+        if self.denied > 0 || self.demand > capacity.for_new {
+            let mut claims = Vec::new();
+            for Job { rank: job_rank, entries, .. } in self.jobs.values_mut() {
+                claims.extend(entries.iter_mut().map(|(rank, entry)| ((*job_rank, *rank), entry)));
+            }
+            claims.sort_by_key(|(order, _)| *order);
+
+            let mut granted = 0;
+            self.denied = 0;
+            for (_, entry) in claims {
+                entry.is_granted = granted + entry.demand <= capacity.for_claim_of(entry.held);
+                if entry.is_granted {
+                    granted += entry.demand;
+                } else {
+                    self.denied += 1;
+                }
+            }
         }
 
-        let mut granted = 0;
-        self.denied = 0;
-        self.largest_held = SizeClass(0);
-
-        for (rank, entry) in &mut self.entries {
-            entry.is_granted = granted + entry.demand <= capacity.for_claim_of(entry.held);
-            if !entry.is_granted {
-                self.denied += 1;
-                continue;
-            }
-
-            granted += entry.demand;
-            if entry.held > 0 {
-                self.largest_held = rank.class;
-            }
+        for job in self.jobs.values_mut() {
+            let largest = job.entries.iter().rfind(|(_, entry)| entry.is_granted && entry.held > 0);
+            job.largest_held = largest.map(|(rank, _)| rank.class);
         }
     }
 }
@@ -182,7 +214,7 @@ pub struct ClaimTotals {
 impl Budget {
     /// Returns a claim that has no memory yet.
     pub fn claim(&'static self) -> Claim {
-        Claim { budget: self, rank: None, demand: 0, held: 0 }
+        Claim { budget: self, job: JobId::default(), rank: None, demand: 0, held: 0 }
     }
 
     /// Adapts the claims and the floors of sources to the last measurement.
@@ -196,6 +228,7 @@ impl Budget {
         ledger.unclaimed[0] = unclaimed;
 
         let capacity = ledger.capacity(self);
+        ledger.rank_jobs(self.share(MIN_GROWTH_DIVISOR));
         ledger.grant(capacity);
     }
 
@@ -215,6 +248,7 @@ impl Budget {
 #[derive(Debug)]
 pub struct Claim {
     budget: &'static Budget,
+    job: JobId,
     rank: Option<Rank>,
     demand: usize,
     held: usize,
@@ -234,6 +268,13 @@ enum Grant {
 }
 
 impl Claim {
+    /// Sets the job of the target. This has no effect after the first request.
+    pub fn set_job(&mut self, job: JobId) {
+        if self.rank.is_none() {
+            self.job = job;
+        }
+    }
+
     /// Returns the budget.
     pub fn budget(&self) -> &'static Budget {
         self.budget
@@ -252,7 +293,7 @@ impl Claim {
     /// Returns whether the target may be scraped. If not, the caller must free its series.
     pub fn renew(&mut self) -> bool {
         let ledger = self.budget.claims.lock();
-        let entry = self.rank.filter(|_| ledger.denied > 0).and_then(|rank| ledger.entries.get(&rank));
+        let entry = self.rank.filter(|_| ledger.denied > 0).and_then(|rank| ledger.entry(self.job, rank));
         let is_retry_due = |entry: &Entry| entry.held == 0 && ledger.round - entry.updated_in >= RETRY_ROUNDS;
         if entry.is_none_or(|entry| entry.is_granted || is_retry_due(entry)) {
             return true;
@@ -277,11 +318,10 @@ impl Claim {
         let mut ledger = budget.claims.lock();
         let total = ledger.held - self.held + bytes;
         let fits = total <= ledger.capacity(budget).for_claim_of(self.held);
-        let displaces_another = self.class_for(bytes) < ledger.largest_held;
         let is_safe = budget.used_without_caches() < budget.percent(CEILING_PERCENT)
             || total <= budget.share(GUARANTEED_DIVISOR);
 
-        let is_granted = (fits || displaces_another) && is_safe;
+        let is_granted = is_safe && (fits || self.displaces_another(&ledger, bytes));
         let grant = if is_granted { Grant::Granted } else { Grant::Denied };
         self.update(&mut ledger, bytes, grant);
         is_granted
@@ -299,6 +339,20 @@ impl Claim {
         self.update(&mut self.budget.claims.lock(), demand, Grant::Denied);
     }
 
+    /// Returns whether a claim that holds memory would yield before this one, if it had `bytes`.
+    fn displaces_another(&self, ledger: &Ledger, bytes: usize) -> bool {
+        let new_job = Job::new();
+        let own_job = ledger.jobs.get(&self.job).unwrap_or(&new_job);
+        let job_demand = own_job.demand - self.demand + bytes;
+        let own_rank = own_job.rank_at(job_demand, self.budget.share(MIN_GROWTH_DIVISOR));
+        let own_order = (own_rank, self.class_for(bytes));
+
+        ledger.jobs.iter().any(|(id, job)| {
+            let rank = if *id == self.job { own_rank } else { job.rank };
+            job.largest_held.is_some_and(|class| own_order < (rank, class))
+        })
+    }
+
     fn class_for(&self, bytes: usize) -> SizeClass {
         self.rank.map_or(SizeClass::of(bytes), |rank| rank.class.after(bytes))
     }
@@ -306,7 +360,7 @@ impl Claim {
     fn update(&mut self, ledger: &mut Ledger, demand: usize, grant: Grant) {
         let is_granted = grant == Grant::Granted;
 
-        ledger.remove(self.rank);
+        ledger.remove(self.job, self.rank);
         ledger.arrivals += 1;
 
         let arrival = self.rank.map_or(ledger.arrivals, |rank| rank.arrival);
@@ -315,7 +369,11 @@ impl Claim {
         self.demand = demand;
         self.held = if is_granted { demand } else { 0 };
 
-        ledger.insert(rank, Entry { demand, held: self.held, is_granted, updated_in: ledger.round });
+        ledger.insert(
+            self.job,
+            rank,
+            Entry { demand, held: self.held, is_granted, updated_in: ledger.round },
+        );
         if !is_granted {
             self.budget.restrict(Restriction::Yielding);
         }
@@ -325,7 +383,7 @@ impl Claim {
 impl Drop for Claim {
     fn drop(&mut self) {
         if self.rank.is_some() {
-            self.budget.claims.lock().remove(self.rank);
+            self.budget.claims.lock().remove(self.job, self.rank);
         }
     }
 }

@@ -5,6 +5,8 @@ use super::*;
 const MIB: usize = 1 << 20;
 /// The rounds in a scrape interval.
 const INTERVAL: usize = 50;
+/// The intervals after which growth is no longer recent.
+const UNTIL_STEADY: usize = 2 * BASELINE_ROUNDS as usize / INTERVAL + 1;
 
 struct Process {
     budget: &'static Budget,
@@ -22,7 +24,15 @@ impl Process {
     }
 
     fn add(&mut self, count: usize, mib: usize) {
-        self.targets.extend((0..count).map(|_| (mib * MIB, self.budget.claim())));
+        self.add_to(JobId::default(), count, mib);
+    }
+
+    fn add_to(&mut self, job: JobId, count: usize, mib: usize) {
+        for _ in 0..count {
+            let mut claim = self.budget.claim();
+            claim.set_job(job);
+            self.targets.push((mib * MIB, claim));
+        }
     }
 
     /// Runs some scrape intervals, and returns which targets are up.
@@ -97,4 +107,44 @@ fn series_yield_only_to_lasting_usage_and_keep_their_floor() {
 
     process.other_mib = 100;
     assert_eq!(count_up(process.run(2)), 500);
+}
+
+#[test]
+fn job_that_grew_yields_to_a_larger_steady_job_until_it_shrinks() {
+    let mut process = Process::new(1);
+    process.add_to(JobId(1), 1, 450);
+    process.add_to(JobId(2), 40, 1);
+    process.run(UNTIL_STEADY);
+
+    process.targets[1..].iter_mut().for_each(|(bytes, _)| *bytes = 8 * MIB);
+    for _ in 0..2 * UNTIL_STEADY {
+        let up = process.run(1);
+        assert!(up[0] && up[1..].contains(&true) && up[1..].contains(&false), "{up:?}");
+    }
+
+    process.targets[1..].iter_mut().for_each(|(bytes, _)| *bytes = MIB);
+    assert!(!process.run(8).contains(&false));
+}
+
+#[test]
+fn largest_job_yields_to_a_larger_target_after_a_restart() {
+    let mut process = Process::new(1);
+    process.add_to(JobId(1), 40, 25);
+    process.add_to(JobId(2), 1, 100);
+
+    assert!((0..20).all(|_| process.run(1)[40]));
+}
+
+#[test]
+fn largest_job_yields_if_none_has_grown_much() {
+    let mut process = Process::new(1);
+    process.add_to(JobId(1), 1, 100);
+    process.add_to(JobId(2), 45, 10);
+    process.run(UNTIL_STEADY);
+
+    process.add_to(JobId(3), 1, 12);
+    process.other_mib = 300;
+    let up = process.run(4);
+
+    assert!(up[0] && up[46] && up.contains(&false), "{up:?}");
 }

@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use hashbrown::HashMap;
 use http::Uri;
-use memory::{CachePolicy, Claim};
+use memory::{CachePolicy, Claim, JobId};
 use model::{Batch, Layout, Slot, SlotPart};
 use prometheus::Histogram;
 use tokio::task::Id;
 use tokio::time::Instant;
-use xxhash_rust::xxh3::xxh3_64;
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use crate::engine::Ownership;
 use crate::engine::admissions::Snapshot;
@@ -101,6 +101,7 @@ impl ScheduleEntry {
     pub(super) fn take_scrape_state(&mut self, job: &Arc<Job>) -> Box<ScrapeState> {
         self.scrape_state.take().unwrap_or_else(|| {
             let mut state = ScrapeState::new(self.target.clone(), job.clone(), self.take_handover());
+            self.claim.set_job(memory_job(&self.target, job));
             state.series.claim = std::mem::take(&mut self.claim);
             Box::new(state)
         })
@@ -127,6 +128,8 @@ impl ScheduleEntry {
         let Some(handover) = self.handover.as_mut().filter(|handover| !handover.live.is_empty()) else {
             return Vec::new();
         };
+
+        self.claim.set_job(memory_job(&self.target, job));
         if self.claim.request(claim_size(&handover.live)) {
             return Vec::new();
         }
@@ -197,6 +200,13 @@ impl ScheduleEntry {
         self.scrape_state = None;
         self.handover = None;
     }
+}
+
+/// Returns the job as which a target competes for memory. One component often scrapes many applications, which
+/// these labels distinguish. The name keeps a monitor from posing as another one.
+fn memory_job(target: &Target, job: &Job) -> JobId {
+    let application = target.labels.stable_hash_of(|name| matches!(name, "job" | "namespace"));
+    JobId(xxh3_64_with_seed(job.config.job_name.as_bytes(), application))
 }
 
 /// Attaches the slot that begins at `start` to batches of the target.
