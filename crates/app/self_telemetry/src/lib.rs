@@ -2,6 +2,7 @@
 //! based on.
 
 pub mod budget;
+mod cgroup;
 pub mod logging;
 pub mod scale;
 pub mod spans;

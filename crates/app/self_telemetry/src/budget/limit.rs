@@ -1,7 +1,5 @@
 //! Determines the memory limit of the process.
 
-use super::cgroup::Cgroup;
-
 /// The lowest supported limit in bytes. Below it, the fixed buffers leave little for data.
 pub const MIN_LIMIT: u64 = 64 << 20;
 /// The limit on a system that reports no memory size.
@@ -18,8 +16,8 @@ pub(super) struct Limit {
 }
 
 impl Limit {
-    /// Returns `flag` if it is set, and otherwise the lowest limit that applies to the process.
-    pub fn detect(flag: Option<u64>) -> Self {
+    /// Returns `flag` if it is set, and otherwise the lowest limit apart from the cgroup's, which can change.
+    pub fn fixed(flag: Option<u64>) -> Self {
         if let Some(bytes) = flag {
             return Self { bytes, source: "--memory.limit" };
         }
@@ -27,14 +25,18 @@ impl Limit {
         Self::lowest([
             // Nothing enforces this one, so it can be raised.
             (go_memory_limit().map(|bytes| bytes.max(MIN_LIMIT)), "GOMEMLIMIT"),
-            (Cgroup::of_process().limit(), CGROUP_SOURCE),
             // The program, thread stacks and the allocator's unused ranges also take address space.
             (address_space_limit().map(|bytes| bytes / 2), "RLIMIT_AS"),
             (platform::host::total_memory(), "machine"),
         ])
     }
 
-    fn lowest(candidates: [(Option<u64>, &'static str); 4]) -> Self {
+    /// Returns the lower of this limit and that of the cgroup.
+    pub fn within_cgroup(self, cgroup_limit: Option<u64>) -> Self {
+        Self::lowest([(cgroup_limit, CGROUP_SOURCE), (Some(self.bytes), self.source)])
+    }
+
+    fn lowest(candidates: impl IntoIterator<Item = (Option<u64>, &'static str)>) -> Self {
         candidates
             .into_iter()
             .filter_map(|(bytes, source)| Some(Self { bytes: bytes?, source }))
@@ -95,7 +97,7 @@ mod tests {
 
     #[test]
     fn flag_overrides_the_lowest_detected_limit() {
-        assert_eq!(Limit::detect(Some(1 << 50)), Limit { bytes: 1 << 50, source: "--memory.limit" });
+        assert_eq!(Limit::fixed(Some(1 << 50)), Limit { bytes: 1 << 50, source: "--memory.limit" });
         let lowest = Limit::lowest([(Some(2 << 30), "a"), (None, "b"), (Some(1), "c"), (Some(1 << 30), "d")]);
         assert_eq!(lowest, Limit { bytes: 1, source: "c" });
     }

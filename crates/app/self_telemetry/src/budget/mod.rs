@@ -1,6 +1,5 @@
 //! The memory monitor: measures the process, updates [`memory::budget`], and reports its state.
 
-mod cgroup;
 mod limit;
 mod release;
 
@@ -9,7 +8,7 @@ use std::time::{Duration, Instant};
 use memory::{Budget, Charge, ChargeKind, Pressure, REBALANCE_INTERVAL};
 use prometheus::{IntCounter, IntGauge, Registry};
 
-use cgroup::Cgroup;
+use crate::cgroup::Cgroup;
 pub use limit::MIN_LIMIT;
 use limit::{CGROUP_SOURCE, Limit};
 pub use release::Heap;
@@ -19,6 +18,8 @@ use release::{Releaser, is_busy};
 const RELAXED_INTERVAL: Duration = Duration::from_millis(100);
 /// The measurement interval otherwise.
 const BUSY_INTERVAL: Duration = Duration::from_millis(20);
+/// How often the cgroup's limit is read. Resizing a container changes it.
+const LIMIT_INTERVAL: Duration = Duration::from_secs(2);
 /// Recovery is logged after this long without pressure, so that fluctuating usage does not flood the log.
 const RECOVERY_DELAY: Duration = Duration::from_secs(10);
 /// The limit should be at least this multiple of the usage before any data has arrived.
@@ -30,12 +31,14 @@ const MAX_SOCKET_BUFFER_PERCENT: u8 = 15;
 /// The memory monitor of the process.
 pub struct Monitor {
     budget: &'static Budget,
-    /// The origin of the limit.
-    source: &'static str,
-    /// Present if the limit is that of the cgroup. Another limit may apply to a part of a shared cgroup.
+    limit: Limit,
+    /// The limit unless that of the cgroup is lower.
+    fixed_limit: Limit,
+    /// Absent if `--memory.limit` overrides it.
     cgroup: Option<Cgroup>,
     /// The kernel's memory that the charges of sockets and queues do not cover.
     other_kernel_memory: Charge,
+    limit_bytes: IntGauge,
     used: IntGauge,
     reserved: IntGauge,
     level: IntGauge,
@@ -48,6 +51,7 @@ pub struct Monitor {
     logged_level: Pressure,
     last_pressure: Instant,
     next_rebalance: Instant,
+    next_limit_check: Instant,
 }
 
 impl Monitor {
@@ -56,16 +60,13 @@ impl Monitor {
     /// # Errors
     /// Fails if the metrics are already registered.
     pub fn register(flag: Option<u64>, registry: &Registry) -> Result<Self, prometheus::Error> {
-        let Limit { bytes, source } = Limit::detect(flag);
-        memory::budget().set_limit(usize::try_from(bytes).unwrap_or(usize::MAX));
-
-        let cgroup = (source == CGROUP_SOURCE).then(Cgroup::of_process);
-        Self::new(memory::budget(), source, cgroup, registry)
+        let cgroup = flag.is_none().then(Cgroup::of_process);
+        Self::new(memory::budget(), Limit::fixed(flag), cgroup, registry)
     }
 
     fn new(
         budget: &'static Budget,
-        source: &'static str,
+        fixed_limit: Limit,
         cgroup: Option<Cgroup>,
         registry: &Registry,
     ) -> Result<Self, prometheus::Error> {
@@ -74,17 +75,19 @@ impl Monitor {
             registry.register(Box::new(gauge.clone()))?;
             Ok(gauge)
         };
-        gauge("collector_memory_limit_bytes", "Memory limit of the process.")?.set(to_i64(budget.limit()));
         let rejections = IntCounter::new(
             "collector_memory_rejected_reservations_total",
             "Number of memory reservations that did not fit the budget.",
         )?;
         registry.register(Box::new(rejections.clone()))?;
-        Ok(Self {
+
+        let mut monitor = Self {
             budget,
-            source,
+            limit: fixed_limit,
+            fixed_limit,
             cgroup,
             other_kernel_memory: budget.charge(ChargeKind::Kernel, 0),
+            limit_bytes: gauge("collector_memory_limit_bytes", "Memory limit of the process.")?,
             used: gauge("collector_memory_used_bytes", "Memory that counts towards the limit.")?,
             reserved: gauge("collector_memory_reserved_bytes", "Memory reserved for work in flight.")?,
             level: gauge(
@@ -109,9 +112,12 @@ impl Monitor {
             )?,
             rejections,
             next_rebalance: Instant::now(),
+            next_limit_check: Instant::now(),
             logged_level: Pressure::Normal,
             last_pressure: Instant::now(),
-        })
+        };
+        monitor.update_limit();
+        Ok(monitor)
     }
 
     /// Runs the monitor until the process exits. It has its own thread, because the runtimes are busiest when
@@ -120,7 +126,11 @@ impl Monitor {
     /// # Errors
     /// Fails if the thread cannot be started.
     pub fn start(mut self, heap: impl Heap) -> std::io::Result<()> {
-        tracing::info!(limit_bytes = self.budget.limit(), source = self.source, "monitoring memory usage");
+        tracing::info!(
+            limit_bytes = self.budget.limit(),
+            source = self.limit.source,
+            "monitoring memory usage"
+        );
 
         let mut releaser = Releaser::new(heap, Instant::now());
         let run = move || {
@@ -135,6 +145,33 @@ impl Monitor {
         std::thread::Builder::new().name("memory".to_owned()).spawn(run).map(drop)
     }
 
+    /// Applies the current limit. While that cannot be read, the previous one stays.
+    fn update_limit(&mut self) {
+        if let Some(Ok(cgroup_limit)) = self.cgroup.as_ref().map(Cgroup::memory_limit) {
+            self.limit = self.fixed_limit.within_cgroup(cgroup_limit);
+        }
+
+        self.budget.set_limit(usize::try_from(self.limit.bytes).unwrap_or(usize::MAX));
+        self.limit_bytes.set(to_i64(self.budget.limit()));
+    }
+
+    fn follow_limit(&mut self, now: Instant) {
+        if now < self.next_limit_check {
+            return;
+        }
+        self.next_limit_check = now + LIMIT_INTERVAL;
+
+        let previous = self.limit;
+        self.update_limit();
+        if self.limit != previous {
+            tracing::info!(
+                limit_bytes = self.limit.bytes,
+                source = self.limit.source,
+                "memory limit changed"
+            );
+        }
+    }
+
     fn rebalance(&self) {
         self.budget.rebalance();
 
@@ -147,6 +184,11 @@ impl Monitor {
 
     /// Charges what the cgroup reports beyond the estimates, such as the unread data of connections.
     fn measure_kernel_memory(&mut self) {
+        // Another limit may apply to a part of a shared cgroup.
+        if self.limit.source != CGROUP_SOURCE {
+            self.other_kernel_memory.resize(0);
+            return;
+        }
         let Some(kernel) = self.cgroup.as_ref().and_then(Cgroup::kernel_memory) else { return };
 
         let socket_buffers = kernel.socket_buffers.min(self.budget.percent(MAX_SOCKET_BUFFER_PERCENT));
@@ -157,6 +199,8 @@ impl Monitor {
     }
 
     fn record(&mut self, measured: usize, now: Instant) {
+        self.follow_limit(now);
+
         // The kernel aggregates its per-CPU counters for each read, so not every measurement includes one.
         let is_rebalance_due = now >= self.next_rebalance;
         if is_rebalance_due {
@@ -227,11 +271,34 @@ fn anonymous_memory_bytes() -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::cgroup;
+
+    const MACHINE: Limit = Limit { bytes: 8000, source: "machine" };
+
+    #[test]
+    fn budget_follows_the_limit_of_the_cgroup() {
+        static BUDGET: Budget = Budget::new(1);
+        let (dir, cgroup) = cgroup::tests::cgroup("0::/\n", &[("memory.max", "1000\n")]);
+        let mut monitor = Monitor::new(&BUDGET, MACHINE, Some(cgroup), &Registry::new()).unwrap();
+        let mut now = Instant::now();
+        assert_eq!(BUDGET.limit(), 1000);
+
+        let unreadable: &[u8] = b"\xff";
+        for (content, limit, level) in
+            [(unreadable, 1000, 0), (b"4000", 4000, 0), (b"max", 8000, 0), (b"500", 500, 4)]
+        {
+            std::fs::write(dir.path().join("memory.max"), content).unwrap();
+            now += LIMIT_INTERVAL;
+            monitor.record(480, now);
+
+            assert_eq!((monitor.limit_bytes.get(), monitor.level.get()), (limit, level));
+        }
+    }
 
     #[test]
     fn metrics_follow_measurements_and_recovery_is_delayed() {
         static BUDGET: Budget = Budget::new(1000);
-        let mut monitor = Monitor::new(&BUDGET, "test", None, &Registry::new()).unwrap();
+        let mut monitor = Monitor::new(&BUDGET, Limit::fixed(Some(1000)), None, &Registry::new()).unwrap();
         let start = Instant::now();
         monitor.record(860, start);
         assert_eq!((monitor.used.get(), monitor.level.get()), (860, 3));
@@ -247,7 +314,7 @@ mod tests {
     fn usage_includes_the_kernel_memory_of_cgroup_v2_once() {
         static BUDGET: Budget = Budget::new(1000);
         let (dir, cgroup) = cgroup::tests::cgroup("0::/\n", &[("memory.max", "1000\n")]);
-        let mut monitor = Monitor::new(&BUDGET, CGROUP_SOURCE, Some(cgroup), &Registry::new()).unwrap();
+        let mut monitor = Monitor::new(&BUDGET, MACHINE, Some(cgroup), &Registry::new()).unwrap();
         let _queue_files = BUDGET.charge(ChargeKind::Kernel, 200);
         let mut now = Instant::now();
 

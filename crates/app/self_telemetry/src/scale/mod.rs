@@ -88,7 +88,10 @@ pub fn counts_each_target_once(nodes: &[Option<Load>]) -> Option<bool> {
 pub struct Node {
     target_registry: TargetRegistry,
     is_clustered: bool,
-    capacity: NodeCapacity,
+    /// `--scale.series`.
+    series_flag: Option<u64>,
+    /// `--scale.samples`.
+    samples_flag: Option<u64>,
 }
 
 impl Node {
@@ -99,8 +102,7 @@ impl Node {
         series: Option<u64>,
         samples: Option<u64>,
     ) -> Self {
-        let limits = Limits::for_current_process();
-        Self { target_registry, is_clustered, capacity: NodeCapacity::new(series, samples, limits) }
+        Self { target_registry, is_clustered, series_flag: series, samples_flag: samples }
     }
 
     /// Returns the current load, given the delivery lag.
@@ -135,7 +137,9 @@ impl Node {
             memory += if per_scrape > 0.0 { status.memory_bytes.min(memory_capacity) } else { 0 };
         }
 
-        let by_estimate = (series / self.capacity.series).max(samples / self.capacity.samples);
+        // A container can be resized while it runs.
+        let capacity = NodeCapacity::new(self.series_flag, self.samples_flag, Limits::for_current_process());
+        let by_estimate = (series / capacity.series).max(samples / capacity.samples);
         (by_estimate.max(memory as f64 / memory_capacity as f64), targets)
     }
 }

@@ -1,7 +1,8 @@
-//! Reads the memory limit and the kernel's memory of the process's cgroup
+//! Reads the limits and the kernel's memory of the process's cgroup
 //! (<https://docs.kernel.org/admin-guide/cgroup-v2.html#memory-interface-files>).
 
 use std::fs;
+use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
 /// The keys of `memory.stat` for memory that is neither in the process's resident set nor reclaimable, apart
@@ -10,15 +11,16 @@ const UNRECLAIMABLE_KEYS: [&str; 4] = ["shmem", "kernel_stack", "pagetables", "s
 
 /// The memory that cgroup v2 charges in addition to the memory of processes, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct KernelMemory {
+pub(crate) struct KernelMemory {
     pub socket_buffers: usize,
     pub other: usize,
 }
 
-/// The directories of the process's memory cgroup and its ancestors, innermost first.
+/// The directories of the process's cgroup and its ancestors, innermost first.
 #[derive(Debug)]
-pub(super) struct Cgroup {
-    v1: Vec<PathBuf>,
+pub(crate) struct Cgroup {
+    v1_memory: Vec<PathBuf>,
+    v1_cpu: Vec<PathBuf>,
     v2: Vec<PathBuf>,
 }
 
@@ -33,16 +35,47 @@ impl Cgroup {
     /// `root` is the container's cgroup.
     pub fn new(root: &Path, membership: &str) -> Self {
         // The cgroup v2 entry has an empty controller list, and its files are directly under the root.
-        Self { v1: directories(root, membership, "memory"), v2: directories(root, membership, "") }
+        Self {
+            v1_memory: directories(root, membership, "memory"),
+            v1_cpu: directories(root, membership, "cpu"),
+            v2: directories(root, membership, ""),
+        }
     }
 
-    /// Returns the lowest limit of the cgroup and its ancestors.
-    pub fn limit(&self) -> Option<u64> {
-        let v1 = self.v1.iter().map(|dir| dir.join("memory.limit_in_bytes"));
+    /// Returns the lowest memory limit of the cgroup and its ancestors.
+    ///
+    /// # Errors
+    /// Fails if a file cannot be read for now, as when the process has no free file descriptor.
+    pub fn memory_limit(&self) -> io::Result<Option<u64>> {
+        let v1 = self.v1_memory.iter().map(|dir| dir.join("memory.limit_in_bytes"));
         let v2 = self.v2.iter().flat_map(|dir| [dir.join("memory.max"), dir.join("memory.high")]);
 
-        // A file without a limit contains `max`.
-        v1.chain(v2).filter_map(|file| fs::read_to_string(file).ok()?.trim().parse().ok()).min()
+        let mut limits = Vec::new();
+        for file in v1.chain(v2) {
+            match fs::read_to_string(file) {
+                // A file without a limit contains `max`.
+                Ok(text) => limits.extend(text.trim().parse::<u64>().ok()),
+                Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::PermissionDenied) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(limits.into_iter().min())
+    }
+
+    /// Returns the lowest CPU quota of the cgroup and its ancestors, in cores.
+    pub fn cpu_limit(&self) -> Option<f64> {
+        let read = |dir: &Path, name: &str| fs::read_to_string(dir.join(name)).ok();
+
+        let v1 = self
+            .v1_cpu
+            .iter()
+            .filter_map(|dir| cores(&read(dir, "cpu.cfs_quota_us")?, &read(dir, "cpu.cfs_period_us")?));
+        let v2 = self.v2.iter().filter_map(|dir| {
+            let text = read(dir, "cpu.max")?;
+            let (quota, period) = text.split_once(' ')?;
+            cores(quota, period)
+        });
+        v1.chain(v2).reduce(f64::min)
     }
 
     /// Returns `None` with cgroup v1, whose limit does not cover socket buffers.
@@ -54,6 +87,12 @@ impl Cgroup {
 
         Some(KernelMemory { socket_buffers: sum(&stat, &["sock"]), other: sum(&stat, &UNRECLAIMABLE_KEYS) })
     }
+}
+
+/// Converts a quota to cores. Without a limit, the quota is `max` or -1.
+fn cores(quota: &str, period: &str) -> Option<f64> {
+    let positive = |text: &str| text.trim().parse::<f64>().ok().filter(|number| *number > 0.0);
+    Some(positive(quota)? / positive(period)?)
 }
 
 fn directories(root: &Path, membership: &str, controller: &str) -> Vec<PathBuf> {
@@ -76,7 +115,7 @@ fn sum(stat: &str, keys: &[&str]) -> usize {
 }
 
 #[cfg(test)]
-pub(super) mod tests {
+pub(crate) mod tests {
     use super::*;
 
     const POD: &str = "kubepods.slice/kubepods-burstable.slice/kubepods-burstable-pod1.slice";
@@ -103,7 +142,7 @@ pub(super) mod tests {
     }
 
     fn limit_of(membership: &str, files: &[(&str, &str)]) -> Option<u64> {
-        cgroup(membership, files).1.limit()
+        cgroup(membership, files).1.memory_limit().unwrap()
     }
 
     fn kernel_memory_of(membership: &str, files: &[(&str, &str)]) -> Option<KernelMemory> {
@@ -171,6 +210,21 @@ pub(super) mod tests {
             Some(KernelMemory { socket_buffers: 1, other: 0 })
         );
         assert_eq!(kernel_memory_of("0::/unlimited\n", &files), None);
+    }
+
+    #[test]
+    fn cpu_limit_is_the_lowest_quota_of_all_ancestors() {
+        let v1 = |quota| [("cpu/a/cpu.cfs_quota_us", quota), ("cpu/a/cpu.cfs_period_us", "100000\n")];
+
+        for (files, expected) in [
+            ([("a/cpu.max", "200000 100000\n"), ("cpu.max", "50000 100000\n")], Some(0.5)),
+            ([("a/cpu.max", "max 100000\n"), ("b/cpu.max", "50000 100000\n")], None),
+            (v1("50000\n"), Some(0.5)),
+            (v1("-1\n"), None),
+        ] {
+            let (_dir, cgroup) = cgroup("3:cpu,cpuacct:/a\n0::/a\n", &files);
+            assert_eq!(cgroup.cpu_limit(), expected, "{files:?}");
+        }
     }
 
     #[test]
