@@ -16,6 +16,7 @@ use crate::engine::Ownership;
 use crate::engine::admissions::Snapshot;
 use crate::engine::ids::{ClaimKey, Generation, TargetId};
 use crate::engine::job::Job;
+use crate::engine::reporter::ReportRole;
 use crate::failure_reason::FailureSeries;
 use crate::fetch::{RequestParts, Transport};
 use crate::handover::Handover;
@@ -259,6 +260,7 @@ pub(super) struct ScrapeState {
     pub(super) job: Arc<Job>,
     pub(super) series: TargetSeries,
     pub(super) report: ReportSeries,
+    pub(super) report_role: ReportRole,
     /// Set while the target is down, if the job reports the reason.
     pub(super) failure: Option<FailureSeries>,
     pub(super) request: RequestParts,
@@ -296,6 +298,7 @@ impl ScrapeState {
         Self {
             series,
             report: report(&target, &job),
+            report_role: ReportRole::default(),
             failure: None,
             request: request(&target, &job),
             socket_transport: None,

@@ -19,6 +19,7 @@ mod markers;
 mod new_targets;
 mod owned;
 mod release;
+mod reporter;
 mod schedule;
 mod set;
 mod statuses;

@@ -215,6 +215,7 @@ impl ScrapeTask {
         attach_live_layouts(&mut batches);
         attach_slot(&mut batches, self.slot_start, &self.scrape_state.target, &self.scrape_state.job);
         describe_scrape(&mut batches, zero_batches, previous_scrape);
+        self.omit_shared_report(&mut batches);
         if self.scrape_state.job.rules.honor_metadata {
             self.scrape_state.target.attach_to(&mut batches);
         }
@@ -236,6 +237,17 @@ impl ScrapeTask {
         let warning =
             dropped_samples.map_or(Box::default(), |dropped_samples| dropped_samples.to_string().into());
         self.update_status(&counts, body_size, error, elapsed, (warning, backpressure));
+    }
+
+    /// Removes the report, which is the last batch, if another target writes the same series.
+    fn omit_shared_report(&mut self, batches: &mut Vec<Batch>) {
+        let ScrapeState { target, report, report_role, .. } = &mut *self.scrape_state;
+
+        if !report_role.reports(&self.shared, target) {
+            batches.pop();
+            // The staleness markers are left to that target too.
+            report.end(self.timestamp);
+        }
     }
 
     /// Counts and logs a failed scrape.

@@ -1,4 +1,4 @@
-//! Tests the staleness markers of series that several targets with equal labels expose.
+//! Tests the series that several targets with equal labels share.
 
 use super::*;
 use crate::KeyLabels;
@@ -83,4 +83,37 @@ async fn target_that_two_others_replace_ends_exactly_the_series_that_both_lack()
 
         assert_eq!(take_ended(&harness), ["ended"], "{other_path}");
     }
+}
+
+/// Returns the samples of `up` since the last call.
+fn take_up(harness: &Harness) -> Vec<String> {
+    harness.take_samples().into_iter().filter(|line| line.starts_with("up ")).collect()
+}
+
+#[tokio::test(start_paused = true)]
+async fn first_path_reports_until_it_is_removed() {
+    let (harness, overrides) = start_pair().await;
+
+    overrides.lock().push(("b", MockResponse::Status(500)));
+    harness.advance_to(15.0).await;
+    assert_eq!(take_up(&harness), ["up @2.5 1", "up @12.5 1"]);
+
+    harness.engine.set_targets(vec![with_path("b")]);
+    harness.advance_to(35.0).await;
+    assert_eq!(take_up(&harness), ["up @22.5 0", "up @32.5 0"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn main_path_in_another_job_reports_and_ends_the_series() {
+    let harness = Harness::new(config(), |_| respond("own 1\n"));
+    harness.slots.continuing.lock().push(Arc::new(Target::new(&with_path("metrics"), &config()).unwrap()));
+
+    harness.engine.set_targets(vec![with_path("admin/metrics")]);
+    harness.advance_to(5.0).await;
+    assert_eq!(harness.take_samples(), ["own @2.5 1"]);
+
+    harness.slots.continuing.lock().clear();
+    harness.engine.set_targets(Vec::new());
+    harness.advance_to(100.0).await;
+    assert_eq!(take_ended(&harness), ["own"]);
 }
