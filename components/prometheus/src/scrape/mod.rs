@@ -35,6 +35,7 @@ pub use identity::ClaimDirectory;
 use identity::PoolRegistration;
 use local_exporters::LocalExporters;
 pub use operator_settings::OperatorSettings;
+pub use ownership::NodeName;
 
 #[doc(hidden)]
 pub use self::{handover_order::fuzz as fuzz_handover_order, identity::fuzz as fuzz_claims};

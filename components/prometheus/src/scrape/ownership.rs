@@ -23,9 +23,14 @@ use super::identity::{ReplicaClaims, ReplicaKeys};
 use crate::admissions::Fetcher;
 use crate::downstream_state;
 
+/// The name of this node, as a service. It also exists without a cluster.
+#[derive(Clone, Debug)]
+pub struct NodeName(pub String);
+
 /// This node's share of the targets.
 pub(super) struct TargetShare {
     cluster: Option<Cluster>,
+    node_name: Option<Arc<NodeName>>,
     keys: Option<Arc<ReplicaKeys>>,
     continuations: Option<Continuations>,
     limits: Option<ReplicaLimits>,
@@ -44,6 +49,7 @@ impl TargetShare {
         Self {
             fetcher: cluster.clone().map(Fetcher::new),
             cluster,
+            node_name: None,
             keys: None,
             continuations: None,
             limits: None,
@@ -51,6 +57,11 @@ impl TargetShare {
             leases: RwLock::default(),
             assigned: AtomicBool::new(false),
         }
+    }
+
+    /// Sets the name from which the schedule of unshared targets is derived.
+    pub(super) fn with_node_name(self, node_name: Option<Arc<NodeName>>) -> Self {
+        Self { node_name, ..self }
     }
 
     /// Connects the share to the node's claim directory.
@@ -111,7 +122,11 @@ impl TargetShare {
 
 impl Slots for TargetShare {
     fn phase_ms(&self, key: ClaimKey, interval_ms: u64) -> u64 {
-        let name = self.cluster.as_ref().map_or("", |cluster| cluster.name());
+        // The agents of a fleet have equal keys for their local targets, and must not all write at once.
+        let name = match &self.node_name {
+            Some(node_name) if !self.is_assigned() => node_name.0.as_str(),
+            _ => self.cluster.as_ref().map_or("", |cluster| cluster.name()),
+        };
         cluster::slots::phase(name, key, interval_ms)
     }
 
@@ -211,6 +226,18 @@ pub(super) fn hand_over(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn node_name_changes_only_the_schedule_of_unshared_targets() {
+        let phase = |name: &str, is_assigned: bool| {
+            let share = TargetShare::new(None).with_node_name(Some(Arc::new(NodeName(name.to_owned()))));
+            share.set_assigned(is_assigned);
+            share.phase_ms(ClaimKey(1), 60_000)
+        };
+
+        assert_ne!(phase("a", false), phase("b", false));
+        assert_eq!(phase("a", true), phase("b", true));
+    }
 
     #[test]
     fn unleased_target_is_scraped_only_without_clustering() {

@@ -101,7 +101,7 @@ impl Replica {
         let keys = pool.map(|pool| ReplicaKeys::new(pool, rank));
         let limits = ReplicaLimits { domain: domain.clone(), rank, sink: sink.clone() };
         let share = TargetShare::new(cluster.clone()).with_keys(keys).with_continuations(continuations);
-        let share = Arc::new(share.with_limits(limits));
+        let share = Arc::new(share.with_limits(limits).with_node_name(setup.services().get()));
 
         let unreached =
             cluster.clone().map(|cluster| Arc::new(UnreachedTargets::new(sink.clone(), Arc::new(cluster))));

@@ -116,6 +116,13 @@ impl TargetRegistry {
         sources.iter().map(|source| source.local_targets()).collect()
     }
 
+    /// Returns [`PoolTargets::is_shared`] for the component with this ID.
+    #[must_use]
+    pub fn is_shared(&self, id: &str) -> bool {
+        let source = self.sources.read().get(id).cloned();
+        source.is_some_and(|source| source.keys().is_shared)
+    }
+
     /// Removes the keys that only components without clustering scrape.
     pub fn remove_unshared(&self, keys: &mut Vec<u64>) {
         let sources: Vec<_> = self.sources.read().values().cloned().collect();

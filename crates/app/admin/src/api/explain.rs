@@ -51,7 +51,7 @@ pub(crate) struct Explanation {
     pub placement: Option<Placement>,
 }
 
-/// A target's scrape schedule, which is the same on every node.
+/// A target's scrape schedule. That of a shared target is the same on every node.
 pub(crate) struct Schedule {
     interval_ms: u64,
     /// The offset of each scrape within the interval.
@@ -208,7 +208,7 @@ async fn query_views(api: &Api, keys: &ViewRequest) -> (Vec<Vec<Option<View>>>, 
 async fn explain_target(api: &Api, target_match: &Match, views: Vec<View>) -> Explanation {
     let Match { pool, target } = target_match;
     let path = origin::trace_path(&api.controller, cluster::domain_without_rank(pool), &target.discovered);
-    let schedule = scrape_schedule(api, target);
+    let schedule = scrape_schedule(api, pool, target);
 
     let placement = match &api.cluster {
         Some(cluster) => Some(placement(cluster, target_match, &views).await),
@@ -296,9 +296,12 @@ fn find_owner_target<'a>(target: &Value, owners: &[&'a View]) -> Option<&'a Valu
 }
 
 /// Returns the target's scrape schedule, which is the same on every node.
-fn scrape_schedule(api: &Api, target: &Target) -> Schedule {
+fn scrape_schedule(api: &Api, pool: &str, target: &Target) -> Schedule {
     let interval_ms = u64::try_from(target.interval.as_millis()).unwrap_or(u64::MAX).max(1);
-    let name = api.cluster.as_ref().map_or("", |cluster| cluster.name());
+    let name = match &api.cluster {
+        Some(cluster) if api.targets.is_shared(pool) => cluster.name(),
+        _ => &*api.name,
+    };
     let phase_ms = cluster::slots::phase(name, target.claim_key(), interval_ms);
     let now_ms = jiff::Timestamp::now().as_millisecond().unsigned_abs();
     let next_ms = now_ms.saturating_sub(phase_ms).next_multiple_of(interval_ms) + phase_ms;
