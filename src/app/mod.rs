@@ -349,6 +349,7 @@ impl App {
             .with(access_control.gate.clone())
             .with(aggregates::final_receivers(controller_cell.clone()))
             .with(prometheus_components::operator::DiscoveryComponents(discovery_components::COMPONENTS))
+            .with(prometheus_components::operator::FileAccessNamespaces(flags.file_access_namespaces.clone()))
             .with(prometheus_components::scrape::NodeName(clustering::node_name(&flags.cluster)))
             .with(scrape::ScrapeLimits { max_body_size: flags.scrape_max_body_size });
         if let Some(cluster) = cluster {

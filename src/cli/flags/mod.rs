@@ -77,6 +77,15 @@ pub struct RunFlags {
     /// Maximum decompressed size of a scrape response; a component's body_size_limit can lower it
     #[arg(long = "scrape.max-body-size", env = "COLLECTOR_SCRAPE_MAX_BODY_SIZE", default_value = "256MiB", value_parser = byte_size, value_name = "SIZE")]
     pub scrape_max_body_size: u64,
+    /// Comma-separated namespaces whose ServiceMonitors may read local files, such as the service account's
+    /// token, without allow_arbitrary_file_access
+    #[arg(
+        long = "operator.file-access-namespaces",
+        env = "COLLECTOR_OPERATOR_FILE_ACCESS_NAMESPACES",
+        value_delimiter = ',',
+        value_name = "NAMESPACES"
+    )]
+    pub file_access_namespaces: Vec<String>,
     /// Memory limit near which the collector sheds load [default: the lowest of GOMEMLIMIT, the cgroup's
     /// limit, half of RLIMIT_AS and the machine's memory]
     #[arg(long = "memory.limit", env = "COLLECTOR_MEMORY_LIMIT", value_parser = byte_size, value_name = "SIZE")]

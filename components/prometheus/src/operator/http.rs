@@ -140,7 +140,7 @@ fn reject_file(field: &str, path: &str, alternative: &str) -> Result<(), String>
     }
 
     Err(format!(
-        "{field} is only allowed in ServiceMonitors with allow_arbitrary_file_access = true; use \
-         {alternative} instead"
+        "{field} is only allowed in ServiceMonitors with allow_arbitrary_file_access = true, or in a \
+         namespace of --operator.file-access-namespaces; use {alternative} instead"
     ))
 }

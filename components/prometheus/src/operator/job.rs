@@ -14,6 +14,7 @@ use syntax::{FromValue as _, ToValue as _};
 
 use super::Arguments;
 use super::discovery::{DiscoveryComponents, DiscoveryConfig};
+use super::file_access::FileAccess;
 use super::http::{client, reject_files};
 use super::rules::{ANY, copy, relabel_configs};
 use super::scrape_class::{self, ScrapeClass};
@@ -158,8 +159,7 @@ pub struct JobBuilder<'a> {
     pub template: &'a scrape::Arguments,
     pub secrets: &'a Secrets,
     pub discovery: DiscoveryComponents,
-    /// Whether monitors may refer to local files.
-    pub allows_file_access: bool,
+    pub file_access: FileAccess<'a>,
 }
 
 impl JobBuilder<'_> {
@@ -212,7 +212,7 @@ impl JobBuilder<'_> {
         rules: Vec<Config>,
         source: JobSource,
     ) -> Result<Job, String> {
-        if !self.allows_file_access {
+        if !self.file_access.allows(namespace) {
             reject_files(&settings.http)?;
         }
         let class = self.scrape_class(common)?;

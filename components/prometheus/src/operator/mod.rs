@@ -3,6 +3,7 @@
 
 mod arguments;
 mod discovery;
+mod file_access;
 mod http;
 mod job;
 mod monitors;
@@ -41,6 +42,8 @@ use tokio::time::{Instant, sleep_until};
 pub use arguments::{Arguments, ScrapeDefaults};
 use discovery::Discoveries;
 pub use discovery::DiscoveryComponents;
+use file_access::FileAccess;
+pub use file_access::FileAccessNamespaces;
 use job::{EndpointRole, Job, JobBuilder, JobSource};
 use monitors::Monitors;
 use running::RunningJob;
@@ -89,9 +92,9 @@ pub trait MonitorKind: Object {
     /// Builds the monitor's jobs independently, so that an invalid job does not affect the others.
     fn jobs(&self, builder: &JobBuilder<'_>) -> Result<Vec<NamedJob>, String>;
 
-    /// Whether monitors may refer to local files.
-    fn allows_file_access(_options: &Arguments) -> bool {
-        false
+    /// Which monitors may refer to local files.
+    fn file_access<'a>(_options: &Arguments, _trusted: &'a FileAccessNamespaces) -> FileAccess<'a> {
+        FileAccess::Denied
     }
 
     /// Creates the target discovery for this kind.
@@ -317,12 +320,13 @@ impl<K: MonitorKind> Operator<K> {
     }
 
     fn sync_jobs(&mut self, setup: &Setup) {
+        let trusted = self.services.get::<FileAccessNamespaces>().unwrap_or_default();
         let builder = JobBuilder {
             options: &self.arguments,
             template: &self.template,
             secrets: &self.secrets,
             discovery: self.services.get::<DiscoveryComponents>().as_deref().copied().unwrap_or_default(),
-            allows_file_access: K::allows_file_access(&self.arguments),
+            file_access: K::file_access(&self.arguments, &trusted),
         };
         self.monitors.parse(&builder, std::mem::take(&mut self.arguments_changed));
         let jobs = || self.monitors.iter().flat_map(|parsed| &parsed.jobs);

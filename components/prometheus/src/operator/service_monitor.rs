@@ -7,6 +7,7 @@ use model::relabel::{Action, Config};
 use serde::Deserialize;
 use serde_json::Value;
 
+use super::file_access::{FileAccess, FileAccessNamespaces};
 use super::job::{EndpointRole, Job, JobBuilder, JobSource, deserialize};
 use super::rules::{ANY, NON_EMPTY, copy, filter, relabel_configs, sanitized, set};
 use super::spec::{CommonSpec, ScrapeSettings, ServiceMonitor};
@@ -34,8 +35,12 @@ impl MonitorKind for ServiceMonitor {
         &self.spec
     }
 
-    fn allows_file_access(options: &Arguments) -> bool {
-        options.allow_arbitrary_file_access
+    fn file_access<'a>(options: &Arguments, trusted: &'a FileAccessNamespaces) -> FileAccess<'a> {
+        if options.allow_arbitrary_file_access {
+            FileAccess::Allowed
+        } else {
+            FileAccess::InNamespaces(&trusted.0)
+        }
     }
 
     fn jobs(&self, builder: &JobBuilder<'_>) -> Result<Vec<NamedJob>, String> {

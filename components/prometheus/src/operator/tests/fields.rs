@@ -143,7 +143,7 @@ async fn name_schemes_and_histogram_and_tls_settings_become_arguments() {
         template: &syntax::decode_str("targets = []\nforward_to = []", &Scope::new()).unwrap(),
         secrets: &Secrets::new(&options.client.access()),
         discovery: DiscoveryComponents::default(),
-        allows_file_access: false,
+        file_access: FileAccess::Denied,
     };
     let spec = json!({
         "staticConfigs": [{}], "nameValidationScheme": "UTF8", "nameEscapingScheme": "AllowUTF8",
@@ -156,4 +156,23 @@ async fn name_schemes_and_histogram_and_tls_settings_become_arguments() {
     assert_eq!(arguments.metric_name_escaping_scheme, "allow-utf-8");
     assert_eq!(arguments.native_histogram_min_bucket_factor, 1.25);
     assert_eq!(arguments.http_client.tls_config.min_version, Some(net::TlsVersion::Tls13));
+}
+
+#[tokio::test]
+async fn only_monitors_in_trusted_namespaces_may_read_files() {
+    let server = shop_cluster(1).await;
+    let options = arguments(&server, "", "", &MetricsReceiver::new("to"));
+    let spec = json!({
+        "selector": {},
+        "namespaceSelector": {"matchNames": ["trusted"]},
+        "endpoints": [{"port": "web", "bearerTokenFile": "/token"}],
+    });
+    let mut resource = monitor("ServiceMonitor", "web", spec);
+
+    let jobs = build_jobs::<ServiceMonitor>(&options, resource.clone()).await;
+    assert!(jobs[0].1.as_ref().is_err_and(|error| error.contains("--operator.file-access-namespaces")));
+
+    resource["metadata"]["namespace"] = json!("trusted");
+    let jobs = build_jobs::<ServiceMonitor>(&options, resource).await;
+    assert_eq!(jobs[0].1.as_ref().err(), None);
 }

@@ -147,12 +147,13 @@ fn monitor(kind: &str, name: &str, spec: Value) -> Value {
 /// Builds the jobs of a resource without running them.
 async fn build_jobs<K: MonitorKind>(options: &Arguments, resource: Value) -> Vec<NamedJob> {
     let secrets = Secrets::new(&options.client.access());
+    let trusted = FileAccessNamespaces(vec!["trusted".to_owned()]);
     let builder = JobBuilder {
         options,
         template: &syntax::decode_str("targets = []\nforward_to = []", &Scope::new()).unwrap(),
         secrets: &secrets,
         discovery: DiscoveryComponents(discovery_components::COMPONENTS),
-        allows_file_access: K::allows_file_access(options),
+        file_access: K::file_access(options, &trusted),
     };
     let resource: K = serde_json::from_value(resource).unwrap();
 
