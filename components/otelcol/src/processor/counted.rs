@@ -91,6 +91,10 @@ impl<T: Transform<Signal = Otlp>> Transform for Counted<T> {
         self.processor.release(flush, &next.observed(self.count_outgoing.clone()));
     }
 
+    fn problem(&self) -> Option<&'static str> {
+        self.processor.problem()
+    }
+
     fn has_buffered_data(&self) -> bool {
         self.processor.has_buffered_data()
     }

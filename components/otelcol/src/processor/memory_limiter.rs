@@ -18,7 +18,7 @@ use crate::{Consumer, Exports, Output};
 /// The default spike limit is the limit divided by this value.
 const DEFAULT_SPIKE_DIVISOR: u64 = 5;
 
-/// Limits the resident memory of the process. Above the soft limit (the hard limit minus the spike limit), it
+/// Limits the memory usage of the process. Above the soft limit (the hard limit minus the spike limit), it
 /// applies backpressure to clients. Above the hard limit, it drops telemetry.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
@@ -26,7 +26,7 @@ pub struct Arguments {
     /// Must be greater than 0, but has no other effect: memory usage is checked every second.
     #[syntax(required, ignored)]
     pub check_interval: Duration,
-    /// Hard limit for the resident memory of the process. Set exactly one of `limit` and `limit_percentage`.
+    /// Hard limit for the memory usage of the process. Set exactly one of `limit` and `limit_percentage`.
     pub limit: ByteSize,
     /// Headroom below `limit` for data in flight. Must be less than `limit`. Defaults to 20% of the limit.
     pub spike_limit: ByteSize,
@@ -79,7 +79,7 @@ impl Arguments {
 
 /// The `otelcol.processor.memory_limiter` component.
 pub struct MemoryLimiter {
-    limits: (u64, u64),
+    arguments: Arguments,
     /// 0 below the soft limit, 1 between the limits, 2 at or above the hard limit.
     state: AtomicU8,
     rejected: [IntCounter; 3],
@@ -106,11 +106,7 @@ impl Transform for MemoryLimiter {
             metrics.map_err(BuildError::new)?,
             logs.map_err(BuildError::new)?,
         ];
-        Ok(Self {
-            limits: arguments.limits(memory::budget().limit() as u64),
-            state: AtomicU8::new(0),
-            rejected,
-        })
+        Ok(Self { arguments: arguments.clone(), state: AtomicU8::new(0), rejected })
     }
 
     fn outputs(arguments: &Arguments) -> Vec<Consumer> {
@@ -130,12 +126,15 @@ impl Transform for MemoryLimiter {
     }
 
     fn release(&self, _: Flush, _: &Fanout<Otlp>) {
-        let used = used();
-        let state = u8::from(used >= self.limits.0) + u8::from(used >= self.limits.1);
+        let budget = memory::budget();
+        let used = budget.used_without_caches() as u64;
+        let (soft_limit, hard_limit) = self.arguments.limits(budget.limit() as u64);
+
+        let state = u8::from(used >= soft_limit) + u8::from(used >= hard_limit);
         if self.state.swap(state, Ordering::Relaxed) < state {
             tracing::warn!(
                 used,
-                limit = self.limits.1,
+                limit = hard_limit,
                 "memory usage is above the soft limit; applying backpressure"
             );
         }
@@ -145,14 +144,16 @@ impl Transform for MemoryLimiter {
         if self.state.load(Ordering::Relaxed) == 0 { Capacity::Available } else { Capacity::Blocked }
     }
 
+    fn problem(&self) -> Option<&'static str> {
+        (self.capacity() == Capacity::Blocked).then_some(
+            "memory usage is above the soft limit of this memory_limiter, so its receivers reject data; raise \
+             limit or limit_percentage, or reduce the load",
+        )
+    }
+
     fn count_rejected(&self, kind: otlp::Kind, items: usize) {
         self.rejected[kind as usize].inc_by(items as u64);
     }
-}
-
-/// Returns the resident memory of the process in bytes.
-fn used() -> u64 {
-    platform::process::resident_bytes().unwrap_or(0)
 }
 
 #[cfg(test)]
@@ -169,10 +170,5 @@ mod tests {
         assert_eq!(limits("limit = \"100B\"").unwrap(), (80, 100));
         assert_eq!(limits("limit_percentage = 50\nspike_limit_percentage = 30").unwrap(), (200, 500));
         assert!(limits("").is_err() && limits("limit = \"1B\"\nspike_limit = \"2B\"").is_err());
-    }
-
-    #[test]
-    fn reads_resident_memory() {
-        assert!(used() > 1 << 20);
     }
 }

@@ -252,6 +252,9 @@ async fn count_and_spanlogs_do_not_wait_for_the_exporter() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn requests_rejected_by_the_memory_limiter_are_counted() {
+    // Tests have no memory monitor.
+    memory::budget().observe(2 << 10);
+
     let source = format!("check_interval = \"1s\"\nlimit = \"1KiB\"\n{OUTPUT}");
     let limiter = RunningComponent::stateless::<TransformComponent<MemoryLimiter>>(
         &source,

@@ -117,6 +117,11 @@ pub trait Transform: Sized + Send + Sync + 'static {
         Capacity::Available
     }
 
+    /// Returns the reason why the component is degraded. It is read after each tick.
+    fn problem(&self) -> Option<&'static str> {
+        None
+    }
+
     /// Counts the items of a request that a source rejected while [`Transform::capacity`] blocked it.
     fn count_rejected(&self, _kind: <Self::Signal as Signal>::Kind, _items: usize) {}
 }
@@ -194,7 +199,16 @@ impl<T: Transform> Component for TransformComponent<T> {
 
     async fn run(self, mut context: Context<Self>) -> Result<(), RunError> {
         context.health().healthy(T::ACTIVITY);
+        let mut reported_problem = None;
         loop {
+            let problem = self.stage.load().transform.problem();
+            if std::mem::replace(&mut reported_problem, problem) != problem {
+                match problem {
+                    Some(problem) => context.health().degraded(problem.to_owned()),
+                    None => context.health().healthy(T::ACTIVITY),
+                }
+            }
+
             let tick = self.stage.load().transform.tick();
             let tick = if self.stage.load().next.backlog.is_empty() { tick } else { Some(RETRY_INTERVAL) };
             let tick = async {
