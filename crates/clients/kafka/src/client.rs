@@ -37,23 +37,6 @@ pub(crate) enum Event {
     Assign(TopicPartitionList),
     Revoke(TopicPartitionList),
     Statistics(Box<Statistics>),
-    OversizedResponse(OversizedResponse),
-}
-
-/// A response for whose size the library has closed a connection.
-pub(crate) struct OversizedResponse {
-    /// The library's message, which names the broker.
-    pub(crate) reason: String,
-    pub(crate) bytes: usize,
-}
-
-impl OversizedResponse {
-    /// Recognizes the error of `rd_kafka_recv`.
-    fn parse(reason: &str) -> Option<Self> {
-        let (_, details) = reason.split_once("Invalid response size ")?;
-        let (bytes, _) = details.split_once(' ')?;
-        Some(Self { reason: reason.to_owned(), bytes: bytes.parse().ok()? })
-    }
 }
 
 /// The receiver of a client's callbacks, which run while the client is polled.
@@ -120,10 +103,6 @@ impl ClientContext for Context {
 
     fn error(&self, error: KafkaError, reason: &str) {
         let code = error.rdkafka_error_code().unwrap_or(Code::Fail);
-        if let Some(response) = OversizedResponse::parse(reason) {
-            self.emit(Event::OversizedResponse(response));
-        }
-
         let mut last_error = self.last_error.lock();
 
         // This summary follows the errors of the individual brokers, which name the cause.

@@ -42,8 +42,6 @@ pub struct ClusterState {
     pub groups: BTreeMap<String, GroupState>,
     /// The reasons why offsets or groups are missing.
     pub errors: Vec<Error>,
-    /// The approximate size of the response that lists all topics, including those that are not selected.
-    pub metadata_bytes: usize,
 }
 
 /// The replicas and offsets of a partition.
@@ -142,7 +140,7 @@ impl ClusterState {
     ) -> Result<Self, Error> {
         let metadata = fetch_metadata(client, deadline)?;
 
-        let mut cluster = Self { metadata_bytes: encoded_size(&metadata), ..Self::default() };
+        let mut cluster = Self::default();
         for broker in metadata.brokers() {
             cluster.brokers.insert(broker.id(), format!("{}:{}", broker.host(), broker.port()));
         }
@@ -211,23 +209,6 @@ impl ClusterState {
         groups.extend(ids.into_iter().map(|id| (id, GroupKind::Consumer)));
         groups
     }
-}
-
-/// Estimates the size of a metadata response (<https://kafka.apache.org/protocol#The_Messages_Metadata>).
-fn encoded_size(metadata: &Metadata) -> usize {
-    const TOPIC_BYTES: usize = 32;
-    const PARTITION_BYTES: usize = 20;
-    /// An ID in the list of replicas, and one in that of the in-sync replicas.
-    const REPLICA_BYTES: usize = 8;
-
-    let mut bytes = 0;
-    for topic in metadata.topics() {
-        bytes += TOPIC_BYTES + topic.name().len();
-        for partition in topic.partitions() {
-            bytes += PARTITION_BYTES + REPLICA_BYTES * partition.replicas().len();
-        }
-    }
-    bytes
 }
 
 /// A query for the members of a group.

@@ -1,5 +1,6 @@
 //! Topic names, patterns and partitions.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
@@ -13,19 +14,24 @@ const INTERNAL_TOPICS: [&str; 3] = ["__consumer_offsets", "__transaction_state",
 
 /// Starts the metadata of a committed offset. The ID of the offset's topic follows.
 const TOPIC_ID_PREFIX: &str = "topic-id=";
+/// The ID of a missing topic, and of every topic before Kafka 2.8.
+const NO_TOPIC_ID: &str = "AAAAAAAAAAAAAAAAAAAAAA";
+
+/// The IDs of topics by name.
+pub(crate) type TopicIds = BTreeMap<String, TopicId>;
 
 /// The UUID that distinguishes a topic from an earlier one with the same name, in Base64.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct TopicId(Arc<str>);
 
 impl TopicId {
-    pub(crate) fn new(base64: &str) -> Self {
-        Self(base64.into())
+    pub(crate) fn new(base64: &str) -> Option<Self> {
+        (base64 != NO_TOPIC_ID).then(|| Self(base64.into()))
     }
 
     /// Returns `None` for an offset that another client or version has committed.
     pub(crate) fn from_metadata(metadata: &[u8]) -> Option<Self> {
-        str::from_utf8(metadata).ok()?.strip_prefix(TOPIC_ID_PREFIX).map(Self::new)
+        str::from_utf8(metadata).ok()?.strip_prefix(TOPIC_ID_PREFIX).and_then(Self::new)
     }
 
     pub(crate) fn to_metadata(&self) -> String {

@@ -12,15 +12,14 @@ use rdkafka::{Offset, Statistics, TopicPartitionList};
 
 use super::health::Health;
 use super::limits::Limits;
-use super::listing::committed_offsets;
+use super::listing::{Listing, committed_offsets};
 use super::metrics::SkipReason;
-use super::oversize_probe::{Probe, Probed};
 use super::partition::Partition;
-use super::reader::{Fetched, Reader};
+use super::reader::{Chunk, Fetched};
 use super::{CHECK_INTERVAL, Records, Source};
-use crate::client::{NativeConsumer, OversizedResponse};
+use crate::client::NativeConsumer;
 use crate::error::Error;
-use crate::native::{self, FetchQueue, Offsets, Queued, Request, TopicIds};
+use crate::native::{self, FetchQueue, Offsets, Request};
 use crate::topics::TopicPartition;
 
 /// How long a revocation waits for pending acknowledgements. The next owner reads the remainder again.
@@ -34,16 +33,13 @@ const RESPONSE_MARGIN: Duration = Duration::from_secs(2);
 /// A partition is unhealthy after this long without a successful fetch, in addition to `max_fetch_wait`. A
 /// change of its leader takes less.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(10);
-/// The time to forward the records that precede an oversized batch, before the consumer looks for it.
-const PROBE_DELAY: Duration = Duration::from_millis(200);
 
 /// The assigned partitions of one client.
 pub(super) struct Assignment<'a> {
     source: &'a Source,
     consumer: Arc<NativeConsumer>,
-    reader: Reader,
+    queue: FetchQueue,
     partitions: BTreeMap<TopicPartition, Partition>,
-    topic_ids: TopicIds,
     member_id: String,
     throttle: Throttle,
     running_commit: Option<Request<Offsets>>,
@@ -52,11 +48,10 @@ pub(super) struct Assignment<'a> {
 }
 
 impl<'a> Assignment<'a> {
-    pub(super) fn new(source: &'a Source, consumer: Arc<NativeConsumer>) -> Self {
+    pub(super) fn new(source: &'a Source, consumer: Arc<NativeConsumer>, limits: &Limits) -> Self {
         Self {
             source,
-            reader: Reader::new(FetchQueue::new(Arc::clone(&consumer))),
-            topic_ids: TopicIds::new(Arc::clone(&consumer)),
+            queue: FetchQueue::new(Arc::clone(&consumer), limits.max_record_bytes()),
             consumer,
             partitions: BTreeMap::new(),
             member_id: String::new(),
@@ -72,19 +67,15 @@ impl<'a> Assignment<'a> {
 
     /// Starts to fetch partitions at their committed offsets.
     pub(super) fn assign(&mut self, list: &TopicPartitionList) -> Result<(), Error> {
-        // An earlier change of an ID does not concern offsets that are committed now.
-        self.restart_recreated_topics()?;
-
         let committed = committed_offsets(&self.consumer, list)?;
         self.member_id = native::member_id(&self.consumer);
 
         for id in partition_ids(list) {
-            self.reader.queue.attach(&id)?;
+            self.queue.attach(&id)?;
             self.source.metrics.add_partition(&id);
 
             let start = committed.get(&id).map(|committed| committed.offset);
             let topic_id = committed.get(&id).and_then(|committed| committed.topic_id.clone());
-            self.reader.reset(&id, start);
             self.partitions.insert(id, Partition::new(start, topic_id));
         }
         self.confirm_assignment(list)
@@ -112,7 +103,6 @@ impl<'a> Assignment<'a> {
 
         for id in &revoked {
             self.partitions.remove(id);
-            self.reader.reset(id, None);
             self.source.metrics.remove_partition(id);
         }
         match self.consumer.rebalance_protocol() {
@@ -141,32 +131,19 @@ impl<'a> Assignment<'a> {
         pending < MAX_PENDING_BATCHES && !self.throttle.is_paused() && self.source.handler.has_capacity()
     }
 
-    /// Returns whether the next batch does not fit in the memory budget.
-    pub(super) fn is_waiting_for_memory(&self) -> bool {
-        self.reader.is_waiting_for_memory()
-    }
-
-    /// Returns the size of the fetched records that have left the library's queue, but are not forwarded yet.
-    pub(super) fn held_bytes(&self) -> usize {
-        self.reader.held_bytes()
-    }
-
     /// Forwards some of the fetched records, and returns the memory that this has freed in the queue.
     pub(super) fn read(&mut self, timeout: Duration) -> Result<usize, Error> {
-        let chunk = self.reader.read(timeout);
+        let chunk = Chunk::read(&mut self.queue, timeout);
 
         // A seek outdates the results that were read before it.
-        let mut moved = self.restart_recreated_topics()?;
+        let mut moved = Vec::new();
 
         for (id, fetched) in chunk.results {
             if moved.contains(&id) {
                 continue;
             }
 
-            if self.has_offsets_of_deleted_topic(&id, &fetched) {
-                self.restart(&id)?;
-                moved.push(id);
-            } else if let Some(unreadable) = self.process(&id, fetched) {
+            if let Some(unreadable) = self.process(&id, fetched) {
                 self.skip(&id, unreadable)?;
                 moved.push(id);
             }
@@ -183,11 +160,14 @@ impl<'a> Assignment<'a> {
         }
         partition.record_fetch();
 
-        if partition.topic_id.is_none() {
-            partition.topic_id = self.topic_ids.get(&id.topic).cloned();
+        let next = partition.offsets.next();
+
+        // The library returns to the start of a recreated topic that is shorter than the old one. The next
+        // listing must not repeat that.
+        if fetched.first_offset() == Some(0) && next.is_some_and(|next| next > 0) {
+            partition.topic_id = None;
         }
 
-        let next = partition.offsets.next();
         match fetched {
             Fetched::Records(records) => {
                 let receipt = partition.offsets.track(records.first()?.offset, records.last()?.offset);
@@ -207,10 +187,9 @@ impl<'a> Assignment<'a> {
                 partition.offsets.skip_to(offset);
                 self.count_deleted(id, next, std::iter::once(offset));
             }
-            Fetched::Unreadable(offsets) => return Some(offsets),
-            Fetched::Blocked(offset) => {
+            Fetched::Unreadable(offset) => {
                 // If the batch continues after this offset, the library reports it again.
-                let first = next.unwrap_or(offset).max(self.reader.queue.log_start(id));
+                let first = next.unwrap_or(offset).max(self.queue.log_start(id));
                 return Some(first..first.max(offset) + 1);
             }
             Fetched::Failed(_) => {}
@@ -226,7 +205,7 @@ impl<'a> Assignment<'a> {
         for offset in arrived {
             if let Some(expected) = next.filter(|expected| *expected < offset) {
                 // Gaps after the start of the log come from compaction and transactions.
-                let log_start = *log_start.get_or_insert_with(|| self.reader.queue.log_start(id));
+                let log_start = *log_start.get_or_insert_with(|| self.queue.log_start(id));
                 messages += u64::try_from(offset.min(log_start) - expected).unwrap_or(0);
             }
             next = Some(offset + 1);
@@ -263,69 +242,7 @@ impl<'a> Assignment<'a> {
         self.seek(id, Offset::Offset(skipped.end))
     }
 
-    /// Plans a probe for each partition of the broker that has sent the response.
-    pub(super) fn suspect_oversized_batch(&mut self, response: &OversizedResponse, limits: &Limits) {
-        // A batch that can never be received is only located, which needs no large reservation.
-        let is_receivable = response.bytes <= limits.max_response_bytes();
-        let response_bytes = if is_receivable { response.bytes } else { limits.response_share(usize::MAX) };
-        let probe = Probe { due: Instant::now() + PROBE_DELAY, response_bytes };
-
-        for partition in self.partitions.values_mut() {
-            if partition.broker.as_ref().is_none_or(|broker| response.reason.contains(broker)) {
-                partition.probe.get_or_insert(probe);
-            }
-        }
-    }
-
-    /// Runs the probe that has been due for the longest time. It fetches the partition's next batch, or skips
-    /// a record that cannot be received. `share` is the size of the consumer's own largest response.
-    pub(super) fn probe(&mut self, limits: &Limits, share: usize) -> Result<(), Error> {
-        let Some((id, probe)) = self.next_probe() else { return Ok(()) };
-        let Some(partition) = self.partitions.get_mut(&id) else { return Ok(()) };
-
-        let result = probe.run(&self.source.config, &id, partition.offsets.next());
-        let result = result.inspect_err(|error| tracing::debug!(%error, "failed to probe a Kafka partition"));
-        let again = Probe { due: Instant::now(), ..probe };
-
-        match result {
-            // If a large batch remains, the library repeats its error.
-            Ok(Probed::Nothing) | Err(_) => partition.probe = None,
-            Ok(Probed::OutOfMemory(error)) => {
-                partition.record_failure(Error::unavailable(error.to_string()));
-                partition.probe = Some(Probe { due: again.due + PROBE_DELAY, ..probe });
-            }
-            Ok(Probed::TooLarge { response_bytes, .. }) if response_bytes <= limits.max_response_bytes() => {
-                partition.probe = Some(Probe { response_bytes, ..again });
-            }
-            Ok(Probed::TooLarge { offset, .. }) => {
-                // The end of the batch is unknown, so the next record is probed too.
-                partition.probe = Some(again);
-                self.skip(&id, offset..offset + 1)?;
-            }
-            Ok(Probed::Fetched(records)) => {
-                // A large batch is usually followed by another one.
-                let bytes: usize = records.entries.iter().map(Queued::size).sum();
-                partition.probe = (bytes > share / 2).then_some(again);
-
-                self.seek(&id, Offset::Offset(records.offsets.end))?;
-                self.reader.add_probed(&id, records);
-            }
-        }
-        Ok(())
-    }
-
-    fn next_probe(&self) -> Option<(TopicPartition, Probe)> {
-        let now = Instant::now();
-        let planned = self.partitions.iter().filter_map(|(id, partition)| Some((id, partition.probe?)));
-        let ready = planned.filter(|(id, probe)| probe.due <= now && self.reader.is_ready_for_probe(id));
-
-        let (id, probe) = ready.min_by_key(|(_, probe)| probe.due)?;
-        self.has_capacity().then(|| (id.clone(), probe))
-    }
-
-    fn seek(&mut self, id: &TopicPartition, offset: Offset) -> Result<(), Error> {
-        self.reader.reset(id, offset.to_raw().filter(|offset| *offset >= 0));
-
+    fn seek(&self, id: &TopicPartition, offset: Offset) -> Result<(), Error> {
         let result = self.consumer.seek(&id.topic, id.partition, offset, SEEK_TIMEOUT);
         result.map_err(|error| Error::from(error).context(id))
     }
@@ -402,49 +319,30 @@ impl<'a> Assignment<'a> {
         }
     }
 
-    /// Returns to the start of each topic whose ID the library has changed, and returns those partitions.
-    pub(super) fn restart_recreated_topics(&mut self) -> Result<Vec<TopicPartition>, Error> {
-        let mut restarted = Vec::new();
+    /// Updates the end offsets, and returns to the start of each topic whose ID has changed. The library would
+    /// continue such a topic at the old offsets.
+    pub(super) fn apply_listing(&mut self, listing: &Listing) -> Result<(), Error> {
+        let mut recreated = Vec::new();
 
-        for topic in self.topic_ids.update() {
-            for (id, partition) in &self.partitions {
-                // Another member may have committed an offset of the new topic.
-                if *id.topic == topic && partition.topic_id.as_ref() != self.topic_ids.get(&topic) {
-                    restarted.push(id.clone());
-                }
-            }
-        }
-
-        restarted.iter().try_for_each(|id| self.restart(id))?;
-        Ok(restarted)
-    }
-
-    /// Returns whether the committed offset is from an earlier topic with the same name. Only a successful
-    /// fetch proves that the library's ID is the current one.
-    fn has_offsets_of_deleted_topic(&self, id: &TopicPartition, fetched: &Fetched) -> bool {
-        let own = self.partitions.get(id).and_then(|partition| partition.topic_id.as_ref());
-        let ids = own.zip(self.topic_ids.get(&id.topic));
-
-        !matches!(fetched, Fetched::Failed(_)) && ids.is_some_and(|(own, current)| own != current)
-    }
-
-    fn restart(&mut self, id: &TopicPartition) -> Result<(), Error> {
-        tracing::warn!(
-            topic = &*id.topic,
-            partition = id.partition,
-            "a Kafka topic was recreated; reading it from its start"
-        );
-
-        let topic_id = self.topic_ids.get(&id.topic).cloned();
-        self.partitions.insert(id.clone(), Partition::new(None, topic_id));
-        self.seek(id, Offset::Beginning)
-    }
-
-    /// Applies the end offsets of a listing.
-    pub(super) fn set_ends(&mut self, ends: &BTreeMap<TopicPartition, i64>) {
         for (id, partition) in &mut self.partitions {
-            partition.end = ends.get(id).copied().or(partition.end);
+            if let Some(current) = listing.ids.get(&*id.topic)
+                && partition.topic_id.replace(current.clone()).is_some_and(|previous| previous != *current)
+            {
+                *partition = Partition::new(None, Some(current.clone()));
+                recreated.push(id.clone());
+            }
+            partition.end = listing.ends.get(id).copied().or(partition.end);
         }
+
+        for id in &recreated {
+            tracing::warn!(
+                topic = &*id.topic,
+                partition = id.partition,
+                "a Kafka topic was recreated; reading it from its start"
+            );
+            self.seek(id, Offset::Beginning)?;
+        }
+        Ok(())
     }
 
     /// Applies the library's statistics from `taken_at` or later, and updates the metrics.

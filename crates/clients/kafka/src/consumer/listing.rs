@@ -11,8 +11,8 @@ use super::ConsumerConfig;
 use crate::client::NativeConsumer;
 use crate::cluster::{ClusterState, OffsetQuery};
 use crate::error::Error;
-use crate::native::{self, AnyClient};
-use crate::topics::{TopicId, TopicPartition};
+use crate::native::{self, AnyClient, Request};
+use crate::topics::{TopicId, TopicIds, TopicPartition};
 
 /// The timeout of each step of a listing, and of a lookup of committed offsets.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -22,7 +22,7 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 pub(super) enum Detail {
     /// Only the names, which any broker provides.
     Names,
-    /// Also the end offsets. A broker that does not respond delays them.
+    /// Also the end offsets and the IDs. A broker that does not respond delays them.
     Full,
 }
 
@@ -33,10 +33,8 @@ pub(super) struct Listing {
     /// The end offsets of the partitions whose leaders responded. Fetch responses contain them too, but there
     /// are none under backpressure, when the lag matters most.
     pub(super) ends: BTreeMap<TopicPartition, i64>,
-    /// The number of brokers in the cluster.
-    pub(super) brokers: usize,
-    /// The approximate size of the response that lists all topics.
-    pub(super) metadata_bytes: usize,
+    /// The IDs that reveal a recreated topic, if their query succeeded.
+    pub(super) ids: TopicIds,
 }
 
 impl Listing {
@@ -54,20 +52,18 @@ impl Listing {
 
         let mut names: Vec<String> = cluster.partitions.keys().map(|id| id.topic.to_string()).collect();
         names.dedup();
-        let mut ends = BTreeMap::new();
-        if detail == Detail::Full && !names.is_empty() {
-            let query = OffsetQuery::start(client, &cluster, Offset::End, Instant::now() + timeout)?;
+
+        let mut listing = Self { topics: names, ends: BTreeMap::new(), ids: TopicIds::new() };
+        if detail == Detail::Full && !listing.topics.is_empty() {
+            let deadline = Instant::now() + timeout;
+            let ends = OffsetQuery::start(client, &cluster, Offset::End, deadline)?;
+            let ids = Request::topic_ids(Arc::clone(client), &listing.topics, deadline);
 
             // A broker that fails is reported by the health of its partitions.
-            ends = query.wait(&mut Vec::new());
+            listing.ends = ends.wait(&mut Vec::new());
+            listing.ids = ids.wait(deadline).unwrap_or_default();
         }
-
-        Ok(Self {
-            topics: names,
-            ends,
-            brokers: cluster.brokers.len(),
-            metadata_bytes: cluster.metadata_bytes,
-        })
+        Ok(listing)
     }
 }
 

@@ -1,20 +1,15 @@
 //! The interface of the group consumer, and the thread that runs it.
 
 mod assignment;
-mod batch;
 mod config;
-mod decompression;
 mod first_start;
 mod health;
-mod legacy;
 mod limits;
 mod listing;
 mod metrics;
 mod offsets;
-mod oversize_probe;
 mod partition;
 mod reader;
-mod response_limit;
 mod session;
 
 use std::sync::Arc;
@@ -29,13 +24,10 @@ use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
-pub(crate) use self::batch::{Batch, Header};
 pub use self::config::{Assignor, ConsumerConfig};
-pub(crate) use self::decompression::{GZIP, JAVA_SNAPPY_HEADER_BYTES, LZ4, SNAPPY};
 use self::first_start::FirstStart;
 pub use self::health::Health;
 use self::health::Reporter;
-pub(crate) use self::legacy::Wrapper;
 pub use self::metrics::ConsumerMetrics;
 use self::session::Session;
 use crate::error::ErrorKind;

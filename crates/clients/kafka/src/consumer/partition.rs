@@ -5,7 +5,6 @@ use std::time::{Duration, Instant};
 use rdkafka::statistics;
 
 use super::offsets::PartitionOffsets;
-use super::oversize_probe::Probe;
 use crate::error::Error;
 use crate::topics::TopicId;
 
@@ -21,8 +20,6 @@ pub(super) struct Partition {
     pub(super) offsets: PartitionOffsets,
     /// The topic that the offsets belong to, if it is known.
     pub(super) topic_id: Option<TopicId>,
-    /// Set if the next batch may make the broker's responses too large.
-    pub(super) probe: Option<Probe>,
     /// The offsets that the broker has, as far as they are known.
     pub(super) start: Option<i64>,
     pub(super) end: Option<i64>,
@@ -39,7 +36,6 @@ impl Partition {
         Self {
             offsets: PartitionOffsets::new(committed),
             topic_id,
-            probe: None,
             start: None,
             end: None,
             last_fetch: Instant::now(),
@@ -82,7 +78,7 @@ impl Partition {
 
         // The library reports some errors only once. If there are records, their arrival ends the error.
         // Statistics have their own queue, so those from before the error can be read after it.
-        let may_have_records = state.next_offset < state.hi_offset || self.probe.is_some();
+        let may_have_records = state.next_offset < state.hi_offset;
         let may_still_fail =
             self.failure.as_ref().is_some_and(|failure| may_have_records || taken_at <= failure.seen_at);
 

@@ -11,11 +11,10 @@ use super::assignment::Assignment;
 use super::first_start::FirstStart;
 use super::limits::Limits;
 use super::listing::{Detail, Listing};
-use super::response_limit::ResponseLimit;
 use super::{CHECK_INTERVAL, Consumer, Health, Record};
 use crate::client::{Client, Context, Event, NativeConsumer};
 use crate::error::{Error, ErrorKind};
-use crate::native::{self, AnyClient, MemoryCharge, TopicIds};
+use crate::native::{self, AnyClient, MemoryCharge};
 
 /// The interval at which events, acknowledgements and health are handled.
 const TICK: Duration = Duration::from_millis(50);
@@ -27,8 +26,6 @@ const LISTING_INTERVAL: Duration = Duration::from_secs(30);
 const LISTING_RETRY_INTERVAL: Duration = Duration::from_secs(2);
 /// The delay before lost batches are read again, and the shortest pause that is reported.
 const PAUSE: Duration = Duration::from_millis(500);
-/// The delay before another attempt to decompress a batch for which there was no memory.
-const MEMORY_RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// A consumer that has been joining its group for this long, in addition to the session timeout, is
 /// unhealthy.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(60);
@@ -50,7 +47,6 @@ pub(super) struct Session<'a> {
     opened_at: Instant,
 
     limits: Limits,
-    response_limit: ResponseLimit,
     /// An estimate of the library's queue.
     queued: MemoryCharge,
 
@@ -82,8 +78,7 @@ impl<'a> Session<'a> {
         let (sender, events) = mpsc::channel();
         let context = Context::new(&config.connection).with_events(sender);
 
-        let mut properties = config.properties(strategies, &limits)?;
-        TopicIds::configure(&mut properties);
+        let properties = config.properties(strategies, &limits)?;
 
         let opened_at = Instant::now();
         let client = Client::new(&config.connection, properties, context)?;
@@ -92,8 +87,7 @@ impl<'a> Session<'a> {
         Ok(Self {
             consumer,
             first_start,
-            assignment: Assignment::new(&consumer.source, Arc::clone(&client.native)),
-            response_limit: ResponseLimit::new(Arc::clone(&client.native), limits),
+            assignment: Assignment::new(&consumer.source, Arc::clone(&client.native), &limits),
             client,
             events,
             opened_at,
@@ -118,10 +112,7 @@ impl<'a> Session<'a> {
         while !self.consumer.stop.is_cancelled() {
             self.handle_events()?;
             self.list_topics()?;
-            self.assignment.restart_recreated_topics()?;
             self.acknowledge()?;
-            self.response_limit.apply();
-            self.assignment.probe(&self.limits, self.response_limit.bytes())?;
             if let Some(health) = self.health() {
                 self.consumer.report(health);
             }
@@ -142,8 +133,7 @@ impl<'a> Session<'a> {
     fn read_until(&mut self, deadline: Instant) -> Result<(), Error> {
         while let Some(remaining) = deadline.checked_duration_since(Instant::now()) {
             // An overfull queue may itself cause the memory pressure, which only reading it can end.
-            let unread_bytes = self.queued.bytes() + self.assignment.held_bytes();
-            let is_overfull = unread_bytes > 2 * self.limits.queue_bytes();
+            let is_overfull = self.queued.bytes() > 2 * self.limits.queue_bytes();
             let has_capacity =
                 self.assignment.has_capacity() && (is_overfull || memory::budget().admits_input());
 
@@ -158,12 +148,7 @@ impl<'a> Session<'a> {
 
             let bytes = self.assignment.read(remaining.max(Duration::from_millis(1)))?;
             self.queued.resize(self.queued.bytes().saturating_sub(bytes));
-
-            if self.assignment.is_waiting_for_memory() {
-                self.resume_at = Instant::now() + MEMORY_RETRY_INTERVAL;
-            } else {
-                self.paused_since = None;
-            }
+            self.paused_since = None;
         }
         Ok(())
     }
@@ -196,10 +181,6 @@ impl<'a> Session<'a> {
                     self.assignment.revoke(&partitions)?;
                 }
                 Ok(Event::Statistics(statistics)) => self.observe(&statistics),
-                Ok(Event::OversizedResponse(response)) => {
-                    self.response_limit.record_rejection();
-                    self.assignment.suspect_oversized_batch(&response, &self.limits);
-                }
                 Err(_) => {}
             }
         }
@@ -220,13 +201,16 @@ impl<'a> Session<'a> {
     }
 
     fn assign(&mut self, partitions: &TopicPartitionList) -> Result<(), Error> {
-        self.response_limit.set_partitions(self.assignment.len() + partitions.count());
-
         let result = self.first_start.complete(&self.client.native, &self.consumer.source.config);
         if let Err(error) = result.and_then(|()| self.assignment.assign(partitions)) {
             // The library cannot leave the group while it waits for the confirmation.
             self.assignment.confirm_assignment(&TopicPartitionList::new())?;
             return Err(error.context("failed to determine the start offsets"));
+        }
+
+        // The new partitions need the IDs of their topics.
+        if let Lister::WaitingUntil(due) = &mut self.lister {
+            *due = Instant::now();
         }
 
         self.joining_since = None;
@@ -304,8 +288,7 @@ impl<'a> Session<'a> {
 
     fn subscribe(&mut self, listing: Listing) -> Result<(), Error> {
         self.first_start.observe(&listing, &self.consumer.source.config);
-        self.response_limit.observe(&listing);
-        self.assignment.set_ends(&listing.ends);
+        self.assignment.apply_listing(&listing)?;
         if self.topics.as_ref() == Some(&listing.topics) {
             return Ok(());
         }
@@ -376,7 +359,7 @@ impl Drop for Session<'_> {
             let result = match self.events.try_recv() {
                 Ok(Event::Assign(_)) => self.assignment.confirm_assignment(&TopicPartitionList::new()),
                 Ok(Event::Revoke(partitions)) => self.assignment.revoke(&partitions),
-                Ok(Event::Statistics(_) | Event::OversizedResponse(_)) | Err(_) => Ok(()),
+                Ok(Event::Statistics(_)) | Err(_) => Ok(()),
             };
             if let Err(error) = result {
                 tracing::debug!(%error, "failed to leave the Kafka consumer group");

@@ -13,21 +13,19 @@ use rdkafka::bindings as sys;
 use rdkafka::error::RDKafkaErrorCode as Code;
 use rdkafka::types::RDKafkaRespErr::RD_KAFKA_RESP_ERR_NO_ERROR as NO_ERROR;
 
-use super::{Queue, envelope, slice, text, timeout_ms};
+use super::{Queue, slice, text, timeout_ms};
 use crate::client::NativeConsumer;
-use crate::consumer::{Batch, Record, Wrapper};
+use crate::consumer::Record;
 use crate::error::Error;
 use crate::topics::TopicPartition;
 
 /// An entry of the queue.
 pub(crate) enum Queued {
     Record(Record),
-    /// The content of an [`envelope`].
-    Batch(Batch),
     /// The consumer has reached the end of the partition, which is at this offset.
     End(i64),
-    /// The library cannot decompress the batch that contains this offset.
-    Blocked(i64),
+    /// The record at this offset is too large, or its batch cannot be decompressed.
+    Unreadable(i64),
     Failed(Error),
 }
 
@@ -36,8 +34,7 @@ impl Queued {
     pub(crate) fn size(&self) -> usize {
         match self {
             Self::Record(record) => record.size(),
-            Self::Batch(batch) => batch.size(),
-            Self::End(_) | Self::Blocked(_) | Self::Failed(_) => 0,
+            Self::End(_) | Self::Unreadable(_) | Self::Failed(_) => Record::OVERHEAD,
         }
     }
 }
@@ -47,11 +44,12 @@ pub(crate) struct FetchQueue {
     queue: Queue,
     /// The partition of the last entry, which saves an allocation for most others.
     last_partition: TopicPartition,
+    max_record_bytes: usize,
 }
 
 impl FetchQueue {
-    pub(crate) fn new(consumer: Arc<NativeConsumer>) -> Self {
-        Self { queue: Queue::new(consumer), last_partition: TopicPartition::new("", 0) }
+    pub(crate) fn new(consumer: Arc<NativeConsumer>, max_record_bytes: usize) -> Self {
+        Self { queue: Queue::new(consumer), last_partition: TopicPartition::new("", 0), max_record_bytes }
     }
 
     /// Directs a partition's records to this queue. Must precede each assignment of the partition.
@@ -90,8 +88,8 @@ impl FetchQueue {
         offsets.start
     }
 
-    /// Waits up to `timeout` for an entry. Returns its partition and the memory that it took too.
-    pub(crate) fn pop(&mut self, timeout: Duration) -> Option<(TopicPartition, Queued, usize)> {
+    /// Waits up to `timeout` for an entry. Returns its partition too.
+    pub(crate) fn pop(&mut self, timeout: Duration) -> Option<(TopicPartition, Queued)> {
         // SAFETY: the queue is alive. The function returns null, or a message that the caller must destroy.
         let pointer = unsafe { sys::rd_kafka_consume_queue(self.queue.pointer, timeout_ms(timeout)) };
         let message = Message { pointer: NonNull::new(pointer)?, _queue: &self.queue };
@@ -99,7 +97,7 @@ impl FetchQueue {
         if !message.belongs_to(&self.last_partition) {
             self.last_partition = message.partition();
         }
-        Some((self.last_partition.clone(), message.content(), Record::OVERHEAD + message.fields().len))
+        Some((self.last_partition.clone(), message.content(self.max_record_bytes)))
     }
 }
 
@@ -133,12 +131,12 @@ impl Message<'_> {
     }
 
     /// Copies the content, so that it does not keep the whole fetch response in memory.
-    fn content(&self) -> Queued {
+    fn content(&self, max_record_bytes: usize) -> Queued {
         let message = self.fields();
         match Code::from(message.err) {
             Code::NoError => {}
             Code::PartitionEOF => return Queued::End(message.offset),
-            Code::BadCompression => return Queued::Blocked(message.offset),
+            Code::BadCompression => return Queued::Unreadable(message.offset),
             code => return Queued::Failed(code.into()),
         }
 
@@ -146,24 +144,12 @@ impl Message<'_> {
         let key = unsafe { slice(message.key.cast::<u8>(), message.key_len) };
         let value = unsafe { slice(message.payload.cast::<u8>(), message.len) };
 
-        if key == *envelope::KEY
-            && let Some(batch) = Batch::new(value)
-        {
-            return Queued::Batch(batch);
+        if key.len() + value.len() > max_record_bytes {
+            return Queued::Unreadable(message.offset);
         }
 
         // SAFETY: the message is valid, and the timestamp's type is optional.
         let timestamp = unsafe { sys::rd_kafka_message_timestamp(self.pointer.as_ptr(), ptr::null_mut()) };
-
-        if key == *envelope::LEGACY_KEY
-            && let Some((codec, compressed)) = value.split_first()
-        {
-            let append_time = (timestamp >= 0).then_some(timestamp);
-            return Queued::Batch(Batch::legacy(
-                Wrapper::new(*codec, message.offset, append_time),
-                compressed,
-            ));
-        }
 
         Queued::Record(Record {
             offset: message.offset,

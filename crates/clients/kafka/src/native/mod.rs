@@ -4,30 +4,26 @@
 #![allow(unsafe_code)]
 
 mod all_groups;
-mod codecs;
-mod envelope;
 mod fetch_queue;
 mod handshake;
 mod memory_charge;
 mod requests;
-mod topic_ids;
 
 use std::borrow::Cow;
-use std::ffi::{CStr, CString, c_char, c_int};
+use std::ffi::{CStr, c_char, c_int};
 use std::sync::Arc;
 use std::time::Duration;
 
 use rdkafka::TopicPartitionList;
+use rdkafka::bindings as sys;
 use rdkafka::consumer::Consumer as _;
 use rdkafka::producer::Producer as _;
-use rdkafka_sys::bindings as sys;
 
 pub(crate) use self::all_groups::{GroupKind, list_all_groups};
 pub(crate) use self::fetch_queue::{FetchQueue, Queued};
 pub(crate) use self::handshake::Handshake;
 pub(crate) use self::memory_charge::MemoryCharge;
 pub(crate) use self::requests::{Membership, Offsets, Request};
-pub(crate) use self::topic_ids::TopicIds;
 use crate::client::{Context, NativeConsumer, NativeProducer};
 
 // librdkafka contains a client for Windows authentication, whose library rdkafka-sys does not link.
@@ -88,24 +84,6 @@ pub(crate) fn member_id(consumer: &NativeConsumer) -> String {
         let copy = text(id).into_owned();
         sys::rd_kafka_mem_free(client, id.cast());
         copy
-    }
-}
-
-/// Changes the size above which a running consumer rejects a response.
-pub(crate) fn set_max_response_bytes(consumer: &NativeConsumer, bytes: usize) {
-    let value = CString::new(bytes.to_string()).unwrap_or_default();
-    let mut error = [0; 128];
-
-    // SAFETY: the client is alive, and owns its configuration. For this property, the function stores an
-    // aligned integer, which the library's threads reload for each response. Either value is valid there.
-    unsafe {
-        sys::rd_kafka_conf_set(
-            sys::rd_kafka_conf(consumer.base().native_ptr()).cast_mut(),
-            c"receive.message.max.bytes".as_ptr(),
-            value.as_ptr(),
-            error.as_mut_ptr(),
-            error.len(),
-        );
     }
 }
 

@@ -12,7 +12,7 @@ use rdkafka::error::RDKafkaErrorCode as Code;
 
 use super::{AnyClient, Queue, slice, text, timeout_ms};
 use crate::error::Error;
-use crate::topics::TopicPartition;
+use crate::topics::{TopicId, TopicIds, TopicPartition};
 
 /// How long after its deadline the library may take to report that a request has timed out.
 const GRACE_PERIOD: Duration = Duration::from_millis(50);
@@ -186,6 +186,21 @@ impl Request<String> {
     }
 }
 
+impl Request<TopicIds> {
+    /// Queries the IDs of topics. The result omits those that are missing or have no ID.
+    pub(crate) fn topic_ids(client: Arc<dyn AnyClient>, topics: &[String], deadline: Instant) -> Self {
+        let names: Vec<CString> = topics.iter().filter_map(|name| CString::new(name.as_str()).ok()).collect();
+        let mut pointers: Vec<_> = names.iter().map(|name| name.as_ptr()).collect();
+
+        // SAFETY: `admin` passes valid pointers, and the names and their collection are copied.
+        Self::admin(client, deadline, decode_topic_ids, |client, options, queue| unsafe {
+            let topics = sys::rd_kafka_TopicCollection_of_topic_names(pointers.as_mut_ptr(), pointers.len());
+            sys::rd_kafka_DescribeTopics(client, topics, options, queue);
+            sys::rd_kafka_TopicCollection_destroy(topics);
+        })
+    }
+}
+
 // SAFETY of the functions below: each argument is valid and has the expected type. All pointers that the
 // library derives from an event stay valid until the event is destroyed.
 
@@ -266,6 +281,25 @@ unsafe fn decode_cleanup_policy(event: *mut sys::rd_kafka_event_t) -> Result<Str
         }
         Ok(String::new())
     }
+}
+
+unsafe fn decode_topic_ids(event: *mut sys::rd_kafka_event_t) -> Result<TopicIds, Error> {
+    let mut ids = TopicIds::new();
+
+    unsafe {
+        let topics = array(|len| sys::rd_kafka_DescribeTopics_result_topics(event, len));
+
+        // A topic that the broker has left out of its response is null.
+        for topic in topics.iter().filter(|topic| !topic.is_null()) {
+            let name = text(sys::rd_kafka_TopicDescription_name(*topic));
+            let id = text(sys::rd_kafka_Uuid_base64str(sys::rd_kafka_TopicDescription_topic_id(*topic)));
+
+            if let Some(id) = TopicId::new(&id) {
+                ids.insert(name.into_owned(), id);
+            }
+        }
+    }
+    Ok(ids)
 }
 
 /// Calls a function that returns an array and writes its length to the argument.

@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 
 use bytes::{Buf as _, BufMut as _};
 use kafka::{
-    Acknowledgments, Assignor, ClusterState, Compression, Connection, ErrorKind, Inspector, Producer,
-    ProducerConfig, Sasl, TopicPartition, Topics,
+    Acknowledgments, Assignor, ClusterState, Compression, Connection, ErrorKind, Inspector, Partitioner,
+    Producer, ProducerConfig, Sasl, TopicPartition, Topics,
 };
 use net::{TlsConfig, TlsVersion};
 use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer as _};
@@ -18,7 +18,9 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
 use crate::mock_cluster::Everything;
-use crate::support::{TestConsumer, consumer_config, message, process_memory, producer_config};
+use crate::support::{
+    Recorder, TestConsumer, consumer_config, log_line, message, process_memory, producer_config,
+};
 
 const MEMORY_LIMIT: usize = 256 << 20;
 
@@ -33,9 +35,9 @@ async fn client_copes_with_the_faults_of_three_brokers() {
         }
     });
 
-    compressible_data_is_read(&cluster).await;
-    unreadable_batches_are_skipped_and_counted(&cluster).await;
+    compressed_backlog_is_read(&cluster).await;
     let peak_bytes = process_memory("VmHWM:");
+    println!("the process used {} MiB", peak_bytes >> 20);
     assert!(peak_bytes < MEMORY_LIMIT, "the process used {peak_bytes} bytes");
 
     tokio::join!(
@@ -45,9 +47,9 @@ async fn client_copes_with_the_faults_of_three_brokers() {
         deleted_records_are_counted_and_the_rest_is_read(&cluster),
         brokers_accept_every_compression(&cluster),
         compacted_topic_gets_the_messages_with_keys(&cluster),
-        recreated_topic_is_read_once_from_its_start(&cluster),
+        recreated_topic_is_read_from_its_start(&cluster),
         offset_of_a_deleted_topic_is_ignored(&cluster),
-        message_above_the_response_limit_is_skipped(&cluster),
+        message_above_the_size_limit_is_skipped(&cluster),
         cooperative_members_share_partitions_and_join_an_eager_group(&cluster),
         group_of_another_protocol_type_is_reported(&cluster),
         oversized_message_fails_alone(&cluster),
@@ -89,20 +91,28 @@ async fn inspect(cluster: &Cluster, timeout: Duration) -> ClusterState {
     inspector.inspect(Arc::new(Everything), Instant::now() + timeout).await.unwrap()
 }
 
-/// The topic has 810 MB in about 100 kB, which a single fetch from each broker returns.
-async fn compressible_data_is_read(cluster: &Cluster) {
-    cluster.run("create compressible 1,2,3");
-    for partition in 0..3 {
-        cluster.run(&format!(
-            "produce compressible {partition} 300 900000 compression.type=zstd buffer.memory=20000000"
-        ));
+/// The lines would take more than the memory limit in the library's queue.
+async fn compressed_backlog_is_read(cluster: &Cluster) {
+    const ROUNDS: usize = 20;
+
+    cluster.run("create lines 1,2,3");
+    let messages: Vec<_> = (0..6000).map(|number| message("lines", log_line(number))).collect();
+
+    for compression in [Compression::Gzip, Compression::Snappy, Compression::Lz4, Compression::Zstd] {
+        let partitioner = Partitioner::RoundRobin;
+        let producer =
+            Producer::new(ProducerConfig { compression, partitioner, ..producer_config(cluster.address()) });
+        for _ in 0..ROUNDS {
+            producer.send(&messages).await.unwrap();
+        }
     }
 
-    let consumer = TestConsumer::start(consumer_config(cluster.address(), "compressible"));
-    consumer.until_received(900).await;
-    for partition in 0..3 {
-        assert_eq!(consumer.offsets(partition), Vec::from_iter(0..300));
-    }
+    let recorder = Recorder { only_counts: true, is_full: true.into(), ..Recorder::default() };
+    let consumer = TestConsumer::with_recorder(consumer_config(cluster.address(), "lines"), recorder);
+    consumer.until_health("Degraded(\"fetching is paused").await;
+
+    consumer.recorder.is_full.store(false, Ordering::Relaxed);
+    consumer.until_received(4 * ROUNDS * messages.len()).await;
     consumer.stop().await;
 }
 
@@ -199,29 +209,7 @@ async fn deleted_records_are_counted_and_the_rest_is_read(cluster: &Cluster) {
     consumer.stop().await;
 }
 
-/// Each broker has a batch of the Java client that decompresses to 90 MB, between two readable ones.
-async fn unreadable_batches_are_skipped_and_counted(cluster: &Cluster) {
-    cluster.run("create bomb 1,2,3");
-    for (partition, codec) in ["gzip", "lz4", "zstd"].into_iter().enumerate() {
-        cluster.run(&format!("produce bomb {partition} 3 10 compression.type=snappy"));
-        cluster.run(&format!(
-            "produce bomb {partition} 100 900000 compression.type={codec} batch.size=100000000"
-        ));
-        cluster.run(&format!("produce bomb {partition} 40 10 compression.type={codec}"));
-    }
-
-    let consumer = TestConsumer::start(consumer_config(cluster.address(), "bomb"));
-    consumer.until_received(3 * 43).await;
-
-    for partition in 0..3 {
-        assert_eq!(consumer.offsets(partition), Vec::from_iter((0..3).chain(103..143)));
-    }
-    consumer.until_metric(r#"skipped_messages_total{reason="unreadable",topic="bomb"} 300"#).await;
-    consumer.until_consuming(3).await;
-    consumer.stop().await;
-}
-
-async fn message_above_the_response_limit_is_skipped(cluster: &Cluster) {
+async fn message_above_the_size_limit_is_skipped(cluster: &Cluster) {
     cluster.run("create huge 2,2 max.message.bytes=100000000");
     cluster.run("produce huge 0 3 10");
     cluster.run(&format!("produce huge 0 1 {}", MEMORY_LIMIT / 4));
@@ -237,15 +225,13 @@ async fn message_above_the_response_limit_is_skipped(cluster: &Cluster) {
 }
 
 /// The new topic is shorter than the old one, as long, or longer. The size of a value identifies its topic.
-async fn recreated_topic_is_read_once_from_its_start(cluster: &Cluster) {
+async fn recreated_topic_is_read_from_its_start(cluster: &Cluster) {
     for count in [5, 30, 150] {
         let topic = format!("recreated-{count}");
         cluster.run(&format!("create {topic} 1"));
 
         // The library does not fetch while its queue is full, and so does not see the topic missing.
-        let mut config = consumer_config(cluster.address(), &topic);
-        config.connection.metadata_max_age = Duration::from_secs(600);
-        let consumer = TestConsumer::start(config);
+        let consumer = TestConsumer::start(consumer_config(cluster.address(), &topic));
         consumer.until_consuming(1).await;
 
         cluster.run(&format!("produce {topic} 0 20 20"));
@@ -265,8 +251,10 @@ async fn recreated_topic_is_read_once_from_its_start(cluster: &Cluster) {
             let new = records.values().flatten().filter(|record| record.value.len() == 10);
             new.map(|record| record.offset).collect::<Vec<_>>()
         };
-        consumer.until("all records of the new topic arrive", || new_offsets().len() >= count).await;
-        assert_eq!(new_offsets(), Vec::from_iter(0..count as i64));
+
+        // The records that were read before the refresh arrive twice.
+        let expected = Vec::from_iter(0..count);
+        consumer.until("all records of the new topic arrive", || new_offsets().ends_with(&expected)).await;
         consumer.stop().await;
     }
 }
@@ -275,13 +263,8 @@ async fn recreated_topic_is_read_once_from_its_start(cluster: &Cluster) {
 async fn offset_of_a_deleted_topic_is_ignored(cluster: &Cluster) {
     cluster.run("create replaced 1");
     let mut config = consumer_config(cluster.address(), "replaced");
-    cluster.run("produce replaced 0 5 10");
-
     let consumer = TestConsumer::start(config.clone());
-    consumer.until_received(5).await;
-    consumer.stop().await;
 
-    // The group's offset and its metadata are copied to a topic with another ID.
     cluster.run("create replacement 1");
     cluster.run("produce replacement 0 8 10");
     let client: BaseConsumer = ClientConfig::new()
@@ -290,20 +273,33 @@ async fn offset_of_a_deleted_topic_is_ignored(cluster: &Cluster) {
         .create()
         .unwrap();
 
-    let mut old = TopicPartitionList::new();
-    old.add_partition("replaced", 0);
-    let old = client.committed_offsets(old, Duration::from_secs(120)).unwrap();
+    // Commits have the ID once a listing has followed the assignment.
+    let mut metadata = String::new();
+    for count in 1..=1000 {
+        cluster.run("produce replaced 0 1 10");
+        consumer.until_received(count).await;
 
+        let mut old = TopicPartitionList::new();
+        old.add_partition("replaced", 0);
+        let old = client.committed_offsets(old, Duration::from_secs(120)).unwrap();
+        metadata = old.elements()[0].metadata().to_owned();
+        if !metadata.is_empty() {
+            break;
+        }
+    }
+    assert!(metadata.starts_with("topic-id="), "{metadata}");
+    consumer.stop().await;
+
+    // The metadata is copied to a topic with another ID.
     let mut new = TopicPartitionList::new();
     let mut element = new.add_partition("replacement", 0);
     element.set_offset(Offset::Offset(5)).unwrap();
-    element.set_metadata(old.elements()[0].metadata());
+    element.set_metadata(metadata);
     client.commit(&new, CommitMode::Sync).unwrap();
 
     config.topics = Topics::new(&["replacement".to_owned()], &[]).unwrap();
     let consumer = TestConsumer::start(config);
-    consumer.until("the last record arrives", || consumer.offsets(0).contains(&7)).await;
-    assert_eq!(consumer.offsets(0), Vec::from_iter(0..8));
+    consumer.until("all records arrive", || consumer.offsets(0).ends_with(&Vec::from_iter(0..8))).await;
     consumer.stop().await;
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use kafka::{
@@ -50,6 +50,15 @@ pub fn message(topic: &str, value: impl Into<String>) -> Message {
     Message { topic: topic.to_owned(), value: value.into().into(), ..Message::default() }
 }
 
+/// Returns a line of a request log, in which little but the trace ID varies.
+pub fn log_line(number: u64) -> String {
+    let trace_id = number.wrapping_mul(0x9e37_79b9_7f4a_7c15);
+    format!(
+        "ts=2026-01-01T12:00:00.{number:06}Z level=info service=checkout msg=\"request completed\" \
+         method=GET path=/api/v1/orders status=200 user_agent=shop-frontend/4.2 trace_id={trace_id:016x}"
+    )
+}
+
 /// Returns a field of the process's status in bytes.
 pub fn process_memory(field: &str) -> usize {
     let status = std::fs::read_to_string("/proc/self/status").unwrap();
@@ -68,8 +77,8 @@ pub struct Recorder {
     pub loses_batch: AtomicBool,
     /// Leaves `records` empty, and updates `consecutive` instead.
     pub only_counts: bool,
-    /// The number of records that have arrived in order from offset 0.
-    pub consecutive: AtomicI64,
+    /// The number of records that have arrived in order from offset 0, by partition.
+    pub consecutive: Mutex<BTreeMap<i32, usize>>,
 }
 
 impl Handler for Recorder {
@@ -83,8 +92,12 @@ impl Handler for Recorder {
         }
 
         if self.only_counts {
+            let mut counts = self.consecutive.lock();
+            let count = counts.entry(records.partition).or_default();
+
             for record in records.records {
-                assert_eq!(record.offset, self.consecutive.fetch_add(1, Ordering::Relaxed));
+                assert_eq!(record.offset, *count as i64);
+                *count += 1;
             }
             return;
         }
@@ -142,7 +155,8 @@ impl TestConsumer {
     }
 
     pub fn received(&self) -> usize {
-        self.recorder.records.lock().values().map(Vec::len).sum()
+        let counted: usize = self.recorder.consecutive.lock().values().sum();
+        counted + self.recorder.records.lock().values().map(Vec::len).sum::<usize>()
     }
 
     pub async fn until_received(&self, count: usize) {
