@@ -132,9 +132,9 @@ impl Topics {
     }
 
     /// Lists the configured names and patterns.
-    pub(crate) fn describe(&self) -> String {
+    pub(crate) fn entries(&self) -> Vec<String> {
         let entries = self.names.iter().map(String::as_str).chain(self.patterns.iter().map(Regex::as_str));
-        entries.collect::<Vec<_>>().join(", ")
+        entries.map(str::to_owned).collect()
     }
 }
 

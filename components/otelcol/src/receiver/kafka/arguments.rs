@@ -33,7 +33,7 @@ pub struct Arguments {
     /// Assignment strategies in order of preference, of which the group uses one that all members offer.
     /// Overrides `group_rebalance_strategy`.
     pub group_rebalance_strategies: Vec<String>,
-    /// Where a group without any committed offsets starts: `latest` or `earliest`.
+    /// Where a newly configured topic without committed offsets starts: `latest` or `earliest`.
     #[syntax(default = "latest")]
     pub initial_offset: String,
     /// How long the group waits for a heartbeat before it reassigns this member's partitions.

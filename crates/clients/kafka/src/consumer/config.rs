@@ -41,10 +41,10 @@ pub struct ConsumerConfig {
     pub rack_id: String,
     /// The assignment strategies, in order of preference. Must not be empty.
     pub assignors: Vec<Assignor>,
-    /// Whether a new group reads the existing records. A group with committed offsets reads every
-    /// partition without one from its start.
+    /// Whether a new entry of `topics` reads the existing records. Topics and partitions that are created
+    /// later are always read from their start.
     pub starts_at_earliest: bool,
-    /// A file that records the group's first start. Without it, a group whose topics have no committed
+    /// A file that records the entries that have started. Without it, an entry whose topics have no committed
     /// offsets counts as new.
     pub start_marker: Option<PathBuf>,
     /// How long the group waits for a heartbeat before it reassigns this member's partitions.

@@ -266,8 +266,7 @@ impl<'a> Session<'a> {
 
     /// The subscription waits for the first listing, so that has the end offsets only if they are needed.
     fn listing_detail(&self) -> Detail {
-        let needs_ends = matches!(self.first_start, FirstStart::AwaitingListing);
-        if self.topics.is_none() && !needs_ends { Detail::Names } else { Detail::Full }
+        if self.topics.is_none() && !self.first_start.needs_ends() { Detail::Names } else { Detail::Full }
     }
 
     fn start_listing(&mut self) -> Result<(), Error> {
@@ -316,7 +315,7 @@ impl<'a> Session<'a> {
 
         let topics = self.topics.as_ref()?;
         if topics.is_empty() {
-            return Some(no_topic_matches(&config.topics.describe()));
+            return Some(no_topic_matches(&config.topics.entries().join(", ")));
         }
 
         if let Some(since) = self.joining_since {

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use futures_util::FutureExt as _;
 use kafka::{
     Compression, ErrorKind, Inspector, KeyPolicy, Message, Partitioner, Producer, ProducerConfig, Selection,
+    Topics,
 };
 use rdkafka::mocking::MockCluster;
 use rdkafka::producer::DefaultProducerContext;
@@ -293,15 +294,11 @@ async fn later_start_reads_a_topic_without_offsets_from_its_start() {
     consumer.until_health("no topic matches").await;
     consumer.stop().await;
 
-    // The second topic replaces the one for which the group has offsets.
-    for topic in ["logs", "replacement"] {
-        broker.create_topic(topic, 1);
-        broker.append(topic, b"tea");
-
-        let consumer = start(topic, "first");
-        consumer.until_received(1).await;
-        consumer.stop().await;
-    }
+    broker.create_topic("logs", 1);
+    broker.append("logs", b"tea");
+    let consumer = start("logs", "first");
+    consumer.until_received(1).await;
+    consumer.stop().await;
 
     let consumer = start("logs", "second");
     consumer.until_consuming(1).await;
@@ -309,6 +306,41 @@ async fn later_start_reads_a_topic_without_offsets_from_its_start() {
     consumer.until_received(1).await;
     assert_eq!(consumer.offsets(0), [1]);
     consumer.stop().await;
+}
+
+#[tokio::test]
+async fn only_an_added_entry_skips_existing_records() {
+    let directory = tempfile::tempdir().unwrap();
+
+    for start_marker in [Some(directory.path().join("logs.group")), None] {
+        let broker = MockBroker::start();
+        let mut config = consumer_config(&broker.address().to_string(), "^logs-");
+        config.group_id = "group".to_owned();
+        config.starts_at_earliest = false;
+        config.start_marker = start_marker;
+
+        broker.create_topic("logs-old", 1);
+        let consumer = TestConsumer::start(config.clone());
+        consumer.until_consuming(1).await;
+        consumer.stop().await;
+
+        for topic in ["logs-new", "audit"] {
+            broker.create_topic(topic, 1);
+            broker.append(topic, topic.as_bytes());
+        }
+        config.topics = Topics::new(&["^logs-", "audit"].map(str::to_owned), &[]).unwrap();
+        let consumer = TestConsumer::start(config);
+        consumer.until_consuming(3).await;
+
+        broker.append("audit", b"later");
+        consumer.until_received(2).await;
+
+        let mut values =
+            Vec::from_iter(consumer.recorder.records.lock()[&0].iter().map(|record| record.value.clone()));
+        values.sort();
+        assert_eq!(values, ["later", "logs-new"]);
+        consumer.stop().await;
+    }
 }
 
 /// librdkafka aborts the process if it finds a coordinator for a request that has timed out.
