@@ -57,7 +57,7 @@ const AREAS: &[Area] = &[
     },
     Area {
         name: "delivery",
-        packages: "delivery prometheus-components remote_write simulation sink stream_sender transfer",
+        packages: "delivery prometheus-components remote_write simulation sink transfer",
         scenarios: "chain delivery_reports durability impaired_node late_return log_durability \
                     misbehaving_endpoints out_of_order pushed_metrics queue relay released rollouts \
                     rollouts_of_signals target_moves tenant_routing",

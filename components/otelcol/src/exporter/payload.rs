@@ -13,7 +13,6 @@
 
 use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use bytes::{Buf as _, BufMut as _, Bytes};
@@ -46,22 +45,6 @@ pub enum AckMode {
     Sent,
 }
 
-/// Identifies an item while its payload is in memory. A slice of the payload keeps the IDs of its items.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) struct RowId {
-    payload: u64,
-    row: usize,
-}
-
-impl RowId {
-    /// Returns the ID of the first item of a new payload.
-    fn unique() -> Self {
-        static NEXT_PAYLOAD: AtomicU64 = AtomicU64::new(0);
-
-        Self { payload: NEXT_PAYLOAD.fetch_add(1, Ordering::Relaxed), row: 0 }
-    }
-}
-
 /// Queued telemetry, no larger than one request.
 #[derive(Clone, Debug)]
 pub struct QueuedTelemetry {
@@ -69,7 +52,6 @@ pub struct QueuedTelemetry {
     /// Shared between clones, so that each receipt is acknowledged once.
     receipts: Arc<Mutex<Vec<Receipt>>>,
     acknowledge: AckMode,
-    first_row: RowId,
 }
 
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -101,21 +83,11 @@ impl QueuedTelemetry {
             }
         }
         let content = Content { source, time, items, headers, parts };
-        Self {
-            content: Arc::new(content),
-            receipts: Arc::new(Mutex::new(receipts)),
-            acknowledge,
-            first_row: RowId::unique(),
-        }
+        Self { content: Arc::new(content), receipts: Arc::new(Mutex::new(receipts)), acknowledge }
     }
 
-    fn without_receipts(content: Content, first_row: RowId) -> Self {
-        Self { content: Arc::new(content), receipts: Arc::default(), acknowledge: AckMode::Queued, first_row }
-    }
-
-    /// Returns the ID of an item.
-    pub(super) const fn row_id(&self, row: usize) -> RowId {
-        RowId { row: self.first_row.row + row, ..self.first_row }
+    fn without_receipts(content: Content) -> Self {
+        Self { content: Arc::new(content), receipts: Arc::default(), acknowledge: AckMode::Queued }
     }
 
     /// Returns the size of the export request in bytes.
@@ -172,7 +144,7 @@ impl QueuedTelemetry {
         let parts = selected.into_parts().into_iter().map(|part| part.bytes).collect();
         let headers = self.content.headers.clone();
         let content = Content { items: rows.len() as u32, headers, parts, ..*self.content };
-        Self::without_receipts(content, self.row_id(rows.start))
+        Self::without_receipts(content)
     }
 
     /// Returns a copy without the items that are `is_delivered`, or `None` if there are no such items. The
@@ -196,7 +168,7 @@ impl QueuedTelemetry {
         let parts = remaining.into_parts().into_iter().map(|part| part.bytes).collect();
         let headers = self.content.headers.clone();
         let content = Content { items: items as u32, headers, parts, ..*self.content };
-        Some(Self::without_receipts(content, RowId::unique()))
+        Some(Self::without_receipts(content))
     }
 
     /// Like [`Self::remainder`], but decodes the payload only if one of its rows `is_delivered`.
@@ -298,7 +270,7 @@ impl Codec for TelemetryCodec {
     fn decode(&self, content: &[u8]) -> Result<QueuedTelemetry, MalformedRecord> {
         let (_, metadata, request) = split(content)?;
         let content = Content { parts: vec![Bytes::copy_from_slice(request)], ..metadata };
-        Ok(QueuedTelemetry::without_receipts(content, RowId::unique()))
+        Ok(QueuedTelemetry::without_receipts(content))
     }
 }
 

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use sink::WriterComponent;
 use tempfile::TempDir;
 use testkit::TEST_TIMEOUT;
-use tokio::io::AsyncReadExt as _;
+use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader};
 use tokio::net::{TcpListener, UdpSocket};
 use tokio::time::timeout;
 
@@ -46,9 +46,11 @@ async fn receive_over_tcp(settings: &str, attributes: &[(&str, &str)]) -> String
     let _exporter = export(listener.local_addr().unwrap().port(), settings, attributes);
 
     let (mut stream, _) = timeout(TEST_TIMEOUT, listener.accept()).await.unwrap().unwrap();
-    let mut text = String::new();
-    stream.read_to_string(&mut text).await.unwrap();
-    text
+
+    // The message is written at once, and the connection stays open.
+    let mut message = [0; 256];
+    let length = timeout(TEST_TIMEOUT, stream.read(&mut message)).await.unwrap().unwrap();
+    String::from_utf8_lossy(&message[..length]).into_owned()
 }
 
 #[tokio::test]
@@ -91,36 +93,19 @@ async fn datagram_contains_only_the_message() {
     }
 }
 
-#[cfg(target_os = "linux")]
 #[tokio::test]
-async fn reset_repeats_only_the_batch_of_its_connection() {
+async fn backlog_arrives_in_order_on_one_connection() {
     const RECORDS: usize = 2000;
-    const READ_RECORDS: usize = 1009;
-    const LINE_BYTES: usize = 1024;
 
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-
-    let width = LINE_BYTES - HEADER.len() - " \n".len();
-    let records = (0..RECORDS).map(|number| record(&[("message", &format!("{number:0width$}"))]));
+    let records = (0..RECORDS).map(|number| record(&[("message", &format!("{number:01000}"))]));
     let _exporter = export_records(listener.local_addr().unwrap().port(), "", records.collect());
 
-    // The server ends one connection with unread messages, and reads all others.
-    let mut received: Vec<usize> = Vec::new();
-    let mut reset_batch_start = 0;
-    while received.last() != Some(&(RECORDS - 1)) {
-        let (stream, _) = timeout(TEST_TIMEOUT, listener.accept()).await.unwrap().unwrap();
-        let limit = if received.len() < READ_RECORDS { READ_RECORDS - received.len() } else { RECORDS };
-        if received.len() < READ_RECORDS {
-            reset_batch_start = received.len();
-        }
+    let (stream, _) = timeout(TEST_TIMEOUT, listener.accept()).await.unwrap().unwrap();
+    let mut lines = BufReader::new(stream).lines();
 
-        let mut text = String::new();
-        stream.take((limit * LINE_BYTES) as u64).read_to_string(&mut text).await.unwrap();
-        received.extend(text.lines().map(|line| line[HEADER.len() + 1..].parse::<usize>().unwrap()));
+    for number in 0..RECORDS {
+        let line = timeout(TEST_TIMEOUT, lines.next_line()).await.unwrap().unwrap();
+        assert_eq!(line, Some(format!("{HEADER} {number:01000}")));
     }
-
-    let (before, after) = received.split_at(READ_RECORDS);
-    assert_eq!(before, Vec::from_iter(0..READ_RECORDS));
-    assert_eq!(after[0], reset_batch_start);
-    assert_eq!(after, Vec::from_iter(after[0]..RECORDS));
 }

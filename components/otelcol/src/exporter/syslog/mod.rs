@@ -1,10 +1,10 @@
 //! `otelcol.exporter.syslog`: sends log records to a syslog server.
 
+mod connection;
 mod format;
 mod framing;
 mod request;
 mod sender;
-mod sent_rows;
 #[cfg(test)]
 mod tests;
 
@@ -23,7 +23,6 @@ use sink::{
     ConnectionCheck, EndpointIdentity, EndpointState, Outputs, ProbeCoverage, ProbeStart, StartedEndpoint,
     TransferScope, Transfers, Writer,
 };
-use stream_sender::Connections;
 use syntax::{Block, Stability};
 use tokio::runtime::Handle;
 
@@ -39,10 +38,10 @@ use crate::client::{ClientTls, Compression};
 use crate::output::DebugMetrics;
 use crate::own_metrics::qualified_id;
 use crate::{Consumer, Exports};
+use connection::Connection;
 use framing::Framing;
 pub(super) use sender::Sender;
 use sender::SyslogCounters;
-use sent_rows::SentRows;
 
 /// The timeout that stands in for a disabled one.
 const NO_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
@@ -267,7 +266,6 @@ impl Writer for Syslog {
         let syslog_counters = SyslogCounters {
             truncated: truncated.map_err(BuildError::new)?,
             repeated: repeated.map_err(BuildError::new)?,
-            unconfirmed: counters.unconfirmed.clone(),
         };
 
         let config = target.queue.config(Kind::Logs, target.url.as_written(), dir, &target.retry);
@@ -278,8 +276,7 @@ impl Writer for Syslog {
         let sender = Sender {
             arguments: arguments.clone(),
             dialer,
-            connections: Connections::new(arguments.effective_timeout()),
-            sent_rows: SentRows::default(),
+            connection: Connection::default(),
             endpoint: queue.clone(),
             metrics: metrics.clone(),
             counters: syslog_counters,

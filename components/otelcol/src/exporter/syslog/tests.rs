@@ -1,4 +1,4 @@
-//! Tests of the arguments, and of what the queue keeps while a server is slow or leaves connections open.
+//! Tests of the arguments, and of what the queue keeps when a server is slow or resets the connection.
 
 use std::ops::Range;
 
@@ -13,6 +13,9 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
 
 use super::*;
+
+/// More records than the buffers of a new connection hold.
+const BACKLOG: u64 = 3000;
 
 fn arguments(source: &str) -> Option<Arguments> {
     syntax::decode_str(source, &syntax::Scope::new()).ok()
@@ -39,6 +42,10 @@ fn numbers(text: &str) -> Vec<u64> {
 async fn start() -> (StartedEndpoint<Syslog>, TcpListener, TempDir) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let port = listener.local_addr().unwrap().port();
+
+    // The buffer would otherwise grow until it holds a whole backlog.
+    socket2::SockRef::from(&listener).set_recv_buffer_size(96 << 10).unwrap();
+
     let source = format!(
         "endpoint = \"127.0.0.1\"\nport = {port}\ntls {{ insecure = true }}
         sending_queue {{ num_consumers = 1 }}\nretry_on_failure {{ initial_interval = \"10ms\" }}"
@@ -55,13 +62,6 @@ async fn accept(listener: &TcpListener) -> TcpStream {
     timeout(TEST_TIMEOUT, listener.accept()).await.unwrap().unwrap().0
 }
 
-/// Reads a connection to its end and closes it. Returns the numbers of its messages.
-async fn confirm(listener: &TcpListener) -> Vec<u64> {
-    let mut text = String::new();
-    accept(listener).await.read_to_string(&mut text).await.unwrap();
-    numbers(&text)
-}
-
 async fn read_message(stream: &mut BufReader<TcpStream>) -> u64 {
     let mut line = String::new();
     timeout(TEST_TIMEOUT, stream.read_line(&mut line)).await.unwrap().unwrap();
@@ -69,60 +69,42 @@ async fn read_message(stream: &mut BufReader<TcpStream>) -> u64 {
 }
 
 #[tokio::test]
-async fn stop_keeps_only_the_records_that_have_not_arrived() {
-    const RECORDS: u64 = 2000;
-
+async fn stop_keeps_the_records_that_are_not_written() {
     let (started, listener, _dir) = start().await;
-    started.consumer.consume(log_records(0..RECORDS));
+    started.consumer.consume(log_records(0..BACKLOG));
 
-    // The server freezes after the first batch.
-    let received = confirm(&listener).await.len() as u64;
-    let _unread = accept(&listener).await;
+    // The server freezes after a few batches.
+    let mut stream = BufReader::new(accept(&listener).await);
+    while read_message(&mut stream).await < 499 {}
     let drained = started.delivery.shutdown(Duration::ZERO).await;
 
-    assert!(received > 0);
-    assert_eq!(drained.on_disk + drained.lost, RECORDS - received);
+    // The check shares the connection, and would keep it open.
+    drop(started.connection_check);
+
+    let mut buffered = String::new();
+    timeout(TEST_TIMEOUT, stream.read_to_string(&mut buffered)).await.unwrap().unwrap();
+    let received = 500 + buffered.matches('\n').count() as u64;
+    assert!(received < BACKLOG || !cfg!(target_os = "linux"));
+
+    let repeated = (received + drained.on_disk + drained.lost).checked_sub(BACKLOG).unwrap();
+    assert!(repeated <= request::MAX_BATCH_BYTES as u64 / 1000, "{repeated}");
 }
 
 #[tokio::test]
-async fn records_for_a_server_that_never_closes_are_sent_at_once_and_stay_queued() {
+async fn backlog_continues_with_a_whole_message_after_a_reset() {
     let (started, listener, _dir) = start().await;
+    started.consumer.consume(log_records(0..BACKLOG));
 
-    started.consumer.consume(log_records(0..1));
-    let mut first = BufReader::new(accept(&listener).await);
-    assert_eq!(read_message(&mut first).await, 0);
+    // Closing a socket with unread data resets it.
+    accept(&listener).await.peek(&mut [0]).await.unwrap();
 
-    started.consumer.consume(log_records(1..2));
-    let mut shared = BufReader::new(accept(&listener).await);
-    assert_eq!(read_message(&mut shared).await, 1);
+    let mut stream = BufReader::new(accept(&listener).await);
+    let first = read_message(&mut stream).await;
+    assert!(first < 500 || !cfg!(target_os = "linux"), "{first} messages are lost");
 
-    started.consumer.consume(log_records(2..3));
-    assert_eq!(read_message(&mut shared).await, 2);
-
-    let drained = started.delivery.shutdown(Duration::ZERO).await;
-    assert_eq!(drained.on_disk + drained.lost, 3);
-}
-
-#[tokio::test]
-async fn records_are_sent_again_if_a_server_that_is_frozen_from_the_start_is_killed() {
-    let (started, listener, _dir) = start().await;
-
-    let mut unread = Vec::new();
-    for number in 0..2 {
-        started.consumer.consume(log_records(number..number + 1));
-
-        let stream = accept(&listener).await;
-        stream.peek(&mut [0]).await.unwrap();
-        unread.push(stream);
+    for expected in first + 1..BACKLOG {
+        assert_eq!(read_message(&mut stream).await, expected);
     }
-    drop(unread);
-
-    let mut received = Vec::new();
-    while received.len() < 2 {
-        received.extend(confirm(&listener).await);
-    }
-    received.sort_unstable();
-    assert_eq!(received, [0, 1]);
 }
 
 #[test]

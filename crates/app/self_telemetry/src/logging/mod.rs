@@ -89,7 +89,6 @@ const WORKSPACE_CRATES: &[&str] = &[
     "sharding",
     "sink",
     "stages",
-    "stream_sender",
     "syntax",
     "syslog",
     "tail",

@@ -104,7 +104,7 @@ pub(super) fn refusing_socket() -> TcpSocket {
     socket
 }
 
-/// Appends the content of each connection to a file when the connection ends.
+/// Appends the complete messages of all connections to a file.
 pub(super) async fn serve_syslog(socket: TcpSocket, file: fs::File, link: Link) {
     let listener = socket.listen(16).unwrap();
     let file = Arc::new(Mutex::new(file));
@@ -129,10 +129,13 @@ async fn store_connection(
     while let Ok(length @ 1..) = stream.read(&mut chunk).await {
         messages.extend_from_slice(&chunk[..length]);
 
+        if let Some(end) = messages.iter().rposition(|byte| *byte == b'\n') {
+            file.lock().await.write_all(&messages[..=end]).unwrap();
+            messages.drain(..=end);
+        }
+
         if let Some(link) = &slow_link {
             link.transmit(length).await;
         }
     }
-
-    file.lock().await.write_all(&messages).unwrap();
 }
