@@ -78,8 +78,8 @@ pub struct Config {
     pub version: String,
     /// The behaviour during a partition. Takes effect once all live nodes have the same policy.
     pub partition_policy: PartitionPolicy,
-    /// The time after which a lost node no longer counts for [`crate::Majority`], or for the electorate of
-    /// [`PartitionPolicy::Majority`]. Zero means never.
+    /// The time after which a lost node no longer counts under [`crate::LostNodePolicy::Forget`], or for the
+    /// electorate of [`PartitionPolicy::Majority`]. Zero means never.
     pub forget_after: Duration,
 }
 

@@ -181,8 +181,8 @@ pub use discovery::{DiscoveryError, PeerDiscovery, ServiceEndpoints};
 pub use membership::{Backlogs, MAX_NAME_BYTES, QueueId, State};
 pub use node::{
     Cluster, Connectivity, DiscoveryStatus, ForecastError, IncompleteCause, IncompleteDiscovery, JoinEvent,
-    JoinScope, Leadership, LeaveReport, LostNode, Majority, MoveEntry, MoveLog, MovedWay, NextOwner,
-    Obstacle, Peer, StartError, StatusReader,
+    Leadership, LeaveReport, LostNode, LostNodePolicy, Majority, MajorityWatch, MoveEntry, MoveLog, MovedWay,
+    NextOwner, Obstacle, Peer, StartError, StatusReader,
 };
 pub use placement::{
     Basis, Forecast, MAX_RANKS, Move as PlannedMove, Version as PlacementVersion, domain_of_rank,

@@ -347,7 +347,6 @@ impl App {
                 handler: local_handler,
             })
             .with(access_control.gate.clone())
-            .with(aggregates::final_receivers(controller_cell.clone()))
             .with(prometheus_components::operator::DiscoveryComponents(discovery_components::COMPONENTS))
             .with(prometheus_components::operator::FileAccessNamespaces(flags.file_access_namespaces.clone()))
             .with(prometheus_components::scrape::NodeName(clustering::node_name(&flags.cluster)))

@@ -3,6 +3,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
+    path::PathBuf,
     sync::{
         Arc, OnceLock,
         atomic::{AtomicU64, Ordering},
@@ -33,7 +34,7 @@ use super::{
     keys::{MoveLog, NextOwner, next_owner},
     leave,
     lost::LostNode,
-    majority::{JoinScope, Majority},
+    majority::{LAST_WRITE_AFTER, LostNodePolicy, MajorityWatch},
     peer::{LeaveReport, Peer},
     start::{Environment, RunningNode, start},
     status::StatusReader,
@@ -215,47 +216,20 @@ impl Cluster {
         self.shared.node.connectivity.during(start, end)
     }
 
-    /// Returns whether this node may do work that must never be done twice, whatever the policy is.
+    /// Follows whether this node may do work that must never be done twice, under any partition policy.
+    ///
+    /// `voter_file` keeps the voters across a restart. They are recalled only before [`Self::participate`].
     #[must_use]
-    pub fn majority(&self) -> Majority {
-        self.shared.node.majority.majority()
+    pub fn watch_majority(&self, policy: LostNodePolicy, voter_file: PathBuf) -> MajorityWatch {
+        MajorityWatch::new(self.shared.node.majority.clone(), policy, voter_file, self.node_name())
     }
 
-    /// Returns the sorted names of the peers that count for [`Self::majority`], including missing ones.
+    /// Returns how much longer a lost node may assume that it has the majority, if it was only cut off. A
+    /// refused connection moves its keys at once, possibly before it has noticed anything.
     #[must_use]
-    pub fn voters(&self) -> Vec<String> {
-        self.shared.node.majority.voters()
-    }
-
-    /// Returns the [`Self::voters`] whose [`JoinScope`] has no peers. A majority must include all of them.
-    #[must_use]
-    pub fn seeds(&self) -> Vec<String> {
-        self.shared.node.majority.seeds()
-    }
-
-    /// Returns whether the configuration leads this node to its peers, or they only found it.
-    #[must_use]
-    pub fn join_scope(&self) -> JoinScope {
-        let config = &self.shared.config;
-
-        if config.sources().is_empty() {
-            JoinScope::Unconfigured
-        } else if self.shared.node.majority.is_seed() {
-            JoinScope::OnlyThisNode(config.rejoin_interval)
-        } else {
-            JoinScope::Peers
-        }
-    }
-
-    /// Makes the node wait for a majority of the [`Self::voters`] of its previous process. Call this before
-    /// [`Self::participate`]. It has no effect once the node has participated in a majority.
-    pub fn recall_voters(&self, names: &[String]) {
-        self.shared.node.majority.recall(names);
-    }
-
-    /// Like [`Self::recall_voters`], but makes the node wait for all [`Self::seeds`] of its previous process.
-    pub fn recall_seeds(&self, names: &[String]) {
-        self.shared.node.majority.recall_seeds(names);
+    pub fn time_until_lost_nodes_stop(&self) -> Duration {
+        let shortest_silence = self.lost_nodes().iter().map(|node| node.silent_for).min();
+        shortest_silence.map_or(Duration::ZERO, |silence| LAST_WRITE_AFTER.saturating_sub(silence))
     }
 
     /// Subscribes to join events. The first caller receives all events since the start; later callers receive

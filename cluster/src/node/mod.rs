@@ -45,6 +45,6 @@ pub use join_event::JoinEvent;
 pub use keys::{MoveEntry, MoveLog, MovedWay, NextOwner};
 pub use leadership::Leadership;
 pub use lost::LostNode;
-pub use majority::{JoinScope, Majority};
+pub use majority::{LostNodePolicy, Majority, MajorityWatch};
 pub use peer::{LeaveReport, Peer};
 pub use status::StatusReader;

@@ -7,8 +7,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use cluster::{Clock, DiscoveryError, Majority, PeerDiscovery, memory::Network};
+use cluster::{
+    Clock, DiscoveryError, LostNodePolicy, Majority, MajorityWatch, PeerDiscovery, memory::Network,
+};
 use parking_lot::Mutex;
+use tempfile::TempDir;
 use tokio::time::sleep;
 
 use crate::harness::{MemoryNode, clock, memory_addr};
@@ -48,14 +51,13 @@ struct Nodes {
     clock: Clock,
     listing: Arc<Listing>,
     running: BTreeMap<char, MemoryNode>,
+    /// The watch of each node's latest process.
+    watches: Mutex<BTreeMap<char, MajorityWatch>>,
+    storage: TempDir,
 }
 
 fn addr(name: char) -> SocketAddr {
     memory_addr(name as u8)
-}
-
-fn has_majority(node: &MemoryNode) -> bool {
-    matches!(node.cluster.majority(), Majority::Held { silence } if silence < Duration::from_secs(4))
 }
 
 impl Nodes {
@@ -65,6 +67,8 @@ impl Nodes {
             clock: clock(),
             listing: Arc::default(),
             running: BTreeMap::new(),
+            watches: Mutex::default(),
+            storage: tempfile::tempdir().unwrap(),
         };
         nodes.list(names);
         nodes.add(names);
@@ -92,8 +96,29 @@ impl Nodes {
                     config.forget_after = FORGET_AFTER;
                 },
             );
-            self.running.insert(name, node);
+            self.insert(name, node, &format!("{name}-{}", self.clock.now().wall_ms));
         }
+    }
+
+    /// Adds a node that forgets lost ones, and keeps its voters in the file with this name.
+    fn insert(&mut self, name: char, node: MemoryNode, file: &str) {
+        self.running.insert(name, node);
+
+        let watch = self.watch(name, LostNodePolicy::Forget, file);
+        self.watches.lock().insert(name, watch);
+    }
+
+    fn watch(&self, name: char, policy: LostNodePolicy, file: &str) -> MajorityWatch {
+        self.running[&name].cluster.watch_majority(policy, self.storage.path().join(file))
+    }
+
+    fn set_policy(&self, policy: LostNodePolicy) {
+        self.watches.lock().values_mut().for_each(|watch| watch.set_policy(policy));
+    }
+
+    fn has_majority(&self, name: char) -> bool {
+        let majority = self.watches.lock().get_mut(&name).unwrap().poll();
+        matches!(majority, Majority::Held | Majority::Rejoining)
     }
 
     fn crash(&mut self, names: &str) {
@@ -130,7 +155,8 @@ impl Nodes {
         let is_participant = |node: &MemoryNode| {
             node.cluster.peers().iter().any(|peer| peer.is_self && peer.state == cluster::State::Participant)
         };
-        let writers = self.running.iter().filter(|(_, node)| is_participant(node) && has_majority(node));
+        let writers =
+            self.running.iter().filter(|(name, node)| is_participant(node) && self.has_majority(**name));
 
         writers.map(|(name, _)| name).collect()
     }
@@ -195,20 +221,19 @@ async fn restarts_do_not_give_the_minority_a_majority() {
 #[tokio::test(start_paused = true)]
 async fn node_without_join_addresses_waits_for_its_recalled_voters() {
     let mut nodes = Nodes::start("ab").await;
-    let voters = nodes.running[&'a'].cluster.voters();
+    nodes.watch('a', LostNodePolicy::Wait, "kept").close().await;
     nodes.leave('a').await;
     nodes.split("a", "b", Firewall::Drop);
 
     let restarted = MemoryNode::start_idle(&nodes.network, &nodes.clock, "a", addr('a'), &[], |_| {});
     // Loading the configuration takes a while.
     nodes.wait(10).await;
-    restarted.cluster.recall_voters(&voters);
-    restarted.cluster.participate();
-    nodes.running.insert('a', restarted);
+    nodes.insert('a', restarted, "kept");
+    nodes.running[&'a'].cluster.participate();
 
     nodes.wait(1).await;
     nodes.assert_writers("b", 60).await;
-    assert_eq!(nodes.running[&'a'].cluster.voters(), ["b"], "another restart must find them too");
+    assert_eq!(nodes.watches.lock()[&'a'].voters(), ["b"], "another restart must find them too");
 
     nodes.heal("a", "b");
     nodes.assert_recovery("ab", 70).await;
@@ -330,42 +355,37 @@ async fn nodes_that_are_killed_while_they_leave_do_not_count() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn node_whose_discovery_lists_only_itself_is_a_seed_until_the_next_lookup() {
-    let mut nodes = Nodes::start("a").await;
-    let peer = MemoryNode::start_with(&nodes.network, &nodes.clock, "b", addr('b'), &[addr('a')], |_| {});
-    nodes.running.insert('b', peer);
+async fn lost_majority_counts_until_the_policy_forgets_it() {
+    let mut nodes = Nodes::start("abc").await;
+    nodes.set_policy(LostNodePolicy::Wait);
 
-    nodes.wait(5).await;
-    assert_eq!(nodes.running[&'b'].cluster.seeds(), ["a"]);
-    assert!(nodes.running[&'a'].cluster.seeds().is_empty());
+    nodes.vanish("ab");
+    nodes.list("c");
+    sleep(FORGET_AFTER).await;
+    nodes.assert_writers("", 20).await;
 
-    nodes.list("ab");
-    nodes.wait(15).await;
-    assert!(nodes.running[&'b'].cluster.seeds().is_empty());
+    nodes.set_policy(LostNodePolicy::Forget);
+    nodes.assert_recovery("c", 1).await;
+
+    nodes.set_policy(LostNodePolicy::Wait);
+    nodes.assert_writers("c", 20).await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn majority_needs_every_seed() {
+async fn watch_keeps_waiting_for_nodes_that_another_one_forgets() {
     let mut nodes = Nodes::start("abc").await;
+    let mut waiting = nodes.watch('c', LostNodePolicy::Wait, "waiting");
 
-    // Both seeds are found by a node that lists them.
-    for (name, seeds) in [('d', vec![]), ('e', vec![]), ('f', "ade".chars().map(addr).collect())] {
-        let node = MemoryNode::start_with(
-            &nodes.network,
-            &nodes.clock,
-            &name.to_string(),
-            addr(name),
-            &seeds,
-            |_| {},
-        );
-        nodes.running.insert(name, node);
-    }
-    nodes.assert_recovery("abcdef", 70).await;
+    nodes.crash("ab");
+    nodes.list("c");
+    nodes.assert_recovery("c", 70).await;
+    assert_eq!(waiting.poll(), Majority::Missing);
 
-    nodes.leave('d').await;
-    nodes.assert_writers("abcef", 20).await;
+    nodes.list("bc");
+    nodes.add("b");
+    nodes.wait(5).await;
+    assert_eq!(waiting.poll(), Majority::Rejoining);
 
-    nodes.vanish("e");
-    nodes.wait(DETECTION_SECS).await;
-    nodes.assert_writers("", 60).await;
+    nodes.wait(6).await;
+    assert_eq!(waiting.poll(), Majority::Held);
 }

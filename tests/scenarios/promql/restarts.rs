@@ -50,25 +50,19 @@ async fn rolling_restart_with_fewer_rules_counts_no_series_twice() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn rules_that_change_across_crashes_count_no_series_twice() {
+async fn rule_that_is_added_across_a_crash_counts_no_series_twice() {
     let rig = Rig::start(1, 1, &without_aggregation()).await;
     rig.wait_for_agreement(&[WORKERS]).await;
     let start = now_ms();
 
-    let without_rule = GUIDE.replace("=~\"workers\"", "=~\"other\"");
-    for (pipeline, series) in
-        [(GUIDE, 1.0), (&without_rule, 8.0), (GUIDE, 1.0), (&without_aggregation(), 8.0)]
-    {
-        rig.cluster.node(0).unwrap().kill();
-        rig.cluster.set_config(&rig::config(pipeline));
-        rig.cluster.restart(0).await.unwrap();
+    rig.cluster.node(0).unwrap().kill();
+    rig.cluster.set_config(&rig::config(GUIDE));
+    rig.cluster.restart(0).await.unwrap();
 
-        wait_until(&format!("the sum has {series} series"), TIMEOUT, async || {
-            let complete = "count(workers) and sum(workers) == 36";
-            rig.reduced.evaluate(complete, now_ms()).await == Some(series)
-        })
-        .await;
-    }
+    wait_until("the sum has one series", TIMEOUT, async || {
+        rig.reduced.evaluate("count(workers) and sum(workers) == 36", now_ms()).await == Some(1.0)
+    })
+    .await;
 
     rig.assert_no_spikes(&[WORKERS], start).await;
 }

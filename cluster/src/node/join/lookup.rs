@@ -57,17 +57,12 @@ impl Lookup {
     }
 
     /// Makes a round due once per [`SEED_INTERVAL`] while a known seed or all nodes at the join addresses
-    /// are gone, and sooner than usual on a seed that has peers.
+    /// are gone.
     fn watch_seeds(&mut self, cx: &Context, bootstrap: &Bootstrap) {
         if cx.now < self.next_seed_check {
             return;
         }
         self.next_seed_check = cx.now + SEED_INTERVAL;
-
-        // DNS may list the new peers by now. Until then, they depend on this node for their majority.
-        if is_seed_with_peers(cx) {
-            self.next = self.next.min(cx.now + MISSED_PEERS_INTERVAL);
-        }
 
         let addrs = bootstrap.targets();
         if self.misses_known_seed(cx, &addrs) {
@@ -105,13 +100,12 @@ impl Lookup {
             self.watch_seeds(cx, bootstrap);
         }
 
-        let needs_lookups = !cx.has_joined() || self.may_have_missed_peers || is_seed_with_peers(cx);
-        let rejoin_disabled = cx.config.rejoin_interval.is_zero() && !needs_lookups;
+        let is_searching = !cx.has_joined() || self.may_have_missed_peers;
+        let rejoin_disabled = cx.config.rejoin_interval.is_zero() && !is_searching;
         if self.round != Round::Idle || cx.now < self.next || rejoin_disabled {
             return false;
         }
         // The periodic lookups of a joined node can be stale, and put no load on the API server.
-        let is_searching = !cx.has_joined() || self.may_have_missed_peers;
         let endpoints = if is_searching { cx.config.service_endpoints.clone() } else { None };
         for (index, source) in bootstrap.addresses().cloned().enumerate() {
             cx.push_action(Action::Resolve { index, source, endpoints: endpoints.clone() });
@@ -165,11 +159,6 @@ impl Lookup {
         self.may_have_missed_peers = new_cluster;
         self.schedule(cx, bootstrap);
     }
-}
-
-/// Returns whether other nodes depend on this one for their majority. Only a lookup can end that.
-fn is_seed_with_peers(cx: &Context) -> bool {
-    cx.me().is_seed && cx.members.summary().count > 1
 }
 
 /// Returns the addresses to dial in this round. A node that has lost its name also dials the known members.

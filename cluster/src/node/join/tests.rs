@@ -120,24 +120,6 @@ fn silent_address_is_retried_even_with_rejoin_disabled() {
 }
 
 #[test]
-fn seed_with_peers_repeats_its_lookup_even_with_rejoin_disabled() {
-    let has_lookup =
-        |actions: Vec<Action>| actions.iter().any(|action| matches!(action, Action::Resolve { .. }));
-
-    let mut node = Fixture::new();
-    node.cx.configure().rejoin_interval = Duration::ZERO;
-    node.round(accepted());
-    assert!(!has_lookup(node.after(60_000)));
-
-    node.cx.change_record(|record| record.is_seed = true);
-    assert!(has_lookup(node.after(1_000)));
-
-    node.send_input(JoinInput::Resolved { index: 0, result: Ok(vec![seed()]) });
-    assert!(!has_lookup(node.after(9_000)));
-    assert!(has_lookup(node.after(1_000)));
-}
-
-#[test]
 fn discovered_or_fenced_node_resyncs_before_claiming() {
     let mut node = Fixture::new();
     node.cx.members.merge_direct(Record::named("seed"), node.cx.now);

@@ -3,57 +3,32 @@
 
 use std::collections::BTreeSet;
 
-use tokio::time::Instant;
-
-use super::voters::{has_departed, is_forgotten};
+use super::voters::has_departed;
 use crate::{
     membership::table::{Liveness, MAX_NODES},
     node::{context::Context, join::JoinAddresses},
     ownership::Name,
 };
 
+/// The peers that are known by name, in addition to those at the join addresses.
+#[derive(Default)]
 pub(super) struct ExpectedNodes {
-    /// The start of this node.
-    since: Instant,
     recalled: BTreeSet<Name>,
-    /// The recalled voters that were seeds.
-    seeds: BTreeSet<Name>,
 }
 
 impl ExpectedNodes {
-    pub(super) fn new(now: Instant) -> Self {
-        Self { since: now, recalled: BTreeSet::new(), seeds: BTreeSet::new() }
-    }
-
-    /// Adds voters of the previous process.
-    pub(super) fn recall(&mut self, names: &[String]) {
-        self.recalled.extend(names.iter().take(MAX_NODES).map(|name| Name::from(name.as_str())));
-    }
-
-    /// Adds seeds of the previous process.
-    pub(super) fn recall_seeds(&mut self, names: &[String]) {
-        self.seeds.extend(names.iter().take(MAX_NODES).map(|name| Name::from(name.as_str())));
-    }
-
-    pub(super) fn seeds(&self) -> impl Iterator<Item = &Name> {
-        self.seeds.iter()
+    /// Adds earlier voters.
+    pub(super) fn recall(&mut self, names: impl IntoIterator<Item = Name>) {
+        self.recalled.extend(names.into_iter().take(MAX_NODES));
     }
 
     pub(super) fn recalled(&self) -> impl Iterator<Item = &Name> {
         self.recalled.iter()
     }
 
-    /// Returns whether a seed is missing, or half of the expected nodes or more. No name breaks a tie,
-    /// because the missing nodes may have removed this one from their voters.
+    /// Returns whether half of the expected nodes or more are missing. No name breaks a tie, because the
+    /// missing nodes may have removed this one from their voters.
     pub(super) fn are_missing(&self, cx: &Context, addresses: &JoinAddresses) -> bool {
-        if is_forgotten(self.since, cx) {
-            return false;
-        }
-
-        if !self.seeds.iter().all(|name| is_accounted_for(name, cx)) {
-            return true;
-        }
-
         let present = self.recalled.iter().filter(|name| is_accounted_for(name, cx)).count();
         let absent = self.recalled.len() - present;
 

@@ -1,19 +1,21 @@
 //! Determines which side of a network partition may do work that must never be done twice, under any policy.
 //!
-//! A node has the majority if it hears most of its `voters`, and all seeds among them. That count alone
-//! misleads a node that was not part of the last majority, such as one that has just started or was cut off
-//! earlier. Nodes therefore publish their [`Side`], and such a node follows its peers:
+//! A node has the majority if it hears most of its `voters`. That count alone misleads a node that was not
+//! part of the last majority, such as one that has just started or was cut off earlier. Nodes therefore
+//! publish their [`Side`], and such a node follows its peers:
 //!
 //! - It has the majority together with a peer on the majority side, its *sponsor*.
 //! - Without a sponsor, it has none while any peer is on the minority side, or while it misses most of the
 //!   nodes that it `expected` at its start.
 //!
-//! ADR 42 has the assumptions.
+//! Components get the result from a [`MajorityWatch`]. ADR 80 has the reasons.
 
 mod expected;
+mod voter_file;
 mod voters;
+mod watch;
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -24,7 +26,9 @@ use crate::{
     ownership::Name,
 };
 use expected::ExpectedNodes;
-use voters::{Count, Voters};
+use voters::{Count, Voters, is_forgotten};
+pub(super) use watch::LAST_WRITE_AFTER;
+pub use watch::{LostNodePolicy, Majority, MajorityWatch};
 
 /// A node loses the majority after this silence, which is before its peers can consider it lost.
 const MAX_SILENCE: Duration = Duration::from_millis(5_500);
@@ -34,36 +38,19 @@ const CONFIRMATION_TIME: Duration = Duration::from_secs(7);
 /// A peer that has been silent for this long is no sponsor, because it may be beyond a partition.
 const MAX_SPONSOR_SILENCE: Duration = Duration::from_secs(4);
 
-/// Whether a node belongs to the majority of its cluster. At most one side of a network partition does.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Majority {
-    /// The node has the majority, unless a partition has just begun.
-    Held {
-        /// The time since it last heard a majority. It stays below 5.5 s.
-        silence: Duration,
-    },
-    /// Nodes that this one cannot reach may have the majority.
-    Missing,
-}
-
-/// Which nodes a process would expect if it started without [recalled voters](crate::Cluster::recall_voters).
-/// One that expects no peers is a *seed*: a majority by itself, even in a network partition.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum JoinScope {
-    /// The node has neither join addresses nor peer discovery.
-    Unconfigured,
-    /// The last lookup returned only this node. It is repeated at this interval, or never if that is zero.
-    OnlyThisNode(Duration),
-    /// The join addresses may list other nodes.
-    Peers,
-}
-
 /// The state behind a [`MajorityTracker`].
 struct Tracking {
     voters: Voters,
     /// `None` once the node has participated in a majority.
     expected: Option<ExpectedNodes>,
+    /// The voters before some were forgotten. They still count for a watch with [`LostNodePolicy::Wait`].
+    former: Option<ExpectedNodes>,
+    /// The policy of each [`MajorityWatch`].
+    policies: Vec<LostNodePolicy>,
     addresses: JoinAddresses,
+    started: Instant,
+    /// Whether the node has taken part in the cluster's work. Until then, it shares no key with any node.
+    has_worked: bool,
     /// Whether the node had joined a cluster at the last update.
     has_joined: bool,
     /// The count of the voters, or [`Count::Short`] if the node has no majority for another reason.
@@ -80,56 +67,16 @@ impl MajorityTracker {
     pub(super) fn new(now: Instant) -> Self {
         Self(Arc::new(Mutex::new(Tracking {
             voters: Voters::default(),
-            expected: Some(ExpectedNodes::new(now)),
+            expected: Some(ExpectedNodes::default()),
+            former: None,
+            policies: Vec::new(),
+            started: now,
+            has_worked: false,
             addresses: JoinAddresses::default(),
             has_joined: false,
             count: Count::Alone,
             held_since: None,
         })))
-    }
-
-    pub(super) fn majority(&self) -> Majority {
-        let count = self.0.lock().count;
-        let silence = match count {
-            Count::Alone => Duration::ZERO,
-            Count::Heard(at) => at.elapsed(),
-            Count::Short => return Majority::Missing,
-        };
-
-        if silence < MAX_SILENCE { Majority::Held { silence } } else { Majority::Missing }
-    }
-
-    /// Returns the voters, and the recalled ones for as long as they matter.
-    pub(super) fn voters(&self) -> Vec<String> {
-        let tracking = self.0.lock();
-        let recalled = tracking.expected.iter().flat_map(ExpectedNodes::recalled);
-
-        sorted_names(tracking.voters.names().chain(recalled))
-    }
-
-    /// Returns the seeds among the [`Self::voters`].
-    pub(super) fn seeds(&self) -> Vec<String> {
-        let tracking = self.0.lock();
-        let recalled = tracking.expected.iter().flat_map(ExpectedNodes::seeds);
-
-        sorted_names(tracking.voters.seeds().chain(recalled))
-    }
-
-    /// Returns whether the join addresses of this node list no peer.
-    pub(super) fn is_seed(&self) -> bool {
-        self.0.lock().addresses.list_no_peer
-    }
-
-    pub(super) fn recall(&self, names: &[String]) {
-        if let Some(expected) = &mut self.0.lock().expected {
-            expected.recall(names);
-        }
-    }
-
-    pub(super) fn recall_seeds(&self, names: &[String]) {
-        if let Some(expected) = &mut self.0.lock().expected {
-            expected.recall_seeds(names);
-        }
     }
 
     /// Returns whether the node has joined since the last update.
@@ -146,7 +93,7 @@ impl MajorityTracker {
     /// Counts the voters, and publishes this node's side and whether it is a seed.
     pub(super) fn update(&self, cx: &mut Context) {
         let side = self.0.lock().update(cx);
-        let is_seed = self.is_seed();
+        let is_seed = self.0.lock().addresses.list_no_peer;
 
         if cx.me().side != side || cx.me().is_seed != is_seed {
             cx.change_record(|record| {
@@ -158,7 +105,45 @@ impl MajorityTracker {
 }
 
 impl Tracking {
+    /// Returns the time since the node last heard a majority, or `None` if it has none.
+    fn silence(&self, policy: LostNodePolicy) -> Option<Duration> {
+        if policy == LostNodePolicy::Wait && self.former.is_some() {
+            return None;
+        }
+
+        match self.count {
+            Count::Alone => Some(Duration::ZERO),
+            Count::Heard(at) => Some(at.elapsed()).filter(|silence| *silence < MAX_SILENCE),
+            Count::Short => None,
+        }
+    }
+
+    /// Returns the voters, and the earlier ones for as long as they count.
+    fn names(&self) -> BTreeSet<Name> {
+        let earlier = self.expected.iter().chain(&self.former).flat_map(ExpectedNodes::recalled);
+        self.voters.names().chain(earlier).cloned().collect()
+    }
+
+    /// Stops counting the nodes that are presumed to be gone, unless all watches wait for them.
+    fn forget_lost_nodes(&mut self, cx: &Context) {
+        let is_waiting = self.policies.contains(&LostNodePolicy::Wait);
+        let may_forget = !is_waiting || self.policies.contains(&LostNodePolicy::Forget);
+
+        // Until the node works, its components may not have stated their policies.
+        if self.count == Count::Short && may_forget && self.has_worked {
+            let names = self.names();
+            let has_given_up = self.expected.take_if(|_| is_forgotten(self.started, cx)).is_some();
+
+            if self.voters.forget_lost(cx, &self.addresses) || has_given_up {
+                self.former.get_or_insert_default().recall(names);
+            }
+        }
+
+        self.former.take_if(|former| !is_waiting || !former.are_missing(cx, &self.addresses));
+    }
+
     fn update(&mut self, cx: &Context) -> Side {
+        self.has_worked |= cx.me().state != State::Viewer;
         self.has_joined = cx.has_joined();
         if !self.has_joined {
             // The node has no work yet, and its peers must not follow it.
@@ -168,6 +153,8 @@ impl Tracking {
 
         let sponsor_heard_at = sponsor_heard_at(cx);
         self.voters.observe(cx);
+        self.forget_lost_nodes(cx);
+
         // A sponsor that is itself cut off reports its side for a while longer.
         if let Some(confirmed_at) = sponsor_heard_at.and_then(|at| at.checked_sub(CONFIRMATION_TIME)) {
             self.voters.confirm(confirmed_at);
@@ -211,13 +198,6 @@ impl Tracking {
         let held_since = *self.held_since.get_or_insert(cx.now);
         if cx.now - held_since >= CONFIRMATION_TIME { Side::Majority } else { Side::Undecided }
     }
-}
-
-fn sorted_names<'a>(names: impl Iterator<Item = &'a Name>) -> Vec<String> {
-    let mut names: Vec<String> = names.map(Name::to_string).collect();
-    names.sort_unstable();
-    names.dedup();
-    names
 }
 
 /// Returns when a sponsor was last heard, if there is one.

@@ -2,11 +2,8 @@
 //!
 //! Only a majority admits or removes voters, so a cluster can lose machines one after another, but a minority
 //! gains nothing from new nodes. A refused connection removes no voter, because a firewall can cause it too.
-//! Without a majority, a voter is removed only if it has announced its departure, if the join addresses no
-//! longer list it, or after `--cluster.forget-after`.
-//!
-//! A *seed* has no join address for its peers. If it restarts without storage, it is a majority by itself, so
-//! any other majority must include it.
+//! Without a majority, a voter is removed only if it has announced its departure, or by
+//! [`Voters::forget_lost`].
 
 use std::{collections::BTreeMap, net::SocketAddr, time::Duration};
 
@@ -58,7 +55,6 @@ struct Voter {
     lost_at: Option<Instant>,
     /// Whether the join addresses have listed `addr`.
     was_listed: bool,
-    is_seed: bool,
 }
 
 impl Voter {
@@ -67,11 +63,6 @@ impl Voter {
     fn is_disputed(&self, now: Instant) -> bool {
         let was_heard_since = self.lost_at.is_some_and(|lost_at| self.heard_at >= lost_at + LATE_GOSSIP);
         was_heard_since && now - self.heard_at < REMOVAL_DELAY
-    }
-
-    /// Returns the count of a set in which only this voter matters.
-    fn count_alone(&self) -> Count {
-        if self.lost_at.is_some() { Count::Short } else { Count::Heard(self.heard_at) }
     }
 }
 
@@ -84,17 +75,12 @@ impl Voters {
         self.0.keys()
     }
 
-    pub(super) fn seeds(&self) -> impl Iterator<Item = &Name> {
-        self.0.iter().filter(|(_, voter)| voter.is_seed).map(|(name, _)| name)
-    }
-
     /// Follows the member table. A voter outlasts its entry there, which ends minutes after its loss.
     pub(super) fn observe(&mut self, cx: &Context) {
         for (record, liveness, heard_at) in cx.members.contacts() {
             let name = &record.identity.name;
             let addr = record.identity.addr;
             let is_alive = liveness == Liveness::Alive;
-            let is_seed = record.is_seed;
 
             if has_departed(record) {
                 self.0.remove(name);
@@ -102,30 +88,38 @@ impl Voters {
                 voter.was_listed &= voter.addr == addr;
                 voter.addr = addr;
                 voter.heard_at = heard_at;
-                voter.is_seed = is_seed;
                 voter.lost_at = if is_alive { None } else { voter.lost_at.or(Some(cx.now)) };
             } else if is_alive && self.0.len() < MAX_NODES {
                 let admission = Admission::Pending(cx.now);
                 self.0.insert(
                     name.clone(),
-                    Voter { addr, admission, heard_at, lost_at: None, was_listed: false, is_seed },
+                    Voter { addr, admission, heard_at, lost_at: None, was_listed: false },
                 );
             }
         }
-
-        self.0.retain(|_, voter| voter.lost_at.is_none() || !is_forgotten(voter.heard_at, cx));
     }
 
-    /// Removes the lost voters that the join addresses listed before, and no longer do.
+    /// Records which voters the join addresses list.
     pub(super) fn apply_listing(&mut self, addresses: &JoinAddresses) {
         let Some(listed) = &addresses.listed else { return };
 
-        self.0.retain(|_, voter| {
-            let is_listed = listed.contains(&voter.addr);
-            voter.was_listed |= is_listed;
+        for voter in self.0.values_mut() {
+            voter.was_listed |= listed.contains(&voter.addr);
+        }
+    }
 
-            is_listed || !voter.was_listed || voter.lost_at.is_none()
+    /// Removes the lost voters that the join addresses no longer list, or that have been silent for
+    /// `--cluster.forget-after`. Returns whether there were any.
+    pub(super) fn forget_lost(&mut self, cx: &Context, addresses: &JoinAddresses) -> bool {
+        let before = self.0.len();
+
+        self.0.retain(|_, voter| {
+            let is_unlisted = addresses.listed.as_ref().is_some_and(|listed| !listed.contains(&voter.addr));
+            let is_presumed_gone = (voter.was_listed && is_unlisted) || is_forgotten(voter.heard_at, cx);
+
+            voter.lost_at.is_none() || !is_presumed_gone
         });
+        self.0.len() < before
     }
 
     /// Admits and removes voters, given that a majority was in contact at `heard_at`.
@@ -151,9 +145,7 @@ impl Voters {
 
         // Peers stop counting a node as soon as it begins to leave.
         let me = (!has_departed(me)).then_some(&me.identity.name);
-        let count = count_among(me, &all).min(count_among(me, &admitted));
-
-        self.0.values().filter(|voter| voter.is_seed).map(Voter::count_alone).fold(count, Count::min)
+        count_among(me, &all).min(count_among(me, &admitted))
     }
 }
 

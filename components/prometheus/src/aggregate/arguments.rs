@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use aggregate::{RuleConfig, Rules, Settings, Timestamps, delay};
+use cluster::LostNodePolicy;
 use component::MetricsReceiver;
 use syntax::Block;
 
@@ -113,8 +114,11 @@ impl Arguments {
         self.clustering.as_ref().is_some_and(|clustering| clustering.enabled)
     }
 
-    pub(super) fn forgets_lost_nodes(&self) -> bool {
-        self.clustering.as_ref().is_some_and(|clustering| clustering.forget_lost_nodes)
+    pub(super) fn lost_node_policy(&self) -> LostNodePolicy {
+        match &self.clustering {
+            Some(clustering) if clustering.forget_lost_nodes => LostNodePolicy::Forget,
+            _ => LostNodePolicy::Wait,
+        }
     }
 
     pub(super) fn rules(&self) -> Result<Rules, String> {

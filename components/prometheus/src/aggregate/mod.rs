@@ -2,36 +2,27 @@
 //! connects it to the pipeline, the clock, the cluster and the disk.
 
 mod arguments;
-mod background_file;
 #[cfg(test)]
 mod crash_tests;
-mod electorate;
 mod exchange;
-mod gauge_backup;
-mod gauge_file;
-mod gauge_journal;
-mod orphans;
+mod legacy_gauges;
 mod partitions;
 mod run_marker;
-mod seed_check;
 #[cfg(test)]
 mod seed_tests;
 mod shared;
 #[cfg(test)]
 mod split_tests;
-mod standing;
-mod standing_poll;
 mod status;
 #[cfg(test)]
 mod tests;
-mod voter_file;
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use aggregate::{Aggregator, GaugeRecord, Participation, Rules, Settings};
+use aggregate::{Aggregator, Participation, Rules, Settings};
 use arc_swap::ArcSwap;
-use cluster::{ClaimEvent, Clock, Cluster};
+use cluster::{ClaimEvent, Clock, Cluster, LostNodePolicy, Majority, MajorityWatch};
 use component::{
     BuildError, Component, Context, Event, Fanout, MetricsReceiver, RunError, Setup, Stop, TestDoubles,
 };
@@ -42,24 +33,18 @@ use tokio::time::{Instant, Interval, MissedTickBehavior};
 pub use aggregate::delay;
 pub use arguments::{Arguments, Clustering, Exports, Rule};
 use exchange::{Exchange, PeerResponse};
-use gauge_backup::GaugeBackup;
-use gauge_file::GaugeFile;
-pub use gauge_journal::FinalReceivers;
-use gauge_journal::GaugeJournal;
-pub use orphans::end_orphaned_gauges;
+pub use legacy_gauges::end_orphaned_gauges;
 use partitions::Partitions;
 use run_marker::RunMarker;
-use seed_check::SeedCheck;
 use shared::{Input, Shared};
-use standing::{PeerReports, Standing};
-use standing_poll::StandingPoll;
 use status::Status;
-use voter_file::VoterFile;
 
 use crate::state_file::StateFile;
 
 /// The file that keeps the state of a component without clustering across a restart.
 const STATE_FILE: &str = "aggregate.state";
+/// The file in which the cluster keeps its voters for this component.
+const VOTER_FILE: &str = "aggregate.voters";
 /// How often partials are sent and due windows are written.
 const TICK: Duration = Duration::from_millis(250);
 /// The status is updated once in this many ticks.
@@ -86,13 +71,10 @@ pub struct Aggregate {
     partitions: Partitions,
     exchange: Exchange,
     status: Status,
-    standing: Standing,
-    seed_check: SeedCheck,
-    /// These three are `None` without a cluster.
-    standing_poll: Option<StandingPoll>,
-    voter_file: Option<VoterFile>,
-    gauge_backup: Option<GaugeBackup>,
-    gauge_file: GaugeFile,
+    /// `None` if no other node can write the same results.
+    majority_watch: Option<MajorityWatch>,
+    /// The result of the last tick.
+    majority: Majority,
     run_marker: RunMarker,
     ticks: Interval,
     tick_count: u64,
@@ -126,32 +108,23 @@ impl Component for Aggregate {
         }
 
         let run_marker = RunMarker::open(setup.data_path());
-        if run_marker.was_left_behind() {
+        if let Some(coverage) = run_marker.coverage() {
             aggregator.record_unstored_windows();
+            aggregator.recall_coverage(coverage);
         }
 
-        let (journal, record) = GaugeJournal::open(setup, &arguments.forward_to);
-        let journal = Arc::new(journal);
-        let gauge_file = GaugeFile::new(journal.clone(), record.clone());
-        let markers = record.map(|record| aggregator.recall_gauges(record, now));
+        let markers =
+            legacy_gauges::take(setup.data_path()).map(|(_, record)| aggregator.recall_gauges(record, now));
 
         // This cannot wait for `run`: a batch before it would write totals that start from zero. With
         // clustering, the state is only deleted, because other nodes may have continued its series.
         StateFile::new(setup.data_path(), STATE_FILE)
             .restore(|state| if settings.is_clustered { Some(()) } else { aggregator.restore(state, now) });
 
-        let voter_file = cluster.as_ref().map(|cluster| VoterFile::restore(setup.data_path(), cluster));
-        let mut standing = Standing::new(voter_file.as_ref().map(VoterFile::stored).unwrap_or_default());
-        standing.forgets_lost_nodes = arguments.forgets_lost_nodes();
-
-        let standing_poll = cluster.as_ref().map(|cluster| StandingPoll::start(cluster, setup.id()));
-        let gauge_backup = cluster.as_ref().map(|cluster| GaugeBackup::start(cluster, setup));
-
         let shared = Arc::new(Shared {
             id: setup.id().to_owned(),
             aggregator: Mutex::new(aggregator),
             next: ArcSwap::from_pointee(next),
-            journal,
             cluster,
             targets: setup.services().get::<TargetRegistry>().as_deref().cloned().unwrap_or_default(),
             clock,
@@ -174,30 +147,23 @@ impl Component for Aggregate {
             partitions,
             exchange,
             status,
-            standing,
-            seed_check: SeedCheck::default(),
-            standing_poll,
-            voter_file,
-            gauge_backup,
-            gauge_file,
+            majority_watch: None,
+            majority: Majority::Held,
             run_marker,
             ticks,
             tick_count: 0,
         };
+        component.watch_majority(arguments.lost_node_policy());
         component.report();
         Ok((component, exports))
     }
 
     async fn run(mut self, mut context: Context<Self>) -> Result<(), RunError> {
-        if !self.shared.is_test {
-            self.run_marker.set();
-        }
-
         let stop = loop {
             tokio::select! {
                 event = context.next() => match event {
                     Event::Update(arguments) => {
-                        if let Err(error) = self.update(arguments).await {
+                        if let Err(error) = self.update(arguments) {
                             context.health().reject_update(error);
                         }
                     }
@@ -233,24 +199,16 @@ enum LeaveCondition {
 }
 
 impl Aggregate {
-    async fn update(&mut self, arguments: Arguments) -> Result<(), BuildError> {
+    fn update(&mut self, arguments: Arguments) -> Result<(), BuildError> {
         let rules = arguments.rules().map_err(BuildError::new)?;
         let settings = arguments.settings(&rules, self.shared.cluster.is_some());
         let next = Fanout::new(arguments.forward_to.clone(), &self.setup).map_err(BuildError::new)?;
         self.status.warning = lone_node_warning(&arguments, &rules, settings);
-        self.standing.forgets_lost_nodes = arguments.forgets_lost_nodes();
-
-        if self.shared.journal.set_receivers(&arguments.forward_to) {
-            // After a crash, the markers must reach the receivers that get results from now on.
-            self.gauge_file.invalidate();
-            self.gauge_file.flush(|| self.shared.aggregator.lock().gauge_record()).await;
-        }
 
         let markers = self.shared.aggregator.lock().configure(rules, settings, self.shared.now());
         // The markers belong to the receivers that got the series.
         self.shared.forward(markers);
         self.shared.next.store(Arc::new(next));
-        self.gauge_file.invalidate();
         if settings.is_clustered != self.partitions.is_clustered() {
             self.partitions.discard_all();
             self.partitions = Partitions::new(self.shared.clone(), settings.is_clustered);
@@ -259,8 +217,25 @@ impl Aggregate {
             // The peers must learn of other rules before they write their next window.
             self.exchange.send();
         }
+
+        self.watch_majority(arguments.lost_node_policy());
         self.report();
         Ok(())
+    }
+
+    /// Starts or stops following the majority, as the current rules require.
+    fn watch_majority(&mut self, policy: LostNodePolicy) {
+        // The totals of a rule without interval move with their targets, even without `clustering`.
+        let rules = self.shared.aggregator.lock().rules();
+        let needs_majority = self.partitions.is_clustered() || rules.has_scrape_totals();
+
+        match (self.shared.cluster.as_ref().filter(|_| needs_majority), &mut self.majority_watch) {
+            (Some(_), Some(watch)) => watch.set_policy(policy),
+            (Some(cluster), watch) => {
+                *watch = Some(cluster.watch_majority(policy, self.setup.data_path().join(VOTER_FILE)));
+            }
+            (None, watch) => *watch = None,
+        }
     }
 
     /// Waits for the next work item. Cancel-safe.
@@ -286,92 +261,43 @@ impl Aggregate {
         let is_slow_tick = self.tick_count.is_multiple_of(SLOW_TICKS);
         let now = self.shared.now();
         self.shared.follow_members();
-        self.follow_lost_gauges(now);
-        self.update_standing(now);
+        self.follow_majority(now);
 
         let mut aggregator = self.shared.aggregator.lock();
         aggregator.set_group_memory(group_memory());
         let markers = aggregator.tick(now);
+        self.run_marker.update(aggregator.coverage());
         drop(aggregator);
         self.shared.forward(markers);
 
         if self.partitions.is_clustered() {
             self.exchange.send();
         }
-        if is_slow_tick && self.gauge_file.is_due() {
-            self.store_gauges();
-        }
-        if self.standing.may_write() || !self.partitions.is_clustered() {
+        if self.majority == Majority::Held || !self.partitions.is_clustered() {
             self.partitions.write(now);
         }
         if is_slow_tick {
-            if let Some(voter_file) = &mut self.voter_file {
-                voter_file.update(self.standing.electorate.roll());
-            }
             self.report();
         }
     }
 
-    /// Updates the file of the gauges, and its copy on a peer.
-    fn store_gauges(&mut self) {
-        let has_changed = self.gauge_file.update(|| self.shared.aggregator.lock().gauge_record());
-
-        // Without clustering, the results of the peer may get other external labels.
-        if let Some(backup) = self.gauge_backup.as_ref().filter(|_| has_changed) {
-            backup.replace(self.gauge_file.stored().filter(|_| self.partitions.is_clustered()));
-        }
-    }
-
-    /// Takes over the gauges of lost peers. This must precede a change of the rules that ends them.
-    fn follow_lost_gauges(&self, now: i64) {
-        let Some(backup) = &self.gauge_backup else { return };
-        let records = backup.take_lost();
-        let may_lose_rules = self.shared.has_differing_peer();
-
-        let mut aggregator = self.shared.aggregator.lock();
-        for record in records {
-            aggregator.inherit_gauges(record, now);
-        }
-        if may_lose_rules {
-            aggregator.end_gauges_of_lost_targets(now);
-        }
-    }
-
-    /// Follows the loss and the return of the majority.
-    fn update_standing(&mut self, now: i64) {
+    /// Discards the state when the majority is lost, and claims the partitions again when it has returned.
+    fn follow_majority(&mut self, now: i64) {
         let is_clustered = self.partitions.is_clustered();
-        let rules = self.shared.aggregator.lock().rules();
-        let peers = match &self.standing_poll {
-            Some(poll) if !is_clustered => poll.reports(),
-            _ => PeerReports::of(&self.shared.aggregator.lock()),
-        };
+        let was_excluded = self.majority.is_lost();
+        self.majority = self.majority_watch.as_mut().map_or(Majority::Held, MajorityWatch::poll);
 
-        // The totals of a rule without interval move with their targets, even without `clustering`.
-        let needs_majority = is_clustered || rules.has_scrape_totals();
-        let cluster = self.shared.cluster.as_ref().filter(|_| needs_majority);
-        let was_excluded = self.standing.participation().is_excluded();
-        self.standing.update(cluster, peers);
+        let is_excluded = is_clustered && self.majority.is_lost();
+        let participation = if is_excluded { Participation::Excluded } else { Participation::Active };
 
-        if let Some(poll) = &self.standing_poll {
-            poll.publish((needs_majority && !is_clustered).then(|| self.standing.participation()));
-        }
-
-        let participation = if is_clustered { self.standing.participation() } else { Participation::Active };
         let mut aggregator = self.shared.aggregator.lock();
         aggregator.set_participation(participation, now);
-        aggregator.set_cut_off(!self.standing.may_write());
+        aggregator.set_cut_off(self.majority != Majority::Held);
         drop(aggregator);
 
-        if !is_clustered || participation.is_excluded() == was_excluded {
+        if !is_clustered || is_excluded == was_excluded {
             return;
         }
-
-        // The partitions may get no other owner that knows their gauges when the rule ends.
-        let mut aggregator = self.shared.aggregator.lock();
-        if let Some(record) = aggregator.gauge_record() {
-            aggregator.inherit_gauges(record, now);
-        }
-        drop(aggregator);
 
         self.partitions.discard_all();
         if was_excluded {
@@ -391,16 +317,15 @@ impl Aggregate {
         let needs_majority = is_clustered || aggregator.has_assigned_targets();
         drop(aggregator);
 
-        let shares_results = is_clustered || needs_majority && rules.has_scrape_totals();
-        let cluster = self.shared.cluster.as_ref().filter(|_| shares_results);
-        self.status.seed_warning = self.seed_check.update(cluster, self.setup.id());
-
         self.status.record(reports, now);
         self.status.pending_bytes.set(pending_bytes as i64);
         self.status.partitions.set(self.partitions.count() as i64);
 
-        if let Some(message) = self.standing.describe_exclusion().filter(|_| needs_majority) {
-            return self.setup.health().degraded(message);
+        if needs_majority
+            && self.majority.is_lost()
+            && let (Some(watch), Some(cluster)) = (&self.majority_watch, &self.shared.cluster)
+        {
+            return self.setup.health().degraded(status::describe_exclusion(self.majority, watch, cluster));
         }
         let has_peers = self.shared.cluster.as_ref().is_some_and(|cluster| cluster.peers().len() > 1);
         self.status.report_health(self.setup.health(), rules.longest_interval(), has_peers, now);
@@ -423,17 +348,8 @@ impl Aggregate {
         self.partitions.discard_all();
         self.shared.for_each_queue(|queue| queue.flush());
 
-        // The results have ended, or moved to other nodes. A removed component has no rules and no record.
-        if !matches!(stop, Stop::Restart) && !self.shared.is_test {
-            let record = self.shared.aggregator.lock().gauge_record();
-            self.gauge_file.close(record.map(GaugeRecord::without_results)).await;
-
-            if let Some(backup) = self.gauge_backup.take() {
-                backup.close().await;
-            }
-        }
-        if let Some(voter_file) = self.voter_file.take() {
-            voter_file.close(self.standing.electorate.roll()).await;
+        if let Some(watch) = self.majority_watch.take() {
+            watch.close().await;
         }
     }
 

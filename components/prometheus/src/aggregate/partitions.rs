@@ -7,11 +7,10 @@ use std::time::Duration;
 use aggregate::{Aggregator, PARTITIONS};
 use bytes::Bytes;
 use cluster::ownership::{KeySpec, MAX_STATE_BYTES, StartReason};
-use cluster::{ClaimEvent, ClaimKey, Claims, KeyKind, Lease, StartEvent, StopCause, StopEvent};
+use cluster::{ClaimEvent, ClaimKey, Claims, Cluster, KeyKind, Lease, StartEvent, StopCause, StopEvent};
 use model::source_state::SourceId;
 
 use super::shared::Shared;
-use super::standing;
 use crate::admissions::{Fetcher, limits_behind};
 use crate::downstream_state;
 
@@ -112,10 +111,9 @@ impl Partitions {
         // Totals without state start from zero. A later sample of their previous owner would look like an
         // increase of the whole total, so they omit the windows that it may still write.
         let overlap =
-            self.shared.cluster.as_ref().map_or(Duration::ZERO, standing::time_until_lost_nodes_stop);
+            self.shared.cluster.as_ref().map_or(Duration::ZERO, Cluster::time_until_lost_nodes_stop);
         let starts_at = self.shared.now() + overlap.as_millis() as i64;
         self.shared.aggregator.lock().acquire(index, state.as_deref(), starts_at);
-        self.shared.record_gauges([source_of(key)]);
     }
 
     fn stop(&mut self, stop: StopEvent) {
@@ -152,7 +150,6 @@ impl Partitions {
     /// Forwards the windows that are due. Handovers run in the same task, so the next owner starts after the
     /// last window that is written here.
     pub(super) fn write(&self, now: i64) {
-        let mut sources = Vec::new();
         let mut batches = Vec::new();
 
         for (index, lease) in &self.held {
@@ -162,12 +159,9 @@ impl Partitions {
             let is_fetching = self.fetcher.as_ref().is_some_and(|fetcher| fetcher.pending(key).is_some());
             if !is_fetching && lease.as_ref().is_none_or(Lease::is_held) {
                 batches.append(&mut self.shared.aggregator.lock().write(*index, now));
-                sources.push(source_of(key));
             }
         }
 
-        // The new gauges of all partitions share one sync.
-        self.shared.record_gauges(sources);
         self.shared.forward(batches);
     }
 

@@ -14,15 +14,11 @@ use model::{Batch, Slot};
 use parking_lot::Mutex;
 use scrape::TargetRegistry;
 
-use super::gauge_journal::GaugeJournal;
-use super::standing;
-
 pub(super) struct Shared {
     pub(super) id: String,
     /// Never locked while batches are forwarded.
     pub(super) aggregator: Mutex<Aggregator>,
     pub(super) next: ArcSwap<Fanout>,
-    pub(super) journal: Arc<GaugeJournal>,
     pub(super) cluster: Option<Cluster>,
     pub(super) targets: TargetRegistry,
     pub(super) clock: Clock,
@@ -55,16 +51,6 @@ impl Shared {
         }
     }
 
-    /// Stores the gauges that targets or partitions have gained. This must precede their samples.
-    pub(super) fn record_gauges(&self, sources: impl IntoIterator<Item = SourceId>) {
-        let mut entries = Vec::new();
-        for source in sources {
-            entries.append(&mut self.aggregator.lock().take_unrecorded_gauges(source));
-        }
-
-        self.journal.append(&entries);
-    }
-
     pub(super) fn for_each_queue(&self, action: impl FnMut(&dyn QueueControl)) {
         let next: Arc<Fanout> = self.next.load_full();
         next.for_each_queue((), action);
@@ -89,14 +75,14 @@ impl Shared {
     fn follow_lost_nodes(&self) {
         let Some(cluster) = &self.cluster else { return };
 
-        let overlap = standing::time_until_lost_nodes_stop(cluster);
+        let overlap = cluster.time_until_lost_nodes_stop();
         if !overlap.is_zero() {
             self.aggregator.lock().set_lost_node_stop(self.now() + overlap.as_millis() as i64);
         }
     }
 
     /// Whether another node has a different configuration, as during a rollout.
-    pub(super) fn has_differing_peer(&self) -> bool {
+    fn has_differing_peer(&self) -> bool {
         let Some(cluster) = &self.cluster else { return false };
         let members = cluster.peers();
         let mut hashes = members.iter().map(|peer| &peer.config_hash).filter(|hash| !hash.is_empty());
@@ -132,7 +118,6 @@ impl SourceState for Shared {
 
     fn import(&self, source: SourceId, state: Option<&[u8]>) {
         self.aggregator.lock().import_source(source, state);
-        self.record_gauges([source]);
     }
 }
 
@@ -157,10 +142,6 @@ impl Consume<Samples> for Input {
         };
         let rules = aggregator.rules();
         drop(aggregator);
-
-        if let Some(slot) = batch.slot.filter(|_| !outputs.is_empty() && !shared.is_test) {
-            shared.record_gauges([SourceId { key: batch.source, replica: slot.replica }]);
-        }
 
         // Once a limit has had samples of a target, it drops the markers of those that it does not know.
         shared.forward(outputs);

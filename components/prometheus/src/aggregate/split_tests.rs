@@ -163,7 +163,7 @@ async fn totals_have_one_writer_while_connections_are_refused() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn minority_stays_excluded_after_the_cluster_has_forgotten_the_others() {
+async fn minority_stays_excluded_for_longer_than_forget_after() {
     let fixture = Fixture::new();
     let storage = tempfile::tempdir().unwrap();
     let _first = fixture.start(1, &[], &storage.path().join("1"));
@@ -173,7 +173,6 @@ async fn minority_stays_excluded_after_the_cluster_has_forgotten_the_others() {
     fixture.network.refuse(addr(1), addr(2));
     fixture.network.refuse(addr(1), addr(3));
     sleep(2 * FORGET_AFTER).await;
-    assert_ne!(second.cluster.majority(), cluster::Majority::Missing);
     fixture.assert_totals_are_never_too_high();
 
     // Neither a restart nor a new node makes it a majority.
@@ -197,10 +196,9 @@ async fn new_node_keeps_waiting_for_the_nodes_at_its_join_addresses() {
     let storage = tempfile::tempdir().unwrap();
     fixture.network.refuse(addr(1), addr(2));
 
-    let waiting = fixture.start(2, &["10.0.0.1:1"], storage.path());
+    let _waiting = fixture.start(2, &["10.0.0.1:1"], storage.path());
     sleep(fixture.forget_after + Duration::from_secs(30)).await;
 
-    assert_ne!(waiting.cluster.majority(), cluster::Majority::Missing);
     assert!(fixture.totals().is_empty());
 }
 
@@ -240,29 +238,6 @@ async fn totals_restart_only_when_a_lost_owner_must_have_stopped() {
     let first_restart_ms = restarts.map(|(at_ms, _)| at_ms).min().unwrap();
     assert!(first_restart_ms > lost_ms + 2_000, "{}", first_restart_ms - lost_ms);
     fixture.assert_totals_are_never_too_high();
-}
-
-#[tokio::test(start_paused = true)]
-async fn node_without_a_join_address_for_its_peers_reports_the_remedy() {
-    let is_warned = |node: &Node| node.health.get().message.contains("--cluster.join-addresses");
-
-    for (join_addresses, expected) in [
-        (&[][..], [true, true]),
-        (&["10.0.0.1:1"], [false, true]),
-        (&["10.0.0.1:1", "10.0.0.2:1"], [false, false]),
-    ] {
-        let fixture = Fixture::new();
-        let storage = tempfile::tempdir().unwrap();
-        let seed = fixture.start(1, join_addresses, &storage.path().join("1"));
-        sleep(Duration::from_secs(10)).await;
-        assert!(!is_warned(&seed));
-
-        let peer = fixture.start(2, &["10.0.0.1:1"], &storage.path().join("2"));
-        for (seconds, expected) in [30, 160].into_iter().zip(expected) {
-            sleep(Duration::from_secs(seconds)).await;
-            assert_eq!([is_warned(&seed), is_warned(&peer)], [expected, false], "{join_addresses:?}");
-        }
-    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use aggregate::{Problem, RuleReport};
+use cluster::{Cluster, LostNodePolicy, Majority, MajorityWatch};
 use component::{BuildError, HealthCell, Metrics};
 use prometheus::{GaugeVec, IntCounterVec, IntGauge};
 
@@ -11,6 +12,8 @@ use prometheus::{GaugeVec, IntCounterVec, IntGauge};
 const MIN_PERIOD: i64 = 120_000;
 /// The maximum number of problems in the health message.
 const MAX_PROBLEMS: usize = 3;
+/// The maximum number of missing nodes in the health message.
+const MAX_LISTED_NODES: usize = 5;
 /// The values of the label `event`.
 const COUNTER_EVENTS: [&str; 4] = ["first_value_counted", "first_value_skipped", "reset", "gap_omitted"];
 
@@ -29,8 +32,6 @@ pub(super) struct Status {
     groups: GaugeVec,
     /// A problem of the configuration.
     pub(super) warning: Option<String>,
-    /// A problem of the join addresses.
-    pub(super) seed_warning: Option<&'static str>,
     pub(super) partitions: IntGauge,
     pub(super) pending_bytes: IntGauge,
     rules: BTreeMap<String, RuleStatus>,
@@ -64,7 +65,6 @@ impl Status {
                 &["rule", "event"],
             )?,
             warning: None,
-            seed_warning: None,
             groups: metrics
                 .gauges("collector_aggregate_groups", "Number of groups of a rule on this node.", &["rule"])
                 .map_err(BuildError::new)?,
@@ -144,7 +144,6 @@ impl Status {
                 idle.push(format!("rule {name} matches no series on this node; check its match argument"));
             }
         }
-        messages.extend(self.seed_warning.map(str::to_owned));
 
         let is_degraded = !messages.is_empty() || (!idle.is_empty() && !has_peers);
         messages.append(&mut idle);
@@ -156,6 +155,39 @@ impl Status {
         };
         if is_degraded { health.degraded(message) } else { health.healthy(message) }
     }
+}
+
+/// Returns the health message of a node that has lost the majority.
+pub(super) fn describe_exclusion(majority: Majority, watch: &MajorityWatch, cluster: &Cluster) -> String {
+    if majority == Majority::Rejoining {
+        return "not aggregating yet, because this node had lost contact with the majority of its cluster; it \
+                resumes within 10 s"
+            .to_owned();
+    }
+
+    let members = cluster.peers();
+    let mut missing = watch.voters();
+    missing.retain(|name| members.iter().all(|peer| peer.name != *name));
+    missing.truncate(MAX_LISTED_NODES);
+
+    let nodes = if missing.is_empty() {
+        "the nodes at its join addresses, or those that its peers miss".to_owned()
+    } else {
+        missing.join(", ")
+    };
+    let remedy = match watch.policy() {
+        LostNodePolicy::Wait => {
+            "If they are gone for good, set forget_lost_nodes = true in the clustering block"
+        }
+        LostNodePolicy::Forget => {
+            "Nodes that are gone stop counting when peer discovery drops them, or after --cluster.forget-after"
+        }
+    };
+
+    format!(
+        "not aggregating, because this node has lost contact with the majority of its cluster; start or \
+         reconnect {nodes}. {remedy}"
+    )
 }
 
 #[cfg(test)]

@@ -45,14 +45,12 @@ struct Attendee {
     process: Option<ProcessId>,
     /// `None` after it has delivered its last partials.
     delivered: Option<DeliveryTimes>,
-    /// One bit for each partition that it held according to its last response.
-    held: u64,
 }
 
 impl Attendee {
     /// Creates a peer that has just begun to work.
     fn new(now: i64) -> Self {
-        Self { process: None, delivered: Some([now; PARTITIONS]), held: 0 }
+        Self { process: None, delivered: Some([now; PARTITIONS]) }
     }
 
     fn delivered_until(&self, partition: usize) -> i64 {
@@ -66,8 +64,6 @@ pub(crate) struct Attendance {
     attendees: BTreeMap<String, Attendee>,
     /// When each process has announced that it has delivered its last partials.
     departures: BTreeMap<ProcessId, i64>,
-    /// When each partition has last lost its owner without a handover.
-    orphaned_at: BTreeMap<usize, i64>,
     /// Some node has lost samples from before this time.
     lost_until: i64,
 }
@@ -75,7 +71,6 @@ pub(crate) struct Attendance {
 impl Attendance {
     /// Follows the members of the cluster.
     pub(crate) fn set_peers(&mut self, peers: &[PeerProcess], now: i64) {
-        self.record_orphans(peers, now);
         self.attendees.retain(|name, _| peers.iter().any(|peer| peer.name == *name));
         self.departures.retain(|_, time| (now - *time).abs() < DEPARTURE_RETENTION);
 
@@ -97,30 +92,6 @@ impl Attendance {
                 attendee.process = Some(process);
                 attendee.delivered.take_if(|_| self.departures.contains_key(&process));
             }
-        }
-    }
-
-    /// Records the partitions of the processes that are not among `peers` and have not departed.
-    fn record_orphans(&mut self, peers: &[PeerProcess], now: i64) {
-        for (name, attendee) in self.attendees.iter().filter(|(_, attendee)| attendee.delivered.is_some()) {
-            let successor = peers.iter().find(|peer| peer.name == *name).map(ProcessId::of);
-
-            if attendee.process.is_some() && attendee.process != successor {
-                let held = (0..PARTITIONS).filter(|index| attendee.held & (1_u64 << index) != 0);
-                self.orphaned_at.extend(held.map(|index| (index, now)));
-            }
-        }
-    }
-
-    /// Iterates over the partitions that have lost their owner without a handover since `time`.
-    pub(crate) fn orphaned_since(&self, time: i64) -> impl Iterator<Item = usize> {
-        self.orphaned_at.iter().filter(move |(_, lost_at)| **lost_at >= time).map(|(index, _)| *index)
-    }
-
-    /// Records which partitions a peer holds, with one bit for each.
-    pub(crate) fn record_partitions(&mut self, name: &str, held: u64) {
-        if let Some(attendee) = self.attendees.get_mut(name) {
-            attendee.held = held;
         }
     }
 

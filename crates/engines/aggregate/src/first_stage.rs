@@ -209,15 +209,8 @@ impl FirstStage {
         outputs.flat_map(|output| output.interrupt(rule, source.key, time.max(output.written + 1))).collect()
     }
 
-    /// Iterates over the outputs of all targets.
-    pub(crate) fn outputs(&self) -> impl Iterator<Item = (SourceId, &OutputGroups)> {
-        self.targets.iter().flat_map(|(source, targets)| {
-            targets.iter().flat_map(|target| &target.lanes).map(|lane| (*source, &lane.output))
-        })
-    }
-
     /// Iterates over the outputs of a source's targets.
-    pub(crate) fn outputs_of(&mut self, source: SourceId) -> impl Iterator<Item = &mut OutputGroups> {
+    fn outputs_of(&mut self, source: SourceId) -> impl Iterator<Item = &mut OutputGroups> {
         let targets = self.targets.get_mut(&source).into_iter().flatten();
         targets.flat_map(|target| &mut target.lanes).map(|lane| &mut lane.output)
     }
@@ -230,10 +223,6 @@ impl FirstStage {
     /// See [`PushedState::awaits_second_sample`].
     pub(crate) fn awaits_second_push(&self) -> bool {
         self.pushed.awaits_second_sample()
-    }
-
-    pub(crate) fn has_source(&self, source: SourceId) -> bool {
-        self.targets.contains_key(&source)
     }
 
     /// Whether the target of a batch has a state to continue. Other targets of its source do not count.

@@ -1,5 +1,4 @@
-//! What the next process must know, even after a crash, so that a sum never includes both a gauge and its
-//! aggregate: which targets have had their gauges replaced, and by which series.
+//! Reads the list of aggregated gauges that 1.1.0 has stored, so that they end after its crash.
 
 use std::sync::Arc;
 
@@ -7,16 +6,15 @@ use hashbrown::HashSet;
 use model::source_state::SourceId;
 use model::{Batch, LayoutBuilder, Slot, SlotPart};
 
-use crate::codec::{Reader, Writer, decode_labels};
+use crate::codec::{Reader, decode_labels};
 
 /// The inputs and results of the rules that write gauges under the names of their inputs.
 ///
 /// Unlike a snapshot, it has no values, so an outdated copy can cause no more than needless markers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct GaugeRecord {
-    /// The encoded [`Coverage`](crate::coverage::Coverage) that has applied to `sources`.
+    /// The encoded [`Coverage`](crate::coverage::Coverage) of the rules.
     pub(crate) coverage: Vec<u8>,
-    pub(crate) sources: Vec<SourceId>,
     pub(crate) results: Vec<RecordedResults>,
 }
 
@@ -31,18 +29,6 @@ pub(crate) struct RecordedResults {
 }
 
 impl GaugeRecord {
-    /// Returns the record of a process that has ended its results itself.
-    #[must_use]
-    pub fn without_results(self) -> Self {
-        Self { results: Vec::new(), ..self }
-    }
-
-    /// Returns the number of result series.
-    #[must_use]
-    pub fn result_count(&self) -> usize {
-        self.results.iter().map(|results| results.series.len()).sum()
-    }
-
     /// Returns staleness markers at `time` for all results.
     #[must_use]
     pub fn markers(&self, time: i64) -> Vec<Batch> {
@@ -51,56 +37,22 @@ impl GaugeRecord {
         self.results.iter().filter_map(|results| results.markers(time, &mut marked)).collect()
     }
 
-    /// Returns the stored form.
-    #[must_use]
-    pub fn encode(&self) -> Vec<u8> {
-        let mut out = Writer::versioned();
-        out.bytes(&self.coverage);
-
-        out.count(self.sources.len());
-        self.sources.iter().for_each(|source| out.source(*source));
-
-        self.results.iter().for_each(|results| results.encode(&mut out));
-        out.0
-    }
-
-    /// Returns the results as separate records of about `piece_bytes` each.
-    #[must_use]
-    pub fn encode_results(&self, piece_bytes: usize) -> Vec<Vec<u8>> {
-        let mut pieces: Vec<Writer> = Vec::new();
-
-        for results in &self.results {
-            if pieces.last().is_none_or(|piece| piece.0.len() >= piece_bytes) {
-                pieces.push(Writer(Self::default().encode()));
-            }
-            if let Some(piece) = pieces.last_mut() {
-                results.encode(piece);
-            }
-        }
-        pieces.into_iter().map(|piece| piece.0).collect()
-    }
-
     /// Returns `None` if the bytes are malformed. Ignores the last results if a crash has truncated them.
     #[must_use]
     pub fn decode(bytes: &[u8]) -> Option<Self> {
         let mut input = Reader::versioned(bytes)?;
         let coverage = input.bytes()?.to_vec();
-        let sources = (0..input.count()?).map(|_| input.source()).collect::<Option<_>>()?;
+        for _ in 0..input.count()? {
+            // The coverage is taken to apply to all targets.
+            input.source()?;
+        }
 
         let results = std::iter::from_fn(|| RecordedResults::decode(&mut input)).collect();
-        Some(Self { coverage, sources, results })
+        Some(Self { coverage, results })
     }
 }
 
 impl RecordedResults {
-    pub(crate) fn encode(&self, out: &mut Writer) {
-        out.fixed(self.rule);
-        out.source(self.source);
-
-        out.count(self.series.len());
-        self.series.iter().for_each(|labels| out.bytes(labels));
-    }
-
     fn decode(input: &mut Reader<'_>) -> Option<Self> {
         Some(Self {
             rule: input.fixed()?,

@@ -39,8 +39,6 @@ struct Group {
     seen: i64,
     /// The latest window for which a total may have been written.
     total_written: i64,
-    /// Whether [`OutputGroups::take_unrecorded`] has returned it.
-    is_recorded: bool,
 }
 
 #[derive(Default)]
@@ -54,8 +52,6 @@ pub(crate) struct OutputGroups {
     pub(crate) written: i64,
     /// The last layout. Reusing it keeps the caches of downstream components valid.
     layout: Option<(Vec<SeriesId>, Arc<Layout>)>,
-    /// Whether all groups are known to be recorded.
-    is_recorded: bool,
 }
 
 /// A window to write.
@@ -210,7 +206,6 @@ impl OutputGroups {
         self.groups.entry(hash).or_insert_with(|| {
             let labels = labels();
             self.bytes += group_bytes(&labels);
-            self.is_recorded = false;
 
             Group {
                 labels,
@@ -222,7 +217,6 @@ impl OutputGroups {
                 is_new: true,
                 seen: 0,
                 total_written: 0,
-                is_recorded: false,
             }
         });
     }
@@ -248,25 +242,6 @@ impl OutputGroups {
             group.is_new = true;
         }
         true
-    }
-
-    /// Iterates over the encoded labels of all groups.
-    pub(crate) fn labels(&self) -> impl Iterator<Item = &Arc<[u8]>> {
-        self.groups.values().map(|group| &group.labels)
-    }
-
-    /// Returns the encoded labels of the groups that no earlier call in this process has returned.
-    pub(crate) fn take_unrecorded(&mut self) -> Vec<Arc<[u8]>> {
-        let mut unrecorded = Vec::new();
-        if std::mem::replace(&mut self.is_recorded, true) {
-            return unrecorded;
-        }
-
-        for group in self.groups.values_mut().filter(|group| !group.is_recorded) {
-            group.is_recorded = true;
-            unrecorded.push(group.labels.clone());
-        }
-        unrecorded
     }
 
     /// Updates the metadata and the exemplar of a group.
@@ -531,7 +506,6 @@ impl OutputGroups {
                 is_new: input.flag()?,
                 seen: input.time()?,
                 total_written: 0,
-                is_recorded: false,
             };
             group.total_written = group.seen.min(decoded.written);
 
@@ -552,7 +526,6 @@ impl Divisible for OutputGroups {
     fn absorb(&mut self, sibling: Self) {
         self.written = self.written.max(sibling.written);
         self.groups.extend(sibling.groups);
-        self.is_recorded = false;
         self.count_bytes();
 
         // Only siblings that were not created together can have written different windows.

@@ -2,7 +2,6 @@
 //! for five minutes. But a marker for a series that was never sent creates it, so there are none where the
 //! previous scrape is known to have been replaced too.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use hashbrown::HashMap;
@@ -14,9 +13,6 @@ use crate::rule::Rule;
 use crate::rules::Rules;
 use crate::series_type::BatchTypes;
 use crate::{LOOKBACK, retention};
-
-/// Stands for all senders of pushed series.
-const SENDERS: SourceId = SourceId { key: 0, replica: u32::MAX };
 
 /// A source whose scrapes pass through the aggregator.
 struct KnownSource {
@@ -44,9 +40,6 @@ pub(crate) struct Replacement {
     inherited: Option<Arc<Coverage>>,
     /// Until this time, queries can return series that were forwarded before the current rules applied.
     doubtful_until: i64,
-    /// The sources that the current rules have applied to, with the time at which each entry expires. Unlike
-    /// `sources`, it outlasts a move and a restart.
-    replaced: BTreeMap<SourceId, i64>,
     /// Until this time, a source without state may come from 1.0.0, which hands over none for gauges.
     pub(crate) old_peers_until: i64,
 }
@@ -59,17 +52,11 @@ impl Replacement {
     /// Records that the rules replace other series from now on.
     pub(crate) fn change_coverage(&mut self, now: i64) {
         self.doubtful_until = now + LOOKBACK;
-        self.replaced.clear();
     }
 
-    /// Iterates over the sources that the current rules have recently applied to.
-    pub(crate) fn replaced(&self) -> impl Iterator<Item = SourceId> {
-        self.replaced.keys().copied()
-    }
-
-    /// Takes the result of [`Replacement::replaced`] in a previous process with the same coverage.
-    pub(crate) fn recall(&mut self, sources: &[SourceId]) {
-        self.replaced.extend(sources.iter().map(|source| (*source, self.doubtful_until)));
+    /// Records that the previous process has replaced the same series.
+    pub(crate) fn continue_previous_process(&mut self) {
+        self.doubtful_until = 0;
     }
 
     /// Records the encoded coverage of a source's last scrape in another process.
@@ -92,7 +79,6 @@ impl Replacement {
 
     pub(crate) fn expire(&mut self, now: i64) {
         self.sources.retain(|_, source| source.expires_at > now);
-        self.replaced.retain(|_, expires_at| *expires_at > now);
 
         // The clock may have been set back.
         self.doubtful_until = self.doubtful_until.min(now + LOOKBACK);
@@ -119,17 +105,13 @@ impl Replacement {
 
     /// Like [`Replacement::markers`], for a pushed batch. `is_new` is whether a rule has not had a series.
     pub(crate) fn pushed_markers(
-        &mut self,
+        &self,
         rules: &Rules,
         batch: &Batch,
         now: i64,
         is_new: impl Fn(&Rule, SeriesRef<'_>) -> bool,
     ) -> Option<Batch> {
-        if !rules.rules.iter().any(|rule| rule.replaces_gauges()) {
-            return None;
-        }
-        if now >= self.doubtful_until || self.replaced.contains_key(&SENDERS) {
-            self.replaced.insert(SENDERS, now + retention(0));
+        if now >= self.doubtful_until || !rules.rules.iter().any(|rule| rule.replaces_gauges()) {
             return None;
         }
 
@@ -146,8 +128,7 @@ impl Replacement {
         let is_doubtful = slot.start < self.doubtful_until;
 
         let source = self.sources.entry(id).or_insert_with(|| {
-            let may_have_bypassed =
-                slot.previous_scrape.is_some() || is_doubtful && !self.replaced.contains_key(&id);
+            let may_have_bypassed = slot.previous_scrape.is_some() || is_doubtful;
             let is_covered = !may_have_bypassed || slot.start <= self.old_peers_until;
 
             KnownSource::new(is_covered.then(|| rules.coverage.clone()), slot.start)
@@ -161,7 +142,6 @@ impl Replacement {
 
         if slot.part != SlotPart::Report {
             source.has_body = true;
-            self.replaced.insert(id, source.expires_at);
         } else if !source.has_body && source.previous.is_none() && is_doubtful {
             // A failed scrape does not end the series of a previous process, so the next one must.
             source.latest = None;

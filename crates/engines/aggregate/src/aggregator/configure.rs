@@ -92,7 +92,6 @@ impl Aggregator {
     fn install(&mut self, rules: Arc<Rules>, now: i64) {
         let scope = self.scope_of(&rules);
         let previous = std::mem::replace(&mut self.rules, rules.in_scope(scope));
-        self.end_gauges_of_lost_owners(now);
         self.inherit_states(&previous, now);
 
         if self.rules.coverage.encoded != previous.coverage.encoded {

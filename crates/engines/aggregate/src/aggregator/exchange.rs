@@ -10,10 +10,10 @@
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::Aggregator;
 use super::configure::PROPAGATION_TIME;
 use super::merge::Delivery;
 use super::response::{PeerStatus, Progress, Response};
-use super::{Aggregator, Participation};
 use crate::attendance::{self, PeerProcess, ProcessId};
 use crate::codec::{Reader, Version, Writer};
 use crate::directory::Directory;
@@ -41,7 +41,6 @@ pub(super) struct Peer {
     /// `None` for 1.0.0.
     pub(super) directory: Option<Directory>,
     pub(super) responded_at: i64,
-    participation: Participation,
 }
 
 /// What a request has contained apart from its frames.
@@ -117,14 +116,6 @@ impl Aggregator {
     pub fn depart(&mut self, own: &PeerProcess) {
         self.departed_as = Some(ProcessId::of(own));
         self.poll_peers_now();
-    }
-
-    /// Returns whether a peer has recently reported this participation.
-    #[must_use]
-    pub fn has_peer_with(&self, participation: Participation) -> bool {
-        self.peers.values().any(|peer| {
-            peer.participation == participation && self.now - peer.responded_at < PROPAGATION_TIME
-        })
     }
 
     /// Makes the next requests due, so that they announce the rules of this node.
@@ -226,7 +217,7 @@ impl Aggregator {
         }
 
         let status = request.rules.map(|_| PeerStatus {
-            participation: self.participation,
+            is_aggregating: self.has_input && !self.participation.is_excluded(),
             directory: self.rules.directory.clone(),
             retired: Ending::retired_rules(&self.rules.endings(), self.now),
             lost_until: self.discarded_until,
@@ -253,14 +244,11 @@ impl Aggregator {
         if let Some(status) = &response.status {
             self.apply_status(name, status);
             peer.directory = Some(status.directory.clone());
-            peer.participation = status.participation;
         } else {
             // 1.0.0 cannot confirm its deliveries, so it must suffice that it is reachable.
             self.attendance.confirm(name, [self.now; PARTITIONS]);
             self.replacement.old_peers_until = self.now + MIN_RETENTION;
         }
-
-        self.attendance.record_partitions(name, response.held);
 
         let hashes = self.hashes_on(&peer);
         self.peers.insert(name.to_owned(), peer);

@@ -4,7 +4,6 @@ use model::Batch;
 use model::source_state::SourceId;
 
 use super::{Aggregator, RuleState};
-use crate::codec::Writer;
 use crate::gauge_record::{GaugeRecord, RecordedResults};
 use crate::partition::Emit;
 use crate::rule::Kind;
@@ -39,60 +38,23 @@ impl Aggregator {
         }
     }
 
-    /// Returns what the next process needs to end these gauges after a crash, or `None` if no rule has any.
+    /// Returns a description of the series that the rules replace, for the next process.
     #[must_use]
-    pub fn gauge_record(&self) -> Option<GaugeRecord> {
-        let mut states = self.states.iter().filter(|state| state.rule.replaces_gauges()).peekable();
-        states.peek()?;
-
-        let mut results = Vec::new();
-        for RuleState { rule, first, partitions, .. } in states {
-            let of_partitions = partitions.iter().map(|(index, partition)| {
-                (SourceId { key: self.keys[*index], replica: 0 }, &partition.output)
-            });
-
-            for (source, output) in
-                first.outputs().chain(of_partitions).filter(|(_, output)| output.count() > 0)
-            {
-                results.push(RecordedResults {
-                    rule: rule.id.hash,
-                    source,
-                    series: output.labels().cloned().collect(),
-                });
-            }
-        }
-
-        Some(GaugeRecord {
-            coverage: self.rules.coverage.encoded.clone(),
-            sources: self.replacement.replaced().collect(),
-            results,
-        })
+    pub fn coverage(&self) -> &[u8] {
+        &self.rules.coverage.encoded
     }
 
-    /// Returns the gauges that a target or partition has gained since the last call, in a form that can be
-    /// appended to an encoded [`GaugeRecord`]. The caller must store them before it forwards their samples.
-    pub fn take_unrecorded_gauges(&mut self, source: SourceId) -> Vec<u8> {
-        let mut out = Writer::default();
-
-        for state in self.states.iter_mut().filter(|state| state.rule.replaces_gauges()) {
-            let index = self.keys.iter().position(|key| *key == source.key);
-            let partition = index.and_then(|index| state.partitions.get_mut(&index));
-
-            for output in state.first.outputs_of(source).chain(partition.map(|held| &mut held.output)) {
-                let series = output.take_unrecorded();
-                if !series.is_empty() {
-                    RecordedResults { rule: state.rule.id.hash, source, series }.encode(&mut out);
-                }
-            }
+    /// Takes the [`Aggregator::coverage`] of the previous process. If it is the same, the replaced gauges
+    /// need no staleness markers, which would create their series in the database.
+    pub fn recall_coverage(&mut self, previous: &[u8]) {
+        if previous == self.coverage() {
+            self.replacement.continue_previous_process();
         }
-        out.0
     }
 
     /// Continues from the record of the previous process, and returns staleness markers for its results.
     pub fn recall_gauges(&mut self, mut record: GaugeRecord, now: i64) -> Vec<Batch> {
-        if record.coverage == self.rules.coverage.encoded {
-            self.replacement.recall(&record.sources);
-        }
+        self.recall_coverage(&record.coverage);
 
         record.results.retain(|results| !self.peers_may_continue(results));
         record.markers(now)

@@ -4,7 +4,6 @@ mod configure;
 mod consume;
 mod exchange;
 mod gauges;
-mod lost_gauges;
 mod merge;
 mod ownership;
 mod response;
@@ -31,32 +30,27 @@ use crate::stats::{Problem, RuleReport};
 use crate::{MIN_RETENTION, PARTITIONS, Settings, window_end};
 use configure::PROPAGATION_TIME;
 use exchange::Peer;
-use lost_gauges::LostResults;
 use ownership::Rivals;
 use restart::FirstScrapes;
 
 /// How often unused state is removed.
 const EXPIRY_INTERVAL: i64 = 60_000;
 
-/// Whether the samples of a node count towards windows. Its peers learn of it.
+/// Whether the samples of a node count towards windows.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Participation {
     /// They count.
     #[default]
     Active,
-    /// They have counted for long enough that peers can rely on this node being part of the majority.
-    Established,
     /// Other nodes may scrape the same targets, because this one is or was cut off.
     Excluded,
-    /// Like `Excluded`, and nodes that join this one must not aggregate either.
-    Stranded,
 }
 
 impl Participation {
     /// Whether the samples do not count.
     #[must_use]
     pub fn is_excluded(self) -> bool {
-        matches!(self, Self::Excluded | Self::Stranded)
+        self == Self::Excluded
     }
 }
 
@@ -107,7 +101,6 @@ pub struct Aggregator {
     participation: Participation,
     rivals: Rivals,
     replacement: Replacement,
-    lost_results: Vec<LostResults>,
     /// Staleness markers that the next tick returns.
     markers: Vec<Batch>,
     /// The time of the last tick.
@@ -173,7 +166,6 @@ impl Aggregator {
             participation: Participation::Active,
             rivals: Rivals::default(),
             replacement: Replacement::new(now),
-            lost_results: Vec::new(),
             markers: Vec::new(),
             now,
             next_expiry: now + EXPIRY_INTERVAL,
@@ -288,7 +280,6 @@ impl Aggregator {
         self.next_expiry = now + EXPIRY_INTERVAL;
         self.replacement.expire(now);
         self.isolated.expire(now);
-        self.expire_lost_results(now);
         if self.attendance.lost_until() > now + MIN_RETENTION {
             // The clock was corrected.
             self.attendance.reset_loss(now);

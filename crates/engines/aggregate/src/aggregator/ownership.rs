@@ -14,8 +14,7 @@ use crate::MIN_RETENTION;
 use crate::first_stage::FirstStage;
 use crate::stats::Problem;
 
-/// The time in which the peers of a seed node that has restarted either find it, so that each key has one
-/// owner again, or miss it and stop writing.
+/// The time in which the peers of a seed node that has restarted find it, and each key has one owner again.
 const REUNION_TIME: i64 = 7000;
 
 /// What a node knows about other owners of the targets that the cluster has assigned to it.

@@ -5,19 +5,18 @@
 
 use std::collections::BTreeMap;
 
-use super::Participation;
 use crate::PARTITIONS;
 use crate::attendance::DeliveryTimes;
 use crate::codec::{Reader, Version, Writer};
 use crate::directory::Directory;
 
-/// The states of participation, indexed by their encoded number.
-const PARTICIPATIONS: [Participation; 4] =
-    [Participation::Active, Participation::Excluded, Participation::Established, Participation::Stranded];
+/// The encoding of [`PeerStatus::is_aggregating`] if it is set.
+const AGGREGATING: u8 = 2;
 
 /// What a node reports about itself.
 pub(super) struct PeerStatus {
-    pub(super) participation: Participation,
+    /// Only 1.1.0 uses this: a node that has missed voters resumes when a peer aggregates.
+    pub(super) is_aggregating: bool,
     pub(super) directory: Directory,
     /// Its previous rules, as far as results may still include their series.
     pub(super) retired: Directory,
@@ -31,7 +30,7 @@ pub(super) struct PeerStatus {
 impl PeerStatus {
     /// Includes the rules unless their hash is `recipients_rules`.
     fn encode(&self, recipients_rules: u64, out: &mut Writer) {
-        out.count(PARTICIPATIONS.iter().position(|known| *known == self.participation).unwrap_or_default());
+        out.0.push(if self.is_aggregating { AGGREGATING } else { 0 });
 
         let hash = self.directory.hash();
         out.fixed(hash);
@@ -49,7 +48,7 @@ impl PeerStatus {
     }
 
     fn decode(input: &mut Reader<'_>, own: &Directory) -> Option<Self> {
-        let participation = *PARTICIPATIONS.get(usize::from(input.byte()?))?;
+        let is_aggregating = input.byte()? == AGGREGATING;
 
         let hash = input.fixed()?;
         let directory = if input.flag()? {
@@ -66,7 +65,7 @@ impl PeerStatus {
         }
 
         let duplicates = (0..input.count()?).map(|_| input.fixed()).collect::<Option<_>>()?;
-        Some(Self { participation, directory, retired, lost_until, delivered, duplicates })
+        Some(Self { is_aggregating, directory, retired, lost_until, delivered, duplicates })
     }
 }
 

@@ -245,6 +245,7 @@ impl Aggregator {
 
             if source == ALL_SOURCES {
                 coverage = Self::attachment(state);
+                self.recall_coverage(coverage.unwrap_or_default());
 
                 let mut directories = Reader(decode_by_rule(state)?.remove(&DIRECTORY).unwrap_or_default());
                 while let Some(directory) = Directory::decode(&mut directories) {

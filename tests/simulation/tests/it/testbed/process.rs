@@ -1,12 +1,12 @@
 //! One run of a collector: what `collector run` starts, without the listener and the self-monitoring.
 
 use std::path::PathBuf;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use cluster::Cluster;
 use component::{Registration, Services, Stability};
-use lifecycle::{Admission, Shutdown, aggregates};
+use lifecycle::{Admission, Shutdown};
 use loadtest::chaos::StepError;
 use parking_lot::Mutex;
 use prometheus_components::remote_write::BacklogWait;
@@ -43,10 +43,8 @@ impl Process {
         config: String,
     ) -> Result<Self, StepError> {
         let targets = TargetRegistry::default();
-        let controller_cell = Arc::new(OnceLock::new());
         let services = Services::default()
             .with(targets.clone())
-            .with(aggregates::final_receivers(controller_cell.clone()))
             .with(uplink.clone())
             .with::<Arc<dyn scrape::fetch::Transport>>(uplink.clone())
             .with::<Arc<dyn sink::Transport>>(uplink.clone());
@@ -62,7 +60,6 @@ impl Process {
             removal_deadline: SHUTDOWN.component_deadline,
             on_logging: Arc::new(drop),
         })?;
-        controller_cell.get_or_init(|| controller.clone());
 
         let process = Self { cluster, uplink, controller, targets, waiting_reason: Arc::default() };
         process.load(config).await?;
