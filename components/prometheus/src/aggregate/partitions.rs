@@ -162,7 +162,12 @@ impl Partitions {
             }
         }
 
-        self.shared.forward(batches);
+        if !batches.is_empty() {
+            self.shared.forward(batches);
+
+            // `rate()` at the current time drops if a result is late by a tenth of its interval.
+            self.shared.for_each_queue(|queue| queue.flush());
+        }
     }
 
     /// Offers all partitions to the nodes that still have the component.

@@ -1,7 +1,6 @@
 //! Computes the increases of counters. Without evidence for an increase, there is none.
 
 use std::cell::OnceCell;
-use std::ops::Range;
 
 use hashbrown::HashMap;
 use model::labels::{METRIC_NAME, hash_pairs};
@@ -9,14 +8,13 @@ use model::{Batch, RowFinder, SeriesRef, Slot};
 
 use crate::histogram::HistogramSum;
 use crate::stats::CounterEvents;
-use crate::window_end;
 
 /// The baseline of a counter whose previous value is unknown.
 pub(crate) const UNKNOWN: f64 = f64::NAN;
 /// The lower bound of [`max_gap`], which covers the restart of a node.
 const MIN_GAP: i64 = 15_000;
 
-/// Returns the age up to which a baseline is used. The windows of a longer gap are already written.
+/// Returns the age up to which a baseline is used if its counter may have been counted elsewhere since.
 pub(crate) fn max_gap(interval: i64) -> i64 {
     MIN_GAP.max(interval.saturating_mul(3))
 }
@@ -24,13 +22,6 @@ pub(crate) fn max_gap(interval: i64) -> i64 {
 /// Returns whether a scrape was due between the time `since` and a slot.
 pub(crate) fn has_missed_scrapes(since: i64, slot: Slot) -> bool {
     slot.interval > 0 && slot.start - since > slot.interval + slot.interval / 2
-}
-
-/// Returns the period of the slots after `since`, up to and including `slot`. It is aligned, so that each
-/// slot lies within the window that contains its start.
-pub(crate) fn gap_period(since: i64, slot: Slot) -> Range<i64> {
-    let end = window_end(slot.start, slot.interval);
-    end - (slot.start - since)..end
 }
 
 /// Stores a counter's value as its baseline, and returns the increase. A lower value is a reset.

@@ -66,15 +66,15 @@ impl Duplicates {
         self.known.keys().copied()
     }
 
-    /// Records the members of a partial in a frame for an unwritten window.
+    /// Records the members of a partial in a frame, which counts in the unwritten `window`.
     pub(crate) fn screen(
         &mut self,
         frame: &ReceivedFrame<'_>,
+        window: i64,
         group: u64,
         members: Members<'_>,
         partial: Partial,
     ) -> Screening {
-        let window = frame.window;
         let roster = self.rosters.entry(window).or_default();
         let encoded = match members {
             Members::Combined(encoded) => encoded,

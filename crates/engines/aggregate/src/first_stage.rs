@@ -1,12 +1,11 @@
 //! The first stage of a rule, which runs where the samples arrive and produces partials.
 
 use std::collections::BTreeMap;
-use std::ops::Range;
 use std::sync::Arc;
 
 use hashbrown::HashMap;
-use model::Batch;
 use model::source_state::SourceId;
+use model::{Batch, Slot};
 
 use crate::codec::{Reader, Writer};
 use crate::group_table::GroupTable;
@@ -14,14 +13,14 @@ use crate::input::{Input, is_markers};
 use crate::member::SharedLists;
 use crate::open_window::{Contributor, OpenWindow, Payload};
 use crate::output::{OutputGroups, Window};
-use crate::partial::{Omission, Partial, Sample, SamplePosition};
+use crate::partial::{Omission, Partial, SamplePosition};
 use crate::pushed::{PushedSample, PushedState};
-use crate::rule::Rule;
-use crate::share::{self, Share};
+use crate::rule::{Output, Rule};
+use crate::share;
 use crate::siblings::Divisible;
 use crate::stats::RuleReport;
-use crate::target::{KeySharing, Period, SuspendedTargets, Target};
-use crate::{counters, window_end};
+use crate::target::{Freshness, KeySharing, SuspendedTargets, Target};
+use crate::window_end;
 
 #[derive(Default)]
 pub(crate) struct FirstStage {
@@ -73,60 +72,48 @@ impl FirstStage {
         let target = self.suspended.resume(source, self.targets.entry(source).or_default(), input);
         let position =
             if target.closes(input, window) { SamplePosition::Last } else { SamplePosition::Earlier };
-        let counted_until = target.follow_schedule(input.slot);
+        let has_only_total = input.rule.outputs == [Output::Total];
 
-        let current = self.windows.remove(&window).unwrap_or_default();
-        let mut windows = ScrapeWindows {
-            current,
-            current_end: window,
-            others: &mut self.windows,
-            interval,
-            counted_until,
-        };
+        let open = self.windows.entry(window).or_default();
+        target.read(input, &mut self.table, report, |contributor, sample, freshness| {
+            let partial = open.partial_of(contributor, input.isolated);
 
-        target.read(input, &mut self.table, report, |contributor, sample, period| {
-            let partial = windows.current.partial_of(contributor, input.isolated);
-            let Period::Since(since) = period else { return partial.add(sample, position) };
-
-            partial.add_without_increase(sample, position);
-            windows.add_shares(input, contributor, sample, counters::gap_period(since, input.slot));
+            // Like its input, a total gets no sample until a timestamp advances. Steps would bias `rate()`.
+            if freshness == Freshness::Repeated && has_only_total {
+                partial.add_repeat(sample);
+            } else {
+                partial.add(sample, position);
+            }
         });
 
-        let mut current = windows.current;
-        target.list_members(input, &mut current.listing);
-        target.list_rejections(input, &mut current.rejections);
-        self.windows.insert(window, current);
+        target.list_members(input, &mut open.listing);
+        target.list_rejections(input, &mut open.rejections);
     }
 
-    /// See [`PushedState::reserve_windows`].
-    pub(crate) fn reserve_windows(&mut self, windows: impl Iterator<Item = (u64, i64)>) {
-        self.pushed.reserve_windows(windows);
+    /// Records that the target of a slot is no longer scraped.
+    pub(crate) fn end_target(&mut self, source: SourceId, slot: Slot) {
+        for target in self.targets.get_mut(&source).into_iter().flatten() {
+            target.has_ended |= target.id == slot.target;
+        }
     }
 
     fn add_pushed(&mut self, input: &Input<'_>, interval: i64, report: &mut RuleReport) {
-        let mut omitted_shares = 0;
-
         let rejected = self.pushed.read(input, interval, &mut self.table, report, |pushed| {
-            let PushedSample { contributor, sample, time, period, reserved_until } = pushed;
+            let PushedSample { contributor, sample, time, period } = pushed;
             let open = self.windows.entry(window_end(time, interval)).or_default();
             let partial = open.partial_of(contributor, input.isolated);
             let Some(period) = period else { return partial.add(sample, SamplePosition::Earlier) };
 
             partial.add_without_increase(sample, SamplePosition::Earlier);
-            for (end, share) in share::by_window(period, 0, interval) {
-                if end <= reserved_until {
-                    omitted_shares += 1;
-                } else {
-                    let open = self.windows.entry(end).or_default();
-                    open.partial_of(contributor, input.isolated).add_share(sample, share);
-                }
+            for (end, share) in share::by_window(period, interval) {
+                let open = self.windows.entry(end).or_default();
+                open.partial_of(contributor, input.isolated).add_share(sample, share);
             }
         });
 
         for (time, group) in rejected {
             self.windows.entry(window_end(time, interval)).or_default().rejections.add_pushed(group);
         }
-        report.counters.omitted_gaps += omitted_shares;
     }
 
     /// Aggregates a batch within its scrape, and returns the output.
@@ -140,6 +127,7 @@ impl FirstStage {
         let target = self.suspended.resume(source, self.targets.entry(source).or_default(), input);
         // The markers of a failed scrape end the body's series. Those of a removed target also end `up`.
         let is_affected = if is_markers(batch) {
+            target.has_ended |= batch.live_layouts.is_none();
             [true, batch.live_layouts.is_none()]
         } else {
             add_scrape(target, input, &mut self.table, report);
@@ -275,61 +263,22 @@ impl Divisible for FirstStage {
     }
 }
 
-/// The windows that a scrape can add to.
-struct ScrapeWindows<'a> {
-    /// The window that contains its slot.
-    current: OpenWindow,
-    current_end: i64,
-    others: &'a mut BTreeMap<i64, OpenWindow>,
-    interval: i64,
-    /// See [`Target::follow_schedule`].
-    counted_until: i64,
-}
-
-impl ScrapeWindows<'_> {
-    /// Divides the increase of a sample between the windows of `period`.
-    // Inlined, this would keep the work for a regular sample from being inlined into the loop over the rows.
-    #[cold]
-    fn add_shares(
-        &mut self,
-        input: &Input<'_>,
-        contributor: Contributor,
-        sample: Sample<'_>,
-        period: Range<i64>,
-    ) {
-        for (end, share) in share::by_window(period, self.counted_until, self.interval) {
-            let is_listed = end == self.current_end;
-            let open = if is_listed { &mut self.current } else { self.others.entry(end).or_default() };
-
-            open.partial_of(Contributor { is_listed, ..contributor }, input.isolated)
-                .add_share(sample, share);
-        }
-    }
-}
-
 /// Adds a scrape to the outputs of its target.
 fn add_scrape(target: &mut Target, input: &Input<'_>, table: &mut GroupTable, report: &mut RuleReport) {
-    let slot = input.slot;
     let mut partials: HashMap<u32, Partial> = HashMap::new();
-    // The increases of missed scrapes, by group and by the time of the first of them.
-    let mut missed: HashMap<(u32, i64), Partial> = HashMap::new();
 
-    target.read(input, table, report, |Contributor { group, .. }, sample, period| {
+    target.read(input, table, report, |Contributor { group, .. }, sample, freshness| {
         let partial = partials.entry(group).or_default();
 
-        // Like its input, a total gets no sample until a timestamp advances. It can then catch up.
+        // Like its input, a total gets no sample until a timestamp advances.
         let has_only_repeats = partial.is_empty() || partial.omission == Omission::Total;
-        partial.omission =
-            if has_only_repeats && period == Period::Repeated { Omission::Total } else { Omission::None };
+        partial.omission = if has_only_repeats && freshness == Freshness::Repeated {
+            Omission::Total
+        } else {
+            Omission::None
+        };
 
-        let Period::Since(since) = period else { return partial.add(sample, SamplePosition::Last) };
-
-        let before = 1.0 - slot.interval as f64 / (slot.start - since) as f64;
-        partial.add_without_increase(sample, SamplePosition::Last);
-        partial.add_share(sample, Share { from: before, to: 1.0 });
-
-        let earlier = missed.entry((group, since + slot.interval)).or_default();
-        earlier.add_share(sample, Share { from: 0.0, to: before });
+        partial.add(sample, SamplePosition::Last);
     });
 
     let output = &mut target.lanes[usize::from(input.is_report())].output;
@@ -341,10 +290,6 @@ fn add_scrape(target: &mut Target, input: &Input<'_>, table: &mut GroupTable, re
             output.merge(key.hash, input.batch.timestamp, partial);
             output.annotate(key.hash, key.annotation.take());
         }
-    }
-    for ((group, time), partial) in missed {
-        let is_merged = table.get(group as usize).is_some_and(|key| output.merge(key.hash, time, partial));
-        report.counters.omitted_gaps += u64::from(!is_merged);
     }
 }
 
@@ -360,6 +305,7 @@ fn encode_targets(targets: &[&Target]) -> Option<Vec<u8>> {
     targets.iter().for_each(|target| target.encode_extension(&mut out));
     targets.iter().for_each(|target| target.encode_timestamps(&mut out));
     targets.iter().for_each(|target| target.encode_continuity(&mut out));
+    targets.iter().for_each(|target| target.encode_absent(&mut out));
     Some(out.0)
 }
 
@@ -380,6 +326,11 @@ pub(crate) fn decode_targets(bytes: &[u8]) -> Option<Vec<Target>> {
     }
     if !input.is_empty() {
         targets.iter_mut().try_for_each(|target| target.decode_continuity(&mut input))?;
+    }
+
+    // The state of dccd0074 ends here.
+    if !input.is_empty() {
+        targets.iter_mut().try_for_each(|target| target.decode_absent(&mut input))?;
     }
     Some(targets)
 }

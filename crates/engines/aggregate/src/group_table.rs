@@ -59,10 +59,6 @@ impl GroupTable {
         self.by_hash.contains_key(&hash)
     }
 
-    pub(crate) fn iter(&self) -> impl Iterator<Item = &GroupKey> {
-        self.groups.iter().flatten()
-    }
-
     pub(crate) fn get(&self, number: usize) -> Option<&GroupKey> {
         self.groups.get(number)?.as_ref()
     }

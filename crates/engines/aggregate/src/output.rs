@@ -37,8 +37,6 @@ struct Group {
     is_new: bool,
     /// The latest window with data.
     seen: i64,
-    /// The latest window for which a total may have been written.
-    total_written: i64,
 }
 
 #[derive(Default)]
@@ -149,21 +147,6 @@ impl Group {
         }
         counter_value(self.histogram_total.as_deref(), self.total)
     }
-
-    /// Adds the increase of a written window if the total has had no sample since. Otherwise `rate()` would
-    /// attribute it to a later time, and be too high there.
-    fn catch_up(&mut self, window: i64, partial: &Partial) -> bool {
-        let has_same_layout = match (&self.histogram_total, &partial.histogram_increase) {
-            (Some(total), Some(increase)) => total.has_layout_of(increase),
-            (_, increase) => increase.is_none(),
-        };
-
-        let is_accepted = !self.is_new && self.total_written < window && has_same_layout;
-        if is_accepted {
-            self.advance_total(partial);
-        }
-        is_accepted
-    }
 }
 
 fn counter_value(histogram: Option<&HistogramSum>, value: f64) -> Value {
@@ -196,11 +179,6 @@ impl OutputGroups {
         self.open.keys().next_back().copied()
     }
 
-    /// Iterates over the hash of each group and the end of each unwritten window in which it has data.
-    pub(crate) fn open_windows(&self) -> impl Iterator<Item = (u64, i64)> {
-        self.open.iter().flat_map(|(window, partials)| partials.keys().map(|hash| (*hash, *window)))
-    }
-
     /// Creates a group unless it exists. The labels must be valid.
     pub(crate) fn insert(&mut self, hash: u64, labels: impl FnOnce() -> Arc<[u8]>) {
         self.groups.entry(hash).or_insert_with(|| {
@@ -216,7 +194,6 @@ impl OutputGroups {
                 live: 0,
                 is_new: true,
                 seen: 0,
-                total_written: 0,
             }
         });
     }
@@ -258,17 +235,14 @@ impl OutputGroups {
         }
     }
 
-    /// Adds a partial to an existing group, and returns whether it counts. If its window is already written,
-    /// at most the total includes it.
-    pub(crate) fn merge(&mut self, hash: u64, window: i64, partial: Partial) -> bool {
-        let Some(group) = self.groups.get_mut(&hash) else { return false };
-        if window <= self.written {
-            return group.catch_up(window, &partial);
-        }
+    /// Adds a partial to an existing group. If its window is already written, the next one gets its increase.
+    pub(crate) fn merge(&mut self, hash: u64, window: i64, partial: Partial) {
+        let Some(group) = self.groups.get_mut(&hash) else { return };
+        let partial = if window > self.written { partial } else { partial.into_increase() };
+        let window = window.max(self.written + 1);
 
         group.seen = group.seen.max(window);
         self.open.entry(window).or_default().entry(hash).or_default().merge(&partial);
-        true
     }
 
     /// Records that a group lacks samples in an unwritten window, if it has any.
@@ -297,12 +271,13 @@ impl OutputGroups {
                 let value = match partial {
                     Some(partial) if *output == Output::Total => {
                         let total = group.advance_total(partial);
+                        let is_unchanged = omission == Omission::Total || partial.has_only_repeats();
+
                         // The zero of a new total must precede its first window, so that is never omitted.
-                        if (window.omits(*output) || omission == Omission::Total) && !group.is_new {
+                        if (window.omits(*output) || is_unchanged) && !group.is_new {
                             continue;
                         }
 
-                        group.total_written = timestamp;
                         if std::mem::take(&mut group.is_new) && window.zero_at.is_some() {
                             let empty = partial.histogram_increase.as_deref().map(HistogramSum::cleared);
                             zeros.push((*hash, index), counter_value(empty.as_ref(), 0.0));
@@ -496,7 +471,7 @@ impl OutputGroups {
         for _ in 0..input.count()? {
             let (hash, labels) = (input.fixed()?, input.bytes()?);
             decode_labels(labels)?;
-            let mut group = Group {
+            let group = Group {
                 labels: labels.into(),
                 superseded: None,
                 annotation: Annotation::default(),
@@ -505,9 +480,7 @@ impl OutputGroups {
                 live: input.varint()?,
                 is_new: input.flag()?,
                 seen: input.time()?,
-                total_written: 0,
             };
-            group.total_written = group.seen.min(decoded.written);
 
             decoded.bytes += group_bytes(labels);
             decoded.groups.insert(hash, group);

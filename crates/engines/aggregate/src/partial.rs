@@ -84,6 +84,22 @@ impl Partial {
         Self { increase: 0.0, histogram_increase, ..self }
     }
 
+    /// Removes everything except the increase, which is all that a later window can use.
+    pub(crate) fn into_increase(self) -> Self {
+        Self { increase: self.increase, histogram_increase: self.histogram_increase, ..Self::default() }
+    }
+
+    /// Records a series whose timestamp has not advanced, without a sample. For a rule with only a total.
+    pub(crate) fn add_repeat(&mut self, sample: Sample<'_>) {
+        self.series += 1;
+        self.add_share(sample, Share::NONE);
+    }
+
+    /// Whether all series were added with [`Partial::add_repeat`].
+    pub(crate) fn has_only_repeats(&self) -> bool {
+        self.series > 0 && self.samples() == 0
+    }
+
     pub(crate) fn samples(&self) -> u64 {
         self.floats.saturating_add(self.histograms)
     }

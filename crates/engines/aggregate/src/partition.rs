@@ -157,29 +157,34 @@ impl Partition {
         // The upper limit bounds the open windows if the sender's clock is wrong.
         let is_in_range = window > self.floor && window <= context.now + self.interval + MIN_RETENTION;
 
-        for entry in entries {
+        // A late increase counts in the next open window.
+        let open_window = window.max(window_end(self.output.written, self.interval));
+        let is_late = is_in_range && window < open_window;
+
+        for mut entry in entries {
             let samples = entry.partial.samples();
+            if is_late {
+                context.report.count(Problem::Late, samples);
+                if !context.rule.has_counters() {
+                    continue;
+                }
+                entry.partial = entry.partial.into_increase();
+            }
 
             if !is_in_range && context.reunion.contains(&window) {
                 context.report.count(Problem::Transition, samples);
             } else if !is_in_range {
                 context.report.count(Problem::Undelivered, samples);
-            } else if window <= self.output.written {
-                // An entry without samples is the share of missed scrapes, which is often late.
-                // Another observer of an isolated series may have counted it.
-                let is_merged = matches!(entry.members, Members::Combined(_))
-                    && self.output.merge(entry.hash, window, entry.partial);
-                context.report.counters.omitted_gaps += u64::from(samples == 0 && !is_merged);
-                context.report.count(Problem::Late, samples);
             } else if let Err(problem) = self.admit(&entry, window, context) {
                 context.report.count(problem, samples);
 
                 // The partial of another sender may still be admitted.
                 if problem.is_limit() && context.rule.omits_partial_windows() {
-                    self.duplicates.record_incomplete(window, [entry.hash]);
+                    self.duplicates.record_incomplete(open_window, [entry.hash]);
                 }
             } else {
-                let screening = self.duplicates.screen(frame, entry.hash, entry.members, entry.partial);
+                let screening =
+                    self.duplicates.screen(frame, open_window, entry.hash, entry.members, entry.partial);
                 let partial = match screening {
                     Screening::Accepted(partial) => partial,
                     // The window must be open, so that it is not skipped.
@@ -189,7 +194,7 @@ impl Partition {
                         partial
                     }
                 };
-                self.output.merge(entry.hash, window, partial);
+                self.output.merge(entry.hash, open_window, partial);
             }
         }
 

@@ -34,8 +34,6 @@ pub(crate) struct PushedSample<'a> {
     pub(crate) time: i64,
     /// The period that its increase is divided over, if the series has a previous sample.
     pub(crate) period: Option<Range<i64>>,
-    /// The windows up to this time get no share. See [`PushedState::reserve_windows`].
-    pub(crate) reserved_until: i64,
 }
 
 #[derive(Clone)]
@@ -56,8 +54,6 @@ struct PushedSeries {
 pub(crate) struct PushedState {
     /// By the hash of the series.
     series: HashMap<u64, PushedSeries>,
-    /// The end of the last restored window, by the hash of the group.
-    reserved: HashMap<u64, i64>,
 }
 
 impl PushedState {
@@ -72,15 +68,6 @@ impl PushedState {
     /// Whether some counter has had no increase yet. It visits all series.
     pub(crate) fn awaits_second_sample(&self) -> bool {
         self.series.values().any(|series| series.lag == 0)
-    }
-
-    /// Takes the hashes of groups and the ends of their restored windows. Those may already hold increases of
-    /// the pushed series, whose lags are not restored, so further shares would overlap them.
-    pub(crate) fn reserve_windows(&mut self, windows: impl Iterator<Item = (u64, i64)>) {
-        for (group, window) in windows {
-            let last = self.reserved.entry(group).or_insert(window);
-            *last = window.max(*last);
-        }
     }
 
     /// Calls `add` with each matching row. `interval` is the rule's. Returns the groups that lack a rejected
@@ -180,23 +167,14 @@ impl PushedState {
                 Ok(group) if !has_counters => {
                     // Other nodes may receive other samples of the series.
                     let contributor = Contributor { group, member: None, is_listed: false };
-                    add(PushedSample {
-                        contributor,
-                        sample,
-                        time: counts_at,
-                        period: None,
-                        reserved_until: 0,
-                    });
+                    add(PushedSample { contributor, sample, time: counts_at, period: None });
                 }
                 Ok(group) => {
-                    let reserved = table.get(group as usize).and_then(|key| self.reserved.get(&key.hash));
-                    let reserved_until = reserved.copied().unwrap_or(0);
-
                     table.keep_exemplar(group, input.batch, row);
 
                     let member = Member { series: hash, observer: input.new_observer };
                     let contributor = Contributor { group, member: Some(member), is_listed: false };
-                    add(PushedSample { contributor, sample, time: counts_at, period, reserved_until });
+                    add(PushedSample { contributor, sample, time: counts_at, period });
                 }
                 Err(problem) => {
                     report.count(problem, 1);
@@ -211,16 +189,11 @@ impl PushedState {
     pub(crate) fn expire(&mut self, now: i64) {
         self.series.retain(|_, series| now.saturating_sub(series.time) <= retention(series.gap));
         self.series.shrink_to(2 * self.series.len());
-
-        self.reserved.retain(|_, window| now - *window <= MIN_RETENTION);
-        self.reserved.shrink_to_fit();
     }
 }
 
 impl Divisible for PushedState {
     fn absorb(&mut self, sibling: Self) {
-        self.reserve_windows(sibling.reserved.into_iter());
-
         for (hash, series) in sibling.series {
             if self.series.get(&hash).is_none_or(|own| own.time < series.time) {
                 self.series.insert(hash, series);

@@ -1,5 +1,5 @@
-//! Divides the increase of a counter between the windows of a period. If it fell into one window, `rate()`
-//! would be higher than for the raw series.
+//! Divides the increase of a pushed counter between the windows of a period, so that a total grows steadily
+//! although its sender is slower than the rule.
 
 use std::ops::Range;
 
@@ -30,20 +30,17 @@ impl Share {
 }
 
 /// Returns the end and the share of each of the last [`MAX_WINDOWS`] windows that overlap `period`. The
-/// part of the period before `not_before` gets no share.
-pub(crate) fn by_window(
-    period: Range<i64>,
-    not_before: i64,
-    interval: i64,
-) -> impl Iterator<Item = (i64, Share)> {
+/// first of them also gets the share of earlier ones.
+pub(crate) fn by_window(period: Range<i64>, interval: i64) -> impl Iterator<Item = (i64, Share)> {
     let Range { start, end } = period;
     let last = window_end(end - 1, interval);
-    let count = ((last - window_end(start.max(not_before), interval)) / interval + 1).min(MAX_WINDOWS);
+    let count = ((last - window_end(start, interval)) / interval + 1).min(MAX_WINDOWS);
 
-    let fraction =
-        move |time: i64| ((time.max(not_before) - start) as f64 / (end - start) as f64).clamp(0.0, 1.0);
+    let fraction = move |time: i64| ((time - start) as f64 / (end - start) as f64).clamp(0.0, 1.0);
     (0..count).map(move |back| {
         let window = last - back * interval;
-        (window, Share { from: fraction(window - interval), to: fraction(window) })
+        let from = if back == count - 1 { 0.0 } else { fraction(window - interval) };
+
+        (window, Share { from, to: fraction(window) })
     })
 }

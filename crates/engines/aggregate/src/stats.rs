@@ -116,8 +116,8 @@ impl Problem {
                 "ignores native histograms in avg, max, min and sum_samples; use total, increase or sum"
             }
             Self::Late => {
-                "drops samples that arrive after their window was written; set delay above the scrape timeout \
-                 and the lag of senders"
+                "receives samples after their window was written, of which only the increases count; set delay \
+                 above the scrape timeout and the lag of senders"
             }
             Self::OldTimestamp => {
                 "drops samples with old timestamps; set honor_timestamps = false, or check the sender's clock and \
@@ -159,7 +159,7 @@ pub struct CounterEvents {
     pub skipped_first_values: u64,
     /// Values below the previous one.
     pub resets: u64,
-    /// Increases of missed scrapes that do not count because their window was written, by group and window.
+    /// Baselines that were discarded, because they were too old or their series seemed to be renamed.
     pub omitted_gaps: u64,
 }
 

@@ -126,6 +126,10 @@ impl Aggregator {
                 Some(problem) => skip(&input, earlier, problem, report),
                 None => outputs = first.aggregate_scrape(source, &input, report),
             },
+            // Only the markers of a scrape list its live series, so these end the target.
+            Kind::Window(_) if is_markers(batch) && batch.live_layouts.is_none() => {
+                first.end_target(source, slot)
+            }
             // Further replicas would count each sample again.
             Kind::Window(_) if is_markers(batch) || slot.replica > 0 => {}
             Kind::Window(_) if self.participation.is_excluded() => {

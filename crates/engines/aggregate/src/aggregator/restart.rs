@@ -39,7 +39,6 @@ impl Aggregator {
 
                 // Pushed increases count later than they occur, so some series have filled further windows.
                 if rule.has_counters() && rule.accepts_pushed() {
-                    first.reserve_windows(partition.output.open_windows());
                     partition
                         .record_interruption(partition.output.written + self.settings.delay..interrupted);
                 }

@@ -3,6 +3,7 @@
 //! A baseline is stored in the plan of its row, and is carried over by the hash of the series when the chunk
 //! is replaced.
 
+mod outdated;
 mod suspended;
 mod transfer;
 mod updates;
@@ -26,25 +27,16 @@ use crate::rejections::Rejections;
 use crate::rule::{Kind, Rule};
 use crate::stats::{Problem, RuleReport};
 use crate::{retention, window_end};
+use outdated::Tally;
 pub use suspended::KeySharing;
 pub(crate) use suspended::SuspendedTargets;
+pub(crate) use updates::Freshness;
 use updates::Updates;
 
 /// How often rejected groups are tried again.
 const RETRY_INTERVAL: i64 = 60_000;
 /// A series without metadata is taken for a gauge after this many [`Plan::dips`].
 const GAUGE_DIPS: u8 = 3;
-
-/// The time in which a counter has grown by the increase of a sample.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Period {
-    /// The slot of the scrape.
-    Slot,
-    /// The slots after this time.
-    Since(i64),
-    /// None, because the sample repeats the timestamp of the previous one.
-    Repeated,
-}
 
 /// The state for one of the two batches of a scrape: the body's samples, or the report.
 #[derive(Default)]
@@ -76,8 +68,8 @@ pub(crate) struct Target {
     may_be_outdated: bool,
     /// Set by the first scrape.
     observer: Option<Observer>,
-    /// The slots of an earlier scrape interval or offset have filled the windows up to this time.
-    counted_until: i64,
+    /// Whether it has had its final staleness markers, and no sample since.
+    pub(crate) has_ended: bool,
     /// Whether the target exposes timestamps. Its series then have new samples only when those advance.
     has_timestamps: bool,
     /// Indexed by [`Input::is_report`].
@@ -88,33 +80,6 @@ pub(crate) struct Target {
     /// The baselines of native histograms, with the time of their last sample.
     histograms: HashMap<u64, (HistogramSum, i64)>,
     updates: Updates,
-}
-
-/// When the baselines of a scrape were observed.
-#[derive(Default)]
-struct BaselineTimes {
-    /// The previous slot with samples.
-    previous: i64,
-    /// The times that differ from it, by the hash of the series.
-    others: HashMap<u64, i64>,
-}
-
-impl BaselineTimes {
-    /// Returns the period from the baseline of a row to `slot`.
-    fn period(&self, hash: u64, slot: Slot, counted_until: i64) -> Period {
-        let since = self.others.get(&hash).copied().unwrap_or(self.previous);
-        period_since(since, slot, counted_until)
-    }
-}
-
-/// Returns the period from a baseline with the time `since`, which is 0 if there is none, to `slot`.
-fn period_since(since: i64, slot: Slot, counted_until: i64) -> Period {
-    if since <= 0 || since >= slot.start || slot.interval <= 0 {
-        return Period::Slot;
-    }
-
-    let overlaps = counters::gap_period(since, slot).start < counted_until;
-    if overlaps || counters::has_missed_scrapes(since, slot) { Period::Since(since) } else { Period::Slot }
 }
 
 impl Target {
@@ -129,8 +94,11 @@ impl Target {
     }
 
     /// Returns the time of the oldest baseline that may be used at `now`.
-    fn oldest_baseline(&self, now: i64) -> i64 {
-        now - if self.has_timestamps { retention(self.interval) } else { counters::max_gap(self.interval) }
+    fn oldest_baseline(&self, rule: &Rule, now: i64) -> i64 {
+        // A target that has ended may continue under other labels.
+        let bridges_gaps = rule.has_counters() && !self.has_ended;
+
+        now - if bridges_gaps { retention(self.interval) } else { counters::max_gap(self.interval) }
     }
 
     /// Returns whether a scrape is the last of its window. A shorter scrape interval can give a second one.
@@ -142,30 +110,13 @@ impl Target {
         *closed == (window, input.slot.start)
     }
 
-    /// Records the schedule of a scrape, and returns the time before which its increases must not count.
-    ///
-    /// An increase fills the windows up to the end of its slot, which is later than the scrape. After a
-    /// change to a shorter interval, further scrapes would add to the same windows.
-    pub(crate) fn follow_schedule(&mut self, slot: Slot) -> i64 {
-        if self.interval > 0 && slot.start > self.seen {
-            let has_changed = slot.interval != self.interval || (slot.start - self.seen) % self.interval != 0;
-            if has_changed {
-                self.counted_until = self.counted_until.max(window_end(self.seen, self.interval));
-            }
-        } else if slot.start < self.seen - self.interval {
-            // The clock was set back.
-            self.counted_until = 0;
-        }
-        self.counted_until
-    }
-
-    /// Calls `add` with each matching series, its sample and the period of its increase.
+    /// Calls `add` with each matching series and its sample, which has the whole increase since the previous.
     pub(crate) fn read(
         &mut self,
         input: &Input<'_>,
         table: &mut GroupTable,
         report: &mut RuleReport,
-        mut add: impl FnMut(Contributor, Sample<'_>, Period),
+        mut add: impl FnMut(Contributor, Sample<'_>, Freshness),
     ) {
         let batch = input.batch;
         self.seen = input.slot.start;
@@ -173,18 +124,16 @@ impl Target {
         self.has_timestamps |= batch.timestamps.is_some();
 
         let observer = *self.observer.get_or_insert(input.new_observer);
-        let times = self.update_plans(input, table, report);
+        self.update_plans(input, table, report);
 
-        let oldest = self.oldest_baseline(self.seen);
+        let oldest = self.oldest_baseline(input.rule, self.seen);
+        self.has_ended &= input.is_report();
+
         let has_counters = input.rule.has_counters();
         let needs_floats = input.rule.outputs.iter().any(|output| output.needs_floats());
         let has_exemplars =
             has_counters && batch.details.as_deref().is_some_and(|details| !details.exemplars.is_empty());
         let details = batch.details.as_deref().filter(|details| !details.histograms.is_empty());
-
-        let is_regular = times.others.is_empty()
-            && period_since(times.previous, input.slot, self.counted_until) == Period::Slot;
-        let has_gaps = has_counters && !is_regular;
         let tracks_updates = has_counters && self.has_timestamps;
 
         let mut offset = 0;
@@ -201,30 +150,22 @@ impl Target {
 
                 let mut no_baseline = UNKNOWN;
                 let baseline = plan.baselines.get_mut(position).unwrap_or(&mut no_baseline);
-                let mut has_baseline = !baseline.is_nan();
-                let mut period = if has_gaps {
-                    times.period(row.hash, input.slot, self.counted_until)
+                let freshness = if tracks_updates {
+                    let has_baseline = !baseline.is_nan() || self.histograms.contains_key(&row.hash);
+                    self.updates.record(row.hash, batch.timestamp_of(index), self.seen, has_baseline)
                 } else {
-                    Period::Slot
+                    Freshness::New
                 };
-
-                if tracks_updates {
-                    let is_known = has_baseline || self.histograms.contains_key(&row.hash);
-                    let timestamp = batch.timestamp_of(index);
-                    period = self.updates.record(row.hash, timestamp, input.slot, is_known).unwrap_or(period);
-                }
 
                 if let Some(histogram) = details.and_then(|details| details.histogram(index as u32)) {
                     let value = HistogramSum::new(histogram);
-                    let increase = if has_counters && period == Period::Repeated {
-                        has_baseline |= self.histograms.contains_key(&row.hash);
+                    let increase = if freshness == Freshness::Repeated {
                         self.histograms.entry(row.hash).and_modify(|(_, time)| *time = self.seen);
                         value.cleared()
                     } else if has_counters {
                         let previous = self.histograms.insert(row.hash, (value.clone(), self.seen));
                         let previous =
                             previous.filter(|(_, time)| *time >= oldest).map(|(previous, _)| previous);
-                        has_baseline |= previous.is_some();
                         counters::advance_histogram(baseline, previous, &value, &mut report.counters)
                     } else {
                         value.cleared()
@@ -232,12 +173,12 @@ impl Target {
 
                     report.count(Problem::Histogram, u64::from(needs_floats));
                     let sample = Sample::Histogram { value: &value, increase: &increase };
-                    add(contributor, sample, if has_baseline { period } else { Period::Slot });
+                    add(contributor, sample, freshness);
                     continue;
                 }
 
                 let value = batch.values[index];
-                if value < *baseline && value > *baseline / 2.0 && period != Period::Repeated {
+                if value < *baseline && value > *baseline / 2.0 && freshness == Freshness::New {
                     if plan.dips.is_empty() {
                         plan.dips = vec![0; plan.rows.len()].into();
                     }
@@ -251,14 +192,13 @@ impl Target {
                 }
 
                 // A database keeps the first of two values with the same timestamp.
-                let increase = if has_counters && period != Period::Repeated {
+                let increase = if has_counters && freshness == Freshness::New {
                     counters::advance(baseline, value, &mut report.counters)
                 } else {
                     0.0
                 };
                 if input.accepts(value) {
-                    let period = if has_baseline { period } else { Period::Slot };
-                    add(contributor, Sample::Float { value, increase }, period);
+                    add(contributor, Sample::Float { value, increase }, freshness);
                 }
             }
 
@@ -297,25 +237,14 @@ impl Target {
     }
 
     /// Replaces the plans of chunks that have changed.
-    fn update_plans(
-        &mut self,
-        input: &Input<'_>,
-        table: &mut GroupTable,
-        report: &mut RuleReport,
-    ) -> BaselineTimes {
+    fn update_plans(&mut self, input: &Input<'_>, table: &mut GroupTable, report: &mut RuleReport) {
         let chunks = input.batch.layout.chunks();
         let now = input.slot.start;
-        let oldest = self.oldest_baseline(now);
+        let oldest = self.oldest_baseline(input.rule, now);
 
         let lane = &mut self.lanes[usize::from(input.is_report())];
         let previous = std::mem::replace(&mut lane.slot, now);
-        let mut times = BaselineTimes { previous, ..BaselineTimes::default() };
-
-        // Repeated timestamps explain the absence of a whole body only if all samples have their own.
-        let was_down = previous > 0
-            && now - previous > counters::max_gap(self.interval)
-            && has_implicit_timestamps(input.batch);
-        let oldest = if was_down { now - self.interval } else { oldest };
+        let had_plans = !lane.plans.is_empty();
 
         if previous != now {
             lane.earlier_series = HashSet::new();
@@ -329,7 +258,7 @@ impl Target {
             plan.chunk.filter(|_| previous >= oldest && (plan.rejection.is_none() || !should_retry))
         };
         if lane.plans.iter().map(valid_chunk).eq(chunks.iter().map(|chunk| Some(chunk.id()))) {
-            return times;
+            return;
         }
         if should_retry {
             lane.retry_at = now + RETRY_INTERVAL;
@@ -346,6 +275,7 @@ impl Target {
 
         let starts = StartTimes::new(input.batch);
         let mut planner = Planner::new(input);
+        let mut appeared = Tally::default();
 
         lane.plans.reserve_exact(chunks.len());
         let mut offset = 0;
@@ -354,17 +284,15 @@ impl Target {
                 let mut plan = planner.plan(chunk, &lane.earlier_series, table);
                 for (row, baseline) in plan.rows.iter().zip(&mut plan.baselines) {
                     let index = offset + usize::from(row.row);
-                    let known = self.detached.remove(&row.hash).filter(|(_, time)| *time >= oldest);
 
-                    let (value, time) = known.unwrap_or_else(|| {
-                        let is_new = starts_from_zero(input, index, &starts, previous);
-                        report.counters.counted_first_values += u64::from(is_new);
-                        (if is_new { 0.0 } else { UNKNOWN }, previous)
-                    });
-
-                    *baseline = value;
-                    if time != previous {
-                        times.others.insert(row.hash, time);
+                    match self.detached.remove(&row.hash) {
+                        Some((value, time)) if time >= oldest => *baseline = value,
+                        _ if starts_from_zero(input, index, &starts, previous) => {
+                            report.counters.counted_first_values += 1;
+                            *baseline = 0.0;
+                        }
+                        Some(_) => report.counters.omitted_gaps += 1,
+                        None => appeared.add(input.batch.values[index]),
                     }
                 }
                 plan
@@ -373,7 +301,13 @@ impl Target {
             lane.plans.push(plan);
             offset += chunk.len();
         }
-        times
+
+        if !had_plans {
+            self.forget_unselected(&input.batch.layout);
+        }
+        if previous != now && !input.is_report() {
+            report.counters.omitted_gaps += self.forget_renamed(appeared, previous);
+        }
     }
 
     /// Discards the plans and keeps the baselines, because the rule selects other series.
@@ -381,8 +315,7 @@ impl Target {
         for lane in &mut self.lanes {
             let plans = std::mem::take(&mut lane.plans);
 
-            // Unknown baselines are kept for their times. They supersede the earlier copies that siblings
-            // hold, and determine the period of a histogram's next increase.
+            // Unknown baselines are kept too, because they supersede the earlier copies that siblings hold.
             let planned = plans.iter().flat_map(Plan::baselines_by_hash);
             self.detached.extend(planned.map(|(hash, value)| (hash, (value, lane.slot))));
         }
@@ -424,7 +357,7 @@ impl Target {
     /// Removes old baselines and outputs. Returns whether the target itself is still in use.
     pub(crate) fn expire(&mut self, rule: &Rule, now: i64) -> bool {
         // A running scrape has a slot that started earlier.
-        let oldest = self.oldest_baseline(now - self.interval);
+        let oldest = self.oldest_baseline(rule, now - self.interval);
         self.detached.retain(|_, (_, time)| *time >= oldest);
         self.detached.shrink_to_fit();
         self.histograms.retain(|_, (_, time)| *time >= oldest);
@@ -459,11 +392,6 @@ fn starts_from_zero(input: &Input<'_>, row: usize, starts: &StartTimes<'_>, prev
     // A later time shows only that the clock of the target is wrong.
     let latest = input.batch.timestamp_of(row).saturating_add(input.slot.timeout);
     starts.of(row).is_some_and(|created| previous < created && created <= latest)
-}
-
-/// Returns whether any sample of a batch has the timestamp of the scrape.
-fn has_implicit_timestamps(batch: &Batch) -> bool {
-    batch.timestamps.as_ref().is_none_or(|all| all.contains(&batch.timestamp))
 }
 
 /// Counts the samples of one use of a plan.

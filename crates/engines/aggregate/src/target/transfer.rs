@@ -14,14 +14,10 @@ use crate::plan::Plan;
 use crate::rule::Rule;
 use crate::siblings::Divisible;
 
-impl Target {
-    /// Whether a baseline with this time is encoded. The next owner assumes that it is from the last scrape.
-    fn is_transferable(&self, time: i64) -> bool {
-        // The increase since an older baseline would fall into one window. Sending its time would not make it
-        // safe: the series may be absent because relabeling has changed, and have counted under other labels.
-        time >= self.oldest_baseline(self.seen) && time >= self.lanes[0].slot
-    }
+/// The maximum number of absent series whose baselines move. They take a quarter of a handover's 4 MiB.
+const MAX_ABSENT_BASELINES: usize = 45_000;
 
+impl Target {
     pub(crate) fn encode(&self, out: &mut Writer) {
         // The last time and the flags are read only by 1.0.0.
         out.fixed(self.id);
@@ -34,23 +30,18 @@ impl Target {
         }
 
         let planned = self.plans().flat_map(Plan::baselines_by_hash);
-        let detached = self.detached.iter().filter(|(_, (_, time))| self.is_transferable(*time));
-        let is_current = |hash: u64| !self.updates.is_behind(hash, self.lanes[0].slot);
+        let detached = self.detached.iter().filter(|(_, (_, time))| *time >= self.lanes[0].slot);
 
         let baselines = detached.map(|(hash, (baseline, _))| (*hash, *baseline)).chain(planned);
-        let baselines: Vec<_> = baselines.filter(|(hash, _)| is_current(*hash)).collect();
+        let baselines: Vec<_> = baselines.collect();
         out.count(baselines.len());
         for (hash, baseline) in baselines {
             out.fixed(hash);
             out.float(baseline);
         }
 
-        let histograms = self
-            .histograms
-            .iter()
-            .filter(|(hash, (_, time))| self.is_transferable(*time) && is_current(**hash));
-        out.count(histograms.clone().count());
-        for (hash, (histogram, _)) in histograms {
+        out.count(self.histograms.len());
+        for (hash, (histogram, _)) in &self.histograms {
             out.fixed(*hash);
             histogram.encode(out);
         }
@@ -80,7 +71,8 @@ impl Target {
     pub(crate) fn encode_extension(&self, out: &mut Writer) {
         out.flag(self.observer.is_some());
         self.observer.into_iter().for_each(|observer| observer.encode(out));
-        out.time(self.counted_until);
+        // Only 1.1.0 uses this time, before which increases do not count.
+        out.time(0);
 
         for (window, slot) in self.lanes.iter().map(|lane| lane.closed) {
             out.time(window);
@@ -92,7 +84,7 @@ impl Target {
         if input.flag()? {
             self.observer = Some(Observer::decode(input)?);
         }
-        self.counted_until = input.time()?;
+        input.time()?;
 
         for lane in &mut self.lanes {
             lane.closed = (input.time()?, input.time()?);
@@ -122,6 +114,31 @@ impl Target {
         self.may_be_outdated = input.flag()?;
         Some(())
     }
+
+    /// Encodes the baselines of the series that the last scrape lacked, with their times.
+    pub(crate) fn encode_absent(&self, out: &mut Writer) {
+        let absent = self.detached.iter().filter(|(_, (_, time))| *time < self.lanes[0].slot);
+        let absent = absent.take(MAX_ABSENT_BASELINES);
+
+        out.count(absent.clone().count());
+        for (hash, (baseline, time)) in absent {
+            out.fixed(*hash);
+            out.float(*baseline);
+            out.time(*time);
+        }
+    }
+
+    pub(crate) fn decode_absent(&mut self, input: &mut Reader<'_>) -> Option<()> {
+        for _ in 0..input.count()? {
+            let hash = input.fixed()?;
+            let baseline = input.float()?;
+            let time = input.time()?;
+
+            self.detached.insert(hash, (baseline, time));
+            self.histograms.entry(hash).and_modify(|(_, seen)| *seen = time);
+        }
+        Some(())
+    }
 }
 
 impl Divisible for Target {
@@ -134,7 +151,7 @@ impl Divisible for Target {
         self.last_scrape = self.last_scrape.max(sibling.last_scrape);
         self.may_be_outdated |= sibling.may_be_outdated;
         self.observer = self.observer.or(sibling.observer);
-        self.counted_until = self.counted_until.max(sibling.counted_until);
+        self.has_ended |= sibling.has_ended;
         self.has_timestamps |= sibling.has_timestamps;
         keep_latest(&mut self.detached, sibling.detached);
         keep_latest(&mut self.histograms, sibling.histograms);

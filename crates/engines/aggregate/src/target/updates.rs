@@ -1,19 +1,21 @@
-//! Tracks when the timestamps of counters advance. A scrape that repeats a timestamp observes nothing, so the
-//! next increase covers that scrape too. The same applies to an older timestamp, which a database rejects.
+//! Tracks when the timestamps of counters advance. A scrape that repeats a timestamp observes nothing. The
+//! same applies to an older timestamp, which a database rejects, and whose value would look like a reset.
 
 use hashbrown::HashMap;
-use model::Slot;
 
-use super::Period;
 use crate::codec::{Reader, Writer};
-use crate::counters;
+
+/// Whether a sample is newer than the previous one of its series.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Freshness {
+    New,
+    Repeated,
+}
 
 /// The latest distinct sample of a series.
 #[derive(Clone, Copy)]
 struct Update {
     timestamp: i64,
-    /// The next increase counts from this time.
-    counted_until: i64,
     /// The start of the last slot that had the series.
     seen: i64,
 }
@@ -23,36 +25,15 @@ struct Update {
 pub(super) struct Updates(HashMap<u64, Update>);
 
 impl Updates {
-    /// Records a sample, and returns the period of its increase unless that is the usual one.
-    pub(super) fn record(
-        &mut self,
-        hash: u64,
-        timestamp: i64,
-        slot: Slot,
-        has_baseline: bool,
-    ) -> Option<Period> {
-        // The scraper can repeat the sample of a scrape from before the target exposed any timestamp.
-        if has_baseline && slot.previous_scrape == Some(timestamp) {
-            let counted_until = timestamp.min(slot.start - slot.interval);
-            self.0.entry(hash).or_insert(Update { timestamp, counted_until, seen: slot.start });
-        }
+    /// Records a sample of the slot that starts at `now`.
+    pub(super) fn record(&mut self, hash: u64, timestamp: i64, now: i64, has_baseline: bool) -> Freshness {
+        let update = self.0.entry(hash).or_insert(Update { timestamp: i64::MIN, seen: now });
 
-        if let Some(update) = self.0.get_mut(&hash).filter(|update| update.timestamp >= timestamp) {
-            update.seen = slot.start;
-            return Some(Period::Repeated);
-        }
+        // A repeated sample can replace a missing baseline, as after a handover from 1.1.0.
+        let is_new = timestamp > update.timestamp || (timestamp == update.timestamp && !has_baseline);
+        *update = Update { timestamp: timestamp.max(update.timestamp), seen: now };
 
-        // The timestamp of a first sample may have been frozen for a long time already.
-        let counted_until = if has_baseline { slot.start } else { timestamp.min(slot.start) };
-        let previous = self.0.insert(hash, Update { timestamp, counted_until, seen: slot.start })?;
-
-        let since = previous.counted_until;
-        counters::has_missed_scrapes(since, slot).then_some(Period::Since(since))
-    }
-
-    /// Returns whether the next increase of a series begins before `time`.
-    pub(super) fn is_behind(&self, hash: u64, time: i64) -> bool {
-        self.0.get(&hash).is_some_and(|update| update.counted_until < time)
+        if is_new { Freshness::New } else { Freshness::Repeated }
     }
 
     /// Encodes the timestamps.
@@ -74,7 +55,7 @@ impl Updates {
         let count = input.count()?;
         let mut next = || {
             let hash = input.fixed()?;
-            Some((hash, Update { timestamp: input.time()?, counted_until: time, seen: time }))
+            Some((hash, Update { timestamp: input.time()?, seen: time }))
         };
 
         (0..count).map(|_| next()).collect::<Option<_>>().map(Self)

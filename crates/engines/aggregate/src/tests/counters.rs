@@ -33,17 +33,18 @@ fn first_value_counts_only_with_a_recent_start_of_the_same_series() {
 }
 
 #[test]
-fn increase_of_a_long_gap_is_skipped_and_counted() {
+fn increase_of_a_gap_above_ten_minutes_is_skipped_and_counted() {
     let mut aggregator = standalone(&[rule(&["total"])]);
     let layout = scrape(1, START, &[("m", 0.0)]).layout;
 
-    for (offset, value) in [(0, 10.0), (10_000, 12.0), (100_000, 900.0), (101_000, 3.0)] {
+    for (offset, value) in [(0, 10.0), (300_000, 12.0), (1_000_000, 900.0), (1_001_000, 3.0)] {
         let batch = Batch { layout: layout.clone(), ..scrape(1, START + offset, &[("m", value)]) };
         aggregator.consume(&batch, START + offset);
     }
 
-    assert_eq!(total_at(&mut aggregator, 102_000), 5.0);
-    let expected = CounterEvents { skipped_first_values: 2, resets: 1, ..CounterEvents::default() };
+    assert_eq!(total_at(&mut aggregator, 1_002_000), 5.0);
+    let expected =
+        CounterEvents { skipped_first_values: 2, resets: 1, omitted_gaps: 1, ..CounterEvents::default() };
     assert_eq!(aggregator.take_reports()[0].counters, expected);
 }
 

@@ -1,4 +1,4 @@
-//! Missed scrapes, late samples, slow senders and restarts make no window too high and no sum partial.
+//! Missed scrapes, late samples, slow senders and restarts lose no increase and make no sum partial.
 
 use model::stale::{STALE_NAN, is_stale};
 
@@ -29,15 +29,10 @@ fn rates(totals: &[(i64, f64)]) -> Vec<f64> {
 }
 
 #[test]
-fn increase_of_a_short_gap_counts_in_the_windows_of_the_missed_scrapes() {
-    assert_eq!(totals(2, |target, second| target == 0 || !(5..8).contains(&second)), totals(2, |_, _| true));
-}
-
-#[test]
-fn increase_of_a_gap_is_omitted_from_windows_that_are_already_written() {
+fn increase_of_a_gap_counts_in_the_window_of_the_next_scrape() {
     let totals = totals(2, |target, second| target == 0 || !(4..14).contains(&second));
 
-    assert_eq!(rates(&totals[1..]), [2.0, 1.0, 1.0, 2.0, 2.0, 2.0, 2.0, 2.0, 2.0]);
+    assert_eq!(rates(&totals[1..]), [2.0, 1.0, 1.0, 1.0, 1.0, 1.0, 7.0, 2.0, 2.0]);
 }
 
 #[test]
@@ -49,7 +44,7 @@ fn total_with_the_same_gap_as_its_input_keeps_the_whole_increase() {
 }
 
 #[test]
-fn series_that_a_scrape_lacks_causes_no_spike() {
+fn series_that_a_scrape_lacks_keeps_its_increase() {
     let within_scrape = RuleConfig { interval: String::new(), ..rule(&["total"]) };
 
     for config in [rule(&["total"]), within_scrape] {
@@ -64,12 +59,12 @@ fn series_that_a_scrape_lacks_causes_no_spike() {
         }
         written.extend(write_until(&mut aggregator, 10_000));
 
-        assert_eq!(rates(&series(&written, "m instance=1")).into_iter().fold(0.0, f64::max), 2.0);
+        assert_eq!(series(&written, "m instance=1").last().unwrap().1, 18.0);
     }
 }
 
 #[test]
-fn late_increase_is_reported_and_does_not_raise_the_next_window() {
+fn late_increase_is_reported_and_counts_in_the_next_window() {
     let mut aggregator = standalone(&[rule(&["total"])]);
     feed(&mut aggregator, 1, 0, &[("m", 1.0)]);
     write_until(&mut aggregator, 2000);
@@ -77,7 +72,7 @@ fn late_increase_is_reported_and_does_not_raise_the_next_window() {
     feed(&mut aggregator, 1, 1000, &[("m", 8.0)]);
     feed(&mut aggregator, 1, 2000, &[("m", 9.0)]);
 
-    assert_eq!(series(&write_until(&mut aggregator, 4000), TOTAL), [(4000, 1.0)]);
+    assert_eq!(series(&write_until(&mut aggregator, 4000), TOTAL), [(4000, 8.0)]);
     assert_eq!(aggregator.take_reports()[0].problems[&Problem::Late], 1);
 }
 

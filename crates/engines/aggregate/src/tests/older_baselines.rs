@@ -1,4 +1,4 @@
-//! A move of a target loses only the baselines of the counters that its last scrape did not update.
+//! A move of a target keeps the baselines of the counters that its last scrape did not update.
 
 use std::ops::Range;
 
@@ -14,6 +14,7 @@ const RATE: f64 = 120.0;
 /// The seconds in which the second of the two counters is not updated.
 const GAP: Range<i64> = 9..11;
 const LAST_SECOND: i64 = 19;
+const LAST_TOTAL: f64 = 2.0 * RATE * LAST_SECOND as f64;
 
 /// What the scrapes in the [`GAP`] have of the second counter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -98,12 +99,6 @@ fn totals_with_handovers(config: &RuleConfig, gap: Gap, moves: &[i64]) -> Vec<(i
     })
 }
 
-/// Returns the last total if the second counter loses its increase across the [`GAP`].
-fn total_without_gap() -> f64 {
-    let lost_seconds = GAP.end - GAP.start + 1;
-    RATE * (2 * LAST_SECOND - lost_seconds) as f64
-}
-
 #[test]
 fn handovers_around_a_gap_change_no_sample() {
     for interval in ["2s", ""] {
@@ -122,21 +117,21 @@ fn handovers_around_a_gap_change_no_sample() {
 }
 
 #[test]
-fn handovers_in_a_gap_lose_only_its_increase() {
+fn handovers_in_a_gap_lose_nothing() {
     for interval in ["2s", ""] {
         let config = total_rule(interval);
 
         for gap in GAPS {
             for moves in [&[10][..], &[11], &[9, 10], &[9, 11], &[10, 11]] {
                 let moved = totals_with_handovers(&config, gap, moves);
-                assert_eq!(moved.last().unwrap().1, total_without_gap(), "{interval:?}, {gap:?}, {moves:?}");
+                assert_eq!(moved.last().unwrap().1, LAST_TOTAL, "{interval:?}, {gap:?}, {moves:?}");
             }
         }
     }
 }
 
 #[test]
-fn restart_in_a_gap_loses_only_its_increase() {
+fn restart_in_a_gap_loses_nothing() {
     let config = total_rule("2s");
 
     for gap in GAPS {
@@ -150,6 +145,6 @@ fn restart_in_a_gap_loses_only_its_increase() {
             }
         });
 
-        assert_eq!(restarted.last().unwrap().1, total_without_gap(), "{gap:?}");
+        assert_eq!(restarted.last().unwrap().1, LAST_TOTAL, "{gap:?}");
     }
 }

@@ -77,7 +77,7 @@ fn last_total(
 
 /// During a rollout, nodes can differ in a relabel rule for a label that the aggregate removes.
 #[test]
-fn handover_does_not_repeat_an_increase_that_counted_under_other_labels() {
+fn rollback_does_not_repeat_an_increase_that_counted_under_other_labels() {
     let body = |second: i64| {
         let name = if CHANGE.contains(&second) { "m id=new" } else { "m id=old" };
         vec![(name, second as f64)]
@@ -89,11 +89,12 @@ fn handover_does_not_repeat_an_increase_that_counted_under_other_labels() {
 
         for first in [Transition::Handover, Transition::Reload] {
             totals.push(last_total(&rules, &rules, [first, Transition::Handover], body));
+            totals.push(last_total(&rules, &rules, [first, Transition::Reload], body));
         }
     }
 
     // The first value after each of the two changes only sets a baseline.
-    assert_eq!(totals, [(LAST_SECOND - 2) as f64; 4]);
+    assert_eq!(totals, [(LAST_SECOND - 2) as f64; 8]);
 }
 
 /// After a split, each rule has copies of the baselines of its siblings.
@@ -116,4 +117,41 @@ fn merged_rules_do_not_replace_an_unknown_baseline_with_an_earlier_copy() {
 
     // NaN adds nothing, and the next value only sets a baseline.
     assert_eq!(totals, [(LAST_SECOND - 2) as f64; 4]);
+}
+
+#[test]
+fn absent_series_keeps_its_increase_when_a_new_counter_appears() {
+    let body = |second: i64| {
+        vec![if CHANGE.contains(&second) { ("m id=new", 1.0) } else { ("m id=old", second as f64) }]
+    };
+    let rules = [total_rule("m", "2s")];
+
+    assert_eq!(last_total(&rules, &rules, [Transition::Handover; 2], body), LAST_SECOND as f64);
+}
+
+#[test]
+fn increase_of_a_series_that_has_passed_unchanged_does_not_count() {
+    let body = |second: i64| vec![("m id=1", 0.0), ("m id=2", second as f64)];
+    let usual = [total_rule("m", "2s")];
+    let narrower = [RuleConfig { selector: r#"m{id="1"}"#.to_owned(), ..total_rule("m", "2s") }];
+    let skipped = CHANGE.end - CHANGE.start + 1;
+
+    for transition in [Transition::Handover, Transition::Reload] {
+        assert_eq!(last_total(&usual, &narrower, [transition; 2], body), (LAST_SECOND - skipped) as f64);
+    }
+}
+
+#[test]
+fn long_gap_counts_after_failed_scrapes_but_not_after_the_end_of_the_target() {
+    for (live_layouts, expected) in [(Some(Arc::default()), 100.0), (None, 0.0)] {
+        let mut aggregator = standalone(&[rule(&["total"])]);
+        feed(&mut aggregator, 1, 0, &[("m", 0.0)]);
+
+        let markers = scrape(1, START + 1000, &[("m", model::stale::STALE_NAN)]);
+        aggregator.consume(&Batch { live_layouts, ..markers }, START + 1000);
+        write_until(&mut aggregator, 90_000);
+
+        feed(&mut aggregator, 1, 100_000, &[("m", 100.0)]);
+        assert_eq!(series(&write_until(&mut aggregator, 102_000), TOTAL), [(102_000, expected)]);
+    }
 }

@@ -1,4 +1,4 @@
-//! An increase counts once, and only in the windows of its own period. Counters grow by 100 per second.
+//! An observed increase counts once, even if late. Counters grow by 100 per second.
 
 use model::source_state::SourceId;
 
@@ -54,6 +54,12 @@ fn assert_no_spike(increases: &[f64]) {
     assert_eq!(increases.last(), Some(&per_window), "{increases:?}");
 }
 
+/// Asserts that the windows add up to the increase of this many seconds.
+#[track_caller]
+fn assert_sum(increases: &[f64], seconds: f64) {
+    assert_eq!(increases.iter().sum::<f64>(), seconds * RATE, "{increases:?}");
+}
+
 #[test]
 fn first_value_with_its_own_timestamp_causes_no_spike() {
     for created in [8, 30] {
@@ -89,7 +95,7 @@ fn counter_of_a_target_that_is_relabeled_to_another_node_counts_once() {
 }
 
 #[test]
-fn changed_scrape_schedule_causes_no_spike() {
+fn changed_scrape_schedule_loses_no_increase() {
     let source = SourceId { key: 1, replica: 0 };
 
     // Each schedule is an interval and an offset.
@@ -114,7 +120,9 @@ fn changed_scrape_schedule_causes_no_spike() {
             }
 
             let windows = series(&write_until(&mut aggregator, 20_000), "m:2s_without_instance_increase");
-            assert_no_spike(&Vec::from_iter(windows.into_iter().map(|(_, increase)| increase)));
+            let observed_ms = 20_000 - new.0 + new.1 - old.1;
+            let increases = Vec::from_iter(windows.into_iter().map(|(_, increase)| increase));
+            assert_sum(&increases, observed_ms as f64 / 1000.0);
         }
     }
 }
@@ -171,12 +179,12 @@ fn frozen_counter(second: i64) -> Batch {
 }
 
 #[test]
-fn frozen_timestamp_causes_no_spike() {
-    assert_no_spike(&increases(|_, second| Some(frozen_counter(second))));
+fn frozen_timestamp_loses_no_increase() {
+    assert_sum(&increases(|_, second| Some(frozen_counter(second))), 59.0);
 }
 
 #[test]
-fn repetition_of_a_sample_without_a_timestamp_causes_no_spike() {
+fn repetition_of_a_sample_without_a_timestamp_loses_no_increase() {
     for repeated_at in [20, 21] {
         let increases = increases(|_, second| {
             let current = counter(1, second, -1000);
@@ -197,7 +205,7 @@ fn repetition_of_a_sample_without_a_timestamp_causes_no_spike() {
             })
         });
 
-        assert_no_spike(&increases);
+        assert_sum(&increases, 59.0);
     }
 }
 
@@ -223,16 +231,16 @@ fn older_timestamp_is_no_reset() {
         });
 
         assert_no_spike(&increases);
-        assert!(increases.iter().sum::<f64>() <= 55.0 * RATE, "moved at {moved_at:?}: {increases:?}");
+        assert_sum(&increases, 55.0);
     }
 }
 
 #[test]
-fn frozen_timestamp_causes_no_spike_within_scrapes() {
+fn frozen_timestamp_loses_no_increase_within_scrapes() {
     let config = RuleConfig { interval: String::new(), without: vec!["id".to_owned()], ..rule(&["total"]) };
 
-    // Another series of the group may keep advancing. The increase of the frozen one is then lost.
-    for (has_neighbor, expected) in [(false, 59.0 * RATE), (true, 29.0 * RATE)] {
+    // Another series of the group may keep advancing. Otherwise the total has the same gap.
+    for (has_neighbor, samples) in [(false, 30), (true, 60)] {
         let mut aggregator = standalone(std::slice::from_ref(&config));
         let mut written = Vec::new();
 
@@ -248,24 +256,22 @@ fn frozen_timestamp_causes_no_spike_within_scrapes() {
         }
 
         let totals = series(&written, "m:without_id_total instance=1");
-        for (&(before_ms, before), &(after_ms, after)) in totals.iter().zip(&totals[1..]) {
-            assert!(1000.0 * (after - before) / ((after_ms - before_ms) as f64) <= RATE + 0.01, "{totals:?}");
-        }
-        assert!((totals.last().unwrap().1 - expected).abs() < 0.01, "{totals:?}");
+        assert_eq!(totals.len(), samples);
+        assert_eq!(totals.last().unwrap().1, 59.0 * RATE);
     }
 }
 
 #[test]
-fn gap_of_a_series_with_timestamps_causes_no_spike() {
-    assert_no_spike(&increases(|_, second| (!(16..46).contains(&second)).then(|| frozen_counter(second))));
+fn gap_of_a_series_with_timestamps_loses_no_increase() {
+    assert_sum(&increases(|_, second| (!(16..46).contains(&second)).then(|| frozen_counter(second))), 59.0);
 }
 
 #[test]
-fn frozen_or_absent_series_causes_no_spike_after_a_handover() {
+fn frozen_or_absent_series_loses_no_increase_in_a_handover() {
     let source = SourceId { key: 1, replica: 0 };
 
     for (handover, is_absent) in [(44, false), (46, false), (46, true)] {
-        assert_no_spike(&increases(|aggregator, second| {
+        let increases = increases(|aggregator, second| {
             if second == handover {
                 let state = aggregator.export_source(source, KeySharing::Exclusive, usize::MAX);
                 aggregator.import_source(source, state.as_deref());
@@ -275,19 +281,25 @@ fn frozen_or_absent_series_causes_no_spike_after_a_handover() {
                 return Some(with_own_timestamps(scrape(1, time_of(second), &[("other", 1.0)])));
             }
             Some(frozen_counter(second))
-        }));
+        });
+
+        assert_sum(&increases, 59.0);
     }
 }
 
 #[test]
-fn timestamps_that_advance_within_the_delay_lose_no_increase() {
-    let increases = increases(|_, second| {
-        let sample = with_own_timestamps(counter(1, second / 3 * 3, -1000));
-        let current = counter(1, second, -1000);
-        Some(Batch { slot: current.slot, timestamp: current.timestamp, ..sample })
-    });
+fn total_has_samples_only_when_a_timestamp_advances() {
+    let mut aggregator = standalone(&[rule(&["total"])]);
 
-    assert_eq!(increases[2..28], [2.0 * RATE; 26]);
+    for second in 0..20 {
+        let sample = with_own_timestamps(counter(1, second / 6 * 6, -1000));
+        let current = counter(1, second, -1000);
+        aggregator
+            .consume(&Batch { slot: current.slot, timestamp: current.timestamp, ..sample }, time_of(second));
+    }
+
+    let totals = series(&write_until(&mut aggregator, 20_000), TOTAL);
+    assert_eq!(totals[1..], [(2000, 0.0), (8000, 600.0), (14_000, 1200.0), (20_000, 1800.0)]);
 }
 
 #[test]
