@@ -2,7 +2,7 @@
 
 use std::io;
 
-use serde::ser::{Serialize, SerializeMap as _, Serializer};
+use serde::ser::{Serialize, SerializeMap as _, SerializeSeq as _, Serializer};
 use serde_json::Value as Json;
 
 use crate::block::Statement;
@@ -93,7 +93,11 @@ impl Serialize for ContentJson<'_> {
             Value::String(text) => serializer.serialize_str(text),
             Value::Bytes(bytes) => serializer.serialize_str(&String::from_utf8_lossy(bytes)),
             Value::Bool(flag) => serializer.serialize_bool(*flag),
-            Value::Array(items) => serializer.collect_seq(items.iter().map(ValueJson)),
+            Value::Array(items) => {
+                let mut sequence = serializer.serialize_seq(Some(items.len()))?;
+                items.stream(0).try_for_each(|item| sequence.serialize_element(&ValueJson(&item)))?;
+                sequence.end()
+            }
             Value::Object(object) => {
                 serializer.collect_seq(object.iter().map(|(key, field)| FieldJson(key, field)))
             }

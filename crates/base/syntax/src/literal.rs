@@ -14,9 +14,9 @@ pub(crate) fn write_value(f: &mut Formatter<'_>, value: &Value) -> fmt::Result {
         Value::Bool(flag) => write!(f, "{flag}"),
         Value::Array(items) => {
             f.write_char('[')?;
-            for (index, item) in items.iter().enumerate() {
+            for (index, item) in items.stream(0).enumerate() {
                 f.write_str(if index == 0 { "" } else { ", " })?;
-                write_value(f, item)?;
+                write_value(f, &item)?;
             }
             f.write_char(']')
         }

@@ -9,6 +9,9 @@ use syntax::{Array, FromValue, LazyItems, Segment, Shape, ToValue, Value, ValueE
 
 use crate::target::Target;
 
+/// The memory of a derived label set once it is stored as a value.
+const STORED_TARGET_BYTES: usize = 640;
+
 /// A list of targets that is cheap to clone and compare. In the language it is the same as `Vec<Target>`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Targets(pub LabelsList);
@@ -24,8 +27,25 @@ impl LazyItems for Targets {
         self.0.len()
     }
 
+    fn stream(&self, start: usize) -> Box<dyn Iterator<Item = Value> + '_> {
+        Box::new(self.0.members().skip(start).map(|member| Value::capsule(Target(member.labels()))))
+    }
+
     fn to_values(&self) -> Vec<Value> {
-        self.0.iter().map(|labels| Value::capsule(Target(labels.clone()))).collect()
+        self.0.iter_retained().map(|labels| Value::capsule(Target(labels.clone()))).collect()
+    }
+
+    fn admit_values(&self) -> Result<(), String> {
+        let bytes = self.0.unstored_len() * STORED_TARGET_BYTES;
+
+        memory::budget().admit_growth(0, bytes).map_err(|_| {
+            format!(
+                "has {} targets, whose labels need about {} MiB more; raise --memory.limit, or keep fewer \
+                 targets with selectors or discovery.relabel",
+                self.0.len(),
+                bytes.div_ceil(1 << 20)
+            )
+        })
     }
 
     fn equals(&self, other: &dyn LazyItems) -> bool {
@@ -107,7 +127,7 @@ mod tests {
         let joined = Targets::from_value(&value).unwrap();
         assert_eq!(joined, Targets::from(Vec::<Target>::from_value(&value).unwrap()));
         assert_eq!(joined.0.len(), 201);
-        assert!(std::ptr::eq(joined.0.iter().nth(1).unwrap(), targets.0.iter().next().unwrap()));
+        assert!(std::ptr::eq(joined.0.members().nth(1).unwrap(), targets.0.members().next().unwrap()));
     }
 
     #[test]

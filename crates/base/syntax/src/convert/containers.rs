@@ -9,11 +9,14 @@ use crate::value::{Object, Value};
 impl<T: FromValue> FromValue for Vec<T> {
     fn from_value(value: &Value) -> Result<Self, ValueError> {
         match value {
-            Value::Array(items) => items
-                .iter()
-                .enumerate()
-                .map(|(index, item)| T::from_value(item).map_err(|error| error.at_index(index)))
-                .collect(),
+            Value::Array(items) => {
+                items.admit_values().map_err(ValueError::custom)?;
+
+                let items = items.iter().enumerate();
+                items
+                    .map(|(index, item)| T::from_value(item).map_err(|error| error.at_index(index)))
+                    .collect()
+            }
             Value::Null => Ok(Self::new()),
             other => Err(ValueError::mismatch("array", other)),
         }

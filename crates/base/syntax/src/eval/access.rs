@@ -4,7 +4,7 @@ use super::{EvalError, error_at, expression_error, operand_error};
 use crate::ast::{Expr, Ident};
 use crate::diagnostics::Diagnostic;
 use crate::suggest::closest;
-use crate::value::{Object, Value};
+use crate::value::{Array, Object, Value};
 
 pub(super) fn field(expr: &Expr, value: &Value, name: &Ident) -> Result<Value, EvalError> {
     match value {
@@ -58,12 +58,12 @@ pub(super) fn index(
     }
 }
 
-fn array_item(items: &[Value], index_expr: &Expr, index: &Value) -> Result<Value, EvalError> {
+fn array_item(items: &Array, index_expr: &Expr, index: &Value) -> Result<Value, EvalError> {
     let Value::Number(number) = index else {
         return Err(operand_error(index_expr, "number", index));
     };
     let index = number.to_i64();
-    usize::try_from(index).ok().and_then(|index| items.get(index)).cloned().ok_or_else(|| {
+    usize::try_from(index).ok().and_then(|index| items.stream(index).next()).ok_or_else(|| {
         expression_error(
             index_expr,
             &format!("index {index} is out of range of array with length {}", items.len()),

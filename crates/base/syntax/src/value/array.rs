@@ -13,8 +13,21 @@ pub trait LazyItems: Any + Send + Sync {
     /// Returns the number of items.
     fn count(&self) -> usize;
 
-    /// Converts the items.
-    fn to_values(&self) -> Vec<Value>;
+    /// Converts the items from index `start` on, one at a time.
+    fn stream(&self, start: usize) -> Box<dyn Iterator<Item = Value> + '_>;
+
+    /// Converts all items, for a caller that keeps them.
+    fn to_values(&self) -> Vec<Value> {
+        self.stream(0).collect()
+    }
+
+    /// Checks that there is memory for [`Self::to_values`].
+    ///
+    /// # Errors
+    /// Returns the cause and the remedy.
+    fn admit_values(&self) -> Result<(), String> {
+        Ok(())
+    }
 
     /// Returns whether `other` has equal items.
     fn equals(&self, other: &dyn LazyItems) -> bool;
@@ -37,6 +50,13 @@ impl Segment {
         match self {
             Self::Values(values) => values.len(),
             Self::Lazy(items) => items.count(),
+        }
+    }
+
+    fn stream(&self, start: usize) -> Box<dyn Iterator<Item = Value> + '_> {
+        match self {
+            Self::Values(values) => Box::new(values.iter().skip(start).cloned()),
+            Self::Lazy(items) => items.stream(start),
         }
     }
 
@@ -84,6 +104,27 @@ impl Array {
         (!self.segments.is_empty()).then_some(self.segments.as_slice())
     }
 
+    /// Iterates over the items from index `start` on. Unlike dereferencing, this does not store lazy items.
+    pub fn stream(&self, mut start: usize) -> Box<dyn Iterator<Item = Value> + '_> {
+        if let Some(items) = self.items.get() {
+            return Box::new(items.iter().skip(start).cloned());
+        }
+
+        Box::new(self.segments.iter().flat_map(move |segment| {
+            let skipped = start.min(segment.count());
+            start -= skipped;
+            segment.stream(skipped)
+        }))
+    }
+
+    /// Checks that there is memory to convert the lazy items.
+    pub(crate) fn admit_values(&self) -> Result<(), String> {
+        self.segments.iter().try_for_each(|segment| match segment {
+            Segment::Values(_) => Ok(()),
+            Segment::Lazy(items) => items.admit_values(),
+        })
+    }
+
     /// Returns the number of items without converting them.
     #[must_use]
     pub fn len(&self) -> usize {
@@ -119,7 +160,8 @@ impl Array {
             }
             compared += left.count();
         }
-        compared == self.len() || are_same(&self.items()[compared..], &other.items()[compared..])
+        compared == self.len()
+            || self.stream(compared).zip(other.stream(compared)).all(|(left, right)| is_same(&left, &right))
     }
 
     fn items(&self) -> &[Value] {
@@ -167,8 +209,12 @@ mod tests {
             self.0.len()
         }
 
-        fn to_values(&self) -> Vec<Value> {
-            self.0.iter().copied().map(Value::Bool).collect()
+        fn stream(&self, start: usize) -> Box<dyn Iterator<Item = Value> + '_> {
+            Box::new(self.0.iter().skip(start).copied().map(Value::Bool))
+        }
+
+        fn admit_values(&self) -> Result<(), String> {
+            if self.0.len() > 2 { Err("does not fit".to_owned()) } else { Ok(()) }
         }
 
         fn equals(&self, other: &dyn LazyItems) -> bool {
@@ -192,6 +238,28 @@ mod tests {
         assert_eq!(array.len(), 3);
         assert!(array == equal && array != different);
         assert!([&lazy, &array, &equal, &different].iter().all(|array| array.items.get().is_none()));
+    }
+
+    #[test]
+    fn stream_starts_in_any_segment_and_stores_nothing() {
+        let lazy = Array::lazy(Flags(vec![true, false]));
+        let array = Array::concat(&[&lazy, &plain(&[false]), &lazy]);
+        let expected = plain(&[true, false, false, true, false]);
+
+        for start in 0..7 {
+            assert!(array.stream(start).eq(expected.iter().skip(start).cloned()), "{start}");
+        }
+        assert!(array.items.get().is_none());
+    }
+
+    #[test]
+    fn items_that_do_not_fit_are_not_converted() {
+        let array = Arc::new(Array::lazy(Flags(vec![true; 3])));
+
+        let error = <Vec<bool> as crate::FromValue>::from_value(&Value::Array(array.clone())).unwrap_err();
+
+        assert!(error.to_string().contains("does not fit"), "{error}");
+        assert!(array.items.get().is_none());
     }
 
     #[test]

@@ -1,9 +1,10 @@
 //! Redacts secrets in the arguments, exports and debug information that the HTTP API returns.
 
+use std::any::Any;
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use syntax::{Object, OptionalSecret, Secret, Statement, Value};
+use syntax::{Array, LazyItems, Object, OptionalSecret, Secret, Statement, Value};
 
 use crate::graph::Node;
 
@@ -69,7 +70,9 @@ fn redact_named(name: &str, value: &Value) -> Option<Value> {
     let is_text = match value {
         Value::String(text) => !text.is_empty(),
         Value::OptionalSecret(text) => !text.is_empty(),
-        Value::Array(items) => items.iter().any(|item| matches!(item, Value::String(_))),
+        Value::Array(items) if syntax::is_secret_name(name) => {
+            items.stream(0).any(|item| matches!(item, Value::String(_)))
+        }
         _ => false,
     };
     // Discovery labels have arbitrary names, which do not indicate secrets.
@@ -100,6 +103,9 @@ fn redact(value: &Value) -> Option<Value> {
             Cow::Owned(redacted) => Some(Value::OptionalSecret(OptionalSecret::plain(redacted))),
             Cow::Borrowed(_) => None,
         },
+        Value::Array(items) if items.segments().is_some() => {
+            Some(Value::Array(Arc::new(Array::lazy(RedactedItems(items.clone())))))
+        }
         Value::Array(items) => {
             let changed = items.iter().enumerate().filter_map(|(index, item)| Some((index, redact(item)?)));
             let changed: Vec<(usize, Value)> = changed.collect();
@@ -116,6 +122,27 @@ fn redact(value: &Value) -> Option<Value> {
         // Capsules such as targets are redacted like objects.
         Value::Capsule(_) => redact(&Value::Object(value.to_object()?)),
         _ => None,
+    }
+}
+
+/// Redacts the items of a large list as they are read.
+struct RedactedItems(Arc<Array>);
+
+impl LazyItems for RedactedItems {
+    fn count(&self) -> usize {
+        self.0.len()
+    }
+
+    fn stream(&self, start: usize) -> Box<dyn Iterator<Item = Value> + '_> {
+        Box::new(self.0.stream(start).map(|item| redact(&item).unwrap_or(item)))
+    }
+
+    fn equals(&self, other: &dyn LazyItems) -> bool {
+        self.stream(0).eq(other.stream(0))
+    }
+
+    fn as_any(&self) -> &dyn Any {
+        self
     }
 }
 
