@@ -5,8 +5,9 @@ use std::time::{Duration, Instant};
 
 use component::{BuildError, Component, Context, Event, RelabelRules, RuleBlock, RunError, Setup, Targets};
 use drop_report::RuleFinder;
+use model::labels::MappedList;
 use model::relabel::{NameScheme, Rules};
-use model::{Labels, LabelsList, ListCache};
+use model::{LabelsList, LazyLabels};
 use syntax::Block;
 
 /// The minimum time between two searches for the rule that drops all targets. A search has no cache, and a
@@ -47,7 +48,7 @@ pub struct Relabel {
     blocks: Vec<RuleBlock>,
     rules: Arc<Rules>,
     /// The results for the current targets. An update usually changes only a few targets out of thousands.
-    cache: ListCache<Labels>,
+    output: MappedList,
     info: DebugInfo,
     finder: RuleFinder,
     /// Set while the rules drop every target.
@@ -79,8 +80,8 @@ impl Component for Relabel {
         let mut this = Self {
             blocks: arguments.rule,
             finder: RuleFinder::new(rules.clone(), NameScheme::default()),
+            output: MappedList::new(rules.clone()),
             rules,
-            cache: ListCache::default(),
             info: DebugInfo::default(),
             dropping_rule: None,
         };
@@ -116,7 +117,7 @@ impl Relabel {
         if arguments.rule != self.blocks {
             self.rules = Arc::new(RuleBlock::compile(&arguments.rule)?);
             self.blocks = arguments.rule;
-            self.cache.clear();
+            self.output = MappedList::new(self.rules.clone());
             self.finder = RuleFinder::new(self.rules.clone(), NameScheme::default());
             self.dropping_rule = None;
         }
@@ -124,16 +125,7 @@ impl Relabel {
     }
 
     fn apply(&mut self, Targets(input): &Targets) -> Exports {
-        let rules = &self.rules;
-        let output = if rules.is_empty() {
-            input.clone()
-        } else {
-            self.cache.update(input, |target| {
-                let mut labels = target.to_builder();
-                rules.apply(&mut labels).then(|| labels.build())
-            });
-            self.cache.to_list()
-        };
+        let output = if self.rules.is_empty() { input.clone() } else { self.output.update(input) };
         self.info = DebugInfo { targets: input.len(), dropped: input.len() - output.len() };
         self.dropping_rule = if output.is_empty() { self.find_dropping_rule(input) } else { None };
 
@@ -147,7 +139,7 @@ impl Relabel {
 
         let recent = self.dropping_rule.take().filter(|rule| rule.found_at.elapsed() < SEARCH_INTERVAL);
         recent.or_else(|| {
-            let description = self.finder.last_dropping_rule(input.iter().cloned())?;
+            let description = self.finder.last_dropping_rule(input.members().map(LazyLabels::to_builder))?;
             Some(DroppingRule { description, found_at: Instant::now() })
         })
     }

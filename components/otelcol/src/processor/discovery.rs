@@ -7,7 +7,7 @@ use hashbrown::HashMap;
 use model::Labels;
 use model::flow::Consume as _;
 use otlp::{Entry, Kind, Level, Otlp, Telemetry, Value};
-use syntax::Block;
+use syntax::{Block, LazyItems as _};
 
 use crate::{Consumer, Exports, Output};
 
@@ -77,8 +77,10 @@ impl Transform for Discovery {
     type Exports = Exports;
 
     fn new(arguments: &Arguments, setup: &Setup) -> Result<Self, BuildError> {
+        arguments.targets.admit_values().map_err(|error| BuildError::new(format!("the list {error}")))?;
+
         let (mut labels_by_host, mut skipped) = (HashMap::new(), 0_usize);
-        for labels in arguments.targets.0.iter() {
+        for labels in arguments.targets.0.iter_retained() {
             if let Some(host) = labels.get("__address__").and_then(host_of) {
                 labels_by_host.insert(host.to_owned(), labels.clone());
             } else {

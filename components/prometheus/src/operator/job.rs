@@ -1,9 +1,10 @@
 //! Scrape jobs generated from monitors.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
-use component::{RuleBlock, Target};
+use component::RuleBlock;
 use kubernetes::selector::Requirement;
 use model::relabel::{Config, NameScheme, Rules};
 use model::{Labels, duration};
@@ -20,58 +21,17 @@ use super::rules::{ANY, copy, relabel_configs};
 use super::scrape_class::{self, ScrapeClass};
 use super::secrets::Secrets;
 use super::spec::{CommonSpec, LabelSelector, NamespaceSelector, ScrapeSettings};
+use super::target_rules::TargetRules;
 use crate::scrape::{self, OperatorSettings};
 
 /// A scrape job: its targets and settings.
 pub struct Job {
     /// The arguments of `prometheus.scrape`, without targets and receivers.
     pub arguments: scrape::Arguments,
-    /// Default target labels, added before relabeling unless discovery has set them.
-    default_labels: Vec<(String, String)>,
     /// Converts discovered labels to targets.
-    rules: Rules,
+    pub(super) target_rules: Arc<TargetRules>,
     /// The source of a job's targets.
     pub source: JobSource,
-}
-
-impl Job {
-    /// Whether another job produces the same targets from the same discovered labels.
-    pub fn produces_same_targets(&self, other: &Self) -> bool {
-        (&self.default_labels, &self.rules) == (&other.default_labels, &other.rules)
-    }
-
-    /// Relabels a discovered target. Returns `None` if the rules drop it.
-    pub fn target(&self, discovered: &Labels) -> Option<Target> {
-        let mut labels = discovered.to_builder();
-        for (name, value) in self.default_labels.iter().filter(|(name, _)| discovered.get(name).is_none()) {
-            labels.set(name, value);
-        }
-        if !self.rules.apply(&mut labels) {
-            return None;
-        }
-        // Remove unchanged defaults: the scraper adds them again, and each label uses memory.
-        for (name, value) in self.default_labels.iter().filter(|(name, _)| name.starts_with("__")) {
-            if labels.get(name) == Some(value) && discovered.get(name).is_none() {
-                labels.set(name, "");
-            }
-        }
-        Some(Target(labels.build()))
-    }
-}
-
-/// The labels that Prometheus adds before relabeling (`PopulateDiscoveredLabels` in `scrape/target.go`).
-fn default_labels(arguments: &scrape::Arguments) -> Vec<(String, String)> {
-    let parameters = arguments.params.iter();
-    let parameters =
-        parameters.filter_map(|(name, values)| Some((format!("__param_{name}"), values.first()?.clone())));
-    let builtin = [
-        ("job", arguments.job_name.clone()),
-        ("__scrape_interval__", duration::format(arguments.scrape_interval)),
-        ("__scrape_timeout__", duration::format(arguments.scrape_timeout)),
-        ("__metrics_path__", arguments.metrics_path.clone()),
-        ("__scheme__", arguments.scheme.clone()),
-    ];
-    builtin.into_iter().map(|(name, value)| (name.to_owned(), value)).chain(parameters).collect()
 }
 
 /// The source of a job's targets.
@@ -242,7 +202,7 @@ impl JobBuilder<'_> {
         let compile = |rules| Rules::with_names(rules, names).map_err(|error| error.to_string());
         arguments.operated =
             OperatorSettings { relabeling: compile(metric_rules)?, job_labels_are_final: true };
-        Ok(Job { default_labels: default_labels(&arguments), rules: compile(rules)?, arguments, source })
+        Ok(Job { target_rules: Arc::new(TargetRules::new(&arguments, compile(rules)?)), arguments, source })
     }
 
     fn arguments(&self, settings: &ScrapeSettings, common: &CommonSpec) -> Result<scrape::Arguments, String> {

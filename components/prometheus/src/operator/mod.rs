@@ -16,6 +16,7 @@ mod scrape_config;
 mod secrets;
 mod service_monitor;
 mod spec;
+mod target_rules;
 mod targets;
 #[cfg(test)]
 mod tests;
@@ -102,7 +103,7 @@ pub trait MonitorKind: Object {
 
     /// Namespace and name.
     fn namespaced_name(&self) -> (&str, &str) {
-        (&self.meta().namespace, &self.meta().name)
+        (self.meta().namespace(), self.meta().name())
     }
 }
 

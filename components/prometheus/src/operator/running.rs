@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use component::{BuildError, ClassifiedError, HealthState, InstanceControl, Services, Setup, Stop, Targets};
-use model::{Labels, LabelsList, ListCache};
+use model::LabelsList;
+use model::labels::MappedList;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
@@ -20,7 +21,7 @@ pub(super) const IDLE_TIMEOUT: Duration = Duration::from_secs(300);
 pub(super) struct RunningJob {
     job: Arc<Job>,
     /// Caches the relabeling result of each current target, because few targets change at a time.
-    targets: ListCache<Labels>,
+    targets: MappedList,
     /// `None` without targets. Many monitors match nothing, and an instance has tasks and timers.
     instance: Option<Box<ScrapeInstance>>,
 }
@@ -36,7 +37,7 @@ pub(super) struct ScrapeInstance {
 impl RunningJob {
     /// Creates a job without targets.
     pub fn new(job: &Arc<Job>) -> Self {
-        Self { job: job.clone(), targets: ListCache::default(), instance: None }
+        Self { job: job.clone(), targets: MappedList::new(job.target_rules.clone()), instance: None }
     }
 
     /// Applies the current job, component arguments and targets. The first target starts an instance.
@@ -51,10 +52,10 @@ impl RunningJob {
     ) -> Result<(), BuildError> {
         let previous = std::mem::replace(&mut self.job, job.clone());
         let is_same_job = Arc::ptr_eq(job, &previous);
-        if !is_same_job && !job.produces_same_targets(&previous) {
-            self.targets.clear();
+        if !is_same_job && job.target_rules != previous.target_rules {
+            self.targets = MappedList::new(job.target_rules.clone());
         }
-        let targets = relabel_targets(job, &mut self.targets, discovered);
+        let targets = Targets(self.targets.update(discovered));
 
         match &mut self.instance {
             Some(instance) if is_same_job && instance.is_current(&targets, options) => {}
@@ -136,9 +137,4 @@ fn arguments(job: &Job, targets: Targets, options: &Arguments) -> scrape::Argume
         clustering: options.clustering.clone(),
         ..job.arguments.clone()
     }
-}
-
-fn relabel_targets(job: &Job, cache: &mut ListCache<Labels>, discovered: &LabelsList) -> Targets {
-    cache.update(discovered, |labels| job.target(labels).map(|target| target.0));
-    Targets(cache.to_list())
 }

@@ -28,14 +28,15 @@ impl LocalExporters {
         // A label in the key, such as `instance`, can make each node's exporter a separate target.
         let is_same_everywhere = |target: &&Labels| included.iter().all(|name| target.get(name).is_none());
         if is_shared {
-            self.targets.update(&arguments.targets.0, |target| {
+            self.targets.update(&arguments.targets.0, |member| {
+                // Only Kubernetes discovery derives its targets.
+                let target = member.stored()?;
                 local_exporter(target, &self_metrics.memory_addr).map(|_| target.clone())
             });
         } else {
             self.targets.clear();
         }
-        let targets = self.targets.to_list();
-        let targets = targets.iter().filter(is_same_everywhere);
+        let targets = self.targets.iter().filter(is_same_everywhere);
         let exporters: BTreeSet<String> = targets
             .filter_map(|target| local_exporter(target, &self_metrics.memory_addr))
             .map(str::to_owned)

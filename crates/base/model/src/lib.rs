@@ -40,7 +40,7 @@ pub use histogram::{
 pub use intern::intern;
 pub use item::{Content, Item, ItemRef};
 pub use json::repair_json;
-pub use labels::{Labels, LabelsBuilder, LabelsList, ListCache};
+pub use labels::{Labels, LabelsBuilder, LabelsList, LazyLabels, ListCache};
 pub use layout::{DuplicateRows, Layout, LayoutBuilder, RowFinder};
 pub use match_operator::MatchOperator;
 pub use metadata::{Metadata, MetricType};

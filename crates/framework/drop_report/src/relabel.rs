@@ -3,7 +3,7 @@
 use std::sync::{Arc, OnceLock};
 
 use model::relabel::{Action, Config, NameScheme, Rule, Rules};
-use model::{Labels, Truncated};
+use model::{LabelsBuilder, Truncated};
 
 /// The number of characters of a regular expression that a description quotes.
 const MAX_REGEX_CHARS: usize = 80;
@@ -25,19 +25,21 @@ impl RuleFinder {
 
     /// Describes the last rule that drops any of the inputs, such as `rule 2 (keep where job matches "a")`.
     /// Earlier rules let something pass, so the data ends at this one.
-    pub fn last_dropping_rule(&self, inputs: impl Iterator<Item = Labels>) -> Option<String> {
+    pub fn last_dropping_rule(
+        &self,
+        inputs: impl Iterator<Item = impl Into<LabelsBuilder>>,
+    ) -> Option<String> {
         let rules = self.separate_rules.get_or_init(|| {
             self.rules.configs().filter_map(|config| Rule::new(config.clone(), self.names).ok()).collect()
         });
 
-        let index = inputs.filter_map(|input| dropping_index(rules, &input)).max()?;
+        let index = inputs.filter_map(|input| dropping_index(rules, input.into())).max()?;
         Some(format!("rule {} ({})", index + 1, describe_rule(rules[index].config())))
     }
 }
 
 /// Returns the index of the rule that drops the input or removes its last label.
-fn dropping_index(rules: &[Rule], input: &Labels) -> Option<usize> {
-    let mut labels = input.to_builder();
+fn dropping_index(rules: &[Rule], mut labels: LabelsBuilder) -> Option<usize> {
     rules.iter().position(|rule| !rule.apply(&mut labels) || labels.is_empty())
 }
 
@@ -68,7 +70,8 @@ mod tests {
 
     fn find(configs: Vec<Config>, jobs: &[&str]) -> Option<String> {
         let finder = RuleFinder::new(Arc::new(Rules::new(configs).unwrap()), NameScheme::Utf8);
-        finder.last_dropping_rule(jobs.iter().map(|job| [("job", *job)].into_iter().collect()))
+        finder
+            .last_dropping_rule(jobs.iter().map(|job| [("job", *job)].into_iter().collect::<LabelsBuilder>()))
     }
 
     fn rule(action: Action, regex: &str) -> Config {

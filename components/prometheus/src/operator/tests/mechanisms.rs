@@ -84,11 +84,11 @@ async fn targets_of_every_mechanism_are_relabeled_in_the_order_of_the_operator()
 
         let job = only_job(&server, spec).await;
 
-        let target = job.target(&discovered("east")).unwrap().0;
+        let target = job.target_rules.target(&discovered("east")).unwrap();
         let labels: Vec<_> = target.iter().filter(|(name, _)| !name.starts_with("__")).collect();
         let job_name =
             if field == "httpSDConfigs" { "scrapeConfig/shop/s/http/0" } else { "scrapeConfig/shop/s" };
         assert_eq!(labels, [("job", "web"), ("job_in_class", job_name), ("site", "web-east")], "{field}");
-        assert!(job.target(&discovered("west")).is_none(), "{field}");
+        assert!(job.target_rules.target(&discovered("west")).is_none(), "{field}");
     }
 }

@@ -536,8 +536,8 @@ async fn rules_write_utf8_names_only_with_that_scheme() {
         build_jobs::<PodMonitor>(&options, monitor("PodMonitor", "web", spec.clone())).await.remove(0).1
     };
 
-    let target = build("utf8").await.unwrap().target(&model::Labels::empty()).unwrap();
+    let target = build("utf8").await.unwrap().target_rules.target(&model::Labels::empty()).unwrap();
 
-    assert_eq!(target.0.get("service.name"), Some("web"));
+    assert_eq!(target.get("service.name"), Some("web"));
     assert!(build("legacy").await.is_err_and(|error| error.contains("not a valid label name")));
 }

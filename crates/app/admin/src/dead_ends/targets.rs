@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use component::Targets;
 use discovery_components::relabel::Arguments as Relabel;
-use model::{Labels, LabelsList};
+use model::{Labels, LabelsList, LazyLabels};
 use runtime::{ComponentInfo, Controller};
 use syntax::FromValue as _;
 
@@ -126,20 +126,23 @@ struct Producers<'a>(HashMap<Labels, Vec<(&'a str, LabelsList)>>);
 
 impl<'a> Producers<'a> {
     fn add(&mut self, id: &'a str, targets: LabelsList) {
-        let Some(first) = targets.iter().next().cloned() else { return };
+        let Some(first) = targets.iter().next() else { return };
         self.0.entry(first).or_default().push((id, targets));
     }
 
     /// Returns the components whose lists were concatenated to form `input`.
     fn of(&self, input: &LabelsList) -> Vec<&'a str> {
-        let input: Vec<&Labels> = input.iter().collect();
+        let input: Vec<&LazyLabels> = input.members().collect();
         let mut remaining = input.as_slice();
         let mut ids = Vec::new();
 
         while let Some(first) = remaining.first() {
-            let candidates = self.0.get(*first).into_iter().flatten();
+            let candidates = self.0.get(&first.labels()).into_iter().flatten();
             let prefixes: Vec<_> = candidates
-                .filter(|(_, list)| list.iter().eq(remaining.iter().copied().take(list.len())))
+                .filter(|(_, list)| {
+                    list.len() <= remaining.len()
+                        && list.members().zip(remaining).all(|(left, right)| left.has_same_labels(right))
+                })
                 .collect();
 
             // A shorter list is the output of another filter of the same targets.

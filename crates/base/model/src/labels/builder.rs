@@ -1,18 +1,24 @@
 //! Edits a label set.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use super::storage::LabelStorage;
 use super::{Labels, MergedLabels};
+
+/// The capacity that [`LabelsBuilder::add`] reserves. It suffices for a relabeled Kubernetes target.
+const DERIVED_LABELS: usize = 40;
+
+/// A name and a value.
+type OwnedPair = (Cow<'static, str>, String);
 
 /// An editable label set, always in name order. Setting an empty value removes the label, as in Prometheus.
 #[derive(Clone, Default, Debug)]
 pub struct LabelsBuilder {
     /// The shared set that `own` modifies.
     base: Option<Arc<LabelStorage>>,
-    /// The differences from the base. Empty values only hide labels of the base, and no label is identical to
-    /// one in the base.
-    own: Vec<(String, String)>,
+    /// The differences from the base. Empty values only hide labels of the base.
+    own: Vec<OwnedPair>,
 }
 
 impl LabelsBuilder {
@@ -42,8 +48,24 @@ impl LabelsBuilder {
             Ok(index) if matches_base => drop(self.own.remove(index)),
             Ok(index) => self.own[index].1 = value.into(),
             Err(_) if matches_base => {}
-            Err(index) => self.own.insert(index, (name.into(), value.into())),
+            Err(index) => self.own.insert(index, (name.to_owned().into(), value.into())),
         }
+        self
+    }
+
+    /// Sets `name`, unless `value` is empty. If labels are added in name order, this needs no search.
+    pub fn add(&mut self, name: &'static str, value: impl Into<String>) -> &mut Self {
+        let value: String = value.into();
+        if value.is_empty() {
+            return self;
+        }
+
+        match self.own.last() {
+            Some((last, _)) if **last >= *name => return self.set(name, &value),
+            Some(_) => {}
+            None => self.own.reserve(DERIVED_LABELS),
+        }
+        self.own.push((Cow::Borrowed(name), value));
         self
     }
 
@@ -95,13 +117,15 @@ impl LabelsBuilder {
         for (name, value) in pairs {
             match self.own.get_mut(len) {
                 Some((old_name, old_value)) => {
-                    is_normalized &= old_name == name;
-                    name.clone_into(old_name);
+                    if **old_name != *name {
+                        is_normalized = false;
+                        name.clone_into(old_name.to_mut());
+                    }
                     value.clone_into(old_value);
                 }
                 None => {
                     is_normalized = false;
-                    self.own.push((name.into(), value.into()));
+                    self.own.push((name.to_owned().into(), value.into()));
                 }
             }
             is_normalized &= !value.is_empty();
@@ -164,8 +188,14 @@ impl LabelsBuilder {
     }
 }
 
-fn to_owned_pairs<'a>(pairs: impl Iterator<Item = (&'a str, &'a str)>) -> Vec<(String, String)> {
-    pairs.map(|(name, value)| (name.into(), value.into())).collect()
+fn to_owned_pairs<'a>(pairs: impl Iterator<Item = (&'a str, &'a str)>) -> Vec<OwnedPair> {
+    pairs.map(|(name, value)| (name.to_owned().into(), value.into())).collect()
+}
+
+impl From<Labels> for LabelsBuilder {
+    fn from(labels: Labels) -> Self {
+        labels.to_builder()
+    }
 }
 
 impl PartialEq for LabelsBuilder {
@@ -180,7 +210,7 @@ impl<N: Into<Box<str>>, V: Into<Box<str>>> FromIterator<(N, V)> for LabelsBuilde
     fn from_iter<T: IntoIterator<Item = (N, V)>>(pairs: T) -> Self {
         let own = pairs
             .into_iter()
-            .map(|(name, value)| (name.into().into_string(), value.into().into_string()))
+            .map(|(name, value)| (Cow::Owned(name.into().into_string()), value.into().into_string()))
             .collect();
         let mut builder = Self { base: None, own };
         builder.normalize();

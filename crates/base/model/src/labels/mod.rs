@@ -5,6 +5,7 @@
 //! ports, or those of a target before relabeling. It then stores only the difference.
 
 mod builder;
+mod lazy;
 mod list;
 mod merged;
 mod pairs;
@@ -19,10 +20,12 @@ use std::sync::{Arc, LazyLock};
 use xxhash_rust::xxh3::Xxh3Default;
 
 pub use builder::LabelsBuilder;
-pub use list::{LabelsList, ListCache};
+pub use lazy::{LabelSource, LazyLabels};
+pub use list::{LabelMapping, LabelsList, ListCache, MappedList};
 pub use merged::MergedLabels;
 pub use pairs::Pairs;
 use storage::LabelStorage;
+pub use string_list::StringList;
 
 /// The label that holds a metric's name.
 pub const METRIC_NAME: &str = "__name__";

@@ -9,7 +9,7 @@ use std::sync::Arc;
 /// the width of an offset, the offset of each string and of the end, and the strings. Offsets are written in
 /// base 128, which keeps the content valid UTF-8. An empty list has no content.
 #[derive(Debug, Default, PartialEq, Eq, Hash)]
-pub(super) struct StringList(Box<str>);
+pub struct StringList(Box<str>);
 
 const DIGIT_BITS: usize = 7;
 /// The number of digits of an offset in a list below 16 KiB.
@@ -18,6 +18,7 @@ const NARROW: usize = 2;
 const WIDE: usize = 5;
 
 impl StringList {
+    /// Copies the strings into a list.
     pub fn new<'a>(texts: impl Iterator<Item = &'a str> + Clone) -> Self {
         let (count, text_len) =
             texts.clone().fold((0, 0), |(count, len), text| (count + 1, len + text.len()));
@@ -50,6 +51,7 @@ impl StringList {
         digits.iter().rev().fold(0, |offset, digit| offset << DIGIT_BITS | usize::from(*digit))
     }
 
+    /// Returns the string at `index`, which must be below [`Self::len`].
     #[inline]
     pub fn get(&self, index: usize) -> &str {
         if self.is_narrow() {
@@ -64,10 +66,12 @@ impl StringList {
         &self.0[self.offset::<WIDE>(index)..self.offset::<WIDE>(index + 1)]
     }
 
+    /// Iterates over the strings.
     pub fn iter(&self) -> impl Iterator<Item = &str> + Clone {
         (0..self.len()).map(|index| self.get(index))
     }
 
+    /// Returns the number of strings.
     pub fn len(&self) -> usize {
         if self.is_empty() {
             0
@@ -78,12 +82,13 @@ impl StringList {
         }
     }
 
+    /// Returns whether there are no strings.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
     /// Binary-searches a sorted list. The error is the insertion index.
-    pub fn position(&self, text: &str) -> Result<usize, usize> {
+    pub(super) fn position(&self, text: &str) -> Result<usize, usize> {
         let (mut low, mut high) = (0, self.len());
         while low < high {
             let middle = low.midpoint(high);
@@ -97,7 +102,7 @@ impl StringList {
     }
 
     /// Interns the list. The shared copy lives as long as it is in use.
-    pub fn intern(self) -> Arc<Self> {
+    pub(super) fn intern(self) -> Arc<Self> {
         crate::intern(self)
     }
 }

@@ -11,6 +11,7 @@ mod validate;
 use std::str::FromStr;
 
 use crate::LabelsBuilder;
+use crate::labels::LabelMapping;
 
 pub use rule::Rule;
 pub use validate::{Error, is_valid_label_name};
@@ -217,5 +218,16 @@ impl Rules {
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.rules.is_empty()
+    }
+}
+
+impl LabelMapping for Rules {
+    fn map(&self, labels: &mut LabelsBuilder) -> bool {
+        self.apply(labels)
+    }
+
+    fn keeps(&self, mut labels: LabelsBuilder) -> bool {
+        let last_filter = self.rules.iter().rposition(Rule::is_filter);
+        last_filter.is_none_or(|last| self.rules[..=last].iter().all(|rule| rule.apply(&mut labels)))
     }
 }

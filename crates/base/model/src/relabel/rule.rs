@@ -110,6 +110,11 @@ impl Rule {
         }
     }
 
+    /// Returns whether the rule can drop a set.
+    pub(super) fn is_filter(&self) -> bool {
+        matches!(self.step, Step::Filter { .. } | Step::Compare { .. })
+    }
+
     /// Applies the rule. Returns false if it drops the set.
     #[must_use]
     pub fn apply(&self, labels: &mut LabelsBuilder) -> bool {

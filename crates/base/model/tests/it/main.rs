@@ -4,5 +4,6 @@
 
 mod go_regexp;
 mod labels;
+mod lazy_labels;
 mod relabel;
 mod transform;

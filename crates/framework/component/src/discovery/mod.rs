@@ -90,18 +90,12 @@ pub trait Discovery: Sized + Send + 'static {
 pub enum DiscoveredTargets {
     /// The component compares these with the previous ones.
     Listed(Vec<Target>),
-    /// The source already shares the unchanged chunks with its previous list.
+    /// The source already shares the unchanged chunks with its previous list, and has checked the memory
+    /// budget.
     Incremental(LabelsList),
 }
 
 impl DiscoveredTargets {
-    fn count(&self) -> usize {
-        match self {
-            Self::Listed(targets) => targets.len(),
-            Self::Incremental(list) => list.len(),
-        }
-    }
-
     /// Returns a list that shares its unchanged chunks with `previous`.
     fn into_list(self, previous: &LabelsList) -> LabelsList {
         match self {
@@ -118,7 +112,7 @@ impl DiscoveredTargets {
     pub fn to_vec(&self) -> Vec<Target> {
         match self {
             Self::Listed(targets) => targets.clone(),
-            Self::Incremental(list) => list.iter().cloned().map(Target).collect(),
+            Self::Incremental(list) => list.iter().map(Target).collect(),
         }
     }
 }
@@ -236,8 +230,9 @@ impl<D: Discovery> Component for DiscoveryComponent<D> {
 impl<D: Discovery> DiscoveryComponent<D> {
     fn publish(&mut self, result: RefreshResult, info: &mut DebugInfo, context: &mut Context<Self>) {
         let RefreshResult { mut targets, mut failures, warning } = result;
-        let count = targets.as_ref().map_or(0, DiscoveredTargets::count);
-        if let Err(error) = admit_targets(self.exported.len(), count) {
+        if let Some(DiscoveredTargets::Listed(listed)) = &targets
+            && let Err(error) = admit_targets(self.exported.len(), listed.len())
+        {
             failures.push(error.into());
             targets = None;
         }

@@ -7,7 +7,7 @@ use std::sync::{Arc, OnceLock};
 use hashbrown::HashMap;
 
 use super::node::Node;
-use super::{Labels, LabelsList};
+use super::{LabelsList, LazyLabels};
 
 /// How many removed items in a row [`find_predecessors`] skips without hashing.
 const LOOKAHEAD: usize = 8;
@@ -26,6 +26,8 @@ enum Results<T> {
         /// The position in the input of each output.
         positions: Box<[u8]>,
         outputs: Arc<[T]>,
+        /// The outputs as a list, if they are label sets.
+        list: OnceLock<Node>,
     },
     Branch {
         parts: Box<[Mapped<T>]>,
@@ -40,13 +42,17 @@ impl<T> Mapped<T> {
     }
 
     /// Computes the results of a chunk.
-    fn map_members(&mut self, mut map: impl FnMut(&Labels) -> Option<T>) {
+    fn map_members(&mut self, mut map: impl FnMut(&LazyLabels) -> Option<T>) {
         let members = (0..=u8::MAX).zip(self.input.members());
         let (positions, outputs): (Vec<u8>, Vec<T>) =
             members.filter_map(|(position, labels)| Some((position, map(labels)?))).unzip();
 
         if !outputs.is_empty() {
-            let results = Results::Chunk { positions: positions.into(), outputs: outputs.into() };
+            let results = Results::Chunk {
+                positions: positions.into(),
+                outputs: outputs.into(),
+                list: OnceLock::new(),
+            };
             self.results = Some(Box::new(results));
         }
     }
@@ -99,9 +105,9 @@ impl<T> Mapped<T> {
     }
 
     /// Iterates over the members of a chunk with their results.
-    fn members(&self) -> impl Iterator<Item = (&Labels, Option<&T>)> {
+    fn members(&self) -> impl Iterator<Item = (&LazyLabels, Option<&T>)> {
         let (positions, outputs): (&[u8], &[T]) = match self.results.as_deref() {
-            Some(Results::Chunk { positions, outputs }) => (positions, outputs),
+            Some(Results::Chunk { positions, outputs, .. }) => (positions, outputs),
             _ => (&[], &[]),
         };
 
@@ -112,10 +118,10 @@ impl<T> Mapped<T> {
     }
 }
 
-impl Mapped<Labels> {
+impl Mapped<LazyLabels> {
     fn to_node(&self) -> Option<Node> {
         Some(match self.results.as_deref()? {
-            Results::Chunk { outputs, .. } => Node::Chunk(outputs.clone()),
+            Results::Chunk { outputs, list, .. } => list.get_or_init(|| Node::chunk(outputs.clone())).clone(),
             Results::Branch { parts, list } => {
                 list.get_or_init(|| Node::join(parts.iter().filter_map(Self::to_node))).clone()
             }
@@ -195,17 +201,18 @@ impl<T: Clone> ListCache<T> {
     /// Replaces the results with those for `list`, and returns the discarded ones. `map` is called in list
     /// order, only for label sets that the previous list lacked, and for duplicates. Call [`Self::clear`]
     /// first if `map` has changed.
-    pub fn update(&mut self, list: &LabelsList, mut map: impl FnMut(&Labels) -> Option<T>) -> Vec<T> {
+    pub fn update(&mut self, list: &LabelsList, mut map: impl FnMut(&LazyLabels) -> Option<T>) -> Vec<T> {
         let old_root = std::mem::replace(&mut self.root, Mapped::without_results(&list.root));
         let mut chunks = Difference { old: vec![old_root], new: vec![&mut self.root] };
         chunks.narrow_to_chunks();
 
         // Most members of a replaced chunk reappear in its successor.
-        let (old_members, mut old_results): (Vec<&Labels>, Vec<Option<&T>>) =
+        let (old_members, mut old_results): (Vec<&LazyLabels>, Vec<Option<&T>>) =
             chunks.old.iter().flat_map(Mapped::members).unzip();
-        let new_members: Vec<&Labels> = chunks.new.iter().flat_map(|chunk| chunk.input.members()).collect();
+        let new_members: Vec<&LazyLabels> =
+            chunks.new.iter().flat_map(|chunk| chunk.input.members()).collect();
         let mut predecessors =
-            find_predecessors(&old_members, &new_members, Labels::is_identical).into_iter();
+            find_predecessors(&old_members, &new_members, LazyLabels::is_identical).into_iter();
 
         for chunk in chunks.new {
             chunk.map_members(|labels| match predecessors.next().flatten() {
@@ -247,10 +254,9 @@ impl<T: Clone> ListCache<T> {
     }
 }
 
-impl ListCache<Labels> {
+impl ListCache<LazyLabels> {
     /// Returns the results as a list. An unchanged part of the input yields the same part as before.
-    #[must_use]
-    pub fn to_list(&self) -> LabelsList {
+    pub(super) fn to_list(&self) -> LabelsList {
         LabelsList { root: self.root.to_node().unwrap_or_default() }
     }
 }

@@ -2,14 +2,16 @@
 //! to the targets that changed (ADR 40).
 
 mod cache;
+mod mapped;
 mod node;
 
 use std::fmt;
 
 use hashbrown::{HashMap, HashSet};
 
-use super::Labels;
+use super::{Labels, LazyLabels};
 pub use cache::ListCache;
+pub use mapped::{LabelMapping, MappedList};
 use node::Node;
 
 /// The maximum number of members of a chunk, or parts of a branch. A position fits into a byte.
@@ -42,6 +44,12 @@ impl LabelsList {
     /// Returns a list of `items` that shares all equal branches, chunks and label sets with this list.
     #[must_use]
     pub fn updated(&self, items: &[Labels]) -> Self {
+        self.with_members(&items.iter().cloned().map(LazyLabels::from).collect::<Vec<_>>())
+    }
+
+    /// Like [`Self::updated`], for label sets that may be derived.
+    #[must_use]
+    pub fn with_members(&self, items: &[LazyLabels]) -> Self {
         let by_first_part: HashMap<usize, &Node> =
             self.root.walk().filter_map(|node| Some((node.parts().first()?.identity(), node))).collect();
         let branch = |parts: &[Node]| match by_first_part.get(&parts[0].identity()) {
@@ -56,10 +64,10 @@ impl LabelsList {
         Self { root: Node::join(nodes.into_iter()) }
     }
 
-    fn updated_chunks(&self, items: &[Labels]) -> Vec<Node> {
-        let pieces: Vec<&[Labels]> = split(items, Self::AVERAGE_LENS[0], |labels| Some(labels)).collect();
+    fn updated_chunks(&self, items: &[LazyLabels]) -> Vec<Node> {
+        let pieces: Vec<&[LazyLabels]> = split(items, Self::AVERAGE_LENS[0], |labels| Some(labels)).collect();
 
-        let by_first: HashMap<&Labels, &Node> =
+        let by_first: HashMap<&LazyLabels, &Node> =
             self.root.walk().filter_map(|node| Some((node.members().first()?, node))).collect();
         let reused: Vec<Option<&Node>> = pieces
             .iter()
@@ -68,19 +76,38 @@ impl LabelsList {
 
         let kept: HashSet<usize> = reused.iter().flatten().map(|chunk| chunk.identity()).collect();
         let replaced = self.root.walk().filter(|node| !kept.contains(&node.identity()));
-        let known: HashSet<&Labels> = replaced.flat_map(Node::members).collect();
-        let share = |labels: &Labels| known.get(&labels).copied().unwrap_or(labels).clone();
+        let known: HashSet<&LazyLabels> = replaced.flat_map(Node::members).collect();
+        let share = |labels: &LazyLabels| known.get(&labels).copied().unwrap_or(labels).clone();
 
         let chunks = pieces.into_iter().zip(reused).map(|(piece, reused)| match reused {
             Some(chunk) => chunk.clone(),
-            None => Node::Chunk(piece.iter().map(share).collect()),
+            None => Node::chunk(piece.iter().map(share).collect()),
         });
         chunks.collect()
     }
 
-    /// Iterates over the label sets in order.
-    pub fn iter(&self) -> impl Iterator<Item = &Labels> {
+    /// Iterates over the members in order, without deriving their labels.
+    pub fn members(&self) -> impl Iterator<Item = &LazyLabels> {
         self.root.walk().flat_map(Node::members)
+    }
+
+    /// Iterates over the label sets in order, and derives one at a time. All of them together can take many
+    /// times the memory of the list.
+    pub fn iter(&self) -> impl Iterator<Item = Labels> {
+        self.members().map(LazyLabels::labels)
+    }
+
+    /// Like [`Self::iter`], but stores the label sets for as long as their chunks exist. This is for consumers
+    /// that keep all of them anyway, and would otherwise derive them again for each version of the list.
+    pub fn iter_retained(&self) -> impl Iterator<Item = &Labels> {
+        self.root.walk().flat_map(Node::retained)
+    }
+
+    /// Returns the number of label sets that [`Self::iter_retained`] would have to derive.
+    #[must_use]
+    pub fn unstored_len(&self) -> usize {
+        let members = self.root.walk().filter(|node| !node.is_retained()).flat_map(Node::members);
+        members.filter(|member| member.stored().is_none()).count()
     }
 
     /// Returns the number of label sets.
@@ -96,18 +123,28 @@ impl LabelsList {
     }
 }
 
-/// Divides `items` into runs of about `average_len` label sets. Boundaries depend on content, not on
-/// position, so an insertion leaves later runs unchanged.
-fn split<T>(items: &[T], average_len: u64, last: fn(&T) -> Option<&Labels>) -> impl Iterator<Item = &[T]> {
+/// Divides `items` into runs of about `average_len` label sets. Boundaries depend on the items, not on
+/// their position, so an insertion leaves later runs unchanged.
+fn split<T>(
+    items: &[T],
+    average_len: u64,
+    last: fn(&T) -> Option<&LazyLabels>,
+) -> impl Iterator<Item = &[T]> {
     let ends_run =
-        move |item: &T| last(item).is_some_and(|labels| labels.own.summary.hash.is_multiple_of(average_len));
+        move |item: &T| last(item).is_some_and(|labels| labels.fingerprint().is_multiple_of(average_len));
 
     items.split_inclusive(ends_run).flat_map(|run| run.chunks(MAX_NODE_LEN))
 }
 
 impl FromIterator<Labels> for LabelsList {
     fn from_iter<I: IntoIterator<Item = Labels>>(items: I) -> Self {
-        Self::default().updated(&items.into_iter().collect::<Vec<_>>())
+        items.into_iter().map(LazyLabels::from).collect()
+    }
+}
+
+impl FromIterator<LazyLabels> for LabelsList {
+    fn from_iter<I: IntoIterator<Item = LazyLabels>>(items: I) -> Self {
+        Self::default().with_members(&items.into_iter().collect::<Vec<_>>())
     }
 }
 
@@ -137,9 +174,9 @@ mod tests {
     }
 
     /// Drops a third of the sets, and maps several others to the same result.
-    fn halve(input: &Labels) -> Option<Labels> {
-        let number: usize = input.get("n")?.parse().ok()?;
-        (!number.is_multiple_of(3)).then(|| labels(number / 2))
+    fn halve(input: &LazyLabels) -> Option<LazyLabels> {
+        let number: usize = input.labels().get("n")?.parse().ok()?;
+        (!number.is_multiple_of(3)).then(|| labels(number / 2).into())
     }
 
     fn new_chunks(new: &LabelsList, old: &LabelsList) -> usize {
@@ -163,11 +200,14 @@ mod tests {
 
         items.remove(50_000);
         let after = before.updated(&items);
-        assert_eq!(cache.update(&after, |input| panic!("{input} was mapped again")), [labels(25_000)]);
+        assert_eq!(
+            cache.update(&after, |input| panic!("{input:?} was mapped again")),
+            [LazyLabels::from(labels(25_000))]
+        );
 
         assert!(visited_nodes(&after, &before) < 200);
         assert!(visited_nodes(&cache.to_list(), &output_before) < 200);
-        assert!(cache.to_list() == items.iter().filter_map(halve).collect());
+        assert!(cache.to_list() == after.members().filter_map(halve).collect());
     }
 
     #[test]
@@ -202,7 +242,7 @@ mod tests {
             &before.iter().next().unwrap().own,
             &after.iter().last().unwrap().own
         ));
-        cache.update(&after, |input| panic!("{input} was mapped again"));
+        cache.update(&after, |input| panic!("{input:?} was mapped again"));
     }
 
     proptest! {
@@ -229,20 +269,20 @@ mod tests {
                 previous_items.clone_from(&items);
 
                 let input = LabelsList::concat(&[list.clone(), fixed.clone(), list.clone()]);
-                let mut created: Vec<Labels> = first.iter().cloned().collect();
+                let mut created: Vec<LazyLabels> = first.iter().cloned().collect();
                 let mut discarded =
                     first.update(&input, |labels| halve(labels).inspect(|result| created.push(result.clone())));
                 discarded.extend(first.iter().cloned());
-                created.sort();
-                discarded.sort();
+                created.sort_by_key(LazyLabels::labels);
+                discarded.sort_by_key(LazyLabels::labels);
                 prop_assert_eq!(created, discarded, "each result is either kept or discarded");
 
                 second.update(&first.to_list(), halve);
-                let all = items.iter().chain(fixed.iter()).chain(&items);
-                let expected: Vec<Labels> = all.filter_map(|input| halve(&halve(input)?)).collect();
+                let all = items.iter().chain(fixed.iter_retained()).chain(&items).cloned().map(LazyLabels::from);
+                let expected: Vec<LazyLabels> = all.filter_map(|input| halve(&halve(&input)?)).collect();
                 let actual = second.to_list();
                 prop_assert_eq!(actual.len(), expected.len());
-                prop_assert_eq!(actual.iter().cloned().collect::<Vec<_>>(), expected);
+                prop_assert_eq!(actual.members().cloned().collect::<Vec<_>>(), expected);
             }
         }
     }

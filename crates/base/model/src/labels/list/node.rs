@@ -1,14 +1,22 @@
 //! The tree behind a list of label sets.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
-use super::Labels;
+use super::{Labels, LazyLabels};
 
 /// A part of a list.
 #[derive(Clone)]
 pub(super) enum Node {
-    Chunk(Arc<[Labels]>),
+    Chunk(Arc<Chunk>),
     Branch(Arc<Branch>),
+}
+
+/// Consecutive members of a list.
+#[derive(Default)]
+pub(super) struct Chunk {
+    members: Arc<[LazyLabels]>,
+    /// The labels of the members, once a consumer has retained them.
+    retained: OnceLock<Box<[Labels]>>,
 }
 
 /// Two or more parts, none of which is empty.
@@ -25,6 +33,10 @@ impl Default for Node {
 }
 
 impl Node {
+    pub fn chunk(members: Arc<[LazyLabels]>) -> Self {
+        Self::Chunk(Arc::new(Chunk { members, retained: OnceLock::new() }))
+    }
+
     /// Concatenates nodes.
     pub fn join(parts: impl Iterator<Item = Self>) -> Self {
         let mut parts: Vec<Self> = parts.filter(|part| part.len() > 0).collect();
@@ -40,7 +52,7 @@ impl Node {
     /// Returns a number that is unique while the node is referenced.
     pub fn identity(&self) -> usize {
         match self {
-            Self::Chunk(members) => members.as_ptr().addr(),
+            Self::Chunk(chunk) => Arc::as_ptr(chunk).addr(),
             Self::Branch(branch) => Arc::as_ptr(branch).addr(),
         }
     }
@@ -48,7 +60,7 @@ impl Node {
     /// Returns the number of label sets.
     pub fn len(&self) -> usize {
         match self {
-            Self::Chunk(members) => members.len(),
+            Self::Chunk(chunk) => chunk.members.len(),
             Self::Branch(branch) => branch.len,
         }
     }
@@ -62,11 +74,21 @@ impl Node {
     }
 
     /// Returns the label sets of a chunk. A branch has none of its own.
-    pub fn members(&self) -> &[Labels] {
+    pub fn members(&self) -> &[LazyLabels] {
         match self {
-            Self::Chunk(members) => members,
+            Self::Chunk(chunk) => &chunk.members,
             Self::Branch(_) => &[],
         }
+    }
+
+    /// Returns the labels of [`Self::members`], and stores them in the chunk.
+    pub fn retained(&self) -> &[Labels] {
+        let Self::Chunk(chunk) = self else { return &[] };
+        chunk.retained.get_or_init(|| chunk.members.iter().map(LazyLabels::labels).collect())
+    }
+
+    pub fn is_retained(&self) -> bool {
+        matches!(self, Self::Chunk(chunk) if chunk.retained.get().is_some())
     }
 
     pub fn parts(&self) -> &[Self] {
@@ -81,7 +103,7 @@ impl Node {
     }
 
     /// Returns the last label set.
-    pub fn last(&self) -> Option<&Labels> {
+    pub fn last(&self) -> Option<&LazyLabels> {
         self.parts().last().map_or(self.members().last(), Self::last)
     }
 
@@ -107,7 +129,7 @@ impl Node {
 
         while let Some(pair) = left.pop().zip(right.pop()) {
             match pair {
-                (Piece::Member(a), Piece::Member(b)) if a != b => return false,
+                (Piece::Member(a), Piece::Member(b)) if !a.has_same_labels(b) => return false,
                 (Piece::Member(_), Piece::Member(_)) => {}
                 (Piece::Node(a), Piece::Node(b)) if a.identity() == b.identity() => {}
                 (a, b) => {
@@ -126,7 +148,7 @@ impl Node {
 #[derive(Clone, Copy)]
 enum Piece<'a> {
     Node(&'a Node),
-    Member(&'a Labels),
+    Member(&'a LazyLabels),
 }
 
 impl Piece<'_> {
