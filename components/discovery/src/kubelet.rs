@@ -89,7 +89,7 @@ impl Discovery for Kubelet {
             Ok(pods) => {
                 let namespaces = &self.arguments.namespaces;
                 let is_selected = |pod: &&Pod| {
-                    namespaces.is_empty() || namespaces.iter().any(|name| **name == *pod.metadata.namespace)
+                    namespaces.is_empty() || namespaces.iter().any(|name| **name == *pod.metadata.namespace())
                 };
                 let targets = pod_targets(pods.iter().filter(is_selected)).into_iter().map(Target).collect();
                 RefreshResult {

@@ -66,7 +66,7 @@ impl ServiceEndpointsClient {
         // One page of slices holds more endpoints than a join address may have.
         let page: Page<EndpointSlice> = query.page(&self.api, "").await.map_err(|error| error.message)?;
         let endpoints = page.objects.iter().flat_map(|slice| &slice.endpoints);
-        let ips = endpoints.filter_map(|endpoint| endpoint.addresses.first()?.parse::<IpAddr>().ok());
+        let ips = endpoints.filter_map(|endpoint| endpoint.address().parse::<IpAddr>().ok());
         Ok(ips.filter(|ip| ip.is_ipv4() == self.advertised_ip.is_ipv4()).collect())
     }
 }

@@ -12,7 +12,7 @@ use kubernetes::target::{ObjectLookup, Source as _};
 use kubernetes::{AnyView as _, ClientArguments, Objects, Query, Selector, View, Watches};
 use model::labels::{Pairs, sanitized};
 use model::relabel::{NameScheme, Rules};
-use model::{Labels, LabelsBuilder};
+use model::{Labels, LabelsBuilder, LazyLabels};
 use prometheus::IntCounter;
 use serde::Deserialize;
 use syntax::Block;
@@ -227,7 +227,7 @@ impl Remote for PodLogsSource {
         let related = ObjectLookup::of_namespaces(namespaces.clone());
         let mut targets = BTreeMap::new();
         for (key, resource) in pod_logs.objects().iter() {
-            if !selected_namespaces.contains_key(&resource.metadata.namespace) {
+            if !selected_namespaces.contains_key(resource.metadata.namespace()) {
                 continue;
             }
             let rule = match PodLogsRule::new(&resource) {
@@ -238,7 +238,8 @@ impl Remote for PodLogsSource {
                 }
             };
             for pod in pods.values().filter(|pod| rule.selects(pod, &namespaces)) {
-                for target in pod.targets(&pod.related(&related)) {
+                let source = pod.clone().targets(Arc::new(pod.related(&related)));
+                for target in LazyLabels::all_of(&source).map(|member| member.labels()) {
                     let log = ContainerLog::new(&api, &target, &self.split_lines)?;
                     // A container has one target per port, and several resources may select it.
                     if let Some(labels) = rule.labels(&target, &log) {
@@ -280,8 +281,8 @@ impl PodLogsRule {
         let rules = relabel_configs("relabelings", &resource.spec.relabelings, NameScheme::Legacy)?;
         let meta = &resource.metadata;
         let mut labels = LabelsBuilder::default();
-        labels.set("__meta_kubernetes_podlogs_namespace", &meta.namespace);
-        labels.set("__meta_kubernetes_podlogs_name", &meta.name);
+        labels.set("__meta_kubernetes_podlogs_namespace", meta.namespace());
+        labels.set("__meta_kubernetes_podlogs_name", meta.name());
         let mut add = |kind: &str, pairs: &Pairs| {
             for (name, value) in pairs.iter() {
                 let name = sanitized(name);
@@ -292,7 +293,7 @@ impl PodLogsRule {
         add("label", &meta.labels);
         add("annotation", &meta.annotations);
         Ok(Self {
-            name: format!("{}/{}", meta.namespace, meta.name),
+            name: format!("{}/{}", meta.namespace(), meta.name()),
             selector: resource.spec.selector.requirements()?,
             namespaces: resource.spec.namespace_selector.requirements()?,
             rules: Rules::with_names(rules, NameScheme::Legacy).map_err(|error| error.to_string())?,
@@ -304,7 +305,7 @@ impl PodLogsRule {
         let all_match = |requirements: &[Requirement], labels: &Pairs| {
             requirements.iter().all(|requirement| requirement.matches(labels))
         };
-        let namespace = namespaces.get(&pod.meta().namespace);
+        let namespace = namespaces.get(pod.meta().namespace());
         all_match(&self.selector, &pod.meta().labels)
             && namespace.is_some_and(|namespace| all_match(&self.namespaces, &namespace.meta().labels))
     }

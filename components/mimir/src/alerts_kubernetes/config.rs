@@ -58,13 +58,13 @@ fn part(
     scope: &Scope,
     references: &ReferencedData,
 ) -> Result<ConfigFragment, String> {
-    let (namespace, spec) = (&*object.metadata.namespace, &object.spec);
+    let (namespace, spec) = (object.metadata.namespace(), &object.spec);
     let is_namespace_scoped = match scope.strategy {
         Strategy::OnNamespace => true,
         Strategy::OnNamespaceExcept => namespace != scope.alertmanager_namespace,
         Strategy::None => false,
     };
-    let owner = ConfigOwner { namespace, name: &object.metadata.name, is_namespace_scoped };
+    let owner = ConfigOwner { namespace, name: object.metadata.name(), is_namespace_scoped };
     let list = |field: &str| spec[field].as_array().map_or(&[][..], Vec::as_slice);
     let inhibitions = list("inhibitRules").iter().map(|rule| owner.inhibition(rule)).collect();
     if !spec["route"].is_object() {

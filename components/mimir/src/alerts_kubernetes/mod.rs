@@ -223,7 +223,7 @@ impl Mirror for Alerts {
         let result = self.service.request(Method::POST, PATH, &[], body.to_string().into()).await;
         failures
             .extend(result.and_then(|response| response.ok_or_else(|| self.service.not_found(PATH))).err());
-        let names = objects.iter().map(|object| object.metadata.key().into_string()).collect();
+        let names = objects.iter().map(|object| object.metadata.key().to_string()).collect();
         SyncResult {
             failures,
             summary: format!("synced {} AlertmanagerConfigs to Mimir", objects.len()),

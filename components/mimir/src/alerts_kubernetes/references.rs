@@ -65,7 +65,7 @@ impl ReferencedData {
     ) -> Result<Self, ClassifiedError> {
         let mut references = Vec::new();
         for object in objects {
-            collect_references(&object.spec["receivers"], &object.metadata.namespace, &mut references);
+            collect_references(&object.spec["receivers"], object.metadata.namespace(), &mut references);
         }
         references.sort();
         references.dedup();

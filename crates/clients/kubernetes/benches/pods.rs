@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 use kubernetes::object::Pod;
 use kubernetes::target::{FindTargets, Finder, Selection, wait_for_change};
 use kubernetes::{Access, AnyView};
+use model::labels::MappedList;
 use model::relabel::{Config, Rules};
-use model::{Labels, LabelsList};
 use testkit::kubernetes::synthetic_pod;
 
 #[global_allocator]
@@ -100,14 +100,6 @@ fn rules() -> Rules {
     Rules::new(rules).unwrap()
 }
 
-fn relabel_targets(rules: &Rules, targets: &LabelsList) -> Vec<Labels> {
-    let apply = |target: &Labels| {
-        let mut labels = target.to_builder();
-        rules.apply(&mut labels).then(|| labels.build())
-    };
-    targets.iter().filter_map(apply).collect()
-}
-
 #[tokio::main(flavor = "current_thread")]
 async fn main() {
     let server = Server::start();
@@ -123,7 +115,7 @@ async fn main() {
     };
     let (discovery_cpu, discovery_memory) = (cpu_time() - cpu_before, resident_mib() - memory_before);
     let elapsed = started.elapsed();
-    let relabeled = relabel_targets(&rules(), &targets);
+    let relabeled = MappedList::new(std::sync::Arc::new(rules())).update(&targets);
     let total_memory = resident_mib() - memory_before;
     let total_cpu = cpu_time() - cpu_before;
     println!("{PODS} pods, {} targets after {elapsed:?}", targets.len());

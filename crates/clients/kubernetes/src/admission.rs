@@ -9,11 +9,11 @@ use tokio::time::Instant;
 
 use crate::error::RequestError;
 
-/// The memory of an object in the indexes of its consumers. The object itself is in the measured usage once
-/// it has been read, and its targets are admitted separately.
-const INDEX_BYTES: usize = 512;
-/// The memory of a typical object that has yet to be read, including [`INDEX_BYTES`].
-const OBJECT_BYTES: usize = 2048;
+/// The memory of an object in the indexes of its consumers, while they are built. The object itself is in the
+/// measured usage once it has been read, and its targets are admitted separately.
+const INDEX_BYTES: usize = 320;
+/// The memory of a typical object that has yet to be read, including [`INDEX_BYTES`] and its targets.
+const OBJECT_BYTES: usize = 1536;
 /// The minimum time between lists that a shortage of memory causes. Each can be a gigabyte.
 const RELIST_INTERVAL: Duration = Duration::from_secs(60);
 

@@ -10,7 +10,7 @@ use crate::api::Api;
 use crate::error::RequestError;
 use crate::event::Event;
 use crate::lines::{Lines, StreamEnd};
-use crate::object::{Object, read};
+use crate::object::{Object, parse};
 use crate::oldest_changes::OldestChanges;
 use crate::page::Page;
 use crate::watches::Query;
@@ -134,8 +134,7 @@ impl<O: Object> Changes<O> {
     /// Collects the objects of a list page that were not returned before.
     fn process_page(&mut self, page: Page<O>) {
         let last_version = if self.version.is_empty() { 0 } else { parse_version(&self.version) };
-        let objects =
-            page.objects.into_iter().map(|object| (parse_version(&object.meta().version.0), object));
+        let objects = page.objects.into_iter().map(|object| (parse_version(object.meta().version()), object));
         self.listed.add_page(objects.filter(|(version, _)| *version > last_version));
 
         self.state =
@@ -158,7 +157,7 @@ impl<O: Object> Changes<O> {
         }
 
         // Resuming from a version that the next object shares would skip that object.
-        let last_version = objects.last().map(|object| object.meta().version.0.clone());
+        let last_version = objects.last().map(|object| Box::<str>::from(object.meta().version()));
         let version = last_version.filter(|version| Some(parse_version(version)) != next_version);
         if let Some(version) = &version {
             self.version.clone_from(version);
@@ -196,13 +195,13 @@ impl<O: Object> Changes<O> {
     }
 
     fn process_event(&mut self, line: &[u8], objects: &mut Vec<O>) -> Result<(), RequestError> {
-        let version = match Event::read(line, read::<O>)? {
+        let version = match Event::read(line, O::RESOURCE, parse::<O>)? {
             Event::Applied(object) => {
-                let version = object.meta().version.0.clone();
+                let version = Box::<str>::from(object.meta().version());
                 objects.push(object);
                 version
             }
-            Event::Deleted(meta) | Event::Bookmark(meta) => meta.version.0,
+            Event::Deleted(meta) | Event::Bookmark(meta) => meta.version().into(),
             Event::Unreadable => return Ok(()),
         };
         if !version.is_empty() {

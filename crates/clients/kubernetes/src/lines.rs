@@ -55,7 +55,7 @@ impl Lines {
 
     /// Returns a line that is already buffered.
     pub fn next_buffered(&mut self) -> Option<BytesMut> {
-        let newline = self.buffer[self.searched..].iter().position(|byte| *byte == b'\n');
+        let newline = memchr::memchr(b'\n', &self.buffer[self.searched..]);
         let end = newline.map_or(self.buffer.len(), |newline| self.searched + newline);
         // Split at a fixed position regardless of framing, because callers count the parts.
         self.is_split = self.split_length.is_some_and(|split_length| end >= split_length);

@@ -6,21 +6,30 @@ use std::collections::BTreeMap;
 use std::marker::PhantomData;
 use std::sync::Arc;
 
-use serde_json::value::RawValue;
-
-use crate::object::{Object, Resource, read};
+use crate::object::{Object, Parser, Resource, parse};
 
 /// An object of any kind.
 pub(crate) type ErasedObject = Arc<dyn Any + Send + Sync>;
 /// Objects by key.
 pub(crate) type ObjectMap = BTreeMap<Arc<str>, ErasedObject>;
 
+/// Inserts a value, and also replaces an equal key. The old key belongs to the old version of the object.
+pub(crate) fn replace_entry<V>(map: &mut BTreeMap<Arc<str>, V>, key: Arc<str>, value: V) -> Option<V> {
+    let previous = map.remove(&key);
+    map.insert(key, value);
+    previous
+}
+
+/// Rebuilds a map with full nodes. Insertions in key order leave them half empty.
+pub(crate) fn compact<V>(map: &mut BTreeMap<Arc<str>, V>) {
+    *map = std::mem::take(map).into_iter().collect();
+}
+
 /// The operations that a watch needs for a kind of object.
 #[derive(Clone, Copy)]
 pub(crate) struct Kind {
     pub resource: Resource,
-    /// Parses an object, or returns `None` if it is invalid.
-    pub read: fn(&RawValue) -> Option<ParsedObject>,
+    pub parse: Parser<ParsedObject>,
     pub is_same: fn(&ErasedObject, &ErasedObject) -> bool,
 }
 
@@ -33,14 +42,16 @@ pub(crate) struct ParsedObject {
 
 impl Kind {
     pub fn of<O: Object>() -> Self {
-        let read = |json: &RawValue| {
-            let object = read::<O>(json)?;
-            let (key, version) = (object.meta().key().into(), object.meta().version.0.clone());
-            Some(ParsedObject { key, version, object: Arc::new(object) })
+        let parse = |json: &str| {
+            parse::<O>(json).map(|object| ParsedObject {
+                key: object.meta().key().clone(),
+                version: object.meta().version().into(),
+                object: Arc::new(object),
+            })
         };
         let is_same =
             |left: &ErasedObject, right: &ErasedObject| left.downcast_ref::<O>() == right.downcast_ref::<O>();
-        Self { resource: O::RESOURCE, read, is_same }
+        Self { resource: O::RESOURCE, parse, is_same }
     }
 }
 

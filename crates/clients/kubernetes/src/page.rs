@@ -7,7 +7,7 @@ use serde_json::value::RawValue;
 
 use crate::api::{Api, read_full_body};
 use crate::error::RequestError;
-use crate::object::{Object, Resource, nullable, read};
+use crate::object::{Object, Parser, Resource, nullable, parse, read};
 use crate::watches::Query;
 
 /// The number of objects per page, as in kubectl.
@@ -47,16 +47,16 @@ impl Query {
     /// # Errors
     /// Fails if the request fails or the response is not a list.
     pub async fn page<O: Object>(&self, api: &Arc<Api>, next: &str) -> Result<Page<O>, RequestError> {
-        self.page_with(api, O::RESOURCE, next, read::<O>).await
+        self.page_with(api, O::RESOURCE, next, parse::<O>).await
     }
 
-    /// Like [`Query::page`], but parses the objects with `read`.
+    /// Like [`Query::page`], but parses the objects with `parse`.
     pub(crate) async fn page_with<O>(
         &self,
         api: &Arc<Api>,
         resource: Resource,
         next: &str,
-        read: fn(&RawValue) -> Option<O>,
+        parse: Parser<O>,
     ) -> Result<Page<O>, RequestError> {
         let limit = PAGE_SIZE.to_string();
         let mut parameters = vec![("limit", &*limit)];
@@ -71,7 +71,12 @@ impl Query {
             RequestError::new(format_args!("the response is not a list of {}", resource.plural))
         })?;
         Ok(Page {
-            objects: list.items.unwrap_or_default().into_iter().filter_map(read).collect(),
+            objects: list
+                .items
+                .unwrap_or_default()
+                .into_iter()
+                .filter_map(|json| read(json, resource, parse))
+                .collect(),
             next: list.metadata.next,
             version: list.metadata.resource_version,
         })

@@ -14,7 +14,7 @@ use crate::backoff::WatchRetry;
 use crate::error::RequestError;
 use crate::event::Event;
 use crate::lines::{Lines, StreamEnd};
-use crate::objects::{ErasedObject, Kind, ObjectMap, ParsedObject};
+use crate::objects::{ErasedObject, Kind, ObjectMap, ParsedObject, compact, replace_entry};
 use crate::watches::{Query, WatchState};
 
 /// The range of watch durations in seconds. It is randomized, so that the nodes of a cluster do not reconnect
@@ -201,7 +201,7 @@ impl Reflector {
         line: &[u8],
         initial_set: &mut Option<ObjectMap>,
     ) -> Result<(), RequestError> {
-        match Event::read(line, self.kind.read)? {
+        match Event::read(line, self.kind.resource, self.kind.parse)? {
             Event::Applied(ParsedObject { key, version, object }) => {
                 match initial_set {
                     Some(objects) => self.add_listed(objects, key, object)?,
@@ -210,12 +210,12 @@ impl Reflector {
                 self.record_version(version, initial_set);
             }
             Event::Deleted(meta) => {
-                self.admission.forget(&meta.key());
+                self.admission.forget(meta.key());
                 match initial_set {
-                    Some(objects) => drop(objects.remove(&*meta.key())),
-                    None => self.remove(&meta.key()),
+                    Some(objects) => drop(objects.remove(meta.key())),
+                    None => self.remove(meta.key()),
                 }
-                self.record_version(meta.version.0, initial_set);
+                self.record_version(meta.version().into(), initial_set);
             }
             Event::Bookmark(meta) => {
                 if let Some(objects) = initial_set.take() {
@@ -226,7 +226,7 @@ impl Reflector {
                     }
                     self.publish(objects);
                 }
-                self.record_version(meta.version.0, initial_set);
+                self.record_version(meta.version().into(), initial_set);
             }
             Event::Unreadable => {}
         }
@@ -251,7 +251,7 @@ impl Reflector {
         let mut objects = ObjectMap::new();
         let mut next = String::new();
         loop {
-            let page = self.query.page_with(&self.api, self.kind.resource, &next, self.kind.read).await?;
+            let page = self.query.page_with(&self.api, self.kind.resource, &next, self.kind.parse).await?;
             for ParsedObject { key, object, .. } in page.objects {
                 self.add_listed(&mut objects, key, object)?;
             }
@@ -269,16 +269,17 @@ impl Reflector {
     fn add_listed(
         &mut self,
         list: &mut ObjectMap,
-        key: Arc<str>,
+        mut key: Arc<str>,
         mut object: ErasedObject,
     ) -> Result<(), RequestError> {
         let published = self.published.borrow();
 
         if !published.is_complete {
             self.admission.admit_first_list(list.len() + 1)?;
-        } else if let Some(existing) = published.objects.get(&key) {
+        } else if let Some((existing_key, existing)) = published.objects.get_key_value(&key) {
             // The old and the new set share the memory of unchanged objects.
             if (self.kind.is_same)(existing, &object) {
+                key = existing_key.clone();
                 object = existing.clone();
             }
         } else if !self.admission.admit_listed(&key, published.objects.len()) {
@@ -308,8 +309,9 @@ impl Reflector {
     }
 
     /// Replaces the set.
-    fn publish(&mut self, objects: ObjectMap) {
+    fn publish(&mut self, mut objects: ObjectMap) {
         self.admission.end_list();
+        compact(&mut objects);
 
         self.published.send_modify(|published| {
             let previous = std::mem::take(&mut published.objects);
@@ -322,8 +324,7 @@ impl Reflector {
             }
             published.events.deleted +=
                 previous.keys().filter(|key| !objects.contains_key(*key)).count() as u64;
-            // Building the tree from sorted keys fills its nodes, whereas insertions leave them half empty.
-            published.objects = Arc::new(objects.into_iter().collect());
+            published.objects = Arc::new(objects);
             published.changes.reset();
             published.is_complete = true;
             published.missing_bytes = self.admission.missing_bytes();
@@ -344,7 +345,7 @@ impl Reflector {
                 }
             }
             published.changes.push(key.clone());
-            Arc::make_mut(&mut published.objects).insert(key, object);
+            replace_entry(Arc::make_mut(&mut published.objects), key, object);
             true
         });
     }

@@ -43,7 +43,7 @@ impl<O: Object> WatchedObjects<O> {
             self.objects.is_complete() && self.namespaces.as_ref().is_none_or(View::is_complete);
         let namespaces = self.namespaces.as_ref().map(View::objects);
         let is_selected = |object: &Arc<O>| {
-            namespaces.as_ref().is_none_or(|selected| selected.contains_key(&object.meta().namespace))
+            namespaces.as_ref().is_none_or(|selected| selected.contains_key(object.meta().namespace()))
         };
         is_complete.then(|| self.objects.objects().values().filter(is_selected).collect())
     }

@@ -235,7 +235,7 @@ impl ContainerLog {
     /// Fetches the pod. Returns `None` if it was deleted or replaced.
     async fn pod(&self) -> Result<Option<Pod>, ClassifiedError> {
         match self.api.object::<Pod>(&self.namespace, &self.pod).await {
-            Ok(pod) => Ok(Some(pod).filter(|pod| *pod.meta().uid == *self.uid)),
+            Ok(pod) => Ok(Some(pod).filter(|pod| *pod.meta().uid() == *self.uid)),
             Err(error) if error.status == Some(404) => Ok(None),
             Err(error) => Err(error.into()),
         }

@@ -314,13 +314,13 @@ fn endpoints(kubernetes: &Kubernetes, view: &mut View<Endpoints>) -> Result<Vec<
     }
     let mut resolved = Vec::new();
     for service in view.objects().values() {
-        let (name, namespace) = (&service.metadata.name, &service.metadata.namespace);
+        let (name, namespace) = (service.metadata.name(), service.metadata.namespace());
         for address in service.subsets.iter().flat_map(|subset| &subset.addresses) {
-            let host = match (kubernetes.return_hostnames, &*address.hostname) {
+            let host = match (kubernetes.return_hostnames, address.hostname()) {
                 (true, "") => continue,
                 (true, host) => format!("{host}.{name}.{namespace}"),
-                (false, _) if address.ip.contains(':') => format!("[{}]", address.ip),
-                (false, _) => address.ip.to_string(),
+                (false, _) if address.address().contains(':') => format!("[{}]", address.address()),
+                (false, _) => address.address().to_owned(),
             };
             resolved.extend(kubernetes.ports.iter().map(|port| format!("{host}:{port}")));
         }

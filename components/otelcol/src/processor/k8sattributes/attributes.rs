@@ -148,19 +148,21 @@ impl Rules {
         let mut attributes = AttributeList::new();
         for name in &self.enabled {
             let value = match &**name {
-                "k8s.pod.name" => meta.name.to_string(),
-                "k8s.pod.uid" => meta.uid.to_string(),
+                "k8s.pod.name" => meta.name().to_string(),
+                "k8s.pod.uid" => meta.uid().to_string(),
                 "k8s.pod.ip" => pod.status.pod_ip.to_string(),
                 "k8s.pod.hostname" => pod.spec.hostname.to_string(),
-                "k8s.pod.start_time" => meta.created.to_string(),
-                "k8s.namespace.name" => meta.namespace.to_string(),
+                "k8s.pod.start_time" => meta.created().to_string(),
+                "k8s.namespace.name" => meta.namespace().to_string(),
                 "k8s.node.name" => pod.spec.node_name.to_string(),
-                "k8s.node.uid" => related.map_meta("node", &pod.spec.node_name, |node| node.uid.to_string()),
+                "k8s.node.uid" => {
+                    related.map_meta("node", &pod.spec.node_name, |node| node.uid().to_string())
+                }
                 "k8s.cluster.uid" => {
-                    related.map_meta("namespace", "kube-system", |system| system.uid.to_string())
+                    related.map_meta("namespace", "kube-system", |system| system.uid().to_string())
                 }
                 "service.name" => self.service(pod, related),
-                "service.namespace" => meta.namespace.to_string(),
+                "service.namespace" => meta.namespace().to_string(),
                 "service.version" => {
                     meta.labels.get("app.kubernetes.io/version").unwrap_or_default().to_owned()
                 }
@@ -186,7 +188,7 @@ impl Rules {
 
     /// Returns an attribute of the pod's controller, or of that controller's owner.
     fn owner(&self, name: &str, pod: &Meta, owner: &Controller, related: &RelatedViews) -> String {
-        let owner_key = key(&pod.namespace, &owner.name);
+        let owner_key = key(pod.namespace(), &owner.name);
         let parent = |kind: &str, select: fn(&Controller) -> String| {
             related.map_meta(kind, &owner_key, |object| {
                 object.controller.as_deref().map(select).unwrap_or_default()
@@ -226,7 +228,7 @@ impl Rules {
                 .map(|name| self.owner(name, &pod.metadata, owner, related));
             Some(parent.into_iter().find(|name| !name.is_empty()).unwrap_or_else(|| owner.name.to_string()))
         };
-        label.map(str::to_owned).or_else(owner).unwrap_or_else(|| pod.metadata.name.to_string())
+        label.map(str::to_owned).or_else(owner).unwrap_or_else(|| pod.metadata.name().to_string())
     }
 
     /// Adds the labels and annotations of the pod and its related objects.
@@ -240,7 +242,7 @@ impl Rules {
             owner.map(|owner| owner.name.to_string()).unwrap_or_default()
         };
         let name = |kind: &str| match kind {
-            "namespace" => meta.namespace.to_string(),
+            "namespace" => meta.namespace().to_string(),
             "node" => pod.spec.node_name.to_string(),
             "deployment" => self.deployment(meta, related),
             kind => owner(kind),
@@ -260,7 +262,7 @@ impl Rules {
             if self.is_enabled(name) {
                 attributes.push((
                     name.to_owned(),
-                    related.map_meta(kind, &object_name, |object| object.uid.to_string()),
+                    related.map_meta(kind, &object_name, |object| object.uid().to_string()),
                 ));
             }
         }
@@ -310,7 +312,7 @@ impl Rules {
             ("", "", [only]) => only.name.to_string(),
             ("", "", _) => return,
             ("", id, _) => {
-                let matching = statuses().find(|status| short_id(&status.id) == id);
+                let matching = statuses().find(|status| short_id(&status.id.text()) == id);
                 matching.map(|status| status.name.to_string()).unwrap_or_default()
             }
             _ => name,
@@ -326,10 +328,12 @@ impl Rules {
                     status.map(|status| repo_digest(&status.image_id).to_owned()).unwrap_or_default()
                 }
                 "service.version" => version(container),
-                "service.instance.id" => format!("{}.{}.{name}", pod.metadata.namespace, pod.metadata.name),
+                "service.instance.id" => {
+                    format!("{}.{}.{name}", pod.metadata.namespace(), pod.metadata.name())
+                }
                 "container.id" => {
                     let status = statuses().find(|status| *status.name == *name);
-                    status.map(|status| short_id(&status.id).to_owned()).unwrap_or_default()
+                    status.map(|status| short_id(&status.id.text()).to_owned()).unwrap_or_default()
                 }
                 _ => continue,
             };

@@ -43,7 +43,7 @@ impl PodMatcher {
     ) -> PodIndex {
         let now = Instant::now();
         let by_uid: HashMap<Box<str>, Arc<Pod>> =
-            objects.values().map(|pod| (pod.metadata.uid.clone(), pod)).collect();
+            objects.values().map(|pod| (pod.metadata.uid().into(), pod)).collect();
         let mut deleted = previous.deleted;
         deleted.extend(
             previous
@@ -58,7 +58,7 @@ impl PodMatcher {
             PodIndex { by_key: vec![HashMap::new(); self.associations.len().max(1)], by_uid, deleted };
         // Later insertions win: existing pods take precedence over deleted ones, and newer over older.
         let mut oldest_first: Vec<&Arc<Pod>> = pods.by_uid.values().collect();
-        oldest_first.sort_by(|left, right| left.metadata.created.cmp(&right.metadata.created));
+        oldest_first.sort_by(|left, right| left.metadata.created().cmp(right.metadata.created()));
         for pod in pods.deleted.iter().map(|(_, pod)| pod).chain(oldest_first) {
             if self.is_excluded(pod) {
                 continue;
@@ -76,7 +76,7 @@ impl PodMatcher {
     fn is_excluded(&self, pod: &Pod) -> bool {
         let ignore_annotation = pod.metadata.annotations.get("opentelemetry.io/k8s-processor/ignore");
         ignore_annotation.is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
-            || self.excluded.iter().any(|name| name.is_match(&pod.metadata.name))
+            || self.excluded.iter().any(|name| name.is_match(pod.metadata.name()))
     }
 
     /// Returns the pod that an entry comes from.
@@ -116,14 +116,14 @@ fn keys(association: &Association, pod: &Pod, attribute: &dyn Fn(&Pod, &str) -> 
     for (at, source) in association.source.iter().enumerate() {
         let values: Vec<String> = match (&*source.from, &*source.name) {
             ("connection", _) => address(pod).into_iter().collect(),
-            (_, "k8s.namespace.name") => vec![pod.metadata.namespace.to_string()],
-            (_, "k8s.pod.name") => vec![pod.metadata.name.to_string()],
-            (_, "k8s.pod.uid") => vec![pod.metadata.uid.to_string()],
+            (_, "k8s.namespace.name") => vec![pod.metadata.namespace().to_string()],
+            (_, "k8s.pod.name") => vec![pod.metadata.name().to_string()],
+            (_, "k8s.pod.uid") => vec![pod.metadata.uid().to_string()],
             (_, "k8s.pod.ip" | "host.name" | "ip") => vec![pod.status.pod_ip.to_string()],
             (_, "container.id") => {
                 let statuses =
                     pod.status.container_statuses.iter().chain(&pod.status.init_container_statuses);
-                statuses.map(|status| short_id(&status.id).to_owned()).collect()
+                statuses.map(|status| short_id(&status.id.text()).to_owned()).collect()
             }
             (_, name) => vec![attribute(pod, name)],
         };

@@ -1,11 +1,9 @@
 //! The addresses behind services: Endpoints, and EndpointSlices, which hold them in parts.
 
-use model::labels::Pairs;
 use serde::Deserialize;
 
-use super::json::nullable;
-use super::meta::shared_pairs;
-use super::{Meta, Object, Resource, Shared};
+use super::json::{exact_list, nullable};
+use super::{Endpoint, Meta, Object, Resource};
 
 /// All addresses behind a service of the same name, up to 1000.
 #[derive(Debug, Default, PartialEq, Deserialize)]
@@ -15,7 +13,7 @@ pub struct Endpoints {
     #[serde(deserialize_with = "nullable")]
     pub metadata: Meta,
     /// Addresses with the same ports.
-    #[serde(deserialize_with = "nullable")]
+    #[serde(deserialize_with = "exact_list")]
     pub subsets: Box<[Subset]>,
 }
 
@@ -32,45 +30,14 @@ impl Object for Endpoints {
 #[serde(default, rename_all = "camelCase")]
 pub struct Subset {
     /// The ready addresses.
-    #[serde(deserialize_with = "nullable")]
-    pub addresses: Box<[Address]>,
+    #[serde(deserialize_with = "exact_list")]
+    pub addresses: Box<[Endpoint]>,
     /// The addresses that are not ready.
-    #[serde(deserialize_with = "nullable")]
-    pub not_ready_addresses: Box<[Address]>,
+    #[serde(deserialize_with = "exact_list")]
+    pub not_ready_addresses: Box<[Endpoint]>,
     /// Their ports.
-    #[serde(deserialize_with = "nullable")]
+    #[serde(deserialize_with = "exact_list")]
     pub ports: Box<[Port]>,
-}
-
-/// An address.
-#[derive(Debug, Default, PartialEq, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-pub struct Address {
-    /// The IP address.
-    #[serde(deserialize_with = "nullable")]
-    pub ip: Box<str>,
-    /// The host name, which may be empty.
-    #[serde(deserialize_with = "nullable")]
-    pub hostname: Box<str>,
-    /// The node that it is on, if that is known.
-    pub node_name: Option<Shared<str>>,
-    /// The object at this address.
-    pub target_ref: Option<Box<Reference>>,
-}
-
-/// A reference to the object behind an address, usually a pod.
-#[derive(Debug, Default, PartialEq, Deserialize)]
-#[serde(default)]
-pub struct Reference {
-    /// The kind, such as `Pod` or `Node`.
-    #[serde(deserialize_with = "nullable")]
-    pub kind: Shared<str>,
-    /// Its namespace.
-    #[serde(deserialize_with = "nullable")]
-    pub namespace: Shared<str>,
-    /// Its name.
-    #[serde(deserialize_with = "nullable")]
-    pub name: Box<str>,
 }
 
 /// A port of a service or of a set of addresses.
@@ -99,10 +66,10 @@ pub struct EndpointSlice {
     #[serde(deserialize_with = "nullable")]
     pub address_type: Box<str>,
     /// The endpoints of the service.
-    #[serde(deserialize_with = "nullable")]
+    #[serde(deserialize_with = "exact_list")]
     pub endpoints: Box<[Endpoint]>,
     /// The ports of all endpoints.
-    #[serde(deserialize_with = "nullable")]
+    #[serde(deserialize_with = "exact_list")]
     pub ports: Box<[SlicePort]>,
 }
 
@@ -112,41 +79,6 @@ impl Object for EndpointSlice {
     fn meta(&self) -> &Meta {
         &self.metadata
     }
-}
-
-/// One backend of a service.
-#[derive(Debug, Default, PartialEq, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-pub struct Endpoint {
-    /// Its addresses, which are interchangeable.
-    #[serde(deserialize_with = "nullable")]
-    pub addresses: Box<[Box<str>]>,
-    /// The conditions of the endpoint.
-    #[serde(deserialize_with = "nullable")]
-    pub conditions: Conditions,
-    /// Its host name.
-    pub hostname: Option<Box<str>>,
-    /// The node that it is on.
-    pub node_name: Option<Shared<str>>,
-    /// The object at this address.
-    pub target_ref: Option<Box<Reference>>,
-    /// The zone that it is in.
-    pub zone: Option<Shared<str>>,
-    /// The topology from `v1beta1`.
-    #[serde(deserialize_with = "shared_pairs")]
-    pub deprecated_topology: Shared<Pairs>,
-}
-
-/// The conditions of the endpoint.
-#[derive(Debug, Default, PartialEq, Deserialize)]
-#[serde(default)]
-pub struct Conditions {
-    /// Whether it accepts connections.
-    pub ready: Option<bool>,
-    /// Like `ready`, but also true while the endpoint is terminating.
-    pub serving: Option<bool>,
-    /// Whether it is terminating.
-    pub terminating: Option<bool>,
 }
 
 /// A port of a slice.

@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 use std::fmt;
+use std::ops::Deref;
 
 use model::labels::Pairs;
 use serde::de::{Deserialize, Deserializer, MapAccess, Visitor};
@@ -16,6 +17,20 @@ where
     T: Default + Deserialize<'de>,
 {
     Ok(Option::deserialize(deserializer)?.unwrap_or_default())
+}
+
+/// Like [`nullable`], for a list in an allocation of its exact size. When a vector shrinks by half or less,
+/// the allocator keeps the whole block.
+pub(super) fn exact_list<'de, D, T>(deserializer: D) -> Result<Box<[T]>, D::Error>
+where
+    D: Deserializer<'de>,
+    T: Deserialize<'de>,
+{
+    let mut items: Vec<T> = nullable(deserializer)?;
+    let mut exact = Vec::with_capacity(items.len());
+
+    exact.append(&mut items);
+    Ok(exact.into())
 }
 
 /// Deserializes an object with string values, such as labels and annotations.
@@ -45,4 +60,12 @@ pub(crate) fn pairs<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Pairs,
 
 /// A string that is copied only if it contains escapes.
 #[derive(Default, serde::Deserialize)]
-struct Text<'a>(#[serde(borrow)] Cow<'a, str>);
+pub(super) struct Text<'a>(#[serde(borrow)] Cow<'a, str>);
+
+impl Deref for Text<'_> {
+    type Target = str;
+
+    fn deref(&self) -> &str {
+        &self.0
+    }
+}

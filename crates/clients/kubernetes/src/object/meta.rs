@@ -1,48 +1,92 @@
 //! Object metadata.
 
-use model::labels::Pairs;
+use std::sync::Arc;
+
+use model::labels::{Pairs, StringList};
 use serde::{Deserialize, Deserializer};
 
 use super::Shared;
-use super::json::{nullable, pairs};
+use super::json::{Text, nullable, pairs};
 use crate::target::TemplateCell;
 
+// The positions in `Meta::texts`.
+const UID: usize = 0;
+const CREATED: usize = 1;
+const VERSION: usize = 2;
+
 /// The metadata of an object.
-#[derive(Debug, Default, PartialEq, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
+#[derive(Debug)]
 pub struct Meta {
-    /// The namespace, which is empty for cluster-scoped objects.
-    #[serde(deserialize_with = "nullable")]
-    pub namespace: Box<str>,
-    /// The name.
-    #[serde(deserialize_with = "nullable")]
-    pub name: Box<str>,
-    /// The UID, which distinguishes objects with the same name.
-    #[serde(deserialize_with = "nullable")]
-    pub uid: Box<str>,
-    /// The creation time, such as `2025-12-22T20:00:00Z`.
-    #[serde(rename = "creationTimestamp", deserialize_with = "nullable")]
-    pub created: Box<str>,
+    /// Holds the namespace and the name, neither of which can contain a slash. All indexes share it.
+    key: Arc<str>,
+    texts: StringList,
     /// The labels, including those with empty values.
-    #[serde(deserialize_with = "shared_pairs")]
     pub labels: Shared<Pairs>,
     /// Annotations.
-    #[serde(deserialize_with = "shared_pairs")]
     pub annotations: Shared<Pairs>,
     /// The owner that controls the object.
-    #[serde(rename = "ownerReferences", deserialize_with = "controller")]
     pub controller: Option<Shared<Controller>>,
-    #[serde(rename = "resourceVersion")]
-    pub(crate) version: Version,
 }
 
-/// A resource version. It also changes with fields that are ignored here, so all versions compare equal.
-#[derive(Clone, Debug, Default, Deserialize)]
-pub(crate) struct Version(#[serde(deserialize_with = "nullable")] pub Box<str>);
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct MetaJson<'a> {
+    #[serde(borrow, deserialize_with = "nullable")]
+    namespace: Text<'a>,
+    #[serde(borrow, deserialize_with = "nullable")]
+    name: Text<'a>,
+    #[serde(borrow, deserialize_with = "nullable")]
+    uid: Text<'a>,
+    #[serde(borrow, deserialize_with = "nullable")]
+    creation_timestamp: Text<'a>,
+    #[serde(borrow, deserialize_with = "nullable")]
+    resource_version: Text<'a>,
+    #[serde(deserialize_with = "pairs")]
+    labels: Pairs,
+    #[serde(deserialize_with = "pairs")]
+    annotations: Pairs,
+    #[serde(deserialize_with = "nullable")]
+    owner_references: Vec<Controller>,
+}
 
-impl PartialEq for Version {
-    fn eq(&self, _: &Self) -> bool {
-        true
+impl MetaJson<'_> {
+    fn into_meta(self) -> Meta {
+        // Of an object's owners at most one is its controller.
+        let controller = self.owner_references.into_iter().find(|owner| owner.controller);
+
+        Meta {
+            key: key(&self.namespace, &self.name).into(),
+            texts: StringList::new(
+                [&*self.uid, &*self.creation_timestamp, &*self.resource_version].into_iter(),
+            ),
+            labels: Box::new(self.labels).into(),
+            annotations: Box::new(self.annotations).into(),
+            controller: controller.map(|owner| Box::new(owner).into()),
+        }
+    }
+}
+
+impl Default for Meta {
+    fn default() -> Self {
+        MetaJson::default().into_meta()
+    }
+}
+
+impl<'de> Deserialize<'de> for Meta {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        MetaJson::deserialize(deserializer).map(MetaJson::into_meta)
+    }
+}
+
+/// Ignores the resource version, which also changes with fields that are not stored.
+impl PartialEq for Meta {
+    fn eq(&self, other: &Self) -> bool {
+        self.key == other.key
+            && self.uid() == other.uid()
+            && self.created() == other.created()
+            && self.labels == other.labels
+            && self.annotations == other.annotations
+            && self.controller == other.controller
     }
 }
 
@@ -65,32 +109,46 @@ pub struct Controller {
     pub(crate) template: TemplateCell,
 }
 
-pub(super) fn shared_pairs<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Shared<Pairs>, D::Error> {
-    Ok(Box::new(pairs(deserializer)?).into())
-}
-
-/// Of an object's owners at most one is its controller.
-fn controller<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Shared<Controller>>, D::Error> {
-    let owners: Vec<Controller> = nullable(deserializer)?;
-    Ok(owners.into_iter().find(|owner| owner.controller).map(|owner| Box::new(owner).into()))
-}
-
 impl Meta {
+    /// Returns the namespace, which is empty for cluster-scoped objects.
+    #[must_use]
+    pub fn namespace(&self) -> &str {
+        self.key.split_once('/').map_or("", |(namespace, _)| namespace)
+    }
+
+    /// Returns the name.
+    #[must_use]
+    pub fn name(&self) -> &str {
+        self.key.split_once('/').map_or(&*self.key, |(_, name)| name)
+    }
+
+    /// Returns the UID, which distinguishes objects with the same name.
+    #[must_use]
+    pub fn uid(&self) -> &str {
+        self.texts.get(UID)
+    }
+
+    /// Returns the creation time, such as `2025-12-22T20:00:00Z`.
+    #[must_use]
+    pub fn created(&self) -> &str {
+        self.texts.get(CREATED)
+    }
+
     /// Returns the resource version, which increases with each change.
     #[must_use]
     pub fn version(&self) -> &str {
-        &self.version.0
+        self.texts.get(VERSION)
     }
 
     /// Returns the object's key within its kind: `namespace/name`, or only the name.
     #[must_use]
-    pub fn key(&self) -> Box<str> {
-        key(&self.namespace, &self.name)
+    pub fn key(&self) -> &Arc<str> {
+        &self.key
     }
 }
 
 /// Returns the key for a namespace and a name.
 #[must_use]
 pub fn key(namespace: &str, name: &str) -> Box<str> {
-    if namespace.is_empty() { name.into() } else { format!("{namespace}/{name}").into() }
+    if namespace.is_empty() { name.into() } else { [namespace, "/", name].concat().into() }
 }

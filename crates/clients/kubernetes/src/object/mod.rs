@@ -2,6 +2,8 @@
 //! names follow Kubernetes. A missing or null field is empty.
 
 mod config;
+mod container_id;
+mod endpoint;
 mod endpoints;
 mod event;
 mod ingress;
@@ -16,7 +18,9 @@ use serde::de::DeserializeOwned;
 use serde_json::value::RawValue;
 
 pub use config::{ConfigMap, Secret};
-pub use endpoints::{Address, Endpoint, EndpointSlice, Endpoints, Port, Reference, SlicePort, Subset};
+pub use container_id::ContainerId;
+pub use endpoint::Endpoint;
+pub use endpoints::{EndpointSlice, Endpoints, Port, SlicePort, Subset};
 pub use event::{Event, InvolvedObject};
 pub use ingress::{Ingress, Path, Rule};
 pub use json::nullable;
@@ -74,7 +78,7 @@ pub fn list<O: Object>(json: &[u8]) -> Result<Vec<O>, serde_json::Error> {
         items: Option<Vec<&'a RawValue>>,
     }
     let List { items } = serde_json::from_slice(json)?;
-    Ok(items.unwrap_or_default().into_iter().filter_map(read).collect())
+    Ok(items.unwrap_or_default().into_iter().filter_map(|json| read(json, O::RESOURCE, parse::<O>)).collect())
 }
 
 /// The metadata of an object of any kind.
@@ -91,11 +95,20 @@ impl AnyObject {
     }
 }
 
+/// Parses the JSON of an object.
+pub(crate) type Parser<T> = fn(&str) -> serde_json::Result<T>;
+
+/// The [`Parser`] of a kind of object.
+pub(crate) fn parse<O: Object>(json: &str) -> serde_json::Result<O> {
+    serde_json::from_str(json)
+}
+
 /// Parses an object. An invalid one is logged and skipped, so that it does not affect the others.
-pub(crate) fn read<O: Object>(json: &RawValue) -> Option<O> {
-    serde_json::from_str(json.get())
+pub(crate) fn read<T>(json: &RawValue, resource: Resource, parse: Parser<T>) -> Option<T> {
+    parse(json.get())
         .inspect_err(|error| {
-            let (resource, object) = (O::RESOURCE.plural, AnyObject::parse(json).metadata.key());
+            let resource = resource.plural;
+            let object = AnyObject::parse(json).metadata.key().clone();
             tracing::warn!(resource, %object, %error, "skipping a Kubernetes object that failed to parse");
         })
         .ok()

@@ -1,22 +1,22 @@
-//! Pods.
+//! Pods. Structs with shared fields have a default per field, because serde would otherwise intern a default
+//! for every field of every pod.
 
 use serde::{Deserialize, Deserializer};
 
-use super::json::nullable;
-use super::{Meta, Object, Resource, Shared};
+use super::json::{exact_list, nullable};
+use super::{ContainerId, Meta, Object, Resource, Shared};
 
 /// A pod.
 #[derive(Debug, Default, PartialEq, Deserialize)]
-#[serde(default)]
 pub struct Pod {
     /// The object's metadata.
-    #[serde(deserialize_with = "nullable")]
+    #[serde(default, deserialize_with = "nullable")]
     pub metadata: Meta,
     /// The desired state.
-    #[serde(deserialize_with = "nullable")]
+    #[serde(default, deserialize_with = "nullable")]
     pub spec: PodSpec,
     /// The observed state.
-    #[serde(deserialize_with = "nullable")]
+    #[serde(default, deserialize_with = "nullable")]
     pub status: PodStatus,
 }
 
@@ -30,25 +30,25 @@ impl Object for Pod {
 
 /// The desired state of a pod.
 #[derive(Debug, Default, PartialEq, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
+#[serde(rename_all = "camelCase")]
 pub struct PodSpec {
     /// Empty until it is scheduled.
-    #[serde(deserialize_with = "nullable")]
+    #[serde(default, deserialize_with = "nullable")]
     pub node_name: Shared<str>,
     /// The host name, if one is set.
-    #[serde(deserialize_with = "nullable")]
+    #[serde(default, deserialize_with = "nullable")]
     pub hostname: Shared<str>,
     /// Whether it uses the node's network.
-    #[serde(deserialize_with = "nullable")]
+    #[serde(default, deserialize_with = "nullable")]
     pub host_network: bool,
     /// Its containers.
-    #[serde(deserialize_with = "nullable")]
+    #[serde(default, deserialize_with = "nullable")]
     pub containers: Shared<[Container]>,
     /// The init containers, including sidecars.
-    #[serde(deserialize_with = "nullable")]
+    #[serde(default, deserialize_with = "nullable")]
     pub init_containers: Shared<[Container]>,
     /// The restart policy: `Always`, `OnFailure` or `Never`.
-    #[serde(deserialize_with = "nullable")]
+    #[serde(default, deserialize_with = "nullable")]
     pub restart_policy: Shared<str>,
 }
 
@@ -63,7 +63,7 @@ pub struct Container {
     #[serde(deserialize_with = "nullable")]
     pub image: Box<str>,
     /// The ports that it declares.
-    #[serde(deserialize_with = "nullable")]
+    #[serde(deserialize_with = "exact_list")]
     pub ports: Box<[ContainerPort]>,
     /// `Always` for an init container that runs alongside the others.
     #[serde(rename = "restartPolicy", deserialize_with = "nullable")]
@@ -90,47 +90,46 @@ pub struct ContainerPort {
 
 /// The observed state of a pod.
 #[derive(Debug, Default, PartialEq, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
+#[serde(rename_all = "camelCase")]
 pub struct PodStatus {
     /// `Pending`, `Running`, `Succeeded`, `Failed`
-    #[serde(deserialize_with = "nullable")]
+    #[serde(default, deserialize_with = "nullable")]
     pub phase: Shared<str>,
     /// Its address; empty while it starts and when it was evicted.
-    #[serde(rename = "podIP", deserialize_with = "nullable")]
+    #[serde(default, rename = "podIP", deserialize_with = "nullable")]
     pub pod_ip: Box<str>,
     /// The address of its node.
-    #[serde(rename = "hostIP", deserialize_with = "nullable")]
+    #[serde(default, rename = "hostIP", deserialize_with = "nullable")]
     pub host_ip: Shared<str>,
     /// The `Ready` condition: `True`, `False` or `Unknown`. Empty if the pod has none.
-    #[serde(rename = "conditions", deserialize_with = "ready")]
+    #[serde(default, rename = "conditions", deserialize_with = "ready")]
     pub ready: Shared<str>,
     /// The statuses of its containers.
-    #[serde(deserialize_with = "nullable")]
+    #[serde(default, deserialize_with = "exact_list")]
     pub container_statuses: Box<[ContainerStatus]>,
     /// The statuses of its init containers.
-    #[serde(deserialize_with = "nullable")]
+    #[serde(default, deserialize_with = "exact_list")]
     pub init_container_statuses: Box<[ContainerStatus]>,
 }
 
 /// The status of a container.
 #[derive(Debug, Default, PartialEq, Deserialize)]
-#[serde(default)]
 pub struct ContainerStatus {
     /// Its name within the pod.
-    #[serde(deserialize_with = "nullable")]
-    pub name: Box<str>,
+    #[serde(default, deserialize_with = "nullable")]
+    pub name: Shared<str>,
     /// The container ID, such as `containerd://…`.
-    #[serde(rename = "containerID", deserialize_with = "nullable")]
-    pub id: Box<str>,
+    #[serde(default, rename = "containerID", deserialize_with = "nullable")]
+    pub id: ContainerId,
     /// Its image with the digest, if it has one: `docker.io/library/nginx@sha256:…`
-    #[serde(rename = "imageID", deserialize_with = "nullable")]
+    #[serde(default, rename = "imageID", deserialize_with = "nullable")]
     pub image_id: Shared<str>,
     /// The exit code, or `None` if the container is running or waiting.
-    #[serde(rename = "state", deserialize_with = "exit_code")]
-    pub exit_code: Option<i64>,
+    #[serde(default, rename = "state", deserialize_with = "exit_code")]
+    pub exit_code: Option<i32>,
 }
 
-fn exit_code<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<i64>, D::Error> {
+fn exit_code<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<i32>, D::Error> {
     #[derive(Default, Deserialize)]
     #[serde(default)]
     struct State {
@@ -140,7 +139,7 @@ fn exit_code<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<i64>, 
     #[serde(default, rename_all = "camelCase")]
     struct Terminated {
         #[serde(deserialize_with = "nullable")]
-        exit_code: i64,
+        exit_code: i32,
     }
     let state: State = nullable(deserializer)?;
     Ok(state.terminated.map(|terminated| terminated.exit_code))
@@ -162,4 +161,18 @@ fn ready<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Shared<str>, D::E
     let conditions: Vec<Condition> = nullable(deserializer)?;
     let ready = conditions.into_iter().find(|condition| &*condition.kind == "Ready");
     Ok(ready.map(|condition| condition.status).unwrap_or_default().into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::object::Endpoint;
+
+    /// One more word would move each of these to the allocator's next size class, for every pod on every node.
+    #[test]
+    fn objects_stay_compact() {
+        assert!(size_of::<Pod>() <= 176);
+        assert!(size_of::<ContainerStatus>() <= 64);
+        assert!(size_of::<Endpoint>() <= 32);
+    }
 }

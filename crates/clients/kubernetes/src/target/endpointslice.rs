@@ -1,10 +1,13 @@
 //! Role `endpointslice`: like role `endpoints`, but based on EndpointSlices.
 
+use std::sync::Arc;
+
+use model::labels::{LabelSource, sanitized};
 use model::{Labels, LabelsBuilder};
 
-use super::endpoints::{ServiceTargets, common_labels};
-use super::{ADDRESS, LabelList, ObjectLookup, Related, Source, host_port};
-use crate::object::{Endpoint, EndpointSlice, Meta, Object as _, SlicePort};
+use super::service_targets::{EndpointList, ExposedPort, ServiceTargets, service_labels};
+use super::{ADDRESS, LabelList, ObjectLookup, Related, Source, bool_text, host_port};
+use crate::object::{Endpoint, EndpointSlice, Meta, Pod, SlicePort};
 
 /// The label that names a slice's service.
 const SERVICE_NAME: &str = "kubernetes.io/service-name";
@@ -12,18 +15,15 @@ const SERVICE_NAME: &str = "kubernetes.io/service-name";
 impl Source for EndpointSlice {
     fn related(&self, lookup: &ObjectLookup) -> Related {
         let Self { metadata, endpoints, .. } = self;
-        let node = |endpoint: &Endpoint| match (&endpoint.target_ref, &endpoint.node_name) {
-            (Some(target), _) if &*target.kind == "Node" => lookup.node(&target.name),
-            (_, Some(name)) => lookup.node(name),
-            _ => None,
+        let node = |endpoint: &Endpoint| {
+            lookup.node(endpoint.target_of_kind("Node").or(endpoint.node_name.as_deref())?)
         };
         let service = metadata.labels.get(SERVICE_NAME);
-        let pods: Vec<_> =
-            endpoints.iter().map(|endpoint| lookup.pod(endpoint.target_ref.as_deref())).collect();
+        let pods: Vec<_> = endpoints.iter().map(|endpoint| lookup.pod(endpoint)).collect();
 
         Related {
-            namespace: lookup.namespace(&metadata.namespace),
-            service: service.and_then(|name| lookup.service(&metadata.namespace, name)),
+            namespace: lookup.namespace(metadata.namespace()),
+            service: service.and_then(|name| lookup.service(metadata.namespace(), name)),
             workloads: lookup.workloads(pods.iter().filter_map(Option::as_deref)),
             pods,
             nodes: match lookup.nodes {
@@ -38,91 +38,83 @@ impl Source for EndpointSlice {
     }
 
     fn target_count(&self, related: &Related) -> usize {
-        let ports = self.endpoints.iter().map(|endpoint| endpoint.addresses.len() * self.ports.len());
+        let ports = self.endpoints.iter().map(|endpoint| endpoint.addresses().count() * self.ports.len());
         ports.enumerate().map(|(index, ports)| related.address_target_count(index, ports)).sum()
     }
 
-    fn targets(&self, related: &Related) -> Vec<Labels> {
+    fn targets(self: Arc<Self>, related: Arc<Related>) -> Arc<dyn LabelSource> {
         if related.service.as_ref().is_some_and(|service| service.is_secondary_ip_family(&self.address_type))
         {
-            return Vec::new();
+            return Arc::new(Vec::<Labels>::new());
         }
-        let mut common = common_labels("endpointslice", self, related);
-        common.add("__meta_kubernetes_endpointslice_address_type", &*self.address_type);
-        let mut service_targets = ServiceTargets::new(&common, related);
-        for (index, endpoint) in self.endpoints.iter().enumerate() {
-            let pod = related.pods.get(index).cloned().flatten();
-            let mut endpoint_labels = endpoint.labels();
-            if let Some(Some(node)) = related.nodes.get(index) {
-                endpoint_labels.add_meta("node", node.meta());
-            }
-            for port in &self.ports {
-                for address in &endpoint.addresses {
-                    let mut labels = service_targets.base_labels(pod.as_ref());
-                    endpoint_labels.apply_to(&mut labels);
-                    port.add_to(&mut labels, address);
-                    service_targets.add(labels, pod.as_ref(), port.port, None);
-                }
-            }
-        }
-        service_targets.finish()
+        Arc::new(ServiceTargets::new(self, related))
     }
 }
 
-impl Endpoint {
-    /// Returns the endpoint's labels. Unknown fields produce no label.
-    fn labels(&self) -> LabelList {
-        let mut labels = LabelList::default();
-        let conditions = [
-            ("ready", self.conditions.ready),
-            ("serving", self.conditions.serving),
-            ("terminating", self.conditions.terminating),
-        ];
-        for (name, condition) in conditions {
-            if let Some(condition) = condition {
-                labels.add(
-                    format!("__meta_kubernetes_endpointslice_endpoint_conditions_{name}"),
-                    condition.to_string(),
-                );
-            }
-        }
-        let texts = [
-            ("hostname", self.hostname.as_deref()),
-            ("node_name", self.node_name.as_deref()),
-            ("zone", self.zone.as_deref()),
-        ];
-        for (name, text) in texts {
-            if let Some(text) = text {
-                labels.add(format!("__meta_kubernetes_endpointslice_endpoint_{name}"), text);
-            }
-        }
-        for (name, value) in self.deprecated_topology.iter() {
-            let name = super::sanitized(name);
-            labels
-                .add(format!("__meta_kubernetes_endpointslice_endpoint_topology_{name}"), value)
-                .add(format!("__meta_kubernetes_endpointslice_endpoint_topology_present_{name}"), "true");
-        }
-        if let Some(target) = &self.target_ref {
-            labels
-                .add("__meta_kubernetes_endpointslice_address_target_kind", &*target.kind)
-                .add("__meta_kubernetes_endpointslice_address_target_name", &*target.name);
-        }
+impl EndpointList for EndpointSlice {
+    fn common_labels(&self, related: &Related) -> LabelList {
+        let mut labels = service_labels("endpointslice", &self.metadata, related);
+        labels.add("__meta_kubernetes_endpointslice_address_type", &*self.address_type);
         labels
+    }
+
+    fn exposed_ports(&self) -> impl Iterator<Item = (ExposedPort, Option<u32>)> {
+        (0..).zip(&self.endpoints).flat_map(move |(endpoint, backend)| {
+            (0..).zip(&self.ports).flat_map(move |(port, declared)| {
+                let addresses = (0..).zip(backend.addresses());
+                addresses.map(move |(address, _)| (ExposedPort { endpoint, address, port }, declared.port))
+            })
+        })
+    }
+
+    fn add_labels(&self, labels: &mut LabelsBuilder, exposed: ExposedPort, pod: Option<&Pod>) {
+        let endpoint = &self.endpoints[exposed.endpoint as usize];
+        let address = endpoint.addresses().nth(exposed.address as usize).unwrap_or_default();
+        let port = &self.ports[exposed.port as usize];
+
+        labels
+            .add(ADDRESS, port.port.map_or_else(|| address.to_owned(), |number| host_port(address, number)));
+        add_endpoint(labels, endpoint);
+        add_port(labels, port);
+
+        if let Some(declared) = pod.and_then(|pod| pod.find_port(port.port?)) {
+            declared.add_to(labels, None);
+        }
     }
 }
 
-impl SlicePort {
-    fn add_to(&self, labels: &mut LabelsBuilder, address: &str) {
-        let text = |text: &Option<Box<str>>| text.as_deref().unwrap_or_default().to_owned();
+/// Adds the labels of an endpoint. Unknown fields produce no label.
+fn add_endpoint(labels: &mut LabelsBuilder, endpoint: &Endpoint) {
+    let properties = &*endpoint.properties;
+    let conditions = &properties.conditions;
+    let text = |condition: Option<bool>| condition.map_or("", bool_text);
+    let node_name = endpoint.node_name.as_deref().unwrap_or_default();
+
+    labels
+        .add("__meta_kubernetes_endpointslice_address_target_kind", &*properties.target_kind)
+        .add("__meta_kubernetes_endpointslice_address_target_name", endpoint.target_name())
+        .add("__meta_kubernetes_endpointslice_endpoint_conditions_ready", text(conditions.ready))
+        .add("__meta_kubernetes_endpointslice_endpoint_conditions_serving", text(conditions.serving))
+        .add("__meta_kubernetes_endpointslice_endpoint_conditions_terminating", text(conditions.terminating))
+        .add("__meta_kubernetes_endpointslice_endpoint_hostname", endpoint.hostname())
+        .add("__meta_kubernetes_endpointslice_endpoint_node_name", node_name)
+        .add("__meta_kubernetes_endpointslice_endpoint_zone", &*properties.zone);
+
+    for (name, value) in properties.deprecated_topology.iter() {
+        let name = sanitized(name);
         labels
-            .set("__meta_kubernetes_endpointslice_port_name", &text(&self.name))
-            .set("__meta_kubernetes_endpointslice_port_protocol", &text(&self.protocol))
-            .set("__meta_kubernetes_endpointslice_port_app_protocol", &text(&self.app_protocol));
-        match self.port {
-            None => labels.set(ADDRESS, address),
-            Some(port) => labels
-                .set(ADDRESS, &host_port(address, port))
-                .set("__meta_kubernetes_endpointslice_port", &port.to_string()),
-        };
+            .set(&format!("__meta_kubernetes_endpointslice_endpoint_topology_{name}"), value)
+            .set(&format!("__meta_kubernetes_endpointslice_endpoint_topology_present_{name}"), "true");
     }
+}
+
+fn add_port(labels: &mut LabelsBuilder, port: &SlicePort) {
+    let text = |text: &Option<Box<str>>| text.as_deref().unwrap_or_default().to_owned();
+    let number = port.port.map(|number| number.to_string()).unwrap_or_default();
+
+    labels
+        .add("__meta_kubernetes_endpointslice_port", number)
+        .add("__meta_kubernetes_endpointslice_port_app_protocol", text(&port.app_protocol))
+        .add("__meta_kubernetes_endpointslice_port_name", text(&port.name))
+        .add("__meta_kubernetes_endpointslice_port_protocol", text(&port.protocol));
 }

@@ -1,20 +1,21 @@
 //! Incrementally derives targets from one kind of object. Targets are built only for selected objects, and
 //! rebuilt only for changed ones.
 
-use std::cell::RefCell;
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::{Arc, Weak};
 
 use futures_util::future::select_all;
-use model::{Labels, LabelsList};
+use model::LabelsList;
+use model::labels::LabelSource;
 
 use super::dependents::{Dependency, Dependents};
 use super::workload::{Controllers, WorkloadLabels};
 use super::{ObjectLookup, Related, Source, Subset};
 use crate::access::Access;
 use crate::object::{JobMeta, Meta, Namespace, NodeMeta, Object, Pod, ReplicaSetMeta, Service};
-use crate::objects::Objects;
+use crate::objects::{Objects, compact, replace_entry};
 use crate::watches::{AnyView, Query, View, Watches};
 
 /// The maximum number of warnings to report.
@@ -115,47 +116,37 @@ struct NamespaceViews<S> {
 /// The targets of an object, and the objects that they were derived from.
 struct CachedTargets<S> {
     object: Arc<S>,
-    /// `None` if there are none, which is usual for pods.
-    related: Option<Box<Related>>,
+    related: Arc<Related>,
     /// The subsets that select the object own its targets.
-    targets: RefCell<Option<Weak<[Labels]>>>,
+    targets: Cell<Option<Weak<dyn LabelSource>>>,
 }
 
 impl<S: Source> CachedTargets<S> {
     fn new(object: Arc<S>, related: Related) -> Self {
-        Self {
-            object,
-            related: (!related.is_empty()).then(|| Box::new(related)),
-            targets: RefCell::default(),
-        }
+        Self { object, related: related.into_shared(), targets: Cell::default() }
     }
 
     fn target_count(&self) -> usize {
-        self.object.target_count(self.related())
+        self.object.target_count(&self.related)
     }
 
-    /// Builds the targets, unless a subset already has them.
-    fn targets(&self) -> Arc<[Labels]> {
-        let mut shared = self.targets.borrow_mut();
-        let existing = shared.as_ref().and_then(Weak::upgrade);
-        let targets = existing.unwrap_or_else(|| self.object.targets(self.related()).into());
+    /// Returns the targets, which are the same for all subsets.
+    fn targets(&self) -> Arc<dyn LabelSource> {
+        let existing = self.targets.take().as_ref().and_then(Weak::upgrade);
+        let targets = existing.unwrap_or_else(|| self.object.clone().targets(self.related.clone()));
 
-        *shared = Some(Arc::downgrade(&targets));
+        self.targets.set(Some(Arc::downgrade(&targets)));
         targets
-    }
-
-    fn related(&self) -> &Related {
-        self.related.as_deref().unwrap_or(&super::NO_RELATED)
     }
 
     /// Returns whether the targets were derived from this version of the object and of its related objects.
     fn is_current(&self, object: &Arc<S>, lookup: &ObjectLookup) -> bool {
         Arc::ptr_eq(&self.object, object)
-            && (lookup.is_unused() || self.related().is_identical(&object.related(lookup)))
+            && (lookup.is_unused() || self.related.is_identical(&object.related(lookup)))
     }
 
     fn selector_meta(&self) -> Option<&Meta> {
-        self.object.selector_meta(self.related())
+        self.object.selector_meta(&self.related)
     }
 }
 
@@ -247,6 +238,9 @@ impl<S: Source> Finder<S> {
 
     /// Updates the targets of `key`, whose object is `None` if it was deleted.
     fn update(&mut self, key: Arc<str>, object: Option<Arc<S>>, lookup: &ObjectLookup) {
+        // Only the key of the current version takes no memory of its own.
+        let key = object.as_ref().map_or(key, |object| object.meta().key().clone());
+
         if let Some(cached) = self.cached.get(&key) {
             if object.as_ref().is_some_and(|object| cached.is_current(object, lookup)) {
                 return;
@@ -268,7 +262,7 @@ impl<S: Source> Finder<S> {
         let related = object.related(lookup);
         let cached = CachedTargets::new(object, related);
         self.target_count += cached.target_count();
-        self.cached.insert(key, cached);
+        replace_entry(&mut self.cached, key, cached);
     }
 }
 
@@ -337,9 +331,14 @@ impl<S: Source> FindTargets for Finder<S> {
         };
         let snapshots: Vec<_> = scopes.iter().map(|scope| scope.objects.objects()).collect();
 
+        let is_first_list = self.cached.is_empty();
         for key in changed_keys.unwrap_or_else(|| self.outdated_keys(&snapshots, &lookup)) {
             let object = snapshots.iter().find_map(|objects| objects.get(&key));
             self.update(key, object, &lookup);
+        }
+
+        if is_first_list {
+            compact(&mut self.cached);
         }
         true
     }
@@ -365,9 +364,7 @@ impl<S: Source> FindTargets for Finder<S> {
             }
         }
 
-        subset.admit(self.target_count, |key| {
-            self.cached.get(key).map(CachedTargets::targets).unwrap_or_default()
-        });
+        subset.admit(self.target_count, |key| self.cached[key].targets());
         subset.targets()
     }
 
@@ -423,23 +420,27 @@ pub async fn wait_for_change(finder: &mut dyn FindTargets) {
 
 #[cfg(test)]
 mod tests {
-    use testkit::kubernetes::{ApiServer, synthetic_pod};
+    use serde_json::json;
+    use testkit::kubernetes::ApiServer;
 
     use super::*;
 
     #[tokio::test]
     async fn targets_exist_only_while_their_object_is_selected() {
         let server = ApiServer::start().await;
-        (0..3).for_each(|number| server.apply(synthetic_pod(number, 0)));
+        for name in ["web-0", "web-1", "web-2"] {
+            let metadata = json!({"name": name, "namespace": "a"});
+            let spec = json!({"ports": [{"port": 80}]});
+            server.apply(json!({"apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": spec}));
+        }
         let access = Access::Server { url: server.url().parse().unwrap(), client: Box::default() };
-        let mut finder = Finder::<Pod>::new(&access, &Selection::default());
+        let mut finder = Finder::<Service>::new(&access, &Selection::default());
         testkit::until("the first list", || finder.refresh()).await;
-        let built = || {
-            finder.cached.values().filter_map(|cached| cached.targets.borrow().as_ref()?.upgrade()).count()
-        };
+        let built =
+            || finder.cached.values().filter(|cached| Arc::strong_count(&cached.targets()) > 1).count();
 
         let mut subset = Subset::new("");
-        finder.select(&mut subset, &|meta| meta.is_some_and(|meta| meta.name.ends_with('1')));
+        finder.select(&mut subset, &|meta| meta.is_some_and(|meta| meta.name().ends_with('1')));
         assert_eq!(built(), 1);
 
         drop(subset);

@@ -1,23 +1,25 @@
 //! Role `ingress`: a target for each path of a rule.
 
-use model::Labels;
+use std::sync::Arc;
+
+use model::labels::LabelSource;
 
 use super::{ADDRESS, LabelList, NAMESPACE, ObjectLookup, Related, Source};
 use crate::object::{Ingress, Object as _, Rule};
 
 impl Source for Ingress {
     fn related(&self, lookup: &ObjectLookup) -> Related {
-        Related { namespace: lookup.namespace(&self.metadata.namespace), ..Related::default() }
+        Related { namespace: lookup.namespace(self.metadata.namespace()), ..Related::default() }
     }
 
     fn target_count(&self, _: &Related) -> usize {
         self.spec.rules.iter().map(|rule| rule.http.as_ref().map_or(1, |http| http.paths.len())).sum()
     }
 
-    fn targets(&self, related: &Related) -> Vec<Labels> {
+    fn targets(self: Arc<Self>, related: Arc<Related>) -> Arc<dyn LabelSource> {
         let mut common = LabelList::default();
         common
-            .add(NAMESPACE, &*self.metadata.namespace)
+            .add(NAMESPACE, self.metadata.namespace())
             .add("__meta_kubernetes_ingress_class_name", &*self.spec.ingress_class_name)
             .add_meta("ingress", &self.metadata);
         if let Some(namespace) = &related.namespace {
@@ -45,7 +47,7 @@ impl Source for Ingress {
                 Some(http) => http.paths.iter().map(|path| target(&path.path)).collect::<Vec<_>>(),
             }
         };
-        self.spec.rules.iter().flat_map(targets).collect()
+        Arc::new(self.spec.rules.iter().flat_map(targets).collect::<Vec<_>>())
     }
 }
 

@@ -10,19 +10,20 @@ mod node;
 mod pod;
 mod segments;
 mod service;
+mod service_targets;
 mod subset;
 mod template;
 mod workload;
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
-use model::labels::{Pairs, sanitized};
+use model::labels::{LabelSource, Pairs, sanitized};
 use model::{Labels, LabelsBuilder};
 
 use crate::object::{
-    JobMeta, Meta, Namespace, NodeMeta, Object, Pod, Reference, ReplicaSetMeta, Service, key,
+    Endpoint, JobMeta, Meta, Namespace, NodeMeta, Object, Pod, ReplicaSetMeta, Service, key,
 };
 use crate::objects::Objects;
 
@@ -42,8 +43,8 @@ pub trait Source: Object {
     /// Finds the related objects that contribute labels to the targets.
     fn related(&self, lookup: &ObjectLookup) -> Related;
 
-    /// The targets.
-    fn targets(&self, related: &Related) -> Vec<Labels>;
+    /// Returns the targets. Those of pods and endpoints are derived each time that they are read.
+    fn targets(self: Arc<Self>, related: Arc<Related>) -> Arc<dyn LabelSource>;
 
     /// Estimates the number of targets without building them. It is 0 only if there are none.
     fn target_count(&self, related: &Related) -> usize;
@@ -91,7 +92,7 @@ impl ObjectLookup {
 
         // Only a pod names its controller, and the dependencies must follow from `object` alone. It therefore
         // depends on all controllers of its namespace.
-        let namespace = &object.meta().namespace;
+        let namespace = object.meta().namespace();
         if self.controllers.labels.deployment {
             dependencies.push(Dependency::on::<ReplicaSetMeta>(namespace));
         }
@@ -127,9 +128,12 @@ impl ObjectLookup {
             && self.controllers.labels == WorkloadLabels::default()
     }
 
-    fn pod(&self, reference: Option<&Reference>) -> Option<Arc<Pod>> {
-        let reference = reference.filter(|reference| &*reference.kind == "Pod")?;
-        self.find_namespaced(&self.pods, &reference.namespace, &reference.name)
+    fn pod(&self, endpoint: &Endpoint) -> Option<Arc<Pod>> {
+        self.find_namespaced(
+            &self.pods,
+            &endpoint.properties.target_namespace,
+            endpoint.target_of_kind("Pod")?,
+        )
     }
 
     fn service(&self, namespace: &str, name: &str) -> Option<Arc<Service>> {
@@ -155,19 +159,28 @@ pub struct Related {
     /// The node of each address. Empty if node labels are not requested.
     nodes: Vec<Option<Arc<NodeMeta>>>,
     /// The requested workload labels, by the key of the pod.
-    workloads: BTreeMap<Box<str>, Workload>,
+    workloads: BTreeMap<Arc<str>, Workload>,
 }
 
-/// The related objects of an object that has none.
-static NO_RELATED: Related = Related {
-    namespace: None,
-    service: None,
-    pods: Vec::new(),
-    nodes: Vec::new(),
-    workloads: BTreeMap::new(),
-};
-
 impl Related {
+    /// Moves the value to the heap. Most pods have no related objects, and share one empty value.
+    fn into_shared(self) -> Arc<Self> {
+        static EMPTY: LazyLock<Arc<Related>> = LazyLock::new(Arc::default);
+        if self.is_empty() { EMPTY.clone() } else { Arc::new(self) }
+    }
+
+    /// Returns the pod of the address at `index`.
+    fn pod(&self, index: u32) -> Option<&Pod> {
+        self.pods.get(index as usize)?.as_deref()
+    }
+
+    /// Adds the labels of the node of the address at `index`, if they are requested.
+    fn add_node(&self, labels: &mut LabelsBuilder, index: u32) {
+        if let Some(Some(node)) = self.nodes.get(index as usize) {
+            LabelList::default().add_meta("node", node.meta()).apply_to(labels);
+        }
+    }
+
     fn service(&self) -> Option<&Meta> {
         self.service.as_ref().map(|service| service.meta())
     }
@@ -205,7 +218,7 @@ impl Related {
 }
 
 /// Accumulates labels. A later value replaces an earlier one of the same name.
-#[derive(Clone, Default)]
+#[derive(Default)]
 struct LabelList(Vec<(String, String)>);
 
 impl LabelList {
@@ -216,7 +229,7 @@ impl LabelList {
 
     /// Name, labels and annotations of an object.
     fn add_meta(&mut self, kind: &str, meta: &Meta) -> &mut Self {
-        self.add(format!("__meta_kubernetes_{kind}_name"), &*meta.name).add_attached(kind, meta)
+        self.add(format!("__meta_kubernetes_{kind}_name"), meta.name()).add_attached(kind, meta)
     }
 
     fn add_attached(&mut self, kind: &str, meta: &Meta) -> &mut Self {
@@ -227,9 +240,8 @@ impl LabelList {
     /// agree.
     fn add_pairs(&mut self, kind: &str, section: &str, pairs: &Pairs) -> &mut Self {
         for (name, value) in pairs.iter() {
-            let name = sanitized(name);
-            self.add(format!("__meta_kubernetes_{kind}_{section}_{name}"), value);
-            self.add(format!("__meta_kubernetes_{kind}_{section}present_{name}"), "true");
+            let [label, presence] = pair_names(kind, section, &sanitized(name));
+            self.add(label, value).add(presence, "true");
         }
         self
     }
@@ -244,6 +256,15 @@ impl LabelList {
             labels.set(name, value);
         }
     }
+}
+
+/// Returns the names of the labels for the value and the presence of a label or annotation of an object.
+fn pair_names(kind: &str, section: &str, sanitized_name: &str) -> [String; 2] {
+    ["_", "present_"].map(|infix| ["__meta_kubernetes_", kind, "_", section, infix, sanitized_name].concat())
+}
+
+fn bool_text(value: bool) -> &'static str {
+    if value { "true" } else { "false" }
 }
 
 /// Host and port, with brackets around IPv6 addresses.

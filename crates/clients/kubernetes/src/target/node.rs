@@ -1,6 +1,9 @@
 //! Role `node`: a target for each node, which is its kubelet.
 
+use std::sync::Arc;
+
 use model::Labels;
+use model::labels::LabelSource;
 
 use super::{ADDRESS, LabelList, ObjectLookup, Related, Source, host_port, sanitized};
 use crate::object::Node;
@@ -18,11 +21,11 @@ impl Source for Node {
         1
     }
 
-    fn targets(&self, _: &Related) -> Vec<Labels> {
+    fn targets(self: Arc<Self>, _: Arc<Related>) -> Arc<dyn LabelSource> {
         let addresses = &self.status.addresses;
         let first_of_type = |kind: &str| addresses.iter().find(|address| &*address.kind == kind);
         let Some(address) = ADDRESS_TYPE_PREFERENCE.iter().find_map(|kind| first_of_type(kind)) else {
-            return Vec::new();
+            return Arc::new(Vec::<Labels>::new());
         };
         let mut labels = LabelList::default();
         labels.add("__meta_kubernetes_node_provider_id", &*self.spec.provider_id);
@@ -37,7 +40,7 @@ impl Source for Node {
             labels.add(format!("__meta_kubernetes_node_address_{kind}"), &*address.address);
         }
         let port = self.status.daemon_endpoints.kubelet_endpoint.port;
-        labels.add(ADDRESS, host_port(&address.address, port)).add("instance", &*self.metadata.name);
-        vec![labels.build()]
+        labels.add(ADDRESS, host_port(&address.address, port)).add("instance", self.metadata.name());
+        Arc::new(vec![labels.build()])
     }
 }

@@ -5,7 +5,7 @@ use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::ops::Bound;
 use std::sync::Arc;
 
-use model::{Labels, LabelsList};
+use model::{LabelsList, LazyLabels};
 
 /// A range of object keys.
 pub(super) type KeyRange<'a> = (Bound<&'a str>, Bound<&'a str>);
@@ -47,9 +47,9 @@ impl Segments {
     }
 
     /// Returns all targets. `targets_in` lists those of an outdated segment.
-    pub fn rebuild(&mut self, targets_in: impl Fn(KeyRange<'_>) -> Vec<Labels>) -> LabelsList {
+    pub fn rebuild(&mut self, targets_in: impl Fn(KeyRange<'_>) -> Vec<LazyLabels>) -> LabelsList {
         let [lowest, higher @ ..] = &mut self.levels;
-        lowest.rebuild(|range, previous| previous.updated(&targets_in(range)));
+        lowest.rebuild(|range, previous| previous.with_members(&targets_in(range)));
 
         let mut lower = &lowest.lists;
         for level in higher {
@@ -91,6 +91,8 @@ impl Level {
 mod tests {
     use std::cell::Cell;
 
+    use model::Labels;
+
     use super::*;
 
     #[test]
@@ -112,12 +114,14 @@ mod tests {
             }
 
             let list = segments.rebuild(|range| {
-                let targets: Vec<_> =
-                    objects.range::<str, _>(range).map(|(_, labels)| labels.clone()).collect();
+                let targets: Vec<_> = objects
+                    .range::<str, _>(range)
+                    .map(|(_, labels)| LazyLabels::from(labels.clone()))
+                    .collect();
                 read.set(read.get() + targets.len());
                 targets
             });
-            assert!(list.iter().eq(objects.values()), "round {round}");
+            assert!(list.iter().eq(objects.values().cloned()), "round {round}");
         }
         assert!(read.get() < 300 * 1000, "{}", read.get());
     }

@@ -1,23 +1,25 @@
 //! Role `service`: a target for each port of a service.
 
-use model::Labels;
+use std::sync::Arc;
+
+use model::labels::LabelSource;
 
 use super::{ADDRESS, LabelList, NAMESPACE, ObjectLookup, Related, Source, host_port};
 use crate::object::{Object as _, Service};
 
 impl Source for Service {
     fn related(&self, lookup: &ObjectLookup) -> Related {
-        Related { namespace: lookup.namespace(&self.metadata.namespace), ..Related::default() }
+        Related { namespace: lookup.namespace(self.metadata.namespace()), ..Related::default() }
     }
 
     fn target_count(&self, _: &Related) -> usize {
         self.spec.ports.len()
     }
 
-    fn targets(&self, related: &Related) -> Vec<Labels> {
-        let Self { metadata, spec, .. } = self;
+    fn targets(self: Arc<Self>, related: Arc<Related>) -> Arc<dyn LabelSource> {
+        let Self { metadata, spec, .. } = &*self;
         let mut common = LabelList::default();
-        common.add(NAMESPACE, &*metadata.namespace).add_meta("service", metadata);
+        common.add(NAMESPACE, metadata.namespace()).add_meta("service", metadata);
         if let Some(namespace) = &related.namespace {
             common.add_attached("namespace", namespace.meta());
         }
@@ -32,7 +34,7 @@ impl Source for Service {
         }
         let common = common.build();
         let target = |port: &crate::object::Port| {
-            let host = format!("{}.{}.svc", metadata.name, metadata.namespace);
+            let host = format!("{}.{}.svc", metadata.name(), metadata.namespace());
             let mut labels = common.to_builder();
             labels
                 .set(ADDRESS, &host_port(&host, port.port))
@@ -41,7 +43,7 @@ impl Source for Service {
                 .set("__meta_kubernetes_service_port_protocol", &port.protocol);
             labels.build()
         };
-        spec.ports.iter().map(target).collect()
+        Arc::new(spec.ports.iter().map(target).collect::<Vec<_>>())
     }
 }
 

@@ -4,14 +4,19 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use memory::Budget;
-use model::{Labels, LabelsList};
+use model::labels::LabelSource;
+use model::{LabelsList, LazyLabels};
 
 use super::segments::Segments;
+use crate::objects::{compact, replace_entry};
 
-/// The memory of a label set.
-const LABELS_BYTES: usize = 512;
-/// The memory of a label set and of its relabeled copy.
-const TARGET_BYTES: usize = 2 * LABELS_BYTES;
+/// The memory of a target in the subset and its list.
+const MEMBER_BYTES: usize = 64;
+/// The memory of a target here and in the components that relabel it. A scrape job admits its own share.
+const ADMITTED_BYTES: usize = 2 * MEMBER_BYTES;
+/// The memory of a target that is reported as missing. It includes a typical share of scraping, so that
+/// raising the limit by that much is enough.
+const TARGET_BYTES: usize = 768;
 
 /// The state of one selection among the objects of one finder; see [`super::FindTargets::select`].
 pub struct Subset {
@@ -20,7 +25,7 @@ pub struct Subset {
     /// The number of the finder's refresh that the subset reflects.
     pub(super) refresh: Option<u64>,
     budget: &'static Budget,
-    members: BTreeMap<Arc<str>, Arc<[Labels]>>,
+    members: BTreeMap<Arc<str>, Arc<dyn LabelSource>>,
     /// The number of targets of all members.
     len: usize,
     /// The selected objects whose targets have not been built, each with their estimated number.
@@ -49,7 +54,11 @@ impl Subset {
     /// Returns the memory that the omitted targets need, or 0 if all fit.
     #[must_use]
     pub fn missing_bytes(&self) -> usize {
-        self.waiting.values().sum::<usize>() * TARGET_BYTES
+        self.waiting_len() * TARGET_BYTES
+    }
+
+    fn waiting_len(&self) -> usize {
+        self.waiting.values().sum()
     }
 
     /// Returns whether the subset is empty because its first list has not fitted yet.
@@ -65,7 +74,12 @@ impl Subset {
 
     /// Selects a new or changed object with about `count` targets. Those of a member are rebuilt regardless
     /// of the budget, because that is how the deleted pods of a service disappear.
-    pub(super) fn select(&mut self, key: &Arc<str>, count: usize, build: impl FnOnce() -> Arc<[Labels]>) {
+    pub(super) fn select(
+        &mut self,
+        key: &Arc<str>,
+        count: usize,
+        build: impl FnOnce() -> Arc<dyn LabelSource>,
+    ) {
         if count == 0 {
             self.remove(key);
         } else if self.members.contains_key(key) {
@@ -75,38 +89,41 @@ impl Subset {
         }
     }
 
-    fn insert(&mut self, key: Arc<str>, targets: Arc<[Labels]>) {
+    fn insert(&mut self, key: Arc<str>, targets: Arc<dyn LabelSource>) {
         self.segments.record_update(&key);
-        self.len += targets.len();
-        self.len -= self.members.insert(key, targets).map_or(0, |previous| previous.len());
+        self.len += targets.count();
+        self.len -= replace_entry(&mut self.members, key, targets).map_or(0, |previous| previous.count());
     }
 
     pub(super) fn remove(&mut self, key: &str) {
         self.waiting.remove(key);
 
         if let Some(targets) = self.members.remove(key) {
-            self.len -= targets.len();
+            self.len -= targets.count();
             self.segments.record_removal(key);
         }
     }
 
     /// Builds the targets of the waiting objects, if they fit. `total` counts the targets of all the finder's
     /// objects: the budget exempts small lists, but hundreds of small monitors make a large one.
-    pub(super) fn admit(&mut self, total: usize, build: impl Fn(&str) -> Arc<[Labels]>) {
-        let total_bytes = total * TARGET_BYTES;
-        let fits =
-            self.budget.admit_growth(total_bytes.saturating_sub(self.missing_bytes()), total_bytes).is_ok();
+    pub(super) fn admit(&mut self, total: usize, build: impl Fn(&str) -> Arc<dyn LabelSource>) {
+        let is_first_list = self.members.is_empty();
+        let admitted = total.saturating_sub(self.waiting_len());
+        let fits = self.budget.admit_growth(admitted * ADMITTED_BYTES, total * ADMITTED_BYTES).is_ok();
 
         for (key, count) in std::mem::take(&mut self.waiting) {
             if fits || self.ceiling.is_some_and(|ceiling| self.len + count <= ceiling) {
                 let targets = build(&key);
-                self.budget.anticipate(targets.len() * LABELS_BYTES);
+                self.budget.anticipate(targets.count() * MEMBER_BYTES);
                 self.insert(key, targets);
             } else {
                 self.waiting.insert(key, count);
             }
         }
 
+        if is_first_list {
+            compact(&mut self.members);
+        }
         if fits {
             self.ceiling = Some(self.len);
         }
@@ -114,19 +131,21 @@ impl Subset {
 
     pub(super) fn targets(&mut self) -> LabelsList {
         self.segments.rebuild(|range| {
-            self.members.range::<str, _>(range).flat_map(|(_, targets)| targets.iter()).cloned().collect()
+            self.members.range::<str, _>(range).flat_map(|(_, targets)| LazyLabels::all_of(targets)).collect()
         })
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use model::Labels;
+
     use super::*;
 
     const LIMIT: usize = 64 << 10;
 
-    fn build(key: &str) -> Arc<[Labels]> {
-        Arc::new([Labels::from_iter([("name", key)])])
+    fn build(key: &str) -> Arc<dyn LabelSource> {
+        Arc::new(vec![Labels::from_iter([("name", key)])])
     }
 
     /// Selects further objects, and returns the names of all targets.
@@ -136,7 +155,7 @@ mod tests {
         }
         subset.admit(100, build);
 
-        subset.targets().iter().filter_map(|labels| labels.get("name")).collect()
+        subset.targets().iter_retained().filter_map(|labels| labels.get("name")).collect()
     }
 
     #[test]
@@ -144,11 +163,11 @@ mod tests {
         static BUDGET: Budget = Budget::new(LIMIT);
         let mut subset = Subset { budget: &BUDGET, ..Subset::new("") };
 
-        subset.select(&Arc::from("a"), 100, || panic!("built"));
-        subset.admit(100, |_| panic!("built"));
+        subset.select(&Arc::from("a"), 1000, || panic!("built"));
+        subset.admit(1000, |_| panic!("built"));
 
         assert!(subset.is_rejected());
-        assert_eq!(subset.missing_bytes(), 100 * TARGET_BYTES);
+        assert_eq!(subset.missing_bytes(), 1000 * TARGET_BYTES);
     }
 
     #[test]

@@ -1,17 +1,17 @@
 //! Stores the labels that the pods of a workload or a service have in common only once (ADR 70).
 
+use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
 use std::sync::OnceLock;
 
-use model::labels::Pairs;
+use model::labels::{Pairs, sanitized};
 use model::{Labels, LabelsBuilder};
 
-use super::LabelList;
-use super::pod::{add_container, remove_container};
+use super::{LabelList, pair_names};
 use crate::object::{Pod, Shared};
 
-/// The labels of one pod, from which the targets of similar pods store only their differences. The choice of
-/// that pod affects memory use, but never the resulting labels.
+/// The labels and annotations of one pod, on which the targets of similar pods are based. The choice of that
+/// pod affects the cost, but never the resulting labels.
 #[derive(Debug)]
 pub(super) struct PodTemplate {
     base: Labels,
@@ -24,29 +24,21 @@ impl PodTemplate {
     pub fn new(pod: &Pod, mut common: LabelList) -> Self {
         common.add_attached("pod", &pod.metadata);
 
-        let mut base: LabelsBuilder = common.0.into_iter().collect();
-        set_fields(&mut base, pod);
-        if let Some((container, is_init)) = pod.containers().next() {
-            add_container(&mut base, container, is_init);
-        }
-
         Self {
-            base: base.build(),
+            base: common.build(),
             labels: pod.metadata.labels.clone(),
             annotations: pod.metadata.annotations.clone(),
         }
     }
 
-    /// Returns the labels that all targets of `pod` share.
-    pub fn labels_of(&self, pod: &Pod) -> LabelsBuilder {
+    /// Returns the labels of a target of `pod`. `add_own` adds those of its address and container.
+    pub fn derive(&self, pod: &Pod, add_own: impl FnOnce(&mut LabelsBuilder)) -> LabelsBuilder {
         let mut labels = self.base.to_builder();
 
-        set_fields(&mut labels, pod);
+        add_own(&mut labels);
+        add_fields(&mut labels, pod);
         replace_pairs(&mut labels, "label", &self.labels, &pod.metadata.labels);
         replace_pairs(&mut labels, "annotation", &self.annotations, &pod.metadata.annotations);
-
-        // Most targets set the same container again, which then takes no memory.
-        remove_container(&mut labels);
         labels
     }
 }
@@ -68,45 +60,56 @@ impl Hash for TemplateCell {
 }
 
 impl Pod {
-    /// Returns the labels that all targets of the pod share, based on the first pod of its controller.
-    pub(super) fn labels(&self) -> LabelsBuilder {
+    /// Like [`PodTemplate::derive`], with the first pod of the controller as the template.
+    pub(super) fn derive_with_controller(&self, add_own: impl FnOnce(&mut LabelsBuilder)) -> LabelsBuilder {
         let own_template = || PodTemplate::new(self, LabelList::default());
 
         match &self.metadata.controller {
-            Some(controller) => controller.template.0.get_or_init(own_template).labels_of(self),
-            None => own_template().labels_of(self),
+            Some(controller) => controller.template.0.get_or_init(own_template).derive(self, add_own),
+            None => own_template().derive(self, add_own),
         }
     }
 }
 
-/// Sets the labels with fixed names. An empty field removes the template's value.
-fn set_fields(labels: &mut LabelsBuilder, Pod { metadata, spec, status }: &Pod) {
+/// Adds the labels with fixed names.
+fn add_fields(labels: &mut LabelsBuilder, Pod { metadata, spec, status }: &Pod) {
     let ready = if status.ready.is_empty() { "unknown".to_owned() } else { status.ready.to_lowercase() };
     let controller = metadata.controller.as_deref();
 
     labels
-        .set("__meta_kubernetes_pod_name", &metadata.name)
-        .set("__meta_kubernetes_pod_uid", &metadata.uid)
-        .set("__meta_kubernetes_pod_ip", &status.pod_ip)
-        .set("__meta_kubernetes_pod_ready", &ready)
-        .set("__meta_kubernetes_pod_phase", &status.phase)
-        .set("__meta_kubernetes_pod_node_name", &spec.node_name)
-        .set("__meta_kubernetes_pod_host_ip", &status.host_ip)
-        .set("__meta_kubernetes_pod_controller_kind", controller.map_or("", |controller| &controller.kind))
-        .set("__meta_kubernetes_pod_controller_name", controller.map_or("", |controller| &controller.name));
+        .add("__meta_kubernetes_pod_controller_kind", controller.map_or("", |controller| &controller.kind))
+        .add("__meta_kubernetes_pod_controller_name", controller.map_or("", |controller| &controller.name))
+        .add("__meta_kubernetes_pod_host_ip", &*status.host_ip)
+        .add("__meta_kubernetes_pod_ip", &*status.pod_ip)
+        .add("__meta_kubernetes_pod_name", metadata.name())
+        .add("__meta_kubernetes_pod_node_name", &*spec.node_name)
+        .add("__meta_kubernetes_pod_phase", &*status.phase)
+        .add("__meta_kubernetes_pod_ready", ready)
+        .add("__meta_kubernetes_pod_uid", metadata.uid());
 }
 
 /// Replaces the template's labels or annotations. StatefulSets and network plugins give each pod its own.
 fn replace_pairs(labels: &mut LabelsBuilder, section: &str, old: &Pairs, new: &Pairs) {
-    if old == new {
+    if std::ptr::eq(old, new) {
         return;
     }
 
-    let removed: Pairs = old.iter().filter(|(name, _)| new.get(name).is_none()).collect();
-    for (name, _) in &LabelList::default().add_pairs("pod", section, &removed).0 {
-        labels.remove(name);
+    let removed = old.iter().filter(|(name, _)| new.get(name).is_none());
+    let changed = new.iter().filter(|(name, value)| old.get(name) != Some(*value));
+    let mut values: BTreeMap<String, Option<&str>> =
+        removed.chain(changed).map(|(name, _)| (sanitized(name), None)).collect();
+
+    // An unchanged name can be sanitized to the same label, and the last one wins.
+    for (name, value) in new.iter() {
+        if let Some(latest) = values.get_mut(&sanitized(name)) {
+            *latest = Some(value);
+        }
     }
-    LabelList::default().add_pairs("pod", section, new).apply_to(labels);
+
+    for (name, value) in values {
+        let [label, presence] = pair_names("pod", section, &name);
+        labels.set(&label, value.unwrap_or_default()).set(&presence, value.map_or("", |_| "true"));
+    }
 }
 
 #[cfg(test)]
@@ -128,11 +131,13 @@ mod tests {
             synthetic_pod(1, 1),
             synthetic_pod(77, 0),
             json!({}),
+            json!({"metadata": {"labels": {"a.b": "3", "a/b": "2"}}}),
             json!({"metadata": {"labels": {"a.b": "1", "a/b": "2"}, "annotations": {"c": "3"}}}),
             json!({"metadata": {"labels": {"a.b": "1"}, "annotations": {"c": ""}}}),
         ]
         .map(parse);
-        let labels = |template, pod| PodTemplate::new(template, LabelList::default()).labels_of(pod).build();
+        let labels =
+            |template, pod| PodTemplate::new(template, LabelList::default()).derive(pod, |_| {}).build();
 
         for template in &pods {
             for pod in &pods {
@@ -155,8 +160,7 @@ mod tests {
         let targets = pod_targets(pods.iter());
 
         assert_eq!(targets[1].get("__meta_kubernetes_pod_annotation_own"), Some("db-1"));
-        for name in ["__meta_kubernetes_pod_annotation_team", "__meta_kubernetes_pod_container_image"] {
-            assert!(std::ptr::eq(targets[0].get(name).unwrap(), targets[1].get(name).unwrap()), "{name}");
-        }
+        let name = "__meta_kubernetes_pod_annotation_team";
+        assert!(std::ptr::eq(targets[0].get(name).unwrap(), targets[1].get(name).unwrap()));
     }
 }

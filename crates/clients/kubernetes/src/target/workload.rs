@@ -1,6 +1,7 @@
 //! The labels that name the Deployment, Job or CronJob of a pod.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use model::LabelsBuilder;
 
@@ -37,13 +38,13 @@ impl ObjectLookup {
     pub(super) fn workloads<'a>(
         &self,
         pods: impl IntoIterator<Item = &'a Pod>,
-    ) -> BTreeMap<Box<str>, Workload> {
+    ) -> BTreeMap<Arc<str>, Workload> {
         if self.controllers.labels == WorkloadLabels::default() {
             return BTreeMap::new();
         }
 
         let workloads =
-            pods.into_iter().filter_map(|pod| Some((pod.metadata.key(), self.controllers.of(pod)?)));
+            pods.into_iter().filter_map(|pod| Some((pod.metadata.key().clone(), self.controllers.of(pod)?)));
         workloads.collect()
     }
 }
@@ -51,7 +52,7 @@ impl ObjectLookup {
 impl Controllers {
     fn of(&self, pod: &Pod) -> Option<Workload> {
         let controller = pod.metadata.controller.as_ref()?;
-        let namespace = &pod.metadata.namespace;
+        let namespace = pod.metadata.namespace();
         let mut labels = Vec::new();
 
         match &*controller.kind {
@@ -95,7 +96,7 @@ impl Related {
             return;
         }
 
-        for (name, value) in self.workloads.get(&pod.metadata.key()).iter().flat_map(|workload| &workload.0) {
+        for (name, value) in self.workloads.get(pod.metadata.key()).iter().flat_map(|workload| &workload.0) {
             labels.set(name, value);
         }
     }

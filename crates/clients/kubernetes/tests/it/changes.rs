@@ -25,7 +25,7 @@ async fn restart_during_a_paginated_list_repeats_no_event() {
         let mut changes = Changes::<Event>::open(api.clone(), Query::default(), &position).await.unwrap();
         let batch = changes.next().await.unwrap();
 
-        received.extend(batch.objects.iter().map(|event| event.meta().name.to_string()));
+        received.extend(batch.objects.iter().map(|event| event.meta().name().to_string()));
         position = batch.version.unwrap_or(position);
     }
 

@@ -83,7 +83,7 @@ async fn updated_targets_equal_those_of_a_new_finder() {
     targets(&mut finder).await;
     let pod_storage = |finder: &Finder<Pod>| {
         let unchanged = finder.select(&mut Subset::new("team-1"), &|_| true);
-        unchanged.iter().next().unwrap().get("__address__").unwrap().as_ptr().addr()
+        unchanged.members().next().unwrap().clone()
     };
     let storage_before = pod_storage(&finder);
 

@@ -42,7 +42,7 @@ impl DesiredGroups {
                 }
             }
         }
-        let parts = [settings.prefix, &meta.namespace, &meta.name, &meta.uid];
+        let parts = [settings.prefix, meta.namespace(), meta.name(), meta.uid()];
         self.groups.insert(parts.join(settings.separator), groups);
     }
 }

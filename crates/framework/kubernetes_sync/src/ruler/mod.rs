@@ -115,9 +115,9 @@ impl<R: Ruler> Mirror for Rules<R> {
         let DesiredGroups { groups, mut failures } = DesiredGroups::from_rules::<R>(&settings, rules);
         failures.extend(self.reconcile(&settings, &groups).await);
         let info = |rule: &Arc<PrometheusRule>| RuleInfo {
-            namespace: rule.metadata.namespace.to_string(),
-            name: rule.metadata.name.to_string(),
-            uid: rule.metadata.uid.to_string(),
+            namespace: rule.metadata.namespace().to_string(),
+            name: rule.metadata.name().to_string(),
+            uid: rule.metadata.uid().to_string(),
             num_rule_groups: rule.spec.groups.len(),
         };
         SyncResult {
