@@ -61,16 +61,19 @@ fn page(
     notes: Option<&str>,
     metrics: &str,
 ) -> String {
-    let arguments = (registration.arguments)();
     let mut page = format!("# {}\n\n", registration.name);
-    let _ = match registration.alternative {
-        Some(alternative) => writeln!(
+    if let Some(alternative) = registration.alternative {
+        let _ = writeln!(
             page,
-            "**Not implemented.** A configuration with this component loads, but the component has no effect: \
-             {alternative}."
-        ),
-        None => writeln!(page, "Stability: {}.\n\n{}", registration.stability, tables::prose(arguments.doc)),
-    };
+            "**Not implemented.** The component accepts Alloy's arguments and blocks, so a configuration with \
+             it loads, but it has no effect: {alternative}."
+        );
+        page.extend(notes.map(|notes| format!("\n{}\n", notes.trim())));
+        return page;
+    }
+
+    let arguments = (registration.arguments)();
+    let _ = writeln!(page, "Stability: {}.\n\n{}", registration.stability, tables::prose(arguments.doc));
     if let Some(remedy) = registration.linux_only {
         let _ = writeln!(
             page,

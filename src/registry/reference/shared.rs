@@ -26,7 +26,7 @@ struct BlockUsage {
 impl SharedBlocks {
     pub fn new(registrations: &[&Registration]) -> Self {
         let mut usages = Vec::new();
-        for registration in registrations {
+        for registration in registrations.iter().filter(|registration| registration.alternative.is_none()) {
             collect((registration.arguments)(), registration.name, &mut usages);
         }
         usages.retain(|usage| {
