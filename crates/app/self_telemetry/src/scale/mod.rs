@@ -27,6 +27,8 @@ const SAMPLE_SECONDS: f64 = 1.0 / 350_000.0;
 const MIN_DIVISIBLE_LOAD: f64 = 0.25;
 /// A node with a longer delivery lag prevents scaling down.
 const MAX_LAG_SECONDS: u64 = 60;
+/// The expected load of the busiest node, relative to the mean.
+const IMBALANCE: f64 = 1.1;
 
 /// The capacity of a node.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -202,7 +204,14 @@ impl Recommendation {
         // The lowest load that keeps the current nodes, and adds one for each node under memory pressure.
         let min_nodes = if strained + unresponsive > 0 { node_count + pressured as f64 } else { 0.0 };
         let min_load = target * min_nodes;
+        let load_with_spare = target * nodes_to_survive_a_loss(sum);
+
         let reason = match (strained, unresponsive) {
+            _ if load_with_spare > sum.max(min_load) => {
+                format!(
+                    "total load is {sum:.2} times the capacity of one node, and must fit after a node is lost"
+                )
+            }
             _ if sum >= min_load => {
                 format!(
                     "total load is {sum:.2} times the capacity of one node; target utilization is {target}"
@@ -216,11 +225,17 @@ impl Recommendation {
                 "{strained} nodes are low on memory or have delivery lag, so the cluster is not scaled down"
             ),
         };
-        let load = sum.max(min_load);
+        let load = sum.max(min_load).max(load_with_spare);
         // Allow for floating-point error.
         let desired_replicas = ((load / target - 1e-9).ceil() as u64).max(1);
         Self { load, desired_replicas, reason }
     }
+}
+
+/// Returns the size at which the remaining nodes can take the load of a lost one, or 0 if any single node can.
+/// The headroom of the target utilization covers that only in a large cluster.
+fn nodes_to_survive_a_loss(load: f64) -> f64 {
+    if load > 1.0 { (load * IMBALANCE).ceil() + 1.0 } else { 0.0 }
 }
 
 /// `collector_scale_load_ratio`, computed at collection time.
@@ -287,10 +302,20 @@ mod tests {
 
     #[test]
     fn replicas_follow_the_total_load() {
-        let recommendation = recommend(&[node(0.7), node(0.7), node(0.7)]);
-        assert_eq!((recommendation.desired_replicas, recommendation.load), (3, 0.7 + 0.7 + 0.7));
-        assert_eq!(recommend(&[node(2.0)]).desired_replicas, 3);
+        let recommendation = recommend(&[node(0.5); 14]);
+        assert_eq!((recommendation.desired_replicas, recommendation.load), (10, 7.0));
+        assert_eq!(recommend(&[node(1.8)]).desired_replicas, 3);
         assert_eq!(recommend(&[node(0.0), node(0.0)]).desired_replicas, 1);
+    }
+
+    #[test]
+    fn recommended_size_survives_the_loss_of_a_node() {
+        for percent in 71..2000 {
+            let load = f64::from(percent) / 100.0;
+            let survivors = recommend(&[node(load)]).desired_replicas - 1;
+
+            assert!(load <= survivors as f64, "{load} on {survivors} nodes");
+        }
     }
 
     #[test]
@@ -305,8 +330,8 @@ mod tests {
             "{recommendation:?}"
         );
         assert_eq!(
-            recommend(&[node(1.4), None]).desired_replicas,
-            4,
+            recommend(&[node(3.5), None]).desired_replicas,
+            10,
             "an unresponsive node is assumed to have the mean load"
         );
         assert_eq!(recommend(&[]).desired_replicas, 1);
@@ -340,8 +365,8 @@ mod tests {
         assert_eq!(counts_each_target_once(&[with(1.0, 5), with(0.0, 0)]), Some(false));
         assert_eq!(counts_each_target_once(&[with(1.0, 5), with(2.0, 10)]), Some(false));
         assert_eq!(counts_each_target_once(&[with(1.0, 5), node(1.0)]), None);
-        assert_eq!(recommend(&[with(2.0, 10), None]).load, 2.0, "the unresponsive node has no targets");
-        assert_eq!(recommend(&[with(1.0, 5), None]).load, 2.0);
+        assert_eq!(recommend(&[with(7.0, 10), None]).load, 7.0, "the unresponsive node has no targets");
+        assert_eq!(recommend(&[with(3.5, 5), None]).load, 7.0);
     }
 
     #[test]

@@ -116,7 +116,7 @@ fn load_jump_scales_up_without_overshoot() {
 #[test]
 fn shrinking_load_scales_down_without_reversals() {
     let result = run(240, |minute| 1_500_000.0 - 1_300_000.0 * (minute / 120.0).min(1.0));
-    assert!(result.pods == 3 && result.reversals == 0 && result.minutes_overloaded == 0.0, "{result:?}");
+    assert!(result.pods == 4 && result.reversals == 0 && result.minutes_overloaded == 0.0, "{result:?}");
 }
 
 #[test]
