@@ -494,7 +494,7 @@ spec:
             limits:
               memory: 512Mi
             requests:
-              cpu: 250m
+              cpu: 100m
               memory: 512Mi
           securityContext:
             allowPrivilegeEscalation: false

@@ -84,7 +84,7 @@ alloy:
   securityContext: {} # runAsUser 0; no capabilities, read-only file system
   # The collector detects limits.memory and sheds load near it (docs/operate/memory.md).
   # If you set only requests, the preset limits memory to the request, and to at least 512Mi. `limits: {}` prevents that.
-  resources: {} # none; 250m of CPU, 512Mi of memory
+  resources: {} # none; 100m of CPU, 512Mi of memory
   lifecycle: {} # none; 5 s preStop sleep if extraPorts is set
 
 # New: a hook that runs `collector validate`, so that a mistake in the configuration or the flags fails before it reaches a pod.

@@ -5,7 +5,7 @@
 # lacks: - ALL
 # lacks: tcpSocket
 # lacks: sleep:
-# lacks: 250m
+# lacks: 100m
 # warns: alloy.resources.limits: there is no memory limit
 # warns: generate a new key each time
 preset: cluster

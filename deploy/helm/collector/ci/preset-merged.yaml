@@ -5,7 +5,7 @@
 # has: type: RuntimeDefault
 # has: readOnlyRootFilesystem: false
 # has: - ALL
-# has: cpu: 250m
+# has: cpu: 100m
 # has: memory: 256Mi
 # has: tcpSocket:
 # lacks: 512Mi

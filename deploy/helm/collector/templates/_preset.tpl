@@ -24,7 +24,7 @@ alloy.lifecycle:
 {{- $resources := .Values.alloy.resources | default dict -}}
 
 {{- /* The autoscaler needs a CPU request. If the user sets a limit, Kubernetes requests that instead. */ -}}
-{{- $requests := dict "cpu" "250m" "memory" "512Mi" -}}
+{{- $requests := dict "cpu" "100m" "memory" "512Mi" -}}
 {{- range $name, $limit := $resources.limits | default dict -}}
   {{- if $limit }}{{ $_ := unset $requests $name }}{{ end -}}
 {{- end -}}
