@@ -28,6 +28,7 @@ pub const PREVIEW_REPLACEMENT: CodeBlock = CodeBlock(MIGRATION, "helm template a
 pub const REPLACE_STATEFULSET: CodeBlock = CodeBlock(MIGRATION, "delete statefulset alloy");
 pub const REPLACE_DAEMONSET: CodeBlock = CodeBlock(MIGRATION, "```sh\nhelm upgrade alloy");
 pub const OPERATOR_CONFIG: CodeBlock = CodeBlock(OPERATOR, "// config.alloy");
+pub const OPERATOR_VALUES: CodeBlock = CodeBlock(OPERATOR, "# values.yaml");
 pub const OPERATOR_INSTALL: CodeBlock = CodeBlock(OPERATOR, "helm install collector");
 pub const LOG_DAEMONSET_VALUES: CodeBlock = CodeBlock("docs/guides/logs.md", "type: daemonset");
 
@@ -54,7 +55,7 @@ mod tests {
     use super::*;
 
     /// A block that no scenario uses is dead code, which the build rejects.
-    const TESTED_BLOCKS: [CodeBlock; 18] = [
+    const TESTED_BLOCKS: [CodeBlock; 19] = [
         VALUES,
         INSTALL,
         UPGRADE,
@@ -71,6 +72,7 @@ mod tests {
         REPLACE_STATEFULSET,
         REPLACE_DAEMONSET,
         OPERATOR_CONFIG,
+        OPERATOR_VALUES,
         OPERATOR_INSTALL,
         LOG_DAEMONSET_VALUES,
     ];

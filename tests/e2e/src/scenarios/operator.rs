@@ -63,8 +63,9 @@ pub fn setup_guide(env: &mut Installation) -> Result<()> {
     env.sh("kubectl create namespace $NAMESPACE")?;
     env.create(&env.read("fixtures/guide-monitors.yaml")?)?;
 
-    let config = env.documented(guide::OPERATOR_CONFIG)?;
-    env.write("config.alloy", &config.replace("\"monitoring\"", &format!("{:?}", env.apps_namespace)))?;
+    let values = env.documented(guide::OPERATOR_VALUES)?;
+    env.write("config.alloy", &env.documented(guide::OPERATOR_CONFIG)?)?;
+    env.merge_values(&values.replace("=monitoring", &format!("={}", env.apps_namespace)))?;
     env.merge_fixture("values.yaml")?;
     env.merge_json(json!({"controller": {"replicas": 2}}))?;
 
