@@ -117,12 +117,13 @@ pub const DEFAULT_REPLACEMENT: &str = "$1";
 pub const DEFAULT_SEPARATOR: &str = ";";
 
 impl Config {
-    /// Validates the fields against the action. The pattern is not checked, because compiling it is slower.
+    /// Validates the fields against the action. Only [`Rule::new`] checks the pattern, which is slower, and
+    /// the restrictions of [`NameScheme::Legacy`].
     ///
     /// # Errors
     /// Returns Alloy's error for an invalid rule.
     pub fn check(&self) -> Result<(), Error> {
-        validate::check(self)
+        validate::check(self, NameScheme::Utf8)
     }
 }
 

@@ -63,7 +63,7 @@ impl Rule {
     /// Returns Alloy's error for an invalid rule.
     pub fn new(config: Config, names: NameScheme) -> Result<Self, Error> {
         let regex = matcher::translate(&config.regex)?;
-        check(&config)?;
+        check(&config, names)?;
         let step = match config.action {
             Action::Keep | Action::Drop => Step::Filter {
                 pattern: Matcher::new(&regex, GroupUse::Ignored)?,

@@ -42,9 +42,14 @@ pub fn is_valid_label_name(name: &str, scheme: NameScheme) -> bool {
     }
 }
 
-pub(super) fn check(config: &Config) -> Result<(), Error> {
+pub(super) fn check(config: &Config, names: NameScheme) -> Result<(), Error> {
     use Action::{
         DropEqual, HashMod, KeepEqual, LabelDrop, LabelKeep, LabelMap, Lowercase, Replace, Uppercase,
+    };
+
+    let is_valid_template = |text: &str| match names {
+        NameScheme::Utf8 => !text.is_empty(),
+        NameScheme::Legacy => is_name_template(text),
     };
 
     let action = config.action;
@@ -56,7 +61,7 @@ pub(super) fn check(config: &Config) -> Result<(), Error> {
     if writes_or_compares && config.target_label.is_empty() {
         return Err(Error::NoTarget(action));
     }
-    if action == Replace && config.target_label.contains('$') && !is_name_template(&config.target_label) {
+    if action == Replace && config.target_label.contains('$') && !is_valid_template(&config.target_label) {
         return Err(Error::InvalidTarget(action, config.target_label.as_str().into()));
     }
     if matches!(action, Lowercase | Uppercase | KeepEqual | DropEqual)
@@ -64,7 +69,7 @@ pub(super) fn check(config: &Config) -> Result<(), Error> {
     {
         return Err(Error::SuperfluousReplacement(action));
     }
-    if action == LabelMap && !is_name_template(&config.replacement) {
+    if action == LabelMap && !is_valid_template(&config.replacement) {
         return Err(Error::InvalidReplacement(action, config.replacement.as_str().into()));
     }
     let only_defaults = config.modulus == 0

@@ -205,10 +205,21 @@ fn invalid_rules_are_rejected_with_alloy_messages() {
         (&[("action", "keep"), ("regex", "a(")], "error parsing regexp: missing closing ): `^(?s:a()$`"),
     ];
     for (fields, message) in rejected {
-        let error = Rules::new(vec![Config { target_label: "x".into(), ..Config::default() }, rule(fields)])
-            .unwrap_err();
+        let configs = vec![Config { target_label: "x".into(), ..Config::default() }, rule(fields)];
+        let error = Rules::with_names(configs, NameScheme::Legacy).unwrap_err();
         assert_eq!(error.to_string(), format!("rule 2: {message}"));
     }
+}
+
+#[test]
+fn name_templates_may_produce_utf8_names() {
+    let rules: &[Pairs] = &[
+        &[("action", "labelmap"), ("regex", "(a)"), ("replacement", "k8s.$1")],
+        &[("source", "a"), ("target", "by.${1}")],
+    ];
+
+    let expected: Labels = [("a", "x"), ("by.x", "x"), ("k8s.a", "x")].into_iter().collect();
+    assert_eq!(relabel(&[("a", "x")], rules, NameScheme::Utf8), Some(expected));
 }
 
 #[test]
