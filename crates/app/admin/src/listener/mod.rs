@@ -17,7 +17,7 @@ use hyper::header::{HeaderValue, REFRESH};
 use hyper::{Request, Response, StatusCode};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
-use net::server::canonical;
+use net::server::{TrackedBody, UnreadBody, canonical};
 use net::{InternalConnections, MutualTls};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
@@ -32,6 +32,8 @@ use crate::membership::Clustering;
 
 /// The timeout for the TLS handshake, and separately for the request headers.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long the rest of a request body may delay the response.
+const DISCARD_TIMEOUT: Duration = Duration::from_secs(10);
 /// The first byte of a TLS connection. No HTTP request starts with it.
 const TLS_HANDSHAKE: u8 = 0x16;
 /// The time and bytes spent draining a connection after a failed handshake. Closing with unread data would
@@ -284,6 +286,15 @@ impl Listener {
             let guard = permit.begin_request(request_kind);
             return response.map(|body| Body::new(GuardedBody::new(Body::new(body), guard)));
         }
+
+        let (request, unread) = UnreadBody::track(request);
+        let response = self.route(request, permit).await;
+        unread.discard(tokio::time::Instant::now() + DISCARD_TIMEOUT).await;
+        response
+    }
+
+    /// Handles a request that is not a stream of the cluster.
+    async fn route(&self, request: Request<TrackedBody>, permit: &Arc<ConnectionPermit>) -> Response<Body> {
         let from = request.extensions().get::<SocketAddr>();
         let is_internal = || from.is_some_and(|from| self.access.internal_connections.contains(*from));
         let meets_tls_policy =

@@ -26,6 +26,7 @@ use super::running::Phase;
 use super::socket::NO_ADDRESS;
 use super::timeout_stream::{Activity, TimeoutStream, Timeouts};
 use super::tls::TlsSource;
+use super::unread::{MAX_DISCARDED_BYTES, UnreadBody};
 use super::{Handler, Peer, Reply, RequestBody};
 use crate::error::ConfigError;
 use crate::executor::Executor;
@@ -41,8 +42,8 @@ const MAX_REJECTING: usize = 64;
 const PERMIT_TIMEOUT: Duration = Duration::from_secs(1);
 /// The maximum number of connections that wait for that. Further ones are rejected immediately.
 const MAX_WAITING: usize = 64;
-/// How long a rejected client has to read the 503 response.
-const REJECT_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long a rejected client has to finish its request and read the 503 response.
+const REJECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The maximum size of a request head in bytes, which is also hyper's buffer limit per connection.
 const MAX_HEAD: usize = 64 << 10;
 
@@ -142,16 +143,9 @@ async fn reject_connection(mut stream: AdmittedStream) {
     let exchange = async {
         stream.write_all(TOO_MANY_CONNECTIONS).await?;
         stream.shutdown().await?;
-        let mut remaining = MAX_HEAD;
-        let mut buffer = [0; 4096];
-        while remaining > 0 {
-            let read = stream.read(&mut buffer).await?;
-            if read == 0 {
-                break;
-            }
-            remaining = remaining.saturating_sub(read);
-        }
-        Ok::<(), std::io::Error>(())
+
+        let mut request = (&mut stream).take(MAX_DISCARDED_BYTES);
+        tokio::io::copy(&mut request, &mut tokio::io::sink()).await
     };
     let _ = timeout(REJECT_TIMEOUT, exchange).await; // best effort
 }
@@ -285,9 +279,13 @@ async fn respond(
     let _inflight_gauge = metrics.inflight(method, route);
     let started = Instant::now();
     let bytes_read = Arc::new(AtomicU64::new(0));
-    let reply = handler
-        .handle(request.map(|body| RequestBody::new(body, started + read_timeout, bytes_read.clone())))
-        .await;
+
+    let deadline = started + read_timeout;
+    let (request, unread) = UnreadBody::track(request);
+    let reply =
+        handler.handle(request.map(|body| RequestBody::new(body, deadline, bytes_read.clone()))).await;
+    unread.discard(deadline).await;
+
     let bytes_sent = reply.body().size_hint().exact().unwrap_or(0);
     metrics.record_request(
         method,

@@ -11,22 +11,22 @@ use http::header::CONTENT_LENGTH;
 use http::{HeaderMap, Request};
 use http_body::{Body, Frame, SizeHint};
 use http_body_util::BodyExt;
-use hyper::body::Incoming;
 use memory::{Exhausted, Reservation};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout_at};
 
+use super::TrackedBody;
 use crate::error::format_chain;
 
 /// An incoming request body.
 pub struct RequestBody {
-    incoming: Incoming,
+    incoming: TrackedBody,
     deadline: Instant,
     read: Arc<AtomicU64>,
 }
 
 impl RequestBody {
-    pub(super) fn new(incoming: Incoming, deadline: Instant, bytes_read: Arc<AtomicU64>) -> Self {
+    pub(super) fn new(incoming: TrackedBody, deadline: Instant, bytes_read: Arc<AtomicU64>) -> Self {
         Self { incoming, deadline, read: bytes_read }
     }
 }
@@ -139,34 +139,16 @@ impl RequestBody {
         let (parts, mut body) = request.into_parts();
         let declared =
             content_length(&parts.headers).map(|length| usize::try_from(length).unwrap_or(usize::MAX));
-        let deadline = body.deadline;
-        let too_large = declared.is_some_and(|length| length > limit);
-        let read = if too_large || memory::budget().admits_input() {
-            let read = collect(&mut body, if too_large { 0 } else { limit }, declared, memory);
-            timeout_at(deadline, read).await.unwrap_or(Err(ReadError::Timeout))
-        } else {
-            Err(ReadError::MemoryPressure)
-        };
-        if matches!(read, Err(ReadError::TooLarge { .. } | ReadError::Memory(_) | ReadError::MemoryPressure))
-        {
-            let _ = timeout_at(deadline, discard(body, limit)).await; // the deadline ends a slow upload
-        }
-        if matches!(read, Err(ReadError::TooLarge { .. })) {
+        if declared.is_some_and(|length| length > limit) {
             return Err(ReadError::TooLarge { limit });
         }
-        Ok((parts, read?))
-    }
-}
-
-/// Discards up to `limit` more bytes, because closing with unread data would reset the connection and discard
-/// the response.
-async fn discard(mut body: RequestBody, limit: usize) {
-    let mut remaining = limit;
-    while let Some(Ok(frame)) = body.frame().await {
-        match remaining.checked_sub(frame.data_ref().map_or(0, Bytes::len)) {
-            Some(rest) => remaining = rest,
-            None => return,
+        if !memory::budget().admits_input() {
+            return Err(ReadError::MemoryPressure);
         }
+
+        let deadline = body.deadline;
+        let read = timeout_at(deadline, collect(&mut body, limit, declared, memory)).await;
+        Ok((parts, read.unwrap_or(Err(ReadError::Timeout))?))
     }
 }
 

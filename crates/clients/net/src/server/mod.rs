@@ -19,6 +19,7 @@ mod socket;
 mod suites;
 mod timeout_stream;
 mod tls;
+mod unread;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -35,6 +36,7 @@ pub use protocols::{GrpcServerConfig, Http2ServerConfig};
 pub use reply::ReplyBody;
 pub use running::{ServeError, Server};
 pub use tls::TlsSource;
+pub use unread::{TrackedBody, UnreadBody};
 
 /// A fully buffered response.
 pub type Reply = Response<ReplyBody>;
@@ -48,6 +50,7 @@ pub trait Handler: Send + Sync + 'static {
     /// Returns the route label for a path, such as `api_v1_metrics_write` or `other`.
     fn route(&self, path: &str) -> &'static str;
 
-    /// Handles a request. The future is dropped if the client disconnects.
+    /// Handles a request. The future is dropped if the client disconnects. The server discards what the
+    /// handler leaves of the body before it sends the reply.
     fn handle(self: Arc<Self>, request: Request<RequestBody>) -> BoxFuture<'static, Reply>;
 }

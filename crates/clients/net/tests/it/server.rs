@@ -19,7 +19,7 @@ use tokio::sync::Notify;
 
 const LIMIT: usize = 64 << 10;
 
-/// Echoes the request body. `/wait` first waits for a signal.
+/// Echoes the request body. `/wait` first waits for a signal, and `/missing` responds without reading.
 struct EchoHandler {
     memory: MemoryBudget,
     waiting: Arc<Notify>,
@@ -34,6 +34,9 @@ impl Handler for EchoHandler {
     fn handle(self: Arc<Self>, request: Request<RequestBody>) -> BoxFuture<'static, Reply> {
         let (memory, waiting, proceed) = (self.memory.clone(), self.waiting.clone(), self.proceed.clone());
         Box::pin(async move {
+            if request.uri().path() == "/missing" {
+                return Response::builder().status(404).body("".into()).unwrap();
+            }
             if request.uri().path() == "/wait" {
                 waiting.notify_one();
                 proceed.notified().await;
@@ -238,11 +241,43 @@ async fn rejects_oversized_body_with_or_without_content_length() {
 }
 
 #[tokio::test]
+async fn rejected_sender_finishes_its_request_and_keeps_the_connection() {
+    // The body exceeds the socket buffers, so it can be written only if the server reads it.
+    let body = vec![b'x'; 16 << 20];
+    let fixture = start("");
+
+    for (path, status) in [("/missing", "HTTP/1.1 404"), ("/echo", "HTTP/1.1 413")] {
+        let mut stream = fixture.connect().await;
+        let head = format!("POST {path} HTTP/1.1\r\nhost: x\r\ncontent-length: {}\r\n\r\n", body.len());
+        stream.write_all(head.as_bytes()).await.unwrap();
+        stream.write_all(&body).await.unwrap();
+        post(&mut stream, "/echo", "next").await;
+
+        let responses = read_remaining(&mut stream).await;
+        assert!(responses.starts_with(status) && responses.ends_with("next"), "{responses}");
+    }
+}
+
+#[tokio::test]
+async fn rejection_arrives_although_the_body_does_not() {
+    let fixture = start("server_read_timeout = \"500ms\"");
+
+    for header in ["expect: 100-continue\r\n", ""] {
+        let mut stream = fixture.connect().await;
+        let head = format!("POST /missing HTTP/1.1\r\nhost: x\r\n{header}content-length: 9\r\n\r\n");
+        stream.write_all(head.as_bytes()).await.unwrap();
+
+        let response = read_remaining(&mut stream).await;
+        assert!(response.starts_with("HTTP/1.1 404"), "{response}");
+    }
+}
+
+#[tokio::test]
 async fn endless_body_is_aborted() {
     let fixture = start("");
     let mut endless = fixture.connect().await;
     endless.write_all(b"POST /echo HTTP/1.1\r\nhost: x\r\ntransfer-encoding: chunked\r\n\r\n").await.unwrap();
-    let chunk = format!("1000\r\n{}\r\n", "x".repeat(0x1000));
+    let chunk = format!("10000\r\n{}\r\n", "x".repeat(0x10000));
     while endless.write_all(chunk.as_bytes()).await.is_ok() {}
     fixture.wait_for_metric("test_server_request_duration_seconds_count{method=\"POST\",route=\"echo\",status_code=\"413\",ws=\"false\"} 1").await;
 }
