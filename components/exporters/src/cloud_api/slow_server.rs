@@ -101,7 +101,7 @@ async fn read_request(stream: &mut BufReader<TcpStream>) -> Option<(String, Stri
         stream.read_line(&mut head).await.ok().filter(|length| *length > 0)?;
     }
 
-    let length = head.lines().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
+    let length = head.lines().find_map(|line| line.strip_prefix("Content-Length: ")?.parse().ok());
     let mut body = vec![0; length.unwrap_or(0)];
     stream.read_exact(&mut body).await.ok()?;
 

@@ -94,10 +94,10 @@ mod tests {
             "sigv4 {\nregion = \"r\"\naccess_key = \"AKID\"\nsecret_key = \"s\"\n}\nround_robin_dns = true",
         )
         .await;
-        assert!(request.contains("authorization: AWS4-HMAC-SHA256 Credential=AKID/"), "{request}");
+        assert!(request.contains("Authorization: AWS4-HMAC-SHA256 Credential=AKID/"), "{request}");
         let request =
             capture_request("headers = { \"X-Scope-OrgID\" = \"a\", \"Retry-Attempt\" = \"9\" }").await;
-        assert!(request.contains("x-scope-orgid: a\r\n"), "{request}");
-        assert!(!request.contains("authorization") && !request.contains("retry-attempt"), "{request}");
+        assert!(request.contains("X-Scope-Orgid: a\r\n"), "{request}");
+        assert!(!request.contains("Authorization") && !request.contains("Retry-Attempt"), "{request}");
     }
 }

@@ -289,10 +289,12 @@ fn is_loopback_host(host: &str) -> bool {
 /// Returns the host and port of a URL. An IPv6 address loses its brackets, and its zone is in the system's
 /// notation (`fe80::1%eth0`).
 pub(crate) fn host_and_port(uri: &Uri) -> Result<(Cow<'_, str>, u16), StepError> {
-    let host = uri
-        .host()
-        .filter(|host| !host.is_empty())
-        .ok_or_else(|| StepError::new(Step::Request, "the URL has no host"))?;
+    let host = match uri.host() {
+        // As in Go, an address such as `:9100` means the local machine.
+        Some("") if uri.port().is_some() => "127.0.0.1",
+        Some("") | None => return Err(StepError::new(Step::Request, "the URL has no host")),
+        Some(host) => host,
+    };
     let port = uri.port_u16().unwrap_or(if uri.scheme_str() == Some("https") { 443 } else { 80 });
     let host = host.trim_start_matches('[').trim_end_matches(']');
     // RFC 6874 encodes `%` as `%25` in URLs, but users also write it unencoded.

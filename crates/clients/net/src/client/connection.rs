@@ -49,7 +49,10 @@ impl Http1 {
     pub(crate) async fn new(stream: Stream, max_buffer: usize) -> hyper::Result<Box<Self>> {
         let abort_switch = stream.abort_switch();
         let normalizer = HeadNormalizer::new(stream, max_buffer);
+
+        // Some embedded servers recognize header names only in the capitalization that Go sends.
         let (sender, driver) = http1::Builder::new()
+            .title_case_headers(true)
             .max_buf_size(max_buffer)
             .max_headers(MAX_HEADERS)
             .handshake(normalizer)

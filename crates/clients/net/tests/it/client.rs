@@ -441,6 +441,14 @@ async fn supports_ipv6_zone() {
         let url = format!("http://[::1{zone}]:{port}/");
         let (head, response) = tokio::join!(server, fetch(&client, &url));
         assert_eq!(response.unwrap().1, "ok");
-        assert!(head.contains(&format!("host: [::1]:{port}\r\n")), "{head}");
+        assert!(head.contains(&format!("Host: [::1]:{port}\r\n")), "{head}");
     }
+}
+
+#[tokio::test]
+async fn address_without_host_is_the_local_machine() {
+    let server = Server::plain(|_| ok("local")).await;
+    let url = format!("http://:{}/", server.address.port());
+
+    assert_eq!(fetch(&client(""), &url).await.unwrap().1, "local");
 }

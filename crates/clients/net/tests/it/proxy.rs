@@ -148,7 +148,7 @@ async fn tls_is_tunneled_and_proxy_credentials_stay_with_proxy() {
         "{head}"
     );
     assert!(
-        head.contains("proxy-authorization: Basic bWU6aHVudGVyMg==\r\n") && head.contains("x-via: us\r\n"),
+        head.contains("Proxy-Authorization: Basic bWU6aHVudGVyMg==\r\n") && head.contains("X-Via: us\r\n"),
         "{head}"
     );
     let request = server.last();

@@ -34,7 +34,7 @@ where
     }
     headers.entry(USER_AGENT).or_insert(http::HeaderValue::from_static(DEFAULT_USER_AGENT));
     for (name, value) in &headers {
-        request.extend_from_slice(name.as_str().as_bytes());
+        request.extend(title_case(name.as_str()));
         request.extend_from_slice(b": ");
         request.extend_from_slice(value.as_bytes());
         request.extend_from_slice(b"\r\n");
@@ -51,6 +51,15 @@ where
     let kind = status.parse().map_or(ErrorKind::Other, ErrorKind::of_status);
     let status_line: String = head.lines().next().unwrap_or_default().chars().take(100).collect();
     Err(kind.error(format!("CONNECT request failed: {status_line}")))
+}
+
+/// Capitalizes each word of a header name, as in all other HTTP/1.1 requests.
+fn title_case(name: &str) -> impl Iterator<Item = u8> {
+    let preceding = std::iter::once(b'-').chain(name.bytes());
+
+    name.bytes()
+        .zip(preceding)
+        .map(|(byte, before)| if before == b'-' { byte.to_ascii_uppercase() } else { byte })
 }
 
 /// Reads the response head one byte at a time, so that no tunnel data is consumed. This happens only once per
@@ -106,17 +115,17 @@ mod tests {
             "{received}"
         );
         assert!(
-            received.contains("proxy-authorization: Basic dTpw\r\n") && !received.contains("given"),
+            received.contains("Proxy-Authorization: Basic dTpw\r\n") && !received.contains("given"),
             "{received}"
         );
-        assert!(received.contains("user-agent: me\r\n") && received.ends_with("\r\n\r\n"), "{received}");
+        assert!(received.contains("User-Agent: me\r\n") && received.ends_with("\r\n\r\n"), "{received}");
         let (_, received) = connect_via_mock(ok_response, "http://proxy", &extra_headers).await;
-        assert!(received.contains("proxy-authorization: given\r\n"), "{received}");
+        assert!(received.contains("Proxy-Authorization: given\r\n"), "{received}");
         assert!(
             connect_via_mock(ok_response, "http://proxy", &HeaderMap::new())
                 .await
                 .1
-                .contains("user-agent: collector/")
+                .contains("User-Agent: collector/")
         );
     }
 
