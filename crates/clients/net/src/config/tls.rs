@@ -37,7 +37,8 @@ pub struct TlsConfig {
     /// Path of the client certificate's private key. The file is reread when it changes.
     pub key_file: String,
     /// Name to send in the SNI extension and to verify the server's certificate against. Defaults to the host
-    /// that is connected to.
+    /// that is connected to. A value that is no host name, such as `*.example.com`, is not sent, and the
+    /// certificate must list it literally.
     pub server_name: String,
     /// Whether to accept any server certificate without verifying it.
     pub insecure_skip_verify: bool,
@@ -75,8 +76,8 @@ impl TlsConfig {
         }
     }
 
-    /// Checks for errors that would prevent building a client on any machine: an invalid `server_name`, or
-    /// invalid inline PEM data if no file is configured.
+    /// Checks for errors that would prevent building a client on any machine: invalid inline PEM data, if no
+    /// file is configured.
     ///
     /// # Errors
     /// The message names the unusable argument.

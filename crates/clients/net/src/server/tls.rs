@@ -16,8 +16,9 @@ use super::config::{ClientAuth, ServerTlsConfig};
 use super::suites;
 use crate::error::ConfigError;
 use crate::file::FileStamp;
-use crate::tls::Pem;
+use crate::tls::chains::{PeerCertificates, Purpose};
 use crate::tls::verify::{verify_tls12_with_key, verify_tls13_with_key};
+use crate::tls::{Pem, go_rules};
 
 /// Provides a TLS configuration and rebuilds it when its files change.
 pub struct TlsSource {
@@ -91,21 +92,26 @@ fn client_verifier(
     provider: Arc<CryptoProvider>,
 ) -> Result<Option<Arc<dyn ClientCertVerifier>>, ConfigError> {
     let client_auth = config.client_auth_type.unwrap_or(ClientAuth::None);
-    match client_auth {
+    let trusted = match client_auth {
         ClientAuth::None | ClientAuth::Empty => return Ok(None),
-        ClientAuth::Request | ClientAuth::RequireAny | ClientAuth::Require => {
-            return Ok(Some(Arc::new(AnyCertificate {
-                mandatory: client_auth != ClientAuth::Request,
-                provider,
-            })));
+        ClientAuth::Request | ClientAuth::RequireAny | ClientAuth::Require => None,
+        ClientAuth::VerifyIfGiven | ClientAuth::RequireAndVerify => {
+            Some(client_cas(config, provider.clone())?)
         }
-        ClientAuth::VerifyIfGiven | ClientAuth::RequireAndVerify => {}
-    }
+    };
+
+    let mandatory = !matches!(client_auth, ClientAuth::Request | ClientAuth::VerifyIfGiven);
+    Ok(Some(Arc::new(ClientVerifier { mandatory, trusted, provider })))
+}
+
+fn client_cas(config: &ServerTlsConfig, provider: Arc<CryptoProvider>) -> Result<ClientCas, ConfigError> {
     let ca = pem("tls.client_ca_pem", config.client_ca_text(), "tls.client_ca_file", &config.client_ca_file)?;
     let builder = WebPkiClientVerifier::builder_with_provider(Arc::new(ca.root_store()?), provider);
-    let builder =
-        if client_auth == ClientAuth::VerifyIfGiven { builder.allow_unauthenticated() } else { builder };
-    builder.build().map(Some).map_err(|error| ca.error(error))
+
+    Ok(ClientCas {
+        webpki: builder.build().map_err(|error| ca.error(error))?,
+        certificates: ca.certificates()?,
+    })
 }
 
 fn pem<'a>(
@@ -118,29 +124,44 @@ fn pem<'a>(
         .ok_or_else(|| ConfigError::new(file_argument, "is missing"))
 }
 
-/// The verifier for `RequestClientCert` and `RequireAnyClientCert`. It accepts a certificate from any issuer,
-/// but the client must still own its key.
+/// The CAs of client certificates.
 #[derive(Debug)]
-struct AnyCertificate {
+struct ClientCas {
+    webpki: Arc<dyn ClientCertVerifier>,
+    certificates: Vec<CertificateDer<'static>>,
+}
+
+/// Accepts a client certificate that is valid under webpki's rules or under Go's.
+#[derive(Debug)]
+struct ClientVerifier {
     mandatory: bool,
+    /// With `None`, any issuer is accepted, but the client must still own its key.
+    trusted: Option<ClientCas>,
     provider: Arc<CryptoProvider>,
 }
 
-impl ClientCertVerifier for AnyCertificate {
+impl ClientCertVerifier for ClientVerifier {
     fn client_auth_mandatory(&self) -> bool {
         self.mandatory
     }
 
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        &[]
+        self.trusted.as_ref().map(|trusted| trusted.webpki.root_hint_subjects()).unwrap_or_default()
     }
 
     fn verify_client_cert(
         &self,
-        _end_entity: &CertificateDer<'_>,
-        _intermediates: &[CertificateDer<'_>],
-        _now: UnixTime,
+        leaf: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        now: UnixTime,
     ) -> Result<ClientCertVerified, rustls::Error> {
+        if let Some(trusted) = &self.trusted
+            && trusted.webpki.verify_client_cert(leaf, intermediates, now).is_err()
+        {
+            let peer = PeerCertificates { leaf, intermediates, purpose: Purpose::Client, now };
+            go_rules::verify(peer, &trusted.certificates)?;
+        }
+
         Ok(ClientCertVerified::assertion())
     }
 

@@ -1,19 +1,23 @@
 //! Minimal DER (X.690) parsing, to inspect certificates, keys and signatures before they are passed to a
 //! library.
 
-const INTEGER: u8 = 0x02;
-const OCTET_STRING: u8 = 0x04;
-const SEQUENCE: u8 = 0x30;
+pub(super) const BOOLEAN: u8 = 0x01;
+pub(super) const INTEGER: u8 = 0x02;
+pub(super) const BIT_STRING: u8 = 0x03;
+pub(super) const OCTET_STRING: u8 = 0x04;
+pub(super) const OBJECT_IDENTIFIER: u8 = 0x06;
+pub(super) const UTC_TIME: u8 = 0x17;
+pub(super) const SEQUENCE: u8 = 0x30;
 /// The `[0]` tag of a certificate's version field.
-const VERSION: u8 = 0xa0;
+pub(super) const VERSION: u8 = 0xa0;
 
 /// A reader for consecutive DER elements.
 #[derive(Clone, Copy)]
-struct Der<'a>(&'a [u8]);
+pub(super) struct Der<'a>(pub(super) &'a [u8]);
 
 impl<'a> Der<'a> {
     /// Reads the next element and returns its tag, its content and its full encoding.
-    fn next_any(&mut self) -> Option<(u8, &'a [u8], &'a [u8])> {
+    pub(super) fn next_any(&mut self) -> Option<(u8, &'a [u8], &'a [u8])> {
         let (&tag, rest) = self.0.split_first()?;
         let (&first, rest) = rest.split_first()?;
         let (length, rest) = match first {
@@ -32,9 +36,31 @@ impl<'a> Der<'a> {
     }
 
     /// Reads the next element and returns its content if it has this tag.
-    fn next(&mut self, tag: u8) -> Option<&'a [u8]> {
+    pub(super) fn next(&mut self, tag: u8) -> Option<&'a [u8]> {
         self.next_any().filter(|(found, ..)| *found == tag).map(|(_, content, _)| content)
     }
+
+    /// Like [`Self::next`], but leaves an element with another tag unread.
+    pub(super) fn optional(&mut self, tag: u8) -> Option<&'a [u8]> {
+        if self.0.first() == Some(&tag) { self.next(tag) } else { None }
+    }
+}
+
+/// Encodes a sequence whose content is the concatenation of `parts`.
+pub(super) fn sequence(parts: &[&[u8]]) -> Vec<u8> {
+    let content = parts.concat();
+    let mut encoded = vec![SEQUENCE];
+
+    if content.len() < 0x80 {
+        encoded.push(content.len() as u8);
+    } else {
+        let length: Vec<u8> = content.len().to_be_bytes().into_iter().skip_while(|byte| *byte == 0).collect();
+        encoded.push(0x80 | length.len() as u8);
+        encoded.extend(length);
+    }
+
+    encoded.extend(content);
+    encoded
 }
 
 /// Returns the complete `SubjectPublicKeyInfo` of a certificate of any X.509 version (RFC 5280 §4.1).

@@ -7,7 +7,6 @@ use jiff::Timestamp;
 use rustls::{AlertDescription, CertificateError, Error, InvalidMessage, PeerIncompatible};
 use rustls_pki_types::UnixTime;
 
-use super::verify::webpki_error;
 use crate::error::format_chain;
 
 /// The minimum requirements, which old servers may not meet.
@@ -31,7 +30,7 @@ pub(crate) fn describe_handshake_error(error: &io::Error) -> String {
         | Error::PeerIncompatible(
             PeerIncompatible::ServerDoesNotSupportTls12Or13
             | PeerIncompatible::ServerTlsVersionIsDisabledByOurConfig,
-        ) => format!("{REQUIREMENTS}; or min_version is higher than the server supports"),
+        ) => format!("{REQUIREMENTS}; or min_version or max_version excludes the server's versions"),
         Error::AlertReceived(AlertDescription::CertificateRequired) => {
             "the server requires a client certificate: set cert_file and key_file".to_owned()
         }
@@ -64,26 +63,48 @@ fn describe_certificate_error(error: &CertificateError) -> String {
         CertificateError::UnknownIssuer => {
             "UnknownIssuer: not signed by a trusted CA; set the CA in tls_config.ca_file".to_owned()
         }
-        CertificateError::UnsupportedSignatureAlgorithmContext { .. }
-        | CertificateError::UnsupportedSignatureAlgorithmForPublicKeyContext { .. } => {
-            "unsupported signature algorithm; supported are RSA with at least 1024 bits, ECDSA on P-256, \
-             P-384 and P-521, and Ed25519, with SHA-2"
+        CertificateError::BadSignature => {
+            "BadSignature: the signature does not match the key; if the CA was recreated with the same name, \
+             update tls_config.ca_file"
                 .to_owned()
         }
-        error => match webpki_error(error) {
-            Some(webpki::Error::UnsupportedCertVersion) => {
-                "X.509 version 1 cannot contain host names; version 3 is required".to_owned()
-            }
-            Some(webpki::Error::CaUsedAsEndEntity) => {
-                "the server presented an untrusted CA certificate as its own; add it to tls_config.ca_file"
-                    .to_owned()
-            }
-            _ => error.to_string(),
-        },
+        CertificateError::InvalidPurpose => {
+            "the extended key usage of the certificate or an intermediate lacks serverAuth; reissue it"
+                .to_owned()
+        }
+        CertificateError::Other(other) => {
+            let description = other.0.downcast_ref::<webpki::Error>().and_then(describe_webpki_error);
+            description.map_or_else(|| other.0.to_string(), str::to_owned)
+        }
+        error => error.to_string(),
     }
 }
 
-fn to_timestamp(time: UnixTime) -> Timestamp {
+fn describe_webpki_error(error: &webpki::Error) -> Option<&'static str> {
+    Some(match error {
+        webpki::Error::UnsupportedSignatureAlgorithmContext(_)
+        | webpki::Error::UnsupportedSignatureAlgorithmForPublicKeyContext(_) => {
+            "unsupported signature algorithm; supported are RSA with at least 1024 bits and ECDSA on P-256, \
+             P-384 and P-521, with SHA-256, SHA-384 or SHA-512, and Ed25519"
+        }
+        webpki::Error::UnsupportedCertVersion => {
+            "X.509 version 1 cannot contain host names; version 3 is required"
+        }
+        webpki::Error::UnsupportedCriticalExtension => {
+            "it has an unsupported critical extension, such as certificatePolicies; reissue it without the \
+             critical flag"
+        }
+        webpki::Error::InvalidCertValidity => "it expired before its validity began; reissue it",
+        webpki::Error::EndEntityUsedAsCa => "an intermediate may not sign certificates; it needs CA:TRUE",
+        webpki::Error::PathLenConstraintViolated => {
+            "its CA allows fewer intermediates (pathlen) than the chain has"
+        }
+        webpki::Error::NameConstraintViolation => "the name constraints of its CA exclude one of its names",
+        _ => return None,
+    })
+}
+
+pub(super) fn to_timestamp(time: UnixTime) -> Timestamp {
     Timestamp::from_second(time.as_secs().try_into().unwrap_or_default()).unwrap_or_default()
 }
 

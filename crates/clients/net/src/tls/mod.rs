@@ -2,9 +2,11 @@
 //! Certificate files are reloaded when they change. Connections that use the old files finish their requests
 //! and are not reused.
 
-mod chains;
+mod certificate;
+pub(crate) mod chains;
 mod der;
 mod explain;
+pub(crate) mod go_rules;
 pub(crate) mod mutual;
 mod pem;
 pub(crate) mod policy;
@@ -12,22 +14,24 @@ mod provider;
 mod signatures;
 pub(crate) mod verify;
 
+use std::net::{IpAddr, Ipv4Addr};
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
-use rustls::client::{WantsClientCert, WebPkiServerVerifier};
+use rustls::client::WantsClientCert;
 use rustls::{ClientConfig, ConfigBuilder, RootCertStore, SupportedProtocolVersion, version};
-use rustls_pki_types::{CertificateDer, ServerName};
+use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
 
 use crate::config::{TlsConfig, TlsVersion};
 use crate::error::ConfigError;
 use crate::file::FileStamp;
+use chains::{PeerCertificates, Purpose};
 pub(crate) use explain::describe_handshake_error;
 pub(crate) use pem::Pem;
 use policy::TlsPolicy;
 pub(crate) use provider::provider;
-use verify::{InsecureVerifier, PinningVerifier};
+use verify::{InsecureVerifier, NameCheck, Roots, ServerVerifier};
 
 static TLS12_ONLY: &[&SupportedProtocolVersion] = &[&version::TLS12];
 
@@ -37,7 +41,7 @@ pub(crate) struct TlsSource {
     alpn: Alpn,
     tls12_only: bool,
     server_name: Option<ServerName<'static>>,
-    skip_name_check: bool,
+    name_check: NameCheck,
     include_system_roots: bool,
     policy: TlsPolicy,
     cached: Mutex<Option<(Vec<FileStamp>, VersionedTlsConfig)>>,
@@ -62,19 +66,13 @@ impl TlsSource {
     /// Validates the inline settings. Files are read at the first connection, because they may not exist yet.
     /// The system's roots are also loaded lazily, because a client that never uses TLS does not need them.
     pub(crate) fn new(config: &TlsConfig, alpn: Alpn) -> Result<Self, ConfigError> {
-        let server_name = match config.server_name.as_str() {
-            "" => None,
-            name => Some(
-                ServerName::try_from(name.to_owned())
-                    .map_err(|error| ConfigError::new("tls_config.server_name", error))?,
-            ),
-        };
+        let (server_name, name_check) = parse_server_name(&config.server_name);
         let source = Self {
             config: config.clone(),
             alpn,
             tls12_only: false,
             server_name,
-            skip_name_check: false,
+            name_check,
             include_system_roots: false,
             policy: TlsPolicy::default(),
             cached: Mutex::new(None),
@@ -89,7 +87,7 @@ impl TlsSource {
 
     /// Disables host name verification. The certificate must still be signed by a trusted CA.
     pub(crate) fn without_name_check(self) -> Self {
-        Self { skip_name_check: true, ..self }
+        Self { name_check: NameCheck::Skip, cached: Mutex::new(None), ..self }
     }
 
     /// Disables TLS 1.3 if `enabled` is true.
@@ -157,14 +155,9 @@ impl TlsSource {
         let builder = if config.insecure_skip_verify {
             builder.dangerous().with_custom_certificate_verifier(Arc::new(InsecureVerifier(provider)))
         } else {
-            let (roots, pinned) = self.roots()?;
-            let verifier = WebPkiServerVerifier::builder_with_provider(roots, provider).build();
-            let verifier = verifier.map_err(|error| ConfigError::new("tls_config.ca_file", error))?;
-            builder.dangerous().with_custom_certificate_verifier(Arc::new(PinningVerifier {
-                verifier,
-                pinned,
-                skip_name_check: self.skip_name_check,
-            }))
+            let verifier =
+                ServerVerifier { roots: self.roots()?, name_check: self.name_check.clone(), provider };
+            builder.dangerous().with_custom_certificate_verifier(Arc::new(verifier))
         };
         let mut tls = self.with_client_certificate(builder)?;
         tls.alpn_protocols = match self.alpn {
@@ -199,32 +192,69 @@ impl TlsSource {
         Ok(builder.with_client_cert_resolver(chain.identity(&key)?))
     }
 
-    /// Returns the trusted roots and the certificates of the configured CA.
-    fn roots(&self) -> Result<(Arc<RootCertStore>, Vec<CertificateDer<'static>>), ConfigError> {
+    /// Returns every valid chain for the certificates that a server presented, each from leaf to root.
+    pub(crate) fn verified_chains(
+        &self,
+        presented: &[CertificateDer<'static>],
+    ) -> Vec<Vec<CertificateDer<'static>>> {
+        if !self.config.insecure_skip_verify
+            && let Some((leaf, intermediates)) = presented.split_first()
+            && let Ok(roots) = self.roots()
+        {
+            let peer =
+                PeerCertificates { leaf, intermediates, purpose: Purpose::Server, now: UnixTime::now() };
+            return chains::build_chains(peer, &roots.certificates).unwrap_or_default();
+        }
+
+        Vec::new()
+    }
+
+    fn roots(&self) -> Result<Arc<Roots>, ConfigError> {
         let Some(ca) =
             Pem::load("tls_config.ca_pem", &self.config.ca_pem, "tls_config.ca_file", &self.config.ca_file)?
         else {
-            return Ok((system_roots()?, Vec::new()));
+            return system_roots();
         };
-        let mut roots = ca.root_store()?;
+
+        let pinned = ca.certificates()?;
+        let mut roots = Roots { store: ca.root_store()?, certificates: pinned.clone(), pinned };
         if self.include_system_roots
             && let Ok(system) = system_roots()
         {
-            roots.extend(system.roots.iter().cloned());
+            roots.store.extend(system.store.roots.iter().cloned());
+            roots.certificates.extend_from_slice(&system.certificates);
         }
-        Ok((Arc::new(roots), ca.certificates()?))
+        Ok(Arc::new(roots))
+    }
+}
+
+/// Returns the name that replaces the host in handshakes, and how it is verified.
+fn parse_server_name(name: &str) -> (Option<ServerName<'static>>, NameCheck) {
+    if name.is_empty() {
+        return (None, NameCheck::Host);
+    }
+
+    let bracketed = name.strip_prefix('[').and_then(|rest| rest.strip_suffix(']'));
+    let address = bracketed.filter(|address| address.parse::<IpAddr>().is_ok());
+
+    match ServerName::try_from(address.unwrap_or(name).to_owned()) {
+        Ok(name) => (Some(name), NameCheck::Host),
+        // SNI can carry only a host name. With an address, the handshake omits it.
+        Err(_) => (Some(IpAddr::V4(Ipv4Addr::UNSPECIFIED).into()), NameCheck::Literal(name.to_owned())),
     }
 }
 
 /// Returns the system's roots, which are loaded only once because there are several hundred.
-fn system_roots() -> Result<Arc<RootCertStore>, ConfigError> {
-    static ROOTS: OnceLock<Arc<RootCertStore>> = OnceLock::new();
+fn system_roots() -> Result<Arc<Roots>, ConfigError> {
+    static ROOTS: OnceLock<Arc<Roots>> = OnceLock::new();
     let roots = ROOTS.get_or_init(|| {
+        let certificates = rustls_native_certs::load_native_certs().certs;
         let mut store = RootCertStore::empty();
-        store.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-        Arc::new(store)
+        store.add_parsable_certificates(certificates.iter().cloned());
+        Arc::new(Roots { store, certificates, pinned: Vec::new() })
     });
-    if roots.is_empty() {
+
+    if roots.store.is_empty() {
         let cause =
             "this system has no root certificates: install them (ca-certificates) or set tls_config.ca_file";
         return Err(ConfigError::new("tls_config.ca_file", cause));

@@ -10,9 +10,9 @@ use webpki::ring as webpki_ring;
 
 use super::signatures::Hash::{Sha256, Sha384, Sha512};
 use super::signatures::Padding::{Pkcs1, Pss};
-use super::signatures::{P521, Rsa};
+use super::signatures::{EcdsaSha512, P521, Rsa};
 
-type Algorithm = &'static dyn SignatureVerificationAlgorithm;
+pub(super) type Algorithm = &'static dyn SignatureVerificationAlgorithm;
 
 /// Returns the crypto provider for all client and server connections.
 pub(crate) fn provider() -> Arc<CryptoProvider> {
@@ -22,6 +22,14 @@ pub(crate) fn provider() -> Arc<CryptoProvider> {
     })
 }
 
+/// Returns the algorithms of certificates under Go's rules. The provider omits ECDSA with SHA-512 on the
+/// smaller curves, so that such a chain is accepted only under those rules.
+pub(super) fn go_algorithms() -> impl Iterator<Item = Algorithm> {
+    ALGORITHMS.all.iter().copied().chain([P256_SHA512, P384_SHA512])
+}
+
+static P256_SHA512: Algorithm = &EcdsaSha512::P256;
+static P384_SHA512: Algorithm = &EcdsaSha512::P384;
 static P521_SHA256: Algorithm = &P521(Sha256);
 static P521_SHA384: Algorithm = &P521(Sha384);
 static P521_SHA512: Algorithm = &P521(Sha512);
@@ -69,7 +77,7 @@ const ALGORITHMS: WebPkiSupportedAlgorithms = WebPkiSupportedAlgorithms {
             SignatureScheme::ECDSA_NISTP256_SHA256,
             &[webpki_ring::ECDSA_P256_SHA256, webpki_ring::ECDSA_P384_SHA256, P521_SHA256],
         ),
-        (SignatureScheme::ECDSA_NISTP521_SHA512, &[P521_SHA512]),
+        (SignatureScheme::ECDSA_NISTP521_SHA512, &[P521_SHA512, P384_SHA512, P256_SHA512]),
         (SignatureScheme::ED25519, &[webpki_ring::ED25519]),
         (SignatureScheme::RSA_PSS_SHA512, &[PSS_SHA512]),
         (SignatureScheme::RSA_PSS_SHA384, &[PSS_SHA384]),

@@ -1,5 +1,5 @@
-//! Verifies signatures that Go supports and ring does not: ECDSA on P-521, and RSA keys below 2048 bits,
-//! which old devices and manually created CAs use. This module does no signing.
+//! Verifies signatures that Go supports and ring does not: ECDSA on P-521 or with SHA-512, and RSA keys below
+//! 2048 bits, which old devices and manually created CAs use. This module does no signing.
 
 use p521::ecdsa::signature::hazmat::PrehashVerifier;
 use ring::digest;
@@ -13,6 +13,8 @@ use sha2::{Sha256, Sha384, Sha512};
 const MIN_RSA_BITS: u32 = 1024;
 /// The minimum key size that ring supports.
 const RING_MIN_RSA_BITS: u32 = 2048;
+/// The first byte of an elliptic curve point with both coordinates.
+const UNCOMPRESSED_POINT: u8 = 4;
 
 /// Extends one of ring's RSA algorithms to shorter keys.
 #[derive(Debug)]
@@ -118,6 +120,56 @@ impl SignatureVerificationAlgorithm for P521 {
             Hash::Sha384 => alg_id::ECDSA_SHA384,
             Hash::Sha512 => alg_id::ECDSA_SHA512,
         }
+    }
+}
+
+/// ECDSA with SHA-512, on a curve for which ring has only shorter hashes.
+#[derive(Debug)]
+pub(super) enum EcdsaSha512 {
+    P256,
+    P384,
+}
+
+impl EcdsaSha512 {
+    fn verify_hash(&self, key: &[u8], hash: &[u8], signature: &[u8]) -> Result<(), p256::ecdsa::Error> {
+        match self {
+            Self::P256 => {
+                let signature = p256::ecdsa::DerSignature::from_bytes(signature)?;
+                p256::ecdsa::VerifyingKey::from_sec1_bytes(key)?.verify_prehash(hash, &signature)
+            }
+            Self::P384 => {
+                let signature = p384::ecdsa::DerSignature::from_bytes(signature)?;
+                p384::ecdsa::VerifyingKey::from_sec1_bytes(key)?.verify_prehash(hash, &signature)
+            }
+        }
+    }
+}
+
+impl SignatureVerificationAlgorithm for EcdsaSha512 {
+    fn verify_signature(
+        &self,
+        public_key: &[u8],
+        message: &[u8],
+        signature: &[u8],
+    ) -> Result<(), InvalidSignature> {
+        // Go and ring reject compressed points (SEC 1, 2.3.3).
+        if public_key.first() != Some(&UNCOMPRESSED_POINT) {
+            return Err(InvalidSignature);
+        }
+
+        let hash = Hash::Sha512.hash_message(message);
+        self.verify_hash(public_key, hash.as_ref(), signature).map_err(|_| InvalidSignature)
+    }
+
+    fn public_key_alg_id(&self) -> AlgorithmIdentifier {
+        match self {
+            Self::P256 => alg_id::ECDSA_P256,
+            Self::P384 => alg_id::ECDSA_P384,
+        }
+    }
+
+    fn signature_alg_id(&self) -> AlgorithmIdentifier {
+        alg_id::ECDSA_SHA512
     }
 }
 

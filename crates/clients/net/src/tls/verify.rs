@@ -2,56 +2,109 @@
 
 use std::sync::Arc;
 
-use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
 use rustls::crypto::{CryptoProvider, verify_tls13_signature_with_raw_key};
 use rustls::server::ParsedCertificate;
-use rustls::{CertificateError, DigitallySignedStruct, SignatureScheme};
+use rustls::{CertificateError, DigitallySignedStruct, OtherError, RootCertStore, SignatureScheme};
 use rustls_pki_types::{CertificateDer, ServerName, SubjectPublicKeyInfoDer, UnixTime};
-use webpki::RawPublicKeyEntity;
+use webpki::{EndEntityCert, RawPublicKeyEntity};
 
-use super::der;
+use super::chains::{PeerCertificates, Purpose};
+use super::{der, go_rules};
 
-/// Verifies against the roots, and also accepts a server certificate that is itself one of the configured
-/// certificates.
-///
-/// Many exporters use self-signed certificates from `openssl req -x509`, which are marked as CAs. Other users
-/// configure a server's certificate without its issuer. Go accepts both cases, but webpki accepts neither.
+/// Trusted certificates.
 #[derive(Debug)]
-pub(super) struct PinningVerifier {
-    pub(super) verifier: Arc<WebPkiServerVerifier>,
+pub(super) struct Roots {
+    pub(super) store: RootCertStore,
+    /// The certificates of `store`, which keeps only their names and keys.
+    pub(super) certificates: Vec<CertificateDer<'static>>,
+    /// Those that are configured, as opposed to the system's.
     pub(super) pinned: Vec<CertificateDer<'static>>,
-    /// Whether host name verification is skipped, as with PostgreSQL's `sslmode=verify-ca`.
-    pub(super) skip_name_check: bool,
 }
 
-impl ServerCertVerifier for PinningVerifier {
+/// How the names of a server's certificate are verified.
+#[derive(Clone, Debug)]
+pub(super) enum NameCheck {
+    /// They must cover the name of the connection.
+    Host,
+    /// One must equal a `server_name` that is no host name, such as `*.example.com`, as in Go.
+    Literal(String),
+    /// Any name is accepted, as with PostgreSQL's `sslmode=verify-ca`.
+    Skip,
+}
+
+/// A [`NameCheck::Literal`] that the certificate does not list.
+#[derive(Debug, thiserror::Error)]
+#[error("not valid for name {0:?}; set tls_config.server_name to one of its names, without a port")]
+pub(super) struct LiteralNameMismatch(String);
+
+impl NameCheck {
+    fn verify(&self, leaf: &CertificateDer<'_>, host: &ServerName<'_>) -> Result<(), rustls::Error> {
+        match self {
+            Self::Skip => Ok(()),
+            Self::Host => verify_server_name(&ParsedCertificate::try_from(leaf)?, host),
+            Self::Literal(name) => {
+                let leaf = EndEntityCert::try_from(leaf).map_err(|_| CertificateError::BadEncoding)?;
+                if leaf.valid_dns_names().any(|listed| listed.eq_ignore_ascii_case(name)) {
+                    return Ok(());
+                }
+
+                let mismatch = Arc::new(LiteralNameMismatch(name.clone()));
+                Err(CertificateError::Other(OtherError(mismatch)).into())
+            }
+        }
+    }
+}
+
+/// Accepts a server certificate that is valid under webpki's rules or under Go's.
+#[derive(Debug)]
+pub(super) struct ServerVerifier {
+    pub(super) roots: Arc<Roots>,
+    pub(super) name_check: NameCheck,
+    pub(super) provider: Arc<CryptoProvider>,
+}
+
+impl ServerVerifier {
+    /// Whether webpki finds a chain, or the leaf is itself one of the configured certificates.
+    fn is_trusted_by_webpki(&self, peer: PeerCertificates<'_>) -> bool {
+        let Ok(leaf) = ParsedCertificate::try_from(peer.leaf) else { return false };
+        let Roots { store, pinned, .. } = &*self.roots;
+        let algorithms = self.provider.signature_verification_algorithms.all;
+
+        match verify_server_cert_signed_by_trust_anchor(
+            &leaf,
+            store,
+            peer.intermediates,
+            peer.now,
+            algorithms,
+        ) {
+            Ok(()) => true,
+            // These errors occur after the validity period has been checked.
+            Err(error) if is_ca_used_as_leaf(&error) || is_untrusted(&error) => {
+                pinned.iter().any(|pinned| pinned[..] == peer.leaf[..])
+            }
+            Err(_) => false,
+        }
+    }
+}
+
+impl ServerCertVerifier for ServerVerifier {
     fn verify_server_cert(
         &self,
-        end_entity: &CertificateDer<'_>,
+        leaf: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
         server_name: &ServerName<'_>,
-        ocsp_response: &[u8],
+        _ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
-        match self.verifier.verify_server_cert(end_entity, intermediates, server_name, ocsp_response, now) {
-            // These errors occur after the validity period has been checked, but before the name has.
-            Err(error)
-                if (is_ca_used_as_leaf(&error) || is_untrusted(&error))
-                    && self.pinned.iter().any(|pinned| pinned == end_entity) =>
-            {
-                if !self.skip_name_check {
-                    let presented = ParsedCertificate::try_from(end_entity)?;
-                    rustls::client::verify_server_name(&presented, server_name)?;
-                }
-                Ok(ServerCertVerified::assertion())
-            }
-            // The name is checked last, so all other checks have passed.
-            Err(error) if self.skip_name_check && is_name_mismatch(&error) => {
-                Ok(ServerCertVerified::assertion())
-            }
-            result => result,
+        let peer = PeerCertificates { leaf, intermediates, purpose: Purpose::Server, now };
+        if !self.is_trusted_by_webpki(peer) {
+            go_rules::verify(peer, &self.roots.certificates)?;
         }
+
+        self.name_check.verify(leaf, server_name)?;
+        Ok(ServerCertVerified::assertion())
     }
 
     fn verify_tls12_signature(
@@ -60,7 +113,7 @@ impl ServerCertVerifier for PinningVerifier {
         cert: &CertificateDer<'_>,
         dss: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        self.verifier.verify_tls12_signature(message, cert, dss)
+        verify_tls12_with_key(message, cert, dss, &self.provider)
     }
 
     fn verify_tls13_signature(
@@ -69,11 +122,11 @@ impl ServerCertVerifier for PinningVerifier {
         cert: &CertificateDer<'_>,
         dss: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        self.verifier.verify_tls13_signature(message, cert, dss)
+        verify_tls13_with_key(message, cert, dss, &self.provider)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.verifier.supported_verify_schemes()
+        self.provider.signature_verification_algorithms.supported_schemes()
     }
 }
 
@@ -91,13 +144,8 @@ fn is_untrusted(error: &rustls::Error) -> bool {
     )
 }
 
-fn is_name_mismatch(error: &rustls::Error) -> bool {
-    use CertificateError::{NotValidForName, NotValidForNameContext};
-    matches!(error, rustls::Error::InvalidCertificate(NotValidForName | NotValidForNameContext { .. }))
-}
-
 /// Returns the underlying webpki error if rustls has no variant for it.
-pub(super) fn webpki_error(error: &CertificateError) -> Option<&webpki::Error> {
+fn webpki_error(error: &CertificateError) -> Option<&webpki::Error> {
     let CertificateError::Other(other) = error else { return None };
     other.0.downcast_ref()
 }

@@ -135,6 +135,41 @@ async fn certificate_must_match_host_or_server_name() {
 }
 
 #[tokio::test]
+async fn server_name_that_is_no_host_name_must_be_listed_literally() {
+    let ca = TestCa::new();
+    let server = Server::tls(ca.acceptor("*.shop.example", None), |_| ok("")).await;
+
+    for (arguments, is_accepted) in [
+        ("server_name = \"*.shop.example\"", true),
+        ("server_name = \"*.bank.example\"", false),
+        ("server_name = \"a.shop.example:443\"", false),
+        ("server_name = \"a.shop.example:443\"\ninsecure_skip_verify = true", true),
+    ] {
+        let result = fetch(&client(&config_trusting(&ca, arguments)), &server.url("/")).await;
+        assert_eq!(result.is_ok(), is_accepted, "{arguments}: {result:?}");
+    }
+}
+
+#[tokio::test]
+async fn leaf_with_ca_flag_needs_the_signature_of_a_trusted_ca() {
+    let ca = TestCa::new();
+    let client = client(&config_trusting(&ca, ""));
+
+    for (issuer, name, expected) in [
+        (&ca, "127.0.0.1", "accepted"),
+        (&ca, "other.example", "not valid for name"),
+        (&TestCa::new(), "127.0.0.1", "BadSignature"),
+        (&TestCa::named("other"), "127.0.0.1", "UnknownIssuer"),
+    ] {
+        let acceptor = issuer.sign_with_ca_flag(name).acceptor(None, rustls::ALL_VERSIONS);
+        let server = Server::tls(acceptor, |_| ok("accepted")).await;
+
+        let result = fetch(&client, &server.url("/")).await;
+        assert!(format!("{result:?}").contains(expected), "{result:?}");
+    }
+}
+
+#[tokio::test]
 async fn presents_client_certificate() {
     let (ca, client_ca) = (TestCa::new(), TestCa::new());
     let server = Server::tls(ca.acceptor("127.0.0.1", Some(&client_ca)), |_| ok("known")).await;
@@ -333,7 +368,6 @@ fn invalid_inline_pem_error_names_argument() {
             ),
             "tls_config.key_pem",
         ),
-        ("tls_config {\n server_name = \"not a name\"\n}".to_owned(), "tls_config.server_name"),
     ] {
         let error = Client::new(&config(&source), ClientOptions::default()).unwrap_err();
         assert_eq!(error.argument, argument, "{error}");

@@ -189,6 +189,14 @@ impl TestCa {
         CertAndKey { cert: params.signed_by(&key, &self.issuer).unwrap().pem(), key: key.serialize_pem() }
     }
 
+    /// Signs a certificate that is marked as a CA, like those from `openssl req -x509 -CA`.
+    pub fn sign_with_ca_flag(&self, name: &str) -> CertAndKey {
+        let key = rcgen::KeyPair::generate().unwrap();
+        let mut params = rcgen::CertificateParams::new(vec![name.to_owned()]).unwrap();
+        params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
+        CertAndKey { cert: params.signed_by(&key, &self.issuer).unwrap().pem(), key: key.serialize_pem() }
+    }
+
     /// Signs a certificate that expires at the start of `expiry_year`.
     pub fn sign_until(&self, name: &str, expiry_year: i32) -> CertAndKey {
         let key = rcgen::KeyPair::generate().unwrap();
