@@ -156,6 +156,7 @@ impl ClientTls {
             server_name: self.server_name.clone(),
             insecure_skip_verify: self.insecure_skip_verify,
             min_version: (self.min_version == "1.3").then_some(TlsVersion::Tls13),
+            max_version: (self.max_version == "1.2").then_some(TlsVersion::Tls12),
         }
     }
 

@@ -91,8 +91,7 @@ async fn run_probe(
     measurements.status_code = UNAVAILABLE;
     let tls = &module.tls_config;
     let config = HttpClientConfig { tls_config: tls.config(), ..HttpClientConfig::default() };
-    let client = ProbeClient::new(&config, Http2Use::Always, tls.is_tls12_only())
-        .map_err(|error| error.to_string())?;
+    let client = ProbeClient::new(&config, Http2Use::Always).map_err(|error| error.to_string())?;
     let scheme = if module.tls { "https" } else { "http" };
     let url_host = if host.contains(':') { format!("[{host}]") } else { host.clone() };
     let request = Request::post(format!("{scheme}://{url_host}:{port}/grpc.health.v1.Health/Check"))

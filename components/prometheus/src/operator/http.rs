@@ -104,8 +104,13 @@ impl Resolver<'_> {
     }
 
     fn tls(&self, tls: &Tls) -> Result<TlsConfig, String> {
-        let min_version = Some(&tls.min_version).filter(|version| !version.is_empty());
-        let min_version = min_version.map(|version| version.parse()).transpose();
+        let version = |field: &str, text: &str| match text {
+            "" => Ok(None),
+            text => text
+                .parse::<net::TlsVersion>()
+                .map(Some)
+                .map_err(|error| format!("tlsConfig.{field}: {error}")),
+        };
 
         Ok(TlsConfig {
             ca_pem: self.text(&tls.ca)?,
@@ -116,7 +121,8 @@ impl Resolver<'_> {
             key_file: tls.key_file.clone(),
             server_name: tls.server_name.clone(),
             insecure_skip_verify: tls.insecure_skip_verify,
-            min_version: min_version.map_err(|error| format!("tlsConfig.minVersion: {error}"))?,
+            min_version: version("minVersion", &tls.min_version)?,
+            max_version: version("maxVersion", &tls.max_version)?,
         })
     }
 }

@@ -152,6 +152,8 @@ pub struct Tls {
     pub insecure_skip_verify: bool,
     #[serde(deserialize_with = "nullable")]
     pub min_version: String,
+    #[serde(deserialize_with = "nullable")]
+    pub max_version: String,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]

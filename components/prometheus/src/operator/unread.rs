@@ -229,7 +229,7 @@ fn tls(name: &str) -> Option<Field> {
     match name {
         "ca" | "cert" => Some(Field::Object(|name| values(name, &["secret", "configMap"]))),
         "caFile" | "certFile" | "keyFile" | "keySecret" => Some(Field::Value),
-        _ => values(name, &["serverName", "insecureSkipVerify", "minVersion"]),
+        _ => values(name, &["serverName", "insecureSkipVerify", "minVersion", "maxVersion"]),
     }
 }
 

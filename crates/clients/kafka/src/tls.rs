@@ -112,7 +112,7 @@ pub(crate) fn configure_handshake(
     Handshake {
         server_name: tls.server_name.clone(),
         allows_tls12: tls.min_version != Some(TlsVersion::Tls13) && !suites.is_empty(),
-        allows_tls13: policy.max_version != Some(TlsVersion::Tls12),
+        allows_tls13: tls.max_version.or(policy.max_version) != Some(TlsVersion::Tls12),
     }
 }
 

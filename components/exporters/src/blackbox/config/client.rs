@@ -180,8 +180,6 @@ impl Http {
         };
         if let Some(oauth2) = &self.oauth2 {
             config.oauth2 = Some(oauth2.config().map_err(|error| format!("oauth2: {error}"))?);
-            config.further.grant.tls_policy.max_version =
-                oauth2.tls_config.is_tls12_only().then_some(net::TlsVersion::Tls12);
             config.further.grant.assertion =
                 oauth2.assertion().map_err(|error| format!("oauth2: {error}"))?;
         }
@@ -231,23 +229,12 @@ impl Tls {
                 return Err(format!("tls_config: unknown TLS version {version:?}; use TLS12 or TLS13"));
             }
         }
-        match (&*self.min_version, &*self.max_version) {
-            (_, "TLS10" | "TLS11") => {
-                Err("tls_config.max_version: TLS 1.0 and 1.1 are not supported; use TLS12 or TLS13"
-                    .to_owned())
-            }
-            ("TLS13", "TLS12") => Err("tls_config.max_version must not be below min_version".to_owned()),
-            _ => self.config().validate().map_err(|error| error.message),
-        }
-    }
 
-    pub fn is_tls12_only(&self) -> bool {
-        self.max_version == "TLS12"
+        self.config().validate().map_err(|error| error.message)
     }
 
     pub fn dialer(&self) -> Result<Dialer, String> {
-        let dialer = Dialer::new(&self.config()).map_err(|error| error.to_string())?;
-        Ok(dialer.with_tls12_only(self.is_tls12_only()))
+        Dialer::new(&self.config()).map_err(|error| error.to_string())
     }
 
     pub fn config(&self) -> TlsConfig {
@@ -261,6 +248,7 @@ impl Tls {
             server_name: self.server_name.clone(),
             insecure_skip_verify: self.insecure_skip_verify,
             min_version: self.min_version.parse().ok(),
+            max_version: self.max_version.parse().ok(),
         }
     }
 }

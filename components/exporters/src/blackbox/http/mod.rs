@@ -108,8 +108,7 @@ async fn run_probe(
     }
     let config = module.client_config(|path| net::secret_from_file(path).map_err(|error| error.message))?;
     let http2 = if module.enable_http2 { Http2Use::Offered } else { Http2Use::Never };
-    let client = ProbeClient::new(&config, http2, module.tls_config.is_tls12_only())
-        .map_err(|error| error.to_string())?;
+    let client = ProbeClient::new(&config, http2).map_err(|error| error.to_string())?;
     let last = follow_redirects(probe, module, &client, uri, address, measurements).await?;
     if let Some(tls_info) = &last.tls_info {
         measurements.uses_tls = true;

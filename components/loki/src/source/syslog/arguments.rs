@@ -187,6 +187,7 @@ impl Listener {
                 Some(net::TlsVersion::Tls13) => "VersionTLS13".to_owned(),
                 _ => String::new(),
             },
+            policy: net::TlsPolicy { max_version: tls.max_version, ..net::TlsPolicy::default() },
             ..ServerTlsConfig::default()
         })
     }

@@ -93,8 +93,7 @@ async fn the_default_class_applies_to_every_kind() {
 #[tokio::test]
 async fn unread_fields_are_reported_and_the_monitor_is_scraped() {
     let server = shop_cluster(1).await;
-    let endpoint =
-        json!({"tlsConfig": {"maxVersion": "TLS12", "serverName": "s"}, "future": 1, "unset": null});
+    let endpoint = json!({"tlsConfig": {"ciphers": "all", "serverName": "s"}, "future": 1, "unset": null});
     server.apply(pod_monitor("web", "mesh", endpoint));
 
     let harness = Harness::start::<PodMonitor>(&server, "");
@@ -106,7 +105,7 @@ async fn unread_fields_are_reported_and_the_monitor_is_scraped() {
     fields.sort_unstable();
     assert_eq!(
         fields,
-        ["spec.podMetricsEndpoints[0].future", "spec.podMetricsEndpoints[0].tlsConfig.maxVersion"]
+        ["spec.podMetricsEndpoints[0].future", "spec.podMetricsEndpoints[0].tlsConfig.ciphers"]
     );
     harness.stop().await;
 }

@@ -81,12 +81,6 @@ impl Dialer {
         Self(ConnectorState { tls: self.0.tls.without_name_check(), ..self.0 })
     }
 
-    /// Disables TLS 1.3 if `enabled` is true.
-    #[must_use]
-    pub fn with_tls12_only(self, enabled: bool) -> Self {
-        Self(ConnectorState { tls: self.0.tls.with_tls12_only(enabled), ..self.0 })
-    }
-
     /// Returns every valid chain from the server's certificate to a trusted root, including both. There are
     /// none if verification is disabled.
     #[must_use]

@@ -87,14 +87,14 @@ impl fmt::Debug for ProbeClient {
 
 impl ProbeClient {
     /// Creates a client. `http2` replaces `enable_http2`, and [`RequestOptions::server_name`] replaces
-    /// `tls_config.server_name`. `tls12_only` disables TLS 1.3.
+    /// `tls_config.server_name`.
     ///
     /// # Errors
     /// Fails if an argument is unusable. The error names the argument.
-    pub fn new(config: &HttpClientConfig, http2: Http2Use, tls12_only: bool) -> Result<Self, ConfigError> {
+    pub fn new(config: &HttpClientConfig, http2: Http2Use) -> Result<Self, ConfigError> {
         let options = ClientOptions::default();
         let tls = TlsConfig { server_name: String::new(), ..config.tls_config.clone() };
-        let mut dialer = Dialer::new(&tls)?.with_tls12_only(tls12_only);
+        let mut dialer = Dialer::new(&tls)?;
         dialer.0.proxy = Proxy::new(&config.proxy, &options.environment)?;
         Ok(Self {
             dialer,

@@ -6,13 +6,13 @@ use syntax::{Block, Secret};
 use crate::tls::{Alpn, TlsSource};
 
 syntax::text_enum! {
-    /// The minimum TLS version. Versions before 1.2 are not supported, so selecting one allows 1.2 and later.
+    /// A TLS version. Versions before 1.2 are not supported, so as a minimum they allow 1.2 and later.
     pub enum TlsVersion {
-        /// TLS 1.0, treated as 1.2.
+        /// TLS 1.0, which as a minimum means 1.2.
         Tls10 = "TLS10",
-        /// TLS 1.1, treated as 1.2.
+        /// TLS 1.1, which as a minimum means 1.2.
         Tls11 = "TLS11",
-        /// TLS 1.2 and later.
+        /// TLS 1.2.
         Tls12 = "TLS12",
         /// TLS 1.3.
         Tls13 = "TLS13",
@@ -44,6 +44,8 @@ pub struct TlsConfig {
     pub insecure_skip_verify: bool,
     /// Minimum acceptable TLS version: `TLS10`, `TLS11`, `TLS12` (the default) or `TLS13`.
     pub min_version: Option<TlsVersion>,
+    /// Maximum acceptable TLS version: `TLS12` or `TLS13` (the default). Not available in Alloy.
+    pub max_version: Option<TlsVersion>,
 }
 
 impl TlsConfig {
@@ -52,6 +54,16 @@ impl TlsConfig {
     /// # Errors
     /// Fails if arguments are mutually exclusive, or a certificate or key lacks its counterpart.
     pub fn validate(&self) -> Result<(), ClassifiedError> {
+        match (self.min_version, self.max_version) {
+            (_, Some(TlsVersion::Tls10 | TlsVersion::Tls11)) => {
+                return Err("max_version: TLS 1.0 and 1.1 are not supported; use TLS12 or TLS13".into());
+            }
+            (Some(TlsVersion::Tls13), Some(TlsVersion::Tls12)) => {
+                return Err("max_version must not be below min_version".into());
+            }
+            _ => {}
+        }
+
         let (has_ca, has_cert, has_key) =
             (!self.ca_pem.is_empty(), !self.cert_pem.is_empty(), !self.key_pem.is_empty());
         let (has_ca_file, has_cert_file, has_key_file) =

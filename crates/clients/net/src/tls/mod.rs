@@ -39,7 +39,6 @@ static TLS12_ONLY: &[&SupportedProtocolVersion] = &[&version::TLS12];
 pub(crate) struct TlsSource {
     config: TlsConfig,
     alpn: Alpn,
-    tls12_only: bool,
     server_name: Option<ServerName<'static>>,
     name_check: NameCheck,
     include_system_roots: bool,
@@ -70,7 +69,6 @@ impl TlsSource {
         let source = Self {
             config: config.clone(),
             alpn,
-            tls12_only: false,
             server_name,
             name_check,
             include_system_roots: false,
@@ -88,11 +86,6 @@ impl TlsSource {
     /// Disables host name verification. The certificate must still be signed by a trusted CA.
     pub(crate) fn without_name_check(self) -> Self {
         Self { name_check: NameCheck::Skip, cached: Mutex::new(None), ..self }
-    }
-
-    /// Disables TLS 1.3 if `enabled` is true.
-    pub(crate) fn with_tls12_only(self, enabled: bool) -> Self {
-        if enabled { Self { tls12_only: true, cached: Mutex::new(None), ..self } } else { self }
     }
 
     /// Trusts the system's roots in addition to the configured CA if `enabled` is true.
@@ -145,9 +138,10 @@ impl TlsSource {
 
     fn build(&self) -> Result<ClientConfig, ConfigError> {
         let config = &self.config;
+        let is_tls12_only = config.max_version == Some(TlsVersion::Tls12);
         let (provider, versions) = self
             .policy
-            .apply(provider(), if self.tls12_only { TLS12_ONLY } else { versions(config.min_version) })
+            .apply(provider(), if is_tls12_only { TLS12_ONLY } else { versions(config.min_version) })
             .map_err(|error| ConfigError::new("tls", error))?;
         let builder = ClientConfig::builder_with_provider(provider.clone())
             .with_protocol_versions(&versions)

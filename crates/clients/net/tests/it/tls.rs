@@ -295,6 +295,17 @@ async fn rejects_versions_below_min_version() {
 }
 
 #[tokio::test]
+async fn rejects_versions_above_max_version() {
+    let ca = TestCa::new();
+    let client = client(&config_trusting(&ca, "max_version = \"TLS12\""));
+
+    for (version, is_accepted) in [(&rustls::version::TLS12, true), (&rustls::version::TLS13, false)] {
+        let server = Server::tls(ca.sign("127.0.0.1").acceptor(None, &[version]), |_| ok("")).await;
+        assert_eq!(fetch(&client, &server.url("/")).await.is_ok(), is_accepted);
+    }
+}
+
+#[tokio::test]
 async fn invalid_file_errors_include_path() {
     let server = Server::tls(TestCa::new().acceptor("127.0.0.1", None), |_| ok("")).await;
     let dir = tempfile::tempdir().unwrap();
