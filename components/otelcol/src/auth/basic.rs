@@ -89,7 +89,7 @@ impl Authenticate for Basic {
         };
         let (username, password, password_file) = basic;
         let password = if password_file.is_empty() { password } else { Secret::default() };
-        let basic_auth = Some(BasicAuth { username, password, password_file });
+        let basic_auth = Some(BasicAuth { username, password, password_file, ..BasicAuth::default() });
         Ok(Client {
             http: HttpClientConfig { basic_auth, ..HttpClientConfig::default() },
             ..Client::default()

@@ -21,7 +21,7 @@ impl Destination {
     pub(super) fn new(name: &str, config: &EndpointConfig) -> Self {
         let endpoint = &config.endpoint;
         let tenant = static_tenant(config);
-        let user = endpoint.http_client.basic_auth.as_ref().map_or("", |auth| &auth.username);
+        let user = endpoint.http_client.basic_auth.as_ref().map_or("", user_identity);
 
         let parts = Labels::from_iter([
             ("name", name),
@@ -42,20 +42,28 @@ pub(super) fn scope<'a>(name: &'a str, tenant: Option<&'a HeaderValue>) -> Trans
 /// one, because hosted receivers derive the tenant from it.
 pub(super) fn static_tenant(config: &EndpointConfig) -> Option<HeaderValue> {
     let auth = config.endpoint.http_client.basic_auth.as_ref().filter(|_| config.is_named_by_position);
-    header_tenant(&config.endpoint).or_else(|| HeaderValue::from_str(&auth?.username).ok())
+    header_tenant(&config.endpoint).or_else(|| HeaderValue::from_str(user_identity(auth?)).ok())
 }
 
-/// Returns the tenant that `headers` or `http_headers` sets.
+/// Returns the user name, or the path that stands for it.
+fn user_identity(auth: &net::BasicAuth) -> &str {
+    if auth.username_file.is_empty() { &auth.username } else { &auth.username_file }
+}
+
+/// Returns the tenant that a configured header sets. The path of a header's file stands for its value.
 fn header_tenant(endpoint: &Endpoint) -> Option<HeaderValue> {
-    let lists = endpoint.http_client.http_headers.iter();
-    let mut headers =
-        endpoint.headers.iter().chain(lists.filter_map(|(name, values)| Some((name, values.first()?))));
+    let client = &endpoint.http_client;
+    let lists = client.http_headers.iter().filter_map(|(name, values)| Some((name, values.first()?)));
+    let inline = endpoint.headers.iter().chain(lists).map(|(name, value)| (name, value.expose()));
+    let files =
+        client.http_header_files.iter().filter_map(|(name, paths)| Some((name, paths.first()?.as_str())));
+    let mut headers = inline.chain(files);
 
     // Receivers other than Mimir use headers such as `THANOS-TENANT`.
     let standard = headers.clone().find(|(name, _)| name.eq_ignore_ascii_case(TenantConfig::DEFAULT_HEADER));
     let (_, tenant) =
         standard.or_else(|| headers.find(|(name, _)| name.to_lowercase().contains("tenant")))?;
-    HeaderValue::from_str(tenant.expose().trim()).ok()
+    HeaderValue::from_str(tenant.trim()).ok()
 }
 
 #[cfg(test)]

@@ -278,6 +278,7 @@ fn config(
     let rules = RuleBlock::compile(&endpoint.write_relabel_config)?;
     let (queue, metadata) = (&endpoint.queue_config, &endpoint.metadata_config);
     let static_headers = endpoint.headers.keys().chain(endpoint.http_client.http_headers.keys());
+    let static_headers = static_headers.chain(endpoint.http_client.http_header_files.keys());
     let tenant = endpoint.tenant.as_ref().map(|tenant| tenant.config(static_headers)).transpose()?;
 
     // The values of external labels travel with a backlog, so they may differ. An empty one is no label.

@@ -156,11 +156,8 @@ fn proxy_config(
 }
 
 impl Http {
-    /// Builds the client settings. `read` returns the content of `username_file` and of header files.
-    pub fn client_config(
-        &self,
-        read: fn(&str) -> Result<Secret, String>,
-    ) -> Result<HttpClientConfig, String> {
+    /// Builds the client settings.
+    pub fn client_config(&self) -> Result<HttpClientConfig, String> {
         let mut config = HttpClientConfig {
             authorization: self.authorization.as_ref().map(|authorization| net::Authorization {
                 scheme: authorization.kind.clone(),
@@ -184,23 +181,17 @@ impl Http {
                 oauth2.assertion().map_err(|error| format!("oauth2: {error}"))?;
         }
         if let Some(basic_auth) = &self.basic_auth {
-            let username = match (&*basic_auth.username, &*basic_auth.username_file) {
-                (username, "") => username.to_owned(),
-                ("", path) => read(path)?.expose().to_owned(),
-                _ => return Err("basic_auth: username and username_file are mutually exclusive".to_owned()),
-            };
             config.basic_auth = Some(net::BasicAuth {
-                username,
+                username: basic_auth.username.clone(),
+                username_file: basic_auth.username_file.clone(),
                 password: basic_auth.password.0.clone(),
                 password_file: basic_auth.password_file.clone(),
             });
         }
         for (name, header) in &self.http_headers {
-            let mut values: Vec<Secret> =
+            let values: Vec<Secret> =
                 header.values.iter().chain(&header.secrets).map(|value| value.0.clone()).collect();
-            for path in &header.files {
-                values.push(read(path)?);
-            }
+            config.http_header_files.insert(name.clone(), header.files.clone());
             config.http_headers.insert(name.clone(), values);
         }
         Ok(config)

@@ -13,7 +13,6 @@ use http::{HeaderMap, HeaderName, HeaderValue, Method};
 use model::re2;
 use regex::Regex;
 use serde::{Deserialize, Deserializer, de};
-use syntax::Secret;
 
 /// The largest ICMP payload that fits in an IPv6 packet.
 const MAX_ICMP_PAYLOAD: usize = 65_527;
@@ -167,7 +166,7 @@ impl Http {
         let headers = self.request_headers()?;
         self.tls_config.check()?;
         // Files are read by each probe, because they may not exist yet.
-        net::probe::validate(&self.client_config(|_| Ok(Secret::default()))?)?;
+        net::probe::validate(&self.client_config()?)?;
         let compression = &self.compression;
         if !matches!(&*compression.to_ascii_lowercase(), "" | "identity" | "gzip" | "deflate" | "br") {
             return Err(format!(

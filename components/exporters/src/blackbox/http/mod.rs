@@ -106,7 +106,7 @@ async fn run_probe(
             std::fs::metadata(path).map_err(|error| format!("tls_config: {path}: {error}"))?;
         }
     }
-    let config = module.client_config(|path| net::secret_from_file(path).map_err(|error| error.message))?;
+    let config = module.client_config()?;
     let http2 = if module.enable_http2 { Http2Use::Offered } else { Http2Use::Never };
     let client = ProbeClient::new(&config, http2).map_err(|error| error.to_string())?;
     let last = follow_redirects(probe, module, &client, uri, address, measurements).await?;

@@ -75,7 +75,7 @@ pub fn secret_from_file(path: &str) -> Result<Secret, ClassifiedError> {
 /// The source of the `Authorization` header.
 pub(crate) enum Credentials {
     None,
-    Basic { username: String, password: SecretSource },
+    Basic { username: SecretSource, password: SecretSource },
     Scheme { scheme: String, secret: SecretSource },
     OAuth2(Box<TokenSource>),
     Cloud(Box<Cloud>),
@@ -90,11 +90,11 @@ impl Credentials {
         if let Some(cloud) = Cloud::new(config, cloud, options)? {
             return Ok(Self::Cloud(Box::new(cloud)));
         }
-        if let Some(BasicAuth { username, password, password_file }) = &config.basic_auth {
-            let password = SecretSource::new(password, "basic_auth.password_file", password_file);
+        if let Some(BasicAuth { username, username_file, password, password_file }) = &config.basic_auth {
+            let username = Secret::new(username.trim_end_matches(['\r', '\n']));
             return Ok(Self::Basic {
-                username: username.trim_end_matches(['\r', '\n']).to_owned(),
-                password,
+                username: SecretSource::new(&username, "basic_auth.username_file", username_file),
+                password: SecretSource::new(password, "basic_auth.password_file", password_file),
             });
         }
         if let Some(Authorization { scheme, credentials, credentials_file }) = &config.authorization {
@@ -127,7 +127,9 @@ impl Credentials {
             Self::None => return Ok(()),
             Self::Cloud(cloud) => return cloud.authorize(request, body).await,
             _ if request.headers.contains_key(AUTHORIZATION) => return Ok(()),
-            Self::Basic { username, password } => basic_auth_header(username, password.secret()?.expose()),
+            Self::Basic { username, password } => {
+                basic_auth_header(username.secret()?.expose(), password.secret()?.expose())
+            }
             Self::Scheme { scheme, secret } => {
                 let secret = secret.secret()?;
                 // `Bearer` without a token is malformed (RFC 6750, 2.1). Any other `type` may itself be the

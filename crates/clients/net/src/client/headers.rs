@@ -6,6 +6,9 @@ use http::{HeaderMap, HeaderName, HeaderValue};
 use syntax::Secret;
 
 use crate::auth::credentials::trim_if_newline_terminated;
+use crate::config::HttpClientConfig;
+use crate::error::{Step, StepError};
+use crate::file::SecretFile;
 
 /// Headers that users cannot set, because they belong to the connection, the credentials or the protocol
 /// (Prometheus' `reservedHeaders`).
@@ -30,16 +33,59 @@ const RESERVED: [&str; 18] = [
     "x-amz-content-sha256",
 ];
 
-/// Parses `http_headers`.
-///
-/// # Errors
-/// Fails if a name is reserved or invalid, or a value contains control characters. Messages never contain
-/// values.
-pub(crate) fn parse(headers: &BTreeMap<String, Vec<Secret>>) -> Result<HeaderMap, String> {
-    if let Some(name) = headers.keys().find(|name| RESERVED.contains(&name.to_ascii_lowercase().as_str())) {
-        return Err(format!("setting header {name:?} is not allowed"));
+/// The headers of `http_headers` and `http_header_files`.
+pub(crate) struct ConfiguredHeaders {
+    inline: HeaderMap,
+    files: Vec<(HeaderName, SecretFile)>,
+}
+
+impl ConfiguredHeaders {
+    /// Validates the headers without reading files.
+    ///
+    /// # Errors
+    /// Fails if a name is reserved or invalid, or a value contains control characters. Messages never contain
+    /// values.
+    pub(crate) fn new(config: &HttpClientConfig) -> Result<Self, String> {
+        let mut names = config.http_headers.keys().chain(config.http_header_files.keys());
+        if let Some(name) = names.find(|name| RESERVED.contains(&name.to_ascii_lowercase().as_str())) {
+            return Err(format!("setting header {name:?} is not allowed"));
+        }
+
+        let mut files = Vec::new();
+        for (name, paths) in &config.http_header_files {
+            let name = parse_name(name)?;
+            files.extend(paths.iter().map(|path| (name.clone(), SecretFile::new(path))));
+        }
+        Ok(Self { inline: parse_any(&config.http_headers)?, files })
     }
-    parse_any(headers)
+
+    /// Adds the headers to those of a request.
+    ///
+    /// # Errors
+    /// Fails if a file is unreadable or does not contain a valid value.
+    pub(crate) fn append_to(&self, headers: &mut HeaderMap) -> Result<(), StepError> {
+        for (name, value) in &self.inline {
+            headers.append(name, value.clone());
+        }
+
+        for (name, file) in &self.files {
+            let content = file.secret().map_err(|error| {
+                StepError::classified(Step::Credentials, error.context(format_args!("header {name}")))
+            })?;
+            let value = sensitive(content.expose()).ok_or_else(|| {
+                StepError::new(
+                    Step::Credentials,
+                    format!("header {name}: its file must contain one line of text"),
+                )
+            })?;
+            headers.append(name, value);
+        }
+        Ok(())
+    }
+}
+
+fn parse_name(name: &str) -> Result<HeaderName, String> {
+    name.parse().map_err(|_| format!("{name:?} is not a valid header name"))
 }
 
 /// Parses headers, allowing reserved names.
@@ -49,7 +95,7 @@ pub(crate) fn parse(headers: &BTreeMap<String, Vec<Secret>>) -> Result<HeaderMap
 pub(crate) fn parse_any(headers: &BTreeMap<String, Vec<Secret>>) -> Result<HeaderMap, String> {
     let mut map = HeaderMap::new();
     for (name, values) in headers {
-        let key: HeaderName = name.parse().map_err(|_| format!("{name:?} is not a valid header name"))?;
+        let key = parse_name(name)?;
         for value in values {
             let value = sensitive(trim_if_newline_terminated(value).expose())
                 .ok_or_else(|| format!("the value of header {name:?} contains invalid characters"))?;

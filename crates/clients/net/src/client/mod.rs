@@ -34,7 +34,7 @@ use futures_util::future::BoxFuture;
 use http::header::{AUTHORIZATION, CONNECTION, HOST, PROXY_AUTHORIZATION, USER_AGENT as USER_AGENT_HEADER};
 use http::request::Parts;
 use http::uri::Authority;
-use http::{HeaderMap, HeaderValue, Request, Response, Uri};
+use http::{HeaderValue, Request, Response, Uri};
 use http_body::Body as _;
 use http_body_util::Full;
 use pacing::{Backoff, Jitter};
@@ -48,6 +48,7 @@ use crate::url::decode_userinfo;
 use body::drain;
 use connect::Connector;
 use connection::ResponseBody;
+use headers::ConfiguredHeaders;
 use internal::InternalAddress;
 use liveness::Liveness;
 use pool::{Failure, Pool};
@@ -161,7 +162,7 @@ struct Inner {
     pool: Pool,
     connector: Connector,
     credentials: Credentials,
-    headers: HeaderMap,
+    headers: ConfiguredHeaders,
     user_agent: HeaderValue,
     follows_redirects: bool,
     keeps_body: bool,
@@ -213,7 +214,7 @@ impl Client {
         Ok(Self(Arc::new(Inner {
             connector: connector.clone(),
             credentials: Credentials::new(config, cloud, &options)?,
-            headers: headers::parse(&config.http_headers)
+            headers: ConfiguredHeaders::new(config)
                 .map_err(|error| ConfigError::new("http_headers", error))?,
             user_agent: HeaderValue::from_static(options.user_agent),
             follows_redirects: config.follow_redirects,
@@ -370,9 +371,7 @@ impl Inner {
             parts.headers.insert(AUTHORIZATION, header);
         }
         if is_trusted {
-            for (name, value) in &self.headers {
-                parts.headers.append(name, value.clone());
-            }
+            self.headers.append_to(&mut parts.headers)?;
             self.credentials.authorize(&mut parts, &body).await?;
         }
         let mut uses_tls = parts.uri.scheme_str() == Some("https");

@@ -24,6 +24,7 @@ use crate::client::connect::host_and_port;
 use crate::client::connection::ResponseBody;
 use crate::client::dialer::{BoxedStream, Dialer, TlsInfo};
 use crate::client::head_normalizer::HeadNormalizer;
+use crate::client::headers::ConfiguredHeaders;
 use crate::client::http2::{ConnectionUse, Http2, IdlePings};
 use crate::client::liveness::Liveness;
 use crate::client::pool::{host, prepare_http1, prepare_http2};
@@ -31,7 +32,7 @@ use crate::client::proxy::{Kind, Proxy, Route};
 use crate::client::redirect::next_request;
 pub use crate::client::redirect::{Redirect, may_forward_credentials, remove_body_headers, remove_secrets};
 use crate::client::stream::Stream;
-use crate::client::{ClientOptions, Http2Use, headers, take_userinfo};
+use crate::client::{ClientOptions, Http2Use, take_userinfo};
 use crate::config::{Authorization, BasicAuth, CloudAuthConfig, HttpClientConfig, TlsConfig};
 use crate::error::{ConfigError, Error, Step, StepError};
 
@@ -75,7 +76,7 @@ pub type Exchanged = (Response<ResponseBody>, Option<TlsInfo>);
 pub struct ProbeClient {
     dialer: Dialer,
     credentials: Credentials,
-    headers: HeaderMap,
+    headers: ConfiguredHeaders,
     http2: Http2Use,
 }
 
@@ -99,7 +100,7 @@ impl ProbeClient {
         Ok(Self {
             dialer,
             credentials: Credentials::new(config, &CloudAuthConfig::default(), &options)?,
-            headers: headers::parse(&config.http_headers)
+            headers: ConfiguredHeaders::new(config)
                 .map_err(|error| ConfigError::new("http_headers", error))?,
             http2,
         })
@@ -193,9 +194,7 @@ impl ProbeClient {
             parts.headers.insert(CONTENT_LENGTH, HeaderValue::from_static("0"));
         }
         if is_trusted {
-            for (name, value) in &self.headers {
-                parts.headers.append(name, value.clone());
-            }
+            self.headers.append_to(&mut parts.headers)?;
             self.credentials.authorize(&mut parts, &body).await?;
         }
         Ok(Request::from_parts(parts, body))

@@ -20,7 +20,7 @@ pub use oauth2::OAuth2Config;
 pub use proxy::ProxyConfig;
 pub use tls::{TlsConfig, TlsVersion};
 
-use crate::client::headers;
+use crate::client::headers::ConfiguredHeaders;
 
 /// HTTP client settings: authentication, TLS, proxies and headers. At most one authentication method may be
 /// set.
@@ -55,6 +55,9 @@ pub struct HttpClientConfig {
     /// Additional headers for every request, as a map from header name to values. Reserved headers such as
     /// `Authorization` and `Host` are not allowed.
     pub http_headers: BTreeMap<String, Vec<Secret>>,
+    /// Additional headers whose values are in files, as a map from header name to paths. A file is read again
+    /// when it changes. Not available in Alloy.
+    pub http_header_files: BTreeMap<String, Vec<String>>,
     /// Settings that only some components expose as arguments.
     #[syntax(squash)]
     pub further: ExtraClientOptions,
@@ -69,6 +72,7 @@ impl Default for HttpClientConfig {
             follow_redirects: true,
             enable_http2: None,
             http_headers: BTreeMap::new(),
+            http_header_files: BTreeMap::new(),
             basic_auth: None,
             authorization: None,
             oauth2: None,
@@ -91,7 +95,7 @@ impl HttpClientConfig {
             return Err(Mistake::ExclusiveSettings.error("at most one of basic_auth, authorization, oauth2, bearer_token & bearer_token_file must be configured"));
         }
 
-        headers::parse(&self.http_headers)?;
+        ConfiguredHeaders::new(self)?;
         Ok(())
     }
 
@@ -121,6 +125,8 @@ impl HttpClientConfig {
 pub struct BasicAuth {
     /// User name for basic authentication.
     pub username: String,
+    /// File containing the user name. It is read again when it changes. Not available in Alloy.
+    pub username_file: String,
     /// Password for basic authentication. Cannot be combined with `password_file`.
     pub password: Secret,
     /// File containing the basic auth password. It is read again when it changes.
@@ -129,6 +135,10 @@ pub struct BasicAuth {
 
 impl BasicAuth {
     pub(crate) fn validate(&self) -> Result<(), ClassifiedError> {
+        if !self.username.is_empty() && !self.username_file.is_empty() {
+            return Err(Mistake::ExclusiveSettings
+                .error("at most one of basic_auth username & username_file must be configured"));
+        }
         if !self.password.is_empty() && !self.password_file.is_empty() {
             return Err(Mistake::ExclusiveSettings
                 .error("at most one of basic_auth password & password_file must be configured"));

@@ -452,3 +452,24 @@ async fn address_without_host_is_the_local_machine() {
 
     assert_eq!(fetch(&client(""), &url).await.unwrap().1, "local");
 }
+
+#[tokio::test]
+async fn user_name_and_header_follow_their_files() {
+    let server = Server::plain(|_| ok("")).await;
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("value");
+    let client = client(&format!(
+        "http_header_files = {{ \"X-Key\" = [{file:?}] }}\nbasic_auth {{\n username_file = {file:?}\n}}"
+    ));
+
+    let error = fetch(&client, &server.url("/")).await.unwrap_err();
+    assert!(error.cause.contains("header x-key: cannot read"), "{error}");
+
+    for (value, authorization) in [("u", "Basic dTo="), ("other", "Basic b3RoZXI6")] {
+        std::fs::write(&file, format!("{value}\n")).unwrap();
+        fetch(&client, &server.url("/")).await.unwrap();
+
+        assert_eq!(server.last().header("x-key"), Some(value));
+        assert_eq!(server.last().header("authorization"), Some(authorization));
+    }
+}
