@@ -6,6 +6,7 @@ use serde::ser::{Serialize, SerializeMap as _, SerializeSeq as _, Serializer};
 use serde_json::Value as Json;
 
 use crate::block::Statement;
+use crate::convert::ToValue as _;
 use crate::value::{Number, Value};
 
 /// A body: an array of `{name, type: "attr", value}` and `{name, type: "block", label?, body}`.
@@ -20,6 +21,23 @@ pub fn statements(body: &[Statement]) -> Json {
 /// Fails if `writer` fails.
 pub fn write_statements(writer: &mut impl io::Write, body: &[Statement]) -> io::Result<()> {
     serde_json::to_writer(writer, &BodyJson(body)).map_err(io::Error::from)
+}
+
+/// Converts plain JSON to a value.
+#[must_use]
+pub fn from_json(json: &Json) -> Value {
+    match json {
+        Json::Null => Value::Null,
+        Json::Bool(value) => value.to_value(),
+        Json::Number(number) => {
+            number.as_i64().map_or_else(|| number.as_f64().to_value(), |it| it.to_value())
+        }
+        Json::String(text) => text.to_value(),
+        Json::Array(items) => Value::array(items.iter().map(from_json).collect()),
+        Json::Object(fields) => {
+            Value::object(fields.iter().map(|(name, value)| (name.as_str(), from_json(value))).collect())
+        }
+    }
 }
 
 /// Converts a value to `{type, value}`. Secrets become redacted strings. Capsules also become strings, unless

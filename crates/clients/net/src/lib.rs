@@ -54,7 +54,7 @@ pub use client::probe;
 pub use client::{Client, ClientOptions, Http2Use, USER_AGENT};
 pub use compression::{BodyEncoding, DecodeError, Decoder, DecompressError, Encoding, OUTPUT_BUFFER};
 pub use config::{
-    Assertion, Authorization, AzureAdConfig, AzureCloud, AzureOAuth, AzureSdk, BasicAuth, CloudAuthConfig,
+    Authorization, AzureAdConfig, AzureCloud, AzureOAuth, AzureSdk, BasicAuth, CloudAuthConfig,
     ExtraClientOptions, GoogleIamConfig, GoogleTokenOptions, GrantOptions, HttpClientConfig, ManagedIdentity,
     OAuth2Config, ProxyConfig, RoleSession, SigV4Config, TlsConfig, TlsVersion, WorkloadIdentity,
 };

@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 
 use net::jwt::Algorithm;
-use net::{Assertion, Dialer, HttpClientConfig, JWT_BEARER, OAuth2Config, ProxyConfig, TlsConfig};
+use net::{Dialer, HttpClientConfig, JWT_BEARER, OAuth2Config, ProxyConfig, TlsConfig};
 use serde::{Deserialize, Deserializer};
-use serde_json::{Map, Value};
+use serde_json::Value;
 use syntax::Secret;
+use syntax::json::from_json;
 
 use super::Http;
 
@@ -76,54 +77,24 @@ pub struct OAuth2 {
 }
 
 impl OAuth2 {
-    /// Builds the JWT assertion, if the grant type uses one (RFC 7523, 2.1).
-    fn assertion(&self) -> Result<Option<Assertion>, String> {
-        if self.grant_type != JWT_BEARER {
-            return Ok(None);
-        }
-        let algorithm = match &*self.signature_algorithm {
-            "" | "RS256" => Algorithm::Rs256,
-            "RS384" => Algorithm::Rs384,
-            "RS512" => Algorithm::Rs512,
-            other => return Err(format!("invalid signature_algorithm {other:?}; use RS256, RS384 or RS512")),
-        };
-        let mut claims = Map::new();
-        for (name, value) in [
-            ("iss", if self.iss.is_empty() { &self.client_id } else { &self.iss }),
-            ("sub", &self.client_id),
-            ("aud", if self.audience.is_empty() { &self.token_url } else { &self.audience }),
-            ("scope", &self.scopes.join(" ")),
-        ] {
-            if !value.is_empty() {
-                claims.insert(name.to_owned(), Value::String(value.clone()));
-            }
-        }
-        claims.extend(self.claims.clone());
-        let key_id = &self.client_certificate_key_id;
-        Ok(Some(Assertion { algorithm, key_id: (!key_id.is_empty()).then(|| key_id.clone()), claims }))
-    }
-
     fn config(&self) -> Result<OAuth2Config, String> {
-        let (name, secret, secret_file) = match &*self.grant_type {
-            "" | "client_credentials" => ("client_secret", &self.client_secret, &self.client_secret_file),
-            JWT_BEARER => {
-                ("client_certificate_key", &self.client_certificate_key, &self.client_certificate_key_file)
-            }
-            other => {
-                return Err(format!("invalid grant_type {other:?}; use client_credentials or {JWT_BEARER}"));
-            }
-        };
-        if !secret.0.is_empty() && !secret_file.is_empty() {
-            return Err(format!("at most one of {name} and {name}_file must be set"));
-        }
-        if self.grant_type == JWT_BEARER && secret.0.is_empty() && secret_file.is_empty() {
-            return Err(format!("one of {name} and {name}_file must be set"));
-        }
         self.tls_config.check()?;
+
+        let has_algorithm = self.grant_type == JWT_BEARER && !self.signature_algorithm.is_empty();
+        let algorithm = has_algorithm.then(|| self.signature_algorithm.parse::<Algorithm>()).transpose();
+
         Ok(OAuth2Config {
             client_id: self.client_id.clone(),
-            client_secret: secret.0.clone(),
-            client_secret_file: secret_file.clone(),
+            client_secret: self.client_secret.0.clone(),
+            client_secret_file: self.client_secret_file.clone(),
+            grant_type: self.grant_type.clone(),
+            client_certificate_key: self.client_certificate_key.0.clone(),
+            client_certificate_key_file: self.client_certificate_key_file.clone(),
+            client_certificate_key_id: self.client_certificate_key_id.clone(),
+            signature_algorithm: algorithm.map_err(|error| format!("signature_algorithm: {error}"))?,
+            iss: self.iss.clone(),
+            audience: self.audience.clone(),
+            claims: self.claims.iter().map(|(name, value)| (name.clone(), from_json(value))).collect(),
             scopes: self.scopes.clone(),
             token_url: self.token_url.parse().map_err(|error| format!("token_url: {error}"))?,
             endpoint_params: self.endpoint_params.clone(),
@@ -177,8 +148,6 @@ impl Http {
         };
         if let Some(oauth2) = &self.oauth2 {
             config.oauth2 = Some(oauth2.config().map_err(|error| format!("oauth2: {error}"))?);
-            config.further.grant.assertion =
-                oauth2.assertion().map_err(|error| format!("oauth2: {error}"))?;
         }
         if let Some(basic_auth) = &self.basic_auth {
             config.basic_auth = Some(net::BasicAuth {

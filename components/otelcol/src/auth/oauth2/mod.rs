@@ -5,13 +5,15 @@ use std::time::Duration;
 
 use component::ClassifiedError;
 use net::jwt::Algorithm;
-use net::{Assertion, GrantOptions, JWT_BEARER, OAuth2Config, OptionalUrl};
-use serde_json::{Map, Value as Json};
-use syntax::{Block, FromValue as _, Number, Secret, Value};
+use net::{GrantOptions, JWT_BEARER, OAuth2Config, OptionalUrl};
+use syntax::{Block, Secret, Value};
 
 use super::{Authenticate, Client, RequestAuthenticator};
 use crate::client::ClientTls;
 use crate::output::DebugMetrics;
+
+/// The lifetime of a JWT assertion, as in OpenTelemetry's `oauth2clientauthextension`.
+const ASSERTION_LIFETIME: Duration = Duration::from_secs(30 * 60);
 
 /// Authenticates exporters with an OAuth 2.0 access token, obtained with client credentials or a signed JWT
 /// assertion. Receivers cannot use this component.
@@ -84,7 +86,7 @@ impl Arguments {
         if secret.is_empty() && file.is_empty() {
             return Err(format!("`{name}` or `{name}_file` is required"));
         }
-        self.assertion("").map(drop)
+        self.grant().assertion_claims().map(drop)
     }
 
     /// Returns the argument name, value and file path of the secret that the grant type requires.
@@ -97,49 +99,26 @@ impl Arguments {
         }
     }
 
-    /// Builds the JWT assertion, if the grant type uses one. The claims match those of OpenTelemetry's
-    /// `oauth2clientauthextension`.
-    fn assertion(&self, client_id: &str) -> Result<Option<Assertion>, String> {
-        if self.grant_type != JWT_BEARER {
-            return Ok(None);
+    /// Returns the settings of token requests, without the client ID and TLS. The client prefers the file of a
+    /// secret to its value.
+    fn grant(&self) -> OAuth2Config {
+        OAuth2Config {
+            client_secret: self.client_secret.clone(),
+            client_secret_file: self.client_secret_file.clone(),
+            grant_type: self.grant_type.clone(),
+            client_certificate_key: self.client_certificate_key.clone(),
+            client_certificate_key_file: self.client_certificate_key_file.clone(),
+            client_certificate_key_id: self.client_certificate_key_id.clone(),
+            signature_algorithm: Some(self.signature_algorithm),
+            iss: self.iss.clone(),
+            audience: self.audience.clone(),
+            claims: self.claims.clone(),
+            scopes: self.scopes.clone(),
+            token_url: self.token_url.clone(),
+            proxy: net::ProxyConfig::from_environment(),
+            ..OAuth2Config::default()
         }
-        let non_empty = |text: &str| Some(text.to_owned()).filter(|text| !text.is_empty());
-        let token_url = self.token_url.0.as_ref().map(|url| url.as_written().to_owned());
-        let default_claims = [
-            ("iss", non_empty(&self.iss).or_else(|| non_empty(client_id))),
-            ("sub", non_empty(client_id)),
-            ("aud", non_empty(&self.audience).or(token_url)),
-            ("scope", non_empty(&self.scopes.join(" "))),
-        ];
-        let mut claims: Map<String, Json> = default_claims
-            .into_iter()
-            .filter_map(|(name, text)| Some((name.to_owned(), text?.into())))
-            .collect();
-        for (name, value) in &self.claims {
-            claims.insert(name.clone(), json(value).map_err(|error| format!("claims: {name:?}: {error}"))?);
-        }
-        Ok(Some(Assertion {
-            algorithm: self.signature_algorithm,
-            key_id: non_empty(&self.client_certificate_key_id),
-            claims,
-        }))
     }
-}
-
-fn json(value: &Value) -> Result<Json, syntax::ValueError> {
-    Ok(match value {
-        Value::Null => Json::Null,
-        Value::Bool(flag) => (*flag).into(),
-        Value::Number(Number::Int(number)) => (*number).into(),
-        Value::Number(Number::Uint(number)) => (*number).into(),
-        Value::Number(Number::Float(number)) => (*number).into(),
-        Value::Array(items) => items.iter().map(json).collect::<Result<_, _>>()?,
-        Value::Object(fields) => {
-            let pairs = fields.iter().map(|(name, field)| json(field).map(|field| (name.to_string(), field)));
-            Json::Object(pairs.collect::<Result<_, _>>()?)
-        }
-        text => String::from_value(text)?.into(),
-    })
 }
 
 /// The `otelcol.auth.oauth2` component.
@@ -155,7 +134,6 @@ impl Authenticate for OAuth2 {
             true => arguments.client_id.clone(),
             false => net::secret_from_file(file)?.expose().to_owned(),
         };
-        let (_, secret, file) = arguments.secret();
         let (http, mut client) = arguments.tls.http_client(None, &BTreeMap::new())?;
         client.http.further.grant = GrantOptions {
             include_system_roots: http.further.include_system_roots,
@@ -163,18 +141,10 @@ impl Authenticate for OAuth2 {
             parameters: arguments.endpoint_params.clone(),
             timeout: Some(arguments.timeout).filter(|timeout| !timeout.is_zero()),
             renewal_margin: arguments.expiry_buffer,
-            assertion: arguments.assertion(&client_id)?,
+            assertion_lifetime: Some(ASSERTION_LIFETIME),
         };
-        client.http.oauth2 = Some(OAuth2Config {
-            client_id,
-            client_secret: if file.is_empty() { secret.clone() } else { Secret::default() },
-            client_secret_file: file.to_owned(),
-            scopes: arguments.scopes.clone(),
-            token_url: arguments.token_url.clone(),
-            tls_config: http.tls_config,
-            proxy: net::ProxyConfig::from_environment(),
-            ..OAuth2Config::default()
-        });
+        client.http.oauth2 =
+            Some(OAuth2Config { client_id, tls_config: http.tls_config, ..arguments.grant() });
         Ok(client)
     }
 

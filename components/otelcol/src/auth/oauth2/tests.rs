@@ -3,7 +3,7 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use ring::signature::{RSA_PKCS1_2048_8192_SHA512, RsaKeyPair, UnparsedPublicKey};
-use serde_json::json;
+use serde_json::{Value as Json, json};
 use testkit::server::{Server, build_response};
 
 use super::*;

@@ -7,6 +7,7 @@ use component::{ErasedArguments, Registration};
 use kubernetes::ClientArguments;
 use net::{HttpClientConfig, OptionalUrl, ProxyConfig};
 use serde_json::Value as Json;
+use syntax::json::from_json;
 use syntax::{Block, FieldKind, Object, Schema, Scope, Secret, Stability, ToValue, Value};
 
 use super::DiscoveryConfig;
@@ -146,21 +147,6 @@ fn is_socket(address: &str) -> bool {
 fn duration(field: &str, json: &Json) -> Result<Option<Duration>, String> {
     let text: Option<String> = deserialize(json).map_err(|error| format!("{field}: {error}"))?;
     text.map_or(Ok(None), |text| parse_duration(field, &text))
-}
-
-fn from_json(json: &Json) -> Value {
-    match json {
-        Json::Null => Value::Null,
-        Json::Bool(value) => value.to_value(),
-        Json::Number(number) => {
-            number.as_i64().map_or_else(|| number.as_f64().to_value(), |it| it.to_value())
-        }
-        Json::String(text) => text.to_value(),
-        Json::Array(items) => Value::array(items.iter().map(from_json).collect()),
-        Json::Object(fields) => {
-            Value::object(fields.iter().map(|(name, value)| (name.as_str(), from_json(value))).collect())
-        }
-    }
 }
 
 /// Adds the client settings that differ from the defaults, because not every component has all of them.

@@ -7,15 +7,16 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::{HeaderValue, Request, header};
 use http_body_util::Full;
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 use syntax::Secret;
 use url::form_urlencoded::byte_serialize;
 
 use crate::auth::credentials::{SecretSource, basic_auth_header};
+use crate::auth::jwt::Algorithm;
 use crate::auth::token::{self, Token, credentials_error, form_request, send_request};
 use crate::client::lease::{Lease, LeaseCache};
 use crate::client::{Client, ClientOptions};
-use crate::config::{Assertion, ExtraClientOptions, HttpClientConfig, OAuth2Config};
+use crate::config::{ExtraClientOptions, HttpClientConfig, OAuth2Config};
 use crate::error::{ConfigError, StepError};
 
 const ERROR_PREFIX: &str = "oauth2";
@@ -25,8 +26,33 @@ const RENEWAL_MARGIN: Duration = Duration::from_secs(10);
 const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The grant type for a JWT assertion.
 pub const JWT_BEARER: &str = "urn:ietf:params:oauth:grant-type:jwt-bearer";
-/// The lifetime of an assertion in seconds, as in OpenTelemetry's `oauth2clientauthextension`.
-const ASSERTION_LIFETIME: i64 = 30 * 60;
+/// The default lifetime of an assertion, as in Prometheus.
+const ASSERTION_LIFETIME: Duration = Duration::from_secs(10 * 60);
+
+/// A JSON Web Token that is exchanged for an access token. The client's secret is its signing key.
+struct Assertion {
+    algorithm: Algorithm,
+    key_id: Option<String>,
+    lifetime: Duration,
+    /// Claims that are added to the generated ID and timestamps, or override them.
+    claims: Map<String, Value>,
+}
+
+impl Assertion {
+    /// Returns the assertion, if the grant type uses one.
+    fn new(config: &OAuth2Config, lifetime: Option<Duration>) -> Result<Option<Self>, ConfigError> {
+        if !config.uses_assertion() {
+            return Ok(None);
+        }
+
+        Ok(Some(Self {
+            algorithm: config.signature_algorithm.unwrap_or(Algorithm::Rs256),
+            key_id: Some(config.client_certificate_key_id.clone()).filter(|id| !id.is_empty()),
+            lifetime: lifetime.unwrap_or(ASSERTION_LIFETIME),
+            claims: config.assertion_claims().map_err(|error| ConfigError::new("oauth2", error))?,
+        }))
+    }
+}
 
 /// Fetches and caches an access token.
 pub(crate) struct TokenSource {
@@ -72,7 +98,9 @@ impl TokenSource {
             ..HttpClientConfig::default()
         };
         let grant = &extra.grant;
-        let (grant_type, file_argument) = match grant.assertion {
+        let assertion = Assertion::new(config, grant.assertion_lifetime)?;
+        let (_, secret, secret_file) = config.secret();
+        let (grant_type, file_argument) = match assertion {
             Some(_) => (JWT_BEARER, "client_certificate_key_file"),
             None => ("client_credentials", "oauth2.client_secret_file"),
         };
@@ -101,13 +129,9 @@ impl TokenSource {
             client,
             token_url: url.parsed().as_str().to_owned(),
             client_id: config.client_id.clone(),
-            client_secret: SecretSource::new(
-                &config.client_secret,
-                file_argument,
-                &config.client_secret_file,
-            ),
+            client_secret: SecretSource::new(secret, file_argument, secret_file),
             parameters,
-            assertion: grant.assertion.clone(),
+            assertion,
             renewal_margin: grant.renewal_margin,
             credentials_in_body: AtomicBool::new(false),
             cache: LeaseCache::new(),
@@ -184,8 +208,9 @@ impl TokenSource {
 /// Signs a new assertion for each request, because servers reject a repeated ID.
 fn sign_assertion(assertion: &Assertion, key: &Secret) -> Result<String, StepError> {
     let now = jiff::Timestamp::now().as_second();
+    let expiry = now.saturating_add_unsigned(assertion.lifetime.as_secs());
     let id = format!("{:032x}", rand::random::<u128>());
-    let generated = [("jti", json!(id)), ("iat", json!(now)), ("exp", json!(now + ASSERTION_LIFETIME))];
+    let generated = [("jti", json!(id)), ("iat", json!(now)), ("exp", json!(expiry))];
     let claims =
         generated.into_iter().map(|(name, value)| (name.to_owned(), value)).chain(assertion.claims.clone());
     let claims = Value::Object(claims.collect());

@@ -260,7 +260,7 @@ pub fn validate(config: &HttpClientConfig) -> Result<(), ClassifiedError> {
     config.basic_auth.as_ref().map_or(Ok(()), BasicAuth::validate)?;
     config.authorization.as_ref().map_or(Ok(()), Authorization::validate)?;
     if let Some(oauth2) = &config.oauth2 {
-        oauth2.validate_with_optional_secret()?;
+        oauth2.validate()?;
         oauth2.proxy.validate()?;
         oauth2.tls_config.validate()?;
     }

@@ -4,9 +4,6 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use serde_json::{Map, Value};
-
-use crate::auth::jwt::Algorithm;
 use crate::client::liveness::Liveness;
 use crate::tls::policy::TlsPolicy;
 
@@ -61,19 +58,8 @@ pub struct GrantOptions {
     pub timeout: Option<Duration>,
     /// How long before expiry a token is renewed, if that is longer than the default.
     pub renewal_margin: Duration,
-    /// An assertion to send instead of the client secret. The secret is then used as its signing key.
-    pub assertion: Option<Assertion>,
-}
-
-/// A JSON Web Token that is exchanged for a token (RFC 7523 §2.1).
-#[derive(Clone, Debug, PartialEq)]
-pub struct Assertion {
-    /// The signing algorithm.
-    pub algorithm: Algorithm,
-    /// The key ID, which the server uses to look up the verification key.
-    pub key_id: Option<String>,
-    /// Claims that are added to the generated ID and timestamps, or override them.
-    pub claims: Map<String, Value>,
+    /// How long a JWT assertion is valid, if it differs from the default.
+    pub assertion_lifetime: Option<Duration>,
 }
 
 /// Session options for an assumed AWS role. Empty fields use the defaults.

@@ -15,7 +15,7 @@ pub use cloud::{
     AzureAdConfig, AzureCloud, AzureOAuth, AzureSdk, CloudAuthConfig, GoogleIamConfig, ManagedIdentity,
     SigV4Config, WorkloadIdentity,
 };
-pub use extra::{Assertion, ExtraClientOptions, GoogleTokenOptions, GrantOptions, RoleSession};
+pub use extra::{ExtraClientOptions, GoogleTokenOptions, GrantOptions, RoleSession};
 pub use oauth2::OAuth2Config;
 pub use proxy::ProxyConfig;
 pub use tls::{TlsConfig, TlsVersion};

@@ -75,8 +75,9 @@ fn rejects_conflicting_arguments_with_alloy_messages() {
         ),
         ("oauth2 {\n}", "oauth2 client_id must be configured"),
         (
-            "oauth2 {\n client_id = \"a\"\n}",
-            "either oauth2 client_secret or client_secret_file must be configured",
+            "oauth2 {\n client_id = \"a\"\n token_url = \"http://t\"\n \
+             grant_type = \"urn:ietf:params:oauth:grant-type:jwt-bearer\"\n}",
+            "either oauth2 client_certificate_key or client_certificate_key_file must be configured",
         ),
         ("oauth2 {\n client_id = \"a\"\n client_secret = \"b\"\n}", "oauth2 token_url must be configured"),
         (
