@@ -113,6 +113,7 @@ impl Arguments {
         let azuread = AzureAdConfig {
             managed_identity: self.managed_identity.clone(),
             workload_identity: None,
+            certificate: None,
             oauth: self.oauth.clone(),
             sdk: sdk.or(from_environment),
             cloud,

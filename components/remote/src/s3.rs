@@ -128,6 +128,8 @@ impl Remote for S3 {
             profile: String::new(),
             role_arn: String::new(),
             external_id: String::new(),
+            session_name: String::new(),
+            tags: Default::default(),
             use_fips_sts_endpoint: false,
             service_name: "s3".to_owned(),
         };

@@ -34,6 +34,8 @@ pub async fn client_final(uri: &Uri, nonce: &[u8], server_first: &[u8]) -> Resul
         profile: String::new(),
         role_arn: String::new(),
         external_id: String::new(),
+        session_name: String::new(),
+        tags: Default::default(),
         use_fips_sts_endpoint: false,
         service_name: "sts".to_owned(),
     };

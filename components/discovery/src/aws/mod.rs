@@ -74,6 +74,8 @@ impl Account {
             profile: self.profile.clone(),
             role_arn: self.role_arn.clone(),
             external_id: self.external_id.clone(),
+            session_name: String::new(),
+            tags: Default::default(),
             use_fips_sts_endpoint: false,
             service_name: service.to_owned(),
         }

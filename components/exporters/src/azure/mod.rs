@@ -64,6 +64,7 @@ impl Exporter for Azure {
         let azuread = AzureAdConfig {
             managed_identity: None,
             workload_identity: None,
+            certificate: None,
             oauth: None,
             sdk: Some(AzureSdk { tenant_id: String::new() }),
             cloud,

@@ -220,6 +220,8 @@ impl Aws {
             profile: String::new(),
             role_arn: scope.role.role_arn.clone(),
             external_id: scope.role.external_id.clone(),
+            session_name: String::new(),
+            tags: Default::default(),
             use_fips_sts_endpoint: self.fips,
             service_name: api.descriptor().0.to_owned(),
         };

@@ -47,13 +47,13 @@ impl Authenticate for SigV4 {
         let signing = <SigV4Config as Block>::defaults().map(|defaults| SigV4Config {
             region: region.clone(),
             role_arn: assume_role.arn.clone(),
+            session_name: assume_role.session_name.clone(),
             service_name: service.clone(),
             ..defaults
         });
         let mut client = Client::default();
         client.cloud.sigv4 = signing;
-        client.http.further.session =
-            RoleSession { name: assume_role.session_name.clone(), region: assume_role.sts_region.clone() };
+        client.http.further.session = RoleSession { region: assume_role.sts_region.clone() };
         Ok(client)
     }
 

@@ -203,6 +203,8 @@ impl AuthAws {
             profile: String::new(),
             role_arn: String::new(),
             external_id: String::new(),
+            session_name: String::new(),
+            tags: Default::default(),
             use_fips_sts_endpoint: false,
             service_name: "sts".to_owned(),
         };

@@ -54,9 +54,10 @@ pub use client::probe;
 pub use client::{Client, ClientOptions, Http2Use, USER_AGENT};
 pub use compression::{BodyEncoding, DecodeError, Decoder, DecompressError, Encoding, OUTPUT_BUFFER};
 pub use config::{
-    Authorization, AzureAdConfig, AzureCloud, AzureOAuth, AzureSdk, BasicAuth, CloudAuthConfig,
-    ExtraClientOptions, GoogleIamConfig, GoogleTokenOptions, GrantOptions, HttpClientConfig, ManagedIdentity,
-    OAuth2Config, ProxyConfig, RoleSession, SigV4Config, TlsConfig, TlsVersion, WorkloadIdentity,
+    Authorization, AzureAdConfig, AzureCertificate, AzureCloud, AzureOAuth, AzureSdk, BasicAuth,
+    CloudAuthConfig, ExtraClientOptions, GoogleIamConfig, GoogleTokenOptions, GrantOptions, HttpClientConfig,
+    ManagedIdentity, OAuth2Config, ProxyConfig, RoleSession, SigV4Config, TlsConfig, TlsVersion,
+    WorkloadIdentity,
 };
 pub use environment::Environment;
 pub use error::{ConfigError, Error, Step};

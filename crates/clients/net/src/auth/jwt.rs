@@ -43,8 +43,18 @@ pub(crate) fn sign_with(
     if let Some(id) = key_id {
         header["kid"] = id.into();
     }
+    sign_with_header(&header, padding, key, claims)
+}
+
+/// Signs a token whose `header` names the algorithm of `padding`.
+pub(crate) fn sign_with_header(
+    header: &Value,
+    padding: &'static dyn RsaEncoding,
+    key: &str,
+    claims: &Value,
+) -> Result<String, String> {
     let encoded = |value: &Value| URL_SAFE_NO_PAD.encode(value.to_string());
-    let signing_input = format!("{}.{}", encoded(&header), encoded(claims));
+    let signing_input = format!("{}.{}", encoded(header), encoded(claims));
     let key = parse_rsa_key(key)?;
     let mut signature = vec![0; key.public().modulus_len()];
     let result = key.sign(padding, &SystemRandom::new(), signing_input.as_bytes(), &mut signature);

@@ -1,5 +1,7 @@
 //! The cloud provider authentication blocks: `sigv4`, `azuread` and `google_iam`.
 
+use std::collections::BTreeMap;
+
 use error_kind::{ClassifiedError, Mistake};
 use syntax::{Block, Secret};
 
@@ -56,6 +58,10 @@ pub struct SigV4Config {
     pub role_arn: String,
     /// External ID to send when assuming the role. Requires `role_arn`.
     pub external_id: String,
+    /// Session name to use when assuming the role. Requires `role_arn`. Not available in Alloy.
+    pub session_name: String,
+    /// Session tags to set when assuming the role. Requires `role_arn`. Not available in Alloy.
+    pub tags: BTreeMap<String, String>,
     /// Whether to assume roles through the FIPS endpoint of STS.
     pub use_fips_sts_endpoint: bool,
     /// AWS service to sign for.
@@ -70,6 +76,9 @@ impl SigV4Config {
         }
         if !self.external_id.is_empty() && self.role_arn.is_empty() {
             return Err("external_id can only be used with role_arn".to_owned());
+        }
+        if self.role_arn.is_empty() && !(self.session_name.is_empty() && self.tags.is_empty()) {
+            return Err("session_name and tags can only be used with role_arn".to_owned());
         }
         Ok(())
     }
@@ -88,7 +97,7 @@ syntax::text_enum! {
 }
 
 /// Authenticates with Microsoft Entra ID (Azure AD). Exactly one of the `managed_identity`,
-/// `workload_identity`, `oauth` and `sdk` blocks must be set.
+/// `workload_identity`, `oauth`, `certificate` and `sdk` blocks must be set.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "AzureAdConfig::validate")]
 pub struct AzureAdConfig {
@@ -101,6 +110,9 @@ pub struct AzureAdConfig {
     /// Authenticates as an application with a client secret.
     #[syntax(block)]
     pub oauth: Option<AzureOAuth>,
+    /// Authenticates as an application with a certificate. Not available in Alloy.
+    #[syntax(block)]
+    pub certificate: Option<AzureCertificate>,
     /// Authenticates like the Azure SDK: with environment variables, a workload identity or a managed
     /// identity.
     #[syntax(block)]
@@ -115,7 +127,7 @@ pub struct AzureAdConfig {
 /// Authenticates with the managed identity of the machine or pod.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct ManagedIdentity {
-    /// Client ID of the managed identity.
+    /// Client ID of the managed identity. If empty, the system-assigned identity is used.
     #[syntax(required)]
     pub client_id: String,
 }
@@ -130,6 +142,7 @@ pub struct WorkloadIdentity {
     #[syntax(required)]
     pub tenant_id: String,
     /// Path of the file that contains the service account token. The file is read for each token request.
+    /// If empty, `AZURE_FEDERATED_TOKEN_FILE` takes precedence over the default.
     #[syntax(default = "/var/run/secrets/azure/tokens/azure-identity-token")]
     pub token_file_path: String,
 }
@@ -148,6 +161,24 @@ pub struct AzureOAuth {
     pub tenant_id: String,
 }
 
+/// Authenticates as an application with a certificate. The files are read for each token request.
+#[derive(Block, Clone, Debug, PartialEq)]
+pub struct AzureCertificate {
+    /// Client ID of the application.
+    #[syntax(required)]
+    pub client_id: String,
+    /// Tenant ID of the application.
+    #[syntax(required)]
+    pub tenant_id: String,
+    /// Path of a PEM file with the application's certificate, followed by its issuers.
+    #[syntax(required)]
+    pub certificate_path: String,
+    /// Path of a PEM file with the RSA private key, if the key is not in `certificate_path`.
+    pub certificate_key_path: String,
+    /// Whether to send the certificates, which authentication by subject name and issuer requires.
+    pub send_certificate_chain: bool,
+}
+
 /// Authenticates like the Azure SDK: with environment variables, a workload identity or a managed identity.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct AzureSdk {
@@ -162,6 +193,7 @@ impl AzureAdConfig {
             self.managed_identity.is_some(),
             self.workload_identity.is_some(),
             self.oauth.is_some(),
+            self.certificate.is_some(),
             self.sdk.is_some(),
         ];
         match methods.into_iter().filter(|is_set| *is_set).count() {
@@ -176,7 +208,7 @@ impl AzureAdConfig {
                 );
             }
         }
-        if let Some(identity) = &self.managed_identity {
+        if let Some(identity) = self.managed_identity.as_ref().filter(|it| !it.client_id.is_empty()) {
             check_identifier("Azure Managed Identity client_id", &identity.client_id, is_uuid)?;
         }
         if let Some(identity) = &self.workload_identity {
@@ -189,6 +221,15 @@ impl AzureAdConfig {
                 return Err("must provide an Azure OAuth client_secret in the Azure AD config".to_owned());
             }
             check_identifier("Azure OAuth tenant_id", &oauth.tenant_id, is_valid_tenant_id)?;
+        }
+        if let Some(certificate) = &self.certificate {
+            check_identifier("Azure Certificate client_id", &certificate.client_id, is_uuid)?;
+            check_identifier("Azure Certificate tenant_id", &certificate.tenant_id, is_valid_tenant_id)?;
+            if [".pfx", ".p12"].iter().any(|suffix| certificate.certificate_path.ends_with(suffix)) {
+                return Err("certificate_path: PKCS #12 is not supported; convert the file with \
+                            `openssl pkcs12 -nodes -in OLD -out NEW.pem`"
+                    .to_owned());
+            }
         }
         if let Some(sdk) = self.sdk.as_ref().filter(|sdk| !sdk.tenant_id.is_empty()) {
             check_identifier("Azure SDK tenant_id", &sdk.tenant_id, is_valid_tenant_id)?;

@@ -65,8 +65,6 @@ pub struct GrantOptions {
 /// Session options for an assumed AWS role. Empty fields use the defaults.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct RoleSession {
-    /// The session name, which the role's policy may require.
-    pub name: String,
     /// The region of the STS endpoint.
     pub region: String,
 }

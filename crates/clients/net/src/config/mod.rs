@@ -12,8 +12,8 @@ use error_kind::{ClassifiedError, Mistake};
 use syntax::{Block, Secret};
 
 pub use cloud::{
-    AzureAdConfig, AzureCloud, AzureOAuth, AzureSdk, CloudAuthConfig, GoogleIamConfig, ManagedIdentity,
-    SigV4Config, WorkloadIdentity,
+    AzureAdConfig, AzureCertificate, AzureCloud, AzureOAuth, AzureSdk, CloudAuthConfig, GoogleIamConfig,
+    ManagedIdentity, SigV4Config, WorkloadIdentity,
 };
 pub use extra::{ExtraClientOptions, GoogleTokenOptions, GrantOptions, RoleSession};
 pub use oauth2::OAuth2Config;

@@ -215,10 +215,6 @@ fn rejects_invalid_cloud_auth_with_alloy_messages() {
             "the provided scope contains invalid characters",
         ),
         (
-            format!("azuread {{\n {}\n}}", identity("")),
-            "must provide an Azure Managed Identity client_id in the Azure AD config",
-        ),
-        (
             format!("azuread {{\n {}\n}}", identity("12345678_90ab-cdef-1234-567890ABCDEF")),
             "the provided Azure Managed Identity client_id is invalid",
         ),
@@ -228,7 +224,7 @@ fn rejects_invalid_cloud_auth_with_alloy_messages() {
         let error = decode_cloud_auth(&source).unwrap_err();
         assert!(error.contains(expected), "{source}: {error}");
     }
-    for id in [ID, "1234567890abcdef1234567890abcdef", &format!("{{{ID}}}"), &format!("urn:uuid:{ID}")] {
+    for id in ["", ID, "1234567890abcdef1234567890abcdef", &format!("{{{ID}}}"), &format!("urn:uuid:{ID}")] {
         assert!(decode_cloud_auth(&format!("azuread {{\n {}\n}}", identity(id))).is_ok(), "{id}");
     }
 }

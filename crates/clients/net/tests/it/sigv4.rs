@@ -159,7 +159,10 @@ async fn assumed_role_credentials_are_cached() {
     let server = receiver().await;
     let sts = Server::plain(mock_sts).await;
     let client = signing_client(
-        &format!("{STATIC_KEYS}\nrole_arn = \"arn:aws:iam::1:role/r\"\nexternal_id = \"ext\""),
+        &format!(
+            "{STATIC_KEYS}\nrole_arn = \"arn:aws:iam::1:role/r\"\nexternal_id = \"ext\"\n\
+             session_name = \"shop\"\ntags = {{ team = \"a\" }}"
+        ),
         &[("AWS_ENDPOINT_URL_STS", &sts.url("/"))],
     );
     for _ in 0..3 {
@@ -173,6 +176,9 @@ async fn assumed_role_credentials_are_cached() {
         ("Action", "AssumeRole"),
         ("Version", "2011-06-15"),
         ("ExternalId", "ext"),
+        ("RoleSessionName", "shop"),
+        ("Tags.member.1.Key", "team"),
+        ("Tags.member.1.Value", "a"),
         ("DurationSeconds", "900"),
         ("RoleArn", "arn:aws:iam::1:role/r"),
     ] {

@@ -94,8 +94,14 @@ impl Chain {
             return Ok(base);
         }
         let external_id = Some(self.config.external_id.as_str()).filter(|id| !id.is_empty());
-        let session = Some(self.session.name.as_str()).filter(|name| !name.is_empty());
-        let role = Role { arn: &self.config.role_arn, external_id, session, seconds: None };
+        let session = Some(self.config.session_name.as_str()).filter(|name| !name.is_empty());
+        let role = Role {
+            arn: &self.config.role_arn,
+            external_id,
+            session,
+            seconds: None,
+            tags: Some(&self.config.tags),
+        };
         let region =
             if self.session.region.is_empty() { self.region()? } else { self.session.region.clone() };
         self.sdk.assume_role(&base.value, &role, &region).await
@@ -125,7 +131,13 @@ impl Chain {
             return self
                 .assume_with_token_file(
                     &file,
-                    &Role { arn: &arn, external_id: None, session: session.as_deref(), seconds: None },
+                    &Role {
+                        arn: &arn,
+                        external_id: None,
+                        session: session.as_deref(),
+                        seconds: None,
+                        tags: None,
+                    },
                 )
                 .await;
         }
@@ -175,7 +187,7 @@ impl Chain {
             };
             let session = profile.get("role_session_name");
             let seconds = profile.get("duration_seconds").and_then(|seconds| seconds.parse().ok());
-            let role = Role { arn, external_id: profile.get("external_id"), session, seconds };
+            let role = Role { arn, external_id: profile.get("external_id"), session, seconds, tags: None };
             if let Some(file) =
                 profile.get("web_identity_token_file").filter(|_| profile.get("source_profile").is_none())
             {

@@ -119,6 +119,8 @@ pub fn credentials(region: &str) -> BoxFuture<'_, Result<AccessKeys, ClassifiedE
             profile: String::new(),
             role_arn: String::new(),
             external_id: String::new(),
+            session_name: String::new(),
+            tags: Default::default(),
             use_fips_sts_endpoint: false,
             service_name: String::new(),
         };

@@ -4,7 +4,7 @@
 //! The SDK's futures are large and deeply nested. They are boxed, so that they do not become part of the
 //! future of every HTTP request.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::error::Error;
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use aws_config::{BehaviorVersion, ConfigLoader, Region};
 use aws_runtime::env_config::file::{EnvConfigFileKind, EnvConfigFiles};
 use aws_sdk_sts::config::{Credentials, ProvideCredentials};
 use aws_sdk_sts::error::{ProvideErrorMetadata, SdkError};
-use aws_sdk_sts::types::Credentials as RoleCredentials;
+use aws_sdk_sts::types::{Credentials as RoleCredentials, Tag};
 use aws_types::os_shim_internal::Env;
 use error_kind::{ClassifiedError, ErrorKind};
 use futures_util::future::BoxFuture;
@@ -54,6 +54,15 @@ pub(super) struct Role<'a> {
     pub(super) session: Option<&'a str>,
     /// The requested lifetime of the credentials.
     pub(super) seconds: Option<i32>,
+    /// The session tags.
+    pub(super) tags: Option<&'a BTreeMap<String, String>>,
+}
+
+/// Returns the tags of a role, if it has any. A tag with a key and a value always builds.
+fn session_tags(role: &Role<'_>) -> Option<Vec<Tag>> {
+    let tags = role.tags.filter(|tags| !tags.is_empty())?;
+
+    tags.iter().map(|(key, value)| Tag::builder().key(key).value(value).build().ok()).collect()
 }
 
 impl Sdk {
@@ -81,6 +90,7 @@ impl Sdk {
                 .role_arn(role.arn)
                 .role_session_name(session_name(role))
                 .duration_seconds(role.seconds.unwrap_or(DEFAULT_DURATION_SECONDS))
+                .set_tags(session_tags(role))
                 .set_external_id(role.external_id.map(str::to_owned));
             match request.send().await {
                 Ok(output) => from_role_credentials(output.credentials),

@@ -1,5 +1,6 @@
-//! Microsoft Entra ID (Azure AD) tokens for a client secret, a workload identity or a managed identity.
+//! Microsoft Entra ID (Azure AD) tokens for a client secret, a certificate, or a workload or managed identity.
 
+mod certificate;
 mod identity;
 
 use std::path::Path;
@@ -14,7 +15,9 @@ use crate::auth::credentials::trim_if_newline_terminated;
 use crate::auth::token::{self, Token, credentials_error, form_request, send_request};
 use crate::client::lease::{Lease, LeaseCache};
 use crate::client::{Client, ClientOptions};
-use crate::config::{AzureAdConfig, AzureCloud, HttpClientConfig, ProxyConfig, WorkloadIdentity};
+use crate::config::{
+    AzureAdConfig, AzureCertificate, AzureCloud, HttpClientConfig, ProxyConfig, WorkloadIdentity,
+};
 use crate::environment::Environment;
 use crate::error::{ConfigError, StepError};
 use crate::file;
@@ -45,6 +48,7 @@ enum ClientCredential {
     Secret(Secret),
     /// The path of a token file, which is read for each token request.
     TokenFile(String),
+    Certificate(AzureCertificate),
 }
 
 impl AzureTokens {
@@ -88,10 +92,13 @@ impl AzureTokens {
     async fn fetch(&self) -> Result<Token, StepError> {
         let config = &self.config;
         if let Some(identity) = &config.managed_identity {
-            return self.managed_identity.token(Some(&identity.client_id), &self.scope).await;
+            let client_id = Some(identity.client_id.as_str()).filter(|id| !id.is_empty());
+            return self.managed_identity.token(client_id, &self.scope).await;
         }
         if let Some(WorkloadIdentity { client_id, tenant_id, token_file_path }) = &config.workload_identity {
-            let path = if token_file_path.is_empty() { TOKEN_FILE } else { token_file_path };
+            let advertised = self.environment.get("AZURE_FEDERATED_TOKEN_FILE");
+            let default_path = advertised.as_deref().unwrap_or(TOKEN_FILE);
+            let path = if token_file_path.is_empty() { default_path } else { token_file_path };
             return self
                 .application_token(tenant_id, client_id, ClientCredential::TokenFile(path.to_owned()))
                 .await;
@@ -104,6 +111,10 @@ impl AzureTokens {
                     ClientCredential::Secret(trim_if_newline_terminated(&oauth.client_secret)),
                 )
                 .await;
+        }
+        if let Some(certificate) = &config.certificate {
+            let credential = ClientCredential::Certificate(certificate.clone());
+            return self.application_token(&certificate.tenant_id, &certificate.client_id, credential).await;
         }
         let tenant = config.sdk.as_ref().map_or("", |sdk| sdk.tenant_id.as_str());
         self.default_token(tenant).await
@@ -150,10 +161,12 @@ impl AzureTokens {
         let value = match &credential {
             ClientCredential::Secret(secret) => secret.clone(),
             ClientCredential::TokenFile(path) => read_federated_token(path)?,
+            ClientCredential::Certificate(config) => certificate::assertion(config, &url)
+                .map_err(|error| credentials_error(ERROR_PREFIX, error.message).with_kind(error.kind))?,
         };
         match credential {
             ClientCredential::Secret(_) => fields.push(("client_secret", value.expose())),
-            ClientCredential::TokenFile(_) => fields
+            ClientCredential::TokenFile(_) | ClientCredential::Certificate(_) => fields
                 .extend([("client_assertion_type", ASSERTION_TYPE), ("client_assertion", value.expose())]),
         }
         send_request(&self.client, ERROR_PREFIX, form_request(ERROR_PREFIX, &url, &fields)?).await?.token()
@@ -170,6 +183,7 @@ pub fn access_token(scope: &str) -> BoxFuture<'_, Result<Secret, ClassifiedError
         let config = AzureAdConfig {
             managed_identity: None,
             workload_identity: None,
+            certificate: None,
             oauth: None,
             sdk: None,
             cloud: AzureCloud::Public,

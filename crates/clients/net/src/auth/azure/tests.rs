@@ -233,3 +233,45 @@ fn every_cloud_has_authority_and_scope() {
         ("https://login.microsoftonline.us", "https://monitor.azure.us//.default")
     );
 }
+
+#[tokio::test]
+async fn certificate_signs_an_assertion_for_the_token_endpoint() {
+    use base64::Engine as _;
+    use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
+    use ring::signature::{RSA_PSS_2048_8192_SHA256, UnparsedPublicKey};
+
+    let key_pem = include_str!("../google/test_key.pem");
+    let key = rcgen::KeyPair::from_pem(&key_pem[key_pem.find("-----BEGIN").unwrap()..]).unwrap();
+    let certificate = rcgen::CertificateParams::default().self_signed(&key).unwrap();
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, certificate.pem() + key_pem).unwrap();
+
+    let server = Server::plain(grant_token).await;
+    let block = format!(
+        "certificate {{\n client_id = \"{CLIENT}\"\n tenant_id = \"t\"\n certificate_path = {:?}\n \
+         send_certificate_chain = true\n}}",
+        file.path()
+    );
+    tokens(&block, Some(&server), Environment::from_pairs([])).header().await.unwrap();
+
+    let (_, assertion) = form(&server.last()).pop().unwrap();
+    let (signed, signature) = assertion.rsplit_once('.').unwrap();
+    let decode = |text: &str| URL_SAFE_NO_PAD.decode(text).unwrap();
+    let public_key = UnparsedPublicKey::new(&RSA_PSS_2048_8192_SHA256, key.public_key_raw());
+    public_key.verify(signed.as_bytes(), &decode(signature)).unwrap();
+
+    let parts: Vec<serde_json::Value> =
+        signed.split('.').map(|part| serde_json::from_slice(&decode(part)).unwrap()).collect();
+    assert_eq!(parts[0]["x5c"][0], STANDARD.encode(certificate.der()));
+    assert_eq!(parts[1]["aud"], server.url("/t/oauth2/v2.0/token"));
+    assert_eq!(parts[1]["sub"], CLIENT);
+}
+
+#[tokio::test]
+async fn empty_client_id_selects_the_system_assigned_identity() {
+    let server = Server::plain(grant_token).await;
+    let environment = Environment::from_pairs([("AZURE_POD_IDENTITY_AUTHORITY_HOST", &server.url(""))]);
+
+    tokens("managed_identity {\n client_id = \"\"\n}", None, environment).header().await.unwrap();
+    assert!(!server.last().uri.query().unwrap().contains("client_id"));
+}
