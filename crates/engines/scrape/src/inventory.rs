@@ -1,11 +1,13 @@
 //! The current series of a target and its recent churn, for the cardinality explorer.
 //!
-//! A scrape stores two pointers here, and a count for each metric that has new series. The explorer reads
+//! A scrape stores three pointers here, and a count for each metric that has new series. The explorer reads
 //! the labels from the shared layouts on demand.
 
 use std::sync::Arc;
 
 use model::Layout;
+
+use crate::declared_types::DeclaredTypes;
 
 /// Churn is counted in periods of this length.
 const PERIOD_MS: i64 = 10 * 60 * 1000;
@@ -22,6 +24,8 @@ pub struct Inventory {
     /// `up` and the other generated series.
     report: Option<Arc<Layout>>,
     churn: Vec<Churn>,
+    /// The types of the exposed metrics.
+    pub types: DeclaredTypes,
 }
 
 /// The new series of one metric in one period.
@@ -74,7 +78,9 @@ impl Inventory {
 /// Layouts are compared by identity.
 impl PartialEq for Inventory {
     fn eq(&self, other: &Self) -> bool {
-        self.churn == other.churn && self.layouts().map(Arc::as_ptr).eq(other.layouts().map(Arc::as_ptr))
+        self.churn == other.churn
+            && self.types == other.types
+            && self.layouts().map(Arc::as_ptr).eq(other.layouts().map(Arc::as_ptr))
     }
 }
 

@@ -58,6 +58,7 @@
 mod address;
 mod config;
 mod continuation;
+pub mod declared_types;
 mod engine;
 mod failure_reason;
 mod failures;

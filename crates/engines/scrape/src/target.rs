@@ -224,6 +224,12 @@ pub struct Target {
 }
 
 impl Target {
+    /// Returns the value of [`model::Slot::target`] in the batches of this target.
+    #[must_use]
+    pub fn slot_target(&self) -> u64 {
+        self.id.0
+    }
+
     /// Builds a target.
     ///
     /// # Errors

@@ -342,6 +342,7 @@ impl ScrapeTask {
         if status.owned {
             let inventory = Arc::make_mut(status.inventory.get_or_insert_default());
             inventory.set_series(is_up.then(|| series.layout().clone()), Some(report.layout().clone()));
+            inventory.types = series.types.clone();
             inventory.record_churn(self.timestamp, churn);
         }
     }

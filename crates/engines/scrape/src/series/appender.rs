@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use exposition::{Comments, Entry, Series, Visitor};
 use model::labels::METRIC_NAME;
 use model::stale::NORMAL_NAN_BITS;
-use model::{BucketLimitError, Exemplar, Histogram, InvalidHistogram, RowFinder};
+use model::{BucketLimitError, Exemplar, Histogram, InvalidHistogram, MetricType, RowFinder};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::admission::Admission;
@@ -88,7 +88,8 @@ impl Visitor for Appender<'_> {
 
     #[inline]
     fn wants_metadata(&self) -> bool {
-        self.wants_families
+        // Unchanged comments are skipped, so types cost little. Protobuf has the type of each series instead.
+        self.wants_families || self.target.format != Format::Protobuf
     }
 
     // With several parsers, the compiler would not inline these two functions, which costs 10% on an
@@ -188,6 +189,16 @@ impl Visitor for Appender<'_> {
     }
 
     fn metadata(&mut self, entry: Entry<'_>) {
+        // OpenMetrics declares a counter without the suffix that its series must have.
+        if let Entry::Type { family, kind } = entry
+            && (kind, self.target.format) != (MetricType::Counter, Format::OpenMetrics)
+        {
+            self.target.types.record(family, kind);
+        }
+        if !self.wants_families {
+            return;
+        }
+
         let is_first = self.last_metadata_at != Some(self.counts.scraped);
         self.last_metadata_at = Some(self.counts.scraped);
         self.columns.families.record(entry, &self.target.layout, is_first);
@@ -405,6 +416,10 @@ impl Appender<'_> {
             if !overflow.admits(limiter, merged, limits) {
                 return Ok(Exclusion::SeriesLimit.row());
             }
+        }
+
+        if self.target.format == Format::Protobuf {
+            self.target.types.record(merged.get(METRIC_NAME).unwrap_or_default(), series.kind());
         }
 
         let metadata_name = if rules.honor_metadata { merged.get(METRIC_NAME) } else { None };

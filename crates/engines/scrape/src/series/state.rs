@@ -21,6 +21,7 @@ use super::rules::Rules;
 use super::scrape_time::ScrapeTime;
 use super::session::{Scratch, Session};
 use super::timestamps::SampleStamp;
+use crate::declared_types::DeclaredTypes;
 
 /// The columns that identify the rows of a layout, with one entry per series.
 #[derive(Debug, Default)]
@@ -67,6 +68,7 @@ pub struct TargetSeries {
     /// rows each time.
     pub(super) filtered_layout: Option<FilteredLayout>,
     pub(super) comment_runs: CommentCache,
+    pub(crate) types: DeclaredTypes,
     /// The conversion state of classic histograms, if their parser does not convert them itself.
     pub(super) classic: Option<Box<ClassicHistograms>>,
     /// Whether the series have samples that no staleness marker has ended.
@@ -110,6 +112,7 @@ impl TargetSeries {
             rejection_reason: None,
             filtered_layout: None,
             comment_runs: CommentCache::default(),
+            types: DeclaredTypes::default(),
             classic: None,
             alive: false,
             exemplars: None,

@@ -79,7 +79,7 @@ impl Cardinality {
 
         let result = if selection.is_sent() {
             let snapshots: Vec<_> = self.writers.writers().values().map(|writer| writer.snapshot()).collect();
-            scan::scan_sent(&snapshots, selection, memory::budget())
+            scan::scan_sent(&snapshots, &targets.pools(), selection, memory::budget())
         } else {
             scan::scan(&targets.pools(), selection, memory::budget())
         };

@@ -5,6 +5,7 @@ use std::time::Duration;
 use model::labels::METRIC_NAME;
 use model::relabel::{NameScheme, is_valid_label_name};
 use prometheus_components::aggregate::delay;
+use scrape::declared_types::{COUNTER_SUFFIXES, has_counter_suffix};
 use syntax::quoted;
 
 use super::selection::{QUANTILE, Selection};
@@ -15,8 +16,6 @@ const FORWARD_TO: &str = "\tforward_to = [prometheus.remote_write.default.receiv
 /// Without this hint, a user who pastes the component finds that existing queries return nothing.
 const RENAME_HINT: &str =
     "// The results get new metric names. To keep the names, set keep_metric_names = true in each rule.\n";
-/// By convention, the names of counters end in one of these.
-const COUNTER_SUFFIXES: [&str; 4] = ["_total", "_count", "_sum", "_bucket"];
 
 /// Returns the labels whose values the selection fixes.
 fn fixed_labels(selection: &Selection) -> impl Iterator<Item = (&str, &str)> {
@@ -54,17 +53,14 @@ pub(super) fn aggregate_rule(selection: &Selection, summary: &Summary, is_cluste
         matchers.push(format!("{QUANTILE}=\"\""));
     }
     let matchers = matchers.join(", ");
-    // Counters and gauges need different outputs, so several metrics without metadata need two rules.
+    // Counters and gauges need different outputs, so several metrics without metadata need several rules.
     let rules = if selection.metric.is_empty() && summary.typed_series > summary.series / 2 {
         vec![(format!("{{{matchers}}}"), "auto")]
     } else if selection.metric.is_empty() {
-        let counters = quoted(&format!(".+({})", COUNTER_SUFFIXES.join("|")));
-        vec![
-            (format!("{{{METRIC_NAME}=~{counters}, {matchers}}}"), "total"),
-            (format!("{{{METRIC_NAME}!~{counters}, {matchers}}}"), "sum"),
-        ]
+        let by_name = name_matchers(summary).into_iter();
+        by_name.map(|(names, output)| (format!("{{{names}, {matchers}}}"), output)).collect()
     } else {
-        let has_suffix = COUNTER_SUFFIXES.iter().any(|suffix| selection.metric.ends_with(*suffix));
+        let has_suffix = has_counter_suffix(&selection.metric);
         let output = if summary.is_counter.unwrap_or(has_suffix) { "total" } else { "sum" };
         vec![(format!("{{{matchers}}}"), output)]
     };
@@ -74,7 +70,7 @@ pub(super) fn aggregate_rule(selection: &Selection, summary: &Summary, is_cluste
     let mut text = format!("{RENAME_HINT}prometheus.aggregate \"default\" {{\n{FORWARD_TO}");
     text.push_str("\ttimestamps = \"output\"\n");
 
-    // A scrape that ends after its window was written is lost.
+    // A scrape that ends after its window was written adds nothing but its increases.
     let timeout = Duration::from_secs(summary.timeout_ms.div_ceil(1000));
     if timeout > delay::DEFAULT_TIMEOUT {
         let delay_seconds = delay::for_timeout(timeout).min(delay::MAX).as_secs();
@@ -93,6 +89,29 @@ pub(super) fn aggregate_rule(selection: &Selection, summary: &Summary, is_cluste
         text.push_str("\n\tclustering {\n\t\tenabled = true\n\t}\n");
     }
     text + "}\n"
+}
+
+/// Returns matchers that divide all metric names by type, each with its output.
+fn name_matchers(summary: &Summary) -> Vec<(String, &'static str)> {
+    let mut counters = vec![format!(".+({})", COUNTER_SUFFIXES.join("|"))];
+    let mut gauges = Vec::new();
+    for name in &summary.misnamed {
+        let declared = if has_counter_suffix(name) { &mut gauges } else { &mut counters };
+        declared.push(escape_regex(name));
+    }
+
+    let matcher = |operator: &str, patterns: &[String]| {
+        format!("{METRIC_NAME}{operator}{}", promql_string(&patterns.join("|")))
+    };
+    if gauges.is_empty() {
+        return vec![(matcher("=~", &counters), "total"), (matcher("!~", &counters), "sum")];
+    }
+
+    vec![
+        (format!("{}, {}", matcher("=~", &counters), matcher("!~", &gauges)), "total"),
+        (matcher("!~", &counters), "sum"),
+        (matcher("=~", &gauges), "sum"),
+    ]
 }
 
 /// Quotes a string for a selector.

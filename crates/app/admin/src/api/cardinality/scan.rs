@@ -8,12 +8,13 @@ use memory::{Budget, Exhausted, Reservation};
 use model::labels::METRIC_NAME;
 use model::{Chunk, MetricType, RowSet, SeriesRef};
 use prometheus_components::remote_write::sent::SentSnapshot;
+use scrape::declared_types::{DeclaredTypes, has_counter_suffix};
 use scrape::{Inventory, PoolTargets, Target, redact_label};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::selection::{QUANTILE, Selection};
 use super::sketch::{SKETCH_BYTES, mix};
-use super::summary::{LabelSummary, Row, Summary};
+use super::summary::{LabelSummary, MAX_ROWS, Row, Summary};
 
 const JOB: &str = "job";
 const INSTANCE: &str = "instance";
@@ -49,6 +50,7 @@ pub(super) fn scan(
 /// Counts the selected series that any `prometheus.remote_write` of this node sends.
 pub(super) fn scan_sent(
     writers: &[SentSnapshot],
+    pools: &[PoolTargets],
     selection: &Selection,
     budget: &'static Budget,
 ) -> Result<Summary, Exhausted> {
@@ -60,10 +62,13 @@ pub(super) fn scan_sent(
     // A series that several components send counts once.
     let mut counted = (writers.len() > 1).then(HashSet::<u64>::new);
     let mut reservation = budget.empty_reservation();
+    let types = types_by_target(pools);
 
     for (endpoints, sent) in
         writers.iter().flat_map(|writer| writer.layouts.iter().map(|sent| (&writer.endpoints, sent)))
     {
+        scan.types = sent.slot.and_then(|slot| types.get(&slot.target)).cloned().unwrap_or_default();
+
         let before = scan.summary.series;
         for chunk in sent.layout.chunks() {
             if counted.is_none() && !endpoints.has_rules() {
@@ -91,6 +96,15 @@ pub(super) fn scan_sent(
         }
     }
     Ok(scan.finish())
+}
+
+/// Returns the types of the targets that this node scrapes, by [`Target::slot_target`].
+fn types_by_target(pools: &[PoolTargets]) -> HashMap<u64, DeclaredTypes> {
+    let targets = pools.iter().flat_map(|pool| pool.targets.iter());
+
+    targets
+        .filter_map(|target| Some((target.slot_target(), target.status().inventory?.types.clone())))
+        .collect()
 }
 
 fn hash(text: &str) -> u64 {
@@ -169,6 +183,8 @@ struct Scan<'a> {
     /// The hashes of the label names that the aggregation removes.
     removed: Vec<u64>,
     summary: Summary,
+    /// The types of the current target.
+    types: DeclaredTypes,
     jobs: Table,
     targets: Table,
     metrics: Table,
@@ -189,6 +205,7 @@ impl<'a> Scan<'a> {
             required: filters.into_iter().filter(|text| !text.is_empty()).map(|text| hash(text)).collect(),
             removed: selection.removed_labels().into_iter().map(hash).collect(),
             summary: Summary::default(),
+            types: DeclaredTypes::default(),
             jobs: Table::default(),
             targets: Table::default(),
             metrics: Table::default(),
@@ -202,6 +219,7 @@ impl<'a> Scan<'a> {
 
     fn add_target(&mut self, target: &Target, inventory: &Inventory) -> Result<(), Exhausted> {
         let before = self.summary.series;
+        self.types = inventory.types.clone();
         self.add_churn(target, inventory);
         for chunk in inventory.layouts().flat_map(|layout| layout.chunks()) {
             self.add_charged(chunk)?;
@@ -305,15 +323,25 @@ impl<'a> Scan<'a> {
     }
 
     fn record_type(&mut self, series: SeriesRef<'_>, count: u64) {
-        if series.metadata().is_some_and(|metadata| metadata.kind != MetricType::Unknown) {
+        let name = series.metric_name();
+        let kind = series.metadata().map(|metadata| metadata.kind).unwrap_or_default();
+        let is_counter = match kind {
+            MetricType::Counter | MetricType::Histogram => true,
+            MetricType::Summary | MetricType::Unknown => self.types.is_counter(name),
+            _ => false,
+        };
+
+        if kind != MetricType::Unknown {
             self.summary.typed_series += count;
         }
-        if self.summary.is_counter.is_none() && !self.selection.metric.is_empty() {
-            self.summary.is_counter = series.metadata().and_then(|metadata| match metadata.kind {
-                MetricType::Counter | MetricType::Histogram | MetricType::Summary => Some(true),
-                MetricType::Unknown => None,
-                _ => Some(false),
-            });
+        if is_counter == has_counter_suffix(name) {
+            return;
+        }
+
+        if !self.selection.metric.is_empty() {
+            self.summary.is_counter = Some(is_counter);
+        } else if self.summary.misnamed.len() < MAX_ROWS && !self.summary.misnamed.contains(name) {
+            self.summary.misnamed.insert(shorten(name));
         }
     }
 

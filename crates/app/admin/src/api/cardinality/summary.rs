@@ -1,6 +1,7 @@
 //! The counts of one node, which is also the peer response, and their merging into those of a cluster.
 
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
@@ -56,8 +57,10 @@ pub(super) struct Summary {
     pub remaining: Sketch,
     /// Whether a selected series is a quantile of a summary.
     pub has_quantiles: bool,
-    /// Whether the selected metric is a counter, if its metadata is known.
+    /// Whether the selected metric is a counter, if its name suggests otherwise.
     pub is_counter: Option<bool>,
+    /// The selected metrics whose names suggest another type than the declared one, up to [`MAX_ROWS`].
+    pub misnamed: BTreeSet<String>,
     /// The selected series whose metadata has a type.
     pub typed_series: u64,
     /// Whether a `prometheus.remote_write` was examined.
@@ -117,6 +120,7 @@ impl Summary {
         }
         self.remaining.merge(&other.remaining);
         self.typed_series = self.typed_series.saturating_add(other.typed_series);
+        self.misnamed.extend(other.misnamed);
         self.has_writers |= other.has_writers;
         self.pushes_observed = self.pushes_observed.into_iter().chain(other.pushes_observed).min();
         self.has_quantiles |= other.has_quantiles;

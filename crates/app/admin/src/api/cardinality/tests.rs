@@ -1,7 +1,7 @@
 //! Tests of counting, merging and the generated rules, on layouts without a scrape engine.
 
 use memory::Budget;
-use model::{Labels, LayoutBuilder};
+use model::{Labels, LayoutBuilder, MetricType};
 use scrape::{Inventory, PoolTargets, Target, TargetStatus};
 
 use super::*;
@@ -20,6 +20,8 @@ fn target(instance: &str, series: &[String], churn: &[(&str, u64)]) -> Arc<Targe
     }
     let mut inventory = Inventory::default();
     inventory.set_series(Some(Arc::new(builder.finish())), None);
+    inventory.types.record("thread_count", MetricType::Gauge);
+    inventory.types.record("evictions", MetricType::Counter);
     inventory.record_churn(0, churn.iter().map(|(metric, series)| (Box::from(*metric), *series)).collect());
     let status =
         TargetStatus { owned: true, inventory: Some(Arc::new(inventory)), ..TargetStatus::default() };
@@ -193,5 +195,23 @@ fn five_million_series() {
         let start = Instant::now();
         assert_eq!(scan::scan(&pools, &selection, &BUDGET).unwrap().total_series, 5_000_000);
         println!("{selection:?}: {:?}", start.elapsed());
+    }
+}
+
+#[test]
+fn rules_follow_the_declared_types() {
+    let series = ["thread_count pool=a", "evictions pool=a"].map(str::to_owned);
+    let nodes = [vec![pool("scrape", vec![target("a:80", &series, &[])])]];
+    let rule = |selection| report_of(&nodes, &selection).aggregate.unwrap().rule;
+
+    assert!(rule(by_metric("thread_count")).contains(r#"["sum"]"#));
+    assert!(rule(by_metric("evictions")).contains(r#"["total"]"#));
+
+    let component = rule(by_label("pool"));
+    for (matchers, output) in
+        [(r#"|evictions", __name__!~"thread_count""#, r#"["total"]"#), (r#"=~"thread_count""#, r#"["sum"]"#)]
+    {
+        let mut rules = component.split("rule {");
+        assert!(rules.any(|rule| rule.contains(matchers) && rule.contains(output)), "{component}");
     }
 }

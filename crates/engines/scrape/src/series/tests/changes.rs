@@ -243,3 +243,15 @@ fn failed_first_scrape_marks_inherited_series_stale() {
     assert_eq!(after.scrape_failing("!\n").1, ["a @1000 stale"]);
     assert!(after.series.live().is_empty());
 }
+
+#[test]
+fn declared_types_are_known_without_honor_metadata() {
+    let mut target = Target::new(Rules::default());
+
+    for (kind, is_counter) in [("gauge", false), ("gauge", false), ("gauge", false), ("counter", true)] {
+        target.scrape(&format!("# TYPE a_count {kind}\na_count 1\nb_total 1\n# TYPE c counter\nc 1\nd 1\n"));
+
+        let found = ["a_count", "b_total", "c", "d"].map(|name| target.series.types.is_counter(name));
+        assert_eq!(found, [is_counter, true, true, false]);
+    }
+}
