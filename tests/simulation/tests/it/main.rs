@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used)] // a panic is how a test fails
 
+mod aggregation;
 mod case;
 mod guarantees;
 mod impaired_node;

@@ -8,6 +8,7 @@ mod receiver;
 mod storage;
 mod surroundings;
 mod targets;
+pub mod traffic;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -55,6 +56,8 @@ pub struct Options {
     pub series: usize,
     /// Whether the nodes also run `prometheus.aggregate`.
     pub aggregation: bool,
+    /// Whether the nodes run the pipeline of [`traffic`] instead, which the driver cannot verify.
+    pub traffic: bool,
     pub crash: Crash,
     pub denial: Denial,
 }
@@ -74,6 +77,7 @@ impl Default for Options {
             targets: 12,
             series: 2,
             aggregation: false,
+            traffic: false,
             crash: Crash::Process,
             denial: Denial::Status(401),
         }
@@ -97,6 +101,7 @@ pub struct SimulatedCluster {
     schedule: Schedule,
     surroundings: Arc<Surroundings>,
     backend: Arc<Backend>,
+    pub totals: Arc<traffic::Totals>,
     aggregates: Option<AggregateCheck>,
     network: Network,
     pods: Arc<Pods>,
@@ -109,6 +114,7 @@ pub struct SimulatedCluster {
 impl SimulatedCluster {
     pub fn new(schedule: &Schedule, options: Options) -> Self {
         let interval = Duration::from_millis(schedule.interval_ms);
+        let totals = Arc::new(traffic::Totals::default());
         let backend = Arc::new(Backend::default());
         let aggregates = options
             .aggregation
@@ -118,7 +124,11 @@ impl SimulatedCluster {
             options,
             listed: Mutex::new(0..options.targets),
             scrapes: Mutex::default(),
-            receiver: Endpoint::new(backend.clone()),
+            receiver: if options.traffic {
+                Endpoint::new(totals.clone())
+            } else {
+                Endpoint::new(backend.clone())
+            },
             aggregate_receiver: aggregates.as_ref().map(|check| Endpoint::new(check.handler())),
             faults: Mutex::default(),
         });
@@ -130,6 +140,7 @@ impl SimulatedCluster {
             schedule: schedule.clone(),
             surroundings,
             backend,
+            totals,
             aggregates,
             network,
             pods: Arc::default(),
@@ -214,6 +225,9 @@ impl SimulatedCluster {
     }
 
     fn config(&self) -> String {
+        if self.surroundings.options.traffic {
+            return traffic::config(self.schedule.interval_ms);
+        }
         config::render(&self.schedule, self.aggregates.as_ref(), &self.changes.lock())
     }
 

@@ -12,6 +12,7 @@ use scrape::fetch::{ResponseFuture, Transport};
 use tokio::time::sleep;
 
 use super::surroundings::Uplink;
+use super::traffic;
 use crate::virtual_time::now_ms;
 
 /// The usual response time.
@@ -38,6 +39,10 @@ impl Transport for Uplink {
             self.connect().await;
             let seq = self.record_scrape(target);
             sleep(self.latency(target)).await;
+
+            if self.surroundings.options.traffic {
+                return Ok(traffic::respond(target, seq).map(|body| Bytes::from(body).into()));
+            }
 
             let padding = (1..self.surroundings.options.series).map(|series| format!("padding_{series} 1\n"));
             let body =
