@@ -7,9 +7,11 @@ use memory::{Budget, Charge, ChargeKind, Restriction};
 use super::{Arguments, replica};
 
 /// The memory of a label set on every node, even if it duplicates another.
-const KNOWN_BYTES: usize = 1024;
+const LABEL_SET_BYTES: usize = 192;
+/// The additional memory of a target on every node: its key, its claim and its ownership.
+const KNOWN_BYTES: usize = 512;
 /// The additional memory of a target on its owner, while it yields or is down.
-const OWNED_BYTES: usize = 3072;
+const OWNED_BYTES: usize = 3392;
 /// All targets together may use the memory limit divided by this.
 const LIMIT_DIVISOR: usize = 2;
 
@@ -54,7 +56,7 @@ impl Allowance {
         Targets(if self.kept == list.len() {
             list.clone()
         } else {
-            list.iter().take(self.kept).cloned().collect()
+            list.members().take(self.kept).cloned().collect()
         })
     }
 
@@ -114,7 +116,10 @@ impl Cost {
         let nodes = cluster.map_or(1, |cluster| cluster.peers().len().max(1));
         let replicas = replica::desired_count(arguments, setup).max(1) as usize;
 
-        Self { per_label_set: KNOWN_BYTES * replicas, per_target: OWNED_BYTES / nodes * replicas }
+        Self {
+            per_label_set: LABEL_SET_BYTES * replicas,
+            per_target: (KNOWN_BYTES + OWNED_BYTES / nodes) * replicas,
+        }
     }
 }
 

@@ -29,7 +29,7 @@ struct TargetInfo {
 
 /// Lists the targets that this node scrapes.
 pub(super) fn info<'a>(engines: impl Iterator<Item = &'a Engine>, job: &str) -> DebugInfo {
-    let targets: Vec<_> = engines.flat_map(|engine| engine.targets().to_vec()).collect();
+    let targets: Vec<_> = engines.flat_map(|engine| engine.local_targets().1).collect();
     let owned = targets.iter().map(|target| (target, target.status())).filter(|(_, status)| status.owned);
     let listed = owned.take(MAX_LISTED_TARGETS).map(|(target, status)| TargetInfo {
         job: target.labels.get("job").unwrap_or(job).to_owned(),

@@ -379,8 +379,16 @@ struct ReplicaTargets {
 impl TargetSource for ReplicaTargets {
     fn targets(&self) -> PoolTargets {
         let (dropped, dropped_count) = self.engine.dropped();
-        let (is_shared, targets) = (self.share.is_assigned(), self.engine.targets());
-        PoolTargets { pool: self.domain.clone(), is_shared, targets, dropped, dropped_count }
+        let (_, targets) = self.engine.local_targets();
+
+        PoolTargets {
+            pool: self.domain.clone(),
+            is_shared: self.share.is_assigned(),
+            known: self.engine.known_targets(),
+            targets: targets.into(),
+            dropped,
+            dropped_count,
+        }
     }
 
     fn counts(&self) -> (usize, usize) {

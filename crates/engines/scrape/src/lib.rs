@@ -84,7 +84,7 @@ pub use config::{Config, ConfigError, DEFAULT_MAX_BODY_SIZE, ScrapeLimits};
 pub use continuation::{EndedTarget, ScrapedSeries};
 pub use engine::{
     AdmissionRecord, AdmissionStore, Dependencies, DropReason, DroppedTarget, Engine, JobOverview, Ownership,
-    ReleasedState, StopReason, SyncResult,
+    ReleasedState, StopReason, SyncResult, TargetList, TargetStub,
 };
 pub use fetch::FailureKind;
 pub use handover::{Handover, HandoverError};

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
 use crate::continuation::{EndedTarget, ScrapedSeries};
-use crate::engine::{AdmissionStore, DroppedTarget};
+use crate::engine::{AdmissionStore, DroppedTarget, TargetList};
 use crate::target::Target;
 use key_map::KeyMap;
 use model::Labels;
@@ -19,6 +19,8 @@ pub struct PoolTargets {
     /// Whether the targets are distributed over the nodes of a cluster.
     pub is_shared: bool,
     /// All targets that this node knows, including those that other nodes own.
+    pub known: TargetList,
+    /// At least the targets that this node scrapes or is handing over, in key order.
     pub targets: Arc<[Arc<Target>]>,
     /// The first 1,000 discovered targets that no node scrapes, with the reasons.
     pub dropped: Arc<[DroppedTarget]>,
@@ -54,8 +56,8 @@ pub trait TargetSource: Send + Sync {
 
     /// The targets of this node. An implementation need not visit those of other nodes.
     fn local_targets(&self) -> LocalTargets {
-        let PoolTargets { is_shared, targets, .. } = self.targets();
-        LocalTargets { is_shared, known: targets.len(), targets: targets.to_vec() }
+        let PoolTargets { is_shared, known, targets, .. } = self.targets();
+        LocalTargets { is_shared, known: known.len(), targets: targets.to_vec() }
     }
 
     /// The keys of all targets.

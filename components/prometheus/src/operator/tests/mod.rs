@@ -60,7 +60,7 @@ impl Harness {
     /// The targets of all jobs: their URLs with their labels.
     fn targets(&self) -> BTreeMap<String, BTreeMap<String, String>> {
         let pools = self.registry.pools();
-        let targets = pools.iter().flat_map(|pool| pool.targets.iter());
+        let targets = pools.iter().flat_map(|pool| pool.known.iter()).map(|stub| stub.target());
         let text = |(name, value): (&str, &str)| (name.to_owned(), value.to_owned());
         targets.map(|target| (target.url.to_string(), target.labels.iter().map(text).collect())).collect()
     }

@@ -415,7 +415,9 @@ async fn replica_count_follows_arguments() {
     let pools: Vec<_> = registry
         .pools()
         .into_iter()
-        .map(|pool| (pool.pool, pool.targets[0].labels.get("copy").map(str::to_owned)))
+        .map(|pool| {
+            (pool.pool, pool.known.iter().next().unwrap().target().labels.get("copy").map(str::to_owned))
+        })
         .collect();
     let named = |pool: &str, copy: &str| (pool.to_owned(), Some(copy.to_owned()));
     assert_eq!(
@@ -427,8 +429,11 @@ async fn replica_count_follows_arguments() {
         ]
     );
     scrape.update(arguments_with(&address, &to, &clustering(2, "")), &setup).await;
-    let labels: Vec<_> =
-        registry.pools().into_iter().map(|pool| pool.targets[0].labels.to_string()).collect();
+    let labels: Vec<_> = registry
+        .pools()
+        .into_iter()
+        .map(|pool| pool.known.iter().next().unwrap().target().labels.to_string())
+        .collect();
     assert!(labels.len() == 2 && labels[0] == labels[1] && !labels[0].contains("r0"), "{labels:?}");
     scrape.update(arguments_with(&address, &to, ""), &setup).await;
     assert_eq!(registry.pools().len(), 1);

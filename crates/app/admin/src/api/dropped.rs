@@ -1,15 +1,16 @@
 //! `/api/v1/dropped`: discovered targets that are not scraped, and the rule that dropped each.
 
-use std::collections::{HashMap, HashSet};
-use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
-use std::num::NonZeroU32;
+use std::collections::HashSet;
 
 use axum::Json;
 use axum::extract::{Query, State};
 use axum::response::{IntoResponse, Response};
 use component::RuleBlock;
 use discovery_components::relabel::Arguments as Relabel;
-use model::{Labels, LabelsList};
+use model::labels::hash_pairs;
+use model::relabel::Rules;
+use model::{Labels, LabelsBuilder, LabelsList, LazyLabels};
+use parking_lot::Mutex;
 use prometheus_components::scrape::Arguments as Scrape;
 use runtime::Controller;
 use serde::{Deserialize, Serialize};
@@ -23,6 +24,9 @@ const ADDRESS: &str = "__address__";
 /// The default and maximum page size.
 const DEFAULT_PAGE_SIZE: usize = 100;
 const MAX_PAGE_SIZE: usize = 10_000;
+
+/// A search derives the labels of all targets. One runs at a time, so that their costs do not add up.
+static SEARCH: Mutex<()> = Mutex::new(());
 
 /// A target that a component has dropped.
 #[derive(Debug, Serialize)]
@@ -44,6 +48,9 @@ pub(crate) struct DroppedTarget {
 /// Receives a function that describes a dropped target. Each job drops most of a shared discovery's targets,
 /// so describing all of them would take gigabytes.
 type Visitor<'a> = dyn FnMut(&dyn Fn() -> DroppedTarget) + 'a;
+
+/// Selects the targets to visit by their component and their labels.
+type Filter<'a> = dyn Fn(&str, &LabelsBuilder) -> bool + 'a;
 
 /// The query of a request.
 #[derive(Deserialize)]
@@ -112,7 +119,7 @@ fn page(api: &Api, query: &DroppedQuery, scraped_elsewhere: ScrapedElsewhere) ->
     };
     let window = query.after..query.after.saturating_add(query.limit.min(MAX_PAGE_SIZE));
     let (mut count, mut page) = (0, Vec::new());
-    let unlisted = visit_dropped(api, scraped_elsewhere, &mut |describe| {
+    let unlisted = visit_dropped(api, scraped_elsewhere, &|_, _| true, &mut |describe| {
         if search.is_empty() || matches(&describe()) {
             if window.contains(&count) {
                 page.push(describe());
@@ -126,22 +133,35 @@ fn page(api: &Api, query: &DroppedQuery, scraped_elsewhere: ScrapedElsewhere) ->
 
 /// Visits the dropped targets, unscraped ones first, and returns the number of unlisted ones. All nodes
 /// discover the same targets, so no peer is queried.
-fn visit_dropped(api: &Api, scraped_elsewhere: ScrapedElsewhere, visit: &mut Visitor<'_>) -> usize {
+fn visit_dropped(
+    api: &Api,
+    scraped_elsewhere: ScrapedElsewhere,
+    filter: &Filter<'_>,
+    visit: &mut Visitor<'_>,
+) -> usize {
+    let _turn = SEARCH.lock();
+
     let pools = api.targets.pools();
-    let scraped = pools.iter().flat_map(|pool| pool.targets.iter()).map(|target| target.discovered.clone());
-    let results = RelabelResults::collect(&api.controller).mark_scraped(scraped.collect());
+    let scraped = pools.iter().flat_map(|pool| pool.known.iter()).map(|stub| stub.discovered().to_builder());
+    let results = RelabelResults::collect(&api.controller, filter).mark_scraped(scraped);
+
     results.visit(DroppedKind::Unscraped, visit);
     let mut unlisted = 0;
     for pool in &pools {
         unlisted += pool.dropped_count.saturating_sub(pool.dropped.len());
-        for dropped in pool.dropped.iter() {
-            visit(&|| DroppedTarget {
-                component: pool.pool.clone(),
-                rule: None,
-                why: dropped.reason.to_string(),
-                address: address(&dropped.discovered),
-                is_scraped: false,
-                labels: scrape::redact_labels(&dropped.discovered),
+        for dropped in
+            pool.dropped.iter().filter(|dropped| filter(&pool.pool, &dropped.discovered.to_builder()))
+        {
+            visit(&|| {
+                let labels = dropped.discovered.labels();
+                DroppedTarget {
+                    component: pool.pool.clone(),
+                    rule: None,
+                    why: dropped.reason.to_string(),
+                    address: address(&labels),
+                    is_scraped: false,
+                    labels: scrape::redact_labels(&labels),
+                }
             });
         }
     }
@@ -160,20 +180,20 @@ pub(crate) fn find(api: &Api, search: &str, limit: usize) -> (usize, Vec<Dropped
         candidate == address || candidate.rsplit_once(':').is_some_and(|(host, _)| host == address)
     };
     let job_components = job_components_with_upstream(&api.controller, search);
-    let matches = |target: &DroppedTarget| {
-        let is_named = ["instance", "job"].iter().any(|label| target.labels.get(label) == Some(search));
-        (!address.is_empty() && is_address(&target.address))
-            || is_named
-            || job_components.contains(&target.component)
+    let matches = |component: &str, labels: &LabelsBuilder| {
+        // A search must not confirm a guessed secret.
+        let redacted = |name: &str| labels.get(name).map(scrape::redact_value);
+
+        ["instance", "job"].iter().any(|name| redacted(name).as_deref() == Some(search))
+            || (!address.is_empty() && redacted(ADDRESS).is_some_and(|candidate| is_address(&candidate)))
+            || job_components.contains(component)
     };
+
     let mut count = 0;
     let mut found = Vec::new();
-    visit_dropped(api, ScrapedElsewhere::Include, &mut |describe| {
-        let target = describe();
-        if matches(&target) {
-            count += 1;
-            found.extend((count <= limit).then_some(target));
-        }
+    visit_dropped(api, ScrapedElsewhere::Include, &matches, &mut |describe| {
+        count += 1;
+        found.extend((count <= limit).then(describe));
     });
     (count, found)
 }
@@ -209,19 +229,69 @@ impl DroppedTarget {
 struct ComponentResults {
     id: String,
     targets: LabelsList,
-    /// For each target, the 1-based number of the rule that drops it, or `None` if it is kept.
-    dropping_rules: Vec<Option<NonZeroU32>>,
+    /// Each rule, compiled separately.
+    rules: Vec<Rules>,
     /// The description of each rule.
     reasons: Vec<String>,
+    /// For each target, its fate. A request keeps nothing else per component and target.
+    fates: Vec<Fate>,
+}
+
+/// What a component does with a target.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Fate {
+    /// The target is kept, or the filter excludes it.
+    Unlisted,
+    Dropped(DroppedKind),
+}
+
+impl ComponentResults {
+    /// Applies the rules, and returns the index of the one that drops the target.
+    fn apply(&self, labels: &mut LabelsBuilder) -> Option<usize> {
+        self.rules.iter().position(|rule| !rule.apply(labels))
+    }
+
+    /// Iterates over the kept targets, each as its output and its input.
+    fn kept(&self) -> impl Iterator<Item = (LabelsHash, LabelsHash)> {
+        self.targets_with(Fate::Unlisted).filter_map(|target| {
+            let mut labels = target.to_builder();
+            let is_kept = self.apply(&mut labels).is_none();
+            is_kept.then(|| (LabelsHash::of(&labels), LabelsHash::of(&target.to_builder())))
+        })
+    }
+
+    fn targets_with(&self, fate: Fate) -> impl Iterator<Item = &LazyLabels> {
+        self.targets
+            .members()
+            .zip(&self.fates)
+            .filter(move |(_, other)| **other == fate)
+            .map(|(target, _)| target)
+    }
+
+    fn describe(&self, target: &LazyLabels, kind: DroppedKind) -> DroppedTarget {
+        let labels = target.labels();
+        let index = self.apply(&mut labels.to_builder()).unwrap_or_default();
+
+        let is_scraped = kind == DroppedKind::ScrapedElsewhere;
+        let suffix = if is_scraped { "; it is scraped through another component" } else { "" };
+        DroppedTarget {
+            component: self.id.clone(),
+            rule: Some(index + 1),
+            why: format!("{}{suffix}", self.reasons[index]),
+            address: address(&labels),
+            is_scraped,
+            labels: scrape::redact_labels(&labels),
+        }
+    }
 }
 
 /// Identifies a label set, so that a request need not keep a relabeled copy of every target.
-#[derive(PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 struct LabelsHash(u64);
 
 impl LabelsHash {
-    fn of(labels: &Labels) -> Self {
-        Self(BuildHasherDefault::<DefaultHasher>::new().hash_one(labels))
+    fn of(labels: &LabelsBuilder) -> Self {
+        Self(hash_pairs(labels.iter()))
     }
 }
 
@@ -229,10 +299,6 @@ impl LabelsHash {
 #[derive(Default)]
 struct RelabelResults {
     components: Vec<ComponentResults>,
-    /// The targets that are scraped, before and after each relabeling.
-    scraped: HashSet<LabelsHash>,
-    /// Maps each kept target to its labels before relabeling.
-    inputs_by_output: HashMap<LabelsHash, Vec<LabelsHash>>,
 }
 
 /// Whether a target that one component drops is scraped through another.
@@ -243,71 +309,88 @@ enum DroppedKind {
 }
 
 impl RelabelResults {
-    fn collect(controller: &Controller) -> Self {
+    fn collect(controller: &Controller, filter: &Filter<'_>) -> Self {
         let mut results = Self::default();
         for component in controller.components() {
             let arguments = controller.arguments(&component.id);
             if let Some(arguments) = arguments.and_then(|any| any.as_any().downcast::<Relabel>().ok()) {
-                results.add(&component.id, &arguments);
+                results.add(&component.id, &arguments, filter);
             }
         }
         results
     }
 
-    fn add(&mut self, id: &str, arguments: &Relabel) {
+    fn add(&mut self, id: &str, arguments: &Relabel, filter: &Filter<'_>) {
         let configs =
             arguments.rule.iter().map(RuleBlock::config).collect::<Result<Vec<_>, _>>().unwrap_or_default();
-        let rules = origin::compile_each(configs.iter().cloned());
-        let targets = arguments.targets.0.clone();
-        let mut dropping_rules = Vec::with_capacity(targets.len());
-        for target in targets.iter() {
-            let mut labels = target.to_builder();
-            let rule_index = rules.iter().position(|rule| !rule.apply(&mut labels));
-            dropping_rules.push(rule_index.and_then(|index| NonZeroU32::new(index as u32 + 1)));
-            if rule_index.is_none() {
-                self.inputs_by_output
-                    .entry(LabelsHash::of(&labels.build()))
-                    .or_default()
-                    .push(LabelsHash::of(target));
-            }
-        }
         let reasons = configs.iter().map(|config| {
             format!("{} where {} is {:?}", config.action, config.source_labels.join(", "), config.regex)
         });
-        let reasons = reasons.collect();
-        self.components.push(ComponentResults { id: id.to_owned(), targets, dropping_rules, reasons });
+        let mut component = ComponentResults {
+            id: id.to_owned(),
+            targets: arguments.targets.0.clone(),
+            rules: origin::compile_each(configs.iter().cloned()),
+            reasons: reasons.collect(),
+            fates: Vec::new(),
+        };
+
+        for target in arguments.targets.0.members() {
+            let mut labels = target.to_builder();
+            let is_listed = filter(id, &labels) && component.apply(&mut labels).is_some();
+            component.fates.push(if is_listed {
+                Fate::Dropped(DroppedKind::Unscraped)
+            } else {
+                Fate::Unlisted
+            });
+        }
+        self.components.push(component);
     }
 
     /// Marks the dropped targets that are scraped through another component. This happens when several
     /// components split one discovery's targets.
-    fn mark_scraped(mut self, scraped: Vec<Labels>) -> Self {
-        let mut pending: Vec<_> = scraped.iter().map(LabelsHash::of).collect();
-        while let Some(target) = pending.pop() {
-            pending.extend(self.inputs_by_output.remove(&target).into_iter().flatten());
-            self.scraped.insert(target);
+    fn mark_scraped(mut self, scraped: impl Iterator<Item = LabelsBuilder>) -> Self {
+        if self.components.iter().flat_map(|component| &component.fates).all(|fate| *fate == Fate::Unlisted) {
+            return self;
+        }
+
+        let scraped = self.with_inputs(scraped.map(|labels| LabelsHash::of(&labels)).collect());
+        for component in &mut self.components {
+            for (target, fate) in component.targets.members().zip(&mut component.fates) {
+                if *fate != Fate::Unlisted && scraped.contains(&LabelsHash::of(&target.to_builder())) {
+                    *fate = Fate::Dropped(DroppedKind::ScrapedElsewhere);
+                }
+            }
         }
         self
     }
 
+    /// Returns these targets, and what they were before each relabeling.
+    fn with_inputs(&self, mut pending: Vec<LabelsHash>) -> HashSet<LabelsHash> {
+        // A component keeps no label set that it also drops, so only the inputs of another one matter.
+        if self.components.len() == 1 {
+            return pending.into_iter().collect();
+        }
+
+        let mut kept: Vec<_> = self.components.iter().flat_map(ComponentResults::kept).collect();
+        kept.sort_unstable();
+
+        let mut all = HashSet::new();
+        while let Some(target) = pending.pop() {
+            if all.insert(target) {
+                let following = &kept[kept.partition_point(|(output, _)| *output < target)..];
+                pending.extend(
+                    following.iter().take_while(|(output, _)| *output == target).map(|(_, input)| *input),
+                );
+            }
+        }
+        all
+    }
+
     /// Visits the dropped targets of one kind.
     fn visit(&self, kind: DroppedKind, visit: &mut Visitor<'_>) {
-        let is_scraped = kind == DroppedKind::ScrapedElsewhere;
-        let suffix = if is_scraped { "; it is scraped through another component" } else { "" };
         for component in &self.components {
-            for (target, rule) in component.targets.iter().zip(&component.dropping_rules) {
-                let Some(rule) = rule else { continue };
-                let rule = rule.get() as usize;
-
-                if self.scraped.contains(&LabelsHash::of(target)) == is_scraped {
-                    visit(&|| DroppedTarget {
-                        component: component.id.clone(),
-                        rule: Some(rule),
-                        why: format!("{}{suffix}", component.reasons[rule - 1]),
-                        address: address(target),
-                        is_scraped,
-                        labels: scrape::redact_labels(target),
-                    });
-                }
+            for target in component.targets_with(Fate::Dropped(kind)) {
+                visit(&|| component.describe(target, kind));
             }
         }
     }
@@ -324,7 +407,11 @@ mod tests {
     fn relabeled(components: &[&str]) -> RelabelResults {
         let mut all = RelabelResults::default();
         for text in components {
-            all.add("discovery.relabel.x", &syntax::decode_str(text, &syntax::Scope::new()).unwrap());
+            all.add(
+                "discovery.relabel.x",
+                &syntax::decode_str(text, &syntax::Scope::new()).unwrap(),
+                &|_, _| true,
+            );
         }
         all
     }
@@ -348,7 +435,8 @@ mod tests {
             )
         };
         let scraped = ["x", "y"].map(|env| Labels::from_iter([(ADDRESS, "a:1"), ("env", env), ("job", "j")]));
-        let all = relabeled(&[&keep_config("x"), &keep_config("y")]).mark_scraped(scraped.into());
+        let all = relabeled(&[&keep_config("x"), &keep_config("y")])
+            .mark_scraped(scraped.iter().map(Labels::to_builder));
         let all = described(&all);
         let all: Vec<_> =
             all.iter().map(|target| (target.labels.get("env").unwrap(), target.is_scraped)).collect();

@@ -1,6 +1,8 @@
 //! `/api/v1/cluster/explain?target=…`: a target's origin, its owner, the reason for the assignment, and the
 //! next candidates. Any node can serve it.
 
+use std::collections::BTreeMap;
+
 use axum::Json;
 use axum::body::Bytes;
 use axum::extract::{Query, State};
@@ -8,8 +10,8 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use cluster::ownership::{CandidateInfo, Owner};
 use cluster::{Cluster, StatusReader};
-use scrape::Target;
-use scrape::TargetRegistry;
+use model::LazyLabels;
+use scrape::{ClaimKey, Target, TargetRegistry};
 use serde_json::{Value, json};
 
 use crate::api::dropped::DroppedTarget;
@@ -36,6 +38,7 @@ pub(crate) struct ExplainQuery {
 struct Match {
     pool: String,
     target: std::sync::Arc<Target>,
+    source: LazyLabels,
 }
 
 /// A target's origin, schedule and ownership.
@@ -120,8 +123,7 @@ async fn build_response(api: &Api, search: &str) -> Response {
             "specify a target: ?target= takes a URL, address, instance, job, or part of a URL",
         );
     }
-    let mut matches = find(api, search);
-    let found = matches.len();
+    let (found, matches) = find(api, search);
     let (dropped_count, dropped) = dropped::find(api, search, MAX_MATCHES);
     let mut drop_descriptions: Vec<String> = dropped.iter().map(DroppedTarget::describe).collect();
     if dropped_count > MAX_MATCHES {
@@ -137,7 +139,6 @@ async fn build_response(api: &Api, search: &str) -> Response {
         let error = format!("no target on this node matches {search:?}; {hint}");
         return error_response(StatusCode::NOT_FOUND, "not_found", &error);
     }
-    matches.truncate(MAX_MATCHES);
     let keys: ViewRequest = matches
         .iter()
         .map(|found| (targets::claim_domain(&found.pool, &found.target), found.target.key))
@@ -155,46 +156,66 @@ async fn build_response(api: &Api, search: &str) -> Response {
 /// Explains the target with this key in a pool.
 pub(crate) async fn by_key(api: &Api, pool: &str, key: u64) -> Option<Explanation> {
     let pools = api.targets.pools();
-    let targets = &pools.iter().find(|candidate| candidate.pool == pool)?.targets;
-    let target = targets.iter().find(|target| target.key == key)?.clone();
+    let targets = &pools.iter().find(|candidate| candidate.pool == pool)?.known;
+    let stub = targets.of_key(ClaimKey(key)).first()?;
+    let target = stub.target();
+
     let (views, _) = query_views(api, &vec![(targets::claim_domain(pool, &target), key)]).await;
     let views = views.into_iter().flatten().flatten().collect();
-    Some(explain_target(api, &Match { pool: pool.to_owned(), target }, views).await)
+    Some(
+        explain_target(
+            api,
+            &Match { pool: pool.to_owned(), target, source: stub.discovered().clone() },
+            views,
+        )
+        .await,
+    )
 }
 
-/// Finds targets by exact URL, address, instance or key; else by job or component; else by URL substring.
-fn find(api: &Api, search: &str) -> Vec<Match> {
-    let all_targets = || {
-        let pools = api.targets.pools();
-        pools.into_iter().flat_map(|pool| {
-            let name = pool.pool.clone();
-            pool.targets
-                .iter()
-                .cloned()
-                .map(|target| Match { pool: name.clone(), target })
-                .collect::<Vec<_>>()
-        })
-    };
-    let key = u64::from_str_radix(search, 16).ok();
-    let is_exact_match = |target: &Target| {
-        target.has_url(search)
-            || Some(target.key) == key
+/// How a target matches a search, from the best to the worst.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum MatchKind {
+    /// By its URL, address, instance or key.
+    Exact,
+    /// By its job or component.
+    Job,
+    PartOfUrl,
+}
+
+impl MatchKind {
+    fn of(pool: &str, target: &Target, search: &str) -> Option<Self> {
+        let is_exact = target.has_url(search)
+            || u64::from_str_radix(search, 16) == Ok(target.key)
             || target.labels.get("instance") == Some(search)
-            || target.discovered.get("__address__") == Some(search)
-    };
-    let is_job = |target_match: &Match| {
-        target_match.target.labels.get("job") == Some(search)
-            || cluster::domain_without_rank(&target_match.pool) == search
-    };
-    let mut matches: Vec<Match> =
-        all_targets().filter(|target_match| is_exact_match(&target_match.target)).collect();
-    if matches.is_empty() {
-        matches.extend(all_targets().filter(is_job));
+            || target.discovered.get("__address__") == Some(search);
+
+        if is_exact {
+            Some(Self::Exact)
+        } else if target.labels.get("job") == Some(search) || cluster::domain_without_rank(pool) == search {
+            Some(Self::Job)
+        } else {
+            target.url.contains(search).then_some(Self::PartOfUrl)
+        }
     }
-    if matches.is_empty() {
-        matches.extend(all_targets().filter(|target_match| target_match.target.url.contains(search)));
+}
+
+/// Returns the number of the best matches, and the first of them.
+fn find(api: &Api, search: &str) -> (usize, Vec<Match>) {
+    let mut by_kind: BTreeMap<MatchKind, (usize, Vec<Match>)> = BTreeMap::new();
+
+    for pool in api.targets.pools() {
+        for stub in pool.known.iter() {
+            let target = stub.target();
+            let Some(kind) = MatchKind::of(&pool.pool, &target, search) else { continue };
+
+            let (count, matches) = by_kind.entry(kind).or_default();
+            *count += 1;
+            if matches.len() < MAX_MATCHES {
+                matches.push(Match { pool: pool.pool.clone(), target, source: stub.discovered().clone() });
+            }
+        }
     }
-    matches
+    by_kind.into_values().next().unwrap_or_default()
 }
 
 /// How all nodes, this node included, see the keys.
@@ -206,8 +227,8 @@ async fn query_views(api: &Api, keys: &ViewRequest) -> (Vec<Vec<Option<View>>>, 
 }
 
 async fn explain_target(api: &Api, target_match: &Match, views: Vec<View>) -> Explanation {
-    let Match { pool, target } = target_match;
-    let path = origin::trace_path(&api.controller, cluster::domain_without_rank(pool), &target.discovered);
+    let Match { pool, target, source } = target_match;
+    let path = origin::trace_path(&api.controller, cluster::domain_without_rank(pool), source);
     let schedule = scrape_schedule(api, pool, target);
 
     let placement = match &api.cluster {
@@ -218,7 +239,7 @@ async fn explain_target(api: &Api, target_match: &Match, views: Vec<View>) -> Ex
     Explanation { pool: pool.clone(), target: target.clone(), path, schedule, views, placement }
 }
 
-async fn placement(cluster: &Cluster, Match { pool, target }: &Match, views: &[View]) -> Placement {
+async fn placement(cluster: &Cluster, Match { pool, target, .. }: &Match, views: &[View]) -> Placement {
     let owner = views.iter().find(|view| view.is_held()).map(|view| view.node.as_str());
     let peers = cluster.peers();
     let owner_peer = peers.iter().find(|peer| owner == Some(&*peer.name));

@@ -78,7 +78,7 @@ fn local_stats(api: &Api, zone: &str) -> NodeStats {
     };
     for pool in api.targets.pools() {
         if pool.is_shared {
-            stats.discovered += pool.targets.len() as u64;
+            stats.discovered += pool.known.len() as u64;
         }
 
         let targets = pool.targets.iter().map(|target| (target, target.status()));

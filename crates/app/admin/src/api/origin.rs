@@ -4,10 +4,10 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use component::{RelabelRules, Target};
+use component::{RelabelRules, Targets};
 use discovery_components::relabel::Arguments as Relabel;
-use model::Labels;
 use model::relabel::{Config, Rules};
+use model::{Labels, LazyLabels};
 use runtime::Controller;
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -52,7 +52,7 @@ pub struct LabelChange {
 
 /// Returns the path of a target to the component `consumer`, starting at its source. Empty if no referenced
 /// component has the target, which means that it is written in `consumer`'s own block.
-pub fn trace_path(controller: &Controller, consumer: &str, target: &Labels) -> Vec<Hop> {
+pub fn trace_path(controller: &Controller, consumer: &str, target: &LazyLabels) -> Vec<Hop> {
     let mut hops = Vec::new();
     let mut consumer = consumer.to_owned();
     let mut labels = target.clone();
@@ -65,34 +65,59 @@ pub fn trace_path(controller: &Controller, consumer: &str, target: &Labels) -> V
     hops
 }
 
-/// Finds the component that passed a target to `consumer`, and the target's labels at that component's input.
-fn find_upstream(controller: &Controller, consumer: &str, labels: &Labels) -> Option<(Hop, Labels)> {
-    let components = controller.components();
-    let upstream_ids = &components.iter().find(|component| component.id == consumer)?.references_to;
-    let relabeled = upstream_ids.iter().find_map(|id| {
-        let arguments = controller.arguments(id)?.as_any().downcast::<Relabel>().ok()?;
-        let (before, steps) = relabeled(&arguments, labels)?;
-        let example = Some(playground::example_id(&before));
-        Some((Hop { component: id.clone(), steps, rules: arguments.rule.len(), example }, before))
-    });
-    let discovered = || {
-        upstream_ids.iter().find(|id| exports(controller, id, labels)).map(|id| {
-            (Hop { component: id.clone(), steps: Vec::new(), rules: 0, example: None }, labels.clone())
-        })
-    };
-    relabeled.or_else(discovered)
+/// How a target is recognized in a list.
+#[derive(Clone, Copy)]
+enum Comparison {
+    /// By the object that it is derived from, which needs no labels of other targets.
+    Source,
+    Labels,
 }
 
-/// Finds the input target that relabeling turns into these labels.
-fn relabeled(arguments: &Relabel, labels: &Labels) -> Option<(Labels, Vec<Step>)> {
+/// Finds the component that passed a target to `consumer`, and the target at that component's input.
+fn find_upstream(controller: &Controller, consumer: &str, target: &LazyLabels) -> Option<(Hop, LazyLabels)> {
+    let components = controller.components();
+    let upstream_ids = &components.iter().find(|component| component.id == consumer)?.references_to;
+
+    let find_relabeling = |comparison| {
+        upstream_ids.iter().find_map(|id| {
+            let arguments = controller.arguments(id)?.as_any().downcast::<Relabel>().ok()?;
+            let (before, steps) = relabeled(&arguments, target, comparison)?;
+            let example = Some(playground::example_id(&before.labels()));
+            Some((Hop { component: id.clone(), steps, rules: arguments.rule.len(), example }, before))
+        })
+    };
+    let find_discovery = |comparison| {
+        let id = upstream_ids.iter().find(|id| exports(controller, id, target, comparison))?;
+        Some((Hop { component: id.clone(), steps: Vec::new(), rules: 0, example: None }, target.clone()))
+    };
+
+    let by_source = target.stored().is_none().then_some(Comparison::Source);
+    let mut comparisons = by_source.into_iter().chain([Comparison::Labels]);
+    comparisons.find_map(|comparison| find_relabeling(comparison).or_else(|| find_discovery(comparison)))
+}
+
+/// Finds the input that relabeling turns into this target.
+fn relabeled(
+    arguments: &Relabel,
+    target: &LazyLabels,
+    comparison: Comparison,
+) -> Option<(LazyLabels, Vec<Step>)> {
     let configs: Vec<Config> =
         arguments.rule.iter().map(component::RuleBlock::config).collect::<Result<_, _>>().ok()?;
     let rules = Rules::new(configs.clone()).ok()?;
-    let before = arguments.targets.0.iter().find(|before| {
+
+    let unmapped = target.unmapped();
+    let mut inputs = arguments.targets.0.members().filter(|input| match comparison {
+        Comparison::Source => *input == target || Some(*input) == unmapped.as_ref(),
+        Comparison::Labels => true,
+    });
+
+    let labels = target.to_builder();
+    let before = inputs.find(|before| {
         let mut after = before.to_builder();
-        rules.apply(&mut after) && after.build() == *labels
+        rules.apply(&mut after) && after == labels
     })?;
-    Some((before.clone(), steps(before, &compile_each(configs))))
+    Some((before.clone(), steps(&before.labels(), &compile_each(configs))))
 }
 
 /// Returns the rules that a component exports.
@@ -142,19 +167,17 @@ pub fn changes(before: &Labels, after: &Labels) -> Vec<LabelChange> {
         .collect()
 }
 
-/// Whether a component exports a target with exactly these labels.
-fn exports(controller: &Controller, id: &str, labels: &Labels) -> bool {
-    let exported_object = controller.exports(id).and_then(|exported_object| exported_object.to_object());
-    let lists =
-        exported_object.iter().flat_map(|exported_object| exported_object.iter()).filter_map(|(_, value)| {
-            match value {
-                syntax::Value::Array(list) => Some(list),
-                _ => None,
-            }
-        });
-    lists
-        .flat_map(|list| list.iter())
-        .any(|value| Target::from_value(value).is_ok_and(|target| target.0 == *labels))
+/// Whether a component exports this target.
+fn exports(controller: &Controller, id: &str, target: &LazyLabels, comparison: Comparison) -> bool {
+    let Some(exports) = controller.exports(id).and_then(|exports| exports.to_object()) else { return false };
+    let lists: Vec<Targets> =
+        exports.iter().filter_map(|(_, value)| Targets::from_value(value).ok()).collect();
+
+    let labels = target.to_builder();
+    lists.iter().flat_map(|list| list.0.members()).any(|member| match comparison {
+        Comparison::Source => member == target,
+        Comparison::Labels => member.to_builder() == labels,
+    })
 }
 
 impl Hop {

@@ -1,15 +1,18 @@
 //! `/api/v1/cluster/simulate?add=…&remove=…`: the target moves and node loads after adding or removing nodes.
 
 use std::collections::BTreeMap;
+use std::io::{self, Write};
+use std::sync::Arc;
 
-use axum::Json;
 use axum::extract::{Query, State};
 use axum::http::StatusCode;
-use axum::response::{IntoResponse, Response};
+use axum::response::Response;
 use cluster::{Forecast, ForecastError};
+use scrape::{ClaimKey, PoolTargets, Target};
 use serde_json::{Value, json};
 
-use crate::{Api, bad_request, error_response, respond_on_data_runtime};
+use crate::api::targets::claim_domain;
+use crate::{Api, bad_request, error_response, respond_on_data_runtime, response_stream};
 
 /// The maximum number of added nodes.
 const MAX_ADDED: usize = 1_000;
@@ -49,7 +52,8 @@ async fn build_response(api: &Api, query: &SimulateQuery) -> Response {
     }
     match cluster.forecast(&add, &remove).await {
         Ok(forecast) => {
-            Json(json!({ "status": "success", "data": forecast_json(api, &forecast) })).into_response()
+            let pools = api.targets.pools();
+            response_stream::json(&api.data_runtime, move |out| write_forecast(out, &pools, &forecast)).await
         }
         Err(error @ ForecastError::Nodes(_)) => bad_request(&error.to_string()),
         Err(error) => error_response(StatusCode::SERVICE_UNAVAILABLE, "unavailable", &error.to_string()),
@@ -91,32 +95,34 @@ fn next_names(nodes: &[String], count: usize) -> Vec<String> {
     (next..).take(count).map(|ordinal| format!("{prefix}-{ordinal}")).collect()
 }
 
-fn forecast_json(api: &Api, forecast: &Forecast) -> Value {
-    let mut urls: BTreeMap<(String, u64), (String, String)> = BTreeMap::new();
-    for pool in api.targets.pools() {
-        for target in pool.targets.iter() {
-            let domain = crate::api::targets::claim_domain(&pool.pool, target);
-            urls.insert((domain, target.key), (pool.pool.clone(), target.url.to_string()));
-        }
+fn write_forecast(out: &mut dyn Write, pools: &[PoolTargets], forecast: &Forecast) -> io::Result<()> {
+    let moved_load: u64 = forecast.moves.iter().filter_map(|target_move| target_move.weight).sum();
+    write!(out, r#"{{"data":{{"movedLoad":{moved_load},"moves":["#)?;
+
+    for (index, target_move) in forecast.moves.iter().enumerate() {
+        let found = find_target(pools, &target_move.domain, ClaimKey(target_move.key));
+        let (pool, url) =
+            found.as_ref().map_or((&*target_move.domain, ""), |(pool, target)| (*pool, &*target.url));
+
+        let element = json!({
+            "scrapePool": pool,
+            "key": format!("{:016x}", target_move.key),
+            "scrapeUrl": url,
+            "from": &*target_move.from,
+            "to": &*target_move.to,
+            "load": target_move.weight,
+        });
+        response_stream::write_element(out, index, &element)?;
     }
-    let moves: Vec<Value> = forecast
-        .moves
-        .iter()
-        .map(|target_move| {
-            let target = urls.get(&(target_move.domain.to_string(), target_move.key));
-            let (pool, url) =
-                target.map_or((&*target_move.domain, ""), |(pool, url)| (pool.as_str(), url.as_str()));
-            json!({
-                "scrapePool": pool,
-                "key": format!("{:016x}", target_move.key),
-                "scrapeUrl": url,
-                "from": &*target_move.from,
-                "to": &*target_move.to,
-                "load": target_move.weight,
-            })
-        })
-        .collect();
-    json!({ "nodes": nodes(forecast), "moves": moves, "movedLoad": forecast.moves.iter().filter_map(|target_move| target_move.weight).sum::<u64>() })
+
+    write!(out, r#"],"nodes":{}}},"status":"success"}}"#, Value::from(nodes(forecast)))
+}
+
+/// Returns a target with this claim, and its pool.
+fn find_target<'a>(pools: &'a [PoolTargets], domain: &str, key: ClaimKey) -> Option<(&'a str, Arc<Target>)> {
+    let mut targets =
+        pools.iter().filter_map(|pool| Some((pool.pool.as_str(), pool.known.of_key(key).last()?.target())));
+    targets.find(|(pool, target)| claim_domain(pool, target) == domain)
 }
 
 /// Targets and load of every node before and after.

@@ -118,7 +118,7 @@ impl<'a> Reading<'a> {
         pools.retain(|pool| {
             origins.iter().any(|id| is_same_or_subcomponent(domain_without_rank(&pool.pool), id))
         });
-        pools.iter().flat_map(|pool| pool.targets.iter()).map(|target| target.interval).max()
+        pools.iter().flat_map(|pool| pool.known.iter()).map(|stub| stub.interval()).max()
     }
 
     /// Returns how long the component is configured to buffer its input.

@@ -74,6 +74,7 @@ fn member(network: &Network, clock: &Clock, last_octet: u8) -> Member {
     let share = PoolTargets {
         pool: "prometheus.scrape.pods".to_owned(),
         is_shared: true,
+        known: numbers.clone().map(target).collect(),
         targets: numbers.map(target).collect(),
         ..PoolTargets::default()
     };

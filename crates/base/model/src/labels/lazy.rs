@@ -16,6 +16,11 @@ pub trait LabelSource: Send + Sync {
 
     /// Derives the label set at `index`, which is below [`Self::count`]. The result is always the same.
     fn derive(&self, index: usize) -> LabelsBuilder;
+
+    /// Returns the source whose label sets this one edits, if any. Both have the same indexes.
+    fn input(&self) -> Option<&Arc<dyn LabelSource>> {
+        None
+    }
 }
 
 impl LabelSource for Vec<Labels> {
@@ -70,6 +75,13 @@ impl LazyLabels {
             Form::Stored(labels) => Some(labels),
             Form::Derived { .. } => None,
         }
+    }
+
+    /// Returns the member of which a [`crate::MappedList`] has made this one, if it is derived.
+    #[must_use]
+    pub fn unmapped(&self) -> Option<Self> {
+        let Form::Derived { source, index } = &self.0 else { return None };
+        Some(Self(Form::Derived { source: source.input()?.clone(), index: *index }))
     }
 
     /// Compares the labels, and derives them if necessary.

@@ -1,12 +1,13 @@
 //! The valid label sets of a job as targets, before aliases and deduplication.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::cmp::Ordering;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use model::Labels;
 
 use crate::engine::ids::ClaimKey;
-use crate::target::Target;
+use crate::engine::stub::TargetStub;
 
 /// Identifies the candidates whose series have the same labels.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -18,54 +19,65 @@ impl GroupId {
     }
 }
 
-/// Numbers the candidates of a job in the order in which they were discovered.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(super) struct Arrival(pub u64);
-
-impl Arrival {
-    const FIRST: Self = Self(0);
-    const LAST: Self = Self(u64::MAX);
-}
-
-/// A target with its natural key, and with the hash of its labels as its ID.
-#[derive(Clone)]
-pub(super) struct Candidate {
-    pub target: Arc<Target>,
-    pub arrival: Arrival,
-}
-
-impl Candidate {
-    pub(super) fn group(&self) -> GroupId {
-        GroupId(self.target.id.0)
-    }
-}
+/// A stub with its natural key, and with the hash of its labels as its ID.
+pub(super) type Candidate = Arc<TargetStub>;
 
 /// Finds candidates by their group and by their natural key.
 #[derive(Default)]
 pub(super) struct CandidateIndex {
-    by_group: BTreeMap<(GroupId, Arrival), Arc<Target>>,
-    by_key: BTreeSet<(ClaimKey, Arrival, GroupId)>,
+    by_group: Index<GroupId>,
+    by_key: Index<ClaimKey>,
 }
+
+/// A multimap. `None` occurs only as the bound of a search.
+type Index<K> = BTreeSet<(K, Option<ByAddress>)>;
 
 impl CandidateIndex {
     pub(super) fn insert(&mut self, candidate: &Candidate) {
-        self.by_key.insert((candidate.target.claim_key(), candidate.arrival, candidate.group()));
-        self.by_group.insert((candidate.group(), candidate.arrival), candidate.target.clone());
+        self.by_key.insert((candidate.claim_key(), Some(ByAddress(candidate.clone()))));
+        self.by_group.insert((candidate.group(), Some(ByAddress(candidate.clone()))));
     }
 
     pub(super) fn remove(&mut self, candidate: &Candidate) {
-        self.by_key.remove(&(candidate.target.claim_key(), candidate.arrival, candidate.group()));
-        self.by_group.remove(&(candidate.group(), candidate.arrival));
+        self.by_key.remove(&(candidate.claim_key(), Some(ByAddress(candidate.clone()))));
+        self.by_group.remove(&(candidate.group(), Some(ByAddress(candidate.clone()))));
     }
 
-    /// Returns the candidates of a group in the order of their arrival.
-    pub(super) fn of_group(&self, group: GroupId) -> impl Iterator<Item = Candidate> {
-        let entries = self.by_group.range((group, Arrival::FIRST)..=(group, Arrival::LAST));
-        entries.map(|(&(_, arrival), target)| Candidate { target: target.clone(), arrival })
+    /// Returns the candidates of a group in no particular order.
+    pub(super) fn of_group(&self, group: GroupId) -> impl Iterator<Item = &Candidate> {
+        find(&self.by_group, group)
     }
 
-    pub(super) fn of_key(&self, key: ClaimKey) -> impl Iterator<Item = &Arc<Target>> {
-        let entries = self.by_key.range((key, Arrival::FIRST, GroupId(0))..=(key, Arrival::LAST, GroupId(0)));
-        entries.filter_map(|&(_, arrival, group)| self.by_group.get(&(group, arrival)))
+    pub(super) fn of_key(&self, key: ClaimKey) -> impl Iterator<Item = &Candidate> {
+        find(&self.by_key, key)
     }
 }
+
+#[allow(clippy::mutable_key_type, reason = "the order depends only on addresses")]
+fn find<K: Copy + Ord>(index: &Index<K>, key: K) -> impl Iterator<Item = &Candidate> {
+    let entries = index.range((key, None)..).take_while(move |(other, _)| *other == key);
+    entries.filter_map(|(_, candidate)| Some(&candidate.as_ref()?.0))
+}
+
+/// Orders candidates without reading them.
+struct ByAddress(Candidate);
+
+impl Ord for ByAddress {
+    fn cmp(&self, other: &Self) -> Ordering {
+        Arc::as_ptr(&self.0).cmp(&Arc::as_ptr(&other.0))
+    }
+}
+
+impl PartialOrd for ByAddress {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl PartialEq for ByAddress {
+    fn eq(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.0, &other.0)
+    }
+}
+
+impl Eq for ByAddress {}

@@ -7,10 +7,10 @@ use hashbrown::HashSet;
 use key_map::KeyMap;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use crate::engine::candidates::{Arrival, Candidate};
+use crate::engine::candidates::Candidate;
 use crate::engine::ids::{ClaimKey, SortKey, TargetId};
+use crate::engine::stub::TargetStub;
 use crate::key::KeyAlias;
-use crate::target::Target;
 
 /// A candidate with its identity in the set.
 pub(super) struct Member {
@@ -20,26 +20,22 @@ pub(super) struct Member {
 }
 
 impl Member {
-    /// Returns the target. `existing` is the previous target at its place, and `first_new` is the first
-    /// arrival of this build.
-    pub(super) fn to_target(&self, existing: Option<&Arc<Target>>, first_new: Arrival) -> Arc<Target> {
-        let cached = &self.candidate.target;
-
-        // A candidate that was outside the previous set may still have the status of an earlier one.
-        let has_current_status = match existing {
-            Some(existing) => Arc::ptr_eq(&existing.status, &cached.status),
-            None => self.candidate.arrival >= first_new,
-        };
-        if has_current_status && self.place == SortKey::of(cached) && self.domain.is_none() {
-            return cached.clone();
+    /// Returns the stub. `existing` is the previous one at its place, whose status it inherits.
+    pub(super) fn into_stub(self, existing: Option<&Arc<TargetStub>>) -> Arc<TargetStub> {
+        let Self { place, domain, candidate } = self;
+        if let Some(existing) = existing.filter(|stub| stub.represents(&candidate, place, domain.as_deref()))
+        {
+            return existing.clone();
         }
 
-        let mut target = Target::clone(cached);
-        target.key = self.place.key.0;
-        target.id = self.place.id;
-        target.domain.clone_from(&self.domain);
-        target.status = Arc::default();
-        reuse_existing(target, existing)
+        // A candidate that was outside the previous set may still have the status of an earlier one.
+        let is_usable = candidate.place == place && domain.is_none() && candidate.pinned().is_none();
+        let stub = if is_usable { candidate } else { Arc::new(candidate.relocated(place, domain)) };
+
+        if let Some(previous) = existing.and_then(|existing| existing.pinned()) {
+            stub.pin(Some(&previous));
+        }
+        stub
     }
 }
 
@@ -55,27 +51,31 @@ impl Group {
     /// Resolves a group. Among candidates with the same key and URL, the first is the member.
     pub(super) fn new(mut candidates: Vec<Candidate>, aliases: &KeyMap<KeyAlias>) -> Self {
         // The smallest key wins, so that all nodes choose the same one regardless of discovery order.
-        candidates.sort_by(|Candidate { target: a, .. }, Candidate { target: b, .. }| {
-            (effective_key(a, aliases), a.request_url()).cmp(&(effective_key(b, aliases), b.request_url()))
-        });
+        candidates.sort_by_key(|candidate| effective_key(candidate, aliases));
+        for same_key in candidates.chunk_by_mut(|a, b| effective_key(a, aliases) == effective_key(b, aliases))
+        {
+            // The order determines the IDs, on which all releases must agree.
+            if same_key.iter().any(|candidate| candidate.url != same_key[0].url) {
+                same_key.sort_by_cached_key(|candidate| candidate.target().request_url().to_owned());
+            }
+        }
 
         let mut group = Self::default();
         let mut urls = HashSet::new();
-        for candidate in &candidates {
-            let target = &candidate.target;
-            if !urls.insert(target.request_url()) {
-                group.duplicates.push(candidate.clone());
+        for candidate in candidates {
+            if !urls.insert(candidate.url) {
+                group.duplicates.push(candidate);
                 continue;
             }
 
             let id = match urls.len() as u64 {
-                1 => target.id,
-                number => TargetId(xxh3_64_with_seed(&number.to_le_bytes(), target.id.0)),
+                1 => candidate.id(),
+                number => TargetId(xxh3_64_with_seed(&number.to_le_bytes(), candidate.id().0)),
             };
             group.members.push(Member {
-                place: SortKey { key: effective_key(target, aliases), id },
-                domain: aliases.get(target.key).and_then(|alias| alias.domain.clone()),
-                candidate: candidate.clone(),
+                place: SortKey { key: effective_key(&candidate, aliases), id },
+                domain: aliases.get(candidate.claim_key().0).and_then(|alias| alias.domain.clone()),
+                candidate,
             });
         }
         group
@@ -83,17 +83,7 @@ impl Group {
 }
 
 /// Returns the key under which a candidate is claimed: its alias, or else its natural key.
-pub(super) fn effective_key(target: &Target, aliases: &KeyMap<KeyAlias>) -> ClaimKey {
-    ClaimKey(aliases.get(target.key).map_or(target.key, |alias| alias.key))
-}
-
-/// Returns the existing target if it is unchanged. A changed target inherits the scrape status.
-pub(super) fn reuse_existing(mut target: Target, existing: Option<&Arc<Target>>) -> Arc<Target> {
-    if let Some(existing) = existing {
-        if existing.is_same(&target) {
-            return existing.clone();
-        }
-        target.status = existing.status.clone();
-    }
-    Arc::new(target)
+pub(super) fn effective_key(candidate: &TargetStub, aliases: &KeyMap<KeyAlias>) -> ClaimKey {
+    let natural = candidate.claim_key();
+    aliases.get(natural.0).map_or(natural, |alias| ClaimKey(alias.key))
 }

@@ -3,17 +3,21 @@
 //! Each label set has a rank, and ranks increase along the list. They are far apart, so that a new label set
 //! fits between its neighbors.
 
-use hashbrown::HashMap;
+use std::sync::atomic::{AtomicU64, Ordering};
 
-use crate::engine::candidates::Arrival;
+const BEFORE_ALL: u64 = 0;
+const AFTER_ALL: u64 = u64::MAX;
 
 /// Increases with the position in the list.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Rank(u64);
+#[derive(Default)]
+pub(super) struct Rank(AtomicU64);
 
 impl Rank {
-    const BEFORE_ALL: Self = Self(0);
-    const AFTER_ALL: Self = Self(u64::MAX);
+    /// Returns `None` for a new label set.
+    pub(super) fn get(&self) -> Option<u64> {
+        let rank = self.0.load(Ordering::Relaxed);
+        (rank != BEFORE_ALL).then_some(rank)
+    }
 }
 
 /// Whether the label sets that stayed in the list have kept their order.
@@ -23,52 +27,41 @@ pub(super) enum OrderChange {
     Reordered,
 }
 
-#[derive(Default)]
-pub(super) struct ListOrder {
-    ranks: HashMap<Arrival, Rank>,
+/// Ranks the new label sets of a [`model::ListCache::outline`]. The whole `list` is read only after a
+/// reordering, or when dozens of insertions at one position have used up the gap.
+pub(super) fn update_ranks<'a>(outline: &[&Rank], list: impl Iterator<Item = &'a Rank>) -> OrderChange {
+    let is_in_order = outline.iter().filter_map(|rank| rank.get()).is_sorted();
+
+    if !is_in_order || fill_gaps(outline).is_none() {
+        spread(&Vec::from_iter(list), BEFORE_ALL, AFTER_ALL);
+    }
+    if is_in_order { OrderChange::Kept } else { OrderChange::Reordered }
 }
 
-impl ListOrder {
-    pub(super) fn rank(&self, arrival: Arrival) -> Option<Rank> {
-        self.ranks.get(&arrival).copied()
-    }
+/// Returns `None` if a gap is too small.
+fn fill_gaps(outline: &[&Rank]) -> Option<()> {
+    let mut previous = BEFORE_ALL;
+    let mut first_new = 0;
 
-    pub(super) fn remove(&mut self, arrival: Arrival) {
-        self.ranks.remove(&arrival);
-    }
-
-    /// Ranks the new label sets of a [`model::ListCache::outline`]. The whole `list` is read only after a
-    /// reordering, or when dozens of insertions at one position have used up the gap.
-    pub(super) fn update(&mut self, outline: &[Arrival], list: impl Iterator<Item = Arrival>) -> OrderChange {
-        let is_in_order = outline.iter().filter_map(|arrival| self.rank(*arrival)).is_sorted();
-
-        if !is_in_order || self.fill_gaps(outline).is_none() {
-            let list: Vec<Arrival> = list.collect();
-            self.spread(&list, Rank::BEFORE_ALL, Rank::AFTER_ALL);
+    for (position, rank) in outline.iter().enumerate() {
+        if let Some(rank) = rank.get() {
+            spread(&outline[first_new..position], previous, rank)?;
+            previous = rank;
+            first_new = position + 1;
         }
-        if is_in_order { OrderChange::Kept } else { OrderChange::Reordered }
+    }
+    spread(&outline[first_new..], previous, AFTER_ALL)
+}
+
+/// Assigns evenly spaced ranks between two others. Returns `None` if there are too few.
+fn spread(ranks: &[&Rank], after: u64, before: u64) -> Option<()> {
+    let step = (before - after) / (ranks.len() as u64 + 1);
+    if step == 0 {
+        return None;
     }
 
-    /// Returns `None` if a gap is too small.
-    fn fill_gaps(&mut self, outline: &[Arrival]) -> Option<()> {
-        let mut previous = Rank::BEFORE_ALL;
-        let mut first_new = 0;
-
-        for (position, arrival) in outline.iter().enumerate() {
-            if let Some(rank) = self.rank(*arrival) {
-                self.spread(&outline[first_new..position], previous, rank)?;
-                previous = rank;
-                first_new = position + 1;
-            }
-        }
-        self.spread(&outline[first_new..], previous, Rank::AFTER_ALL)
+    for (rank, number) in ranks.iter().zip(1_u64..) {
+        rank.0.store(after + number * step, Ordering::Relaxed);
     }
-
-    /// Assigns evenly spaced ranks between two others. Returns `None` if there are too few.
-    fn spread(&mut self, arrivals: &[Arrival], after: Rank, before: Rank) -> Option<()> {
-        let step = (before.0 - after.0) / (arrivals.len() as u64 + 1);
-        let ranks = (1..).map(|number| Rank(after.0 + number * step));
-
-        (step > 0).then(|| self.ranks.extend(arrivals.iter().copied().zip(ranks)))
-    }
+    Some(())
 }

@@ -1,8 +1,8 @@
 //! A running scrape job: a target set, a slot-based schedule and the scrapes.
 //!
 //! One lightweight task per job runs the schedule, and each scrape has a short-lived task. An idle target
-//! therefore costs only its state and a heap entry, and a target that another node scrapes costs only its
-//! labels.
+//! therefore costs only its state and a heap entry, and a target that another node scrapes costs only a
+//! stub.
 
 mod admissions;
 mod candidates;
@@ -23,6 +23,7 @@ mod reporter;
 mod schedule;
 mod set;
 mod statuses;
+mod stub;
 mod succession;
 mod target_list;
 mod task;
@@ -35,7 +36,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use key_map::KeyMap;
 use model::flow::{Capacity, Consume, Samples};
-use model::{Labels, LabelsList};
+use model::{Labels, LabelsList, LazyLabels};
 use net::ErrorKind;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
@@ -59,7 +60,8 @@ use inbox::{Command, Inbox, ReleaseRequest as ReleasedReply};
 use job::Job;
 use set::SetBuilder;
 use statuses::StatusCache;
-use target_list::TargetList;
+pub use stub::TargetStub;
+pub use target_list::TargetList;
 
 /// The dependencies of an engine.
 #[derive(Clone)]
@@ -118,7 +120,7 @@ pub struct SyncResult {
 #[derive(Debug, Clone)]
 pub struct DroppedTarget {
     /// The labels as discovered.
-    pub discovered: Labels,
+    pub discovered: LazyLabels,
     /// The reason for dropping it.
     pub reason: DropReason,
 }
@@ -305,7 +307,7 @@ impl Engine {
         );
 
         let added = set.targets.changes_since(&current.targets).added;
-        let timeouts = added.into_iter().map(|target| target.timeout);
+        let timeouts = added.into_iter().map(|target| target.timeout());
         current.longest_timeout = timeouts.fold(current.longest_timeout, Duration::max);
 
         current.targets = set.targets;
@@ -375,16 +377,21 @@ impl Engine {
     pub fn limits_series(&self, key: u64) -> bool {
         let current = self.shared.current.lock();
         let has_own_limit =
-            current.targets.of_key(ClaimKey(key)).iter().any(|target| target.series_limit > 0);
+            current.targets.of_key(ClaimKey(key)).iter().any(|target| target.has_series_limit());
 
         has_own_limit || current.job.rules.limits_series()
     }
 
-    /// The targets in key order.
+    /// Returns the stubs of all targets.
+    #[must_use]
+    pub fn known_targets(&self) -> TargetList {
+        self.shared.current.lock().targets.clone()
+    }
+
+    /// Returns all targets in key order. This builds those of other nodes, so it suits only small jobs.
     #[must_use]
     pub fn targets(&self) -> Arc<[Arc<Target>]> {
-        let targets = self.shared.current.lock().targets.clone();
-        targets.iter().cloned().collect()
+        self.known_targets().iter().map(|stub| stub.target()).collect()
     }
 
     /// Returns the targets that this node scrapes, in key order.
@@ -394,7 +401,7 @@ impl Engine {
         owned.map(|(_, target, _)| target.clone()).collect()
     }
 
-    /// Returns the number of targets, and those that this node scrapes or has scraped.
+    /// Returns the number of targets, and those that this node scrapes or has just given up.
     #[must_use]
     pub fn local_targets(&self) -> (usize, Vec<Arc<Target>>) {
         let known = self.shared.current.lock().targets.len();

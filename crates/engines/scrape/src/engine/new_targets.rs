@@ -5,7 +5,7 @@ use std::sync::Arc;
 use hashbrown::{HashMap, HashSet};
 
 use crate::engine::ids::TargetId;
-use crate::target::Target;
+use crate::engine::stub::TargetStub;
 
 /// The time allowed for discovery to deliver a job's initial targets, and for a cluster to assign a new
 /// target. It separates new targets, which count as churn, from those that are only new to this node.
@@ -23,7 +23,7 @@ impl NewTargets {
     /// Applies the difference between two target sets. A changed target is both added and removed.
     pub(super) fn update(
         &mut self,
-        added: &[&Arc<Target>],
+        added: &[&Arc<TargetStub>],
         removed: &[TargetId],
         has_entry: impl Fn(TargetId) -> bool,
         now: i64,
@@ -34,7 +34,7 @@ impl NewTargets {
 
         let mut removed: HashSet<TargetId> = removed.iter().copied().collect();
         for target in added {
-            let id = target.id;
+            let id = target.id();
             if !removed.remove(&id) && !has_entry(id) {
                 self.new_until
                     .insert(id, (now + DISCOVERY_DELAY_MS).saturating_add_unsigned(target.interval_ms()));

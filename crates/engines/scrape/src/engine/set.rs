@@ -12,14 +12,15 @@ use model::{Labels, LabelsList, ListCache};
 
 use crate::config::Config;
 use crate::continuation::EndedTarget;
-use crate::engine::candidates::{Arrival, Candidate, CandidateIndex, GroupId};
-use crate::engine::group::{Group, effective_key, reuse_existing};
+use crate::engine::candidates::{Candidate, CandidateIndex, GroupId};
+use crate::engine::group::{Group, effective_key};
 use crate::engine::ids::{ClaimKey, SortKey};
-use crate::engine::list_order::{ListOrder, OrderChange};
+use crate::engine::list_order::{OrderChange, Rank, update_ranks};
+use crate::engine::stub::{StubFactory, TargetStub};
 use crate::engine::target_list::TargetList;
-use crate::engine::{DropReason, DroppedTarget, SyncResult};
+use crate::engine::{DropReason, DroppedTarget, Ownership, SyncResult};
 use crate::journal::{DroppedTargets, LabelCollision};
-use crate::key::{KeyAlias, KeyHint, key_hint};
+use crate::key::{KeyAlias, KeyHint};
 use crate::slots::Slots;
 use crate::target::{Target, TargetError};
 
@@ -30,16 +31,15 @@ const MAX_DROPPED: usize = 1000;
 const MAX_CONTINUING: usize = 16;
 
 /// The result of converting a label set.
-type Converted = Result<Candidate, Box<InvalidTarget>>;
+type Converted = Result<Candidate, Arc<InvalidTarget>>;
 
-#[derive(Clone)]
 struct InvalidTarget {
     error: TargetError,
-    arrival: Arrival,
+    rank: Rank,
 }
 
-fn arrival_of(converted: &Converted) -> Arrival {
-    converted.as_ref().map_or_else(|invalid| invalid.arrival, |candidate| candidate.arrival)
+fn rank_of(converted: &Converted) -> &Rank {
+    converted.as_ref().map_or_else(|invalid| &invalid.rank, |candidate| &candidate.rank)
 }
 
 pub(super) struct TargetSet {
@@ -90,8 +90,8 @@ impl Irregularities {
 
         if let [first, second, ..] = &group.members[..] {
             self.collision_count += group.members.len() - 1;
-            let urls = [first, second].map(|member| member.candidate.target.url.clone());
-            self.collisions.insert(first.candidate.target.labels.clone(), urls);
+            let [first, second] = [first, second].map(|member| member.candidate.target());
+            self.collisions.insert(first.labels.clone(), [first.url.clone(), second.url.clone()]);
         }
     }
 
@@ -101,7 +101,7 @@ impl Irregularities {
 
         if let [first, _, ..] = &group.members[..] {
             self.collision_count -= group.members.len() - 1;
-            self.collisions.remove(&first.candidate.target.labels);
+            self.collisions.remove(&first.candidate.target().labels);
         }
     }
 
@@ -119,23 +119,14 @@ impl Irregularities {
 #[derive(Default)]
 pub(super) struct SetBuilder {
     converted: ListCache<Converted>,
-    next_arrival: Arrival,
+    factory: Option<StubFactory>,
     candidates: CandidateIndex,
-    /// Among duplicates, the first in the list applies.
-    order: ListOrder,
     hints: KeyMap<KeyHint>,
     aliases: KeyMap<KeyAlias>,
     irregularities: Irregularities,
     targets: TargetList,
     #[cfg(test)]
     resolved_groups: usize,
-}
-
-/// Converts a new label set to a target, reusing the equal target in `previous` if there is one.
-fn convert_labels(labels: &Labels, config: &Config, previous: &TargetList, arrival: Arrival) -> Converted {
-    let target = Target::new(labels, config).map_err(|error| Box::new(InvalidTarget { error, arrival }))?;
-    let existing = previous.get(SortKey::of(&target));
-    Ok(Candidate { target: reuse_existing(target, existing), arrival })
 }
 
 impl SetBuilder {
@@ -147,23 +138,23 @@ impl SetBuilder {
         previous: &TargetList,
         slots: &dyn Slots,
     ) -> TargetSet {
-        let first_new = self.next_arrival;
-        let (added, discarded) = self.convert(discovered, config, previous);
+        let (added, discarded) = self.convert(discovered, config);
 
         let mut affected = AffectedGroups::default();
         let changed = added.iter().chain(&discarded).flatten();
-        self.retract(changed.clone().map(Candidate::group).collect(), &mut affected);
-        if self.update_order(&discarded) == OrderChange::Reordered {
+        self.retract(changed.clone().map(|candidate| candidate.group()).collect(), &mut affected);
+        if self.update_order() == OrderChange::Reordered {
             self.retract(self.irregularities.with_duplicates.iter().copied().collect(), &mut affected);
         }
 
         self.update_index(&added, &discarded);
-        self.update_hints(changed.map(|candidate| candidate.target.claim_key()).collect(), config);
+        self.update_hints(changed.map(|candidate| candidate.claim_key()).collect());
         self.set_aliases(slots.aliases(&self.hints), &mut affected);
 
-        let mut targets = Vec::new();
-        for member in self.resolve_all(affected.ids).into_iter().flat_map(|group| group.members) {
-            targets.push(member.to_target(previous.get(member.place), first_new));
+        let targets = self.resolve_all(affected.ids, previous);
+        if config.ownership == Ownership::All {
+            // Another job can pass state to these targets before the scheduler has seen them.
+            targets.iter().for_each(|stub| drop(stub.pin(None)));
         }
         self.targets.update(&affected.places, targets);
 
@@ -184,25 +175,26 @@ impl SetBuilder {
 
     /// Returns targets that have the labels of one that has ended, starting with those of its key.
     pub(super) fn continuing_targets(&self, ended: &EndedTarget<'_>) -> Vec<Arc<Target>> {
-        let candidates = self.candidates.of_group(GroupId::of(ended.labels)).take(MAX_CONTINUING);
-        let keys = candidates.map(|candidate| effective_key(&candidate.target, &self.aliases));
+        let group = GroupId::of(ended.labels);
+        let candidates = self.candidates.of_group(group).take(MAX_CONTINUING);
+        let keys = candidates.map(|candidate| effective_key(candidate, &self.aliases));
         let ended_key = ClaimKey(ended.key);
         let other_keys: BTreeSet<ClaimKey> = keys.filter(|key| *key != ended_key).collect();
 
         let targets = [ended_key].into_iter().chain(other_keys).flat_map(|key| self.targets.of_key(key));
-        targets.filter(|target| target.labels == *ended.labels).take(MAX_CONTINUING).cloned().collect()
+        targets.filter(|stub| stub.group() == group).take(MAX_CONTINUING).map(|stub| stub.target()).collect()
     }
 
     /// Lists the first dropped label sets. `discovered` is the list of the last build.
     pub(super) fn dropped(&self, discovered: &LabelsList) -> Arc<[DroppedTarget]> {
-        let invalid = discovered.iter().zip(self.converted.iter()).filter_map(|(labels, converted)| {
+        let invalid = discovered.members().zip(self.converted.iter()).filter_map(|(labels, converted)| {
             let reason = DropReason::Invalid(converted.as_ref().err()?.error.clone());
             Some(DroppedTarget { discovered: labels.clone(), reason })
         });
 
         let groups = self.irregularities.with_duplicates.iter().map(|id| self.resolve(*id));
         let duplicates = groups.flat_map(|group| group.duplicates).map(|duplicate| DroppedTarget {
-            discovered: duplicate.target.discovered.clone(),
+            discovered: duplicate.discovered().clone(),
             reason: DropReason::Duplicate,
         });
 
@@ -210,19 +202,15 @@ impl SetBuilder {
     }
 
     /// Returns the results for the label sets that are new, and for those that are gone.
-    fn convert(
-        &mut self,
-        discovered: &LabelsList,
-        config: &Config,
-        previous: &TargetList,
-    ) -> (Vec<Converted>, Vec<Converted>) {
+    fn convert(&mut self, discovered: &LabelsList, config: &Config) -> (Vec<Converted>, Vec<Converted>) {
+        let factory = self.factory.get_or_insert_with(|| StubFactory::new(config));
         let mut added = Vec::new();
 
         let discarded = self.converted.update(discovered, |labels| {
-            let arrival = self.next_arrival;
-            self.next_arrival.0 += 1;
-
-            let converted = convert_labels(labels, config, previous, arrival);
+            let converted = match factory.convert(labels) {
+                Ok(stub) => Ok(Arc::new(stub)),
+                Err(error) => Err(Arc::new(InvalidTarget { error, rank: Rank::default() })),
+            };
             added.push(converted.clone());
             Some(converted)
         });
@@ -238,11 +226,10 @@ impl SetBuilder {
         }
     }
 
-    fn update_order(&mut self, discarded: &[Converted]) -> OrderChange {
-        discarded.iter().for_each(|converted| self.order.remove(arrival_of(converted)));
-
-        let outline: Vec<Arrival> = self.converted.outline().into_iter().map(arrival_of).collect();
-        self.order.update(&outline, self.converted.iter().map(arrival_of))
+    /// Ranks the label sets, because the first of several duplicates applies.
+    fn update_order(&self) -> OrderChange {
+        let outline: Vec<&Rank> = self.converted.outline().into_iter().map(rank_of).collect();
+        update_ranks(&outline, self.converted.iter().map(rank_of))
     }
 
     fn update_index(&mut self, added: &[Converted], discarded: &[Converted]) {
@@ -261,10 +248,10 @@ impl SetBuilder {
         }
     }
 
-    fn update_hints(&mut self, keys: BTreeSet<ClaimKey>, config: &Config) {
+    fn update_hints(&mut self, keys: BTreeSet<ClaimKey>) {
         for key in keys {
             // The smallest hint represents several targets with one key, regardless of their order.
-            let hints = self.candidates.of_key(key).map(|target| key_hint(target, config));
+            let hints = self.candidates.of_key(key).map(|candidate| candidate.hint());
             self.hints.set(key.0, hints.min());
         }
     }
@@ -272,32 +259,35 @@ impl SetBuilder {
     fn set_aliases(&mut self, aliases: KeyMap<KeyAlias>, affected: &mut AffectedGroups) {
         let changes = aliases.changes_since(&self.aliases);
         let targets = changes.iter().flat_map(|change| self.candidates.of_key(ClaimKey(change.key)));
-        let ids = targets.map(|target| GroupId(target.id.0)).collect();
+        let ids = targets.map(|target| target.group()).collect();
 
         self.retract(ids, affected);
         self.aliases = aliases;
     }
 
-    /// Resolves groups that were retracted.
-    fn resolve_all(&mut self, ids: HashSet<GroupId>) -> Vec<Group> {
-        let mut groups = Vec::with_capacity(ids.len());
+    /// Resolves groups that were retracted, and returns their members.
+    fn resolve_all(&mut self, ids: HashSet<GroupId>, previous: &TargetList) -> Vec<Arc<TargetStub>> {
+        #[cfg(test)]
+        {
+            self.resolved_groups = ids.len();
+        }
 
+        let mut stubs = Vec::with_capacity(ids.len());
         for id in ids {
             let group = self.resolve(id);
             self.irregularities.add_group(id, &group);
-            groups.push(group);
-        }
 
-        #[cfg(test)]
-        {
-            self.resolved_groups = groups.len();
+            for member in group.members {
+                let existing = previous.get(member.place);
+                stubs.push(member.into_stub(existing));
+            }
         }
-        groups
+        stubs
     }
 
     fn resolve(&self, id: GroupId) -> Group {
-        let mut candidates: Vec<Candidate> = self.candidates.of_group(id).collect();
-        candidates.sort_by_key(|candidate| self.order.rank(candidate.arrival));
+        let mut candidates: Vec<Candidate> = self.candidates.of_group(id).cloned().collect();
+        candidates.sort_by_key(|candidate| candidate.rank.get());
 
         Group::new(candidates, &self.aliases)
     }
@@ -316,8 +306,8 @@ mod tests {
         SetBuilder::default().build(&list, config, previous, &StandaloneSlots)
     }
 
-    fn nth(targets: &TargetList, position: usize) -> &Arc<Target> {
-        targets.iter().nth(position).unwrap()
+    fn nth(targets: &TargetList, position: usize) -> Arc<Target> {
+        targets.iter().nth(position).unwrap().target()
     }
 
     fn config() -> Config {
@@ -348,7 +338,7 @@ mod tests {
         assert!(nth(&set.targets, 0).key < nth(&set.targets, 1).key);
         assert_eq!((set.sync_result.duplicates, set.sync_result.invalid), (2, 1));
         let dropped = builder.dropped(&list);
-        assert_eq!(dropped[0].discovered, discovered[4]);
+        assert_eq!(dropped[0].discovered.labels(), discovered[4]);
         let reasons: Vec<String> = dropped.iter().map(|dropped| dropped.reason.to_string()).collect();
         assert_eq!(
             reasons,
@@ -384,7 +374,7 @@ mod tests {
         let discovered =
             ["/a", "/b", "/c"].map(|path| labels(&[("__address__", "a"), ("__metrics_path__", path)]));
         let set = build(&discovered, &config(), &TargetList::default());
-        let ids: HashSet<_> = set.targets.iter().map(|target| target.id.0).collect();
+        let ids: HashSet<_> = set.targets.iter().map(|target| target.id().0).collect();
         assert_eq!((ids.len(), set.sync_result.keys.len()), (3, 3));
         assert!(ids.contains(&nth(&set.targets, 0).labels.stable_hash()), "the first ID is the label hash");
         let collision = set.collision.unwrap().to_string();
@@ -466,7 +456,7 @@ mod tests {
             targets = builder.build(&list, &config(), &targets, &StandaloneSlots).targets;
 
             assert_eq!(builder.resolved_groups, 1);
-            assert!(targets.iter().any(|target| target.discovered == items[700]), "port {port}");
+            assert!(targets.iter().any(|target| target.discovered().labels() == items[700]), "port {port}");
         }
     }
 
@@ -533,7 +523,7 @@ mod tests {
                 let mut addresses = HashSet::new();
                 let expected: HashSet<&Labels> =
                     items.iter().filter(|item| addresses.insert(item.get("__address__"))).collect();
-                let actual: HashSet<&Labels> = targets.iter().map(|target| &target.discovered).collect();
+                let actual: HashSet<&Labels> = targets.iter().filter_map(|target| target.discovered().stored()).collect();
                 prop_assert_eq!(actual, expected);
             }
         }
@@ -556,12 +546,12 @@ mod tests {
                 prop_assert_eq!(describe(&set), describe(&expected));
 
                 let TargetChanges { added, removed } = set.targets.changes_since(&previous);
-                let mut ids: HashSet<_> = previous.iter().map(|target| target.id).collect();
-                ids.retain(|id| removed.iter().all(|target| target.id != *id));
-                ids.extend(added.iter().map(|target| target.id));
-                prop_assert_eq!(ids, set.targets.iter().map(|target| target.id).collect::<HashSet<_>>());
+                let mut ids: HashSet<_> = previous.iter().map(|target| target.id()).collect();
+                ids.retain(|id| removed.iter().all(|target| target.id() != *id));
+                ids.extend(added.iter().map(|target| target.id()));
+                prop_assert_eq!(ids, set.targets.iter().map(|target| target.id()).collect::<HashSet<_>>());
                 for target in set.targets.iter() {
-                    target.status.lock().samples += 1;
+                    target.target().status.lock().samples += 1;
                 }
                 previous = set.targets;
             }
@@ -578,11 +568,11 @@ mod tests {
             &previous,
         )
         .targets;
-        let samples: usize = after.iter().map(|target| target.status().samples).sum();
+        let samples: usize = after.iter().map(|target| target.target().status().samples).sum();
         assert_eq!(samples, 7);
         let again = build(&[labels(&[("__address__", "b")])], &config(), &after).targets;
         assert!(
-            after.iter().any(|target| Arc::ptr_eq(target, nth(&again, 0))),
+            after.iter().any(|target| Arc::ptr_eq(&target.target(), &nth(&again, 0))),
             "an unchanged target is reused"
         );
     }

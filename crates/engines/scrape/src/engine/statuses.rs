@@ -8,6 +8,7 @@ use hashbrown::HashSet;
 use parking_lot::{Mutex, MutexGuard};
 
 use crate::engine::ids::{ClaimKey, SortKey};
+use crate::engine::stub::TargetStub;
 use crate::engine::target_list::TargetList;
 use crate::target::{Health, Target, TargetStatus};
 
@@ -58,10 +59,12 @@ impl SummarizedTargets {
         self.summaries.iter().map(|(place, (target, summary))| (*place, target, summary))
     }
 
-    fn refresh(&mut self, target: &Arc<Target>) {
-        match StatusSummary::read(target) {
-            Some(summary) => self.summaries.insert(SortKey::of(target), (target.clone(), summary)),
-            None => self.summaries.remove(&SortKey::of(target)),
+    fn refresh(&mut self, stub: &TargetStub) {
+        let summarize = |target: Arc<Target>| StatusSummary::read(&target).map(|summary| (target, summary));
+
+        match stub.pinned().and_then(summarize) {
+            Some(summarized) => self.summaries.insert(stub.place, summarized),
+            None => self.summaries.remove(&stub.place),
         };
     }
 }
@@ -88,7 +91,7 @@ impl StatusCache {
         let changes = targets.changes_since(&previous);
 
         for target in changes.removed {
-            current.summaries.remove(&SortKey::of(target));
+            current.summaries.remove(&target.place);
         }
         for target in changes.added {
             current.refresh(target);
@@ -115,6 +118,7 @@ mod tests {
 
     use super::*;
     use crate::Config;
+    use crate::engine::stub::StubFactory;
 
     /// Returns a target whose key is shared with one other target.
     fn target(id: u64) -> Arc<Target> {
@@ -132,6 +136,8 @@ mod tests {
         ) {
             let mut all: Vec<Arc<Target>> = (0..8).map(target).collect();
             let cache = StatusCache::default();
+            let mut factory = StubFactory::new(&Config::default());
+            let mut list = TargetList::default();
             for (members, index, action) in steps {
                 match action {
                     0 => all[index] = target(index as u64),
@@ -147,8 +153,14 @@ mod tests {
                 let summarize = |target: &Arc<Target>| Some((target.id, StatusSummary::read(target)?));
                 let expected: Vec<_> = targets.iter().filter_map(summarize).collect();
 
-                let mut list = TargetList::default();
-                list.update(&HashSet::new(), targets);
+                let mut stubs = Vec::new();
+                for target in targets {
+                    let known = list.get(SortKey::of(&target)).filter(|stub| Arc::ptr_eq(&stub.target(), &target));
+                    stubs.push(known.cloned().unwrap_or_else(|| Arc::new(factory.wrap(target))));
+                }
+
+                list = TargetList::default();
+                list.update(&HashSet::new(), stubs);
                 cache.set_targets(&list);
                 let cached: Vec<_> = cache.read().iter().map(|(place, _, summary)| (place.id, *summary)).collect();
                 prop_assert_eq!(cached, expected);

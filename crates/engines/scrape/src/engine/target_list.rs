@@ -1,17 +1,19 @@
 //! The targets of a job in key order. Versions of the list share the parts that have not changed.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use hashbrown::HashSet;
 use key_map::KeyMap;
 
+use crate::config::Config;
 use crate::engine::ids::{ClaimKey, SortKey};
+use crate::engine::stub::{StubFactory, TargetStub};
 use crate::target::Target;
 
-/// A list of targets, sorted by [`SortKey`]. Cloning takes constant time.
+/// The stubs of all targets of a job, in key order. Cloning takes constant time.
 #[derive(Clone, Debug, Default)]
-pub(super) struct TargetList {
+pub struct TargetList {
     by_key: KeyMap<KeyTargets>,
     intervals_ms: KeyMap<u64>,
     len: usize,
@@ -21,17 +23,17 @@ pub(super) struct TargetList {
 #[derive(Clone, Debug)]
 enum KeyTargets {
     /// The usual case, which needs no allocation.
-    One(Arc<Target>),
-    Several(Arc<[Arc<Target>]>),
+    One(Arc<TargetStub>),
+    Several(Arc<[Arc<TargetStub>]>),
 }
 
 impl KeyTargets {
-    fn new(mut targets: Vec<Arc<Target>>) -> Option<Self> {
-        targets.sort_by_key(|target| target.id);
+    fn new(mut targets: Vec<Arc<TargetStub>>) -> Option<Self> {
+        targets.sort_by_key(|target| target.id());
         if targets.len() > 1 { Some(Self::Several(targets.into())) } else { targets.pop().map(Self::One) }
     }
 
-    fn as_slice(&self) -> &[Arc<Target>] {
+    fn as_slice(&self) -> &[Arc<TargetStub>] {
         match self {
             Self::One(target) => std::slice::from_ref(target),
             Self::Several(targets) => targets,
@@ -48,22 +50,24 @@ impl PartialEq for KeyTargets {
 /// The targets that only one of two lists contains. A changed target is both added and removed.
 #[derive(Default)]
 pub(super) struct TargetChanges<'a> {
-    pub(super) added: Vec<&'a Arc<Target>>,
-    pub(super) removed: Vec<&'a Arc<Target>>,
+    pub(super) added: Vec<&'a Arc<TargetStub>>,
+    pub(super) removed: Vec<&'a Arc<TargetStub>>,
 }
 
 impl TargetList {
     /// Replaces the targets at `removed` with `added`.
-    pub(super) fn update(&mut self, removed: &HashSet<SortKey>, added: Vec<Arc<Target>>) {
-        let mut changed: BTreeMap<ClaimKey, Vec<Arc<Target>>> = BTreeMap::new();
-        changed.extend(removed.iter().map(|place| (place.key, Vec::new())));
-        for target in added {
-            changed.entry(target.claim_key()).or_default().push(target);
-        }
+    pub(super) fn update(&mut self, removed: &HashSet<SortKey>, mut added: Vec<Arc<TargetStub>>) {
+        added.sort_unstable_by_key(|stub| stub.place);
 
-        for (key, mut targets) in changed {
+        let places = removed.iter().copied().chain(added.iter().map(|stub| stub.place));
+        let keys: BTreeSet<ClaimKey> = places.map(|place| place.key).collect();
+
+        let mut added = added.into_iter().peekable();
+        for key in keys {
+            let mut targets: Vec<_> =
+                std::iter::from_fn(|| added.next_if(|stub| stub.claim_key() == key)).collect();
             let previous = self.of_key(key);
-            targets.extend(previous.iter().filter(|target| !removed.contains(&SortKey::of(target))).cloned());
+            targets.extend(previous.iter().filter(|target| !removed.contains(&target.place)).cloned());
 
             self.len = self.len - previous.len() + targets.len();
             self.intervals_ms.set(key.0, targets.first().map(|target| target.interval_ms()));
@@ -83,12 +87,26 @@ impl TargetList {
         changes
     }
 
-    pub(super) fn iter(&self) -> impl Iterator<Item = &Arc<Target>> {
+    /// Iterates over the targets in key order.
+    pub fn iter(&self) -> impl Iterator<Item = &Arc<TargetStub>> {
         self.by_key.iter().flat_map(|(_, targets)| targets.as_slice())
     }
 
-    pub(super) fn len(&self) -> usize {
+    /// Returns the number of targets.
+    #[must_use]
+    pub fn len(&self) -> usize {
         self.len
+    }
+
+    /// Returns whether there are no targets.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.len == 0
+    }
+
+    /// Iterates over the targets of each key.
+    pub fn by_key(&self) -> impl Iterator<Item = (ClaimKey, &[Arc<TargetStub>])> {
+        self.by_key.iter().map(|(key, targets)| (ClaimKey(*key), targets.as_slice()))
     }
 
     /// Returns the distinct keys, each with its interval in milliseconds.
@@ -97,26 +115,39 @@ impl TargetList {
     }
 
     /// Returns the targets of one key.
-    pub(super) fn of_key(&self, key: ClaimKey) -> &[Arc<Target>] {
+    #[must_use]
+    pub fn of_key(&self, key: ClaimKey) -> &[Arc<TargetStub>] {
         self.by_key.get(key.0).map_or(&[], KeyTargets::as_slice)
     }
 
     /// Returns the target with the key, the labels and the URL of `target`.
-    pub(super) fn equivalent(&self, target: &Target) -> Option<&Arc<Target>> {
+    pub(super) fn equivalent(&self, target: &TargetStub) -> Option<&Arc<TargetStub>> {
         self.of_key(target.claim_key())
             .iter()
-            .find(|own| own.request_url() == target.request_url() && own.labels == target.labels)
+            .find(|own| own.url == target.url && own.group() == target.group())
     }
 
-    pub(super) fn get(&self, place: SortKey) -> Option<&Arc<Target>> {
+    pub(super) fn get(&self, place: SortKey) -> Option<&Arc<TargetStub>> {
         let targets = self.of_key(place.key);
-        targets.get(targets.binary_search_by_key(&place.id, |target| target.id).ok()?)
+        targets.get(targets.binary_search_by_key(&place.id, |target| target.id()).ok()?)
+    }
+}
+
+/// Lists built targets, for tests of code that displays them.
+impl FromIterator<Arc<Target>> for TargetList {
+    fn from_iter<I: IntoIterator<Item = Arc<Target>>>(targets: I) -> Self {
+        let mut factory = StubFactory::new(&Config::default());
+        let stubs = targets.into_iter().map(|target| Arc::new(factory.wrap(target))).collect();
+
+        let mut list = Self::default();
+        list.update(&HashSet::new(), stubs);
+        list
     }
 }
 
 impl<'a> TargetChanges<'a> {
     /// Adds the differences between two versions of a key's targets.
-    fn compare(&mut self, old: &'a [Arc<Target>], new: &'a [Arc<Target>]) {
+    fn compare(&mut self, old: &'a [Arc<TargetStub>], new: &'a [Arc<TargetStub>]) {
         let mut old = old.iter().peekable();
         for target in new {
             self.removed.extend(std::iter::from_fn(|| old.next_if(|old| is_replaced(old, target))));
@@ -130,6 +161,6 @@ impl<'a> TargetChanges<'a> {
 }
 
 /// Returns whether `old` is absent from a new, sorted list whose next target is `next`.
-fn is_replaced(old: &Arc<Target>, next: &Arc<Target>) -> bool {
-    !Arc::ptr_eq(old, next) && SortKey::of(old) <= SortKey::of(next)
+fn is_replaced(old: &Arc<TargetStub>, next: &Arc<TargetStub>) -> bool {
+    !Arc::ptr_eq(old, next) && old.place <= next.place
 }

@@ -96,7 +96,7 @@ impl Inputs {
     /// can check their deadline however many are dropped.
     pub fn iter(&self) -> Box<dyn Iterator<Item = Option<Labels>> + '_> {
         match self {
-            Self::Targets(targets) => Box::new(targets.iter().map(|target| Some(mask_target(target)))),
+            Self::Targets(targets) => Box::new(targets.iter().map(|target| Some(mask_target(&target)))),
             Self::Series(targets) => Box::new(targets.iter().flat_map(ScrapedSeries::iter)),
         }
     }

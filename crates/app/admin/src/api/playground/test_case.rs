@@ -61,7 +61,7 @@ impl Subject<'_> {
 
         let (body, config) = match inputs {
             Inputs::Targets(targets) => {
-                let targets: Vec<&Labels> = targets.iter().take(MAX_LITERAL_TARGETS + 1).collect();
+                let targets: Vec<Labels> = targets.iter().take(MAX_LITERAL_TARGETS + 1).collect();
                 self.target_case(text, rules, &example.input, output, &targets).await
             }
             Inputs::Series(_) => self.line_case(text, &example.input, output),
@@ -85,7 +85,7 @@ impl Subject<'_> {
         rules: &[Rule],
         input: &Labels,
         output: Option<&Labels>,
-        targets: &[&Labels],
+        targets: &[Labels],
     ) -> (String, Option<String>) {
         let argument = self.targets_argument().await;
 
@@ -97,7 +97,7 @@ impl Subject<'_> {
         }
 
         if argument.is_some_and(|argument| syntax::references(&argument).is_empty())
-            && targets.contains(&input)
+            && targets.contains(input)
             && let Some(outputs) = self.literal_outputs(rules, targets)
         {
             return (self.expect_targets(&outputs), None);
@@ -132,8 +132,8 @@ impl Subject<'_> {
     }
 
     /// Returns the output for a literal list, unless the list is long or its output depends on a secret.
-    fn literal_outputs(&self, rules: &[Rule], targets: &[&Labels]) -> Option<Vec<Labels>> {
-        if targets.len() > MAX_LITERAL_TARGETS || targets.iter().any(|target| mask_target(target) != **target)
+    fn literal_outputs(&self, rules: &[Rule], targets: &[Labels]) -> Option<Vec<Labels>> {
+        if targets.len() > MAX_LITERAL_TARGETS || targets.iter().any(|target| mask_target(target) != *target)
         {
             return None;
         }

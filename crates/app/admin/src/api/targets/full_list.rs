@@ -7,7 +7,7 @@ use cluster::Cluster;
 use scrape::PoolTargets;
 use serde_json::{Map, Value, json};
 
-use super::pages::{PAGE_SIZE, Page, PageRequest, PoolTarget, REQUEST_KIND, TargetFormat, all_targets};
+use super::pages::{PAGE_SIZE, Page, PageRequest, PoolTarget, REQUEST_KIND, TargetFormat, local_targets};
 use super::unowned::{Fingerprint, ScrapedTargets};
 use super::{TargetsQuery, labels_json, too_large, with_owner};
 use crate::api::peer_query::{self, PARTIAL_PREFIX};
@@ -32,8 +32,8 @@ pub(super) async fn respond(api: Api, query: TargetsQuery) -> Response {
     let runtime = api.data_runtime.clone();
     response_stream::json(&runtime, move |out| {
         let _reservation = reservation;
-        let scraped = ScrapedTargets::default();
-        ListWriter { api: &api, query: &query, out, written: 0, scraped, warnings: Vec::new() }.write()
+        ListWriter { api: &api, query: &query, out, written: 0, scraped: Vec::new(), warnings: Vec::new() }
+            .write()
     })
     .await
 }
@@ -44,7 +44,7 @@ struct ListWriter<'a> {
     out: &'a mut dyn Write,
     /// The number of active targets so far.
     written: usize,
-    scraped: ScrapedTargets,
+    scraped: Vec<Fingerprint>,
     warnings: Vec<String>,
 }
 
@@ -75,8 +75,7 @@ impl ListWriter<'_> {
     fn write_active(&mut self, pools: &[PoolTargets]) -> io::Result<()> {
         let api = self.api;
         let name = api.cluster.as_ref().and_then(local_node_name).unwrap_or_else(|| api.name.to_string());
-        let (owned, mut others): (Vec<_>, Vec<_>) =
-            all_targets(pools).partition(|(_, target)| target.status().owned);
+        let owned: Vec<_> = local_targets(pools).filter(|(_, target)| target.status().owned).collect();
         self.write_local(&owned, &name)?;
 
         let Some(cluster) = api.cluster.as_ref().filter(|_| self.query.scope == "cluster") else {
@@ -86,8 +85,30 @@ impl ListWriter<'_> {
 
         // A node that has not responded may own any of the others.
         if self.warnings.is_empty() {
-            std::mem::take(&mut self.scraped).retain_unowned(&mut others, Fingerprint::of_local);
-            self.write_local(&others, "")?;
+            let mut scraped = std::mem::take(&mut self.scraped);
+            scraped.extend(owned.iter().map(Fingerprint::of_local));
+            self.write_unowned(pools, &ScrapedTargets::new(scraped))?;
+        }
+        Ok(())
+    }
+
+    fn write_unowned(&mut self, pools: &[PoolTargets], scraped: &ScrapedTargets) -> io::Result<()> {
+        for PoolTargets { pool, known, .. } in pools {
+            let mut unowned = known
+                .by_key()
+                .flat_map(|(key, stubs)| {
+                    let targets = stubs.iter().map(|stub| stub.target());
+                    scraped.unowned(pool, key.0, targets, |target| {
+                        Fingerprint::of_local(&(pool.as_str(), &**target))
+                    })
+                })
+                .peekable();
+
+            while unowned.peek().is_some() {
+                let targets: Vec<_> = unowned.by_ref().take(PAGE_SIZE).collect();
+                let page: Vec<_> = targets.iter().map(|target| (pool.as_str(), &**target)).collect();
+                self.write_local(&page, "")?;
+            }
         }
         Ok(())
     }
@@ -153,7 +174,7 @@ impl ListWriter<'_> {
             let identity = TargetIdentity::of(&target);
             last = Some((identity.scrape_pool.to_owned(), identity.claim_key()));
             if self.query.includes_pool(identity.scrape_pool) {
-                self.scraped.insert(Fingerprint::of_reported(&identity));
+                self.scraped.push(Fingerprint::of_reported(&identity));
                 self.write_target(target, peer)?;
             }
         }
@@ -171,7 +192,7 @@ impl ListWriter<'_> {
 
         for (index, (pool, dropped)) in all.enumerate() {
             let mut target = json!({ "scrapePool": pool, "reason": dropped.reason.to_string() });
-            target["discoveredLabels"] = labels_json(&dropped.discovered);
+            target["discoveredLabels"] = labels_json(&dropped.discovered.labels());
             write_element(self.out, index, &target)?;
         }
         Ok(())

@@ -147,8 +147,8 @@ async fn respond_to_search(api: &Api, query: &TargetsQuery) -> Result<Response, 
 /// Estimates the memory of a row from the first target of each pool.
 fn row_bytes(api: &Api) -> usize {
     let pools = api.targets.pools();
-    let samples = pools.iter().filter_map(|pool| pool.targets.first());
-    samples.map(|target| response_memory::target_bytes(&target.discovered)).max().unwrap_or_default()
+    let samples = pools.iter().filter_map(|pool| pool.known.iter().next());
+    samples.map(|stub| response_memory::target_bytes(&stub.discovered().labels())).max().unwrap_or_default()
 }
 
 fn with_owner(mut target: Value, owner: &str) -> Value {

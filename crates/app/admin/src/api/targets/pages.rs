@@ -39,8 +39,8 @@ pub(super) type Page = Vec<Option<Box<RawValue>>>;
 /// A target with the name of its pool.
 pub(super) type PoolTarget<'a> = (&'a str, &'a Target);
 
-/// Iterates over targets in the order of pools and keys.
-pub(super) fn all_targets(pools: &[PoolTargets]) -> impl Iterator<Item = PoolTarget<'_>> {
+/// Iterates over the targets of this node in the order of pools and keys.
+pub(super) fn local_targets(pools: &[PoolTargets]) -> impl Iterator<Item = PoolTarget<'_>> {
     pools.iter().flat_map(|pool| pool.targets.iter().map(move |target| (pool.pool.as_str(), &**target)))
 }
 
@@ -93,8 +93,9 @@ pub(crate) fn register_peer_handlers(api: &Api, cluster: &Cluster) {
 /// Encodes a [`Page`] of the targets that this node scrapes. The requester adds their owner.
 fn encode_page(pools: &[PoolTargets], request: &PageRequest, format: &TargetFormat) -> io::Result<Bytes> {
     let after = request.after.as_ref().map(|(pool, key)| (pool.as_str(), *key));
-    let mut remaining =
-        all_targets(pools).filter(|entry| Some(position(entry)) > after && entry.1.status().owned).peekable();
+    let mut remaining = local_targets(pools)
+        .filter(|entry| Some(position(entry)) > after && entry.1.status().owned)
+        .peekable();
 
     let mut targets: Vec<_> = remaining.by_ref().take(request.limit.unwrap_or(usize::MAX)).collect();
     let last = targets.last().map(position);

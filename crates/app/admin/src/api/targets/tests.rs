@@ -55,8 +55,10 @@ async fn start_nodes() -> [(Api, Registration); 2] {
             Cluster::start_in_memory(config, &network, clock.clone(), &metrics, &Handle::current()).unwrap();
         cluster.participate();
 
-        let targets = (0..TARGETS).map(|number| target(number, owned.contains(&number))).collect();
-        let pool = PoolTargets { pool: "p".to_owned(), is_shared: true, targets, ..PoolTargets::default() };
+        let targets: Arc<[_]> = (0..TARGETS).map(|number| target(number, owned.contains(&number))).collect();
+        let known = targets.iter().cloned().collect();
+        let pool =
+            PoolTargets { pool: "p".to_owned(), is_shared: true, known, targets, ..PoolTargets::default() };
         let registry = TargetRegistry::default();
         let registration = registry.register("p", Arc::new(FixedPool(pool)));
 

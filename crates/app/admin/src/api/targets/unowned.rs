@@ -1,8 +1,5 @@
 //! Finds the known targets that no node reports as scraped.
 
-use std::collections::HashMap;
-use std::hash::Hash;
-
 use model::labels::hash_pairs;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -10,7 +7,7 @@ use super::pages::PoolTarget;
 use crate::api::target_fields::TargetIdentity;
 
 /// The identity of a target, as hashes.
-#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Fingerprint {
     pool_and_key: u64,
     url_and_labels: u64,
@@ -28,44 +25,48 @@ impl Fingerprint {
 
     fn new(pool: &str, key: u64, url: &str, labels_hash: u64) -> Self {
         Self {
-            pool_and_key: xxh3_64_with_seed(pool.as_bytes(), key),
+            pool_and_key: pool_and_key(pool, key),
             url_and_labels: xxh3_64_with_seed(url.as_bytes(), labels_hash),
         }
     }
 }
 
-/// Counts the targets that other nodes scrape.
-#[derive(Default)]
-pub(super) struct ScrapedTargets(HashMap<Fingerprint, usize>);
-
-impl ScrapedTargets {
-    pub fn insert(&mut self, target: Fingerprint) {
-        *self.0.entry(target).or_default() += 1;
-    }
-
-    /// Removes the scraped targets from `known`.
-    ///
-    /// Several targets may share a key, and nodes may have different labels for a target. For each target
-    /// that the key's owner scrapes with other labels, one unmatched local target counts as scraped.
-    pub fn retain_unowned<T>(mut self, known: &mut Vec<T>, fingerprint: impl Fn(&T) -> Fingerprint) {
-        known.retain(|target| !consume_match(&mut self.0, &fingerprint(target)));
-
-        let mut by_key: HashMap<u64, usize> = HashMap::new();
-        for (target, remaining) in self.0.into_iter().filter(|(_, remaining)| *remaining > 0) {
-            *by_key.entry(target.pool_and_key).or_default() += remaining;
-        }
-        known.retain(|target| !consume_match(&mut by_key, &fingerprint(target).pool_and_key));
-    }
+fn pool_and_key(pool: &str, key: u64) -> u64 {
+    xxh3_64_with_seed(pool.as_bytes(), key)
 }
 
-/// Decrements a count of scraped targets. Returns `false` if none is left to match.
-fn consume_match<K: Eq + Hash>(counts: &mut HashMap<K, usize>, key: &K) -> bool {
-    match counts.get_mut(key) {
-        Some(remaining) if *remaining > 0 => {
-            *remaining -= 1;
-            true
+/// The targets that any node scrapes, sorted.
+pub(super) struct ScrapedTargets(Vec<Fingerprint>);
+
+impl ScrapedTargets {
+    pub fn new(mut targets: Vec<Fingerprint>) -> Self {
+        targets.sort_unstable();
+        Self(targets)
+    }
+
+    /// Returns those of the `known` targets of a key that are not scraped. It reads them only if there are any.
+    ///
+    /// Nodes may have different labels for a target. For each target that the key's owner scrapes with other
+    /// labels, one unmatched known target counts as scraped.
+    pub fn unowned<T>(
+        &self,
+        pool: &str,
+        key: u64,
+        known: impl ExactSizeIterator<Item = T>,
+        fingerprint: impl Fn(&T) -> Fingerprint,
+    ) -> Vec<T> {
+        let id = pool_and_key(pool, key);
+        let following = &self.0[self.0.partition_point(|target| target.pool_and_key < id)..];
+        let scraped = &following[..following.partition_point(|target| target.pool_and_key == id)];
+
+        let missing = known.len().saturating_sub(scraped.len());
+        if missing == 0 {
+            return Vec::new();
         }
-        _ => false,
+
+        let mut unmatched: Vec<T> =
+            known.filter(|target| scraped.binary_search(&fingerprint(target)).is_err()).collect();
+        unmatched.split_off(unmatched.len().saturating_sub(missing))
     }
 }
 
@@ -77,12 +78,10 @@ mod tests {
     fn unowned(active: &[(u64, char)], discovered: &[(u64, char)]) -> Vec<(u64, char)> {
         let fingerprint =
             |&(key, labels): &(u64, char)| Fingerprint::new("p", key, "http://h", labels.into());
-        let mut scraped = ScrapedTargets::default();
-        active.iter().for_each(|target| scraped.insert(fingerprint(target)));
+        let scraped = ScrapedTargets::new(active.iter().map(fingerprint).collect());
 
-        let mut known = discovered.to_vec();
-        scraped.retain_unowned(&mut known, fingerprint);
-        known
+        let keys = discovered.chunk_by(|one, other| one.0 == other.0);
+        keys.flat_map(|known| scraped.unowned("p", known[0].0, known.iter().copied(), fingerprint)).collect()
     }
 
     #[test]

@@ -64,6 +64,10 @@ impl LabelSource for MappedSource {
         self.input.count()
     }
 
+    fn input(&self) -> Option<&Arc<dyn LabelSource>> {
+        Some(&self.input)
+    }
+
     fn derive(&self, index: usize) -> LabelsBuilder {
         let mut labels = self.input.derive(index);
         let is_kept = self.mapping.map(&mut labels);

@@ -1,6 +1,7 @@
 //! The scheduler task. It processes commands, starts scrapes when their slots begin, and collects the target
 //! state from finished scrapes.
 
+mod pinning;
 mod renumbering;
 mod shutdown;
 
@@ -24,6 +25,7 @@ use crate::engine::new_targets::NewTargets;
 use crate::engine::owned::OwnedTargets;
 use crate::engine::release::{PendingRelease, PendingReleases};
 use crate::engine::schedule::Schedule;
+use crate::engine::stub::TargetStub;
 use crate::engine::succession::{fetch_predecessor, pass_on_admissions};
 use crate::engine::target_list::{TargetChanges, TargetList};
 use crate::engine::task::{ScrapeTask, admits_concurrent_scrape, forward_batches};
@@ -57,7 +59,7 @@ pub(super) struct Driver {
     job: Arc<Job>,
     /// The target set, sorted by key. It excludes leaving targets.
     targets: TargetList,
-    /// The entries by target ID. A target has none until this node first owns it.
+    /// The entries by target ID. A target that another node scrapes has none.
     entries: HashMap<TargetId, ScheduleEntry>,
     /// The keys that this node owns, even those without targets in the set, each with its first unscraped
     /// slot.
@@ -147,6 +149,8 @@ impl Driver {
                 );
             } else if entry.owned {
                 self.start_scraping(id, None);
+            } else {
+                self.forget_later(id);
             }
         }
     }
@@ -230,7 +234,7 @@ impl Driver {
         let TargetChanges { added: mut changed, removed } = targets.changes_since(&previous);
         self.renumber(&changed, &removed);
 
-        let mut removed: Vec<TargetId> = removed.iter().map(|target| target.id).collect();
+        let mut removed: Vec<TargetId> = removed.iter().map(|target| target.id()).collect();
         self.new_targets.update(&changed, &removed, |id| self.entries.contains_key(&id), self.now());
         if !Arc::ptr_eq(&self.job, &job) {
             // The new job may change the ownership of every target.
@@ -245,9 +249,10 @@ impl Driver {
         for key in self.leaving.orphaned_keys() {
             // A target that has returned continues with its previous state.
             if let returned @ [_, ..] = targets.of_key(key) {
+                let returned: Vec<Arc<Target>> = returned.iter().map(|stub| stub.target()).collect();
                 apply_handovers(
                     self.leaving.take_orphans(key),
-                    returned,
+                    &returned,
                     &mut self.entries,
                     self.job.config.extra_metrics,
                 );
@@ -265,15 +270,18 @@ impl Driver {
     }
 
     /// Adds or updates a target. Returns whether this node stopped scraping it as a result.
-    fn add_target(&mut self, target: &Arc<Target>) -> bool {
-        let id = target.id;
+    fn add_target(&mut self, stub: &TargetStub) -> bool {
+        let id = stub.id();
         let slots = &*self.shared.deps.slots;
-        let first_slot = self.first_unscraped_slot.get(&target.claim_key()).copied();
+        let first_slot = self.first_unscraped_slot.get(&stub.claim_key()).copied();
         let should_own = self.job.config.ownership == Ownership::All || first_slot.is_some();
         if !should_own && !self.entries.contains_key(&id) {
+            // It can have inherited the status of a version that was forgotten since.
+            self.unpin(stub);
             return false;
         }
 
+        let target = self.pin(stub);
         let entry = self.entries.entry(id).or_insert_with(|| ScheduleEntry::new(target.clone(), slots));
         entry.last_sync = self.syncs;
         let key = entry.target.claim_key();
@@ -291,7 +299,10 @@ impl Driver {
             (false, true) => self.start_scraping(id, first_slot),
             (true, false) => return self.stop_scraping(id),
             // The new owner continues its series.
-            (false, false) if returned => entry.reset(),
+            (false, false) if returned => {
+                entry.reset();
+                self.forget_later(id);
+            }
             (false, false) => {}
         }
         false
@@ -382,19 +393,18 @@ impl Driver {
             Vec::new()
         });
 
-        let targets = self.targets.clone();
-        let targets = targets.of_key(key);
+        let targets: Vec<Arc<Target>> = self.targets.of_key(key).iter().map(|stub| self.pin(stub)).collect();
         if targets.is_empty() {
             // The state is the only record of these series, which must still be continued or marked stale.
             return self.leaving.add_orphans(key, handovers);
         }
 
-        for target in targets {
+        for target in &targets {
             self.entries
                 .entry(target.id)
                 .or_insert_with(|| ScheduleEntry::new(target.clone(), &*self.shared.deps.slots));
         }
-        apply_handovers(handovers, targets, &mut self.entries, self.job.config.extra_metrics);
+        apply_handovers(handovers, &targets, &mut self.entries, self.job.config.extra_metrics);
 
         let now = self.now();
         for id in targets.iter().map(|target| target.id) {
@@ -449,7 +459,7 @@ impl Driver {
         let targets = self.targets.clone();
         let mut stopped_count = 0;
         for target in targets.of_key(key) {
-            stopped_count += usize::from(self.stop_scraping(target.id));
+            stopped_count += usize::from(self.stop_scraping(target.id()));
         }
         self.flush_if_stopped(stopped_count);
     }
@@ -465,6 +475,7 @@ impl Driver {
         self.shared.deps.metrics.owned.dec();
         self.owned.count -= 1;
         self.shared.deps.metrics.targets_moved.inc();
+        self.forget_later(id);
         true
     }
 
@@ -488,7 +499,7 @@ impl Driver {
             }
             release.handovers.extend(self.leaving.take_orphans(key));
             for target in self.targets.of_key(key) {
-                if let Some(entry) = self.entries.get_mut(&target.id).filter(|entry| entry.owned) {
+                if let Some(entry) = self.entries.get_mut(&target.id()).filter(|entry| entry.owned) {
                     release.add(entry);
                 }
             }
@@ -515,8 +526,10 @@ impl Driver {
             };
             if entry.leaving.is_some() {
                 self.end_series(id);
-            } else {
+            } else if entry.owned {
                 self.on_slot(id, generation, now);
+            } else {
+                self.forget(id);
             }
         }
     }

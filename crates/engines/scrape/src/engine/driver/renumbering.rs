@@ -8,21 +8,21 @@ use crate::continuation::EndedTarget;
 use crate::engine::Ownership;
 use crate::engine::entry::ScheduleEntry;
 use crate::engine::ids::TargetId;
-use crate::target::Target;
+use crate::engine::stub::{TargetStub, UrlHash};
 
 impl Driver {
     /// Moves the entries of renumbered targets, and removes the targets whose IDs they take.
-    pub(super) fn renumber(&mut self, added: &[&Arc<Target>], removed: &[&Arc<Target>]) {
+    pub(super) fn renumber(&mut self, added: &[&Arc<TargetStub>], removed: &[&Arc<TargetStub>]) {
         let moves = removed.iter().filter_map(|old| {
-            let new = self.targets.equivalent(old).filter(|new| new.id != old.id)?;
-            Some((old.id, new.id))
+            let new = self.targets.equivalent(old).filter(|new| new.id() != old.id())?;
+            Some((old.id(), new.id()))
         });
 
         // Remove all entries before inserting any, because one target's new ID can be another's old ID.
         let moves: Vec<_> = moves.map(|(old, new)| (old, new, self.entries.remove(&old))).collect();
 
         let replaced = added.iter().filter(|target| self.replaces_sibling(target));
-        let mut taken: Vec<TargetId> = replaced.map(|target| target.id).collect();
+        let mut taken: Vec<TargetId> = replaced.map(|target| target.id()).collect();
         taken.extend(moves.iter().map(|(_, new, _)| *new));
 
         for id in taken {
@@ -43,15 +43,15 @@ impl Driver {
 
     /// Returns whether `target` has the ID of another endpoint, and cannot simply inherit its state and end
     /// the series that it lacks: another node may scrape it, or a third target may share those series.
-    fn replaces_sibling(&self, target: &Target) -> bool {
-        let Some(entry) = self.entries.get(&target.id) else { return false };
-        let ended = EndedTarget::new(&entry.target);
-        if ended.is_continued_by(target) {
+    fn replaces_sibling(&self, target: &TargetStub) -> bool {
+        let Some(entry) = self.entries.get(&target.id()) else { return false };
+        if UrlHash::of(&entry.target) == target.url {
             return false;
         }
 
-        let may_be_on_another_node =
-            self.job.config.ownership == Ownership::Assigned && entry.target.key != target.key;
+        let ended = EndedTarget::new(&entry.target);
+        let may_be_on_another_node = self.job.config.ownership == Ownership::Assigned
+            && entry.target.claim_key() != target.claim_key();
         may_be_on_another_node || self.shared.current.lock().builder.continuing_targets(&ended).len() > 1
     }
 

@@ -394,3 +394,36 @@ async fn target_readded_before_takeover_continues() {
     harness.advance_to(80.0).await;
     assert!(harness.take_samples().iter().all(|line| !line.ends_with("stale")));
 }
+
+#[tokio::test(start_paused = true)]
+async fn only_the_owner_keeps_a_built_target() {
+    let harness = assigned_harness(|_| respond("a 1\n"));
+    let is_kept = || {
+        let target = Arc::downgrade(&harness.engine.targets()[0]);
+        target.strong_count() > 0
+    };
+    harness.advance_to(1.0).await;
+    assert!(!is_kept());
+
+    harness.engine.own(key("t"), slot(0), None);
+    harness.advance_to(5.0).await;
+    assert!(is_kept());
+
+    harness.engine.disown(key("t"));
+    harness.advance_to(15.0).await;
+    assert!(!is_kept());
+    assert!(harness.engine.local_targets().1.is_empty());
+    assert!(size_of::<TargetStub>() <= 80);
+}
+
+#[tokio::test(start_paused = true)]
+async fn owned_target_keeps_its_status_when_its_discovered_labels_change() {
+    let harness = assigned_harness(|_| respond("a 1\n"));
+    harness.engine.own(key("t"), slot(0), None);
+    harness.advance_to(5.0).await;
+
+    harness.engine.set_targets(vec![Labels::from_iter([("__address__", "t"), ("__meta_ready", "false")])]);
+
+    assert_eq!(harness.engine.overview().up, 1);
+    assert_eq!(harness.engine.targets()[0].discovered.get("__meta_ready"), Some("false"));
+}
