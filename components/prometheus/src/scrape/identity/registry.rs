@@ -51,11 +51,47 @@ pub(super) struct ClaimQuery {
 }
 
 struct Binding {
-    claim: Claim,
+    /// The claim, unless it is the natural one.
+    inherited: Option<Box<Claim>>,
     series: u64,
     path: u64,
     /// The older binding wins a conflict.
     sequence: u64,
+}
+
+impl Binding {
+    fn claim<'a>(&'a self, natural: &'a Claim) -> &'a Claim {
+        self.inherited.as_deref().unwrap_or(natural)
+    }
+}
+
+/// The bindings by natural claim. There is one for each target of the cluster, so they share their domains.
+#[derive(Default)]
+struct Bindings {
+    by_domain: HashMap<Arc<str>, BTreeMap<u64, Binding>>,
+    len: usize,
+}
+
+impl Bindings {
+    fn get(&self, natural: &Claim) -> Option<&Binding> {
+        self.by_domain.get(&natural.domain)?.get(&natural.key)
+    }
+
+    fn insert(&mut self, natural: &Claim, binding: Binding) {
+        let replaced = self.by_domain.entry(natural.domain.clone()).or_default().insert(natural.key, binding);
+        self.len += usize::from(replaced.is_none());
+    }
+
+    fn remove(&mut self, natural: &Claim) -> Option<Binding> {
+        let domain = self.by_domain.get_mut(&natural.domain)?;
+        let binding = domain.remove(&natural.key)?;
+
+        if domain.is_empty() {
+            self.by_domain.remove(&natural.domain);
+        }
+        self.len -= 1;
+        Some(binding)
+    }
 }
 
 /// Determines which competing bindings a claim must yield to.
@@ -79,7 +115,7 @@ impl Priority {
 /// Maps natural claims to the claims that the cluster uses.
 #[derive(Default)]
 pub(super) struct ClaimRegistry {
-    bindings: HashMap<Claim, Binding>,
+    bindings: Bindings,
     /// When the bindings expire that no component of this node uses.
     expiries: BTreeMap<Claim, Instant>,
     /// Natural claims by series hash.
@@ -89,8 +125,8 @@ pub(super) struct ClaimRegistry {
 
 impl ClaimRegistry {
     /// The claim that is bound to a natural claim.
-    pub(super) fn get(&self, natural: &Claim) -> Option<&Claim> {
-        self.bindings.get(natural).map(|binding| &binding.claim)
+    pub(super) fn get(&self, natural: &Claim) -> Option<Claim> {
+        self.bindings.get(natural).map(|binding| binding.claim(natural).clone())
     }
 
     /// The existing binding, or else the claim of the target that the queried one replaces.
@@ -100,16 +136,16 @@ impl ClaimRegistry {
             let is_same_target = binding.series == query.series;
             let priority = if is_same_target { Priority::Bound(binding.sequence) } else { Priority::Unbound };
 
-            !self.has_conflict(query, &binding.claim, priority)
+            !self.has_conflict(query, binding.claim(&query.natural), priority)
         });
-        valid.map(|binding| binding.claim.clone()).or_else(|| self.inherit(query))
+        valid.map(|binding| binding.claim(&query.natural).clone()).or_else(|| self.inherit(query))
     }
 
     /// Resolves a query, and binds the result so that later queries get the same one.
     pub(super) fn resolve(&mut self, query: &ClaimQuery, now: Instant) -> Claim {
         let claim = self.lookup(query).unwrap_or_else(|| self.unused_claim(query));
         let existing = self.bindings.get(&query.natural);
-        if existing.is_some() || self.bindings.len() < MAX_BINDINGS {
+        if existing.is_some() || self.bindings.len < MAX_BINDINGS {
             let is_local = existing.is_some() && !self.expiries.contains_key(&query.natural);
             let expires = (!is_local).then_some(now + RETENTION);
             self.bind(&query.natural, claim.clone(), (query.series, query.path), expires);
@@ -124,7 +160,7 @@ impl ClaimRegistry {
 
     /// Starts the retention of a binding that this node no longer uses.
     pub(super) fn unpin(&mut self, natural: &Claim, now: Instant) {
-        if self.bindings.contains_key(natural) {
+        if self.bindings.get(natural).is_some() {
             self.expiries.insert(natural.clone(), now + RETENTION);
         }
     }
@@ -141,7 +177,7 @@ impl ClaimRegistry {
     fn bind(&mut self, natural: &Claim, claim: Claim, (series, path): (u64, u64), expires: Option<Instant>) {
         self.sequence += 1;
         let before = self.bindings.get(natural);
-        let unchanged = before.filter(|old| old.claim == claim && old.series == series);
+        let unchanged = before.filter(|old| *old.claim(natural) == claim && old.series == series);
         let sequence = unchanged.map_or(self.sequence, |old| old.sequence);
         if before.is_none_or(|old| old.series != series) {
             if let Some(old) = before {
@@ -149,7 +185,9 @@ impl ClaimRegistry {
             }
             self.by_series.insert((series, natural.clone()));
         }
-        self.bindings.insert(natural.clone(), Binding { claim, series, path, sequence });
+
+        let inherited = (claim != *natural).then(|| Box::new(claim));
+        self.bindings.insert(natural, Binding { inherited, series, path, sequence });
 
         match expires {
             Some(expiry) => self.expiries.insert(natural.clone(), expiry),
@@ -161,7 +199,8 @@ impl ClaimRegistry {
     fn has_conflict(&self, query: &ClaimQuery, claim: &Claim, priority: Priority) -> bool {
         query.competing_claims.iter().any(|competitor| {
             self.bindings.get(competitor).is_some_and(|binding| {
-                priority.yields_to(binding) && conflict((&query.natural, claim), (competitor, &binding.claim))
+                priority.yields_to(binding)
+                    && conflict((&query.natural, claim), (competitor, binding.claim(competitor)))
             })
         })
     }
@@ -185,8 +224,8 @@ impl ClaimRegistry {
                     natural.domain == query.natural.domain,
                 ];
                 let is_eligible = similarity.contains(&true)
-                    && !self.has_conflict(query, &binding.claim, Priority::Unbound);
-                is_eligible.then_some((similarity, &binding.claim))
+                    && !self.has_conflict(query, binding.claim(natural), Priority::Unbound);
+                is_eligible.then_some((similarity, binding.claim(natural)))
             })
             .collect();
         let (best, claim) = candidates.iter().max()?;
@@ -278,7 +317,8 @@ pub(super) mod tests {
         registry.resolve(&query("b", 3, 3), now);
         registry.unpin(&claim("a", 2), now);
         registry.prune(now + RETENTION);
-        assert_eq!(registry.bindings.keys().collect::<Vec<_>>(), [&claim("a", 1)]);
+        assert_eq!(registry.get(&claim("a", 1)), Some(claim("a", 1)));
+        assert_eq!((registry.bindings.len, registry.bindings.by_domain.len()), (1, 1));
         assert_eq!(registry.by_series.len(), 1);
     }
 }

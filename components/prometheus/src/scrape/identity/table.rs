@@ -1,6 +1,6 @@
 //! The targets of this node's clustered scrapes and the claim that each one uses. Performs no I/O.
 
-use std::collections::{BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -21,6 +21,10 @@ pub(super) const MAX_COMPETING_CLAIMS: usize = 8;
 /// How long a new target waits for another component to drop a target with the same series labels. A reload
 /// updates components in any order, so a moved target can briefly be in both.
 const MOVE_WINDOW: Duration = Duration::from_secs(1);
+
+/// The number of claims that one comparison queries. Under pod churn most buckets always differ, and every
+/// node would send most of its claims to the coordinator each time.
+const MAX_COMPARED_CLAIMS: usize = 16_384;
 
 /// A checksum of the claims in each bucket.
 pub(super) type Digest = Vec<u64>;
@@ -69,23 +73,17 @@ impl Assignment {
     }
 }
 
-struct TargetEntry {
-    series: u64,
-    path: u64,
-    /// `None` until the claim is known.
-    claim: Option<Claim>,
-    /// The natural claim of a local target that got the same claim.
-    competing_claim: Option<Claim>,
-    added_at: Instant,
-}
-
-/// The targets of one component.
+/// The targets of one component, by natural key. Most use their natural claim, and are only in `hints`.
 #[derive(Default)]
 struct Pool {
     name: Arc<str>,
-    entries: HashMap<u64, TargetEntry>,
-    /// What the entries were made from, for comparison with the next set.
     hints: KeyMap<KeyHint>,
+    /// The targets whose claim is not known. A new one has the time when it was added.
+    pending: BTreeMap<u64, Option<Instant>>,
+    /// The claims that are not natural.
+    inherited: HashMap<u64, Claim>,
+    /// The natural claim of a local target that got the same claim.
+    competing: HashMap<u64, Claim>,
     assignment: Assignment,
     /// The natural keys for which `assignment` must be computed again.
     outdated: HashSet<u64>,
@@ -102,6 +100,8 @@ pub(super) struct ClaimTable {
     /// Entries that the coordinator has not confirmed.
     unconfirmed: BTreeSet<EntryId>,
     digest: Digest,
+    /// Where in `by_claim_key` the next comparison continues.
+    last_compared: (u64, EntryId),
     /// A peer supports only natural claims.
     natural_only: bool,
 }
@@ -116,6 +116,7 @@ impl Default for ClaimTable {
             by_claim_key: BTreeSet::new(),
             unconfirmed: BTreeSet::new(),
             digest: vec![0; BUCKETS],
+            last_compared: (0, (0, 0)),
             natural_only: false,
         }
     }
@@ -156,8 +157,7 @@ impl ClaimTable {
 
     /// Replaces a component's targets. A new target gets its claim at once if this node knows its series.
     pub(super) fn assign(&mut self, pool: u64, hints: &KeyMap<KeyHint>, now: Instant) {
-        let Some(Pool { hints: current, .. }) = self.pools.get_mut(&pool) else { return };
-        let previous = std::mem::replace(current, hints.clone());
+        let Some(previous) = self.pools.get(&pool).map(|pool| pool.hints.clone()) else { return };
         let changes = hints.changes_since(&previous);
 
         for change in changes.iter().filter(|change| change.old.is_some()) {
@@ -165,11 +165,12 @@ impl ClaimTable {
         }
 
         let added = changes.iter().filter_map(|change| Some((change.key, *change.new?)));
-        for (key, KeyHint { series, path }) in added.clone() {
-            let entry = TargetEntry { series, path, claim: None, competing_claim: None, added_at: now };
-            if let Some(pool) = self.pools.get_mut(&pool) {
-                pool.entries.insert(key, entry);
-            }
+        if let Some(pool) = self.pools.get_mut(&pool) {
+            pool.hints = hints.clone();
+            pool.pending.extend(added.clone().map(|(key, _)| (key, Some(now))));
+        }
+
+        for (key, KeyHint { series, .. }) in added.clone() {
             self.by_series.insert((series, (pool, key)));
             self.unconfirmed.insert((pool, key));
             self.invalidate(pool, [key]);
@@ -185,7 +186,8 @@ impl ClaimTable {
     }
 
     pub(super) fn assignment(&mut self, pool: u64) -> Assignment {
-        let Some(Pool { name, entries, assignment, outdated, .. }) = self.pools.get_mut(&pool) else {
+        let Some(Pool { name, pending, inherited, assignment, outdated, .. }) = self.pools.get_mut(&pool)
+        else {
             return Assignment::default();
         };
 
@@ -195,9 +197,8 @@ impl ClaimTable {
         }
 
         for key in std::mem::take(outdated) {
-            let Some(entry) = entries.get(&key) else { continue };
-            match &entry.claim {
-                Some(claim) if claim.key == key && claim.domain == *name => {}
+            match inherited.get(&key) {
+                None if !pending.contains_key(&key) => {}
                 Some(claim) => {
                     let domain = (claim.domain != *name).then(|| claim.domain.clone());
                     let exception = domain.clone().map(ClaimException::Inherited);
@@ -229,11 +230,9 @@ impl ClaimTable {
         scope: QueryScope,
         limit: usize,
     ) -> Vec<(EntryId, ClaimQuery)> {
-        let is_due = |id: &&EntryId| {
-            self.entry(**id).is_some_and(|entry| match entry.claim {
-                Some(_) => scope == QueryScope::Unconfirmed,
-                None => now >= entry.added_at + MOVE_WINDOW || !self.may_be_moving(**id, entry),
-            })
+        let is_due = |id: &&EntryId| match self.pools.get(&id.0).and_then(|pool| pool.pending.get(&id.1)) {
+            None => scope == QueryScope::Unconfirmed,
+            Some(added_at) => added_at.is_none_or(|at| now >= at + MOVE_WINDOW) || !self.may_be_moving(**id),
         };
         let due_queries = self.unconfirmed.iter().filter(is_due);
         due_queries.filter_map(|id| Some((*id, self.query(*id)?))).take(limit).collect()
@@ -250,7 +249,7 @@ impl ClaimTable {
             if status == ClaimStatus::Confirmed {
                 self.unconfirmed.remove(&id);
             }
-            if self.entry(id).is_some_and(|entry| entry.claim.as_ref() != Some(&claim)) {
+            if self.hint(id).is_some() && self.claim(id).as_ref() != Some(&claim) {
                 replaced += usize::from(self.clear_claim(id));
                 changed.push((id, claim));
             }
@@ -267,7 +266,7 @@ impl ClaimTable {
             return queries.iter().map(|query| query.natural.clone()).collect();
         }
         let resolve = |query: &ClaimQuery| {
-            let before = self.registry.get(&query.natural).cloned();
+            let before = self.registry.get(&query.natural);
             let claim = self.registry.resolve(query, now);
             if let Some(before) = before.filter(|before| *before != claim) {
                 self.unconfirmed.extend(entries_with_hash(&self.by_claim_key, before.key));
@@ -288,8 +287,13 @@ impl ClaimTable {
         }
 
         let differs = |key: u64| coordinator.get(bucket(key)) != Some(&self.digest[bucket(key)]);
-        let mismatched = self.by_claim_key.iter().filter(|(key, _)| differs(*key));
-        self.unconfirmed.extend(mismatched.map(|(_, id)| *id));
+        let cursor = self.last_compared;
+        let claims = self.by_claim_key.range(cursor..).chain(self.by_claim_key.range(..cursor));
+
+        for &(key, id) in claims.filter(|(key, _)| differs(*key)).take(MAX_COMPARED_CLAIMS) {
+            self.unconfirmed.insert(id);
+            self.last_compared = (key, id);
+        }
     }
 
     pub(super) fn is_natural_only(&self) -> bool {
@@ -305,35 +309,44 @@ impl ClaimTable {
         self.natural_only = natural_only;
     }
 
-    fn entry(&self, (pool, key): EntryId) -> Option<&TargetEntry> {
-        self.pools.get(&pool)?.entries.get(&key)
+    fn hint(&self, (pool, key): EntryId) -> Option<KeyHint> {
+        self.pools.get(&pool)?.hints.get(key).copied()
     }
 
-    fn entry_mut(&mut self, (pool, key): EntryId) -> Option<&mut TargetEntry> {
-        self.pools.get_mut(&pool)?.entries.get_mut(&key)
+    /// Returns the claim of a target, unless it is pending.
+    fn claim(&self, id @ (pool, key): EntryId) -> Option<Claim> {
+        let pool = self.pools.get(&pool)?;
+        if pool.hints.get(key).is_none() || pool.pending.contains_key(&key) {
+            return None;
+        }
+        pool.inherited.get(&key).cloned().or_else(|| self.natural(id))
     }
 
     fn natural(&self, (pool, key): EntryId) -> Option<Claim> {
         Some(Claim { key, domain: self.pools.get(&pool)?.name.clone() })
     }
 
-    fn may_be_moving(&self, (pool, _): EntryId, entry: &TargetEntry) -> bool {
-        let mut others = entries_with_hash(&self.by_series, entry.series).take(MAX_COMPETING_CLAIMS + 1);
-        others.any(|other| other.0 != pool && self.entry(other).is_some_and(|other| other.claim.is_some()))
+    fn may_be_moving(&self, id: EntryId) -> bool {
+        let Some(hint) = self.hint(id) else { return false };
+
+        let mut others = entries_with_hash(&self.by_series, hint.series).take(MAX_COMPETING_CLAIMS + 1);
+        others.any(|other| other.0 != id.0 && self.claim(other).is_some())
     }
 
     fn query(&self, id: EntryId) -> Option<ClaimQuery> {
-        let (entry, natural) = (self.entry(id)?, self.natural(id)?);
-        let others = entries_with_hash(&self.by_series, entry.series).filter(|other| *other != id);
+        let hint = self.hint(id)?;
+        let natural = self.natural(id)?;
+
+        let others = entries_with_hash(&self.by_series, hint.series).filter(|other| *other != id);
         let mut competing_claims: Vec<Claim> =
             others.take(MAX_COMPETING_CLAIMS + 1).filter_map(|other| self.natural(other)).collect();
-        let series = if competing_claims.len() > MAX_COMPETING_CLAIMS { 0 } else { entry.series };
+        let series = if competing_claims.len() > MAX_COMPETING_CLAIMS { 0 } else { hint.series };
         if series == 0 {
             competing_claims.clear();
         }
-        competing_claims.extend(entry.competing_claim.clone());
-        let current = entry.claim.clone().unwrap_or_else(|| natural.clone());
-        Some(ClaimQuery { natural, series, path: entry.path, current, competing_claims })
+        competing_claims.extend(self.pools.get(&id.0)?.competing.get(&id.1).cloned());
+        let current = self.claim(id).unwrap_or_else(|| natural.clone());
+        Some(ClaimQuery { natural, series, path: hint.path, current, competing_claims })
     }
 
     fn remove(&mut self, id: EntryId, now: Instant) {
@@ -341,16 +354,24 @@ impl ClaimTable {
         self.clear_claim(id);
         self.unconfirmed.remove(&id);
         self.invalidate(id.0, [id.1]);
-        let Some(entry) = self.pools.get_mut(&id.0).and_then(|pool| pool.entries.remove(&id.1)) else {
-            return;
-        };
-        self.by_series.remove(&(entry.series, id));
+
+        let Some(hint) = self.hint(id) else { return };
+        if let Some(pool) = self.pools.get_mut(&id.0) {
+            pool.pending.remove(&id.1);
+            pool.competing.remove(&id.1);
+        }
+        self.by_series.remove(&(hint.series, id));
         self.registry.unpin(&natural, now);
     }
 
     /// Returns whether the entry had a claim.
     fn clear_claim(&mut self, id: EntryId) -> bool {
-        let Some(claim) = self.entry_mut(id).and_then(|entry| entry.claim.take()) else { return false };
+        let Some(claim) = self.claim(id) else { return false };
+        if let Some(pool) = self.pools.get_mut(&id.0) {
+            pool.inherited.remove(&id.1);
+            pool.pending.insert(id.1, None);
+        }
+
         self.by_claim_key.remove(&(claim.key, id));
         self.invalidate(id.0, [id.1, claim.key]);
         self.toggle_in_digest(&claim);
@@ -362,21 +383,26 @@ impl ClaimTable {
     fn set_claim(&mut self, id: EntryId, claim: Claim) {
         let Some(natural) = self.natural(id) else { return };
         let user = entries_with_hash(&self.by_claim_key, claim.key).find_map(|other| {
-            let (other_natural, used) = (self.natural(other)?, self.entry(other)?.claim.as_ref()?);
-            conflict((&natural, &claim), (&other_natural, used)).then_some((other, other_natural))
+            let other_natural = self.natural(other)?;
+            let used = self.claim(other)?;
+            conflict((&natural, &claim), (&other_natural, &used)).then_some((other, other_natural))
         });
         if let Some((other, other_natural)) = user {
             for (id, competing_claim) in [(id, other_natural), (other, natural)] {
-                if let Some(entry) = self.entry_mut(id) {
-                    entry.competing_claim = Some(competing_claim);
+                if let Some(pool) = self.pools.get_mut(&id.0) {
+                    pool.competing.insert(id.1, competing_claim);
                 }
                 self.unconfirmed.insert(id);
             }
             return;
         }
-        let Some(entry) = self.entry_mut(id) else { return };
-        entry.claim = Some(claim.clone());
-        let (series, path) = (entry.series, entry.path);
+
+        let Some(KeyHint { series, path }) = self.hint(id) else { return };
+        if let Some(pool) = self.pools.get_mut(&id.0) {
+            pool.pending.remove(&id.1);
+            pool.inherited.extend((claim != natural).then(|| (id.1, claim.clone())));
+        }
+
         self.by_claim_key.insert((claim.key, id));
         self.invalidate(id.0, [id.1, claim.key]);
         self.toggle_in_digest(&claim);
@@ -428,7 +454,7 @@ mod tests {
     }
 
     fn used(table: &ClaimTable, id: EntryId) -> Option<Claim> {
-        table.entry(id).unwrap().claim.clone()
+        table.claim(id)
     }
 
     /// Checks the assignments against ones that are built from all entries.
@@ -438,7 +464,7 @@ mod tests {
 
             let pool = table.pools.get_mut(&id).unwrap();
             pool.assignment = Assignment::default();
-            pool.outdated = pool.entries.keys().copied().collect();
+            pool.outdated = pool.hints.iter().map(|(key, _)| *key).collect();
             assert_eq!(incremental, table.assignment(id));
         }
     }
@@ -529,6 +555,18 @@ mod tests {
         assert_eq!(used(&table, (1, 2)), Some(claim("a", 1)));
         table.compare(&coordinator.digest());
         assert!(table.unconfirmed.is_empty(), "equal claims cause no queries");
+    }
+
+    #[test]
+    fn comparisons_of_many_claims_take_turns() {
+        let mut table = ClaimTable::default();
+        table.by_claim_key.extend((0..MAX_COMPARED_CLAIMS as u64 + 100).map(|key| (key, (1, key))));
+
+        table.compare(&[1; BUCKETS]);
+        assert_eq!(table.unconfirmed.len(), MAX_COMPARED_CLAIMS);
+
+        table.compare(&[1; BUCKETS]);
+        assert_eq!(table.unconfirmed.len(), table.by_claim_key.len());
     }
 
     #[test]
