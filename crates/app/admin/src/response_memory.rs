@@ -76,11 +76,6 @@ impl ResponseBuffer {
         Self { budget, data: Vec::new(), reservation: None }
     }
 
-    /// Returns the data and releases its reservation.
-    pub(crate) fn into_vec(self) -> Vec<u8> {
-        self.data
-    }
-
     /// Returns the data, which keeps its reservation.
     pub(crate) fn into_bytes(self) -> Bytes {
         Bytes::from_owner(Charged { data: self.data, _reservation: self.reservation })

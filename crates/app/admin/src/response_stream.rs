@@ -1,4 +1,4 @@
-//! Sends JSON while it is written, for responses that grow with the number of targets.
+//! Sends a body while it is written, for responses that grow with the number of targets.
 
 use std::io::{self, BufWriter, Write};
 use std::time::Duration;
@@ -19,12 +19,19 @@ const SEND_TIMEOUT: Duration = Duration::from_secs(30);
 /// Limits the blocking threads that slow clients can occupy. Further requests wait.
 static WRITERS: Semaphore = Semaphore::const_new(8);
 
-/// Responds with the output of `write`, which runs on a blocking thread of `runtime`. An error aborts the
-/// response.
+/// Responds with a [`body`] of JSON.
 pub(crate) async fn json(
     runtime: &Handle,
     write: impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + 'static,
 ) -> Response {
+    ([(header::CONTENT_TYPE, "application/json")], body(runtime, write).await).into_response()
+}
+
+/// Returns the output of `write`, which runs on a blocking thread of `runtime`. An error aborts the response.
+pub(crate) async fn body(
+    runtime: &Handle,
+    write: impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + 'static,
+) -> Body {
     let permit = WRITERS.acquire().await;
     let (sender, mut receiver) = mpsc::channel(MAX_CHUNKS);
     let mut writer = BufWriter::with_capacity(CHUNK_BYTES, ChunkSender { runtime: runtime.clone(), sender });
@@ -39,7 +46,7 @@ pub(crate) async fn json(
 
     let chunks = stream::poll_fn(move |context| receiver.poll_recv(context)).map(io::Result::Ok);
     let end = stream::once(async move { task.await.map_err(io::Error::other)?.map(|()| Bytes::new()) });
-    ([(header::CONTENT_TYPE, "application/json")], Body::from_stream(chunks.chain(end))).into_response()
+    Body::from_stream(chunks.chain(end))
 }
 
 /// Writes the element at `index` of a JSON array.

@@ -1,7 +1,7 @@
 //! `/-/support`: an archive of diagnostic data without secrets. File names match Alloy's, and additional
 //! files start with `collector`.
 
-use std::io::{Cursor, Write as _};
+use std::io::{self, BufWriter, Seek, Write};
 use std::time::Duration;
 
 use axum::body::Body;
@@ -12,13 +12,13 @@ use futures_util::TryStreamExt as _;
 use jiff::Timestamp;
 use serde::Deserialize;
 use serde_json::json;
+use syntax::{Statement, Value};
+use tokio::sync::Mutex;
 use tower::ServiceExt as _;
 use zip::ZipWriter;
-use zip::result::ZipResult;
 use zip::write::SimpleFileOptions;
 
-use crate::response_memory::ResponseBuffer;
-use crate::{Api, bad_request, respond_on_data_runtime};
+use crate::{Api, bad_request, response_stream};
 
 /// The top-level directory of the archive.
 const ARCHIVE_DIR: &str = "alloy-support-bundle";
@@ -41,6 +41,13 @@ const CAPTURED_ROUTES: [(&str, &str); 9] = [
 const ENVIRONMENT_VARIABLES: [&str; 8] =
     ["HOSTNAME", "HTTP_PROXY", "http_proxy", "HTTPS_PROXY", "https_proxy", "NO_PROXY", "no_proxy", "TZ"];
 
+/// The size of the lists in all component details, unless the memory limit is lower. Each component of a
+/// pipeline repeats the discovered targets, and writing a gigabyte takes about a minute of CPU time.
+const MAX_DETAIL_BYTES: usize = 2 << 30;
+
+/// One bundle is written at a time, because it needs a second stream for the routes that it captures.
+static TURN: Mutex<()> = Mutex::const_new(());
+
 /// The query parameters.
 #[derive(Deserialize)]
 pub struct BundleQuery {
@@ -59,87 +66,110 @@ pub async fn bundle(State(api): State<Api>, Query(params): Query<BundleQuery>) -
             "duration must be a number of seconds from 1 to {MAX_DURATION_SECONDS}"
         ));
     };
-    let data = api.data_runtime.clone();
-    respond_on_data_runtime(&data, async move {
-        match collect(&api, Duration::from_secs(seconds)).await.and_then(zip_files) {
-            Ok(bundle) => {
-                let name = "attachment; filename=\"alloy-support-bundle.zip\"";
-                ([(header::CONTENT_TYPE, "application/zip"), (header::CONTENT_DISPOSITION, name)], bundle)
-                    .into_response()
-            }
-            Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, format!("{error}\n")).into_response(),
-        }
-    })
-    .await
+
+    let turn = TURN.lock().await;
+    let runtime = api.data_runtime.clone();
+    let body = response_stream::body(&runtime, move |out| {
+        let _turn = turn;
+        write_archive(out, &api, Duration::from_secs(seconds))
+    });
+
+    let name = "attachment; filename=\"alloy-support-bundle.zip\"";
+    ([(header::CONTENT_TYPE, "application/zip"), (header::CONTENT_DISPOSITION, name)], body.await)
+        .into_response()
 }
 
-/// Names and contents.
-type Files = Vec<(String, Vec<u8>)>;
+fn write_archive(out: &mut dyn Write, api: &Api, duration: Duration) -> io::Result<()> {
+    let mut zip = ZipWriter::new_stream(out);
 
-async fn collect(api: &Api, duration: Duration) -> ZipResult<Files> {
-    let mut files = vec![("alloy-metrics-sample-start.txt".to_owned(), fetch_route(api, "/metrics").await)];
-    tokio::time::sleep(duration).await;
+    write_route(start_file(&mut zip, "alloy-metrics-sample-start.txt")?, api, "/metrics")?;
+    std::thread::sleep(duration);
+
     for (path, name) in CAPTURED_ROUTES {
-        files.push((name.to_owned(), fetch_route(api, path).await));
+        write_route(start_file(&mut zip, name)?, api, path)?;
     }
-    let details = component_details(api).await.unwrap_or_else(error_json);
-    let text = |name: &str, text: String| (name.to_owned(), syntax::redacted(&text, &[]).into_bytes());
-    files.push(("collector-component-details.json".to_owned(), details));
-    files.push(text("alloy-metadata.yaml", metadata()));
-    files.push(text("alloy-runtime-flags.txt", std::env::args().skip(1).collect::<Vec<_>>().join("\n")));
-    let variable = |name: &str| Some(format!("{name}={}", std::env::var(name).ok()?));
-    let variables: Vec<String> = ENVIRONMENT_VARIABLES.into_iter().filter_map(variable).collect();
-    files.push(text("alloy-environment.txt", variables.join("\n")));
-    files.push(text("alloy-logs.txt", api.logging.latest().join("\n")));
+    write_details(start_file(&mut zip, "collector-component-details.json")?, api)?;
+
+    for (name, text) in process_files(api) {
+        start_file(&mut zip, name)?.write_all(syntax::redacted(&text, &[]).as_bytes())?;
+    }
     for (name, source) in api.controller.sources().iter() {
         let name =
             if name == "remotecfg" { "remote-config/remote.alloy".to_owned() } else { file_name(name) };
-        files.push((format!("sources/{name}"), source.as_bytes().to_vec()));
+        start_file(&mut zip, &format!("sources/{name}"))?.write_all(source.as_bytes())?;
     }
-    Ok(files)
+
+    zip.finish()?;
+    Ok(())
 }
 
-/// Returns a JSON object with the details of each component. Fails if it exceeds the memory budget.
-async fn component_details(api: &Api) -> std::io::Result<Vec<u8>> {
-    let mut buffer = ResponseBuffer::new(memory::budget());
-    buffer.write_all(b"{")?;
+fn start_file<'a, W: Write + Seek>(
+    zip: &'a mut ZipWriter<W>,
+    name: &str,
+) -> io::Result<&'a mut ZipWriter<W>> {
+    zip.start_file(format!("{ARCHIVE_DIR}/{name}"), SimpleFileOptions::default())?;
+    Ok(zip)
+}
+
+/// Returns the names and the unredacted contents of the files that describe the process.
+fn process_files(api: &Api) -> [(&'static str, String); 4] {
+    let variable = |name: &str| Some(format!("{name}={}", std::env::var(name).ok()?));
+    let variables: Vec<String> = ENVIRONMENT_VARIABLES.into_iter().filter_map(variable).collect();
+
+    [
+        ("alloy-metadata.yaml", metadata()),
+        ("alloy-runtime-flags.txt", std::env::args().skip(1).collect::<Vec<_>>().join("\n")),
+        ("alloy-environment.txt", variables.join("\n")),
+        ("alloy-logs.txt", api.logging.latest().join("\n")),
+    ]
+}
+
+/// Writes a JSON object with the details of each component.
+fn write_details(out: &mut dyn Write, api: &Api) -> io::Result<()> {
+    let mut out = BufWriter::new(out);
+    let mut remaining = memory::budget().limit().min(MAX_DETAIL_BYTES);
     let mut separator = "";
+
+    out.write_all(b"{")?;
     for component in api.controller.components() {
-        let Some(detail) = api.controller.component(&component.id).await else { continue };
-        write!(buffer, "{separator}{}:", json!(component.id))?;
-        detail.write_json(&mut buffer)?;
+        let Some(detail) = api.data_runtime.block_on(api.controller.component(&component.id)) else {
+            continue;
+        };
+        write!(out, "{separator}{}:", json!(component.id))?;
         separator = ",";
+
+        let bytes: usize = detail.arguments.iter().chain(&detail.exports).map(list_bytes).sum();
+        if bytes <= remaining {
+            remaining -= bytes;
+            detail.write_json(&mut out)?;
+        } else {
+            let error = format!("too large for a bundle; see /api/v0/web/components/{}", component.id);
+            write!(out, "{}", json!({ "error": error }))?;
+        }
     }
-    buffer.write_all(b"}")?;
-    Ok(buffer.into_vec())
+    out.write_all(b"}")?;
+    out.flush()
 }
 
-fn error_json(error: std::io::Error) -> Vec<u8> {
-    json!({ "error": error.to_string() }).to_string().into_bytes()
+/// Estimates the size of a list in JSON from its first element.
+fn list_bytes(statement: &Statement) -> usize {
+    let Statement::Attribute { value: Value::Array(list), .. } = statement else { return 0 };
+    let first = list.stream(0).next();
+
+    first.map_or(0, |first| syntax::json::value(&first).to_string().len() * list.len())
 }
 
-/// Returns the response body of a local route. Of too many targets, it lists the failing ones first.
-async fn fetch_route(api: &Api, path: &str) -> Vec<u8> {
-    let body = match read_route(api, path).await {
-        Err(_) if path == "/api/v1/targets" => read_route(api, "/api/v1/targets?limit=500").await,
-        body => body,
-    };
-    body.unwrap_or_else(error_json)
-}
-
-async fn read_route(api: &Api, path: &str) -> std::io::Result<Vec<u8>> {
-    let request = Request::get(path).body(Body::empty()).map_err(std::io::Error::other)?;
-    let response = match crate::routes(api.clone(), "", crate::Pprof::Enabled).oneshot(request).await {
-        Ok(response) => response,
-        Err(never) => match never {},
-    };
+/// Copies the response body of a local route.
+fn write_route(out: &mut dyn Write, api: &Api, path: &str) -> io::Result<()> {
+    let request = Request::get(path).body(Body::empty()).map_err(io::Error::other)?;
+    let routes = crate::routes(api.clone(), "", crate::Pprof::Enabled);
+    let Ok(response) = api.data_runtime.block_on(routes.oneshot(request));
 
     let mut chunks = response.into_body().into_data_stream();
-    let mut buffer = ResponseBuffer::new(memory::budget());
-    while let Some(chunk) = chunks.try_next().await.map_err(std::io::Error::other)? {
-        buffer.write_all(&chunk)?;
+    while let Some(chunk) = api.data_runtime.block_on(chunks.try_next()).map_err(io::Error::other)? {
+        out.write_all(&chunk)?;
     }
-    Ok(buffer.into_vec())
+    Ok(())
 }
 
 fn metadata() -> String {
@@ -158,13 +188,4 @@ fn metadata() -> String {
 fn file_name(name: &str) -> String {
     let is_safe = |segment: &&str| !["", ".", ".."].contains(segment);
     name.split(['/', '\\', ':']).filter(is_safe).collect::<Vec<_>>().join("/")
-}
-
-fn zip_files(files: Files) -> ZipResult<Vec<u8>> {
-    let mut zip = ZipWriter::new(Cursor::new(Vec::new()));
-    for (name, content) in files {
-        zip.start_file(format!("{ARCHIVE_DIR}/{name}"), SimpleFileOptions::default())?;
-        zip.write_all(&content)?;
-    }
-    Ok(zip.finish()?.into_inner())
 }
