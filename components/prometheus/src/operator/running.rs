@@ -24,6 +24,7 @@ pub(super) struct RunningJob {
     targets: MappedList,
     /// `None` without targets. Many monitors match nothing, and an instance has tasks and timers.
     instance: Option<Box<ScrapeInstance>>,
+    has_metrics: bool,
 }
 
 /// The `prometheus.scrape` of a job.
@@ -37,7 +38,12 @@ pub(super) struct ScrapeInstance {
 impl RunningJob {
     /// Creates a job without targets.
     pub fn new(job: &Arc<Job>) -> Self {
-        Self { job: job.clone(), targets: MappedList::new(job.target_rules.clone()), instance: None }
+        Self {
+            job: job.clone(),
+            targets: MappedList::new(job.target_rules.clone()),
+            instance: None,
+            has_metrics: false,
+        }
     }
 
     /// Applies the current job, component arguments and targets. The first target starts an instance.
@@ -60,7 +66,15 @@ impl RunningJob {
         match &mut self.instance {
             Some(instance) if is_same_job && instance.is_current(&targets, options) => {}
             Some(instance) => instance.update(arguments(job, targets, options)),
-            None if targets.0.is_empty() => {}
+            None if targets.0.is_empty() => {
+                // Alerts on monitors without targets use these series.
+                if (!is_same_job || !self.has_metrics)
+                    && let Some(metrics) = services.get::<::scrape::Metrics>()
+                {
+                    metrics.report_idle_job(&job.arguments.job_name, job.arguments.target_limit as usize);
+                    self.has_metrics = true;
+                }
+            }
             None => {
                 let instance =
                     ScrapeInstance::start(name, arguments(job, targets, options), setup, services)?;

@@ -526,6 +526,26 @@ async fn monitor_has_a_scrape_instance_only_while_it_has_targets() {
 }
 
 #[tokio::test]
+async fn monitor_without_targets_has_metrics() {
+    let server = shop_cluster(target().await).await;
+    server.apply(monitor("PodMonitor", "web", json!({"podMetricsEndpoints": [{"port": "other"}]})));
+
+    let setup = Setup::detached("operator", Path::new("/nowhere"), Services::default());
+    let arguments = arguments(&server, "", "", &MetricsReceiver::new("to"));
+    let operator = parking_lot::Mutex::new(Operator::<PodMonitor>::build(arguments, &setup).unwrap().0);
+
+    until("the job's series", || {
+        operator.lock().reconcile(&setup);
+        setup
+            .registry()
+            .gather()
+            .iter()
+            .any(|family| family.name() == "prometheus_target_scrape_pool_targets")
+    })
+    .await;
+}
+
+#[tokio::test]
 async fn rules_write_utf8_names_only_with_that_scheme() {
     let server = ApiServer::start().await;
     let rules = json!([{"targetLabel": "service.name", "replacement": "web"}]);

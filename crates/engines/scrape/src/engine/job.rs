@@ -70,15 +70,24 @@ impl Job {
     pub(super) fn report_target_limit(&self, metrics: &Metrics) {
         metrics.target_limit.with_label_values(&[&self.config.job_name]).set(self.config.target_limit as f64);
     }
+}
 
-    pub(super) fn record_sync(&self, metrics: &Metrics, sync_result: &SyncResult, elapsed: Duration) {
-        let job: &[&str] = &[&self.config.job_name];
-        metrics.syncs.with_label_values(job).inc();
-        metrics.sync_failed.with_label_values(job).inc_by(sync_result.invalid as f64);
-        metrics.discovered.with_label_values(job).set(sync_result.targets as f64);
+impl Metrics {
+    /// Creates the series of a job that has no targets, and therefore no engine.
+    pub fn report_idle_job(&self, name: &str, target_limit: usize) {
+        self.target_limit.with_label_values(&[name]).set(target_limit as f64);
+        self.record_sync(name, &SyncResult::default(), Duration::ZERO);
+    }
+
+    pub(super) fn record_sync(&self, name: &str, sync_result: &SyncResult, elapsed: Duration) {
+        let job: &[&str] = &[name];
+        self.syncs.with_label_values(job).inc();
+        self.sync_failed.with_label_values(job).inc_by(sync_result.invalid as f64);
+        self.discovered.with_label_values(job).set(sync_result.targets as f64);
+
         // The scheduler sets this gauge later. The series must exist as soon as the job does.
-        metrics.targets.with_label_values(job);
-        metrics.sync_length.observe(&self.config.job_name, elapsed.as_secs_f64());
-        metrics.sync_length_histogram.with_label_values(job).observe(elapsed.as_secs_f64());
+        self.targets.with_label_values(job);
+        self.sync_length.observe(name, elapsed.as_secs_f64());
+        self.sync_length_histogram.with_label_values(job).observe(elapsed.as_secs_f64());
     }
 }

@@ -315,7 +315,7 @@ impl Engine {
         current.dropped_count = set.sync_result.invalid + set.sync_result.duplicates;
         current.collision = set.collision;
         current.invalid = set.invalid;
-        current.job.record_sync(&self.shared.deps.metrics, &set.sync_result, start.elapsed());
+        self.shared.deps.metrics.record_sync(&current.job.config.job_name, &set.sync_result, start.elapsed());
         self.shared.inbox.set_targets(current.job.clone(), current.targets.clone());
         set.sync_result
     }
