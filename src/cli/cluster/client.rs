@@ -6,19 +6,24 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, anyhow, bail};
 use bytes::Bytes;
 use clap::{Args, ValueEnum};
-use net::{Client, ClientOptions, HttpClientConfig, read_body};
+use net::{BodyError, Client, ClientOptions, HttpClientConfig, ResponseBody, read_body, stream_body};
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::array_reader::ArrayReader;
+use super::target_list::{DroppedTarget, TargetList};
+
 /// The default port, as in Alloy.
 const DEFAULT_PORT: u16 = 12345;
-/// The response size limit. At a few hundred bytes per target, it allows for more than 100,000 targets.
+/// The response size limit. It excludes the active targets, which are read one at a time.
 const MAX_RESPONSE_BYTES: usize = 256 << 20;
 /// The timeout for response headers. A node waits at most two seconds for its peers before it responds.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(5);
 /// The timeout for the response body.
 const BODY_TIMEOUT: Duration = Duration::from_secs(60);
+/// The timeout for work on all targets. For the largest fleet, that takes a node up to a minute of CPU time.
+const SEARCH_TIMEOUT: Duration = Duration::from_secs(300);
 
 #[derive(Args, Clone)]
 pub(in crate::cli) struct ClientArgs {
@@ -45,6 +50,16 @@ struct ApiResponse<T> {
     data: T,
     #[serde(default)]
     warnings: Vec<String>,
+}
+
+impl<T> ApiResponse<T> {
+    /// Returns the data, and prints the warnings to standard error.
+    fn into_data(self) -> T {
+        for warning in &self.warnings {
+            eprintln!("Warning: {warning}");
+        }
+        self.data
+    }
 }
 
 /// An error response in the format of the Prometheus API.
@@ -87,12 +102,42 @@ impl ClientArgs {
 
     /// Fetches the `data` of a Prometheus-style API response, and prints its warnings to standard error.
     pub(super) async fn get_data<T: DeserializeOwned + Default>(&self, path: &str) -> Result<T> {
-        let response: ApiResponse<T> = self.get(path).await?;
+        self.get(path).await.map(ApiResponse::into_data)
+    }
 
-        for warning in &response.warnings {
-            eprintln!("Warning: {warning}");
-        }
-        Ok(response.data)
+    /// Like [`Self::get_data`], for a request that makes the node read the labels of all targets.
+    pub(super) async fn search<T: DeserializeOwned + Default>(&self, path: &str) -> Result<T> {
+        self.ensure_collector().await?;
+        self.send(http::Method::GET, path, Bytes::new(), SEARCH_TIMEOUT).await.map(ApiResponse::into_data)
+    }
+
+    /// Passes each active target of the cluster to `visit`, and returns the dropped ones.
+    pub(super) async fn visit_targets<T: DeserializeOwned + Default>(
+        &self,
+        query: &str,
+        mut visit: impl FnMut(T) -> Result<()>,
+    ) -> Result<Vec<DroppedTarget>> {
+        let path = format!("/api/v1/targets?scope=cluster&{query}");
+        let client = Client::new(&HttpClientConfig::default(), ClientOptions::default())?;
+        let response = self.request(&client, http::Method::GET, &path, Bytes::new(), HEADER_TIMEOUT).await?;
+
+        let mut reader = ArrayReader::new("activeTargets");
+        let reading = stream_body(response, usize::MAX, |data| {
+            if reader.rest().len() > MAX_RESPONSE_BYTES {
+                return Err(BodyError::TooLarge { limit: MAX_RESPONSE_BYTES });
+            }
+
+            let targets = reader.push(data).map_err(|_| not_a_collector(&path));
+            let result = targets.and_then(|targets| targets.into_iter().try_for_each(&mut visit));
+            result.map_err(|error| BodyError::Rejected(format!("{error:#}")))
+        });
+        let result = tokio::time::timeout(SEARCH_TIMEOUT, reading).await;
+        result.map_err(|_| anyhow!("timed out reading the response after {SEARCH_TIMEOUT:?}"))??;
+
+        // Targets are left only if a proxy has reformatted the response.
+        let rest: TargetList<T> = parse(reader.rest(), &path).map(ApiResponse::into_data)?;
+        rest.active_targets.into_iter().try_for_each(visit)?;
+        Ok(rest.dropped_targets)
     }
 
     /// Fetches JSON from `path`. Errors omit the given address, because a URL may contain a password.
@@ -108,13 +153,26 @@ impl ClientArgs {
         body: Bytes,
         timeout: Duration,
     ) -> Result<T> {
+        let client = Client::new(&HttpClientConfig::default(), ClientOptions::default())?;
+        let response = self.request(&client, method, path, body, timeout).await?;
+        parse(&read_whole(response).await?, path)
+    }
+
+    /// Returns a successful response, whose body has yet to be read.
+    async fn request(
+        &self,
+        client: &Client,
+        method: http::Method,
+        path: &str,
+        body: Bytes,
+        timeout: Duration,
+    ) -> Result<http::Response<ResponseBody>> {
         let url = format!("{}{path}", base_url(&self.server));
         let request = http::Request::builder()
             .method(method)
             .uri(&url)
             .body(body.into())
             .context("--server must be HOST:PORT or a URL")?;
-        let client = Client::new(&HttpClientConfig::default(), ClientOptions::default())?;
         let response = tokio::time::timeout(timeout, client.send(request)).await;
         let response = response.map_err(|_| {
             anyhow!(
@@ -125,12 +183,11 @@ impl ClientArgs {
         let response =
             response.map_err(|error| anyhow!("{error}; check that --server is the address of a node"))?;
         let status = response.status();
-        let body = tokio::time::timeout(BODY_TIMEOUT, read_body(response, MAX_RESPONSE_BYTES)).await;
-        let body = body.map_err(|_| anyhow!("timed out reading the response after {BODY_TIMEOUT:?}"))??;
         if status.is_success() {
-            return serde_json::from_slice(&body).map_err(|_| not_a_collector(path));
+            return Ok(response);
         }
 
+        let body = read_whole(response).await?;
         let message = serde_json::from_slice::<ApiError>(&body).ok().map(|response| response.error);
         match message {
             Some(message) => bail!("{message}"),
@@ -144,6 +201,15 @@ impl ClientArgs {
     pub(super) async fn ensure_collector(&self) -> Result<()> {
         self.get::<Vec<IgnoredAny>>("/api/v0/web/peers").await.map(|_| ())
     }
+}
+
+async fn read_whole(response: http::Response<ResponseBody>) -> Result<Bytes> {
+    let body = tokio::time::timeout(BODY_TIMEOUT, read_body(response, MAX_RESPONSE_BYTES)).await;
+    Ok(body.map_err(|_| anyhow!("timed out reading the response after {BODY_TIMEOUT:?}"))??)
+}
+
+fn parse<T: DeserializeOwned>(body: &[u8], path: &str) -> Result<T> {
+    serde_json::from_slice(body).map_err(|_| not_a_collector(path))
 }
 
 /// Converts a part of a response to its type.

@@ -25,7 +25,7 @@ pub(super) struct Explain {
 impl Explain {
     pub(super) async fn run(&self) -> Result<String> {
         let target: String = byte_serialize(self.target.as_bytes()).collect();
-        let data: Value = self.asked.get_data(&format!("/api/v1/cluster/explain?target={target}")).await?;
+        let data: Value = self.asked.search(&format!("/api/v1/cluster/explain?target={target}")).await?;
         self.asked.format_data(&data, |explanation: &Explanation| render(explanation).unwrap_or_default())
     }
 }

@@ -1,5 +1,6 @@
 //! `collector cluster`: inspects a cluster through any of its nodes.
 
+mod array_reader;
 mod cardinality;
 pub(super) mod client;
 mod delivery;
@@ -10,6 +11,7 @@ mod reason;
 mod simulate;
 pub(super) mod table;
 mod target_list;
+mod target_table;
 mod targets;
 mod watch;
 

@@ -27,7 +27,7 @@ pub(super) struct Simulate {
 
 impl Simulate {
     pub(super) async fn run(&self) -> Result<String> {
-        let data: Value = self.asked.get_data(&format!("/api/v1/cluster/simulate?{}", self.query()?)).await?;
+        let data: Value = self.asked.search(&format!("/api/v1/cluster/simulate?{}", self.query()?)).await?;
         self.asked.format_data(&data, render)
     }
 

@@ -4,14 +4,26 @@ use std::fmt::Write as _;
 
 /// Formats a table with columns that fit their content, two spaces apart.
 pub fn table<const COLUMNS: usize>(headings: [&str; COLUMNS], rows: Vec<[String; COLUMNS]>) -> String {
-    let headings = headings.map(str::to_owned);
-    let rows: Vec<[String; COLUMNS]> = rows.into_iter().map(|row| row.map(|cell| printable(&cell))).collect();
-    let width = |column: usize| {
-        rows.iter().chain([&headings]).map(|row| row[column].chars().count()).max().unwrap_or_default()
-    };
-    let widths: Vec<usize> = (0..COLUMNS).map(width).collect();
+    table_of(headings, rows.iter().cloned())
+}
+
+/// Like [`table`], but iterates over the rows twice instead of storing them.
+pub(super) fn table_of<const COLUMNS: usize>(
+    headings: [&str; COLUMNS],
+    rows: impl Iterator<Item = [String; COLUMNS]> + Clone,
+) -> String {
+    let rows =
+        std::iter::once(headings.map(str::to_owned)).chain(rows.map(|row| row.map(|cell| printable(&cell))));
+
+    let mut widths = [0; COLUMNS];
+    for row in rows.clone() {
+        for (width, cell) in widths.iter_mut().zip(row) {
+            *width = cell.chars().count().max(*width);
+        }
+    }
+
     let mut text = String::new();
-    for row in std::iter::once(&headings).chain(&rows) {
+    for row in rows {
         let mut line = String::new();
         for (cell, width) in row.iter().zip(&widths) {
             let written = write!(line, "{cell:width$}  ");
@@ -30,6 +42,10 @@ pub(super) fn optional_number(number: Option<u64>) -> String {
 
 /// Escapes control characters, so that untrusted labels and errors cannot control the terminal or add lines.
 pub fn printable(text: &str) -> String {
+    if !text.contains(char::is_control) {
+        return text.to_owned();
+    }
+
     text.chars()
         .map(|c| if c.is_control() { c.escape_default().to_string() } else { c.to_string() })
         .collect()

@@ -1,15 +1,15 @@
 //! `collector cluster targets`: the owner and health of each target.
 
-use std::cmp::Ordering;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
+use std::io::Write as _;
 
 use anyhow::Result;
 use clap::Args;
 use serde_json::Value;
 
 use super::client::{ClientArgs, Output, decode, format_json};
-use super::table::table;
-use super::target_list::{DroppedTarget, Health, Target, TargetList};
+use super::target_list::{DroppedTarget, Health, Target};
+use super::target_table::TargetTable;
 use super::watch::Watch;
 
 /// The maximum number of dropped targets listed below the table. `/api/v1/targets` has all of them.
@@ -17,6 +17,9 @@ const MAX_DROPPED: usize = 10;
 
 /// The maximum number of nodes or jobs in a hint.
 const MAX_NAMES: usize = 10;
+
+/// Longer JSON output is printed while the response arrives.
+const MAX_BUFFERED_BYTES: usize = 1 << 20;
 
 /// List the targets and which node scrapes each
 #[derive(Args)]
@@ -38,6 +41,17 @@ pub(super) struct Targets {
     asked: ClientArgs,
 }
 
+/// What the hints need to know about all targets.
+#[derive(Default)]
+struct Survey {
+    total: usize,
+    selected: usize,
+    owners: BTreeSet<String>,
+    jobs: BTreeSet<String>,
+    has_down: bool,
+    has_word: bool,
+}
+
 impl Targets {
     pub(super) async fn run(&self) -> Result<String> {
         self.watch.run(async || self.query_once().await).await
@@ -53,34 +67,59 @@ impl Targets {
 
     /// JSON output has all fields of the response, not only those of `Target`.
     async fn query_json(&self) -> Result<String> {
-        let list: TargetList<Value> =
-            self.asked.get_data("/api/v1/targets?scope=cluster&state=active").await?;
-        let targets = list.active_targets.iter().map(decode).collect::<Result<Vec<Target>>>()?;
-        self.hints(&targets).iter().for_each(|hint| eprintln!("Hint: {hint}"));
+        let mut survey = Survey::default();
+        let mut text = String::new();
 
-        let matching: Vec<&Value> = std::iter::zip(&list.active_targets, &targets)
-            .filter(|(_, target)| self.matches_filters(target))
-            .map(|(json, _)| json)
-            .collect();
-        format_json(&matching)
+        let visit = |json: Value| -> Result<()> {
+            if !self.select(&decode(&json)?, &mut survey) {
+                return Ok(());
+            }
+
+            text.push_str(if survey.selected == 1 { "[\n  " } else { ",\n  " });
+            text.push_str(&format_json(&json)?.trim_end().replace('\n', "\n  "));
+            if text.len() > MAX_BUFFERED_BYTES && !self.watch.is_enabled() {
+                std::io::stdout().write_all(std::mem::take(&mut text).as_bytes())?;
+            }
+            Ok(())
+        };
+        self.asked.visit_targets("state=active", visit).await?;
+
+        self.hints(&survey).iter().for_each(|hint| eprintln!("Hint: {hint}"));
+        Ok(text + if survey.selected == 0 { "[]\n" } else { "\n]\n" })
     }
 
     async fn query_table(&self) -> Result<String> {
-        let list: TargetList<Target> =
-            self.asked.get_data("/api/v1/targets?scope=cluster&brief=true").await?;
-        let mut targets = list.active_targets;
-        let hints = self.hints(&targets);
+        let mut survey = Survey::default();
+        let mut table = TargetTable::default();
 
-        let total = targets.len();
-        targets.retain(|target| self.matches_filters(target));
+        let visit = |target: Target| {
+            if self.select(&target, &mut survey) {
+                table.add(&target);
+            }
+            Ok(())
+        };
+        let dropped = self.asked.visit_targets("brief=true", visit).await?;
 
-        let mut text = rows(&targets);
-        if targets.len() < total {
-            text.push_str(&format!("{} of {total} targets\n", targets.len()));
+        let mut text = table.render();
+        if survey.selected < survey.total {
+            text.push_str(&format!("{} of {} targets\n", survey.selected, survey.total));
         }
-        text.extend(hints.iter().map(|hint| format!("Hint: {hint}\n")));
-        text.push_str(&render_dropped(&list.dropped_targets));
+        text.extend(self.hints(&survey).iter().map(|hint| format!("Hint: {hint}\n")));
+        text.push_str(&render_dropped(&dropped));
         Ok(text)
+    }
+
+    /// Adds a target to the survey, and returns whether it matches the filters.
+    fn select(&self, target: &Target, survey: &mut Survey) -> bool {
+        let is_selected = self.matches_filters(target);
+
+        survey.total += 1;
+        survey.selected += usize::from(is_selected);
+        survey.owners.insert(target.owner.clone());
+        survey.jobs.extend(jobs(target).map(str::to_owned));
+        survey.has_down |= is_down(target);
+        survey.has_word |= self.word.as_deref().is_some_and(|word| contains(target, word));
+        is_selected
     }
 
     fn matches_filters(&self, target: &Target) -> bool {
@@ -90,29 +129,25 @@ impl Targets {
             && self.word.as_deref().is_none_or(|word| contains(target, word))
     }
 
-    /// Explains each filter that matches none of `all_targets` targets, or else why the result is empty.
-    fn hints(&self, all_targets: &[Target]) -> Vec<String> {
-        if all_targets.is_empty() {
+    /// Explains each filter that matches no target, or else why the result is empty.
+    fn hints(&self, survey: &Survey) -> Vec<String> {
+        if survey.total == 0 {
             return vec!["there are no targets; check the discovery components in the UI".to_owned()];
         }
         let mut hints = Vec::new();
-        let owners: BTreeSet<&str> = all_targets.iter().map(|target| target.owner.as_str()).collect();
-        for node in self.node.iter().filter(|node| !owners.contains(node.as_str())) {
+        for node in self.node.iter().filter(|node| !survey.owners.contains(node.as_str())) {
             hints.push(format!(
                 "no node named {node:?} has targets; nodes with targets: {}",
-                format_names(&owners)
+                format_names(&survey.owners)
             ));
         }
-        let job_names: BTreeSet<&str> = all_targets.iter().flat_map(jobs).collect();
-        for job in self.job.iter().filter(|job| !job_names.contains(job.as_str())) {
+        for job in self.job.iter().filter(|job| !survey.jobs.contains(job.as_str())) {
             hints.push(format!(
                 "no job is named {job:?}; --job requires a whole job label or component ID: {}",
-                format_names(&job_names)
+                format_names(&survey.jobs)
             ));
         }
-        if let Some(word) =
-            self.word.as_deref().filter(|word| !all_targets.iter().any(|one| contains(one, word)))
-        {
+        if let Some(word) = self.word.as_deref().filter(|_| !survey.has_word) {
             let remedy = match word.split_once('=') {
                 Some((_, value)) => format!(
                     "the filter is plain text, not a label matcher, so try {:?}",
@@ -122,8 +157,8 @@ impl Targets {
             };
             hints.push(format!("no URL, job, node, label value or error contains {word:?}; {remedy}"));
         }
-        if hints.is_empty() && !all_targets.iter().any(|target| self.matches_filters(target)) {
-            hints.push(match self.down && !all_targets.iter().any(is_down) {
+        if hints.is_empty() && survey.selected == 0 {
+            hints.push(match self.down && !survey.has_down {
                 true => "no target is down".to_owned(),
                 false => "each filter matches some targets, but no target matches all filters".to_owned(),
             });
@@ -146,34 +181,14 @@ fn contains(target: &Target, word: &str) -> bool {
     texts.into_iter().chain(target.labels.values()).any(|text| text.contains(word))
 }
 
-fn format_names(display_names: &BTreeSet<&str>) -> String {
-    let display_names: Vec<&str> = display_names.iter().copied().filter(|name| !name.is_empty()).collect();
+fn format_names(display_names: &BTreeSet<String>) -> String {
+    let display_names: Vec<&str> =
+        display_names.iter().map(String::as_str).filter(|name| !name.is_empty()).collect();
     match display_names.len() {
         0 => "none".to_owned(),
         1..=MAX_NAMES => display_names.join(", "),
         count => format!("{} and {} more", display_names[..MAX_NAMES].join(", "), count - MAX_NAMES),
     }
-}
-
-fn rows(targets: &[Target]) -> String {
-    let mut rows: Vec<[String; 6]> = targets
-        .iter()
-        .zip(display_names(targets))
-        .map(|(target, name)| {
-            let owner = if target.owner.is_empty() { "(unowned)" } else { target.owner.as_str() };
-            [
-                name,
-                target.scrape_pool.clone(),
-                owner.to_owned(),
-                target.health.as_str().to_owned(),
-                target.samples.to_string(),
-                target.last_error.clone(),
-            ]
-        })
-        .collect();
-
-    rows.sort_by(|left, right| natural_cmp(&left[0], &right[0]).then_with(|| left.cmp(right)));
-    table(["TARGET", "JOB", "NODE", "HEALTH", "SAMPLES", "ERROR"], rows)
 }
 
 /// Lists the targets that cannot be scraped, with the reason.
@@ -195,73 +210,24 @@ fn render_dropped(dropped: &[DroppedTarget]) -> String {
     text
 }
 
-/// Compares strings in natural order: `t/2` before `t/10`.
-fn natural_cmp(left_text: &str, right_text: &str) -> Ordering {
-    let mut left_text = left_text;
-    let mut right_text = right_text;
-    loop {
-        let digits = |text: &str| text.bytes().take_while(u8::is_ascii_digit).count();
-        let (left_digits, right_digits) = (digits(left_text), digits(right_text));
-        if left_digits > 0 && right_digits > 0 {
-            let ((a, left_rest), (b, right_rest)) =
-                (left_text.split_at(left_digits), right_text.split_at(right_digits));
-            let a = a.trim_start_matches('0');
-            let b = b.trim_start_matches('0');
-            match a.len().cmp(&b.len()).then_with(|| a.cmp(b)) {
-                Ordering::Equal => (left_text, right_text) = (left_rest, right_rest),
-                order => return order,
-            }
-            continue;
-        }
-        let mut left_rest = left_text.chars();
-        let mut right_rest = right_text.chars();
-        match (left_rest.next(), right_rest.next()) {
-            (Some(a), Some(b)) if a == b => {
-                (left_text, right_text) = (left_rest.as_str(), right_rest.as_str())
-            }
-            (a, b) => return a.cmp(&b),
-        }
-    }
-}
-
-/// Names each target by its URL, and adds its labels if several targets of a job share the URL.
-fn display_names(targets: &[Target]) -> impl Iterator<Item = String> {
-    let mut counts: BTreeMap<(&str, &str), usize> = BTreeMap::new();
-    for target in targets {
-        *counts.entry(pool_and_url(target)).or_default() += 1;
-    }
-
-    targets.iter().map(move |target| {
-        let is_ambiguous = counts.get(&pool_and_url(target)).is_some_and(|count| *count > 1);
-        if !is_ambiguous {
-            return target.scrape_url.clone();
-        }
-
-        // The values are quoted as in JSON.
-        let labels: Vec<String> = target
-            .labels
-            .iter()
-            .map(|(name, value)| format!("{name}={}", Value::from(value.as_str())))
-            .collect();
-        format!("{} {{{}}}", target.scrape_url, labels.join(", "))
-    })
-}
-
-fn pool_and_url(target: &Target) -> (&str, &str) {
-    (&target.scrape_pool, &target.scrape_url)
-}
-
 #[cfg(test)]
 mod tests {
     use clap::Parser;
     use serde_json::json;
 
+    use super::super::target_table::natural_cmp;
     use super::*;
 
     #[derive(Parser)]
     struct TestCli {
         #[command(flatten)]
         targets: Targets,
+    }
+
+    fn rows(targets: &[Target]) -> String {
+        let mut table = TargetTable::default();
+        targets.iter().for_each(|target| table.add(target));
+        table.render()
     }
 
     fn target(url: &str, owner: &str, samples: u64) -> Target {
@@ -322,7 +288,12 @@ http://t/10  node  (unowned)  up      0
     fn an_empty_result_is_explained() {
         let all = [target("http://t3/metrics", "n1", 1), target("http://t4/metrics", "n2", 1)];
         let hints = |args: &[&str], all: &[Target]| {
-            TestCli::parse_from([&["targets"], args].concat()).targets.hints(all).join("\n")
+            let command = TestCli::parse_from([&["targets"], args].concat()).targets;
+            let mut survey = Survey::default();
+            for target in all {
+                command.select(target, &mut survey);
+            }
+            command.hints(&survey).join("\n")
         };
         for (args, expected) in [
             (&["instance=t3"][..], "not a label matcher, so try \"t3\""),

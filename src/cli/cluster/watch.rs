@@ -17,6 +17,11 @@ pub(super) struct Watch {
 }
 
 impl Watch {
+    /// Returns whether the output is redrawn, so that a query must not print anything itself.
+    pub(super) fn is_enabled(&self) -> bool {
+        self.watch.is_some()
+    }
+
     /// Returns the output of one query. With `--watch`, prints it repeatedly and does not return.
     pub(super) async fn run(&self, query: impl AsyncFn() -> Result<String>) -> Result<String> {
         let Some(interval) = self.watch else { return query().await };

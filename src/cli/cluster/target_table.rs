@@ -1,0 +1,111 @@
+//! The table of `collector cluster targets`. Sorting needs all rows, so they are compact.
+
+use std::cmp::Ordering;
+use std::collections::HashSet;
+use std::rc::Rc;
+
+use serde_json::Value;
+
+use super::table::table_of;
+use super::target_list::Target;
+
+/// The rows that have been read.
+#[derive(Default)]
+pub(super) struct TargetTable {
+    rows: Vec<Row>,
+    /// The distinct values of [`Row::cells`].
+    cells: HashSet<Rc<[String; 4]>>,
+}
+
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Row {
+    name: Box<str>,
+    /// The job, the node, the health and the error, which many targets share.
+    cells: Rc<[String; 4]>,
+    samples: u64,
+    labels: Box<str>,
+}
+
+impl TargetTable {
+    pub(super) fn add(&mut self, target: &Target) {
+        let owner = if target.owner.is_empty() { "(unowned)" } else { target.owner.as_str() };
+        let cells = [target.scrape_pool.as_str(), owner, target.health.as_str(), target.last_error.as_str()]
+            .map(str::to_owned);
+        let cells = self.cells.get(&cells).cloned().unwrap_or_else(|| Rc::new(cells));
+        self.cells.insert(cells.clone());
+
+        // The values are quoted as in JSON.
+        let labels: Vec<String> = target
+            .labels
+            .iter()
+            .map(|(name, value)| format!("{name}={}", Value::from(value.as_str())))
+            .collect();
+        let labels = labels.join(", ").into();
+
+        self.rows.push(Row {
+            name: target.scrape_url.as_str().into(),
+            cells,
+            samples: target.samples,
+            labels,
+        });
+    }
+
+    pub(super) fn render(mut self) -> String {
+        self.disambiguate();
+        self.rows.sort_unstable_by(|left, right| {
+            natural_cmp(&left.name, &right.name).then_with(|| left.cmp(right))
+        });
+
+        let rows = self.rows.iter().map(|row| {
+            let [job, node, health, error] = (*row.cells).clone();
+            [row.name.to_string(), job, node, health, row.samples.to_string(), error]
+        });
+        table_of(["TARGET", "JOB", "NODE", "HEALTH", "SAMPLES", "ERROR"], rows)
+    }
+
+    /// Adds the labels to the name if several targets of a job share a URL, and frees them.
+    fn disambiguate(&mut self) {
+        self.rows.sort_unstable();
+
+        for same_url in
+            self.rows.chunk_by_mut(|one, other| one.name == other.name && one.cells[0] == other.cells[0])
+        {
+            let is_ambiguous = same_url.len() > 1;
+            for row in same_url {
+                let labels = std::mem::take(&mut row.labels);
+                if is_ambiguous {
+                    row.name = format!("{} {{{labels}}}", row.name).into();
+                }
+            }
+        }
+    }
+}
+
+/// Compares strings in natural order: `t/2` before `t/10`.
+pub(super) fn natural_cmp(left_text: &str, right_text: &str) -> Ordering {
+    let mut left_text = left_text;
+    let mut right_text = right_text;
+    loop {
+        let digits = |text: &str| text.bytes().take_while(u8::is_ascii_digit).count();
+        let (left_digits, right_digits) = (digits(left_text), digits(right_text));
+        if left_digits > 0 && right_digits > 0 {
+            let ((a, left_rest), (b, right_rest)) =
+                (left_text.split_at(left_digits), right_text.split_at(right_digits));
+            let a = a.trim_start_matches('0');
+            let b = b.trim_start_matches('0');
+            match a.len().cmp(&b.len()).then_with(|| a.cmp(b)) {
+                Ordering::Equal => (left_text, right_text) = (left_rest, right_rest),
+                order => return order,
+            }
+            continue;
+        }
+        let mut left_rest = left_text.chars();
+        let mut right_rest = right_text.chars();
+        match (left_rest.next(), right_rest.next()) {
+            (Some(a), Some(b)) if a == b => {
+                (left_text, right_text) = (left_rest.as_str(), right_rest.as_str())
+            }
+            (a, b) => return a.cmp(&b),
+        }
+    }
+}
