@@ -9,7 +9,7 @@ use crate::cli::flags::go_duration;
 
 const MIN_INTERVAL: Duration = Duration::from_millis(100);
 
-#[derive(Args)]
+#[derive(Args, Default)]
 pub(super) struct Watch {
     /// Refresh the output every 2s, or at the given interval, until Ctrl-C
     #[arg(long, value_name = "DURATION", value_parser = go_duration, num_args = 0..=1, default_missing_value = "2s", require_equals = true)]
