@@ -462,6 +462,10 @@ impl<K: MonitorKind> Operator<K> {
             && unhealthy_jobs.len() == self.jobs.values().filter(|job| job.targets() > 0).count()
         {
             setup.health().unhealthy(reason.kind.error(parts));
+        } else if let Some(shortage) =
+            targets::describe_shortage(self.jobs.iter().map(|(name, job)| (job.missing_bytes(), name)))
+        {
+            setup.health().degraded(format!("{parts}, {shortage}"));
         } else {
             setup.health().healthy(parts);
         }

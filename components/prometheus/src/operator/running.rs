@@ -3,7 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use component::{BuildError, ClassifiedError, HealthState, InstanceControl, Services, Setup, Stop, Targets};
+use component::{
+    BuildError, ClassifiedError, HealthCause, HealthState, InstanceControl, Services, Setup, Stop, Targets,
+};
 use model::LabelsList;
 use model::labels::MappedList;
 use tokio::task::JoinHandle;
@@ -88,6 +90,14 @@ impl RunningJob {
     pub fn failure(&self) -> Option<ClassifiedError> {
         let health = self.instance.as_ref()?.control.health();
         (health.state == HealthState::Unhealthy).then(|| health.error())
+    }
+
+    /// Returns the memory for the targets that the instance omits, or 0 if all fit.
+    pub fn missing_bytes(&self) -> usize {
+        match self.instance.as_ref().map(|instance| instance.control.health().cause) {
+            Some(HealthCause::OmittedTargets { bytes }) => bytes,
+            _ => 0,
+        }
     }
 
     /// Returns the number of targets.

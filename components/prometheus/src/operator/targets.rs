@@ -135,12 +135,7 @@ impl<K: MonitorKind> MonitorTargets<K> {
     /// Describes the jobs whose targets do not all fit into memory, if there are any.
     pub fn shortage(&self) -> Option<String> {
         let jobs = self.finders.values().flat_map(|discovery| &discovery.jobs);
-        let missing =
-            jobs.map(|(name, job)| (job.subsets.iter().map(Subset::missing_bytes).sum::<usize>(), name));
-
-        let (_, largest) = missing.clone().max().filter(|(bytes, _)| *bytes > 0)?;
-        let total = missing.map(|(bytes, _)| bytes).sum();
-        Some(shortage_message(&format!("new targets, such as those of {largest}"), total))
+        describe_shortage(jobs.map(|(name, job)| (job.subsets.iter().map(Subset::missing_bytes).sum(), name)))
     }
 
     /// Whether all targets are known.
@@ -209,4 +204,14 @@ impl Discovery {
             .into_iter()
             .any(|status| status.last_error.is_some_and(|(_, rejection)| rejection.status == Some(403)))
     }
+}
+
+/// Describes the bytes that are missing for the targets of the named jobs, unless there are none.
+pub(super) fn describe_shortage<'a>(
+    missing: impl Iterator<Item = (usize, &'a String)> + Clone,
+) -> Option<String> {
+    let (_, largest) = missing.clone().max().filter(|(bytes, _)| *bytes > 0)?;
+    let total = missing.map(|(bytes, _)| bytes).sum();
+
+    Some(shortage_message(&format!("new targets, such as those of {largest}"), total))
 }

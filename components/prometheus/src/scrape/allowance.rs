@@ -1,9 +1,10 @@
 //! Limits the targets of all jobs to what the memory budget can hold even without any series.
 
 use cluster::Cluster;
-use component::{Setup, Targets};
+use component::{HealthCause, Setup, Targets};
 use memory::{Budget, Charge, ChargeKind, Restriction};
 
+use super::admitted::AdmittedTargets;
 use super::{Arguments, replica};
 
 /// The memory of a label set on every node, even if it duplicates another.
@@ -15,10 +16,11 @@ const OWNED_BYTES: usize = 3392;
 /// All targets together may use the memory limit divided by this.
 const LIMIT_DIVISOR: usize = 2;
 
-/// The part of a job's targets that the node keeps: the start of the list, which is the same on all nodes.
+/// The part of a job's targets that the node keeps.
 pub(super) struct Allowance {
     budget: &'static Budget,
     charge: Charge,
+    admitted: AdmittedTargets,
     /// The number of label sets.
     kept: usize,
     /// How many targets they are. Annotation rules give all ports of a pod the same address.
@@ -39,7 +41,13 @@ impl Allowance {
     }
 
     fn within(budget: &'static Budget) -> Self {
-        Self { budget, charge: budget.charge(ChargeKind::Targets, 0), kept: 0, distinct: 0 }
+        Self {
+            budget,
+            charge: budget.charge(ChargeKind::Targets, 0),
+            admitted: AdmittedTargets::default(),
+            kept: 0,
+            distinct: 0,
+        }
     }
 
     /// Returns the label sets that fit. Call [`Self::charge`] once they have been deduplicated.
@@ -53,11 +61,7 @@ impl Allowance {
         self.kept = kept;
         self.charge.resize(self.bytes(cost));
 
-        Targets(if self.kept == list.len() {
-            list.clone()
-        } else {
-            list.members().take(self.kept).cloned().collect()
-        })
+        Targets(self.admitted.select(list, kept))
     }
 
     /// Records that the admitted label sets have become `distinct` targets.
@@ -76,11 +80,24 @@ impl Allowance {
     }
 
     /// Describes the omitted targets, if there are any, and reports the restriction.
-    pub(super) fn report(&self, arguments: &Arguments) -> Option<String> {
+    pub(super) fn report(&self, arguments: &Arguments, setup: &Setup) -> Option<(HealthCause, String)> {
         let wanted = arguments.targets.0.len();
         (self.kept < wanted).then(|| {
             self.budget.restrict(Restriction::Yielding);
-            format!("only the first {} of {wanted} targets fit into memory", self.kept)
+
+            // The omitted label sets presumably have as many duplicates as the others.
+            let cost = Cost::of(arguments, setup);
+            let mean =
+                self.bytes(cost).checked_div(self.kept).unwrap_or(cost.per_label_set + cost.per_target);
+            let bytes = (wanted - self.kept) * mean;
+
+            let message = format!(
+                "only {} of {wanted} targets fit into memory, and the others need about {} MiB; raise \
+                 --memory.limit, add nodes, or discover fewer targets with selectors",
+                self.kept,
+                bytes.div_ceil(1 << 20)
+            );
+            (HealthCause::OmittedTargets { bytes }, message)
         })
     }
 

@@ -2,6 +2,7 @@
 //! does the scraping and the cluster assigns ownership. This module connects the two.
 
 mod admissions;
+mod admitted;
 mod allowance;
 mod arguments;
 mod checks;
@@ -210,12 +211,14 @@ impl Scrape {
         let overviews: Vec<JobOverview> =
             self.replicas.iter().map(|replica| replica.engine.overview()).collect();
         let local = || self.local_exporters.warning().map(|problem| format!("scraping, but {problem}"));
-        let omitted = self.allowance.report(&self.arguments);
+        let omitted = self.allowance.report(&self.arguments, setup);
+        let other =
+            || Some((HealthCause::Other, overviews.iter().find_map(degraded_message).or_else(local)?));
         let update_failure = self.update_error.clone().map(|error| (HealthCause::Other, error));
         match update_failure.or_else(|| overviews.iter().find_map(failure)) {
             Some((cause, error)) => setup.health().unhealthy_because(cause, error),
-            None => match omitted.or_else(|| overviews.iter().find_map(degraded_message)).or_else(local) {
-                Some(message) => setup.health().degraded(message),
+            None => match omitted.or_else(other) {
+                Some((cause, message)) => setup.health().degraded_because(cause, message),
                 // Not degraded, because an empty list is the way to check targets without sending data.
                 None if self.arguments.forward_to.is_empty() => {
                     setup.health().healthy("scraping, but forward_to is empty, so all samples are discarded");

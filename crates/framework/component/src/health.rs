@@ -42,6 +42,11 @@ pub enum HealthCause {
     Other,
     /// Every target that this node scrapes for the component is down.
     AllTargetsDown,
+    /// Some targets are not scraped for lack of memory.
+    OmittedTargets {
+        /// The memory that they need.
+        bytes: usize,
+    },
     /// Delivery to these endpoints is failing.
     Endpoints(Vec<EndpointFailure>),
     /// A module repeats the health of a component that it contains.
@@ -203,7 +208,12 @@ impl HealthCell {
     /// Reports that the component is degraded as `problem` describes. This is displayed as a problem but does
     /// not affect probes.
     pub fn degraded(&self, problem: impl Into<ClassifiedError>) {
-        let report = Health { is_degraded: true, ..Health::from_error(HealthState::Healthy, problem) };
+        self.degraded_because(HealthCause::Other, problem);
+    }
+
+    /// Like [`HealthCell::degraded`], with a cause that other code distinguishes.
+    pub fn degraded_because(&self, cause: HealthCause, problem: impl Into<ClassifiedError>) {
+        let report = Health { is_degraded: true, cause, ..Health::from_error(HealthState::Healthy, problem) };
         self.reported.lock().apply(report);
     }
 
