@@ -34,8 +34,6 @@ pub(crate) const VERIFY_INTERVAL: Duration = Duration::from_secs(5);
 /// another log may be about to free space.
 const FINAL_RETRIES: u32 = 4;
 const FINAL_RETRY_DELAY: Duration = Duration::from_millis(100);
-/// The longest wait for [`Endpoint::resume_replay`]. Outside a cluster, nothing else calls it.
-const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(12);
 
 /// Calls [`Protocol::remainder`](crate::Protocol::remainder).
 pub(crate) type RemainderFn<P> = Arc<dyn Fn(&P, &dyn Fn(usize) -> bool) -> Option<P> + Send + Sync>;
@@ -94,18 +92,15 @@ impl<P: Payload> Spool<P> {
     }
 
     async fn serve(mut self, mut finish: oneshot::Receiver<()>) -> Result<Self, JoinError> {
-        let confirm_by = Instant::now() + CONFIRMATION_TIMEOUT;
         loop {
             self = self.work(Phase::Running).await?;
             let until = self.next_deadline();
-            let is_unconfirmed = self.endpoint.unconfirmed.lock().is_some();
             tokio::select! {
                 biased;
                 _ = &mut finish => break,
                 () = self.endpoint.spool.notified() => {}
                 () = self.log.account.eviction_requested.notified() => {}
                 () = sleep_until(until.unwrap_or_else(Instant::now)), if until.is_some() => {}
-                () = sleep_until(confirm_by), if is_unconfirmed => self.endpoint.resume_replay(&[]),
             }
         }
 
@@ -188,10 +183,7 @@ impl<P: Payload> Spool<P> {
         let must_verify = is_forced || self.next_verify().is_some_and(|at| at <= now);
         let may_save = is_forced || self.saved_at + SAVE_INTERVAL <= now;
 
-        // This precedes the acknowledgements, which then include the transferred records. A queue that has
-        // closed does not wait, because its storage may be deleted next.
-        let is_unconfirmed = self.endpoint.unconfirmed.lock().is_some();
-        let may_replay = phase == Phase::Running && !(is_unconfirmed && self.endpoint.is_open());
+        let may_replay = phase == Phase::Running;
         self.log.acknowledge(&self.endpoint.with_queue(|queue| std::mem::take(&mut queue.acknowledged)));
 
         // A write that exceeds the disk limit would be dropped immediately.

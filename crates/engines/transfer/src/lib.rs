@@ -15,7 +15,6 @@ mod receiver;
 mod shipment;
 #[cfg(test)]
 mod tests;
-mod unconfirmed_file;
 mod window;
 
 use std::sync::Arc;
@@ -23,7 +22,6 @@ use std::sync::Arc;
 use bytes::Bytes;
 use delivery::MalformedRecord;
 
-pub use confirmation::confirm_earlier_transfer;
 #[doc(hidden)]
 pub use frame::fuzz_frame;
 pub use frame::{Format, Reply};

@@ -14,11 +14,11 @@ use tokio::task::JoinError;
 use tokio::time::{Instant, sleep};
 use tracing::warn;
 
-use crate::confirmation::Unconfirmed;
+use crate::confirmation::{Unconfirmed, log_possible_duplicates};
 use crate::deadline::Deadline;
 use crate::link::{Link, Progress};
 use crate::window::WindowProgress;
-use crate::{Adapter, NodeName, Peers, SendError, unconfirmed_file};
+use crate::{Adapter, NodeName, Peers, SendError};
 
 /// The bytes of payloads that are read at a time. Two windows are in memory.
 const WINDOW_BYTES: usize = 8 << 20;
@@ -107,7 +107,7 @@ struct Share<P: Payload, T: Peers> {
     pending: Vec<usize>,
     accepted: Vec<usize>,
     /// The last frame, if it got no response. Its payloads are still pending.
-    unconfirmed: Option<Unconfirmed<usize>>,
+    unconfirmed: Option<Unconfirmed>,
 }
 
 /// Why a [`Share`] has stopped without an error.
@@ -123,7 +123,6 @@ impl<P: Payload, T: Peers> Shipment<'_, P, T> {
         let mut is_complete = true;
         with_log_blocking(&mut log, Log::rewind).await;
 
-        let mut unconfirmed = Vec::new();
         let mut window = read_window(&mut log).await;
         while !window.is_empty() {
             if self.recipients().await.is_empty() {
@@ -138,11 +137,7 @@ impl<P: Payload, T: Peers> Shipment<'_, P, T> {
             (result, window) = join(self.send_window(payloads), read_window(&mut log)).await;
             is_complete &= result.accepted.len() == records.len();
 
-            let to_records = |indices: Vec<usize>| indices.into_iter().map(|index| records[index]).collect();
-            for Unconfirmed { node, id, payloads } in result.unconfirmed {
-                unconfirmed.push(Unconfirmed { node, id, payloads: to_records(payloads) });
-            }
-            record_progress(&mut log, to_records(result.accepted), unconfirmed.clone()).await;
+            record_progress(&mut log, result.accepted.iter().map(|index| records[*index]).collect()).await;
         }
 
         // A read error ends the log early.
@@ -197,6 +192,8 @@ impl<P: Payload, T: Peers> Shipment<'_, P, T> {
                 window.forget_resent_frames();
             }
         }
+
+        log_possible_duplicates(&window.unconfirmed);
 
         let rows = window.accepted.iter().map(|&index| payloads[index].rows() as u64).sum();
         self.adapter.count_shipped(rows);
@@ -349,16 +346,11 @@ async fn read_window<P: Payload>(log: &mut Option<Log<P>>) -> Vec<(u64, P)> {
     window.and_then(Result::ok).unwrap_or_default()
 }
 
-/// Stores which records a restart must not send, and for which it must query another node first.
-async fn record_progress<P: Payload>(
-    log: &mut Option<Log<P>>,
-    accepted: Vec<u64>,
-    unconfirmed: Vec<Unconfirmed<u64>>,
-) {
+/// Stores which records a restart must not send.
+async fn record_progress<P: Payload>(log: &mut Option<Log<P>>, accepted: Vec<u64>) {
     let saved = with_log_blocking(log, move |log| {
         log.acknowledge(&accepted);
-        log.save()?;
-        unconfirmed_file::save(&log.unconfirmed_file(), &unconfirmed)
+        log.save()
     });
 
     if let Some(Ok(Err(error))) = saved.await {

@@ -13,7 +13,7 @@ pub(crate) struct WindowProgress {
     pub pending: Vec<usize>,
     pub accepted: Vec<usize>,
     /// The frames that got no response, and have pending payloads.
-    pub unconfirmed: Vec<Unconfirmed<usize>>,
+    pub unconfirmed: Vec<Unconfirmed>,
 }
 
 impl WindowProgress {
@@ -28,8 +28,7 @@ impl WindowProgress {
     /// Forgets the unconfirmed frames whose payloads other nodes have accepted since.
     pub fn forget_resent_frames(&mut self) {
         let pending = BTreeSet::from_iter(&self.pending);
-        let is_resent =
-            |frame: &mut Unconfirmed<usize>| !frame.payloads.iter().any(|index| pending.contains(index));
+        let is_resent = |frame: &mut Unconfirmed| !frame.payloads.iter().any(|index| pending.contains(index));
 
         confirmation::log_possible_duplicates(&Vec::from_iter(self.unconfirmed.extract_if(.., is_resent)));
     }

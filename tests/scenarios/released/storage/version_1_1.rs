@@ -139,9 +139,6 @@ async fn aggregation_waits_for_the_stored_voters() {
 async fn unconfirmed_transfer_is_delivered_when_its_recipient_is_gone() {
     let collector = RestoredCollector::start("ade0e90f-transfer", &NODE_FLAGS).await;
 
-    // The queue would also be delivered without the file. Only this warning has its content.
-    collector.wait_for_log(r#"the data may be delivered twice" node=b batches=1"#).await;
-
     assert_listed_items_arrive(collector).await;
 }
 

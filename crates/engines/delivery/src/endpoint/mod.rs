@@ -5,7 +5,6 @@ mod reports;
 mod throughput;
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -57,8 +56,6 @@ pub struct Endpoint<P: Payload> {
     health: Mutex<HealthState>,
     /// The partitions of a main queue. The `partitions` module runs them.
     pub(crate) partitions: RwLock<BTreeMap<PartitionKey, Arc<Self>>>,
-    /// The [`Log::unconfirmed_file`], while the replay waits for its frames to be confirmed.
-    pub(crate) unconfirmed: Mutex<Option<PathBuf>>,
     pub(crate) config: Config,
     /// In a main queue, the rejected data of all queues.
     pub(crate) dead_letter_store: DeadLetterStore<P>,
@@ -94,7 +91,6 @@ impl<P: Payload> Endpoint<P> {
             activity: Mutex::default(),
             health: Mutex::default(),
             partitions: RwLock::default(),
-            unconfirmed: Mutex::new(log.map(Log::unconfirmed_file).filter(|file| file.exists())),
             dead_letter_store: DeadLetterStore::new(&config, quota),
             config,
             account: log.map_or_else(Weak::new, |log| Arc::downgrade(&log.account)),
@@ -196,22 +192,6 @@ impl<P: Payload> Endpoint<P> {
         self.counters.adopted.inc_by(rows);
         self.hold_begun.notify_one();
         Ok(())
-    }
-
-    /// Returns the queues that wait for [`Endpoint::resume_replay`], each with its [`Log::unconfirmed_file`].
-    /// Another node may have some of their records, and both nodes would deliver those.
-    pub fn unconfirmed_queues(self: &Arc<Self>) -> Vec<(Arc<Self>, PathBuf)> {
-        let with_file = |queue: &Arc<Self>| Some((queue.clone(), queue.unconfirmed.lock().clone()?));
-        self.partitions.read().values().chain([self]).filter_map(with_file).collect()
-    }
-
-    /// Lets the queue read its log, except for the records that were `transferred`.
-    pub fn resume_replay(&self, transferred: &[u64]) {
-        self.with_queue(|queue| queue.acknowledged.extend(transferred));
-
-        // A file that remains only causes another query at the next start.
-        drop(self.unconfirmed.lock().take().map(std::fs::remove_file));
-        self.spool.notify_one();
     }
 
     /// Waits until the adopted payloads are on disk or delivered, so that their node can delete its copy.

@@ -172,17 +172,13 @@ impl<P: Payload> Transfers<P> {
                 .on_request(&self.kinds.settings(key), move |_| std::future::ready(Ok(response.clone())));
         }
 
-        let registration = Transfer {
+        Transfer {
             transfers: self.clone(),
             endpoint,
             adapter,
             impairment: self.impairment(scope.name),
             probing: None,
-        };
-
-        // The task ends by itself within seconds.
-        drop(attribution::spawn(transfer::confirm_earlier_transfer(queue, registration.peers(None))));
-        registration
+        }
     }
 
     /// Returns the impairment of an endpoint, which continues if the endpoint restarts after a transfer.

@@ -10,7 +10,7 @@ mod writing;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
 use tracing::warn;
@@ -85,6 +85,9 @@ impl<P: Payload> Log<P> {
         let segments = Segment::list(&directory.path)?;
         directory.make_private(&segments);
 
+        // This file of 1.1.0 holds only record numbers, which would be outdated after a downgrade.
+        let _ = std::fs::remove_file(directory.path.join("unconfirmed"));
+
         Ok(Self {
             account: quota.open_account(&directory.path, segments.iter().map(|segment| segment.bytes).sum()),
             directory,
@@ -131,11 +134,6 @@ impl<P: Payload> Log<P> {
         self.acknowledged.insert(0..self.cursor.record);
         let _ = self.remove_acknowledged(); // `save` tries again and returns the error
         self.load_remainders()
-    }
-
-    /// Returns the path of the optional file that lists the frames of a transfer that got no response.
-    pub fn unconfirmed_file(&self) -> PathBuf {
-        self.directory.path.join("unconfirmed")
     }
 
     /// Returns whether there are unread records.

@@ -149,8 +149,8 @@ impl Protocol for Recorder {
     fn count_drop(&self, _: &u64, _: &Response) {}
 }
 
-/// Starts the queue in `directory`, in a cluster if there are `peers`. Returns the rows that it delivers.
-async fn restart(directory: &Path, peers: Option<&FaultyPeers>) -> Vec<u64> {
+/// Starts the queue in `directory`. Returns the rows that it delivers.
+async fn restart(directory: &Path) -> Vec<u64> {
     let disk = DiskConfig { directory: directory.to_owned(), max_bytes: None, fsync: false };
     let config = Config {
         name: "test".into(),
@@ -163,17 +163,10 @@ async fn restart(directory: &Path, peers: Option<&FaultyPeers>) -> Vec<u64> {
     let counters = crate::queue_counters(setup.metrics(), Row::ROW_NAME).unwrap();
     let opened = OpenedDelivery::new(&config, |_| counters).unwrap();
 
-    // Components register their queue before they start it, and the node joins its cluster after that.
-    let confirming = peers.map(|peers| transfer::confirm_earlier_transfer(opened.endpoint(), peers.clone()));
     let recorder = Arc::new(Recorder::default());
     let delivery = opened.start(recorder.clone(), &Handle::current());
-    sleep(SECOND / 2).await;
-    if let Some(confirming) = confirming {
-        confirming.await;
-    }
 
     sleep(30 * SECOND).await;
-    assert!(delivery.endpoint().unconfirmed_queues().is_empty());
     assert_eq!(delivery.shutdown(SECOND).await, DrainResult::default());
 
     std::mem::take(&mut *recorder.0.lock())
@@ -215,11 +208,10 @@ async fn frame_of_a_node_that_never_replies_goes_to_another() {
 
     assert_eq!(peers.transfer(directory.path(), 60 * SECOND).await, ROWS);
     assert_eq!(peers.rows(), [0, ROWS as usize]);
-    assert!(!directory.path().join("unconfirmed").exists());
 }
 
 #[tokio::test(start_paused = true)]
-async fn restart_delivers_exactly_the_rows_that_the_peer_lacks() {
+async fn restart_delivers_all_rows_that_got_no_reply() {
     // The short transfer ends during the first attempts, and the long one during the queries.
     for duration in [8 * SECOND, 60 * SECOND] {
         for (fault, on_peer) in [(Fault::LosesResponses, FRAME_ROWS), (Fault::LosesRequests, 0)] {
@@ -227,34 +219,10 @@ async fn restart_delivers_exactly_the_rows_that_the_peer_lacks() {
             let peers = FaultyPeers::new(&[fault]);
             assert_eq!(peers.transfer(directory.path(), duration).await, 0);
 
-            *peers.0[0].fault.lock() = Fault::None;
-            let delivered = restart(directory.path(), Some(&peers)).await;
+            let delivered = restart(directory.path()).await;
 
             assert_eq!(peers.rows(), [on_peer], "{fault:?} for {duration:?}");
-            assert_eq!(delivered, Vec::from_iter(on_peer as u64..ROWS), "{fault:?} for {duration:?}");
+            assert_eq!(delivered, Vec::from_iter(0..ROWS), "{fault:?} for {duration:?}");
         }
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn restart_of_a_partition_skips_the_rows_that_the_peer_has() {
-    let directory = tempfile::tempdir().unwrap();
-    let peers = FaultyPeers::new(&[Fault::LosesResponses]);
-    peers.transfer(&directory.path().join("partitions/isolated"), 8 * SECOND).await;
-
-    *peers.0[0].fault.lock() = Fault::None;
-    assert_eq!(restart(directory.path(), Some(&peers)).await, Vec::from_iter(FRAME_ROWS as u64..ROWS));
-}
-
-#[tokio::test(start_paused = true)]
-async fn restart_without_a_reply_delivers_all_rows() {
-    for is_clustered in [true, false] {
-        let directory = tempfile::tempdir().unwrap();
-        let peers = FaultyPeers::new(&[Fault::LosesRequests]);
-        peers.transfer(directory.path(), 8 * SECOND).await;
-
-        let delivered = restart(directory.path(), is_clustered.then_some(&peers)).await;
-        assert_eq!(delivered, Vec::from_iter(0..ROWS));
-        assert!(!directory.path().join("unconfirmed").exists());
     }
 }
