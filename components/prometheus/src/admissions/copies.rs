@@ -1,5 +1,4 @@
-//! Keeps copies of a node's admitted series or aggregated gauges on its peers, and replaces them
-//! periodically.
+//! Keeps copies of a node's admitted series on its peers, and replaces them periodically.
 //!
 //! A request is `node name │ index │ count │ validity │ digest │ piece`. The name starts with its length, the
 //! digest is the piece's XXH3 hash (u64), and the other numbers are u32. All are big-endian, and the validity
