@@ -1,28 +1,21 @@
 //! Plaintext HTTP/1.1 and HTTP/2 with buffered bodies, for receivers and mirrors on local ports.
 
-use std::convert::Infallible;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
 use bytes::Bytes;
-use http::{HeaderMap, Request, Response, StatusCode, Version};
+use http::{Request, Response, StatusCode, Version};
 use http_body_util::{BodyExt as _, Full, Limited};
-use hyper::body::Incoming;
 use hyper_util::rt::{TokioExecutor, TokioIo};
-use hyper_util::server::conn::auto;
-use loadtest::http::{AcceptLimits, accept};
+use loadtest::http::{AcceptLimits, Buffered, accept, serve_stream};
+pub use loadtest::http::{MAX_BODY_BYTES, Trailers};
 use tokio::net::{TcpListener, TcpStream};
 
-/// The maximum size of a body, before and after decompression.
-pub const MAX_BODY_BYTES: usize = 64 << 20;
 /// The limits of each listener.
 pub const ACCEPT_LIMITS: AcceptLimits =
     AcceptLimits { max_connections: 256, error_delay: Duration::from_millis(100) };
-
-/// The trailers of a response, stored in its extensions. gRPC sends its status in them.
-#[derive(Clone, Debug)]
-pub struct Trailers(pub HeaderMap);
 
 /// Creates a response with a text body.
 pub fn text_response(status: StatusCode, text: impl Into<Bytes>) -> Response<Bytes> {
@@ -34,35 +27,11 @@ pub fn text_response(status: StatusCode, text: impl Into<Bytes>) -> Response<Byt
 /// Serves requests until the future is dropped.
 pub async fn serve<H, F>(listener: TcpListener, handler: H)
 where
-    H: Fn(Request<Bytes>) -> F + Clone + Send + Sync + 'static,
+    H: Fn(Request<Bytes>) -> F + Send + Sync + 'static,
     F: Future<Output = Response<Bytes>> + Send + 'static,
 {
-    accept(listener, ACCEPT_LIMITS, move |stream| {
-        let handler = handler.clone();
-        let service = hyper::service::service_fn(move |request: Request<Incoming>| {
-            let handler = handler.clone();
-            async move {
-                let (head, body) = request.into_parts();
-                let body =
-                    Limited::new(body, MAX_BODY_BYTES).collect().await.map_err(|error| error.to_string());
-                let mut response = match body {
-                    Ok(body) => handler(Request::from_parts(head, body.to_bytes())).await,
-                    Err(error) => text_response(StatusCode::BAD_REQUEST, error),
-                };
-                let trailers = response.extensions_mut().remove::<Trailers>().map(|trailers| Ok(trailers.0));
-                Ok::<_, Infallible>(
-                    response.map(|body| Full::new(body).with_trailers(std::future::ready(trailers))),
-                )
-            }
-        });
-        async move {
-            // A client that disconnects is not an error of the receiver.
-            let _ = auto::Builder::new(TokioExecutor::new())
-                .serve_connection(TokioIo::new(stream), service)
-                .await;
-        }
-    })
-    .await;
+    let handler = Arc::new(Buffered(handler));
+    accept(listener, ACCEPT_LIMITS, move |stream| serve_stream(stream, Arc::clone(&handler))).await;
 }
 
 /// Sends one request on a new connection, with the request's HTTP version.

@@ -11,7 +11,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
-use http::{HeaderValue, Request, Response, StatusCode, header};
+use http::{HeaderMap, HeaderValue, Request, Response, StatusCode, header};
 use http_body::{Body, Frame, SizeHint};
 use http_body_util::{BodyExt, Empty, Limited};
 use hyper::body::Incoming;
@@ -29,6 +29,9 @@ pub const ACCEPT_LIMITS: AcceptLimits =
 /// The listen backlog, equal to tokio's default.
 const BACKLOG: u32 = 1024;
 
+/// The maximum size of a request that [`Buffered`] reads.
+pub const MAX_BODY_BYTES: usize = 64 << 20;
+
 /// An ephemeral loopback port.
 pub const LOOPBACK: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
 
@@ -39,6 +42,32 @@ pub type HttpResponse = Response<ChunkedBody>;
 pub trait Handler: Send + Sync + 'static {
     /// Handles one request. Errors are returned as responses.
     fn handle(&self, request: Request<Incoming>) -> impl Future<Output = HttpResponse> + Send;
+}
+
+/// A handler that reads the whole body and passes the request to a function.
+pub struct Buffered<H>(pub H);
+
+/// The trailers of a [`Buffered`] response, stored in its extensions. gRPC sends its status in them.
+#[derive(Clone, Debug)]
+pub struct Trailers(pub HeaderMap);
+
+impl<H, F> Handler for Buffered<H>
+where
+    H: Fn(Request<Bytes>) -> F + Send + Sync + 'static,
+    F: Future<Output = Response<Bytes>> + Send,
+{
+    async fn handle(&self, request: Request<Incoming>) -> HttpResponse {
+        let (head, body) = request.into_parts();
+        let body = match Limited::new(body, MAX_BODY_BYTES).collect().await {
+            Ok(body) => body.to_bytes(),
+            Err(error) => return text(StatusCode::BAD_REQUEST, &error.to_string()),
+        };
+
+        let mut response = (self.0)(Request::from_parts(head, body)).await;
+        let trailers = response.extensions_mut().remove::<Trailers>();
+        let chunks = |body: Bytes| if body.is_empty() { Vec::new() } else { vec![body] };
+        response.map(|body| ChunkedBody { trailers, ..ChunkedBody::from(chunks(body)) })
+    }
 }
 
 /// A type-erased handler, so that hyper's server is compiled only once.
@@ -154,12 +183,13 @@ async fn serve_boxed(stream: impl AsyncRead + AsyncWrite + Unpin + 'static, boxe
 pub struct ChunkedBody {
     chunks: std::vec::IntoIter<Bytes>,
     remaining: u64,
+    trailers: Option<Trailers>,
 }
 
 impl From<Vec<Bytes>> for ChunkedBody {
     fn from(chunks: Vec<Bytes>) -> Self {
         let remaining = chunks.iter().map(|p| p.len() as u64).sum();
-        Self { chunks: chunks.into_iter(), remaining }
+        Self { chunks: chunks.into_iter(), remaining, trailers: None }
     }
 }
 
@@ -173,11 +203,12 @@ impl Body for ChunkedBody {
     ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
         let chunk = self.chunks.next();
         self.remaining -= chunk.as_ref().map_or(0, |p| p.len() as u64);
-        Poll::Ready(chunk.map(|p| Ok(Frame::data(p))))
+        let trailers = || self.trailers.take().map(|trailers| Frame::trailers(trailers.0));
+        Poll::Ready(chunk.map(Frame::data).or_else(trailers).map(Ok))
     }
 
     fn is_end_stream(&self) -> bool {
-        self.chunks.len() == 0
+        self.chunks.len() == 0 && self.trailers.is_none()
     }
 
     fn size_hint(&self) -> SizeHint {

@@ -1,16 +1,12 @@
-//! The HTTP server that the mocks share.
+//! Runs the blocking handlers of the mocks on the load test's HTTP server.
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
 use anyhow::Result;
 use bytes::Bytes;
-use http::{Request, Response, StatusCode, header};
-use http_body_util::{BodyExt as _, Full};
-use hyper::body::Incoming;
-use hyper::server::conn::http1;
-use hyper::service::service_fn;
-use hyper_util::rt::TokioIo;
+use http::{HeaderValue, Request, Response, StatusCode, header};
+use loadtest::http::{Buffered, serve_stream};
 use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
 
@@ -24,35 +20,29 @@ pub async fn serve(port: u16, tls: Option<TlsAcceptor>, handler: Handler) -> Res
         let (stream, client) = listener.accept().await?;
         let (tls, handler) = (tls.clone(), handler.clone());
         tokio::spawn(async move {
-            let service = service_fn(move |request| respond(handler.clone(), client.ip(), request));
-            let server = http1::Builder::new();
+            let handler = Arc::new(Buffered(move |request| respond(handler.clone(), client.ip(), request)));
+            let Some(tls) = tls else { return serve_stream(stream, handler).await };
+
             // Connection errors are expected, because clients are stopped all the time.
-            match tls {
-                Some(tls) => {
-                    server.serve_connection(TokioIo::new(tls.accept(stream).await.ok()?), service).await
-                }
-                None => server.serve_connection(TokioIo::new(stream), service).await,
+            if let Ok(stream) = tls.accept(stream).await {
+                serve_stream(stream, handler).await;
             }
-            .ok()
         });
     }
 }
 
-async fn respond(
-    handler: Handler,
-    client: IpAddr,
-    request: Request<Incoming>,
-) -> Result<Response<Full<Bytes>>> {
-    let (parts, body) = request.into_parts();
-    let request = Request::from_parts(parts, body.collect().await?.to_bytes());
+async fn respond(handler: Handler, client: IpAddr, request: Request<Bytes>) -> Response<Bytes> {
+    let uri = request.uri().clone();
     // Handlers may block on DNS or on another server.
-    let (status, body) = tokio::task::spawn_blocking(move || {
-        handler(client, &request).unwrap_or_else(|error| {
-            eprintln!("request failed: client={client} uri={} error={error:#}", request.uri());
-            (StatusCode::BAD_REQUEST, format!("{error:#}"))
-        })
-    })
-    .await?;
+    let result = tokio::task::spawn_blocking(move || handler(client, &request)).await;
+    let (status, body) = result.unwrap_or_else(|panic| Err(panic.into())).unwrap_or_else(|error| {
+        eprintln!("request failed: client={client} uri={uri} error={error:#}");
+        (StatusCode::BAD_REQUEST, format!("{error:#}"))
+    });
+
     let content_type = if body.starts_with('{') { "application/json" } else { "text/plain; version=0.0.4" };
-    Ok(Response::builder().status(status).header(header::CONTENT_TYPE, content_type).body(body.into())?)
+    let mut response = Response::new(Bytes::from(body));
+    *response.status_mut() = status;
+    response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static(content_type));
+    response
 }
