@@ -22,6 +22,7 @@ pub mod receiver;
 pub mod relay;
 pub mod report;
 pub mod scenario;
+mod scheduler;
 pub mod standalone;
 pub mod stats;
 pub mod targets;

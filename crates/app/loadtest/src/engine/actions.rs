@@ -6,7 +6,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
-use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 use super::EngineError;
@@ -16,6 +15,7 @@ use super::timeline::{CheckpointKind, StepResult};
 use crate::clock::{millis, now_ms};
 use crate::local_cluster::{Node, PartitionMode, State};
 use crate::scenario::{Action, ConfigChange, NodeSelection, ReceiverFault, TargetChange};
+use crate::scheduler;
 use crate::targets::Targets;
 
 /// The indices of the nodes that a step affects.
@@ -87,11 +87,7 @@ impl TestEnvironment {
     }
 
     /// Executes a step and records its duration.
-    pub(super) async fn execute_step(
-        self: Arc<Self>,
-        number: usize,
-        indices: NodeIndices,
-    ) -> Result<(), EngineError> {
+    pub(super) async fn execute_step(&self, number: usize, indices: NodeIndices) -> Result<(), EngineError> {
         let started = Instant::now();
         let mut joined = Vec::new();
         match &self.scenario.steps[number].action {
@@ -129,17 +125,10 @@ impl TestEnvironment {
         Ok(joined)
     }
 
-    async fn leave(self: &Arc<Self>, indices: &NodeIndices, apart: Duration) -> Result<(), EngineError> {
-        let mut leaves: JoinSet<Result<(), EngineError>> = JoinSet::new();
-        for (position, index) in indices.iter().copied().enumerate() {
-            wait_between_nodes(position, apart).await;
-            let env = Arc::clone(self);
-            leaves.spawn(async move { env.leave_one(index).await });
-        }
-        while let Some(result) = leaves.join_next().await {
-            result??;
-        }
-        Ok(())
+    async fn leave(&self, indices: &NodeIndices, apart: Duration) -> Result<(), EngineError> {
+        let leaves =
+            indices.iter().zip(0..).map(|(index, turn)| (apart * turn, self.leave_one(*index))).collect();
+        scheduler::start_at(leaves).await
     }
 
     async fn leave_one(&self, index: usize) -> Result<(), EngineError> {

@@ -7,9 +7,10 @@ use std::time::Duration;
 use parking_lot::Mutex;
 
 use super::EngineError;
-use crate::aggregation::{AggregateCheck, Periods, RECEIVER};
+use crate::aggregation::{AggregateCheck, RECEIVER};
 use crate::clock::{millis, now_ms};
-use crate::loss_model::{OUTPUT_LAG_MS, TAKEOVER_MS, UNSYNCED_MS};
+use crate::history::{History, Kill, Settings, TimeRange, aggregation_periods};
+use crate::loss_model::TAKEOVER_MS;
 use crate::report::AggregateReport;
 use crate::scenario::{Action, DEFAULT_LOAD, Scenario, TargetChange};
 use crate::targets::{PROBE_SEQ, Targets};
@@ -25,10 +26,6 @@ const MAX_TARGETS: usize = 32;
 /// The number of slots, summed over all groups, that the verifier can store. Each takes ten samples of its
 /// one million, and the rest is a margin.
 const MAX_SLOTS: i64 = 80_000;
-/// The time for which due output and unsynced samples can be lost with a killed node.
-const UNDELIVERED_MS: i64 = OUTPUT_LAG_MS + UNSYNCED_MS;
-/// The time until peers have taken over from a killed node, with a margin for CPU waits.
-const LATEST_TAKEOVER_MS: i64 = 2 * TAKEOVER_MS;
 /// The timeout for the last window, in addition to the component's delay.
 const LAST_WINDOW_TIMEOUT: Duration = Duration::from_secs(60);
 /// The maximum number of mismatches listed in the report.
@@ -38,8 +35,7 @@ const MAX_LISTED_MISMATCHES: usize = 10;
 pub(crate) struct AggregateFlow {
     check: AggregateCheck,
     targets: Range<usize>,
-    /// The periods in which a kill may lower the results.
-    lossy: Mutex<Vec<Range<i64>>>,
+    kills: Mutex<Vec<Kill>>,
 }
 
 impl AggregateFlow {
@@ -50,7 +46,7 @@ impl AggregateFlow {
             return Ok(None);
         }
         let check = AggregateCheck::start(scenario.interval()).await.map_err(EngineError::Receiver)?;
-        Ok(Some(Self { check, targets, lossy: Mutex::default() }))
+        Ok(Some(Self { check, targets, kills: Mutex::default() }))
     }
 
     /// Renders the components. The results of `all` are not verified; its additional grouping label keeps
@@ -93,18 +89,27 @@ prometheus.relabel "verified" {{
 
     /// Records that a node is killed now.
     pub(super) fn before_kill(&self) {
-        let (setup, now) = (self.check.setup(), now_ms());
-        // The first scrape after the takeover only sets a baseline.
-        let recovered_ms = now + LATEST_TAKEOVER_MS + setup.scrape_interval_ms;
-        self.lossy.lock().push(now - setup.delay_ms() - UNDELIVERED_MS..recovered_ms);
+        let now = now_ms();
+        self.kills.lock().push(Kill { span: TimeRange::new(now, now), ..Kill::default() });
     }
 
     /// Waits for the last window of a period, and verifies all of its windows.
     pub(super) async fn report(&self, period: Range<i64>) -> AggregateReport {
         let delay = Duration::from_millis(self.check.setup().delay_ms().unsigned_abs());
         let complete = self.check.wait_for_windows(period.end, delay + LAST_WINDOW_TIMEOUT).await;
-        let (started_ms, lossy) = (period.start, self.lossy.lock().clone());
-        let verdict = self.check.verify(&Periods { verified: period, lossy, ..Periods::default() });
+
+        let started_ms = period.start;
+        let history = History {
+            interval_ms: self.check.setup().scrape_interval_ms,
+            start_ms: started_ms,
+            end_ms: period.end,
+            kills: self.kills.lock().clone(),
+            // CPU waits are not recorded here, so the takeover gets a fixed margin.
+            settings: Settings { detection_ms: TAKEOVER_MS, ..Settings::default() },
+            ..History::default()
+        };
+        let verdict = self.check.verify(&aggregation_periods(&history, self.check.setup()));
+
         let listed = verdict.mismatches.iter().take(MAX_LISTED_MISMATCHES).map(|mismatch| {
             format!("at {} s: {}", (mismatch.window_end_ms - started_ms) / 1000, mismatch.message)
         });

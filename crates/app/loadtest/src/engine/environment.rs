@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::OptionFuture;
 use parking_lot::Mutex;
-use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep};
 
 use super::aggregates::{self, AggregateFlow};
 use super::config::{BATCH_DEADLINE, fill, generate, template, templates};
@@ -21,6 +21,7 @@ use crate::process::Stopped;
 use crate::receiver::Receiver;
 use crate::report::{Footprints, Report, RunData};
 use crate::scenario::{Allowance, DEFAULT_LOAD, Scenario};
+use crate::scheduler;
 use crate::targets::{TargetOptions, Targets};
 use crate::verifier::{Verifier, VerifierOptions};
 
@@ -141,44 +142,32 @@ impl TestEnvironment {
     }
 
     /// Runs the scenario until its time has elapsed and its last step has finished.
-    pub(crate) async fn run(self: &Arc<Self>) -> Result<(), EngineError> {
+    pub(crate) async fn run(&self) -> Result<(), EngineError> {
         self.poll_nodes().await;
         self.monitor.lock().begin();
         self.mark(CheckpointKind::Start);
-        let mut running_steps: JoinSet<Result<(), EngineError>> = JoinSet::new();
         self.logs.iter().for_each(|logs| logs.begin(&self.cluster.nodes()));
         self.otlp.iter().for_each(|otlp| otlp.begin(&self.cluster.nodes()));
-        if let Some(at) = self.scenario.steady_after {
-            let env = Arc::clone(self);
-            running_steps.spawn(async move {
-                sleep(at).await;
-                *env.baseline.lock() = Footprints::measure(&env.cluster);
-                Ok(())
-            });
-        }
-        for (at, mark) in schedule(&self.scenario) {
-            let due = sleep_until(self.timeline.start_time().started + at);
-            tokio::pin!(due);
-            loop {
-                tokio::select! {
-                    () = &mut due => break,
-                    Some(done) = running_steps.join_next() => done??,
-                }
+
+        let steps = schedule(&self.scenario).into_iter().map(|(at, kind)| (at, self.begin(kind))).collect();
+        scheduler::perform(steps).await
+    }
+
+    /// Records the state at a scheduled time, and returns the work of the step that begins then.
+    async fn begin(
+        &self,
+        kind: CheckpointKind,
+    ) -> Result<impl Future<Output = Result<(), EngineError>>, EngineError> {
+        let mut work = None;
+        match kind {
+            CheckpointKind::Step(number) => {
+                work = Some(self.execute_step(number, self.begin_step(number).await?))
             }
-            match mark {
-                CheckpointKind::Step(number) => {
-                    let indices = self.begin_step(number).await?;
-                    let env = Arc::clone(self);
-                    running_steps.spawn(async move { env.execute_step(number, indices).await });
-                }
-                CheckpointKind::AllowanceEnd(_) | CheckpointKind::Start => self.mark(mark),
-                CheckpointKind::Last | CheckpointKind::End => {}
-            }
+            CheckpointKind::Baseline => *self.baseline.lock() = Footprints::measure(&self.cluster),
+            CheckpointKind::AllowanceEnd(_) | CheckpointKind::Start => self.mark(kind),
+            CheckpointKind::Last | CheckpointKind::End => {}
         }
-        while let Some(done) = running_steps.join_next().await {
-            done??;
-        }
-        Ok(())
+        Ok(async { OptionFuture::from(work).await.unwrap_or(Ok(())) })
     }
 
     /// Records a checkpoint.
@@ -310,6 +299,7 @@ fn schedule(scenario: &Scenario) -> Vec<(Duration, CheckpointKind)> {
         with_allowance
             .map(|(number, step)| (scenario.allowance_end(step), CheckpointKind::AllowanceEnd(number))),
     );
+    schedule.extend(scenario.steady_after.map(|at| (at, CheckpointKind::Baseline)));
     schedule.sort_by_key(|(at, mark)| (*at, matches!(mark, CheckpointKind::Step(_))));
     schedule.push((scenario.length(), CheckpointKind::Last));
     schedule

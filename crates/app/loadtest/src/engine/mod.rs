@@ -12,7 +12,6 @@ mod writers;
 
 use std::path::PathBuf;
 use std::pin::pin;
-use std::sync::Arc;
 
 use crate::local_cluster::{ClusterError, Launch};
 use crate::logs::flow::LogFlow;
@@ -225,8 +224,7 @@ async fn run_once(
     screen: &Screen,
 ) -> Result<Outcome, EngineError> {
     let mut stop = pin!(interrupted());
-    let setup =
-        async { Ok::<_, EngineError>(Arc::new(TestEnvironment::start(options, scenario, screen).await?)) };
+    let setup = TestEnvironment::start(options, scenario, screen);
     let env = tokio::select! {
         env = setup => env?,
         // Dropping the setup future kills everything that it has started.

@@ -42,6 +42,8 @@ pub(crate) enum CheckpointKind {
     AllowanceEnd(usize),
     /// The step with this index starts.
     Step(usize),
+    /// The resource usage is measured, for comparison with the end. No counters are recorded.
+    Baseline,
     /// The scheduled time has elapsed. Nothing is recorded.
     Last,
     /// The scenario ends.

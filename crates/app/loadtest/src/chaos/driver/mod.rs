@@ -7,8 +7,6 @@ mod nodes;
 use std::ops::Range;
 use std::time::Duration;
 
-use futures_util::StreamExt as _;
-use futures_util::stream::FuturesUnordered;
 use parking_lot::Mutex;
 use tokio::time::{sleep, timeout};
 
@@ -17,6 +15,7 @@ use super::{Change, Event, Fault, Impairment, NodeNumber, Schedule, Step, StepEr
 use crate::aggregation::Setup;
 use crate::clock::duration;
 use crate::history::{self, History, Settings, Stall, ViolationKind};
+use crate::scheduler;
 use nodes::{Restart, Status};
 
 /// The timeout for a start, a stop and a reload. It only bounds a run that hangs.
@@ -149,17 +148,15 @@ impl<T: Testbed> Driver<T> {
     pub(super) async fn perform_steps(&self) -> Result<(), StepError> {
         self.history.lock().start_ms = self.testbed.now_ms();
 
-        let mut steps: FuturesUnordered<_> =
-            self.schedule.steps.iter().map(|step| self.perform(*step)).collect();
-        while let Some(result) = steps.next().await {
-            result?;
+        let mut steps = Vec::new();
+        for step in &self.schedule.steps {
+            steps.push((Duration::from_millis(step.at_ms), self.perform(*step)));
         }
-        Ok(())
+        steps.sort_by_key(|(at, _)| *at);
+        scheduler::start_at(steps).await
     }
 
     async fn perform(&self, step: Step) -> Result<(), StepError> {
-        sleep(Duration::from_millis(step.at_ms)).await;
-
         match step.event {
             Event::Join { node } => self.start(NodeNumber(node)).await.map(drop),
             Event::Leave { node } => self.stop(NodeNumber(node), None).await,
