@@ -4,6 +4,7 @@
 
 mod endpoint;
 mod faults;
+mod labels;
 mod order;
 mod recorder;
 pub mod wire;
@@ -25,6 +26,7 @@ use crate::http::{Handler, HttpResponse, LOOPBACK, ReservedPort, Server, text, w
 use crate::targets::NODE_HEADER;
 pub use endpoint::Endpoint;
 pub use faults::{FaultDuration, Faults, InjectedFailure, ReceiverFault};
+pub(crate) use labels::SeriesLabels;
 pub(crate) use order::SampleOrder;
 pub use recorder::{RecordedSeries, Recorder};
 use wire::{Malformed, RequestCounts};

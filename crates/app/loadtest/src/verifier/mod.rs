@@ -1,7 +1,7 @@
 //! The verifier receives remote-write requests and verifies that every series has exactly one sample per
 //! interval. Like Prometheus, it rejects out-of-order samples and conflicting values for a timestamp.
 //!
-//! Memory is bounded. The verifier tracks the history of `up`, `probe_seq` and a few other series per target,
+//! Memory is bounded. The verifier tracks the history of `up` and `probe_seq` for each target,
 //! and keeps only the latest sample of every other series.
 
 mod history;
@@ -15,18 +15,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
+use xxhash_rust::xxh3::xxh3_64;
 
 use crate::clock::millis;
+use crate::history::Metric;
 use crate::receiver::wire::{self, Malformed, RequestCounts, Series};
-use crate::receiver::{SampleOrder, WriteHandler, WriteRejection};
+use crate::receiver::{SampleOrder, SeriesLabels, WriteHandler, WriteRejection};
+use crate::targets::PROBE_SEQ;
 use history::{Sample, SampleMatch};
 use latest_samples::LatestSamples;
 pub use latest_samples::Totals;
 pub use report::{Report, TargetScore, Window};
+pub(crate) use slots::SlotFault;
 pub use slots::SlotGrid;
 pub use target::LiveCounters;
-use target::{SeriesRole, Target, role};
+use target::Target;
 
 /// Options for a verifier.
 #[derive(Clone, Debug)]
@@ -36,8 +39,6 @@ pub struct VerifierOptions {
     /// Whether to reject (400) requests with samples that Prometheus would reject. Otherwise such samples are
     /// counted and accepted.
     pub strict: bool,
-    /// Metrics whose history is tracked in addition to `up` and `probe_seq`, up to 16 series per target.
-    pub tracked_metrics: Vec<String>,
     /// Verify only series of this job.
     pub job: Option<String>,
     /// The maximum number of verified series, at about 50 bytes each. Samples of further series are only
@@ -56,7 +57,6 @@ impl VerifierOptions {
         Self {
             interval,
             strict: true,
-            tracked_metrics: Vec::new(),
             job: None,
             max_series: 2_000_000,
             max_targets: 100_000,
@@ -87,7 +87,7 @@ struct State {
 struct PendingSample {
     identity: u64,
     target: u32,
-    role: SeriesRole,
+    role: Metric,
     ts_ms: i64,
     bits: u64,
     /// Whether the sample has already been counted as invalid.
@@ -253,8 +253,9 @@ impl State {
             let sample = sample?;
             samples += 1;
             if let Some(target) = target {
-                let role = role(parsed.metric, parsed.identity, &options.tracked_metrics);
-                let identity = parsed.identity;
+                let role = parsed.metric();
+                let identity =
+                    parsed.identity ^ parsed.replica.map_or(0, |replica| xxh3_64(replica.as_bytes()));
                 self.pending.push(PendingSample {
                     identity,
                     target,
@@ -280,7 +281,12 @@ impl State {
                 continue;
             };
             rejection.get_or_insert_with(|| {
-                format!("{kind}: {} of {} at {}", pending.role.name(), target.name, pending.ts_ms)
+                let series = match pending.role {
+                    Metric::Up => "up",
+                    Metric::Sequence => PROBE_SEQ,
+                    Metric::Other => "a series",
+                };
+                format!("{kind}: {series} of {} at {}", target.name, pending.ts_ms)
             });
         }
         rejection.filter(|_| strict)
@@ -327,7 +333,7 @@ impl State {
         // A failed scrape legitimately marks all series of the target stale.
         anomalies.false_stale &=
             !anomalies.marker_ms.is_some_and(|marker_ms| target.scrape_failed(marker_ms));
-        if pending_sample.role == SeriesRole::Probe {
+        if pending_sample.role == Metric::Sequence {
             target.live.gaps += anomalies.gaps;
             target.live.duplicates += u64::from(anomalies.duplicate);
         }
@@ -363,37 +369,5 @@ fn classify_anomaly(
             totals.disorders += 1;
             Some("out of order")
         }
-    }
-}
-
-/// Information extracted from the labels of a series.
-struct SeriesLabels<'a> {
-    /// A hash of the labels that is independent of their order.
-    identity: u64,
-    metric: &'a str,
-    instance: Option<&'a str>,
-    job: &'a str,
-    /// Whether the labels are sorted and unique.
-    is_sorted: bool,
-}
-
-impl<'a> SeriesLabels<'a> {
-    fn read(series: &Series<'a>) -> Result<Self, Malformed> {
-        let mut parsed = Self { identity: 0, metric: "", instance: None, job: "", is_sorted: true };
-        let mut last = "";
-        for label in series.labels() {
-            let (name, value) = label?;
-            parsed.identity =
-                parsed.identity.wrapping_add(xxh3_64_with_seed(value.as_bytes(), xxh3_64(name.as_bytes())));
-            parsed.is_sorted &= last < name;
-            last = name;
-            match name {
-                "__name__" => parsed.metric = value,
-                "instance" => parsed.instance = Some(value),
-                "job" => parsed.job = value,
-                _ => {}
-            }
-        }
-        Ok(parsed)
     }
 }

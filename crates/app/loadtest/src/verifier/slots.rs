@@ -17,7 +17,38 @@ pub struct SlotGrid {
     pub phase_ms: i64,
 }
 
+/// A deviation from one scrape per slot. `next` is a position in the checked timestamps.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum SlotFault {
+    /// The slot has no scrape. It lies before the scrape `next`, or after the last one.
+    Missed { slot: i64, next: usize },
+    /// The scrape `next` is in the same slot as its predecessor.
+    Repeated { slot: i64, next: usize },
+}
+
 impl SlotGrid {
+    /// Checks that ascending timestamps fill each of the `expected` slots, and that no two share any slot.
+    pub(crate) fn faults(
+        &self,
+        timestamps: impl Iterator<Item = i64>,
+        expected: Range<i64>,
+    ) -> Vec<SlotFault> {
+        let mut faults = Vec::new();
+        let mut previous = i64::MIN;
+
+        // The sentinel reveals the missed slots at the end.
+        for (next, slot) in timestamps.map(|ts_ms| self.slot(ts_ms)).chain([i64::MAX]).enumerate() {
+            if slot == previous {
+                faults.push(SlotFault::Repeated { slot, next });
+            }
+
+            let missed = expected.start.max(previous.saturating_add(1))..expected.end.min(slot);
+            faults.extend(missed.map(|slot| SlotFault::Missed { slot, next }));
+            previous = slot;
+        }
+        faults
+    }
+
     /// Fits a grid to timestamps. The phase is their circular median modulo the interval, which is robust
     /// against a few late scrapes. It is 0 if there are no timestamps.
     #[must_use]

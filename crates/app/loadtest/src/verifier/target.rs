@@ -1,14 +1,13 @@
 //! The verifier's per-target state, and the scoring of a window from the tracked series.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::{BTreeSet, HashMap, VecDeque};
+use std::ops::Range;
 
 use super::history::{History, Sample};
 use super::report::{TargetScore, Window};
-use super::slots::SlotGrid;
-use crate::targets::PROBE_SEQ;
+use super::slots::{SlotFault, SlotGrid};
+use crate::history::Metric;
 
-/// The series that indicates whether a scrape succeeded.
-pub(crate) const UP: &str = "up";
 /// The maximum number of gaps listed per target.
 const MAX_LISTED_GAPS: usize = 20;
 
@@ -25,8 +24,6 @@ pub(crate) struct Target {
     pub(crate) live: LiveCounters,
     up: History,
     probe: History,
-    /// Other tracked series, by identity.
-    others: HashMap<u64, History>,
     /// Samples per timestamp, oldest first.
     counts: VecDeque<(i64, u32)>,
     max_samples: usize,
@@ -47,31 +44,6 @@ pub struct LiveCounters {
     pub newest_ms: i64,
 }
 
-/// The maximum number of other tracked series per target.
-const MAX_EXTRA_SERIES: usize = 16;
-
-/// Selects the history in which a series is tracked.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum SeriesRole {
-    Up,
-    Probe,
-    /// Tracked under its identity.
-    Other(u64),
-    /// Only counted.
-    Untracked,
-}
-
-impl SeriesRole {
-    /// Returns the name used in messages.
-    pub(crate) fn name(self) -> &'static str {
-        match self {
-            Self::Up => UP,
-            Self::Probe => PROBE_SEQ,
-            Self::Other(_) | Self::Untracked => "a series",
-        }
-    }
-}
-
 impl Target {
     pub(crate) fn new(name: &str, max_samples: usize) -> Self {
         Self {
@@ -82,24 +54,22 @@ impl Target {
             live: LiveCounters::default(),
             up: History::new(max_samples),
             probe: History::new(max_samples),
-            others: HashMap::new(),
             counts: VecDeque::new(),
             max_samples,
         }
     }
 
     /// The history of a role, if it has one.
-    pub(crate) fn history(&self, role: SeriesRole) -> Option<&History> {
+    pub(crate) fn history(&self, role: Metric) -> Option<&History> {
         match role {
-            SeriesRole::Up => Some(&self.up),
-            SeriesRole::Probe => Some(&self.probe),
-            SeriesRole::Other(identity) => self.others.get(&identity),
-            SeriesRole::Untracked => None,
+            Metric::Up => Some(&self.up),
+            Metric::Sequence => Some(&self.probe),
+            Metric::Other => None,
         }
     }
 
     /// Stores a sample.
-    pub(crate) fn insert(&mut self, role: SeriesRole, sample: Sample) {
+    pub(crate) fn insert(&mut self, role: Metric, sample: Sample) {
         self.newest_ms = self.newest_ms.max(sample.ts_ms);
         self.live.samples += 1;
         self.live.last_arrival_ms = sample.arrival_ms;
@@ -108,14 +78,9 @@ impl Target {
             self.count(sample.ts_ms);
         }
         match role {
-            SeriesRole::Up => self.up.insert(sample),
-            SeriesRole::Probe => self.probe.insert(sample),
-            SeriesRole::Other(identity)
-                if self.others.contains_key(&identity) || self.others.len() < MAX_EXTRA_SERIES =>
-            {
-                self.others.entry(identity).or_insert_with(|| History::new(self.max_samples)).insert(sample);
-            }
-            SeriesRole::Other(_) | SeriesRole::Untracked => {}
+            Metric::Up => self.up.insert(sample),
+            Metric::Sequence => self.probe.insert(sample),
+            Metric::Other => {}
         }
     }
 
@@ -153,10 +118,8 @@ impl Target {
         let grid = SlotGrid::fit(interval_ms, reference.non_stale().map(|s| s.ts_ms));
         let mut score = TargetScore { target: self.name.clone(), ..TargetScore::default() };
         let Some((first, end)) = self.slots(grid, window) else { return score };
-        let slots = Slots::fill(self, grid, first, end);
-        slots.count(&mut score, grid);
-        score.lost = slots.lost(&self.probe, grid, served).min(score.gaps);
-        score.never_scraped = score.gaps - score.lost;
+        // A year at 1 s would be 31 million slots, far more than the histories retain.
+        self.count_slots(&mut score, grid, first..end.min(first + 16 * self.max_samples as i64), served);
         score.late_scrapes = grid.late_scrapes(self.up.non_stale().map(|s| s.ts_ms), first..end);
         let in_window = |s: &&Sample| (first..end).contains(&grid.slot(s.ts_ms));
         score.deviation_ms =
@@ -166,6 +129,56 @@ impl Target {
         score.max_age_ms = max_age_ms(reference, |sample| in_window(&sample));
         self.count_samples(&mut score, grid, first, end);
         score
+    }
+
+    /// Counts the gaps, duplicates and failed scrapes.
+    fn count_slots(&self, score: &mut TargetScore, grid: SlotGrid, slots: Range<i64>, served: Option<u64>) {
+        let (without_up, repeated_up) = check_series(&self.up, grid, &slots);
+        let (without_probe, repeated_probe) = check_series(&self.probe, grid, &slots);
+        let failed = self.failed_slots(grid, &slots);
+        let gaps = &(&without_up | &without_probe) - &failed;
+
+        score.expected = slots.end.abs_diff(slots.start);
+        score.gaps = gaps.len() as u64;
+        score.filled = score.expected - score.gaps;
+        score.unanswered = failed.len() as u64;
+        score.duplicates = repeated_up.max(repeated_probe);
+        score.never_scraped = self.never_scraped(grid, &(&gaps & &without_probe), &failed, served);
+        score.lost = score.gaps - score.never_scraped;
+
+        let gaps = Vec::from_iter(gaps);
+        score.longest_gap =
+            gaps.chunk_by(|slot, next| slot + 1 == *next).map(<[i64]>::len).max().unwrap_or(0) as u64;
+        score.missing_at_ms = gaps.iter().take(MAX_LISTED_GAPS).map(|slot| grid.middle(*slot)).collect();
+    }
+
+    fn failed_slots(&self, grid: SlotGrid, slots: &Range<i64>) -> BTreeSet<i64> {
+        let failures = self.up.non_stale().filter(|sample| sample.value() == 0.0);
+        failures.map(|sample| grid.slot(sample.ts_ms)).filter(|slot| slots.contains(slot)).collect()
+    }
+
+    /// Counts the `empty` slots that no skipped value of `probe_seq` accounts for.
+    fn never_scraped(
+        &self,
+        grid: SlotGrid,
+        empty: &BTreeSet<i64>,
+        failed: &BTreeSet<i64>,
+        served: Option<u64>,
+    ) -> u64 {
+        let received = self.probe.non_stale().map(|sample| (grid.slot(sample.ts_ms), sample.value() as u64));
+        let mut sequence: Vec<(i64, u64)> = received.collect();
+        if sequence.is_empty() {
+            sequence.push((i64::MIN, 0));
+        }
+        sequence.extend(served.map(|served| (i64::MAX, served + 1)));
+
+        let lost = sequence.iter().zip(&sequence[1..]).map(|(&(from, before), &(to, after))| {
+            // The target also serves a scrape that times out, which is stored as a failure.
+            let skipped =
+                after.saturating_sub(before).saturating_sub(1 + failed.range(from..to).count() as u64);
+            skipped.min(empty.range(from..to).count() as u64)
+        });
+        empty.len() as u64 - lost.sum::<u64>()
     }
 
     /// Returns the range of slots in a window in which samples are expected.
@@ -225,131 +238,20 @@ fn max_age_ms(history: &History, counted: impl Fn(&Sample) -> bool) -> i64 {
     max_age_ms
 }
 
-/// The contents of each slot in a window.
-struct Slots {
-    first: i64,
-    up: Vec<u32>,
-    probe: Vec<u32>,
-    /// Whether `up` is 0 in the slot.
-    failed: Vec<bool>,
-    /// Whether another tracked series has no sample in the slot.
-    other_gap: Vec<bool>,
-    other_duplicates: u64,
-}
+/// Returns the slots in which a series has no sample, and its number of surplus samples.
+fn check_series(history: &History, grid: SlotGrid, slots: &Range<i64>) -> (BTreeSet<i64>, u64) {
+    let mut missed = BTreeSet::new();
+    let mut duplicates = 0;
 
-impl Slots {
-    fn fill(target: &Target, grid: SlotGrid, first: i64, end: i64) -> Self {
-        // A year at 1 s would be 31 million slots, far more than the histories retain.
-        let len = usize::try_from(end - first).unwrap_or(0).min(16 * target.max_samples);
-        let index_of =
-            |s: &Sample| usize::try_from(grid.slot(s.ts_ms) - first).ok().filter(|index| *index < len);
-        let mut slots = Self {
-            first,
-            up: vec![0; len],
-            probe: vec![0; len],
-            failed: vec![false; len],
-            other_gap: vec![false; len],
-            other_duplicates: 0,
-        };
-        for sample in target.up.non_stale() {
-            if let Some(index) = index_of(sample) {
-                slots.failed[index] = sample.value() == 0.0;
-                slots.up[index] += 1;
+    for fault in grid.faults(history.non_stale().map(|sample| sample.ts_ms), slots.clone()) {
+        match fault {
+            SlotFault::Missed { slot, .. } => {
+                missed.insert(slot);
             }
-        }
-        for index in target.probe.non_stale().filter_map(index_of) {
-            slots.probe[index] += 1;
-        }
-        for history in target.others.values() {
-            slots.add_other(history, grid);
-        }
-        slots
-    }
-
-    /// Adds another tracked series. It must have a sample in every slot between two of its samples, unless a
-    /// staleness marker ended it.
-    fn add_other(&mut self, history: &History, grid: SlotGrid) {
-        let mut last: Option<(i64, bool)> = None;
-        for sample in history.iter_all() {
-            let slot = grid.slot(sample.ts_ms);
-            if let Some((before, false)) = last {
-                let from = before + 1 - self.first;
-                for index in from.max(0)..(slot - self.first).min(self.other_gap.len() as i64) {
-                    self.other_gap[index as usize] = true;
-                }
-                let in_window = (0..self.other_gap.len() as i64).contains(&(slot - self.first));
-                self.other_duplicates += u64::from(slot == before && !sample.is_stale() && in_window);
-            }
-            last = Some((slot, sample.is_stale()));
+            SlotFault::Repeated { slot, .. } => duplicates += u64::from(slots.contains(&slot)),
         }
     }
-
-    fn is_gap(&self, index: usize) -> bool {
-        self.up[index] == 0 || (!self.failed[index] && (self.probe[index] == 0 || self.other_gap[index]))
-    }
-
-    fn count(&self, score: &mut TargetScore, grid: SlotGrid) {
-        let mut gap_run = 0;
-        for index in 0..self.up.len() {
-            score.expected += 1;
-            score.duplicates += u64::from(self.up[index].max(self.probe[index]).saturating_sub(1));
-            if self.is_gap(index) {
-                gap_run += 1;
-                score.gaps += 1;
-                score.longest_gap = score.longest_gap.max(gap_run);
-                if score.missing_at_ms.len() < MAX_LISTED_GAPS {
-                    score.missing_at_ms.push(grid.middle(self.first + index as i64));
-                }
-                continue;
-            }
-            gap_run = 0;
-            score.filled += 1;
-            score.unanswered += u64::from(self.failed[index]);
-        }
-        score.duplicates = score.duplicates.max(self.other_duplicates);
-    }
-
-    /// Counts the gaps that were scraped but lost, from skipped `probe_seq` values and from slots in which
-    /// only some series lack a sample.
-    fn lost(&self, probe: &History, grid: SlotGrid, served: Option<u64>) -> u64 {
-        let partial_losses =
-            (0..self.up.len()).filter(|index| self.is_gap(*index) && self.probe[*index] > 0).count() as u64;
-        let mut lost = partial_losses;
-        let mut last: Option<&Sample> = None;
-        for sample in probe.non_stale() {
-            if let Some(before) = last {
-                let served_count = (sample.value() - before.value() - 1.0).max(0.0) as u64;
-                lost += self.count_lost(served_count, grid.slot(before.ts_ms) + 1, grid.slot(sample.ts_ms));
-            }
-            last = Some(sample);
-        }
-        let end = self.first + self.up.len() as i64;
-        let (seq, from) = last.map_or((0.0, self.first), |s| (s.value(), grid.slot(s.ts_ms) + 1));
-        let served_count = served.map_or(0, |served| served.saturating_sub(seq as u64));
-        lost + self.count_lost(served_count, from, end)
-    }
-
-    /// Counts the lost scrapes in a range of slots, in which the target served `served_count` scrapes whose
-    /// `probe_seq` did not arrive.
-    fn count_lost(&self, served_count: u64, from: i64, end: i64) -> u64 {
-        let index = |slot: i64| (slot - self.first).clamp(0, self.up.len() as i64) as usize;
-        let range = index(from)..index(end);
-
-        // The target also serves a scrape that times out, which is stored as a failure.
-        let failed = range.clone().filter(|index| self.failed[*index]).count() as u64;
-        let empty = range.filter(|index| self.probe[*index] == 0 && self.is_gap(*index)).count() as u64;
-        served_count.saturating_sub(failed).min(empty)
-    }
-}
-
-/// Returns the role of a metric. `others` lists the additional tracked metrics.
-pub(crate) fn role(metric: &str, identity: u64, others: &[String]) -> SeriesRole {
-    match metric {
-        UP => SeriesRole::Up,
-        PROBE_SEQ => SeriesRole::Probe,
-        _ if others.iter().any(|o| o == metric) => SeriesRole::Other(identity),
-        _ => SeriesRole::Untracked,
-    }
+    (missed, duplicates)
 }
 
 #[cfg(test)]

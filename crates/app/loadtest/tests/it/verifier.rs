@@ -336,22 +336,6 @@ fn incomplete_scrape_is_partial() {
 }
 
 #[test]
-fn tracked_series_has_its_own_gaps() {
-    let mut script = script_with(VerifierOptions { tracked_metrics: vec!["other".to_owned()], ..options() });
-    script.scrape("a", 0..4);
-    let seq = script.serve("a");
-    script
-        .send(vec![
-            series("up", "a", START_MS + 4 * INTERVAL_MS, 1.0),
-            series("probe_seq", "a", START_MS + 4 * INTERVAL_MS, seq),
-        ])
-        .unwrap();
-    script.scrape("a", 5..8);
-    let report = script.report(0..8);
-    assert_eq!((report.gaps, report.lost, report.never_scraped), (1, 1, 0));
-}
-
-#[test]
 fn only_series_of_the_job_are_verified() {
     let mut script = script_with(VerifierOptions { job: Some("other".to_owned()), ..options() });
     script.scrape("a", [0, 5]);

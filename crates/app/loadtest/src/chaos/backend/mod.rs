@@ -11,11 +11,10 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use xxhash_rust::xxh3::Xxh3;
 
 use crate::history::{BadRequest, Metric, Outcome, WrittenSample};
 use crate::receiver::wire::{self, RequestCounts, Sample, Series};
-use crate::receiver::{Accepted, Origin, SampleOrder, WriteHandler, WriteRejection};
+use crate::receiver::{Accepted, Origin, SampleOrder, SeriesLabels, WriteHandler, WriteRejection};
 use crate::targets::PROBE_SEQ;
 
 /// Mimir's default `-distributor.ha-tracker.failover-timeout`.
@@ -52,15 +51,6 @@ struct State {
     progress: HashMap<(u64, usize), i64>,
     writes: Vec<WrittenSample>,
     bad_requests: Vec<BadRequest>,
-}
-
-/// The labels of a series that the backend and the verifier use.
-struct SeriesIdentity<'a> {
-    series: u64,
-    target: usize,
-    metric: Metric,
-    cluster: Option<&'a str>,
-    replica: Option<usize>,
 }
 
 impl Backend {
@@ -192,15 +182,21 @@ impl Backend {
                 continue;
             }
 
-            let identity = identify(&series)?;
-            first.get_or_insert(identity.cluster.zip(identity.replica));
+            let labels = SeriesLabels::read(&series)?;
+            let instance = labels
+                .instance
+                .ok_or_else(|| WriteRejection::Samples("a series has no instance label".to_owned()))?;
+            let target = number("instance", instance, "target-")?;
+            let replica = labels.replica.map(|replica| number("__replica__", replica, "r")).transpose()?;
+            first.get_or_insert(labels.cluster.zip(replica));
+
             for sample in series.samples() {
                 let sample = sample?;
                 writes.push(WrittenSample {
-                    target: identity.target,
-                    replica: identity.replica.unwrap_or(0),
-                    series: identity.series,
-                    metric: identity.metric,
+                    target,
+                    replica: replica.unwrap_or(0),
+                    series: labels.identity,
+                    metric: labels.metric(),
                     timestamp_ms: sample.ts_ms,
                     bits: sample.bits,
                     arrival_ms,
@@ -218,35 +214,9 @@ fn is_padding(series: &Series<'_>) -> bool {
     name.is_some_and(|(_, name)| ![PROBE_SEQ, "up"].contains(&name) && !name.starts_with("scrape_"))
 }
 
-fn identify<'a>(series: &Series<'a>) -> Result<SeriesIdentity<'a>, WriteRejection> {
-    let number = |name: &str, value: &str, prefix: &str| {
-        let number = value.strip_prefix(prefix).and_then(|digits| digits.parse::<usize>().ok());
-        number.ok_or_else(|| {
-            WriteRejection::Samples(format!("a series has the unexpected label {name}={value:?}"))
-        })
-    };
-    let mut hash = Xxh3::new();
-    let (mut target, mut metric, mut cluster, mut replica) = (None, Metric::Other, None, None);
-    for label in series.labels() {
-        let (name, value) = label?;
-        match (name, value) {
-            ("__replica__", _) => {
-                replica = Some(number(name, value, "r")?);
-                // Mimir removes the label, so all replicas write to the same series.
-                continue;
-            }
-            ("__name__", "up") => metric = Metric::Up,
-            ("__name__", PROBE_SEQ) => metric = Metric::Sequence,
-            ("instance", _) => target = Some(number(name, value, "target-")?),
-            ("cluster", _) => cluster = Some(value),
-            _ => {}
-        }
-        for text in [name, value] {
-            hash.update(text.as_bytes());
-            hash.update(&[0xff]);
-        }
-    }
-    let target =
-        target.ok_or_else(|| WriteRejection::Samples("a series has no instance label".to_owned()))?;
-    Ok(SeriesIdentity { series: hash.digest(), target, metric, cluster, replica })
+/// Parses the number that follows a prefix in the value of a label.
+fn number(name: &str, value: &str, prefix: &str) -> Result<usize, WriteRejection> {
+    let number = value.strip_prefix(prefix).and_then(|digits| digits.parse().ok());
+    number
+        .ok_or_else(|| WriteRejection::Samples(format!("a series has the unexpected label {name}={value:?}")))
 }

@@ -13,6 +13,7 @@ use super::allowance::{self, Allowance, MissedSlot};
 use super::{History, Metric, Outcome, TimeRange, WrittenSample};
 use crate::aggregation::{AggregateCheck, WindowCounts};
 use crate::targets::{Scrape, Targets};
+use crate::verifier::{SlotFault, SlotGrid};
 
 /// The guarantee that a violation breaks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -351,9 +352,18 @@ fn slot_deviations(
     phase: i64,
 ) -> Vec<Deviation> {
     let interval = history.interval_ms;
-    let slot = |at_ms: i64| (at_ms - phase).div_euclid(interval);
+    let grid = SlotGrid { interval_ms: interval, phase_ms: phase + interval / 2 };
+    let timestamps = scrapes.iter().map(|delivery| delivery.first.timestamp_ms);
+    // The bounds keep a wildly wrong timestamp from producing millions of slots.
+    let first_ms = timestamps.clone().next().unwrap_or_default().max(history.start_ms - 60_000);
+    let expected = grid.slot(first_ms) + 1..grid.slot(history.end_ms) + 1;
+
     let mut deviations = Vec::new();
-    for (previous, next) in scrapes.iter().zip(&scrapes[1..]) {
+    for fault in grid.faults(timestamps, expected) {
+        let (SlotFault::Missed { slot, next } | SlotFault::Repeated { slot, next }) = fault;
+        // `lifetime` checks the slots before the first scrape and after the last one.
+        let Some([previous, next]) = scrapes.get(next.saturating_sub(1)..=next) else { continue };
+
         let (from_ms, to_ms) = (previous.first.timestamp_ms, next.first.timestamp_ms);
         let (before, after) = (previous.scraper(), next.scraper());
         let neighbors = || {
@@ -364,7 +374,7 @@ fn slot_deviations(
                 history.format_time(to_ms)
             )
         };
-        if slot(from_ms) == slot(to_ms) {
+        if matches!(fault, SlotFault::Repeated { .. }) {
             let detail = format!("scraped twice in one interval, by {}", neighbors());
             deviations.push(Deviation::from_write(
                 next.first,
@@ -372,29 +382,27 @@ fn slot_deviations(
                 detail,
                 allowance::second_owner(history, to_ms),
             ));
+            continue;
         }
         if history.downtimes.iter().any(|downtime| downtime.overlaps(TimeRange::new(from_ms, to_ms))) {
             continue;
         }
 
         let (target, replica) = (next.first.target, next.first.replica);
-        // The bounds keep a wildly wrong timestamp from producing millions of slots.
-        let first = slot(from_ms.max(history.start_ms - 60_000)) + 1;
-        for at_ms in (first..slot(to_ms).min(slot(history.end_ms) + 1)).map(|slot| slot * interval + phase) {
-            let served = TimeRange::new(at_ms - interval / 2, at_ms + interval - 1);
-            if history.is_removed(target, at_ms) || lost.iter().any(|scrape| served.contains(scrape.at_ms)) {
-                continue;
-            }
-            let last_lost = lost.iter().rfind(|scrape| (from_ms..at_ms).contains(&scrape.at_ms));
-            let before = last_lost.map(|scrape| scrape.client.as_str()).or(before);
-            deviations.push(Deviation {
-                kind: ViolationKind::MissedScrape,
-                stream: (target, Some(replica)),
-                at_ms,
-                detail: format!("not scraped between {}", neighbors()),
-                allowance: allowance::missed_slot(history, &MissedSlot { target, at_ms, before, after }),
-            });
+        let at_ms = slot * interval + phase;
+        let served = TimeRange::new(at_ms - interval / 2, at_ms + interval - 1);
+        if history.is_removed(target, at_ms) || lost.iter().any(|scrape| served.contains(scrape.at_ms)) {
+            continue;
         }
+        let last_lost = lost.iter().rfind(|scrape| (from_ms..at_ms).contains(&scrape.at_ms));
+        let before = last_lost.map(|scrape| scrape.client.as_str()).or(before);
+        deviations.push(Deviation {
+            kind: ViolationKind::MissedScrape,
+            stream: (target, Some(replica)),
+            at_ms,
+            detail: format!("not scraped between {}", neighbors()),
+            allowance: allowance::missed_slot(history, &MissedSlot { target, at_ms, before, after }),
+        });
     }
     deviations
 }
