@@ -1,10 +1,12 @@
 //! Runs scenarios with nodes of this binary, for `demo` and `loadtest`.
 
 use std::process::ExitCode;
+use std::sync::Arc;
 
 use anyhow::{Context as _, Result};
 use loadtest::engine::{self, EngineError, EngineOptions, Outcome};
 use loadtest::scenario::Scenario;
+use sandbox::LoadTestSandbox;
 
 /// The conventional exit code after Ctrl-C.
 const INTERRUPTED_EXIT_CODE: u8 = 130;
@@ -20,7 +22,8 @@ pub(super) fn engine_options() -> Result<EngineOptions> {
         "with-parent".to_owned(),
         std::process::id().to_string(),
     ];
-    Ok(EngineOptions { runner, ..EngineOptions::new(binary) })
+    let sandbox = LoadTestSandbox(crate::registry::families());
+    Ok(EngineOptions { runner, sandbox: Some(Arc::new(sandbox)), ..EngineOptions::new(binary) })
 }
 
 /// Runs a scenario and converts its outcome to an exit code.

@@ -27,6 +27,7 @@ const EXAMPLES: &str = "\
 Examples:
   collector loadtest                                    60 targets of 500 series every 2 s; a node joins, one leaves, one is killed
   collector loadtest --targets 300 --mix 90%:500,9%:5000,1%:100000 --interval 15s --for 5m
+  collector loadtest --config config.alloy              test your own pipeline with synthetic targets
   collector loadtest --alloy /usr/bin/alloy             the same with Grafana Alloy, side by side
   collector loadtest --scenario rolling-restart.yaml    run a scenario file; load flags override it
   collector loadtest chaos --seed 1-10                  ten random schedules of overlapping failures
@@ -57,8 +58,8 @@ pub struct Options {
     /// YAML file with the scenario's steps and limits (docs/development/load-test-scenarios.md)
     #[arg(long, value_name = "FILE")]
     scenario: Option<PathBuf>,
-    /// Node configuration to use instead of the generated one; {{SD_URL}}, {{WRITE_URL}} and {{INTERVAL}} are
-    /// substituted
+    /// Configuration to test: a file, a directory or a prometheus.yml. Its discovery is replaced and its
+    /// writers are redirected
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
     /// Additional argument for every node; may be repeated

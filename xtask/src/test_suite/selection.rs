@@ -81,7 +81,12 @@ const AREAS: &[Area] = &[
         scenarios: "real_servers::kafka_delivery",
         root_tests: "compat/databases/kafka/ compat/log-sources/kafka/ registry::tests::receiver_matrix_kafka",
     },
-    Area { name: "loadtest", packages: "loadtest", scenarios: "chaos loadtest retry_policy", root_tests: "" },
+    Area {
+        name: "loadtest",
+        packages: "loadtest sandbox",
+        scenarios: "chaos loadtest retry_policy",
+        root_tests: "",
+    },
     Area {
         name: "logs",
         packages: "local-components loki-components stages tail",

@@ -2,12 +2,12 @@
 
 use std::path::Path;
 
-use anyhow::{Context as _, Result, bail};
-use syntax::ast::{Block, Body};
-use syntax::{Value, quoted};
+use anyhow::{Result, bail};
+use sandbox::modules::{Location, Visitor, Walker};
+use syntax::ast::Block;
 
 use super::{Addresses, Transport, is_connection_setting};
-use crate::edit::{Edits, attribute, blocks};
+use crate::edit::{Edits, blocks};
 
 /// Top-level blocks that are removed. The agents' own logs and traces always differ, `remotecfg` would load
 /// writers that are not redirected, and `http` could lock the comparison out of the readiness route.
@@ -49,8 +49,6 @@ const SHARED_FILES: [(&str, &str); 5] = [
     ("otelcol.receiver.filelog", "delete_after_read"),
     ("otelcol.storage.file", "directory"),
 ];
-/// The maximum nesting of imported modules, which also ends import cycles.
-const MAX_IMPORT_DEPTH: usize = 16;
 
 /// Rewrites configuration files.
 pub struct Redirect<'a> {
@@ -59,74 +57,10 @@ pub struct Redirect<'a> {
     pub removed: Vec<String>,
 }
 
-/// The file that is being rewritten.
-struct Module<'a> {
-    /// The value of `module_path`.
-    directory: &'a Path,
-    depth: usize,
-    edits: Edits,
-}
-
-impl Redirect<'_> {
-    /// Returns the rewritten text of a file, or of all `*.alloy` files in a directory.
-    pub fn path(&mut self, path: &Path, prefix: &str, depth: usize) -> Result<String> {
-        let failed = || format!("failed to read {}", path.display());
-        let path = std::path::absolute(path).with_context(failed)?;
-        let (directory, mut files) = if path.is_dir() {
-            let entries = std::fs::read_dir(&path).with_context(failed)?.flatten().map(|entry| entry.path());
-            let is_config =
-                |file: &std::path::PathBuf| file.is_file() && file.extension() == Some("alloy".as_ref());
-            (path.as_path(), entries.filter(is_config).collect())
-        } else {
-            (path.parent().unwrap_or(&path), vec![path.clone()])
-        };
-        files.sort();
-        let mut rewritten = String::new();
-        for file in files {
-            let name = file.display().to_string();
-            let bytes = std::fs::read(&file).with_context(|| format!("failed to read {name}"))?;
-            let text =
-                syntax::source_from_bytes(&name, &bytes).map_err(|error| anyhow::anyhow!("{error}"))?;
-            rewritten += &self.text(&name, text.trim_start_matches('\u{feff}'), directory, prefix, depth)?;
-            rewritten.push('\n');
-        }
-        Ok(rewritten)
-    }
-
-    fn text(
-        &mut self,
-        name: &str,
-        text: &str,
-        directory: &Path,
-        prefix: &str,
-        depth: usize,
-    ) -> Result<String> {
-        let (file, diagnostics) = syntax::parse(name, text);
-        if diagnostics.has_errors() {
-            bail!("{diagnostics}");
-        }
-        let mut module = Module { directory, depth, edits: Edits::default() };
-        // The rewritten file is in another directory, and imported files become strings.
-        for reference in syntax::references_in_body(&file.body) {
-            if let Some((_, span)) = reference.path.first().filter(|(name, _)| name == "module_path") {
-                module.edits.replace(span.range(), quoted(&directory.to_string_lossy()));
-            }
-        }
-        self.body(&file.body, prefix, &mut module)?;
-        Ok(module.edits.apply(text))
-    }
-
-    fn body(&mut self, body: &Body, prefix: &str, module: &mut Module<'_>) -> Result<()> {
-        for block in body.blocks() {
-            let location = || format!("{}:{}: {}", block.file(), block.span().start, block.id());
-            self.block(block, &format!("{prefix}{}", block.id()), module).with_context(location)?;
-        }
-        Ok(())
-    }
-
-    fn block(&mut self, block: &Block, id: &str, module: &mut Module<'_>) -> Result<()> {
+impl Visitor for Redirect<'_> {
+    fn visit(&mut self, block: &Block, location: &Location<'_>, edits: &mut Edits) -> Result<()> {
         let name = block.full_name();
-        let edits = &mut module.edits;
+        let id = &location.id_of(block);
         edits.remove(block, |argument| SHARED_FILES.contains(&(name.as_str(), argument)));
         // Each message of a subscription reaches only one of its readers.
         let is_subscriber = name == "loki.source.gcplog" && blocks(block, "pull").next().is_some();
@@ -148,47 +82,22 @@ impl Redirect<'_> {
                     edits.remove(settings, |name| MYSQL_UPDATES.contains(&name));
                 }
             }
-            "declare" => self.body(&block.body, &format!("{id}/"), module)?,
-            "foreach" => {
-                for template in blocks(block, "template") {
-                    self.body(&template.body, &format!("{id}/"), module)?;
-                }
-            }
-            name if name.starts_with("import.") => self.import(block, id, module)?,
             "prometheus.remote_write" => self.endpoints(block, id, "/api/v1/write", edits)?,
             "loki.write" => self.endpoints(block, id, "/loki/api/v1/push", edits)?,
             "pyroscope.write" => self.endpoints(block, id, "", edits)?,
             name if name.starts_with("otelcol.exporter.") && !LOCAL_EXPORTERS.contains(&name) => {
                 self.otlp_exporter(block, id, edits)?;
             }
-            _ => self.listeners(block, id, edits)?,
+            _ => self.listeners(block, location, edits)?,
         }
         Ok(())
     }
+}
 
-    /// Replaces an import with its rewritten content, because a module can contain writers.
-    fn import(&mut self, block: &Block, id: &str, module: &mut Module<'_>) -> Result<()> {
-        const REMEDY: &str = "save the module in a file, and import it with import.file and a constant path";
-        if module.depth == MAX_IMPORT_DEPTH {
-            bail!("imports are nested more than {MAX_IMPORT_DEPTH} deep; remove the import cycle");
-        }
-        let constant = |name: &str| {
-            constant(block, name, module.directory).with_context(|| {
-                format!(
-                    "{name} is known only at run time, so the module's writers cannot be redirected; {REMEDY}"
-                )
-            })
-        };
-        let (prefix, depth) = (format!("{id}/"), module.depth + 1);
-        let content = match block.full_name().as_str() {
-            "import.file" => self.path(Path::new(&constant("filename")?), &prefix, depth)?,
-            "import.string" => self.text(id, &constant("content")?, module.directory, &prefix, depth)?,
-            _ => bail!("the writers of a remote module cannot be redirected; {REMEDY}"),
-        };
-        let label = quoted(block.label().unwrap_or_default());
-        let replacement = format!("import.string {label} {{\ncontent = {}\n}}", quoted(&content));
-        module.edits.replace(block.span().range(), replacement);
-        Ok(())
+impl Redirect<'_> {
+    /// Returns the rewritten text of a file, or of all `*.alloy` files in a directory.
+    pub fn path(&mut self, path: &Path) -> Result<String> {
+        Walker::new(self).path(path)
     }
 
     fn endpoints(&mut self, block: &Block, id: &str, path: &str, edits: &mut Edits) -> Result<()> {
@@ -225,7 +134,8 @@ impl Redirect<'_> {
         Ok(())
     }
 
-    fn listeners(&mut self, block: &Block, id: &str, edits: &mut Edits) -> Result<()> {
+    fn listeners(&mut self, block: &Block, location: &Location<'_>, edits: &mut Edits) -> Result<()> {
+        let id = &location.id_of(block);
         let mut listen = |edits: &mut Edits, listener: &Block, argument: &str, name: String, transport| {
             let address = self.addresses.listener(&name, transport)?;
             edits.remove(listener, |name| ["tls", "tls_config", "transport"].contains(&name));
@@ -263,7 +173,7 @@ impl Redirect<'_> {
             "loki.source.gelf" => listen(edits, block, "listen_address", id.to_owned(), Transport::Udp)?,
             "loki.source.syslog" => {
                 for (index, listener) in blocks(block, "listener").enumerate() {
-                    let is_udp = constant(listener, "protocol", Path::new("")).as_deref() == Some("udp");
+                    let is_udp = location.constant::<String>(listener, "protocol").as_deref() == Some("udp");
                     let transport = if is_udp { Transport::Udp } else { Transport::Tcp };
                     listen(edits, listener, "address", format!("{id}[{index}]"), transport)?;
                 }
@@ -310,15 +220,6 @@ impl Redirect<'_> {
     }
 }
 
-/// Evaluates a string attribute that depends on no component.
-fn constant(block: &Block, name: &str, directory: &Path) -> Option<String> {
-    let options =
-        syntax::StdlibOptions { stability: syntax::Stability::Experimental, version: String::new() };
-    let scope = syntax::stdlib::root(&options);
-    let scope = scope.child().with("module_path", Value::String(directory.to_string_lossy().as_ref().into()));
-    syntax::eval(&attribute(block, name)?.value, &scope).ok()?.as_str().map(str::to_owned)
-}
-
 #[cfg(test)]
 mod tests {
     use super::super::Numbered;
@@ -331,7 +232,7 @@ mod tests {
         }
         let mut addresses = Numbered::default();
         let mut redirect = Redirect { addresses: &mut addresses, removed: Vec::new() };
-        let text = redirect.path(&directory.path().join(files[0].0), "", 0)?;
+        let text = redirect.path(&directory.path().join(files[0].0))?;
         assert!(!syntax::parse("rewritten", &text).1.has_errors(), "{text}");
         Ok((text, addresses.0))
     }

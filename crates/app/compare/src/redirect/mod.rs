@@ -10,22 +10,9 @@ use std::net::SocketAddr;
 use std::path::Path;
 
 use anyhow::{Context as _, Result};
+use sandbox::is_connection_setting;
 
 use crate::agent::{Programs, Reference, Side};
-
-/// The authentication, TLS and proxy settings of a remote write or Loki endpoint, by prefix.
-const CONNECTION_SETTINGS: [&str; 10] = [
-    "authorization",
-    "azuread",
-    "basic_auth",
-    "bearer_token",
-    "google_iam",
-    "no_proxy",
-    "oauth2",
-    "proxy_",
-    "sigv4",
-    "tls_config",
-];
 
 /// The protocol of a listener.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -67,7 +54,7 @@ pub fn rewrite(
     match programs.reference {
         Reference::Alloy => {
             let mut redirect = alloy::Redirect { addresses, removed: Vec::new() };
-            let text = redirect.path(path, "", 0)?;
+            let text = redirect.path(path)?;
             Ok(Rewritten { text, disabled: redirect.removed })
         }
         Reference::Prometheus => {
@@ -87,10 +74,6 @@ fn read_yaml(path: &Path) -> Result<yaml::Section> {
     let bytes = std::fs::read(path).with_context(failed)?;
     let text = syntax::decode_text(&bytes).with_context(failed)?;
     yaml::parse(&text).with_context(failed)
-}
-
-fn is_connection_setting(name: &str) -> bool {
-    CONNECTION_SETTINGS.iter().any(|prefix| name.starts_with(prefix))
 }
 
 /// Assigns consecutive ports, and records their names.

@@ -13,7 +13,7 @@ use super::config::refresh;
 use super::environment::TestEnvironment;
 use super::timeline::{CheckpointKind, StepResult};
 use crate::clock::{millis, now_ms};
-use crate::local_cluster::{Node, PartitionMode, State};
+use crate::local_cluster::{ActiveTarget, Node, PartitionMode, State};
 use crate::scenario::{Action, ConfigChange, NodeSelection, ReceiverFault, TargetChange};
 use crate::scheduler;
 use crate::targets::Targets;
@@ -73,9 +73,7 @@ impl TestEnvironment {
         let mut instances = HashSet::new();
         for node in self.nodes(indices) {
             match node.targets().await {
-                Ok(targets) => {
-                    instances.extend(targets.into_iter().filter_map(|t| t.labels.get("instance").cloned()))
-                }
+                Ok(targets) => instances.extend(targets.iter().filter_map(ActiveTarget::instance)),
                 Err(_) => instances.extend(self.monitor.lock().targets_owned_by(node.name())),
             }
         }
@@ -243,9 +241,9 @@ impl TestEnvironment {
         indices: &NodeIndices,
         apart: Duration,
     ) -> Result<(), EngineError> {
-        let text = match (change, &self.templates[number]) {
-            (ConfigChange::Append(blocks), _) => format!("{}\n{blocks}\n", self.config.lock()),
-            (ConfigChange::Template(_), template) => template.clone().unwrap_or_default(),
+        let text = match change {
+            ConfigChange::Append(_) => format!("{}\n{}\n", self.config.lock(), self.changes[number]),
+            ConfigChange::Template(_) => self.changes[number].clone(),
         };
         self.config.lock().clone_from(&text);
         self.cluster.set_config(&text);

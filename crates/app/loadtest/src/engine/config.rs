@@ -1,14 +1,15 @@
-//! The configuration of the nodes: either a generated pipeline or the user's template with its placeholders
-//! filled in.
+//! The configuration of the nodes: a generated pipeline, or the user's after a [`Sandbox`] has rewritten it.
 
+use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
 
-use super::{EngineError, writers};
+use super::EngineError;
 use crate::alloy::Pipeline;
 use crate::receiver::Receiver;
-use crate::scenario::{Action, ConfigChange, Scenario, read_text};
+use crate::scenario::{Action, ConfigChange, Scenario};
 use crate::targets::Targets;
+use crate::verifier;
 
 /// The `batch_send_deadline` of a generated configuration.
 pub(super) const BATCH_DEADLINE: Duration = Duration::from_secs(1);
@@ -16,12 +17,49 @@ pub(super) const BATCH_DEADLINE: Duration = Duration::from_secs(1);
 /// it.
 const MIN_REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The HTTP service discovery URL.
-const SD_URL: &str = "{{SD_URL}}";
-/// The remote write URL.
-pub(super) const WRITE_URL: &str = "{{WRITE_URL}}";
-/// The scrape interval, such as `2000ms`.
-const INTERVAL: &str = "{{INTERVAL}}";
+/// Rewrites a user's configuration so that it contacts only the load test. The program provides it, because
+/// that takes the list of components.
+pub trait Sandbox: std::fmt::Debug + Send + Sync {
+    /// Rewrites the scenario's `config` and the changes of its steps. May block the thread.
+    ///
+    /// # Errors
+    /// Fails if a file or a module cannot be read or parsed.
+    fn isolate(&self, scenario: &Scenario, endpoints: &Endpoints<'_>) -> Result<Isolated, EngineError>;
+}
+
+/// What replaces the systems that a configuration names.
+#[derive(Clone, Debug)]
+pub struct Endpoints<'a> {
+    /// The URL of the HTTP service discovery.
+    pub sd_url: String,
+    /// How often the nodes poll it.
+    pub refresh: Duration,
+    /// The address that serves all targets.
+    pub targets: SocketAddr,
+    /// The URL of the verifying receiver.
+    pub write_url: String,
+    /// The address that accepts and discards OTLP.
+    pub discard: SocketAddr,
+    /// A directory that exists during the run.
+    pub scratch: &'a Path,
+    /// The directory that contains those of the nodes, if the user has chosen one.
+    pub dir: Option<&'a Path>,
+}
+
+/// The configurations of a scenario, safe to run.
+#[derive(Clone, Debug, Default)]
+pub struct Isolated {
+    /// The initial configuration, unless it is generated.
+    pub config: Option<String>,
+    /// The configuration or the appended blocks of each step. Empty for other actions.
+    pub changes: Vec<String>,
+    /// The number of jobs that share the targets.
+    pub jobs: usize,
+    /// What the verifier needs to know.
+    pub pipeline: verifier::Pipeline,
+    /// What was replaced or left out.
+    pub notes: Vec<String>,
+}
 
 /// The discovery refresh interval.
 pub(super) fn refresh(scenario: &Scenario) -> Duration {
@@ -45,76 +83,28 @@ pub(super) fn generate(
     .to_string()
 }
 
-/// Reads a template, which may write samples only to the load test.
-pub(super) fn template(file: &Path) -> Result<String, EngineError> {
-    let template_error = |reason| EngineError::Template { file: file.to_owned(), reason };
-    let text = read_text(file).map_err(template_error)?;
-    match [SD_URL, WRITE_URL].into_iter().find(|placeholder| !text.contains(placeholder)) {
-        None => writers::check(&text).map(|()| text).map_err(template_error),
-        Some(missing) => Err(template_error(format!(
-            "missing {missing}: a template uses {SD_URL} for the URL of discovery.http, {WRITE_URL} for \
-             the URL of prometheus.remote_write and {INTERVAL} for the scrape interval"
-        ))),
+/// Returns the configurations of a scenario. Without a sandbox, the calling test may only append blocks.
+pub(super) fn isolate(
+    sandbox: Option<&dyn Sandbox>,
+    scenario: &Scenario,
+    endpoints: &Endpoints<'_>,
+) -> Result<Isolated, EngineError> {
+    if let Some(sandbox) = sandbox {
+        return sandbox.isolate(scenario, endpoints);
     }
-}
 
-/// Reads the templates of all steps that have one. Called before anything starts.
-pub(super) fn templates(scenario: &Scenario) -> Result<Vec<Option<String>>, EngineError> {
-    let read_step_template = |action: &Action| match action {
-        Action::Configure(ConfigChange::Template(file), _) => template(file).map(Some),
-        Action::Configure(ConfigChange::Append(blocks), _) => {
-            writers::check_appended(blocks).map(|()| None).map_err(|reason| EngineError::Template {
-                file: scenario.name.clone().into(),
-                reason: format!("append: {reason}"),
-            })
-        }
-        _ => Ok(None),
+    let rejected = |file: &Path| EngineError::Template {
+        file: file.to_owned(),
+        reason: "a configuration file needs a sandbox".to_owned(),
     };
-    scenario.steps.iter().map(|step| read_step_template(&step.action)).collect()
-}
-
-/// Replaces the placeholders of a template.
-pub(super) fn fill(template: &str, targets: &Targets, receiver: &Receiver, scenario: &Scenario) -> String {
-    let interval = format!("{}ms", scenario.interval().as_millis());
-    template
-        .replace(SD_URL, &targets.sd_url())
-        .replace(WRITE_URL, &receiver.url())
-        .replace(INTERVAL, &interval)
-}
-
-#[cfg(test)]
-mod tests {
-    use std::sync::Arc;
-
-    use super::*;
-    use crate::receiver::Sink;
-    use crate::targets::TargetOptions;
-
-    #[tokio::test]
-    async fn template_placeholders_are_required_and_filled() {
-        let dir = tempfile::tempdir().unwrap();
-        let file = dir.path().join("my.alloy");
-        std::fs::write(&file, "url = \"{{SD_URL}}\"\nevery = \"{{INTERVAL}}\"\nto = \"{{WRITE_URL}}\"")
-            .unwrap();
-        let targets = Targets::start(TargetOptions::default()).await.unwrap();
-        let receiver = Receiver::start(Arc::new(Sink)).await.unwrap();
-        let filled = fill(&template(&file).unwrap(), &targets, &receiver, &Scenario::default());
-        assert_eq!(
-            filled,
-            format!("url = \"{}\"\nevery = \"2000ms\"\nto = \"{}\"", targets.sd_url(), receiver.url())
-        );
-
-        std::fs::write(&file, "// {{SD_URL}} {{WRITE_URL}}\nremotecfg {}").unwrap();
-        assert!(template(&file).unwrap_err().to_string().contains("my.alloy: line 2: remotecfg: "));
-
-        std::fs::write(&file, "url = \"{{SD_URL}}\"").unwrap();
-        let error = template(&file).unwrap_err();
-        assert!(
-            error.is_usage() && error.to_string().contains("my.alloy: missing {{WRITE_URL}}: "),
-            "{error}"
-        );
-        assert!(
-            template(&dir.path().join("none")).unwrap_err().to_string().contains("failed to read the file")
-        );
+    if let Some(file) = &scenario.cluster.config {
+        return Err(rejected(file));
     }
+
+    let changes = scenario.steps.iter().map(|step| match &step.action {
+        Action::Configure(ConfigChange::Template(file), _) => Err(rejected(file)),
+        Action::Configure(ConfigChange::Append(blocks), _) => Ok(blocks.clone()),
+        _ => Ok(String::new()),
+    });
+    Ok(Isolated { changes: changes.collect::<Result<_, _>>()?, ..Isolated::default() })
 }

@@ -3,24 +3,29 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures_util::future::OptionFuture;
+use http::{Request, Response};
 use parking_lot::Mutex;
+use tempfile::TempDir;
 use tokio::time::{Instant, sleep};
 
 use super::aggregates::{self, AggregateFlow};
-use super::config::{BATCH_DEADLINE, fill, generate, template, templates};
+use super::config::{BATCH_DEADLINE, Endpoints, Isolated, generate, isolate, refresh};
 use super::monitor::{ClusterMonitor, poll_all};
 use super::screen::Screen;
 use super::timeline::{Checkpoint, CheckpointKind, Timeline};
+use super::warm_up::WarmUp;
 use super::{EngineError, EngineOptions};
 use crate::clock::{millis, now_ms};
+use crate::http::{Buffered, LOOPBACK, Server};
 use crate::local_cluster::{ClusterError, ClusterOptions, LocalCluster, Startup, State};
 use crate::logs::flow::LogFlow;
 use crate::otlp::OtlpFlow;
 use crate::process::Stopped;
 use crate::receiver::Receiver;
 use crate::report::{Footprints, Report, RunData};
-use crate::scenario::{Allowance, DEFAULT_LOAD, Scenario};
+use crate::scenario::{Action, Allowance, ConfigChange, DEFAULT_LOAD, Scenario};
 use crate::scheduler;
 use crate::targets::{TargetOptions, Targets};
 use crate::verifier::{Verifier, VerifierOptions};
@@ -28,12 +33,8 @@ use crate::verifier::{Verifier, VerifierOptions};
 /// The minimum refresh interval of the table. It grows by a second per 1,000 targets, because each refresh
 /// lists the targets of every node.
 const MIN_REDRAW_INTERVAL: Duration = Duration::from_secs(1);
-/// The timeout for the first samples after all nodes are ready, in addition to two intervals.
-const FIRST_SAMPLES_TIMEOUT: Duration = Duration::from_secs(30);
 /// The timeout for the last samples, in addition to two intervals. They may be queued behind a backlog.
 const LAST_SAMPLES_TIMEOUT: Duration = Duration::from_secs(60);
-/// The batch deadline assumed for a user's configuration: Alloy's default.
-const DEFAULT_BATCH_DEADLINE: Duration = Duration::from_secs(5);
 /// The time allowed for a scrape and a request in flight.
 const IN_FLIGHT_MARGIN: Duration = Duration::from_millis(500);
 /// The minimum and maximum number of samples that the verifier keeps per series.
@@ -55,8 +56,12 @@ pub(crate) struct TestEnvironment {
     pub(crate) timeline: Timeline,
     /// The current configuration.
     pub(crate) config: Mutex<String>,
-    /// The configuration of each step that has a template.
-    pub(crate) templates: Vec<Option<String>>,
+    /// The text of each step that changes the configuration.
+    pub(crate) changes: Vec<String>,
+    /// How the tested configuration differs from the user's.
+    notes: Vec<String>,
+    _discard: Server,
+    _scratch: TempDir,
     pub(crate) monitor: Mutex<ClusterMonitor>,
     /// The maximum age of a sample that a node has not sent yet.
     pub(crate) max_unsent_age: Duration,
@@ -66,25 +71,42 @@ impl TestEnvironment {
     /// Starts the targets, receiver and cluster, and waits for a sample from every target. The scenario's
     /// clock starts then.
     pub(crate) async fn start(
-        options: EngineOptions,
-        scenario: Scenario,
+        mut options: EngineOptions,
+        mut scenario: Scenario,
         screen: &Screen,
     ) -> Result<Self, EngineError> {
-        let template = scenario.cluster.config.as_deref().map(template).transpose()?;
-        let templates = templates(&scenario)?;
         let listed = scenario.load.targets(DEFAULT_LOAD);
         let targets =
             Targets::start(TargetOptions { targets: scenario.max_targets(), ..listed.clone() }).await?;
         targets.list_first(listed.targets);
-        screen.line(&start_message(&scenario));
         let verifier = Verifier::new(verifier_options(&scenario, &targets));
         let receiver = Receiver::start(verifier.clone()).await.map_err(EngineError::Receiver)?;
-        let max_unsent_age = IN_FLIGHT_MARGIN
-            + if template.is_some() {
-                DEFAULT_BATCH_DEADLINE
-            } else {
-                BATCH_DEADLINE.min(scenario.interval())
-            };
+        let accept = Buffered(|_: Request<Bytes>| std::future::ready(Response::new(Bytes::new())));
+        let discard = Server::bind(LOOPBACK, Arc::new(accept)).await.map_err(EngineError::Receiver)?;
+        let scratch = tempfile::tempdir().map_err(EngineError::Receiver)?;
+
+        let endpoints = Endpoints {
+            sd_url: targets.sd_url(),
+            refresh: refresh(&scenario),
+            targets: targets.listen_address(),
+            write_url: receiver.url(),
+            discard: discard.address(),
+            scratch: scratch.path(),
+            dir: options.dir.as_deref(),
+        };
+        let Isolated { config, mut changes, jobs, pipeline, mut notes } =
+            isolate(options.sandbox.as_deref(), &scenario, &endpoints)?;
+        notes.iter().for_each(|note| screen.line(note));
+        screen.line(&start_message(&scenario));
+
+        if config.is_some() {
+            verifier.follow(pipeline);
+            scenario.batch_deadline = pipeline.batch_deadline;
+            options.arguments.extend(stability_flag(&scenario));
+        }
+        let max_unsent_age =
+            IN_FLIGHT_MARGIN + BATCH_DEADLINE.min(scenario.interval()).max(scenario.batch_deadline);
+
         let logs = match scenario.logs {
             Some(load) => Some(LogFlow::new(load, scenario.length()).await?),
             None => None,
@@ -103,23 +125,37 @@ impl TestEnvironment {
         ];
         let blocks: String = blocks.into_iter().flatten().collect();
         let extra_receivers: &[&str] = if aggregates.is_some() { &aggregates::RECEIVERS } else { &[] };
-        let fill = |text: &String| fill(text, &targets, &receiver, &scenario) + &blocks;
-        let config = template
-            .as_ref()
-            .map_or_else(|| generate(&targets, &receiver, &scenario, extra_receivers) + &blocks, fill);
-        let templates = templates.iter().map(|template| template.as_ref().map(fill)).collect();
-        let cluster = Arc::new(LocalCluster::start(cluster(options, &scenario, config.clone())).await?);
+        let config =
+            config.unwrap_or_else(|| generate(&targets, &receiver, &scenario, extra_receivers)) + &blocks;
+        for (step, change) in scenario.steps.iter().zip(&mut changes) {
+            if matches!(step.action, Action::Configure(ConfigChange::Template(_), _)) {
+                change.push_str(&blocks);
+            }
+        }
+
+        let mut cluster = cluster(options, &scenario, config.clone());
+        if !pipeline.window.is_zero() {
+            cluster.startup = Startup::Together;
+        }
+        let cluster = Arc::new(LocalCluster::start(cluster).await?);
         screen.line(&format!(
             "all nodes are ready; waiting for the first samples of {} targets",
             targets.listed_count()
         ));
-        wait_for_first_samples(
-            &targets,
-            &verifier,
-            &cluster,
-            FIRST_SAMPLES_TIMEOUT + 2 * scenario.interval(),
-        )
-        .await?;
+
+        let warm_up = WarmUp {
+            targets: &targets,
+            verifier: &verifier,
+            cluster: &cluster,
+            interval: scenario.interval(),
+        };
+        if scenario.cluster.config.is_none() {
+            warm_up.wait_for_all_targets().await?;
+        } else if let Some(note) = warm_up.learn(pipeline, jobs).await? {
+            screen.line(&note);
+            notes.push(note);
+        }
+
         let timeline = Timeline::new(now_ms(), scenario.steps.len());
         verifier.expect((0..targets.listed_count()).map(Targets::instance), timeline.start_time().started_ms);
         let (config, monitor, baseline) = (Mutex::new(config), Mutex::default(), Mutex::default());
@@ -135,7 +171,10 @@ impl TestEnvironment {
             baseline,
             timeline,
             config,
-            templates,
+            changes,
+            notes,
+            _discard: discard,
+            _scratch: scratch,
             monitor,
             max_unsent_age,
         })
@@ -240,6 +279,7 @@ impl TestEnvironment {
             growth,
             longest_stall_ms: u64::try_from(longest_stall.as_millis()).unwrap_or(u64::MAX),
         });
+        report.config_notes.clone_from(&self.notes);
         if let Some(aggregates) = &self.aggregates {
             report.aggregates = Some(aggregates.report(self.timeline.start_time().started_ms..end_ms).await);
         }
@@ -275,7 +315,7 @@ impl TestEnvironment {
         let deadline = Instant::now() + LAST_SAMPLES_TIMEOUT + 2 * self.scenario.interval();
         while Instant::now() < deadline {
             let live = self.verifier.live();
-            if listed.iter().all(|target| live.get(target).is_some_and(|l| l.newest_ms >= end_ms)) {
+            if listed.iter().all(|target| live.get(target).is_none_or(|l| l.newest_ms >= end_ms)) {
                 return;
             }
             sleep(Duration::from_millis(100)).await;
@@ -305,29 +345,12 @@ fn schedule(scenario: &Scenario) -> Vec<(Duration, CheckpointKind)> {
     schedule
 }
 
-async fn wait_for_first_samples(
-    targets: &Targets,
-    verifier: &Verifier,
-    cluster: &LocalCluster,
-    timeout: Duration,
-) -> Result<(), EngineError> {
-    let deadline = Instant::now() + timeout;
-    loop {
-        let received_targets = verifier.targets_seen();
-        if received_targets >= targets.listed_count() {
-            return Ok(());
-        }
-        if Instant::now() >= deadline {
-            let log = cluster.node(0).map(|n| n.log_tail()).unwrap_or_default();
-            return Err(EngineError::NoSamples {
-                received: received_targets,
-                targets: targets.listed_count(),
-                timeout,
-                log,
-            });
-        }
-        sleep(Duration::from_millis(50)).await;
-    }
+/// Returns the flag that permits all features, because the test does not know the flags used in production.
+fn stability_flag(scenario: &Scenario) -> Option<String> {
+    const FLAG: &str = "--stability.level";
+
+    let is_set = scenario.cluster.arguments.iter().any(|argument| argument.starts_with(FLAG));
+    (!is_set).then(|| format!("{FLAG}=experimental"))
 }
 
 /// Returns verifier options that retain the whole scenario, within bounds.

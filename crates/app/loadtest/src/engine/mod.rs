@@ -8,10 +8,11 @@ mod environment;
 mod monitor;
 mod screen;
 mod timeline;
-mod writers;
+mod warm_up;
 
 use std::path::PathBuf;
 use std::pin::pin;
+use std::sync::Arc;
 
 use crate::local_cluster::{ClusterError, Launch};
 use crate::logs::flow::LogFlow;
@@ -20,6 +21,7 @@ use crate::process::interrupted;
 use crate::report::{CostColumns, Report, side_by_side, table, table_with};
 use crate::scenario::{NodeSelector, Scenario, ScenarioError, check};
 use crate::targets::TargetsError;
+pub use config::{Endpoints, Isolated, Sandbox};
 use environment::TestEnvironment;
 use screen::Screen;
 pub use timeline::Event;
@@ -50,6 +52,8 @@ pub struct EngineOptions {
     pub json: bool,
     /// Whether the tables report the CPU and memory of the nodes.
     pub costs: CostColumns,
+    /// Rewrites the user's configurations.
+    pub sandbox: Option<Arc<dyn Sandbox>>,
 }
 
 impl EngineOptions {
@@ -68,6 +72,7 @@ impl EngineOptions {
             plain: false,
             json: false,
             costs: CostColumns::Shown,
+            sandbox: None,
         }
     }
 
@@ -148,6 +153,12 @@ pub enum EngineError {
     /// The task of a step panicked or was canceled.
     #[error("a step was aborted: {0}")]
     Task(#[from] tokio::task::JoinError),
+    /// The targets are scraped, but the user's pipeline forwards nothing.
+    #[error(
+        "the targets are scraped, but no sample reached a writer within {0:?}; they expose the metrics of \
+         node_exporter, so let the filters keep `up` or some `node_*` metrics"
+    )]
+    NothingForwarded(std::time::Duration),
     /// The first samples did not arrive in time.
     #[error(
         "only {received} of {targets} targets were scraped and received within {timeout:?} after all nodes \

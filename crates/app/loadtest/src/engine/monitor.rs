@@ -9,7 +9,7 @@ use tokio::task::JoinSet;
 
 use crate::clock::{millis, now_ms};
 use crate::http::FetchError;
-use crate::local_cluster::{LocalCluster, Node, State, metric_sum};
+use crate::local_cluster::{ActiveTarget, LocalCluster, Node, State, metric_sum};
 use crate::report::NodeCost;
 use crate::stats::ProcessStats;
 use crate::verifier::{LiveCounters, Verifier};
@@ -229,7 +229,7 @@ impl ClusterMonitor {
                 continue;
             };
             history.gaps += now.gaps - before.gaps;
-            history.duplicates += now.duplicates - before.duplicates;
+            history.duplicates += now.duplicates.saturating_sub(before.duplicates);
         }
         self.live = live;
         let sum = |counter: fn(&LiveCounters) -> u64| self.live.values().map(counter).sum();
@@ -342,9 +342,8 @@ pub(crate) async fn poll_all(cluster: &LocalCluster) -> Vec<(String, PollResult)
 async fn poll_node(node: Arc<Node>) -> PollResult {
     let (targets, metrics, peers) =
         tokio::join!(with_timeout(node.targets()), with_timeout(node.metrics()), with_timeout(node.peers()));
-    let instance = |t: crate::local_cluster::ActiveTarget| t.labels.get("instance").cloned();
     PollResult {
-        targets: targets.map(|all| all.into_iter().filter_map(instance).collect()),
+        targets: targets.map(|all| all.iter().filter_map(ActiveTarget::instance).collect()),
         scraped: metrics.as_deref().and_then(scraped_samples),
         sent: metrics.and_then(|text| metric_sum(&text, SENT_SAMPLES_METRIC)),
         state: peers.and_then(|all| all.into_iter().find(|p| p.is_self)).map(|p| p.state),

@@ -8,6 +8,7 @@ use serde::Deserialize;
 use super::Node;
 use crate::http::Client;
 pub use crate::http::FetchError;
+use crate::targets::Targets;
 
 /// The request timeout, so that a suspended node does not block the caller.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
@@ -26,6 +27,14 @@ pub struct ActiveTarget {
     pub last_error: String,
     /// The node that scrapes the target. Set only in cluster-wide responses.
     pub owner: Option<String>,
+}
+
+impl ActiveTarget {
+    /// Returns the name of the synthetic target, without the port that a user's configuration sees.
+    pub(crate) fn instance(&self) -> Option<String> {
+        let instance = self.labels.get("instance")?;
+        Some(Targets::instance_in(instance).unwrap_or(instance).to_owned())
+    }
 }
 
 /// A cluster member as seen by the queried node (`/api/v0/web/peers`).

@@ -28,7 +28,7 @@ impl Endpoint {
 
     /// Responds to a node's compressed request, which arrived at `at_ms` (Unix milliseconds).
     pub async fn respond(&self, node: &str, body: &[u8], at_ms: i64) -> Response<String> {
-        self.respond_to(Origin { node, tenant: "" }, body, at_ms).await
+        self.respond_to(Origin { node, ..Origin::default() }, body, at_ms).await
     }
 
     pub(super) async fn respond_to(&self, origin: Origin<'_>, body: &[u8], at_ms: i64) -> Response<String> {

@@ -34,6 +34,8 @@ use wire::{Malformed, RequestCounts};
 /// The maximum request size, compressed or decompressed. Prometheus has used this limit since its remote-read
 /// advisory.
 const MAX_REQUEST_BYTES: usize = 32 << 20;
+/// The start of the query that distinguishes the writers of a configuration.
+pub const WRITER_QUERY: &str = "loadtest_writer=";
 /// The number of responses kept in the log.
 const MAX_LOGGED_RESPONSES: usize = 4096;
 
@@ -87,13 +89,15 @@ pub trait WriteHandler: Send + Sync + 'static {
     }
 }
 
-/// The headers that identify the source of a request. An absent header is empty.
+/// The source of a request. An absent value is empty.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Origin<'a> {
     /// The value of [`NODE_HEADER`].
     pub node: &'a str,
     /// The value of `X-Scope-OrgID`.
     pub tenant: &'a str,
+    /// What follows [`WRITER_QUERY`] in the URL.
+    pub writer: &'a str,
 }
 
 /// A request that was not rejected.
@@ -343,7 +347,8 @@ impl Shared {
 
         let header =
             |name: &str| head.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
-        let origin = Origin { node: header(NODE_HEADER), tenant: header("x-scope-orgid") };
+        let writer = head.uri.query().and_then(|query| query.strip_prefix(WRITER_QUERY)).unwrap_or_default();
+        let origin = Origin { node: header(NODE_HEADER), tenant: header("x-scope-orgid"), writer };
         let (head, message) = self.endpoint.respond_to(origin, &body, at_ms).await.into_parts();
 
         let mut response = text(head.status, &message);

@@ -55,8 +55,9 @@ impl Report {
         let totals = run.verifier.totals();
         Self {
             scenario: run.scenario.name.clone(),
-            // A run without slots would show no gap either.
-            passed: total.slots > 0
+            // A run without slots or aggregates would show no gap either.
+            passed: (total.slots > 0
+                || run.checkpoints.first().is_some_and(|start| totals.windows > start.totals.windows))
                 && steps.iter().all(StepReport::all_held)
                 && run.growth.iter().all(|node| node.steady),
             interrupted: false,
@@ -73,6 +74,8 @@ impl Report {
             receiver: run.received,
             worst: worst_targets(run.scores(run.started_ms, end_ms)),
             events: run.events.clone(),
+            config_notes: Vec::new(),
+            writers: run.verifier.writers(),
             logs: None,
             aggregates: None,
             otlp: None,
@@ -137,6 +140,11 @@ impl RunData<'_> {
             ("markers", allowance.markers, markers),
             ("moved", allowance.moved, counts.moved),
         ]);
+        if to.totals.windows > 0 {
+            let skipped = to.totals.window_gaps - from.totals.window_gaps;
+            observed.push(("skipped aggregation windows", self.window_gap_limit(to), skipped));
+        }
+
         let from_ms = from.at_ms - self.started_ms;
         let to_ms = to.at_ms - self.started_ms;
 
@@ -160,6 +168,18 @@ impl RunData<'_> {
         };
         step.promises.extend(observed.into_iter().map(check));
         step.figures.add(&counts);
+    }
+
+    /// A skipped window is noticed only with a later one, so a step that allows gaps lifts the limit for good.
+    fn window_gap_limit(&self, until: &Checkpoint) -> Limit {
+        let allows_gaps = |checkpoint: &Checkpoint| match checkpoint.kind {
+            CheckpointKind::Step(number) => {
+                self.scenario.allowance(&self.scenario.steps[number]).gaps.permits(1)
+            }
+            _ => false,
+        };
+        let mut earlier = self.checkpoints.iter().take_while(|checkpoint| checkpoint.kind != until.kind);
+        if earlier.any(allows_gaps) { Limit::Any } else { Limit::AtMost(0) }
     }
 
     /// Returns the gap limit for affected targets, the most gaps of any affected target, and the total gaps

@@ -9,13 +9,15 @@ mod growth;
 mod side_by_side;
 mod table;
 
+use std::collections::BTreeMap;
+
 use serde::Serialize;
 
 use crate::engine::Event;
 use crate::logs::LogReport;
 use crate::receiver::ReceiverTotals;
 use crate::scenario::Limit;
-use crate::verifier::TargetScore;
+use crate::verifier::{TargetScore, WriterTotals};
 pub use checks::{AggregateReport, MemoryReport, OtlpReport};
 pub use counts::PeriodCounts;
 pub(crate) use evaluate::RunData;
@@ -61,6 +63,12 @@ pub struct Report {
     pub worst: Vec<TargetScore>,
     /// The event log, in time order.
     pub events: Vec<Event>,
+    /// How the tested configuration differs from the user's.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub config_notes: Vec<String>,
+    /// What each writer of the user's configuration has delivered. That of `{{WRITE_URL}}` has no name.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub writers: BTreeMap<String, WriterTotals>,
     /// The log delivery results, if the scenario writes logs.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub logs: Option<LogReport>,

@@ -33,6 +33,7 @@ pub(crate) fn table_with(report: &Report, costs: CostColumns) -> String {
     lines.extend(report.steps.iter().filter_map(allowed_gaps_line));
     lines.push(String::new());
     lines.extend(nodes(&report.nodes, costs));
+    lines.extend(writers(report));
     lines.extend(growth(&report.growth));
     lines.extend(report.logs.iter().map(|logs| format!("\nlog lines\n{}", logs.table())));
     lines.extend(report.aggregates.iter().map(ToString::to_string));
@@ -58,6 +59,19 @@ pub(crate) fn table_with(report: &Report, costs: CostColumns) -> String {
     lines.extend(report.logs.iter().filter(|logs| !logs.passed).map(|logs| logs.result_line()));
     lines.push(result_line(report));
     lines.join("\n")
+}
+
+fn writers(report: &Report) -> Vec<String> {
+    if report.writers.is_empty() {
+        return Vec::new();
+    }
+
+    let mut rows = vec![["", "", ""].map(str::to_owned), ["writer", "targets", "samples"].map(str::to_owned)];
+    for (name, totals) in &report.writers {
+        let name = if name.is_empty() { "{{WRITE_URL}}" } else { name };
+        rows.push([name.to_owned(), totals.targets.to_string(), totals.samples.to_string()]);
+    }
+    columns(&rows)
 }
 
 /// Returns a warning if CPU starvation may explain a violation.
@@ -227,7 +241,7 @@ fn violation_line(step: &StepReport, check: &GuaranteeCheck) -> String {
 fn worst_target_line(score: &TargetScore) -> String {
     format!(
         "  {}: {} gaps ({} never scraped, {} lost), {} duplicates, {} partial; missed at {:?}",
-        score.target,
+        format!("{} {}", score.writer, score.target).trim_start(),
         score.gaps,
         score.never_scraped,
         score.lost,
@@ -247,7 +261,7 @@ fn result_line(report: &Report) -> String {
         return format!("FAILED: {held} of {total} guarantees held until the run was aborted: {error}");
     }
     match (report.passed, report.total.slots) {
-        (_, 0) => format!("FAILED: nothing was scraped{suffix}"),
+        (false, 0) => format!("FAILED: nothing was scraped{suffix}"),
         (true, _) => format!("PASSED: {held} of {total} guarantees held{suffix}"),
         (false, _) => format!("FAILED: {held} of {total} guarantees held{suffix}"),
     }

@@ -207,12 +207,15 @@ impl Scenario {
             Action::Partition(..) if step.action.is_short() => {
                 Allowance { moved: Limit::AtMost(0), ..no_loss }
             }
-            Action::Kill(_) => Allowance { gaps: Limit::AtMost(slots(self.detection(step))), ..no_loss },
+            Action::Kill(_) => Allowance {
+                gaps: Limit::AtMost(slots(self.detection(step) + self.batch_deadline)),
+                ..no_loss
+            },
             // Samples on the killed node's disk arrive after those of the new owner.
             Action::Start(_) if self.follows_a_kill(step) => Allowance { refused: Limit::Any, ..no_loss },
             // The paused node's unsent samples arrive after those of the new owner.
             Action::Pause(..) => Allowance {
-                gaps: Limit::AtMost(slots(self.detection(step))),
+                gaps: Limit::AtMost(slots(self.detection(step) + self.batch_deadline)),
                 refused: Limit::Any,
                 markers: Limit::Any,
                 ..no_loss

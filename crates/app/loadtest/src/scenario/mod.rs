@@ -54,6 +54,8 @@ pub struct Scenario {
     pub max_age: Option<Duration>,
     /// The time allowed for detecting a fault. Defaults to [`Action::detection`].
     pub detection: Option<Duration>,
+    /// How long a user's configuration holds samples back, which a kill can then lose. The engine sets it.
+    pub batch_deadline: Duration,
     /// The total duration, measured from the first samples.
     pub length: Option<Duration>,
     /// The steps, in time order.

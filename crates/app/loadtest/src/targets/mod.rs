@@ -7,6 +7,7 @@
 mod body;
 mod catalog;
 mod classes;
+mod labels;
 mod log;
 mod options;
 mod render;
@@ -27,6 +28,7 @@ use crate::clock::now_ms;
 use crate::http::{Handler, HttpResponse, LOOPBACK, Server, text, with_content_type};
 use body::SharedBody;
 use classes::SizeClasses;
+pub use labels::{JOB_LABEL, JOBS_QUERY, TARGET_LABEL};
 pub use log::Scrape;
 use log::{ClientNames, ScrapeLog};
 use options::check;
@@ -188,6 +190,15 @@ impl Targets {
         format!("target-{target:05}")
     }
 
+    /// Finds the `instance` of a target in a label value, to which rules may have added text.
+    pub(crate) fn instance_in(value: &str) -> Option<&str> {
+        const PREFIX: &str = "target-";
+
+        let name = &value[value.find(PREFIX)?..];
+        let digits = name[PREFIX.len()..].bytes().take_while(u8::is_ascii_digit).count();
+        (digits >= 5).then(|| &name[..PREFIX.len() + digits])
+    }
+
     /// The target whose `instance` label this is.
     #[must_use]
     pub fn by_instance(&self, instance: &str) -> Option<usize> {
@@ -283,21 +294,19 @@ impl Shared {
     }
 
     /// The list for service discovery: one group per target, since each has its own path and instance.
-    fn discovery(&self, host: &str) -> HttpResponse {
+    fn discovery(&self, host: &str, query: &str) -> HttpResponse {
         let Some(addresses) = self.addresses.get() else {
             return text(StatusCode::SERVICE_UNAVAILABLE, "the targets are starting");
         };
         let listed = self.listed.lock().clone();
+        let jobs = query.strip_prefix(JOBS_QUERY).and_then(|jobs| jobs.parse().ok());
         let groups = listed.map(|target| {
             let address = match addresses {
                 Addresses::Listeners(listeners) => listeners[target % listeners.len()].to_string(),
                 Addresses::Fixed(fixed) => fixed.clone(),
                 Addresses::FromHostHeader => host.to_owned(),
             };
-            json!({
-                "targets": [address],
-                "labels": { "__metrics_path__": Targets::path(target), "instance": Targets::instance(target) },
-            })
+            json!({ "targets": [address], "labels": labels::of(target, jobs) })
         });
         let body = serde_json::Value::Array(groups.collect()).to_string();
         with_content_type(
@@ -383,7 +392,7 @@ impl Handler for Shared {
             }
             ("/sd", _) => {
                 self.discovery_delay.wait().await;
-                self.discovery(request_host(&request))
+                self.discovery(request_host(&request), request.uri().query().unwrap_or_default())
             }
             (_, Some(target)) => self.scrape(target, request.headers()).await,
             _ => text(StatusCode::NOT_FOUND, "not found; valid paths are /sd and /t/{target}/metrics"),

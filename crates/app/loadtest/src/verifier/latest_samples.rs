@@ -8,6 +8,7 @@ use std::hash::{BuildHasherDefault, Hasher};
 use model::stale::STALE_NAN_BITS;
 use serde::Serialize;
 
+use super::pipeline::Cadence;
 use crate::receiver::SampleOrder;
 use crate::receiver::wire::Sample;
 
@@ -24,6 +25,10 @@ pub struct Totals {
     pub markers: u64,
     /// Slots without a sample between two samples of a series that had not ended.
     pub gaps: u64,
+    /// Stored samples of aggregates and downsampled series.
+    pub windows: u64,
+    /// Windows that such series have skipped.
+    pub window_gaps: u64,
     /// Samples less than half an interval after the one before.
     pub duplicates: u64,
     /// Resends of an identical sample.
@@ -51,6 +56,8 @@ impl Totals {
     pub(crate) fn add(&mut self, anomalies: Anomalies, marker: bool) {
         self.samples += 1;
         self.markers += u64::from(marker);
+        self.windows += u64::from(anomalies.window_gaps.is_some());
+        self.window_gaps += anomalies.window_gaps.unwrap_or(0);
         self.gaps += anomalies.gaps;
         self.duplicates += u64::from(anomalies.duplicate);
         self.false_stale += u64::from(anomalies.false_stale);
@@ -62,6 +69,7 @@ impl Totals {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LatestSample {
     pub(crate) target: u32,
+    cadence: Cadence,
     pub(crate) last_ms: i64,
     pub(crate) last_bits: u64,
     /// The timestamp of the latest sample that is not a marker.
@@ -88,6 +96,8 @@ impl OptionalTimestamp {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Anomalies {
     pub(crate) gaps: u64,
+    /// The skipped windows, unless the series is known to have a sample in each scrape.
+    pub(crate) window_gaps: Option<u64>,
     pub(crate) duplicate: bool,
     pub(crate) false_stale: bool,
     /// The timestamp of the marker that precedes this sample.
@@ -99,7 +109,7 @@ pub(crate) struct Anomalies {
 #[derive(Debug)]
 pub(crate) struct LatestSamples {
     entries: HashMap<u64, LatestSample, BuildHasherDefault<IdentityHasher>>,
-    max_series: usize,
+    pub(super) max_series: usize,
     interval_ms: i64,
 }
 
@@ -121,8 +131,15 @@ impl LatestSamples {
     }
 
     /// Records a sample that is [`SampleOrder::Newer`]. Returns `None` if the series is new and the ledger is
-    /// full.
-    pub(crate) fn write(&mut self, identity: u64, target: u32, ts_ms: i64, bits: u64) -> Option<Anomalies> {
+    /// full. `cadence` applies to a new series.
+    pub(super) fn write(
+        &mut self,
+        identity: u64,
+        target: u32,
+        cadence: Cadence,
+        ts_ms: i64,
+        bits: u64,
+    ) -> Option<Anomalies> {
         let stale = bits == STALE_NAN_BITS;
         let Some(entry) = self.entries.get_mut(&identity) else {
             if self.entries.len() >= self.max_series {
@@ -132,11 +149,24 @@ impl LatestSamples {
                 if stale { OptionalTimestamp::NONE } else { OptionalTimestamp::some(ts_ms) };
             self.entries.insert(
                 identity,
-                LatestSample { target, last_ms: ts_ms, last_bits: bits, last_non_stale_ms },
+                LatestSample { target, cadence, last_ms: ts_ms, last_bits: bits, last_non_stale_ms },
             );
-            return Some(Anomalies::default());
+            return Some(Anomalies {
+                window_gaps: (cadence != Cadence::Scrape).then_some(0),
+                ..Anomalies::default()
+            });
         };
-        let anomalies = compare(entry, ts_ms, stale, self.interval_ms);
+
+        let continues = !stale && entry.last_bits != STALE_NAN_BITS;
+        let skipped =
+            if continues { entry.cadence.observe(ts_ms - entry.last_ms, self.interval_ms) } else { 0 };
+        let anomalies = match entry.cadence {
+            Cadence::Scrape => compare(entry, ts_ms, stale, self.interval_ms),
+            Cadence::Unknown | Cadence::Window(_) => {
+                Anomalies { window_gaps: Some(skipped), ..Anomalies::default() }
+            }
+        };
+
         entry.last_ms = ts_ms;
         entry.last_bits = bits;
         if !stale {
@@ -148,7 +178,8 @@ impl LatestSamples {
     /// Counts the series that ended without a marker: their target continued for two more intervals, or was
     /// retired that long ago.
     pub(crate) fn missing_stale(&self, ended: impl Fn(&LatestSample) -> bool) -> u64 {
-        self.entries.values().filter(|e| e.last_bits != STALE_NAN_BITS && ended(e)).count() as u64
+        let scraped = self.entries.values().filter(|entry| entry.cadence == Cadence::Scrape);
+        scraped.filter(|e| e.last_bits != STALE_NAN_BITS && ended(e)).count() as u64
     }
 }
 
@@ -206,7 +237,9 @@ mod tests {
         let mut latest = LatestSamples::new(10, 1000);
         samples
             .iter()
-            .map(|(ts, bits)| latest.write(1, 0, *ts, *bits).expect("the series limit is not reached"))
+            .map(|(ts, bits)| {
+                latest.write(1, 0, Cadence::Scrape, *ts, *bits).expect("the series limit is not reached")
+            })
             .collect()
     }
 
@@ -241,7 +274,7 @@ mod tests {
     #[test]
     fn order_distinguishes_resends_conflicts_and_disorder() {
         let mut latest = LatestSamples::new(10, 1000);
-        latest.write(1, 0, 1000, ONE);
+        latest.write(1, 0, Cadence::Scrape, 1000, ONE);
         assert_eq!(latest.order(1, 1000, ONE), SampleOrder::Same);
         assert_eq!(latest.order(1, 1000, 0), SampleOrder::Conflict);
         assert_eq!(latest.order(1, 999, ONE), SampleOrder::Older);
@@ -251,18 +284,18 @@ mod tests {
     #[test]
     fn full_ledger_rejects_only_new_series() {
         let mut latest = LatestSamples::new(1, 1000);
-        assert!(latest.write(1, 0, 1000, ONE).is_some());
-        assert!(latest.write(2, 0, 1000, ONE).is_none());
-        assert!(latest.write(1, 0, 2000, ONE).is_some());
+        assert!(latest.write(1, 0, Cadence::Scrape, 1000, ONE).is_some());
+        assert!(latest.write(2, 0, Cadence::Scrape, 1000, ONE).is_none());
+        assert!(latest.write(1, 0, Cadence::Scrape, 2000, ONE).is_some());
         assert_eq!(latest.len(), 1);
     }
 
     #[test]
     fn detects_series_that_ended_without_a_marker() {
         let mut latest = LatestSamples::new(10, 1000);
-        latest.write(1, 0, 1000, ONE);
-        latest.write(2, 0, 1000, STALE_NAN_BITS);
-        latest.write(3, 0, 5000, ONE);
+        latest.write(1, 0, Cadence::Scrape, 1000, ONE);
+        latest.write(2, 0, Cadence::Scrape, 1000, STALE_NAN_BITS);
+        latest.write(3, 0, Cadence::Scrape, 5000, ONE);
         assert_eq!(latest.missing_stale(|e| 5000 - e.last_ms > 2000), 1);
     }
 }

@@ -6,26 +6,30 @@
 
 mod history;
 mod latest_samples;
+mod pipeline;
 mod report;
 mod slots;
 mod target;
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use xxhash_rust::xxh3::xxh3_64;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::clock::millis;
 use crate::history::Metric;
+use crate::loss_model::TAKEOVER_MS;
 use crate::receiver::wire::{self, Malformed, RequestCounts, Series};
-use crate::receiver::{SampleOrder, SeriesLabels, WriteHandler, WriteRejection};
+use crate::receiver::{Accepted, Origin, SampleOrder, SeriesLabels, WriteHandler, WriteRejection};
 use crate::targets::PROBE_SEQ;
 use history::{Sample, SampleMatch};
 use latest_samples::LatestSamples;
 pub use latest_samples::Totals;
-pub use report::{Report, TargetScore, Window};
+use pipeline::Cadence;
+pub use pipeline::Pipeline;
+pub use report::{Report, TargetScore, Window, WriterTotals};
 pub(crate) use slots::SlotFault;
 pub use slots::SlotGrid;
 pub use target::LiveCounters;
@@ -41,8 +45,8 @@ pub struct VerifierOptions {
     pub strict: bool,
     /// Verify only series of this job.
     pub job: Option<String>,
-    /// The maximum number of verified series, at about 50 bytes each. Samples of further series are only
-    /// counted.
+    /// The maximum number of verified series per writer, at about 50 bytes each. Samples of further series
+    /// are only counted.
     pub max_series: usize,
     /// The maximum number of targets.
     pub max_targets: usize,
@@ -76,7 +80,13 @@ pub struct Verifier {
 #[derive(Debug)]
 struct State {
     targets: Vec<Target>,
-    by_name: HashMap<String, u32>,
+    /// The positions in `targets`, one for each writer.
+    by_name: HashMap<String, Vec<u32>>,
+    pipeline: Option<Pipeline>,
+    /// The accepted samples of each writer of that pipeline.
+    samples_by_writer: BTreeMap<String, u64>,
+    /// The writers that must deliver every target.
+    complete_writers: Vec<String>,
     latest_samples: LatestSamples,
     totals: Totals,
     pending: Vec<PendingSample>,
@@ -102,6 +112,9 @@ impl Verifier {
         let state = State {
             targets: Vec::new(),
             by_name: HashMap::new(),
+            pipeline: None,
+            samples_by_writer: BTreeMap::new(),
+            complete_writers: vec![String::new()],
             latest_samples: LatestSamples::new(options.max_series, interval_ms),
             totals: Totals::default(),
             pending: Vec::new(),
@@ -109,12 +122,40 @@ impl Verifier {
         Arc::new(Self { options, interval_ms, state: Mutex::new(state) })
     }
 
+    /// Verifies whatever a user's pipeline sends, separately for each of its writers. Call this before the
+    /// first request.
+    pub fn follow(&self, pipeline: Pipeline) {
+        self.state.lock().pipeline = Some(pipeline);
+    }
+
+    /// Limits [`Verifier::expect`] to the writers that have delivered all of the `listed` targets. The others
+    /// filter targets, so they only have to continue those that they have begun.
+    pub fn learn_writers(&self, listed: usize) {
+        let complete = self.writers().into_iter().filter(|(_, totals)| totals.targets >= listed);
+        self.state.lock().complete_writers = complete.map(|(name, _)| name).collect();
+    }
+
+    /// Returns what each writer of a user's pipeline has delivered.
+    #[must_use]
+    pub fn writers(&self) -> BTreeMap<String, WriterTotals> {
+        let state = self.state.lock();
+        let totals = state.samples_by_writer.iter().map(|(writer, &samples)| {
+            let targets =
+                state.targets.iter().filter(|target| target.writer == *writer && target.live.samples > 0);
+            (writer.clone(), WriterTotals { targets: targets.count(), samples })
+        });
+        totals.collect()
+    }
+
     /// Expects samples from these targets (by `instance`) from `from_ms` (Unix milliseconds) onwards. Slots
     /// without a sample count as gaps, even if the target is never seen.
     pub fn expect(&self, targets: impl IntoIterator<Item = String>, from_ms: i64) {
         let mut state = self.state.lock();
+        let writers = state.complete_writers.clone();
+
         for name in targets {
-            if let Some(number) = state.target(&name, &self.options) {
+            for writer in &writers {
+                let Some(number) = state.target(&name, writer, &self.options) else { continue };
                 let target = &mut state.targets[number as usize];
                 target.expected_from = Some(from_ms);
                 target.retired_at = None;
@@ -126,7 +167,7 @@ impl Verifier {
     /// intervals.
     pub fn retire(&self, target: &str, at_ms: i64) {
         let mut state = self.state.lock();
-        if let Some(number) = state.by_name.get(target).copied() {
+        for number in state.by_name.get(target).cloned().unwrap_or_default() {
             state.targets[number as usize].retired_at = Some(at_ms);
         }
     }
@@ -137,10 +178,18 @@ impl Verifier {
         self.state.lock().targets.iter().filter(|t| t.has_successful_scrape()).count()
     }
 
-    /// Returns the running counters of each target, by `instance`.
+    /// Returns the running counters of each target, by `instance`, at the writer that is furthest behind.
     #[must_use]
     pub fn live(&self) -> HashMap<String, LiveCounters> {
-        self.state.lock().targets.iter().map(|t| (t.name.clone(), t.live)).collect()
+        let state = self.state.lock();
+        let slowest = state.by_name.iter().filter_map(|(name, numbers)| {
+            let targets = numbers.iter().map(|number| &state.targets[*number as usize]);
+            let scraped = targets.filter(|target| target.live.samples > 0 || target.expected_from.is_some());
+            let gaps = scraped.clone().map(|target| target.live.gaps).sum();
+            let live = scraped.map(|target| target.live).min_by_key(|live| live.newest_ms)?;
+            Some((name.clone(), LiveCounters { gaps, ..live }))
+        });
+        slowest.collect()
     }
 
     /// Returns the totals over all series.
@@ -171,10 +220,13 @@ impl Verifier {
     #[must_use]
     pub fn missing_stale(&self, at_ms: i64) -> u64 {
         let state = self.state.lock();
+        // In a user's pipeline, the series of a target can pass through different nodes and batches.
+        let lag_ms = state.pipeline.map_or(0, |pipeline| millis(pipeline.batch_deadline) + TAKEOVER_MS);
+
         state.latest_samples.missing_stale(|entry| {
             let target = &state.targets[entry.target as usize];
             let now = target.retired_at.map_or(target.newest_ms, |_| at_ms);
-            now - entry.last_ms > 2 * self.interval_ms
+            now - entry.last_ms > 2 * self.interval_ms + lag_ms
         })
     }
 
@@ -182,7 +234,7 @@ impl Verifier {
     #[must_use]
     pub fn first_after(&self, target: &str, after_ms: i64) -> Option<i64> {
         let state = self.state.lock();
-        let number = *state.by_name.get(target)?;
+        let number = *state.by_name.get(target)?.first()?;
         state.targets[number as usize].first_after(after_ms)
     }
 
@@ -190,20 +242,29 @@ impl Verifier {
     #[must_use]
     pub fn score(&self, target: &str, window: Window, served: Option<u64>) -> Option<TargetScore> {
         let state = self.state.lock();
-        let number = *state.by_name.get(target)?;
+        let number = *state.by_name.get(target)?.first()?;
         Some(state.targets[number as usize].score(self.interval_ms, window, served))
     }
 }
 
 impl WriteHandler for Verifier {
     fn accept(&self, request: &[u8], arrival_ms: i64) -> Result<RequestCounts, WriteRejection> {
+        self.accept_from(Origin::default(), request, arrival_ms).map(|accepted| accepted.counts)
+    }
+
+    fn accept_from(
+        &self,
+        origin: Origin<'_>,
+        request: &[u8],
+        arrival_ms: i64,
+    ) -> Result<Accepted, WriteRejection> {
         let mut state = self.state.lock();
         state.pending.clear();
         let mut counts = RequestCounts::default();
         let mut bad_labels = 0;
         let mut foreign = 0;
         for series in wire::series(request) {
-            let (samples, is_verified) = state.read(series?, &self.options, &mut bad_labels)?;
+            let (samples, is_verified) = state.read(series?, origin, &self.options, &mut bad_labels)?;
             counts.series += 1;
             counts.samples += samples;
             foreign += if is_verified { 0 } else { samples };
@@ -215,23 +276,33 @@ impl WriteHandler for Verifier {
             return Err(WriteRejection::Samples(rejection));
         }
         state.totals.foreign += foreign;
-        state.store(arrival_ms);
-        Ok(counts)
+        state.latest_samples.max_series = self.options.max_series.saturating_mul(state.writer_count());
+        state.store(arrival_ms, self.interval_ms);
+        if state.pipeline.is_some() {
+            *state.samples_by_writer.entry(origin.writer.to_owned()).or_default() += counts.samples;
+        }
+        Ok(Accepted { counts, deduplicated: false })
     }
 }
 
 impl State {
+    /// Returns the factor by which several writers raise the limits.
+    fn writer_count(&self) -> usize {
+        self.samples_by_writer.len().max(1)
+    }
+
     /// Returns the index of a target, adding it if necessary, or `None` if the limit is reached.
-    fn target(&mut self, name: &str, options: &VerifierOptions) -> Option<u32> {
-        if let Some(number) = self.by_name.get(name) {
+    fn target(&mut self, name: &str, writer: &str, options: &VerifierOptions) -> Option<u32> {
+        let mut numbers = self.by_name.get(name).into_iter().flatten();
+        if let Some(number) = numbers.find(|number| self.targets[**number as usize].writer == writer) {
             return Some(*number);
         }
-        if self.targets.len() >= options.max_targets {
+        if self.targets.len() >= options.max_targets * self.writer_count() {
             return None;
         }
         let number = u32::try_from(self.targets.len()).ok()?;
-        self.targets.push(Target::new(name, options.max_samples));
-        self.by_name.insert(name.to_owned(), number);
+        self.targets.push(Target::new(name, writer, options.max_samples));
+        self.by_name.entry(name.to_owned()).or_default().push(number);
         Some(number)
     }
 
@@ -240,22 +311,29 @@ impl State {
     fn read(
         &mut self,
         series: Series<'_>,
+        origin: Origin<'_>,
         options: &VerifierOptions,
         bad_labels: &mut u64,
     ) -> Result<(u64, bool), Malformed> {
         let parsed = SeriesLabels::read(&series)?;
         *bad_labels += u64::from(!parsed.is_sorted);
         let is_selected_job = options.job.as_deref().is_none_or(|job| parsed.job == job);
-        let instance = parsed.instance.filter(|_| is_selected_job);
-        let target = instance.and_then(|instance| self.target(instance, options));
+        let instance = match self.pipeline {
+            Some(_) => Some(pipeline::target_of(&series)),
+            None => parsed.instance.filter(|_| is_selected_job && origin.writer.is_empty()),
+        };
+        let target = instance.and_then(|instance| self.target(instance, origin.writer, options));
+
+        let copies = [origin.writer, origin.tenant, parsed.replica.unwrap_or_default()];
+        let identity =
+            copies.iter().fold(parsed.identity, |hash, copy| xxh3_64_with_seed(copy.as_bytes(), hash));
+
         let mut samples = 0;
         for sample in series.samples() {
             let sample = sample?;
             samples += 1;
             if let Some(target) = target {
                 let role = parsed.metric();
-                let identity =
-                    parsed.identity ^ parsed.replica.map_or(0, |replica| xxh3_64(replica.as_bytes()));
                 self.pending.push(PendingSample {
                     identity,
                     target,
@@ -293,15 +371,15 @@ impl State {
     }
 
     /// Stores the pending samples, except resends and out-of-order samples of untracked series.
-    fn store(&mut self, arrival_ms: i64) {
+    fn store(&mut self, arrival_ms: i64, interval_ms: i64) {
         let mut pending = std::mem::take(&mut self.pending);
         for pending_sample in pending.drain(..) {
-            self.store_one(&pending_sample, arrival_ms);
+            self.store_one(&pending_sample, arrival_ms, interval_ms);
         }
         self.pending = pending;
     }
 
-    fn store_one(&mut self, pending_sample: &PendingSample, arrival_ms: i64) {
+    fn store_one(&mut self, pending_sample: &PendingSample, arrival_ms: i64, interval_ms: i64) {
         let target = &mut self.targets[pending_sample.target as usize];
         let sample = Sample { ts_ms: pending_sample.ts_ms, bits: pending_sample.bits, arrival_ms };
         if self.latest_samples.order(pending_sample.identity, pending_sample.ts_ms, pending_sample.bits)
@@ -320,21 +398,35 @@ impl State {
             }
             return;
         }
+
+        let cadence = self.pipeline.map_or(Cadence::Scrape, |pipeline| {
+            Cadence::of_first(pipeline, !target.name.is_empty(), sample.ts_ms)
+        });
         let Some(mut anomalies) = self.latest_samples.write(
             pending_sample.identity,
             pending_sample.target,
+            cadence,
             pending_sample.ts_ms,
             pending_sample.bits,
         ) else {
             self.totals.unjudged_series_samples += 1;
             return;
         };
-        target.insert(pending_sample.role, sample);
+
+        match self.pipeline {
+            None => target.insert(pending_sample.role, sample),
+            Some(_) if anomalies.window_gaps.is_some() => {}
+            Some(pipeline) => {
+                target.follow(pipeline, pending_sample.role, pending_sample.identity, sample);
+                target.skip(anomalies.gaps, sample.ts_ms, interval_ms);
+            }
+        }
+
         // A failed scrape legitimately marks all series of the target stale.
         anomalies.false_stale &=
             !anomalies.marker_ms.is_some_and(|marker_ms| target.scrape_failed(marker_ms));
         if pending_sample.role == Metric::Sequence {
-            target.live.gaps += anomalies.gaps;
+            target.live.gaps += if self.pipeline.is_none() { anomalies.gaps } else { 0 };
             target.live.duplicates += u64::from(anomalies.duplicate);
         }
         self.totals.add(anomalies, sample.is_stale());

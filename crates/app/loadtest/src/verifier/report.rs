@@ -18,6 +18,9 @@ pub struct Window {
 pub struct TargetScore {
     /// The target's `instance`.
     pub target: String,
+    /// The writer, if the configuration has named ones.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub writer: String,
     /// Slots that should be filled.
     pub expected: u64,
     /// Slots in which every tracked series has a sample.
@@ -50,6 +53,15 @@ pub struct TargetScore {
     pub max_age_ms: i64,
     /// Middles of the first gaps (up to 20), Unix milliseconds.
     pub missing_at_ms: Vec<i64>,
+}
+
+/// What one writer of a user's configuration has delivered.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct WriterTotals {
+    /// The targets whose scrapes it has delivered.
+    pub targets: usize,
+    /// The accepted samples, including aggregates.
+    pub samples: u64,
 }
 
 /// The score of all targets in a window.

@@ -4,6 +4,7 @@ use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::ops::Range;
 
 use super::history::{History, Sample};
+use super::pipeline::{Pipeline, Reference};
 use super::report::{TargetScore, Window};
 use super::slots::{SlotFault, SlotGrid};
 use crate::history::Metric;
@@ -11,10 +12,11 @@ use crate::history::Metric;
 /// The maximum number of gaps listed per target.
 const MAX_LISTED_GAPS: usize = 20;
 
-/// One target.
+/// One target, as one writer delivers it.
 #[derive(Debug)]
 pub(crate) struct Target {
     pub(crate) name: String,
+    pub(crate) writer: String,
     /// The time from which samples are expected. If unset, the time of the first sample.
     pub(crate) expected_from: Option<i64>,
     /// The time from which samples are no longer expected.
@@ -24,6 +26,10 @@ pub(crate) struct Target {
     pub(crate) live: LiveCounters,
     up: History,
     probe: History,
+    /// What fills `up` behind a user's pipeline.
+    reference: Option<Reference>,
+    /// The latest times at which a series of such a pipeline has skipped a sample.
+    skipped_ms: BTreeSet<i64>,
     /// Samples per timestamp, oldest first.
     counts: VecDeque<(i64, u32)>,
     max_samples: usize,
@@ -45,9 +51,12 @@ pub struct LiveCounters {
 }
 
 impl Target {
-    pub(crate) fn new(name: &str, max_samples: usize) -> Self {
+    pub(crate) fn new(name: &str, writer: &str, max_samples: usize) -> Self {
         Self {
             name: name.to_owned(),
+            writer: writer.to_owned(),
+            reference: None,
+            skipped_ms: BTreeSet::new(),
             expected_from: None,
             retired_at: None,
             newest_ms: i64::MIN,
@@ -84,6 +93,29 @@ impl Target {
         }
     }
 
+    /// Stores a sample that has passed a user's pipeline.
+    pub(crate) fn follow(&mut self, pipeline: Pipeline, role: Metric, identity: u64, sample: Sample) {
+        let reference = self.reference.get_or_insert(Reference::Substitute(None));
+        if role == Metric::Up && matches!(reference, Reference::Substitute(_)) {
+            self.up = History::new(self.max_samples);
+        }
+
+        if let Some(up) = reference.observe(pipeline, role, identity, sample) {
+            self.up.insert(up);
+        }
+        self.insert(if role == Metric::Up { Metric::Other } else { role }, sample);
+    }
+
+    /// Records that a series lacks the `count` samples before the one at `ts_ms`.
+    pub(crate) fn skip(&mut self, count: u64, ts_ms: i64, interval_ms: i64) {
+        for age in (1..=count.cast_signed()).take(self.max_samples) {
+            self.live.gaps += u64::from(self.skipped_ms.insert(ts_ms - age * interval_ms));
+            if self.skipped_ms.len() > self.max_samples {
+                self.skipped_ms.pop_first();
+            }
+        }
+    }
+
     /// Returns whether a successful scrape has been received.
     pub(crate) fn has_successful_scrape(&self) -> bool {
         self.probe.non_stale().next().is_some() || self.up.non_stale().any(|s| s.value() == 1.0)
@@ -116,7 +148,8 @@ impl Target {
     pub(crate) fn score(&self, interval_ms: i64, window: Window, served: Option<u64>) -> TargetScore {
         let reference = if self.up.non_stale().next().is_some() { &self.up } else { &self.probe };
         let grid = SlotGrid::fit(interval_ms, reference.non_stale().map(|s| s.ts_ms));
-        let mut score = TargetScore { target: self.name.clone(), ..TargetScore::default() };
+        let mut score =
+            TargetScore { target: self.name.clone(), writer: self.writer.clone(), ..TargetScore::default() };
         let Some((first, end)) = self.slots(grid, window) else { return score };
         // A year at 1 s would be 31 million slots, far more than the histories retain.
         self.count_slots(&mut score, grid, first..end.min(first + 16 * self.max_samples as i64), served);
@@ -125,7 +158,7 @@ impl Target {
         score.deviation_ms =
             self.up.non_stale().filter(in_window).map(|s| grid.deviation(s.ts_ms)).max().unwrap_or(0);
         score.lag_ms =
-            self.probe.non_stale().filter(in_window).map(|s| s.arrival_ms - s.ts_ms).max().unwrap_or(0);
+            self.successes().non_stale().filter(in_window).map(|s| s.arrival_ms - s.ts_ms).max().unwrap_or(0);
         score.max_age_ms = max_age_ms(reference, |sample| in_window(&sample));
         self.count_samples(&mut score, grid, first, end);
         score
@@ -134,9 +167,13 @@ impl Target {
     /// Counts the gaps, duplicates and failed scrapes.
     fn count_slots(&self, score: &mut TargetScore, grid: SlotGrid, slots: Range<i64>, served: Option<u64>) {
         let (without_up, repeated_up) = check_series(&self.up, grid, &slots);
-        let (without_probe, repeated_probe) = check_series(&self.probe, grid, &slots);
+        let (without_probe, repeated_probe) = check_series(self.successes(), grid, &slots);
         let failed = self.failed_slots(grid, &slots);
-        let gaps = &(&without_up | &without_probe) - &failed;
+
+        let skipped =
+            self.skipped_ms.iter().map(|ts_ms| grid.slot(*ts_ms)).filter(|slot| slots.contains(slot));
+        let incomplete = without_up.union(&without_probe).copied().chain(skipped);
+        let gaps: BTreeSet<i64> = incomplete.filter(|slot| !failed.contains(slot)).collect();
 
         score.expected = slots.end.abs_diff(slots.start);
         score.gaps = gaps.len() as u64;
@@ -152,9 +189,23 @@ impl Target {
         score.missing_at_ms = gaps.iter().take(MAX_LISTED_GAPS).map(|slot| grid.middle(*slot)).collect();
     }
 
+    /// Returns the series that every successful scrape has. A user's pipeline may drop `probe_seq`.
+    fn successes(&self) -> &History {
+        if self.reference.is_some() { &self.up } else { &self.probe }
+    }
+
     fn failed_slots(&self, grid: SlotGrid, slots: &Range<i64>) -> BTreeSet<i64> {
-        let failures = self.up.non_stale().filter(|sample| sample.value() == 0.0);
-        failures.map(|sample| grid.slot(sample.ts_ms)).filter(|slot| slots.contains(slot)).collect()
+        let next_slots = self.up.non_stale().skip(1).map(|next| grid.slot(next.ts_ms)).chain([i64::MAX]);
+        let failures = self.up.non_stale().zip(next_slots).filter(|(sample, _)| sample.value() == 0.0);
+
+        let periods = failures.map(|(sample, next_slot)| {
+            let slot = grid.slot(sample.ts_ms);
+            // Of several failures in a row, only the first one writes markers.
+            let end =
+                if matches!(self.reference, Some(Reference::Substitute(_))) { next_slot } else { slot + 1 };
+            slot.max(slots.start)..end.min(slots.end)
+        });
+        periods.flatten().collect()
     }
 
     /// Counts the `empty` slots that no skipped value of `probe_seq` accounts for.
@@ -168,7 +219,8 @@ impl Target {
         let received = self.probe.non_stale().map(|sample| (grid.slot(sample.ts_ms), sample.value() as u64));
         let mut sequence: Vec<(i64, u64)> = received.collect();
         if sequence.is_empty() {
-            sequence.push((i64::MIN, 0));
+            let delivered = self.successes().non_stale().filter(|sample| sample.value() != 0.0);
+            sequence.push((i64::MIN, delivered.count() as u64));
         }
         sequence.extend(served.map(|served| (i64::MAX, served + 1)));
 
@@ -195,7 +247,7 @@ impl Target {
 
     /// Counts the samples in the window, and the successful scrapes that delivered fewer samples than usual.
     fn count_samples(&self, score: &mut TargetScore, grid: SlotGrid, first: i64, end: i64) {
-        let succeeded = |ts: i64| self.probe.has_non_stale(ts);
+        let succeeded = |ts: i64| self.successes().has_non_stale(ts) && !self.scrape_failed(ts);
         let mut frequency: HashMap<u32, u32> = HashMap::new();
         for (ts, count) in &self.counts {
             if succeeded(*ts) {
@@ -210,7 +262,8 @@ impl Target {
         let in_window = |(ts, _): &&(i64, u32)| succeeded(*ts) && (first..end).contains(&grid.slot(*ts));
         for (_, count) in self.counts.iter().filter(in_window) {
             score.samples += u64::from(*count);
-            score.partial += u64::from(*count < usual_count);
+            // A limit in a user's pipeline varies the count. Each series reveals its own gaps there.
+            score.partial += u64::from(*count < usual_count && self.reference.is_none());
         }
         score.expected_samples = (score.expected - score.unanswered) * u64::from(usual_count);
     }

@@ -224,7 +224,7 @@ async fn invalid_options_are_rejected_before_startup() {
     assert!(
         usage_error(|s| s.cluster.config = Some("/does/not/exist.alloy".into()))
             .await
-            .contains("/does/not/exist.alloy: failed to read the file")
+            .contains("/does/not/exist.alloy: a configuration file needs a sandbox")
     );
 }
 

@@ -4,8 +4,8 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use loadtest::receiver::{WriteHandler as _, WriteRejection};
-use loadtest::verifier::{Report, Verifier, VerifierOptions, Window};
+use loadtest::receiver::{Origin, WriteHandler as _, WriteRejection};
+use loadtest::verifier::{Pipeline, Report, Verifier, VerifierOptions, Window};
 use prost::Message as _;
 use proto::prometheus::{Label, Sample, TimeSeries, WriteRequest};
 
@@ -403,4 +403,81 @@ fn expected_samples_use_the_usual_scrape_size() {
         Some(START_MS + 5 * INTERVAL_MS)
     );
     assert_eq!(script.verifier.first_after("unknown", START_MS), None);
+}
+
+/// Returns the report for ten slots in which a user's pipeline forwards the given series, by writer.
+fn follow(window_slots: u32, forwarded: impl Fn(i64, i64) -> Vec<(&'static str, TimeSeries)>) -> Report {
+    let script = script();
+    let window = options().interval * window_slots;
+    script.verifier.follow(Pipeline { window, repeats_targets: true, ..Pipeline::default() });
+
+    for slot in 0..10 {
+        let ts = START_MS + slot * INTERVAL_MS;
+        for (writer, series) in forwarded(slot, ts) {
+            let request = WriteRequest { timeseries: vec![series], metadata: vec![] }.encode_to_vec();
+            script.verifier.accept_from(Origin { writer, ..Origin::default() }, &request, ts).unwrap();
+        }
+    }
+    script.report(0..10)
+}
+
+#[test]
+fn pipeline_causes_no_loss_and_hides_none() {
+    let forwarded = |slot, ts| {
+        let mut renamed = series("renamed", "pod/target-00001:80", ts, 0.0);
+        renamed.labels[1].name = "host".into();
+
+        let mut all = vec![
+            ("all", series("other", "target-00001", ts, 1.0)),
+            ("all", series("up", "target-00001", ts, 1.0)),
+            ("all", series("up", "target-00001:8080", ts + 3000, 1.0)),
+            ("allowlist", series("up", "target-00001", ts, 1.0)),
+            ("without up", renamed),
+        ];
+        all.extend((slot > 2).then(|| ("all", series("admitted_later", "target-00001", ts, 1.0))));
+        all
+    };
+    let report = follow(0, forwarded);
+    assert_eq!(
+        (report.filled, report.gaps, report.partial, report.duplicates, report.missing_stale),
+        (30, 0, 0, 0, 0)
+    );
+
+    for (lost, (writer, _)) in forwarded(5, 0).into_iter().enumerate() {
+        let report = follow(0, |slot, ts| {
+            let mut all = forwarded(slot, ts);
+            if slot == 5 {
+                all.remove(lost);
+            }
+            all
+        });
+        assert_eq!((report.gaps, report.worst[0].writer.as_str()), (1, writer), "series {lost}");
+    }
+}
+
+#[test]
+fn failed_scrapes_without_up_are_no_gaps() {
+    let report = follow(0, |slot, ts| match slot {
+        3 => vec![("", series("other", "target-00001", ts, f64::from_bits(model::stale::STALE_NAN_BITS)))],
+        4 => Vec::new(),
+        _ => vec![("", series("other", "target-00001", ts, 1.0))],
+    });
+    assert_eq!((report.gaps, report.unanswered, report.totals.false_stale), (0, 2, 0));
+}
+
+#[test]
+fn aggregates_are_verified_at_their_own_cadence() {
+    for (lost_slot, expected) in [(None, 0), (Some(4), 3)] {
+        let report = follow(2, |slot, ts| {
+            let window_end = ts - ts % INTERVAL_MS;
+            let mut all = vec![("", series("up", "target-00001", ts, 1.0))];
+            if slot % 2 == 0 && Some(slot) != lost_slot {
+                all.push(("", series("by_job", "", window_end, 1.0)));
+                all.push(("", series("by_instance", "target-00001", window_end, 1.0)));
+                all.push(("", series("downsampled", "target-00001", ts, 1.0)));
+            }
+            all
+        });
+        assert_eq!((report.gaps, report.missing_stale, report.totals.window_gaps), (0, 0, expected));
+    }
 }

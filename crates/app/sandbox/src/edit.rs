@@ -20,6 +20,17 @@ impl Edits {
         self.replace(start..start, format!("\n{statement}\n"));
     }
 
+    /// Adds a statement before a block.
+    pub fn insert_before(&mut self, block: &Block, statement: &str) {
+        let start = block.span().range().start;
+        self.replace(start..start, format!("\n{statement}\n\n"));
+    }
+
+    /// Replaces all statements of a block.
+    pub fn replace_body(&mut self, block: &Block, statements: &str) {
+        self.replace(block.body.span.range(), format!("{{\n{statements}\n}}"));
+    }
+
     /// Sets an attribute to an expression.
     pub fn set(&mut self, block: &Block, name: &str, expression: &str) {
         match attribute(block, name) {

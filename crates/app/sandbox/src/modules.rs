@@ -1,0 +1,239 @@
+//! Visits the blocks of a configuration, and replaces each import with the rewritten content of its module.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context as _, Result, anyhow, bail};
+use syntax::ast::{Block, Body};
+use syntax::{FromValue, OptionalSecret, Scope, Stability, StdlibOptions, Value, quoted};
+
+use crate::edit::{Edits, blocks};
+use crate::fetch::Fetcher;
+
+/// The maximum nesting of imported modules, which also ends import cycles.
+const MAX_IMPORT_DEPTH: usize = 16;
+const REMEDY: &str = "save the module in a file, and import it with import.file and a constant path";
+
+/// Edits the blocks of a configuration.
+pub trait Visitor {
+    /// Edits a component, a setting or a container. The walker then enters `declare`, `foreach` and imports.
+    ///
+    /// # Errors
+    /// Fails if the block cannot be made safe. The walker adds its position.
+    fn visit(&mut self, block: &Block, location: &Location<'_>, edits: &mut Edits) -> Result<()>;
+}
+
+/// Where a block is.
+#[derive(Clone)]
+pub struct Location<'a> {
+    /// The enclosing imports, `declare` and `foreach` blocks, outermost first.
+    pub(crate) parents: Vec<&'a Block>,
+    /// The text of the file.
+    pub(crate) text: &'a str,
+    /// The standard library and `module_path`.
+    scope: Scope,
+    /// The value of `module_path`.
+    directory: &'a str,
+}
+
+impl Location<'_> {
+    /// Returns the ID of a block, preceded by those of the enclosing blocks.
+    #[must_use]
+    pub fn id_of(&self, block: &Block) -> String {
+        self.parents.iter().map(|parent| parent.id() + "/").chain([block.id()]).collect()
+    }
+
+    /// Evaluates an attribute that depends on no component.
+    #[must_use]
+    pub fn constant<T: FromValue>(&self, block: &Block, name: &str) -> Option<T> {
+        T::from_value(&syntax::eval(&block.body.attribute(name)?.value, &self.scope).ok()?).ok()
+    }
+
+    /// Returns the labels of the enclosing imports.
+    pub(crate) fn namespaces(&self) -> Vec<String> {
+        let imports = self.parents.iter().filter(|parent| is_import(parent));
+        imports.map(|import| import.label().unwrap_or_default().to_owned()).collect()
+    }
+}
+
+pub(crate) fn is_import(block: &Block) -> bool {
+    block.full_name().starts_with("import.")
+}
+
+/// The files of a configuration or a module.
+pub(crate) struct Module {
+    /// The name and the text of each file.
+    pub(crate) files: Vec<(String, String)>,
+    /// The value of `module_path`.
+    pub(crate) directory: String,
+}
+
+impl Module {
+    pub(crate) fn of_text(name: &str, text: &str, directory: &str) -> Self {
+        Self { files: vec![(name.to_owned(), text.to_owned())], directory: directory.to_owned() }
+    }
+
+    /// Reads a file, or all `*.alloy` files in a directory.
+    pub(crate) fn read(path: &Path) -> Result<Self> {
+        let failed = || format!("failed to read {}", path.display());
+        let path = std::path::absolute(path).with_context(failed)?;
+
+        let (directory, mut paths) = if path.is_dir() {
+            let entries = std::fs::read_dir(&path).with_context(failed)?.flatten().map(|entry| entry.path());
+            let is_config = |file: &PathBuf| file.is_file() && file.extension() == Some("alloy".as_ref());
+            (path.as_path(), entries.filter(is_config).collect())
+        } else {
+            (path.parent().unwrap_or(&path), vec![path.clone()])
+        };
+        paths.sort();
+
+        let mut files = Vec::new();
+        for path in paths {
+            let name = path.display().to_string();
+            let bytes = std::fs::read(&path).with_context(|| format!("failed to read {name}"))?;
+            let text =
+                syntax::source_from_bytes(&name, &bytes).map_err(|error| anyhow!("{error}"))?.into_owned();
+            files.push((name, text));
+        }
+        Ok(Self { files, directory: directory.to_string_lossy().into_owned() })
+    }
+}
+
+/// Applies a [`Visitor`] to a configuration and its modules.
+pub struct Walker<'a> {
+    visitor: &'a mut dyn Visitor,
+    /// Without it, only constant and local imports are accepted.
+    fetcher: Option<&'a Fetcher>,
+}
+
+impl<'a> Walker<'a> {
+    /// Creates a walker that reads only local files.
+    pub fn new(visitor: &'a mut dyn Visitor) -> Self {
+        Self { visitor, fetcher: None }
+    }
+
+    pub(crate) fn with_fetcher(visitor: &'a mut dyn Visitor, fetcher: &'a Fetcher) -> Self {
+        Self { visitor, fetcher: Some(fetcher) }
+    }
+
+    /// Returns the rewritten text of a file, or of all `*.alloy` files in a directory.
+    ///
+    /// # Errors
+    /// Fails if a file cannot be read or parsed, or if the visitor rejects a block.
+    pub fn path(&mut self, path: &Path) -> Result<String> {
+        self.module(&Module::read(path)?, &[])
+    }
+
+    pub(crate) fn module(&mut self, module: &Module, parents: &[&Block]) -> Result<String> {
+        let mut files = Vec::new();
+        for (name, text) in &module.files {
+            let text = text.trim_start_matches('\u{feff}');
+            let (file, diagnostics) = syntax::parse(name, text);
+            if diagnostics.has_errors() {
+                bail!("{diagnostics}");
+            }
+            files.push((text, file.body));
+        }
+
+        let directory = module.directory.as_str();
+        let library = syntax::stdlib::root(&StdlibOptions {
+            stability: Stability::Experimental,
+            version: String::new(),
+        });
+        let mut scope = library.child().with("module_path", Value::String(directory.into()));
+        if let Some(fetcher) = self.fetcher {
+            fetcher.add_environment(&mut scope);
+        }
+
+        let siblings: Vec<&Block> = files.iter().flat_map(|(_, body)| body.blocks()).collect();
+        let mut rewritten = String::new();
+        for (text, body) in &files {
+            let mut edits = Edits::default();
+            let location = Location { parents: parents.to_vec(), text, scope: scope.clone(), directory };
+            self.body(body, &siblings, &location, &mut edits)?;
+
+            // The rewritten file is in another directory, and imported files become strings.
+            for reference in syntax::references_in_body(body) {
+                if let Some((_, span)) = reference.path.first().filter(|(name, _)| name == "module_path") {
+                    edits.replace(span.range(), quoted(directory));
+                }
+            }
+            rewritten += &edits.apply(text);
+            rewritten.push('\n');
+        }
+        Ok(rewritten)
+    }
+
+    fn body(
+        &mut self,
+        body: &Body,
+        siblings: &[&Block],
+        location: &Location<'_>,
+        edits: &mut Edits,
+    ) -> Result<()> {
+        for block in body.blocks() {
+            let position = || format!("{}:{}: {}", block.file(), block.span().start, block.id());
+            self.block(block, siblings, location, edits).with_context(position)?;
+        }
+        Ok(())
+    }
+
+    fn block(
+        &mut self,
+        block: &Block,
+        siblings: &[&Block],
+        location: &Location<'_>,
+        edits: &mut Edits,
+    ) -> Result<()> {
+        self.visitor.visit(block, location, edits)?;
+
+        let mut inside = location.clone();
+        inside.parents.push(block);
+
+        if is_import(block) {
+            let module = self.imported(block, siblings, location.clone())?;
+            let content = quoted(&self.module(&module, &inside.parents)?);
+            let label = quoted(block.label().unwrap_or_default());
+            edits.replace(block.span().range(), format!("import.string {label} {{\ncontent = {content}\n}}"));
+        }
+
+        let containers = match block.full_name().as_str() {
+            "declare" => vec![block],
+            "foreach" => blocks(block, "template").collect(),
+            _ => Vec::new(),
+        };
+        for Block { body, .. } in containers {
+            self.body(body, &Vec::from_iter(body.blocks()), &inside, edits)?;
+        }
+        Ok(())
+    }
+
+    fn imported(&self, import: &Block, siblings: &[&Block], mut location: Location<'_>) -> Result<Module> {
+        if location.namespaces().len() == MAX_IMPORT_DEPTH {
+            bail!("imports are nested more than {MAX_IMPORT_DEPTH} deep; remove the import cycle");
+        }
+        if let Some(fetcher) = self.fetcher {
+            fetcher.add_inputs(import, siblings, &mut location.scope)?;
+        }
+
+        let constant = |name: &str| {
+            location.constant::<OptionalSecret>(import, name).with_context(|| {
+                format!(
+                    "{name} is known only at run time, so the module's writers cannot be redirected; {REMEDY}"
+                )
+            })
+        };
+        match (import.full_name().as_str(), self.fetcher) {
+            ("import.string", _) => Ok(Module::of_text(
+                &location.id_of(import),
+                constant("content")?.expose(),
+                location.directory,
+            )),
+            ("import.file", None) => Module::read(Path::new(constant("filename")?.expose())),
+            ("import.file", Some(fetcher)) => Module::read(&fetcher.locate(constant("filename")?.expose())),
+            (_, Some(fetcher)) => fetcher
+                .module(import, &location.scope)
+                .map_err(|error| anyhow!("{error:#}; correct that, or {REMEDY}")),
+            (_, None) => bail!("the writers of a remote module cannot be redirected; {REMEDY}"),
+        }
+    }
+}
