@@ -34,6 +34,7 @@ mod kubernetes;
 mod kubernetes_examples;
 mod late_return;
 mod loadtest;
+mod loadtest_config;
 mod log_durability;
 mod logs;
 mod misbehaving_endpoints;

@@ -84,7 +84,7 @@ const AREAS: &[Area] = &[
     Area {
         name: "loadtest",
         packages: "loadtest sandbox",
-        scenarios: "chaos loadtest retry_policy",
+        scenarios: "chaos loadtest loadtest_config retry_policy",
         root_tests: "",
     },
     Area {

@@ -22,7 +22,8 @@ const INSTANCE_ARGUMENT: &str = "loadtest_instance";
 /// The actions that select targets by labels which the synthetic ones lack.
 const FILTERS: [&str; 5] = ["drop", "dropequal", "keep", "keepequal", "labelkeep"];
 /// Further arguments of a scrape that hold secrets, name files, or prevent a plain local request.
-const SCRAPE_SETTINGS: [&str; 4] = ["http_headers", "params", "scheme", "scrape_failure_log_file"];
+const SCRAPE_SETTINGS: [&str; 5] =
+    ["http_header_files", "http_headers", "params", "scheme", "scrape_failure_log_file"];
 /// The settings that an endpoint keeps. The others concern the connection or the protocol.
 const ENDPOINT_SETTINGS: [&str; 11] = [
     "accepts_out_of_order",
