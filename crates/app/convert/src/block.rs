@@ -117,7 +117,7 @@ impl Body {
             if schema.field("authorization").is_some() { with_authorization(section) } else { section };
         let is_rule = schema.field("source_labels").is_some();
         let mut section = if is_rule { normalize_rule(section) } else { section };
-        reject_header_files(&section, location, report);
+        separate_header_files(&mut section, location, report);
         if self.line == 0 {
             self.line = section.0.iter().map(|(_, node)| node.line).find(|line| *line > 0).unwrap_or(0);
         }
@@ -331,15 +331,26 @@ fn report_missing_effect(field: &Field, node: &Node, location: &str, report: &mu
     }
 }
 
-/// Reports the `files` of Prometheus' `http_headers`, whose paths must not be sent as values.
-fn reject_header_files(section: &Section, location: &str, report: &mut Report) {
-    let Some(Node { value: Value::Map(headers), .. }) = section.get("http_headers") else { return };
+/// Moves the `files` of Prometheus' `http_headers` to their own argument.
+fn separate_header_files(section: &mut Section, location: &str, report: &mut Report) {
+    let Some(line) = section.get("http_headers").map(|headers| headers.line) else { return };
+    let mut files = Section::default();
 
-    for (name, header) in &headers.0 {
-        if let Some(files) = header.clone().section().get("files") {
-            let advice = "remove it, and read the file with local.file in the result";
-            report.reject(&format!("{location} http_headers {name} files"), files.line, advice);
+    section.edit("http_headers", |headers| {
+        for (name, header) in &mut headers.0 {
+            header.edit(|sources| {
+                files.insert(name, sources.take("files"));
+
+                let inline = sources.take_all(&["values", "secrets"]);
+                let unknown = std::mem::replace(sources, inline);
+                report.unsupported_keys(&format!("{location} http_headers {name}"), unknown);
+            });
         }
+        headers.0.retain(|(_, header)| !matches!(&header.value, Value::Map(sources) if sources.0.is_empty()));
+    });
+
+    if !files.0.is_empty() {
+        section.insert("http_header_files", Some(Node { line, value: Value::Map(files) }));
     }
 }
 
@@ -381,7 +392,9 @@ fn is_always_written(schema: &Schema, field: &Field) -> bool {
 /// Converts legacy bearer token keys to an `authorization` block, as Alloy's converters do.
 pub fn with_authorization(mut section: Section) -> Section {
     for (old, new) in [("bearer_token", "credentials"), ("bearer_token_file", "credentials_file")] {
-        if let Some(token) = section.take(old) {
+        // Templates leave an empty token beside another method.
+        let is_empty = section.text(old) == Some("");
+        if let Some(token) = section.take(old).filter(|_| !is_empty) {
             let kind = Node { line: token.line, value: Value::text("Bearer") };
             let block = Section(vec![("type".to_owned(), kind), (new.to_owned(), token)]);
             section.put("authorization", Value::Map(block));

@@ -52,7 +52,11 @@ const PROMETHEUS: &[Entry] = &[
     ),
     ("", &["scrape_config_files"], Reject("copy the jobs of those files into scrape_configs")),
     ("global", &["external_labels"], Reject("add the labels with relabel_configs, or in the exporter")),
-    ("basic_auth", &["username_file"], Reject("write the user name as username")),
+    (
+        "azuread",
+        &["certificate_password"],
+        Reject("PKCS #12 is not supported, so convert the file with `openssl pkcs12 -nodes`"),
+    ),
     (
         "",
         &[

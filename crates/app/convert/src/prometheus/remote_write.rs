@@ -43,11 +43,26 @@ pub(super) fn convert(
     let schema = report.catalog.schema("prometheus.remote_write")?.field("endpoint")?.nested?();
     for node in endpoints {
         let mut endpoint = Body::at_line(node.line);
-        let section = report.section("remote_write", node);
+        let mut section = report.section("remote_write", node);
+        section.0.retain(|(key, node)| key != "convert_nhcb_to_classic" || node.as_bool() != Some(false));
+        if section.has("azuread") {
+            section.edit("azuread", apply_azure_defaults);
+        }
 
         endpoint.fill(schema, section, &KEY_MAPPING, "remote_write", report);
         body.add("endpoint", endpoint);
     }
 
     block::component("prometheus.remote_write", label, &body, report)
+}
+
+/// Sets the arguments for which an empty string selects the default of Prometheus.
+fn apply_azure_defaults(azuread: &mut Section) {
+    for (method, key) in
+        [("managed_identity", "client_id"), ("sdk", "tenant_id"), ("workload_identity", "token_file_path")]
+    {
+        if azuread.has(method) {
+            azuread.edit(method, |settings| settings.put_default(key, Value::text("")));
+        }
+    }
 }

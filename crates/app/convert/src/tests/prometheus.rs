@@ -89,11 +89,11 @@ fn warnings_state_whether_they_change_data() {
 
 #[test]
 fn path_of_a_header_file_is_not_sent_as_its_value() {
-    let (_, report) = attempted("scrape_configs:\n- job_name: a\n  http_headers: {X-Key: {files: [/key]}}");
+    let text = job("", "http_headers: {Key: {files: [/key]}, Team: {secrets: [b], values: [a]}}");
 
     assert_contains_all(
-        &report.concat(),
-        &["(Error) line 3: scrape_configs http_headers X-Key files cannot"],
+        &text,
+        &[r#"http_header_files = { Key = ["/key"], }"#, r#"http_headers = { Team = ["a", "b"], }"#],
     );
 }
 

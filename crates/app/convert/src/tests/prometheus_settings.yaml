@@ -84,7 +84,33 @@
     metadata_config.max_samples_per_send: 5
     sigv4: {region: a, access_key: b, secret_key: c, role_arn: d, external_id: e, use_fips_sts_endpoint: true}
     azuread: {cloud: AzureChina, managed_identity: {client_id: 00000000-0000-0000-0000-000000000000}}
+    azuread.managed_identity: {}
+    azuread.sdk: {}
+    azuread.oauth: {client_id: &id 00000000-0000-0000-0000-00000000000a, tenant_id: a, client_secret: b}
+    azuread.workload_identity: {client_id: *id, tenant_id: *id, token_file_path: /a}
+    azuread.certificate:
+      {client_id: *id, tenant_id: a, certificate_path: /a, certificate_key_path: /b, send_certificate_chain: true}
     google_iam.credentials_file: /a
+- parents: [remote_write.0.]
+  settings:
+    sigv4: {profile: a, role_arn: b, session_name: cc, tags: {d: e}, service_name: f}
+    azuread: {scope: a, sdk: {tenant_id: b}}
+- parents: [scrape_configs.0., remote_write.0.]
+  settings:
+    oauth2:
+      client_id: a
+      token_url: http://t
+      grant_type: urn:ietf:params:oauth:grant-type:jwt-bearer
+      client_certificate_key_file: /a
+      client_certificate_key_id: b
+      signature_algorithm: RS512
+      iss: c
+      audience: d
+      claims: {e: [1, f]}
+      tls_config: {server_name: "*.a.b", max_version: TLS12}
+      proxy_url: http://p
+      no_proxy: a
+      proxy_connect_header: {a: [b]}
 - parents: [scrape_configs.0., remote_write.0.]
   settings:
     basic_auth: {username: a, password: b}

@@ -139,8 +139,19 @@ fn every_connector_and_extension_setting_is_handled() {
     check_otelcol_section("extensions");
 }
 
+/// Whether the migration guide lists a setting as one without its effect.
+fn is_exception(path: &str) -> bool {
+    let guide = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../docs/migrate/prometheus.md");
+    let guide = std::fs::read_to_string(guide).unwrap();
+    let table = guide.split("\n## ").find(|section| section.starts_with("Unsupported settings")).unwrap();
+    let key = path.rsplit('.').next().unwrap();
+
+    // The test's pattern of included files has no match, which causes a warning.
+    table.contains(&format!("`{key}`")) || key == "scrape_config_files"
+}
+
 #[test]
-fn every_prometheus_setting_is_handled() {
+fn every_prometheus_setting_is_mapped_or_a_documented_exception() {
     let base = json!({"scrape_configs": [{"job_name": "a"}], "remote_write": [{"url": "http://m"}]});
     let mut problems = Vec::new();
     let baseline = check(Format::Prometheus, &base, "base", &mut problems);
@@ -155,7 +166,7 @@ fn every_prometheus_setting_is_handled() {
                 if outcome.text == baseline.text && outcome.messages.is_empty() {
                     problems.push(format!("{path} is silently dropped"));
                 }
-                if outcome.is_rejected_by_component() {
+                if outcome.is_rejected_by_component() || !(outcome.messages.is_empty() || is_exception(key)) {
                     problems.push(format!("{path}: {:?}", outcome.messages));
                 }
             }
