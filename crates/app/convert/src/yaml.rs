@@ -5,7 +5,7 @@
 
 use std::collections::HashMap;
 
-use serde_saphyr::granit_parser::{Event, Parser, ScalarStyle, ScanError};
+use serde_saphyr::granit_parser::{ErrorKind, Event, Parser, ScalarStyle, ScanError};
 
 /// The maximum number of nodes after alias expansion.
 const MAX_NODES: usize = 1_000_000;
@@ -273,6 +273,25 @@ pub fn read(text: &str) -> Result<Node, String> {
     }
 }
 
+/// Adds a remedy to the errors in invalid YAML that Go's parser tolerates.
+fn describe_error(error: &ScanError) -> String {
+    let remedy = match error.kind() {
+        ErrorKind::CommentNotSeparated
+        | ErrorKind::InvalidTrailingDoubleQuotedScalar
+        | ErrorKind::InvalidTrailingSingleQuotedScalar => {
+            "only a comment may follow a value, with a space before its `#`"
+        }
+        ErrorKind::InvalidQuotedScalarIndent
+        | ErrorKind::InvalidFlowScalarIndent
+        | ErrorKind::InvalidIndentation => {
+            "indent the continuation lines of a value further than its key or dash"
+        }
+        _ => return error.to_string(),
+    };
+
+    format!("{error}; {remedy}")
+}
+
 struct Reader<E> {
     events: E,
     anchors: HashMap<usize, Node>,
@@ -282,7 +301,7 @@ struct Reader<E> {
 
 impl<'a, E: Iterator<Item = Result<(Event<'a>, usize), ScanError>>> Reader<E> {
     fn next(&mut self) -> Result<(Event<'a>, usize), String> {
-        self.events.next().unwrap_or(Ok((Event::StreamEnd, 0))).map_err(|error| error.to_string())
+        self.events.next().unwrap_or(Ok((Event::StreamEnd, 0))).map_err(|error| describe_error(&error))
     }
 
     fn node(&mut self, event: Event<'a>, line: usize) -> Result<Node, String> {

@@ -192,3 +192,14 @@ fn removed_labels_are_not_restored() {
     let text = job("", "relabel_configs: [{source_labels: [a], regex: (https?), target_label: __scheme__}]");
     assert_eq!(text.matches("rule {").count(), 1, "{text}");
 }
+
+#[test]
+fn invalid_yaml_that_go_tolerates_gets_a_remedy() {
+    for (text, remedy) in [
+        ("metrics_path: \"/m\"# comment", "a space before its `#`"),
+        ("params:\n  match[]:\n    - '{a=\"b\",\n    c=\"d\"}'", "indent the continuation lines"),
+    ] {
+        let error = yaml::read(text).unwrap_err();
+        assert!(error.contains(remedy), "{error}");
+    }
+}
