@@ -78,6 +78,39 @@ const PROMETHEUS: &[Entry] = &[
     ),
 ];
 
+/// The extensions of vmagent, whose files are read as those of Prometheus.
+const VMAGENT: &[Entry] = &[
+    ("relabel_configs", &["if"], Reject("write vmagent's selector as source_labels and regex")),
+    (
+        "global",
+        &["relabel_configs", "metric_relabel_configs"],
+        Reject("copy vmagent's global rules into each job"),
+    ),
+    ("scrape_configs", &["max_scrape_size"], Reject("use body_size_limit")),
+    ("scrape_configs", &["disable_compression"], Reject("use enable_compression")),
+    ("scrape_configs", &["no_stale_markers"], Reject("staleness markers are always sent, so remove it")),
+    (
+        "scrape_configs",
+        &["scrape_align_interval", "scrape_offset"],
+        Reject("scrapes are spread over the interval, so remove it"),
+    ),
+    ("scrape_configs oauth2", &["headers"], Reject("send the values in endpoint_params")),
+    ("_configs", &["headers"], Reject("use http_headers")),
+    (
+        "_configs",
+        &[
+            "proxy_authorization",
+            "proxy_basic_auth",
+            "proxy_bearer_token",
+            "proxy_bearer_token_file",
+            "proxy_headers",
+            "proxy_oauth2",
+        ],
+        Reject("put the credentials into proxy_url or proxy_connect_header"),
+    ),
+    ("_configs", &["proxy_tls_config"], Reject("use tls_config, which also applies to the proxy")),
+];
+
 /// The settings of clients, servers and queues, which many components of the OpenTelemetry Collector share.
 const OTELCOL_SHARED: &[Entry] = &[
     (
@@ -333,7 +366,8 @@ pub(crate) fn treatment(setting: &str) -> Option<Treatment> {
     }
 
     let key = setting.rsplit(' ').next()?;
-    let mut entries = [PROMETHEUS, OTELCOL_SHARED, OTELCOL_COMPONENTS, LOG_RECEIVERS].into_iter().flatten();
+    let mut entries =
+        [PROMETHEUS, VMAGENT, OTELCOL_SHARED, OTELCOL_COMPONENTS, LOG_RECEIVERS].into_iter().flatten();
 
     entries
         .find(|(scope, keys, _)| setting.contains(scope) && keys.contains(&key))

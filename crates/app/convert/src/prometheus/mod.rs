@@ -6,6 +6,7 @@ mod included_files;
 mod paths;
 mod remote_write;
 mod rules;
+mod vmagent;
 
 use std::collections::HashSet;
 
@@ -67,7 +68,8 @@ struct Blocks {
 }
 
 /// Converts a whole configuration.
-pub fn convert(config: Section, report: &mut Report) -> Vec<String> {
+pub fn convert(mut config: Section, report: &mut Report) -> Vec<String> {
+    vmagent::translate(&mut config, report);
     convert_instance(config, Dialect::Prometheus3, "", report)
 }
 

@@ -5,6 +5,7 @@ mod origins;
 mod prometheus;
 mod settings;
 mod substitution;
+mod vmagent;
 
 use std::path::{Path, PathBuf};
 
