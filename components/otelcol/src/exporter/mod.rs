@@ -60,7 +60,7 @@ pub use payload::QueuedTelemetry;
 use protocol::{Options, Sender, Transport, WireFormat};
 pub use queue::{Retry, SendingQueue};
 use queue_limit::QueueLimit;
-use route::{Router, RoutingKey};
+use route::{Router, Routing};
 
 /// An exporter that sends OTLP.
 pub trait OtlpExporter: Send + Sync + 'static {
@@ -78,7 +78,7 @@ pub trait OtlpExporter: Send + Sync + 'static {
     fn targets(arguments: &Self::Arguments) -> Vec<Target>;
 
     /// Returns the routing key and the backend addresses for load balancing.
-    fn routes(_arguments: &Self::Arguments) -> Option<(RoutingKey, &[String])> {
+    fn routes(_arguments: &Self::Arguments) -> Option<(Routing, &[String])> {
         None
     }
 }

@@ -66,6 +66,16 @@ pub struct Batch {
     /// Unit of `min_size` and `max_size`: `items` or `bytes`.
     #[syntax(default = "items")]
     pub sizer: String,
+    /// Has no effect: data is always batched separately for each set of metadata that the exporter forwards.
+    #[syntax(block, ignored)]
+    pub partition: Option<BatchPartition>,
+}
+
+/// Has no effect: data is always batched separately for each set of metadata that the exporter forwards.
+#[derive(Block, Clone, Debug, PartialEq)]
+pub struct BatchPartition {
+    /// Has no effect.
+    pub metadata_keys: Vec<String>,
 }
 
 /// Retry settings for failed requests.

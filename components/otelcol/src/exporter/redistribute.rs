@@ -129,7 +129,7 @@ mod tests {
             });
             let (router, name) = (Router::default(), endpoint_name(Kind::Traces, "other"));
             let input: Arc<dyn Consume<Otlp>> = queue.clone();
-            router.set(RoutingKey::TraceId, &["other".to_owned()], &[(&*name, input)]);
+            router.set(RoutingKey::TraceId.into(), &["other".to_owned()], &[(&*name, input)]);
             assert_eq!(reroute(&router, Kind::Traces, &origin_headers, &payloads), is_acknowledged);
             assert_eq!(*queue.headers.lock(), [("a".into(), "1".into()), ("b".into(), "2".into())]);
         }

@@ -151,7 +151,6 @@ const OTELCOL_SHARED: &[Entry] = &[
     ("", &["transport"], Reject("the server listens on TCP, so remove it")),
     ("", &["user_agent"], Reject("identify the sender with another entry of headers")),
     ("auth", &["request_params"], Reject("send the credentials in a header")),
-    ("batch", &["partition"], Reject("use the batch processor with metadata_keys")),
     (
         "",
         &["profiles", "profiles_endpoint", "profile_conditions", "profile_statements"],

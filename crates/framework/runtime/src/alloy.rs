@@ -1,9 +1,11 @@
-//! The Alloy 1.18 components that are not implemented, each with an alternative. The list distinguishes them
+//! The Alloy 1.21 components that are not implemented, each with an alternative. The list distinguishes them
 //! from typos in error messages.
 
 /// Component names and their alternatives, sorted by name.
 pub const UNIMPLEMENTED_COMPONENTS: &[(&str, &str)] = &[
     ("database_observability.sql_server", "run sql_exporter and scrape it with prometheus.scrape"),
+    ("otelcol.encoding.jsonlog", "use a built-in encoding, and ParseJSON in otelcol.processor.transform"),
+    ("otelcol.encoding.text", "use a built-in encoding or marshaler of the receiver or exporter"),
     ("otelcol.exporter.datadog", "send OTLP to the Datadog Agent with otelcol.exporter.otlp"),
     (
         "otelcol.exporter.faro",

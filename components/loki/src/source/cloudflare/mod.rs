@@ -152,6 +152,8 @@ pub struct Arguments {
     /// Receivers to forward log lines to.
     #[syntax(required)]
     pub forward_to: Vec<LogsReceiver>,
+    /// Base URL of the API. Defaults to `ALLOY_CLOUDFLARE_API_URL`, or else to Cloudflare's public API.
+    pub api_url: net::OptionalUrl,
     /// Labels to add to every line.
     pub labels: BTreeMap<String, String>,
     /// Number of concurrent requests that each time range is split into. Values above 5, the API's limit, are
@@ -264,9 +266,10 @@ impl Remote for Cloudflare {
         let client = Client::new(&config, options).map_err(net::classified)?;
         let labels: Labels =
             arguments.labels.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect();
+        let api_url = arguments.api_url.0.as_ref().map_or(self.api_url.as_str(), |url| url.as_written());
         let zone = Zone {
             client,
-            url: format!("{}/zones/{}/logs/received", self.api_url.trim_end_matches('/'), arguments.zone_id),
+            url: format!("{}/zones/{}/logs/received", api_url.trim_end_matches('/'), arguments.zone_id),
             fields: arguments.fields(),
             range: arguments.range_nanos(),
             workers: arguments.workers.min(MAX_WORKERS).into(),

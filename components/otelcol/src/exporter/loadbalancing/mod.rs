@@ -23,7 +23,7 @@ use tokio::task::JoinHandle;
 
 use super::otlp::{Client, Keepalive};
 use super::payload::QueuedTelemetry;
-use super::route::{RoutingKey, endpoint_name};
+use super::route::{Routing, RoutingKey, endpoint_name};
 use super::{ExportWriter, OtlpExporter, Retry, SendingQueue, Target};
 use crate::auth::Handler;
 use crate::client::{ClientTls, Compression};
@@ -48,10 +48,13 @@ pub struct Arguments {
     /// `aws_cloud_map`.
     #[syntax(block, required)]
     pub resolver: ResolverConfig,
-    /// Key that selects the backend: `traceID`, `service` or `resource`, and for metrics also `metric` or
-    /// `streamID`. Items with the same key go to the same backend.
+    /// Key that selects the backend: `traceID`, `service`, `resource` or `attributes`, for spans also
+    /// `randomness`, and for metrics `metric` or `streamID`. Items with the same key go to the same backend.
     #[syntax(default = RoutingKey::TraceId)]
     pub routing_key: RoutingKey,
+    /// Attributes that form the key `attributes`. Each is looked up in the resource, the scope and the item.
+    /// `span.name`, `span.kind`, `log.severity` and `log.body` select those fields.
+    pub routing_attributes: Vec<String>,
     /// Has no effect: use `timeout` in `protocol > otlp`.
     #[syntax(ignored)]
     pub timeout: Duration,
@@ -132,6 +135,10 @@ pub struct BackendClientConfig {
 
 impl Arguments {
     fn validate(&self) -> Result<(), ClassifiedError> {
+        if (self.routing_key == RoutingKey::Attributes) == self.routing_attributes.is_empty() {
+            return Err("routing_key = \"attributes\" and routing_attributes must be set together".into());
+        }
+
         self.resolver.check()?;
         let client = &self.protocol.otlp.client;
         client.compression.check_grpc()?;
@@ -170,8 +177,10 @@ impl OtlpExporter for BalancedExporter {
         pairs.filter_map(|(address, kind)| target(&arguments.balancing, address, kind)).collect()
     }
 
-    fn routes(arguments: &Backends) -> Option<(RoutingKey, &[String])> {
-        Some((arguments.balancing.routing_key, &arguments.addresses))
+    fn routes(arguments: &Backends) -> Option<(Routing, &[String])> {
+        let Arguments { routing_key, routing_attributes, .. } = &arguments.balancing;
+
+        Some((Routing { key: *routing_key, attributes: routing_attributes.clone() }, &arguments.addresses))
     }
 }
 

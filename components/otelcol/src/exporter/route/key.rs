@@ -9,6 +9,9 @@ use std::borrow::Cow;
 use otlp::{Attributes, Entry, Kind, Level, MetricKind, Value};
 use xxhash_rust::xxh64::xxh64;
 
+use super::attributes::attribute_key;
+use crate::processor::consistent::{SamplingState, trace_randomness};
+
 syntax::text_enum! {
     /// Determines which items are routed to the same backend.
     pub enum RoutingKey {
@@ -22,40 +25,73 @@ syntax::text_enum! {
         Metric = "metric",
         /// Routes data points by series identity.
         StreamId = "streamID",
+        /// Routes by the values of `routing_attributes`.
+        Attributes = "attributes",
+        /// Routes spans by the `rv` of their trace state, or else by trace ID. Other signals are routed as
+        /// with `traceID`.
+        Randomness = "randomness",
     }
 }
 
-impl RoutingKey {
+/// A routing key and its parameters.
+#[derive(Clone, Debug)]
+pub struct Routing {
+    /// The kind of key.
+    pub key: RoutingKey,
+    /// The names that [`RoutingKey::Attributes`] reads.
+    pub attributes: Vec<String>,
+}
+
+impl From<RoutingKey> for Routing {
+    fn from(key: RoutingKey) -> Self {
+        Self { key, attributes: Vec::new() }
+    }
+}
+
+impl Routing {
     /// Returns the level at which keys are computed for this signal.
-    pub(super) fn level(self, kind: Kind) -> Level {
-        match (self, kind) {
-            (Self::TraceId, Kind::Traces | Kind::Logs) | (Self::StreamId, Kind::Metrics) => Level::Item,
-            (Self::Metric, Kind::Metrics) => Level::Metric,
+    pub(super) fn level(&self, kind: Kind) -> Level {
+        match (self.key, kind) {
+            (RoutingKey::Attributes, _)
+            | (RoutingKey::TraceId | RoutingKey::Randomness, Kind::Traces | Kind::Logs)
+            | (RoutingKey::StreamId, Kind::Metrics) => Level::Item,
+            (RoutingKey::Metric, Kind::Metrics) => Level::Metric,
             _ => Level::Resource,
         }
     }
 
     /// Returns the key of an entry at that level.
-    pub(super) fn key_for<'a>(self, entry: &Entry<'a>) -> Cow<'a, [u8]> {
+    pub(super) fn key_for<'a>(&self, entry: &Entry<'a>) -> Cow<'a, [u8]> {
         let service = || entry.resource.attributes().get("service.name").unwrap_or_default();
-        let text = match (self, entry.kind) {
-            (Self::TraceId, Kind::Traces) => return entry.span.trace_id(),
-            (Self::Metric, Kind::Metrics) => match entry.metric.name() {
+        let text = match (self.key, entry.kind) {
+            (RoutingKey::TraceId, Kind::Traces) => return entry.span.trace_id(),
+            (RoutingKey::Metric, Kind::Metrics) => match entry.metric.name() {
                 Cow::Borrowed(name) => return name.as_bytes().into(),
                 Cow::Owned(name) => name,
             },
-            (Self::TraceId, Kind::Logs) => match entry.record.trace_id() {
+            (RoutingKey::Attributes, _) => attribute_key(entry, &self.attributes),
+            (RoutingKey::Randomness, Kind::Traces) => format!("{:014x}", span_randomness(entry)),
+            (RoutingKey::TraceId | RoutingKey::Randomness, Kind::Logs) => match entry.record.trace_id() {
                 // Logs without a trace ID are distributed randomly.
                 trace if trace.iter().all(|byte| *byte == 0) => rand::random::<u64>().to_string(),
                 trace => otlp::id(&trace),
             },
-            (Self::Resource, _) => format!("resource/{:x}", fnv(&[&digest(entry.resource.attributes())])),
-            (Self::StreamId, Kind::Metrics) => format!("stream/{:x}", stream_hash(entry)),
+            (RoutingKey::Resource, _) => {
+                format!("resource/{:x}", fnv(&[&digest(entry.resource.attributes())]))
+            }
+            (RoutingKey::StreamId, Kind::Metrics) => format!("stream/{:x}", stream_hash(entry)),
             (_, Kind::Traces) => format!("service.name={}|", service().to_text()),
             _ => service().as_text().unwrap_or_default().to_owned(),
         };
         text.into_bytes().into()
     }
+}
+
+fn span_randomness(entry: &Entry<'_>) -> u64 {
+    let explicit =
+        SamplingState::from_trace_state(&entry.span.trace_state()).and_then(|state| state.randomness);
+
+    explicit.or_else(|| trace_randomness(&entry.span.trace_id())).unwrap_or(0)
 }
 
 /// Hashes the identity of a data point's series.

@@ -1,5 +1,6 @@
 //! Routes telemetry to backends by consistent hashing, so that one backend receives all spans of a trace.
 
+mod attributes;
 mod key;
 mod ring;
 
@@ -10,8 +11,8 @@ use arc_swap::ArcSwap;
 use model::flow::{Capacity, Consume, NoQueue, QueueControl, Signal as _};
 use otlp::{Kind, Otlp, Telemetry};
 
-pub use key::RoutingKey;
 pub(super) use key::digest;
+pub use key::{Routing, RoutingKey};
 use ring::Ring;
 
 type BackendInput = Arc<dyn Consume<Otlp>>;
@@ -27,7 +28,7 @@ pub struct Router(ArcSwap<State>);
 
 #[derive(Default)]
 struct State {
-    key: Option<RoutingKey>,
+    routing: Option<Routing>,
     inputs: BTreeMap<(Arc<str>, Kind), BackendInput>,
     ring: Ring,
 }
@@ -35,7 +36,7 @@ struct State {
 impl Router {
     /// Replaces the backends and their consumers, which are looked up by endpoint name. The swap is atomic
     /// because a partially filled ring would split traces across backends.
-    pub fn set(&self, key: RoutingKey, addresses: &[String], inputs: &[(&str, BackendInput)]) {
+    pub fn set(&self, routing: Routing, addresses: &[String], inputs: &[(&str, BackendInput)]) {
         let inputs: BTreeMap<&str, &BackendInput> =
             inputs.iter().map(|(name, input)| (*name, input)).collect();
         let pairs = addresses.iter().flat_map(|address| Kind::ALL.map(|kind| (address.as_str(), kind)));
@@ -45,7 +46,7 @@ impl Router {
         let inputs: BTreeMap<(Arc<str>, Kind), BackendInput> = pairs.filter_map(lookup).collect();
         let ring =
             Ring::new(inputs.keys().filter(|(_, kind)| *kind == Kind::Traces).map(|(address, _)| address));
-        self.0.store(Arc::new(State { key: Some(key), inputs, ring }));
+        self.0.store(Arc::new(State { routing: Some(routing), inputs, ring }));
     }
 
     /// Returns whether `address` is a current backend.
@@ -62,11 +63,11 @@ impl Router {
 }
 
 /// Splits telemetry by backend.
-fn split(telemetry: Telemetry, key: RoutingKey, ring: &Ring) -> Vec<(Arc<str>, Telemetry)> {
-    let level = key.level(telemetry.kind());
+fn split(telemetry: Telemetry, routing: &Routing, ring: &Ring) -> Vec<(Arc<str>, Telemetry)> {
+    let level = routing.level(telemetry.kind());
     let mut owners: Vec<&Arc<str>> = Vec::new();
     let telemetry = telemetry.rewrite(level, &mut |entry| {
-        owners.extend(ring.backend_for(&key.key_for(entry)));
+        owners.extend(ring.backend_for(&routing.key_for(entry)));
         true
     });
     let distinct_owners: BTreeSet<&Arc<str>> = owners.iter().copied().collect();
@@ -86,10 +87,10 @@ fn split(telemetry: Telemetry, key: RoutingKey, ring: &Ring) -> Vec<(Arc<str>, T
 impl Consume<Otlp> for Router {
     fn consume(&self, telemetry: Telemetry) {
         let (state, kind) = (self.0.load(), telemetry.kind());
-        let Some(key) = state.key.filter(|_| !state.ring.is_empty()) else {
+        let Some(routing) = state.routing.as_ref().filter(|_| !state.ring.is_empty()) else {
             return Otlp::discard_as_lost(telemetry);
         };
-        for (address, share) in split(telemetry, key, &state.ring) {
+        for (address, share) in split(telemetry, routing, &state.ring) {
             if let Some(input) = state.inputs.get(&(address, kind)) {
                 input.consume(share);
             }

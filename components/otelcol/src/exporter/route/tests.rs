@@ -52,7 +52,7 @@ fn owners(key: RoutingKey, kind: Kind, backends: u8) -> String {
     let router = Router::default();
     assert!(!router.all_have_capacity(kind));
     router.set(
-        key,
+        key.into(),
         &addresses,
         &inputs.iter().map(|(name, input)| (&**name, input.clone())).collect::<Vec<_>>(),
     );
@@ -108,4 +108,42 @@ fn adding_a_backend_moves_only_its_traces() {
             .all(|(old_owner, new_owner)| old_owner == new_owner || new_owner == 'd'),
         "{before} {after}"
     );
+}
+
+/// Returns the key of the first item.
+fn first_key(routing: &Routing, telemetry: Telemetry) -> String {
+    let level = routing.level(telemetry.kind());
+    let mut keys = Vec::new();
+
+    Otlp::acknowledge(telemetry.rewrite(level, &mut |entry| {
+        keys.push(String::from_utf8(routing.key_for(entry).into_owned()).unwrap());
+        true
+    }));
+    keys.remove(0)
+}
+
+#[test]
+fn attribute_key_combines_the_resource_and_the_item() {
+    let attributes = ["k", "span.kind", "service.name"].map(str::to_owned).to_vec();
+    let routing = Routing { key: RoutingKey::Attributes, attributes };
+
+    for (kind, expected) in [
+        (Kind::Traces, "k=|span.kind=Unspecified|service.name=service-1|"),
+        (Kind::Metrics, "service.name=service-1|k=1|span.kind=|"),
+        (Kind::Logs, "service.name=service-1|k=|span.kind=|"),
+    ] {
+        assert_eq!(first_key(&routing, request(kind)), expected);
+    }
+}
+
+#[test]
+fn explicit_randomness_takes_precedence_over_the_trace_id() {
+    for (state, expected) in [("ot=rv:0123456789abcd", "0123456789abcd"), ("", "ababababababab")] {
+        let span = json!({"traceId": "ab".repeat(16), "traceState": state});
+        let json = json!({"resourceSpans": [{"scopeSpans": [{"spans": [span]}]}]}).to_string();
+        let encoded = otlp::from_json(Kind::Traces, json.as_bytes()).unwrap();
+        let telemetry = Telemetry::validate(Kind::Traces, encoded.into()).unwrap();
+
+        assert_eq!(first_key(&RoutingKey::Randomness.into(), telemetry), expected);
+    }
 }

@@ -134,7 +134,7 @@ pub struct OrderingCriteria {
 /// A sort order of files.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct SortBy {
-    /// How to compare files: `numeric`, `lexicographic`, `timestamp` or `mtime`.
+    /// How to compare files: `numeric`, `alphabetical` (or `lexicographic`), `timestamp` or `mtime`.
     pub sort_type: String,
     /// Name of the group in `regex` that contains the sort key. `mtime` does not use it.
     pub regex_key: String,

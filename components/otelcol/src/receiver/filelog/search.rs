@@ -76,10 +76,10 @@ impl Order {
         let location = if sort.location.is_empty() { "UTC" } else { sort.location.as_str() };
         Ok(match sort.sort_type.as_str() {
             "numeric" => Self::Numeric(group?),
-            "lexicographic" => Self::Lexicographic(group?),
+            "alphabetical" | "lexicographic" => Self::Lexicographic(group?),
             "timestamp" => Self::Timestamp(group?, TimeParser::new(&sort.layout, location)?),
             "mtime" => Self::Modified,
-            _ => return Err("sort_type must be numeric, lexicographic, timestamp or mtime".to_owned()),
+            _ => return Err("sort_type must be numeric, alphabetical, timestamp or mtime".to_owned()),
         })
     }
 
