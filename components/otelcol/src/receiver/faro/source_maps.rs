@@ -10,9 +10,9 @@ use std::time::{Duration, Instant};
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use component::{BuildError, Setup};
-use http::Request;
-use net::{Client, ClientOptions, FetchError, HttpClientConfig};
+use component::{BuildError, ClassifiedError, Setup};
+use http::{Method, Request, Response, Uri};
+use net::{Client, ClientOptions, HttpClientConfig, ResponseBody};
 use parking_lot::Mutex;
 use prometheus::{GaugeVec, IntCounterVec};
 use sourcemap::SourceMap;
@@ -29,6 +29,8 @@ const MAX_CACHED_BYTES: usize = 256 << 20;
 const MAX_ORIGINS: usize = 1000;
 /// The maximum size of one map. Maps of large applications are about 30 MB.
 const MAX_BYTES: u64 = 100 << 20;
+/// The maximum number of requests of one download, as in Go.
+const MAX_REQUESTS: usize = 10;
 
 /// How source maps are found. They translate the stack traces of exceptions to the original source code.
 #[derive(Block, Clone, Debug, PartialEq)]
@@ -146,9 +148,8 @@ impl SourceMaps {
         let reads = "source map file reads from file system, by origin and status";
         let reads =
             metrics.counters("faro_receiver_sourcemap_file_reads_total", reads, &["origin", "status"]);
-        let client = Client::new(&HttpClientConfig::default(), ClientOptions::default());
         Ok(Self {
-            client: client.map_err(BuildError::new)?,
+            client: download_client().map_err(BuildError::new)?,
             cache: Mutex::default(),
             origins: Mutex::default(),
             sizes: sizes.map_err(BuildError::new)?,
@@ -266,7 +267,9 @@ impl SourceMaps {
         }
         for (base, rest) in remote {
             let url = format!("{}/{}.map", base.trim_end_matches('/'), rest.trim_start_matches('/'));
-            if let Some(bytes) = self.fetch(&url, config.download_timeout).await {
+
+            // The user has chosen this server, so it may redirect anywhere, such as to object storage.
+            if let Some(bytes) = self.fetch(&url, &["*".to_owned()], config.download_timeout).await {
                 return Some((bytes, script.parse().ok()));
             }
         }
@@ -296,7 +299,8 @@ impl SourceMaps {
         script: &str,
         config: &SourceMapsConfig,
     ) -> Option<(Vec<u8>, Option<Url>)> {
-        let content = self.fetch(script, config.download_timeout).await?;
+        let origins = &config.download_from_origins;
+        let content = self.fetch(script, origins, config.download_timeout).await?;
         let content = String::from_utf8_lossy(&content);
         let last_line = content.trim_end().lines().next_back()?;
         let (_, name) =
@@ -307,25 +311,58 @@ impl SourceMaps {
         }
         let url = script.parse::<Url>().ok()?.join(name.trim()).ok()?;
         // The referenced URL is subject to the same origin check as the script.
-        if !is_allowed_origin(url.as_str(), &config.download_from_origins) {
+        if !is_allowed_origin(url.as_str(), origins) {
             return None;
         }
-        Some((self.fetch(url.as_str(), config.download_timeout).await?, Some(url)))
+        Some((self.fetch(url.as_str(), origins, config.download_timeout).await?, Some(url)))
     }
 
-    async fn fetch(&self, url: &str, timeout: Duration) -> Option<Vec<u8>> {
-        let request = Request::get(url).body(Default::default()).ok()?;
-        let response = self.client.fetch(request, timeout).await;
-        let status = match &response {
-            Ok(_) => "200".to_owned(),
-            Err(FetchError::Rejected { status, .. }) => status.as_u16().to_string(),
-            Err(FetchError::Failed(_)) => "?".to_owned(),
+    async fn fetch(&self, url: &str, origins: &[String], timeout: Duration) -> Option<Vec<u8>> {
+        let download = async {
+            let response = get_within_origins(&self.client, url, origins).await?;
+            let status = response.status();
+            let body = net::read_body(response, MAX_BYTES as usize).await.map_err(net::classified)?;
+            Ok::<_, ClassifiedError>((status, body))
         };
-        self.downloads.with_label_values(&[&*self.origin(url), &*status]).inc();
-        let response =
-            response.inspect_err(|error| tracing::debug!(%error, "failed to download a source map")).ok()?;
-        Some(response.body.to_vec()).filter(|body| body.len() as u64 <= MAX_BYTES)
+        let result = tokio::time::timeout(timeout, download).await;
+        let result = result.unwrap_or_else(|_| Err("download_timeout exceeded".into()));
+
+        let status = result.as_ref().map_or("?", |(status, _)| status.as_str());
+        self.downloads.with_label_values(&[&*self.origin(url), status]).inc();
+
+        let (status, body) =
+            result.inspect_err(|error| tracing::debug!(%error, "failed to download a source map")).ok()?;
+        status.is_success().then(|| body.to_vec())
     }
+}
+
+/// Returns a client that leaves redirects to [`get_within_origins`].
+fn download_client() -> Result<Client, net::ConfigError> {
+    let config = HttpClientConfig { follow_redirects: false, ..HttpClientConfig::default() };
+
+    Client::new(&config, ClientOptions::default())
+}
+
+/// Follows only redirects to allowed origins. Otherwise an open redirect would let clients reach any server.
+async fn get_within_origins(
+    client: &Client,
+    url: &str,
+    origins: &[String],
+) -> Result<Response<ResponseBody>, ClassifiedError> {
+    let mut uri: Uri = url.parse().map_err(|_| "the URL is invalid")?;
+
+    for _ in 0..MAX_REQUESTS {
+        let mut request = Request::default();
+        *request.uri_mut() = uri.clone();
+        let response = client.send(request).await?;
+
+        match net::probe::redirect(&response, &uri, &Method::GET)? {
+            None => return Ok(response),
+            Some(next) if is_allowed_origin(&next.uri.to_string(), origins) => uri = next.uri,
+            Some(_) => return Err("a redirect leaves download_from_origins".into()),
+        }
+    }
+    Err("too many redirects".into())
 }
 
 fn is_url(text: &str) -> bool {
@@ -382,7 +419,28 @@ fn resolve(map: &SourceMap, url: Option<&Url>, frame: &mut Frame) {
 
 #[cfg(test)]
 mod tests {
+    use testkit::server::{Server, build_response};
+
     use super::*;
+
+    #[tokio::test]
+    async fn redirect_is_followed_only_to_an_allowed_origin() {
+        let other = Server::start(|_| build_response(200, "")).await;
+        let location = other.url("/app.js");
+        let site = Server::start(move |_| {
+            Response::builder().status(302).header("location", &location).body(Default::default()).unwrap()
+        })
+        .await;
+        let client = download_client().unwrap();
+
+        for (origins, is_followed) in [(vec![site.url("")], false), (vec![site.url(""), other.url("")], true)]
+        {
+            let result = get_within_origins(&client, &site.url("/app.js"), &origins).await;
+
+            assert_eq!(result.is_ok(), is_followed);
+            assert_eq!(other.take().len(), usize::from(is_followed));
+        }
+    }
 
     #[test]
     fn maps_are_fetched_only_from_allowed_origins() {
