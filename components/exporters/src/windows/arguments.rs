@@ -11,13 +11,13 @@ use super::unsupported_blocks::{
 const MATCH_ALL: &str = "^.+$";
 const MATCH_NONE: &str = "^$";
 
-/// Exposes the metrics of a Windows host with the default collectors of windows_exporter, as a preview.
+/// Exposes the metrics of a Windows host with the main collectors of windows_exporter, as a preview.
 /// It has been tested under Wine, but not on Windows itself.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(warnings = "selection::component_warnings")]
 pub struct Arguments {
-    /// Collectors to run. Only the default ones are implemented.
-    #[syntax(default = selection::IMPLEMENTED.map(str::to_owned).to_vec())]
+    /// Collectors to run. The default ones and `memory` are implemented.
+    #[syntax(default = selection::DEFAULTS.map(str::to_owned).to_vec())]
     pub enabled_collectors: Vec<String>,
     /// Settings of the `logical_disk` collector.
     #[syntax(block)]

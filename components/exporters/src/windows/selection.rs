@@ -12,14 +12,17 @@ use windows_host::{Collector, NameFilter};
 use super::OTHER_PLATFORM;
 use super::arguments::{Arguments, LogicalDisk, Net, Service};
 
-/// The implemented collectors, which are Alloy's defaults.
-pub const IMPLEMENTED: [&str; 6] = ["cpu", "logical_disk", "net", "os", "service", "system"];
+/// The implemented collectors.
+const IMPLEMENTED: [&str; 7] = ["cpu", "logical_disk", "memory", "net", "os", "service", "system"];
+
+/// The collectors that Alloy enables by default.
+pub const DEFAULTS: [&str; 6] = ["cpu", "logical_disk", "net", "os", "service", "system"];
 
 /// The other collectors of windows_exporter 0.31.3.
 #[rustfmt::skip]
 const UNIMPLEMENTED: &[&str] = &[
     "ad", "adcs", "adfs", "cache", "container", "cpu_info", "dfsr", "dhcp", "diskdrive", "dns", "exchange",
-    "filetime", "fsrmquota", "gpu", "hyperv", "iis", "license", "memory", "mscluster", "msmq", "mssql",
+    "filetime", "fsrmquota", "gpu", "hyperv", "iis", "license", "mscluster", "msmq", "mssql",
     "netframework", "nps", "pagefile", "performancecounter", "physical_disk", "printer", "process",
     "remote_fx", "scheduled_task", "smb", "smbclient", "smtp", "tcp", "terminal_services", "textfile",
     "thermalzone", "time", "udp", "update", "vmware",
@@ -54,6 +57,7 @@ pub fn build(name: &str, arguments: &Arguments) -> Option<Box<dyn Collector>> {
             filter: filter(&logical_disk.include, &logical_disk.exclude).ok()?,
             has_metrics: entries(&logical_disk.enabled_list).contains(METRICS),
         }),
+        "memory" => Box::new(windows_host::Memory),
         "net" => Box::new(windows_host::Net {
             filter: filter(&net.include, &net.exclude).ok()?,
             has_metrics: entries(&net.enabled_list).contains(METRICS),

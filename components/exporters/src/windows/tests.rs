@@ -43,7 +43,7 @@ async fn default_collectors_succeed() {
     let page = page(&exporter).await;
 
     assert_eq!(exporter.degradation(), None);
-    assert_eq!(successes(&page), selection::IMPLEMENTED.map(|name| format!("{name:?}}} 1")));
+    assert_eq!(successes(&page), selection::DEFAULTS.map(|name| format!("{name:?}}} 1")));
     assert_eq!(lines(&page, "# TYPE windows_cpu_time_total "), ["counter"]);
     assert_eq!(lines(&page, "# TYPE windows_system_threads "), ["gauge"]);
     assert_eq!(lines(&page, r#"windows_service_state{name="Spooler",state="running"} "#), ["1"]);
@@ -52,17 +52,17 @@ async fn default_collectors_succeed() {
 
 #[tokio::test]
 async fn unavailable_collectors_are_reported_and_the_others_run() {
-    let body = r#"enabled_collectors = ["os, memory", "os", "cs", "cpus", "mscluster_node"]"#;
+    let body = r#"enabled_collectors = ["os, iis", "os", "cs", "cpus", "mscluster_node"]"#;
     let exporter = exporter(body, MockHost::Complete);
 
-    let expected = [r#""cpus"} 0"#, r#""memory"} 0"#, r#""mscluster_node"} 0"#, r#""os"} 1"#];
+    let expected = [r#""cpus"} 0"#, r#""iis"} 0"#, r#""mscluster_node"} 0"#, r#""os"} 1"#];
     assert_eq!(successes(&page(&exporter).await), expected);
 
     let health = exporter.degradation().unwrap();
     for cause in [
         r#"unknown collector "cpus""#,
         r#""cs" no longer exists"#,
-        r#""memory" is not supported"#,
+        r#""iis" is not supported"#,
         r#""mscluster_node" is not supported"#,
     ] {
         assert!(health.contains(cause), "{health}");

@@ -37,6 +37,9 @@ pub trait Host: Send {
     /// Computes the time of the last boot from the clock and the uptime.
     fn boot_time(&self) -> SystemTime;
 
+    /// Reads the size and usage of the memory.
+    fn memory_status(&self) -> io::Result<MemoryStatus>;
+
     /// Counts the processes and threads.
     fn task_counts(&self) -> io::Result<TaskCounts>;
 
@@ -55,6 +58,8 @@ pub enum CounterObject {
     NetworkInterface,
     /// A single instance.
     System,
+    /// A single instance.
+    Memory,
 }
 
 impl CounterObject {
@@ -66,6 +71,7 @@ impl CounterObject {
             Self::LogicalDisk => "LogicalDisk",
             Self::NetworkInterface => "Network Interface",
             Self::System => "System",
+            Self::Memory => "Memory",
         }
     }
 }
@@ -109,6 +115,17 @@ pub struct ProcessorTimes {
     pub kernel: i64,
     /// Time in user mode.
     pub user: i64,
+}
+
+/// The size and usage of the memory.
+#[derive(Clone, Copy, Debug)]
+pub struct MemoryStatus {
+    /// The size of the physical memory.
+    pub physical_bytes: u64,
+    /// The physical memory that is free or holds only unmodified cached data.
+    pub available_bytes: u64,
+    /// The size of this process' address space in user mode.
+    pub address_space_bytes: u64,
 }
 
 /// The capacity of a drive.

@@ -1,4 +1,4 @@
-//! The default collectors of windows_exporter 0.31.3, which Alloy 1.18 embeds.
+//! The main collectors of windows_exporter 0.31.3, which Alloy 1.18 embeds.
 //!
 //! A [`Host`] reads the system into plain values, and a [`Collector`] maps them to metrics. Only the `Host`
 //! in the `win32` module depends on Windows, so the collectors are tested on every platform.
@@ -12,7 +12,7 @@ mod report;
 #[allow(unsafe_code)]
 mod win32;
 
-pub use collectors::{Collector, Cpu, LogicalDisk, NameFilter, Net, Os, Services, System};
+pub use collectors::{Collector, Cpu, LogicalDisk, Memory, NameFilter, Net, Os, Services, System};
 pub use host::Host;
 pub use report::{Labels, Metric, MetricKind, Report};
 

@@ -5,8 +5,9 @@ use std::net::{IpAddr, Ipv6Addr};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use crate::host::{
-    Adapter, AdapterId, CounterError, CounterObject, Counters, DnsNames, DriveSpace, Host, ProcessorTimes,
-    RawCounter, Service, ServiceConfig, ServiceProcess, TaskCounts, Traffic, TrafficTotals, Version, Volume,
+    Adapter, AdapterId, CounterError, CounterObject, Counters, DnsNames, DriveSpace, Host, MemoryStatus,
+    ProcessorTimes, RawCounter, Service, ServiceConfig, ServiceProcess, TaskCounts, Traffic, TrafficTotals,
+    Version, Volume,
 };
 
 /// A host in one of several conditions. Every performance counter has the value 80,000,000.
@@ -40,7 +41,7 @@ impl Host for MockHost {
             CounterObject::Processor => &["0,0", "0,_Total", "_Total"],
             CounterObject::LogicalDisk => &["C:", "HarddiskVolume1", "_Total"],
             CounterObject::NetworkInterface => &["Intel[R] Ethernet _2"],
-            CounterObject::System => &[""],
+            CounterObject::System | CounterObject::Memory => &[""],
         };
         let values = names.iter().filter(|name| !missing.contains(name)).map(|name| (*name, counter));
         let instances = instances.iter().map(|name| ((*name).to_owned(), values.clone().collect())).collect();
@@ -119,6 +120,10 @@ impl Host for MockHost {
 
     fn boot_time(&self) -> SystemTime {
         UNIX_EPOCH + Duration::from_millis(1_700_000_000_500)
+    }
+
+    fn memory_status(&self) -> io::Result<MemoryStatus> {
+        Ok(MemoryStatus { physical_bytes: 4096, available_bytes: 1024, address_space_bytes: 8192 })
     }
 
     fn task_counts(&self) -> io::Result<TaskCounts> {

@@ -3,6 +3,7 @@
 mod counters;
 mod cpu;
 mod logical_disk;
+mod memory;
 mod net;
 mod os;
 mod service;
@@ -12,6 +13,7 @@ mod tests;
 
 pub use cpu::Cpu;
 pub use logical_disk::LogicalDisk;
+pub use memory::Memory;
 pub use net::Net;
 pub use os::Os;
 pub use service::Services;

@@ -114,3 +114,26 @@ fn traffic_without_counters_omits_the_loopback_interface() {
     let expected = expected.map(|(name, value)| format!(r#"{name}_total{{nic="Wireless"}} {value}"#));
     assert_eq!(series(&report, "windows_net_"), expected);
 }
+
+#[test]
+fn memory_has_the_35_metrics_of_windows_exporter() {
+    let report = collect(&mut Memory, MockHost::Complete);
+
+    assert_eq!(report.errors, [""; 0]);
+    assert_eq!(report.metrics.len(), 35);
+    assert_eq!(series(&report, "windows_memory_committed_bytes"), ["{} 80000000"]);
+}
+
+#[test]
+fn memory_without_counters_keeps_its_size_and_usage() {
+    let report = collect(&mut Memory, MockHost::WithoutCounters);
+
+    let expected = [
+        "available_bytes{} 1024",
+        "physical_free_bytes{} 1024",
+        "physical_total_bytes{} 4096",
+        "process_memory_limit_bytes{} 8192",
+    ];
+    assert_eq!(series(&report, "windows_memory_"), expected);
+    assert_eq!(report.errors.len(), 1);
+}

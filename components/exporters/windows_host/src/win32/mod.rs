@@ -16,8 +16,8 @@ use windows_sys::Win32::Foundation::{ERROR_SUCCESS, WIN32_ERROR};
 use windows_sys::core::BOOL;
 
 use crate::host::{
-    Adapter, AdapterId, CounterError, CounterObject, Counters, DnsNames, DriveSpace, Host, ProcessorTimes,
-    Service, TaskCounts, Traffic, Version, Volume,
+    Adapter, AdapterId, CounterError, CounterObject, Counters, DnsNames, DriveSpace, Host, MemoryStatus,
+    ProcessorTimes, Service, TaskCounts, Traffic, Version, Volume,
 };
 
 /// The machine that runs this process.
@@ -72,6 +72,10 @@ impl Host for LocalHost {
 
     fn boot_time(&self) -> SystemTime {
         system::boot_time()
+    }
+
+    fn memory_status(&self) -> io::Result<MemoryStatus> {
+        system::memory_status()
     }
 
     fn task_counts(&self) -> io::Result<TaskCounts> {

@@ -42,7 +42,8 @@ impl Query {
         check(unsafe { PdhOpenQueryW(ptr::null(), 0, &mut handle) })?;
         let mut query = Self { handle, counters: Vec::new(), missing: Vec::new() };
 
-        let instances = if object == CounterObject::System { "" } else { "(*)" };
+        let instances =
+            if matches!(object, CounterObject::System | CounterObject::Memory) { "" } else { "(*)" };
         let mut status = ERROR_SUCCESS;
         for &name in names {
             let path = to_wide(&format!(r"\{}{instances}\{name}", object.name()));

@@ -14,13 +14,13 @@ use windows_sys::Win32::System::Registry::{
 };
 use windows_sys::Win32::System::SystemInformation::{
     COMPUTER_NAME_FORMAT, ComputerNameDnsDomain, ComputerNameDnsFullyQualified, ComputerNameDnsHostname,
-    GetComputerNameExW, GetTickCount64, OSVERSIONINFOW,
+    GetComputerNameExW, GetTickCount64, GlobalMemoryStatusEx, MEMORYSTATUSEX, OSVERSIONINFOW,
 };
 use windows_sys::Win32::System::WindowsProgramming::SYSTEM_PROCESSOR_PERFORMANCE_INFORMATION;
 
 use super::buffer::{from_wide, to_wide};
 use super::{check_bool, check_code, is_error};
-use crate::host::{DnsNames, ProcessorTimes, TaskCounts, Version};
+use crate::host::{DnsNames, MemoryStatus, ProcessorTimes, TaskCounts, Version};
 
 /// The maximum number of processors in a processor group.
 const MAX_PROCESSORS: usize = 64;
@@ -58,6 +58,18 @@ pub fn task_counts() -> io::Result<TaskCounts> {
     })?;
 
     Ok(TaskCounts { processes: information.ProcessCount, threads: information.ThreadCount })
+}
+
+pub fn memory_status() -> io::Result<MemoryStatus> {
+    let mut status = MEMORYSTATUSEX { dwLength: size_of::<MEMORYSTATUSEX>() as u32, ..Default::default() };
+    // SAFETY: `dwLength` is the size of the structure.
+    check_bool(unsafe { GlobalMemoryStatusEx(&mut status) })?;
+
+    Ok(MemoryStatus {
+        physical_bytes: status.ullTotalPhys,
+        available_bytes: status.ullAvailPhys,
+        address_space_bytes: status.ullTotalVirtual,
+    })
 }
 
 pub fn boot_time() -> SystemTime {
