@@ -14,6 +14,9 @@ use crate::Output;
 use crate::output::DebugMetrics;
 use crate::server::ServerTls;
 
+/// Matches the priority with which a message starts.
+const MESSAGE_START: &str = r"^<\d{1,3}>";
+
 syntax::text_enum! {
     /// What happens to a message that fails to parse.
     pub enum OnError {
@@ -83,7 +86,7 @@ pub struct Listener {
     pub preserve_leading_whitespaces: bool,
     /// Whether to keep whitespace at the end of a message.
     pub preserve_trailing_whitespaces: bool,
-    /// Splits the input at a pattern instead of at each newline.
+    /// Splits the input at a pattern instead of at each newline, or for UDP at each line with a priority.
     #[syntax(block)]
     pub multiline: Option<Multiline>,
 }
@@ -136,6 +139,23 @@ impl Listener {
     }
 }
 
+impl Udp {
+    /// A datagram holds one message (RFC 5426, 3.1), which may have several lines. Some senders put several
+    /// messages into one, so a line that starts with a priority begins another.
+    fn framing(&self) -> Result<Framing, String> {
+        let mut listener = self.listener.clone();
+        let framing = listener.framing(DATAGRAM_SIZE)?;
+        if listener.multiline.is_some() || matches!(framing.boundary, Boundary::End) {
+            return Ok(framing);
+        }
+
+        let line_start_pattern = MESSAGE_START.to_owned();
+        listener.multiline =
+            Some(Multiline { line_start_pattern, line_end_pattern: String::new(), omit_pattern: false });
+        listener.framing(DATAGRAM_SIZE)
+    }
+}
+
 impl Arguments {
     fn parser(&self) -> Result<SyslogParser, String> {
         SyslogParser::new(SyslogOptions {
@@ -164,7 +184,7 @@ impl Arguments {
     fn validate(&self) -> Result<(), String> {
         self.parser()?;
         if let Some(udp) = &self.udp {
-            udp.listener.framing(DATAGRAM_SIZE).map_err(|error| format!("udp: {error}"))?;
+            udp.framing().map_err(|error| format!("udp: {error}"))?;
         }
         match &self.tcp {
             Some(tcp) => self.tcp_framing(tcp).map(drop).map_err(|error| format!("tcp: {error}")),
@@ -212,8 +232,8 @@ impl SocketReceiver for Syslog {
             let input = input(&tcp.listener, framing, parser.clone());
             input.listen_tcp(&tcp.listener.listen_address, tcp.tls.as_ref(), listeners)?;
         }
-        if let Some(Udp { listener, .. }) = &arguments.udp {
-            let framing = listener.framing(DATAGRAM_SIZE).map_err(BuildError::new)?;
+        if let Some(udp @ Udp { listener, .. }) = &arguments.udp {
+            let framing = udp.framing().map_err(BuildError::new)?;
             input(listener, framing, parser.without_framing())
                 .listen_udp(&listener.listen_address, listeners)?;
         }
@@ -246,6 +266,19 @@ mod tests {
 
     use super::*;
     use crate::receiver::socket::testing::{start, wait_for};
+
+    #[tokio::test]
+    async fn datagram_is_split_only_before_another_message() {
+        let (component, collected) = start::<Syslog>("udp { listen_address = \"127.0.0.1:0\" }");
+        let address = component.addresses().replace(" (UDP)", "");
+
+        let socket = tokio::net::UdpSocket::bind("127.0.0.1:0").await.unwrap();
+        socket.send_to(b"<13>1 - - - - - - a\n  at b\n<13>1 - - - - - - c\n", address).await.unwrap();
+
+        let records = wait_for(&collected, 2).await;
+        assert!(records[0].contains(r#""message":"a\n  at b""#), "{records:?}");
+        assert!(records[1].contains(r#""message":"c""#), "{records:?}");
+    }
 
     #[tokio::test]
     async fn tcp_and_udp_work_together_and_invalid_messages_are_dropped() {
