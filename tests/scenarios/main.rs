@@ -12,6 +12,7 @@ mod browser;
 mod browser_cluster;
 mod browser_playground;
 mod cardinality;
+mod certificate_parity;
 mod chain;
 mod chaos;
 mod cli;

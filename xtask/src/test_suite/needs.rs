@@ -49,6 +49,7 @@ const POSTGRES: &[Need] = &[Script("tests/compat/servers/postgres")];
 const NEEDS: &[(&str, &[Need])] = &[
     ("scenarios ", &[Debian(debian::SCENARIO_PACKAGES), Need::Prometheus]),
     ("scenarios browser", &[Program("chromium", "chromium fonts-dejavu-core")]),
+    ("scenarios certificate_parity::", &[OPENSSL]),
     ("scenarios compose::", &[IP]),
     ("scenarios examples::", &[IP]),
     ("scenarios network_partition::", &[IP, Program("/usr/sbin/nft", "nftables")]),
