@@ -59,6 +59,7 @@ mod reload;
 mod retry_policy;
 mod rollouts;
 mod rollouts_of_signals;
+mod sdks;
 mod stderr;
 mod support;
 mod support_bundle;

@@ -59,6 +59,9 @@ const NEEDS: &[(&str, &[Need])] = &[
         &[Root, IP, Go, Debian(debian::SERVER_PACKAGES), Parts("victoria-logs")],
     ),
     ("scenarios overload::", &[Need::OptimizedCollector]),
+    ("scenarios sdks::go_", &[Go, Parts("opentelemetry-go")]),
+    ("scenarios sdks::node_", &[Program("npm", "npm"), Parts("opentelemetry-node")]),
+    ("scenarios sdks::python_", &[Python, Parts("opentelemetry-sdk")]),
     ("scenarios upgrade::", &[Need::ReleasedCollector]),
     ("real_servers::containers::", &[Root, Go, Debian(debian::SERVER_PACKAGES), Parts("cadvisor")]),
     (

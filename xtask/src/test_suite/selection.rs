@@ -96,7 +96,7 @@ const AREAS: &[Area] = &[
     Area {
         name: "opentelemetry",
         packages: "operators otelcol-components otlp ottl",
-        scenarios: "opentelemetry",
+        scenarios: "opentelemetry sdks",
         root_tests: "compat/otel- compat/ottl/ registry::tests::source_matrix",
     },
     Area { name: "overload", packages: "memory", scenarios: "overload", root_tests: "" },

@@ -1,0 +1,113 @@
+//! The guide's recipes meet the documented requirements of Datadog and New Relic.
+
+use std::io::Read as _;
+
+use otlp::Kind;
+use serde_json::{Value, json};
+use testkit::server::{Server, build_response};
+
+use crate::support::free_port;
+use crate::support::push_collector::PushCollector;
+
+const GUIDE: &str = include_str!("../../../docs/guides/opentelemetry.md");
+/// With 5,000 bytes each, the items of a signal exceed both size limits.
+const ITEMS: usize = 300;
+
+struct Vendor {
+    endpoint: &'static str,
+    key_header: &'static str,
+    max_request_bytes: usize,
+    max_attribute_length: usize,
+}
+
+/// Returns the guide's configuration for a vendor, with local addresses and the API key `key`.
+fn recipe(vendor: &Vendor, port: u16, url: &str) -> String {
+    let mut blocks = GUIDE.split("```").filter_map(|block| block.strip_prefix("alloy"));
+    let block = blocks.find(|block| block.contains(vendor.endpoint)).unwrap();
+
+    block
+        .replace(vendor.endpoint, url)
+        .replace("grpc { }", "")
+        .replace("http { }", &format!("http {{ endpoint = \"127.0.0.1:{port}\" }}"))
+        .replace("sys.env(", "coalesce(\"key\", ")
+}
+
+/// Returns a request whose metric is a cumulative counter.
+fn request(kind: Kind) -> Value {
+    let now = otlp::now();
+    let item = |number: usize| {
+        let text = format!("item-{number}-{}", "x".repeat(5000));
+        json!({
+            "attributes": [{"key": "text", "value": {"stringValue": text}}],
+            "startTimeUnixNano": now,
+            "timeUnixNano": now + 1,
+            "asInt": 1,
+        })
+    };
+    let items: Vec<_> = (0..ITEMS).map(item).collect();
+
+    match kind {
+        Kind::Traces => json!({"resourceSpans": [{"scopeSpans": [{"spans": items}]}]}),
+        Kind::Logs => json!({"resourceLogs": [{"scopeLogs": [{"logRecords": items}]}]}),
+        Kind::Metrics => {
+            let sum = json!({"dataPoints": items, "aggregationTemporality": 2, "isMonotonic": true});
+            json!({"resourceMetrics": [{"scopeMetrics": [{"metrics": [{"name": "orders", "sum": sum}]}]}]})
+        }
+    }
+}
+
+async fn check(vendor: Vendor) {
+    let server = Server::start(|_| build_response(202, "")).await;
+    let port = free_port();
+    let collector = PushCollector::start(&recipe(&vendor, port, &server.url(""))).await;
+
+    for kind in Kind::ALL {
+        let path = format!("/v1/{}", kind.name());
+        let body = request(kind).to_string().into_bytes();
+        collector.push(port, &path, &[("content-type", "application/json")], body).await;
+
+        let mut received = String::new();
+        testkit::until(&path, || {
+            for request in server.take().iter().filter(|request| request.uri().path() == path) {
+                assert_eq!(request.headers()[vendor.key_header], "key");
+                assert_eq!(request.headers()["content-type"], "application/x-protobuf");
+
+                let mut body = Vec::new();
+                flate2::read::GzDecoder::new(&request.body()[..]).read_to_end(&mut body).unwrap();
+                assert!(body.len() < vendor.max_request_bytes, "{path}: {} bytes", body.len());
+                received += &otlp::to_json(kind, &body);
+            }
+            received.matches("item-").count() == ITEMS
+        })
+        .await;
+
+        assert!(received.split('"').all(|text| text.len() <= vendor.max_attribute_length), "{path}");
+        assert_eq!(received.contains(r#""aggregationTemporality":1"#), kind == Kind::Metrics);
+    }
+}
+
+#[tokio::test]
+async fn datadog_recipe_sends_deltas_within_the_limits() {
+    let endpoint = "https://otlp.datadoghq.com";
+
+    check(Vendor {
+        endpoint,
+        key_header: "dd-api-key",
+        max_request_bytes: 500_000,
+        max_attribute_length: usize::MAX,
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn new_relic_recipe_sends_deltas_within_the_limits() {
+    let endpoint = "https://otlp.nr-data.net";
+
+    check(Vendor {
+        endpoint,
+        key_header: "api-key",
+        max_request_bytes: 1_000_000,
+        max_attribute_length: 4095,
+    })
+    .await;
+}
