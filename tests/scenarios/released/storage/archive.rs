@@ -80,8 +80,10 @@ fn relocate_positions(file: &Path, root: &Path) {
 
         let position = change.strip_prefix(' ').and_then(|position| position.split_once(' '));
         let record = match (log_files.get(entry), position) {
-            (Some(metadata), Some((_old_inode, rest))) => {
-                format!("{entry} {}", format.relocate(rest, metadata))
+            (Some(metadata), Some((old_inode, rest))) => {
+                // A bookmark repeats the inode.
+                let rest = rest.replace(&format!(" {old_inode} "), &format!(" {} ", metadata.ino()));
+                format!("{entry} {}", format.relocate(&rest, metadata))
             }
             _ => record.to_owned(),
         };

@@ -37,3 +37,19 @@ async fn limits_keep_the_series_that_they_admitted_before_a_crash() {
 
     assert_listed_series_arrive(collector).await;
 }
+
+/// The archive holds the bookmarks of two files that `ignore_older_than` hides. Both grow, and only the
+/// bookmarks' hashes show that one of them has lost its old content.
+#[tokio::test(flavor = "multi_thread")]
+async fn bookmarks_distinguish_an_appended_file_from_a_rewritten_one() {
+    const ARCHIVE: &str = "dccd0074-bookmarks";
+
+    let directory = super::archive::extract(ARCHIVE).await;
+    let idle = directory.path().join("idle");
+    std::fs::write(idle.join("appended.log"), "old appended\nappended line\n").unwrap();
+    std::fs::write(idle.join("rewritten.log"), "first rewritten line\nsecond rewritten line\n").unwrap();
+
+    let collector = RestoredCollector::start_in(directory, ARCHIVE, &[]).await;
+
+    assert_listed_items_arrive(collector).await;
+}
