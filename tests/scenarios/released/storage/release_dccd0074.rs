@@ -53,3 +53,22 @@ async fn bookmarks_distinguish_an_appended_file_from_a_rewritten_one() {
 
     assert_listed_items_arrive(collector).await;
 }
+
+/// The archive holds the `aggregate.state` of a clean stop, with a target that exposes timestamps.
+#[tokio::test(flavor = "multi_thread")]
+async fn aggregation_writes_its_stored_windows() {
+    let collector = RestoredCollector::start("dccd0074-aggregates", &[]).await;
+
+    assert_listed_items_arrive(collector).await;
+}
+
+/// The archive holds the `aggregate.voters` of a cluster of three, which lists the seed `b` twice.
+#[tokio::test(flavor = "multi_thread")]
+async fn stored_seed_counts_as_one_voter() {
+    let flags = ["--cluster.enabled", "--cluster.node-name=a"];
+    let collector = RestoredCollector::start("dccd0074-voters", &flags).await;
+
+    collector.wait_for_response("components/prometheus.aggregate.sums", "start or reconnect b, c.").await;
+
+    collector.stop().await;
+}
