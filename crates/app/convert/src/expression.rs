@@ -21,6 +21,7 @@ pub fn expression(node: &Node, type_name: &str) -> String {
         (Value::List(items), item, _) => {
             list(items.iter().map(|node| expression(node, item.unwrap_or("any"))))
         }
+        (Value::Scalar(..), Some(_), _) if node.is_null() => "[]".to_owned(),
         (Value::Scalar(..), Some(item), _) => list([expression(node, item)]),
         // A key without a value, as in `labels: { level: }`.
         (Value::Scalar(..), None, _) if node.is_null() => "\"\"".to_owned(),
@@ -49,7 +50,18 @@ fn scalar(text: &str, quoting: Quoting, type_name: &str) -> String {
     match type_name {
         "duration" => quoted(&duration(text)),
         "number" | "any" if quoting == Quoting::Plain && is_plain_literal(text) => text.to_owned(),
+        "number" => yaml_integer(text).map_or_else(|| quoted(text), |number| number.to_string()),
         _ => quoted(text),
+    }
+}
+
+/// Parses the notations of YAML that the configuration language lacks: `10_000` and `0x10`.
+fn yaml_integer(text: &str) -> Option<u64> {
+    let digits = text.replace('_', "");
+
+    match digits.strip_prefix("0x") {
+        Some(hex) => u64::from_str_radix(hex, 16).ok(),
+        None => digits.parse().ok().filter(|_| text.contains('_')),
     }
 }
 

@@ -6,6 +6,7 @@ mod included_files;
 mod paths;
 mod remote_write;
 mod rules;
+mod unset;
 mod vmagent;
 
 use std::collections::HashSet;
@@ -86,6 +87,8 @@ pub fn jobs(config: Section, prefix: &str, receivers: &str, report: &mut Report)
 }
 
 fn convert_instance(mut config: Section, dialect: Dialect, prefix: &str, report: &mut Report) -> Vec<String> {
+    unset::remove(&mut config);
+
     let label = if prefix.is_empty() { "default".to_owned() } else { to_label(prefix) };
     let needs_metadata = remote_write::sends_metadata(&config);
     let writer = remote_write::convert(&mut config, dialect, &label, report);

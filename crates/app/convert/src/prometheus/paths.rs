@@ -9,7 +9,7 @@ use crate::yaml::{Node, Section, Value};
 /// The top-level keys whose paths are used.
 const CONVERTED_KEYS: [&str; 4] = ["global", "scrape_configs", "scrape_config_files", "remote_write"];
 /// Mappings with user-defined keys. Their values are not paths, and may be secrets.
-const USER_DEFINED_MAPS: [&str; 9] = [
+pub(super) const USER_DEFINED_MAPS: [&str; 9] = [
     "claims",
     "tags",
     "labels",

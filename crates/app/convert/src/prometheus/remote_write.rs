@@ -44,10 +44,7 @@ pub(super) fn convert(
     for node in endpoints {
         let mut endpoint = Body::at_line(node.line);
         let mut section = report.section("remote_write", node);
-        section.0.retain(|(key, node)| key != "convert_nhcb_to_classic" || node.as_bool() != Some(false));
-        if section.has("azuread") {
-            section.edit("azuread", apply_azure_defaults);
-        }
+        section.edit("azuread", apply_azure_defaults);
 
         endpoint.fill(schema, section, &KEY_MAPPING, "remote_write", report);
         body.add("endpoint", endpoint);
@@ -61,8 +58,6 @@ fn apply_azure_defaults(azuread: &mut Section) {
     for (method, key) in
         [("managed_identity", "client_id"), ("sdk", "tenant_id"), ("workload_identity", "token_file_path")]
     {
-        if azuread.has(method) {
-            azuread.edit(method, |settings| settings.put_default(key, Value::text("")));
-        }
+        azuread.edit(method, |settings| settings.put_default(key, Value::text("")));
     }
 }

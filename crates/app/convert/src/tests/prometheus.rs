@@ -203,3 +203,18 @@ fn invalid_yaml_that_go_tolerates_gets_a_remedy() {
         assert!(error.contains(remedy), "{error}");
     }
 }
+
+#[test]
+fn empty_values_of_a_template_enable_nothing() {
+    let file = "remote_write: [{url: http://m, sigv4: null, basic_auth: null, bearer_token: '', \
+                convert_nhcb_to_classic: false}]";
+
+    assert_eq!(converted(Format::Prometheus, file), converted(Format::Prometheus, REMOTE_WRITE));
+}
+
+#[test]
+fn scalars_are_read_as_by_go() {
+    let text = job("", "sample_limit: 10_000, label_limit: 0x10, params: {a: null}");
+
+    assert_contains_all(&text, &["sample_limit = 10000", "label_limit = 16", "a = [],"]);
+}
