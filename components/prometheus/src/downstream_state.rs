@@ -29,7 +29,21 @@ pub(crate) fn export(
     if states.is_empty() {
         return engine_state;
     }
-    Some(encode(&states, &engine_state.unwrap_or_default()))
+
+    let bytes = encode(&states, engine_state.as_deref().unwrap_or_default());
+    Some(Bytes::from_owner(CombinedState { bytes, _engine_state: engine_state }))
+}
+
+struct CombinedState {
+    bytes: Bytes,
+    /// The engine paces its releases by the lifetime of this.
+    _engine_state: Option<Bytes>,
+}
+
+impl AsRef<[u8]> for CombinedState {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
 }
 
 /// Passes their parts of `state` to the components behind `sink`, and returns the engine's part. Components

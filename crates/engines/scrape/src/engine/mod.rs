@@ -19,6 +19,7 @@ mod markers;
 mod new_targets;
 mod owned;
 mod release;
+mod release_window;
 mod reporter;
 mod schedule;
 mod set;

@@ -7,6 +7,7 @@ use crate::engine::ReleasedState as State;
 use crate::engine::entry::{ScheduleEntry, ScrapeState};
 use crate::engine::ids::ClaimKey;
 use crate::engine::inbox::ReleaseRequest;
+use crate::engine::release_window::WINDOW;
 use crate::handover::Handover;
 use crate::slots::SlotNumber;
 
@@ -56,10 +57,21 @@ impl PendingRelease {
     }
 
     fn respond(self) {
+        let budget = memory::budget();
+        let max_state = self.request.max_state;
+
+        if self.handovers.is_empty() || WINDOW.is_open(budget) {
+            self.send(max_state);
+        } else {
+            attribution::spawn(WINDOW.when_open(budget, max_state, move |limit| self.send(limit)));
+        }
+    }
+
+    fn send(self, max_state: usize) {
         let state = if self.handovers.is_empty() {
             None
         } else {
-            Handover::encode(&self.handovers, self.request.max_state)
+            Handover::encode(&self.handovers, max_state).map(|state| WINDOW.track(state))
         };
         // The caller may have stopped waiting.
         let _ = self.request.reply.send(State {
