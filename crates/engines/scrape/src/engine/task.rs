@@ -200,9 +200,7 @@ impl ScrapeTask {
         }
 
         batches.push(self.report(&counts, body_size, error.as_ref(), elapsed));
-        if self.scrape_state.job.config.extra_metrics {
-            metrics.duration.observe(elapsed.as_secs_f64());
-        }
+        metrics.duration.observe(elapsed.as_secs_f64());
 
         // This comes first, so that one of two siblings that fail at once ends their shared series.
         self.update_inventory(error.is_none(), churn);
