@@ -72,7 +72,7 @@ prometheus.relabel "few" {
     forward_to = [lib.backend.filtered.receiver]
     rule {
         source_labels = ["__name__"]
-        regex         = "node_.*"
+        regex         = "node_.*|probe_seq"
         action        = "keep"
     }
     rule {

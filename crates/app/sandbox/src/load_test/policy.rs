@@ -4,10 +4,9 @@
 use component::Registration;
 
 /// The blocks that only process their input.
-const SELF_CONTAINED: [&str; 20] = [
+const SELF_CONTAINED: [&str; 19] = [
     "argument",
     "export",
-    "foreach",
     "import.string",
     "otelcol.exporter.prometheus",
     "otelcol.processor.attributes",
@@ -36,6 +35,8 @@ pub(super) enum Treatment {
     Declare,
     /// It passes that name to its definition.
     Instance,
+    /// It exposes the metrics of its components, from which the report counts the scraped samples.
+    Foreach,
     /// It keeps its level and format.
     Logging,
     /// It reads a placeholder if its file is absent.
@@ -71,6 +72,7 @@ impl Treatment {
         match name {
             _ if SELF_CONTAINED.contains(&name) => Self::Keep,
             "declare" => Self::Declare,
+            "foreach" => Self::Foreach,
             "logging" => Self::Logging,
             "local.file" => Self::File,
             "discovery.relabel" => Self::TargetRules,

@@ -112,6 +112,7 @@ impl Rewriter<'_> {
             Treatment::Instance => {
                 edits.set(block, INSTANCE_ARGUMENT, &in_instance(location, &(block.id() + "/")))
             }
+            Treatment::Foreach => edits.set(block, "enable_metrics", "true"),
             Treatment::Logging => edits.remove(block, |name| !["format", "level"].contains(&name)),
             Treatment::File => self.file(block, location, edits)?,
             Treatment::TargetRules => self.target_rules(block, expressions, edits),
