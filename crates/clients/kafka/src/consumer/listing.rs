@@ -55,16 +55,28 @@ impl Listing {
 
         let mut listing = Self { topics: names, ends: BTreeMap::new(), ids: TopicIds::new() };
         if detail == Detail::Full && !listing.topics.is_empty() {
-            let deadline = Instant::now() + timeout;
-            let ends = OffsetQuery::start(client, &cluster, Offset::End, deadline)?;
-            let ids = Request::topic_ids(Arc::clone(client), &listing.topics, deadline);
+            let ends = OffsetQuery::start(client, &cluster, Offset::End, Instant::now() + timeout)?;
 
             // A broker that fails is reported by the health of its partitions.
             listing.ends = ends.wait(&mut Vec::new());
-            listing.ids = ids.wait(deadline).unwrap_or_default();
+            listing.ids = topic_ids(client, &listing.topics, timeout).unwrap_or_default();
         }
         Ok(listing)
     }
+}
+
+/// Returns the IDs of topics, or `None` if they are not available.
+fn topic_ids(client: &Arc<dyn AnyClient>, topics: &[String], timeout: Duration) -> Option<TopicIds> {
+    // `DescribeTopics` of librdkafka 2.16 uses freed memory if the response has a topic that was not
+    // requested. Kafka never sends one, and this request safely reveals another implementation that does.
+    let first = topics.first()?.as_str();
+    let metadata = client.base().fetch_metadata(Some(first), timeout).ok()?;
+    if !matches!(metadata.topics(), [topic] if topic.name() == first) {
+        return None;
+    }
+
+    let deadline = Instant::now() + timeout;
+    Request::topic_ids(Arc::clone(client), topics, deadline).wait(deadline).ok()
 }
 
 /// The position of a group in a partition.
