@@ -143,9 +143,12 @@ impl Context<'_> {
     /// Returns whether a participant had discovered the key, and has dropped it since. That distinguishes a
     /// deleted target from one that only this node's discovery or configuration ever had.
     pub(super) fn is_dropped_by_witness(&self, entry: &Entry) -> bool {
-        entry.witness.is_some_and(|peer| {
-            entry.undiscovered_by.contains(&peer) && self.placement.ids.contains(&Some(peer))
-        })
+        entry
+            .history()
+            .witnesses
+            .iter()
+            .flatten()
+            .any(|&peer| entry.undiscovered_by.contains(&peer) && self.placement.ids.contains(&Some(peer)))
     }
 
     fn is_beyond_stale_share(&self, domain: &str, key: u64, entry: &Entry) -> bool {

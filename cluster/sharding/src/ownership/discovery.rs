@@ -28,7 +28,7 @@ impl Domain {
             let list = match self.keys.get_mut(key) {
                 Some(entry) if entry.discovered() && cx.may_own_key(&self.name, *key, entry) => {
                     entry.announced = true;
-                    entry.witness = Some(from);
+                    entry.add_witness(from);
 
                     // A requester with stale discovery cannot be a substitute, and must not cancel the claim.
                     if !cx.is_lagging() {
@@ -71,7 +71,6 @@ impl Domain {
     fn on_known(&mut self, cx: &mut Context<'_>, from: PeerId, key: u64) {
         let Some(entry) = self.keys.get_mut(&key).filter(|entry| entry.discovered()) else { return };
         entry.undiscovered_by.retain(|peer| *peer != from);
-        entry.witness = Some(from);
         if cx.candidate(key, entry) == Candidate::Peer(from) {
             entry.confirmed = Some(from);
         }
@@ -111,7 +110,9 @@ impl Domain {
             if !entry.undiscovered_by.contains(&from) {
                 entry.undiscovered_by.push(from);
             }
-            entry.confirmed.take_if(|peer| *peer == from);
+            if entry.confirmed.take_if(|peer| *peer == from).is_some() {
+                entry.add_witness(from);
+            }
             self.process_key(cx, *key);
         }
     }

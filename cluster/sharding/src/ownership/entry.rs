@@ -20,6 +20,8 @@ pub(super) const TRAIL_MS: u64 = 60_000;
 pub(super) const RETENTION_MS: u64 = 5_000;
 /// The maximum length of a trail. One entry is typical; several result from diverging views.
 const MAX_TRAIL: usize = 4;
+/// How many peers that had discovered a key are remembered.
+const MAX_WITNESSES: usize = 4;
 
 /// The state of one key. An undiscovered key has an entry only while there is state to retain.
 ///
@@ -34,8 +36,6 @@ pub(super) struct Entry {
     pub(super) confirmed: Option<PeerId>,
     /// Peers that reported that they have not discovered the key.
     pub(super) undiscovered_by: ThinList<PeerId>,
-    /// The peer that most recently showed that it had discovered the key.
-    pub(super) witness: Option<PeerId>,
     /// The recipient of the last query, and when to retry it (monotonic ms).
     pub(super) queried: Option<(PeerId, u64)>,
     trail: ThinList<Trail>,
@@ -63,6 +63,8 @@ pub(super) struct TokenHistory {
     /// because the sender acts on it.
     pub(super) declined_claim: ClaimNumber,
     pub(super) last_move: Option<Move>,
+    /// The last peers that had discovered the key, newest first. A rollout replaces some of them.
+    pub(super) witnesses: [Option<PeerId>; MAX_WITNESSES],
 }
 
 static NO_HISTORY: TokenHistory = TokenHistory {
@@ -71,6 +73,7 @@ static NO_HISTORY: TokenHistory = TokenHistory {
     accepted_claim: ClaimNumber(0),
     declined_claim: ClaimNumber(0),
     last_move: None,
+    witnesses: [None; MAX_WITNESSES],
 };
 
 /// The state of a key's token on this node. Unrelated to the lease that a scrape loop checks.
@@ -234,6 +237,15 @@ impl Entry {
         {
             self.history_mut().last_ms = Some(granted.last_ms);
             self.token = TokenState::Idle;
+        }
+    }
+
+    /// Records that a peer has or had discovered the key.
+    pub(super) fn add_witness(&mut self, peer: PeerId) {
+        let witnesses = &mut self.history_mut().witnesses;
+        if !witnesses.contains(&Some(peer)) {
+            witnesses.rotate_right(1);
+            witnesses[0] = Some(peer);
         }
     }
 

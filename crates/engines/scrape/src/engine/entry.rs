@@ -61,6 +61,8 @@ pub(super) struct PendingStale {
     pub(super) timestamp: i64,
     /// When the markers are sent, unless another node has taken the target over.
     pub(super) due: i64,
+    /// Whether the target is still in the set, because only other nodes have discovered its deletion.
+    pub(super) is_listed: bool,
 }
 
 impl ScheduleEntry {

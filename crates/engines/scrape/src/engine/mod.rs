@@ -339,8 +339,8 @@ impl Engine {
         self.shared.inbox.push_command(ClaimKey(key), Command::Disown);
     }
 
-    /// Removes a key whose targets have left the set and that no other node continues. The series get
-    /// staleness markers at their next slot.
+    /// Removes a key whose targets are deleted and that no other node continues. The series get staleness
+    /// markers at their next slot, or at once if the targets are still in the set.
     pub fn retire(&self, key: u64) {
         self.shared.inbox.push_command(ClaimKey(key), Command::Retire);
     }

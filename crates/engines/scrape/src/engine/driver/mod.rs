@@ -145,7 +145,7 @@ impl Driver {
                 let due = pending_stale.due.min(now + MAX_LEAVING_MS);
                 self.schedule_stale_markers(
                     id,
-                    PendingStale { timestamp: pending_stale.timestamp.min(now), due },
+                    PendingStale { timestamp: pending_stale.timestamp.min(now), due, ..pending_stale },
                 );
             } else if entry.owned {
                 self.start_scraping(id, None);
@@ -344,7 +344,7 @@ impl Driver {
             self.leaving.add(key, id);
         }
         let due = if awaits_takeover { latest } else { timestamp };
-        self.schedule_stale_markers(id, PendingStale { timestamp, due });
+        self.schedule_stale_markers(id, PendingStale { timestamp, due, is_listed: false });
     }
 
     fn schedule_stale_markers(&mut self, id: TargetId, pending_stale: PendingStale) {
@@ -409,6 +409,7 @@ impl Driver {
         let now = self.now();
         for id in targets.iter().map(|target| target.id) {
             let Some(entry) = self.entries.get_mut(&id) else { continue };
+            entry.leaving.take_if(|pending| pending.is_listed);
             if entry.is_fresh() {
                 self.shared.admissions.publish(id, entry.admissions());
             }
@@ -431,19 +432,38 @@ impl Driver {
         }
     }
 
-    /// Ends a key that has left the set and that no other node has taken over.
+    /// Ends a deleted key that no other node has taken over.
     fn retire(&mut self, key: ClaimKey) {
         self.shared.deferred.flush(&self.shared, key);
 
         // This precedes `disown`, which would drop the leaving targets and orphans without markers.
         let leaving = self.leaving.take(key);
         self.end_orphans(key);
+        self.end_listed(key);
         self.disown(key);
         for id in leaving {
             if let Some(PendingStale { timestamp, .. }) =
                 self.entries.get(&id).and_then(|entry| entry.leaving)
             {
-                self.schedule_stale_markers(id, PendingStale { timestamp, due: timestamp });
+                self.schedule_stale_markers(id, PendingStale { timestamp, due: timestamp, is_listed: false });
+            }
+        }
+    }
+
+    /// Ends the targets of a retired key that are still in the set. Their markers do not wait for the next
+    /// slot, which another node whose discovery lags might scrape.
+    fn end_listed(&mut self, key: ClaimKey) {
+        if self.job.config.ownership != Ownership::Assigned {
+            return;
+        }
+
+        let now = self.now();
+        let targets = self.targets.clone();
+        for stub in targets.of_key(key) {
+            let id = stub.id();
+            if self.entries.get(&id).is_some_and(|entry| entry.owned && !entry.has_no_series()) {
+                self.remove_target(id);
+                self.schedule_stale_markers(id, PendingStale { timestamp: now, due: now, is_listed: true });
             }
         }
     }
@@ -680,5 +700,10 @@ fn mark_stale(shared: &Arc<Shared>, entry: &mut ScheduleEntry, timestamp: i64, j
     pass_on_admissions(shared, entry, job);
 
     let markers = entry.end(timestamp, job);
-    forward_markers(shared, &EndedTarget::new(&entry.target), markers);
+    if entry.leaving.is_some_and(|pending| pending.is_listed) {
+        // The target would appear to continue its own series.
+        forward_batches(shared, markers);
+    } else {
+        forward_markers(shared, &EndedTarget::new(&entry.target), markers);
+    }
 }

@@ -207,6 +207,19 @@ async fn removed_target_goes_stale_after_retire() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn retired_target_goes_stale_although_it_is_still_listed() {
+    let harness = assigned_harness(|_| respond("a 1\n"));
+    harness.engine.own(key("t"), slot(0), None);
+    harness.advance_to(5.0).await;
+    harness.take_samples();
+
+    harness.engine.retire(key("t"));
+    harness.advance_to(60.0).await;
+
+    assert_eq!(harness.take_samples(), ["a @5 stale", "up @5 stale"]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn shutdown_sends_the_markers_of_retired_targets_only() {
     for (is_retired, expected) in [(true, 2), (false, 0)] {
         let harness = harness_with_removed_target().await;
