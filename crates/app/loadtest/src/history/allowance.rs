@@ -5,7 +5,7 @@
 
 use std::ops::Range;
 
-use super::{History, ImpairedNode, Kill, Stall, TimeRange};
+use super::{History, ImpairedNode, Kill, Outcome, Stall, TimeRange};
 use crate::aggregation::{Periods, Setup};
 use crate::loss_model::{CONSENT_MS, OUTPUT_LAG_MS, RECOVERY_MS, TAKEOVER_MS, UNSYNCED_MS};
 use crate::targets::Scrape;
@@ -91,7 +91,7 @@ pub(super) fn second_owner(history: &History, at_ms: i64) -> Option<Allowance> {
 }
 
 /// A scrape that did not arrive because a suspension interrupted it, or because the other side of a partition
-/// stored one with the same timestamp.
+/// stored one with the same timestamp. Many such rejections also spend the budget for halving requests.
 pub(super) fn superseded_scrape(history: &History, target: usize, scrape: &Scrape) -> Option<Allowance> {
     if impaired_at(history, &history.suspensions, scrape.at_ms).any(|node| node == scrape.client) {
         return Some(Allowance::Stall);
@@ -100,7 +100,15 @@ pub(super) fn superseded_scrape(history: &History, target: usize, scrape: &Scrap
     let mut by_other_nodes = history.scrapes[target].iter().filter(|other| other.client != scrape.client);
     let is_duplicate =
         by_other_nodes.any(|other| (other.at_ms - scrape.at_ms).abs() < history.interval_ms / 2);
-    second_owner(history, scrape.at_ms).filter(|_| is_duplicate)
+    let has_shared_a_rejection = || {
+        history.writes.iter().any(|write| {
+            let is_of_scrape =
+                write.target == target && (write.timestamp_ms - scrape.at_ms).abs() < history.interval_ms / 2;
+            is_of_scrape && write.outcome == Outcome::RolledBack
+        })
+    };
+
+    second_owner(history, scrape.at_ms).filter(|_| is_duplicate || has_shared_a_rejection())
 }
 
 /// Returns whether the target had left its last scraper by the end of the slot. A node may get a target back
