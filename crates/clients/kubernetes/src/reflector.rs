@@ -272,6 +272,7 @@ impl Reflector {
         mut key: Arc<str>,
         mut object: ErasedObject,
     ) -> Result<(), RequestError> {
+        self.record_progress();
         let published = self.published.borrow();
 
         if !published.is_complete {
@@ -300,6 +301,16 @@ impl Reflector {
         if fits {
             self.upsert(key, object);
         }
+    }
+
+    /// Records that the initial list has not stalled, without waking the consumers.
+    fn record_progress(&self) {
+        self.published.send_if_modified(|published| {
+            if !published.is_complete {
+                published.progressed_at = Some(Instant::now());
+            }
+            false
+        });
     }
 
     fn report_shortage(&self) {
@@ -455,6 +466,18 @@ mod tests {
         reflector.list().await.unwrap();
 
         assert_eq!(keys(&state), ["a/kept"]);
+    }
+
+    #[tokio::test]
+    async fn listed_object_counts_as_progress() {
+        let server = ApiServer::start().await;
+        let (mut reflector, state) = reflector(&server, memory::budget());
+        let before = Instant::now();
+
+        reflector.add_listed(&mut ObjectMap::new(), "a/p".into(), Arc::new(Pod::default())).unwrap();
+
+        assert!(state.borrow().progressed_at >= Some(before));
+        assert!(!state.has_changed().unwrap());
     }
 
     #[tokio::test]

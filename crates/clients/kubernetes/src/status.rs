@@ -12,7 +12,7 @@ use crate::watches::EventCounts;
 
 /// How long a failure is tolerated before it is reported, so that an API server restart goes unreported.
 const FAILURE_GRACE: Duration = Duration::from_secs(60);
-/// How long the initial list may take before it is reported. It takes seconds in large clusters.
+/// How long the initial list may stall before it is reported. A large one takes longer in total.
 const INITIAL_LIST_GRACE: Duration = Duration::from_secs(30);
 /// A server responds with 429 while it initializes its watch cache, which for a custom resource happens at
 /// the first request.
@@ -35,8 +35,8 @@ pub struct WatchStatus {
     pub is_complete: bool,
     /// The memory that the omitted objects need, or 0 if all fit.
     pub missing_bytes: usize,
-    /// When the watch began.
-    pub started: Option<Instant>,
+    /// When the watch began, or last read an object of its initial list.
+    pub progressed_at: Option<Instant>,
     /// When requests started to fail, and the latest error.
     pub last_error: Option<(Instant, RequestError)>,
 }
@@ -60,11 +60,11 @@ impl WatchStatus {
             if self.is_complete {
                 return None;
             }
-            let waited = self.started?.elapsed();
+            let waited = self.progressed_at?.elapsed();
             let seconds = waited.as_secs();
             return (waited >= INITIAL_LIST_GRACE).then(|| {
                 format!(
-                    "the initial list of {plural} has not completed after {seconds} s; check that the API \
+                    "the initial list of {plural} has made no progress for {seconds} s; check that the API \
                      server is responding"
                 )
                 .into()

@@ -67,8 +67,8 @@ pub(crate) struct WatchState {
     pub is_complete: bool,
     /// The memory that the omitted objects need, or 0 if all fit.
     pub missing_bytes: usize,
-    /// When the watch began.
-    pub started: Option<Instant>,
+    /// When the watch began, or last read an object of its initial list.
+    pub progressed_at: Option<Instant>,
     /// When requests started to fail, and the latest error.
     pub last_error: Option<(Instant, RequestError)>,
     /// The cumulative event counts.
@@ -157,7 +157,7 @@ impl Watches {
         }
         running.retain(|active| !is_match(active));
         let (sender, receiver) =
-            watch::channel(WatchState { started: Some(Instant::now()), ..WatchState::default() });
+            watch::channel(WatchState { progressed_at: Some(Instant::now()), ..WatchState::default() });
         let published = Arc::new(sender);
         running.push(ActiveWatch {
             access: access.clone(),
@@ -267,7 +267,7 @@ impl<O: Object> AnyView for View<O> {
             objects: published.objects.len(),
             is_complete: published.is_complete,
             missing_bytes: published.missing_bytes,
-            started: published.started,
+            progressed_at: published.progressed_at,
             last_error: published.last_error.clone(),
         }
     }
