@@ -11,6 +11,7 @@ mod expiry;
 mod first_delivery;
 mod heap;
 mod join_progress;
+mod unshared_targets;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -129,6 +130,15 @@ struct App {
     data: Handle,
 }
 
+/// Logs the first delivery, and the mistakes that have become visible by then.
+async fn log_startup(api: Api) {
+    first_delivery::log_first_delivery(api.controller.clone(), api.targets.clone()).await;
+
+    if api.cluster.is_some() {
+        unshared_targets::warn_if_nothing_is_shared(&api.targets);
+    }
+}
+
 impl App {
     async fn run(self, source: Source, socket: std::net::TcpListener) -> Result<ExitCode> {
         tokio::spawn(self.logging.clone().release_after_timeout());
@@ -218,9 +228,7 @@ impl App {
                 });
                 self.admit(&api);
                 phase.set_ready();
-                let delivery_logger = self
-                    .data
-                    .spawn(first_delivery::log_first_delivery(controller.clone(), api.targets.clone()));
+                let delivery_logger = self.data.spawn(log_startup(api.clone()));
                 let code = self.run_until_exit(&controller, &source, &reloader, &mut signals).await;
                 delivery_logger.abort();
                 code
