@@ -192,6 +192,13 @@ rbac.rules:
 {{- if and $scaling.enabled $scaling.externalHPA -}}
 {{- fail "controller.autoscaling.horizontal: enabled and externalHPA are both true, so two autoscalers would manage the replica count; set one of them to false" -}}
 {{- end -}}
+{{- if and (include "collector.hasAutoscaler" .) (gt (int $scaling.minReplicas) (int $scaling.maxReplicas)) -}}
+{{- fail (printf "controller.autoscaling.horizontal: minReplicas is %v, but maxReplicas is %v; raise maxReplicas" $scaling.minReplicas $scaling.maxReplicas) -}}
+{{- end -}}
+{{- $memoryLimit := get ((.Values.alloy.resources | default dict).limits | default dict) "memory" | toString -}}
+{{- if regexMatch "^[0-9]{1,6}m$" $memoryLimit -}}
+{{- fail (printf "alloy.resources.limits.memory: %s means thousandths of a byte; write %sMi" $memoryLimit (trimSuffix "m" $memoryLimit)) -}}
+{{- end -}}
 {{- /* Helm lists kinds only when it is connected to a cluster. Offline, `helm template` cannot know whether KEDA is installed. */ -}}
 {{- $apis := .Capabilities.APIVersions -}}
 {{- if and (include "collector.hasAutoscaler" .) $scaling.signal.enabled ($apis.Has "apps/v1/StatefulSet") (not ($apis.Has "keda.sh/v1alpha1")) -}}

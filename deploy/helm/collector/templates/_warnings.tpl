@@ -73,6 +73,11 @@ version or Alloy's chart accepted must still install. `collector.check` has the 
   {{- print "alloy.storagePath: log positions are lost with the pod, so its replacement sends the node's logs again; mount a hostPath volume there with alloy.mounts.extra\n" -}}
 {{- end -}}
 
+{{- $signal := $controller.autoscaling.horizontal.signal -}}
+{{- if and $signal.enabled (gt (float64 $signal.target) 1.0) -}}
+  {{- print "controller.autoscaling.horizontal.signal.target: a pod is full at 1, so no pod is added in time; use a fraction such as 0.7\n" -}}
+{{- end -}}
+
 {{- if and $controller.autoscaling.vertical.enabled (not (.Capabilities.APIVersions.Has "autoscaling.k8s.io/v1")) -}}
   {{- print "controller.autoscaling.vertical.enabled: the API autoscaling.k8s.io/v1 is not available, so no autoscaler is created; install the Vertical Pod Autoscaler first\n" -}}
 {{- end -}}

@@ -1,0 +1,4 @@
+# fails: write 512Mi
+alloy:
+  resources:
+    limits: {memory: 512m}
