@@ -64,7 +64,8 @@ impl Nodes {
             return Ok(shares);
         }
 
-        let mut counted = Shares::default();
+        let nodes = shares.nodes.into_keys().map(|name| (name, Share::default())).collect();
+        let mut counted = Shares { nodes, unowned: 0 };
         let count = |target| {
             counted.add(target);
             Ok(())

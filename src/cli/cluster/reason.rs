@@ -22,6 +22,9 @@ pub(super) fn annotate(nodes: &mut [NodeRow], shares: &Shares) {
         let heavy_load: u64 = heavy_loads.iter().sum();
 
         node.reason = match node.targets {
+            0 if node.state == NodeState::Participant && !shares.nodes.contains_key(&node.name) => {
+                Some("did not respond, so its targets are unknown".to_owned())
+            }
             0 => Some(reason_for_no_targets(node, targets as usize, participants, total)),
             _ if heavy_load * 100 > even_share * OVERLOAD_PERCENT => Some(format!(
                 "{} {}% of the cluster's load",
@@ -104,18 +107,19 @@ mod tests {
 
     #[test]
     fn node_without_targets_always_has_a_reason() {
-        let loads = targets(&[("a", 1), ("a", 1), ("a", 1)]);
+        let loads = targets(&[("a", 1), ("a", 1), ("a", 1), ("b", 0)]);
         let reason = |change: fn(&mut NodeRow)| {
             let mut idle = node("b", 0);
             change(&mut idle);
             reasons(vec![node("a", 3), idle], &loads)[1].clone().unwrap()
         };
         assert!(reason(|_| {}).contains("within a minute"));
+        assert!(reason(|node| node.name = "silent".to_owned()).contains("did not respond"));
         assert!(reason(|node| node.known = Some(0)).contains("discovered no targets"));
         assert!(reason(|node| node.differs = true).contains("different targets"));
         assert!(reason(|node| node.state = NodeState::Terminating).contains("leaving"));
         assert!(reason(|node| node.state = NodeState::Viewer).contains("not a participant yet"));
-        let with_few_targets = reasons(vec![node("a", 1), node("b", 0)], &targets(&[("a", 5)]));
+        let with_few_targets = reasons(vec![node("a", 1), node("b", 0)], &targets(&[("a", 5), ("b", 0)]));
         assert_eq!(with_few_targets[1].as_deref(), Some("there are fewer targets (1) than nodes (2)"));
     }
 }
