@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Compares totals with the raw series and with vmagent, in a real Prometheus. It takes 16 minutes and little CPU.
+"""Compares totals with the raw series and with vmagent, in a real Prometheus. It takes 16 minutes on an idle machine.
 
 All agents scrape the same targets on loopback, every 10 s and every 60 s, with default queues. Prometheus scrapes the
 raw series itself. Each cluster of three collectors has other events during the measured ten minutes.
@@ -285,6 +285,9 @@ def main():
         rows = measure(bench, agents)
         for event in running:
             event.result()
+
+    if any(rows[f"{interval} s, steady"].get("raw", 0) < 99 for interval in INTERVALS):
+        print("The results are invalid, because Prometheus has missed raw samples. Repeat the run on an idle machine.\n")
 
     print("| | " + " | ".join(agents) + " |\n" + "|---" * (len(agents) + 1) + "|")
     for title, row in rows.items():
