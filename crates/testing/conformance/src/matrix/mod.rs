@@ -131,7 +131,10 @@ impl Case {
         let backoffs = 3 + duration.div_duration_f64(BACKOFF) as usize;
         let retries = if action == Action::GiveUp { 0 } else { 2 * TENANTS * backoffs };
 
-        normal + empty + 2 * halvings + retries
+        // The Kafka producer repeats a rejected message once, in a batch that no other request shares.
+        let attempts = if self.writer == Writer::KafkaLogs && action == Action::GiveUp { 2 } else { 1 };
+
+        attempts * (normal + 2 * halvings) + empty + retries
     }
 
     fn run(&self, harness: &Harness, timeout: Duration) -> Result<(), String> {
