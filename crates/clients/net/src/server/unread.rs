@@ -17,9 +17,9 @@ use hyper::body::Incoming;
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout, timeout_at};
 
-/// The most that is discarded of one request. It is three times the default size limit of OTLP over HTTP, so
-/// that an oversized request also gets its status.
-pub(super) const MAX_DISCARDED_BYTES: u64 = 64 << 20;
+/// The most that is discarded of one request. It exceeds the default size limit of Loki pushes, so that a
+/// request also gets its status if it is too large only for the memory budget.
+pub(super) const MAX_DISCARDED_BYTES: u64 = 128 << 20;
 /// The longest time spent on one request, whatever its deadline.
 const MAX_DISCARD_TIME: Duration = Duration::from_secs(30);
 /// The longest wait for more data. It is half the export timeout of the OpenTelemetry SDKs.
