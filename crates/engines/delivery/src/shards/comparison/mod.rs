@@ -147,6 +147,7 @@ impl<R: Protocol> Shard<R> {
             while is_receiver_up
                 && Instant::now() < round_end
                 && let Some(other) = self.select_other(request, comparison).filter(|other| other.is_surplus)
+                && self.try_spend(Expense::SingleRequest)
                 && self.send_other(other, comparison).await
             {}
 
