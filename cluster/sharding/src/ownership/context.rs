@@ -143,6 +143,11 @@ impl Context<'_> {
     /// Returns whether a participant had discovered the key, and has dropped it since. That distinguishes a
     /// deleted target from one that only this node's discovery or configuration ever had.
     pub(super) fn is_dropped_by_witness(&self, entry: &Entry) -> bool {
+        // Such nodes also report keys as unknown that they have discovered.
+        if !self.lagging.is_empty() || !self.stalled.is_empty() {
+            return false;
+        }
+
         entry
             .history()
             .witnesses
