@@ -84,6 +84,7 @@ const WORKSPACE_CRATES: &[&str] = &[
     "remote_components",
     "remote_write",
     "runtime",
+    "sandbox",
     "scrape",
     "self_telemetry",
     "sharding",
