@@ -393,11 +393,11 @@ mod tests {
         let (request, response) = exchange(&configured, "HTTP/1.1 204 No Content\r\n\r\n").await;
         assert_eq!(response.status, 204);
         for line in
-            ["authorization: Bearer x", "user-agent: mine", "content-encoding: snappy", "x-key: from a file"]
+            ["Authorization: Bearer x", "User-Agent: mine", "Content-Encoding: snappy", "X-Key: from a file"]
         {
             assert!(request.contains(&format!("{line}\r\n")), "{line} in {request}");
         }
-        assert!(!request.contains("gzip") && !request.contains("retry"), "{request}");
+        assert!(!request.contains("gzip") && !request.contains("Retry"), "{request}");
     }
 
     #[tokio::test]
