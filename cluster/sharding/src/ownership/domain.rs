@@ -209,6 +209,7 @@ impl Domain {
         for (key, entry) in &mut self.keys {
             entry.key_placement = cx.key_placement(&self.name, *key);
             entry.forget_departed_peers(cx.peers);
+            entry.retain_witnesses(&cx.placement.ids);
             entry.reset_backoff(cx.now.mono_ms);
             if entry.advance(cx, &self.name, *key) {
                 self.pending_keys.insert(*key);

@@ -249,6 +249,15 @@ impl Entry {
         }
     }
 
+    /// Forgets the witnesses that do not participate. One that returns from a stall declines all keys at first.
+    pub(super) fn retain_witnesses(&mut self, participants: &[Option<PeerId>]) {
+        let Some(history) = &mut self.history else { return };
+
+        for witness in &mut history.witnesses {
+            witness.take_if(|peer| !participants.contains(&Some(*peer)));
+        }
+    }
+
     /// Records that a peer may hold the key.
     pub(super) fn add_to_trail(&mut self, peer: PeerId, reason: TrailReason, mono_ms: u64) {
         let taken =
