@@ -21,7 +21,7 @@ const QUERY_RETRY_MS: u64 = 1_000;
 /// become a participant, or a stalled node may return. Longer than the gossip propagation time.
 const LINGER_MS: u64 = 5_000;
 /// How long after it began to terminate a node still retains keys, in milliseconds. Shorter than its deadline
-/// for handovers, after which nobody could end their series.
+/// for handovers, after which no node could end their series.
 const LAST_RETENTION_MS: u64 = 8_000;
 
 /// What happens to keys that this node no longer discovers.

@@ -242,7 +242,7 @@ impl Rewriter<'_> {
     }
 
     /// Returns the last rules before a scrape. Whatever the earlier ones did, these keep only the job's share
-    /// of the synthetic targets, and build each URL anew.
+    /// of the synthetic targets, and build each URL again.
     fn guard(&self, label: &str, targets: &str, share: usize) -> String {
         // Rules for real targets expect a port in `instance`.
         let port = if self.is_template { "" } else { ":8080" };
