@@ -4,6 +4,9 @@ version or Alloy's chart accepted must still install. `collector.check` has the 
 */ -}}
 {{- define "collector.warnings" -}}
 {{- $warnings := print (include "collector.keyWarnings" .) (include "collector.configurationWarnings" .) (include "collector.containerWarnings" .) (include "collector.workloadWarnings" .) -}}
+{{- if and .Release.IsUpgrade .Values.alloy.configMap.create -}}
+  {{- $warnings = print $warnings (include "collector.urlVariableWarnings" .) -}}
+{{- end -}}
 {{- range splitList "\n" $warnings | compact -}}
   {{- printf "WARNING: %s\n" . -}}
 {{- end -}}
@@ -89,6 +92,20 @@ version or Alloy's chart accepted must still install. `collector.check` has the 
   {{- $program := first . | toString -}}
   {{- if not (has $program (list "collector" "/usr/bin/collector")) -}}
     {{- quote $program -}}
+  {{- end -}}
+{{- end -}}
+{{- end -}}
+
+{{- /* A pod without the variable of a URL becomes ready, but delivers nothing. A webhook or the image may still provide it. */ -}}
+{{- define "collector.urlVariableWarnings" -}}
+{{- $container := include "collector.container" . | fromYamlArray | first -}}
+{{- $defined := list -}}
+{{- range $container.env }}{{ $defined = append $defined .name }}{{ end -}}
+
+{{- range regexFindAll `(?m)^[^/\n]*\burl\s*=\s*sys\.env\("\w+"\)[ }]*$` (include "collector.configMapData" .) -1 -}}
+  {{- $variable := splitList `"` . | initial | last -}}
+  {{- if not (or $container.envFrom (has $variable $defined)) -}}
+    {{- printf "alloy.extraEnv: the configuration reads a URL from %s, which is not set; add it to this list, which Helm replaces as a whole\n" $variable -}}
   {{- end -}}
 {{- end -}}
 {{- end -}}

@@ -10,7 +10,6 @@ variable as a warning, except for some files that the configuration includes.
 {{- $controller := .Values.controller -}}
 {{- $includesMountedFiles := and $alloy.configMap.create $alloy.mounts.extra (regexMatch `import\.file|scrape_config_files|\$\{file:` (include "collector.configMapData" .)) -}}
 {{- if and .Values.validation.enabled $alloy.configMap.create (not $alloy.command) (not $includesMountedFiles) }}
-{{- include "collector.checkURLVariables" . }}
 {{- $name := printf "%s-validate" (include "collector.fullname" . | trunc 54 | trimSuffix "-") }}
 {{- $namespace := include "collector.namespace" . }}
 apiVersion: v1
@@ -93,18 +92,4 @@ spec:
 {{- end -}}
 
 {{- toYaml (list $container) -}}
-{{- end -}}
-
-{{- /* A pod without the variable of a URL becomes ready, but delivers nothing. Only the chart knows that no Secret will provide it. */ -}}
-{{- define "collector.checkURLVariables" -}}
-{{- $container := include "collector.container" . | fromYamlArray | first -}}
-{{- $defined := list -}}
-{{- range $container.env }}{{ $defined = append $defined .name }}{{ end -}}
-
-{{- range regexFindAll `(?m)^[^/\n]*\burl\s*=\s*sys\.env\("\w+"\)[ }]*$` (include "collector.configMapData" .) -1 -}}
-  {{- $variable := splitList `"` . | initial | last -}}
-  {{- if not (or $container.envFrom (has $variable $defined)) -}}
-    {{- fail (printf "alloy.extraEnv: the configuration reads a URL from %s, which is not set; add it to this list, which Helm replaces as a whole. If a webhook sets it, set validation.enabled to false" $variable) -}}
-  {{- end -}}
-{{- end -}}
 {{- end -}}

@@ -1,5 +1,6 @@
 # helm: --is-upgrade
-# fails: reads a URL from REMOTE_WRITE_URL, which is not set
+# warns: reads a URL from REMOTE_WRITE_URL, which is not set
+# warns: alloy.clustering.keySecret
 preset: cluster
 alloy:
   extraEnv:
