@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use loadtest::alloy::Pipeline;
 
-use crate::kubernetes::Kind;
+use crate::kubernetes::{Kind, alloy_job, prometheus_job};
 
 /// The discovery refresh interval of all agents.
 const DISCOVERY_REFRESH: Duration = Duration::from_secs(5);
@@ -139,7 +139,7 @@ fn alloy_config(job: &Job) -> String {
         let jobs: String = job
             .kinds
             .iter()
-            .map(|kind| kind.alloy_job(&job.sd_url, job.interval, DISCOVERY_REFRESH))
+            .map(|kind| alloy_job(*kind, &job.sd_url, job.interval, DISCOVERY_REFRESH))
             .collect();
         return format!(
             "{jobs}prometheus.remote_write \"out\" {{\nendpoint {{\nurl = {:?}\n}}\n}}\n",
@@ -168,6 +168,6 @@ fn scrape_yaml(job: &Job, refresh: Option<Duration>) -> String {
         text += &format!("- job_name: probe\n  http_sd_configs:\n  - url: {}\n", job.sd_url);
         text.extend(refresh.map(|refresh| format!("    refresh_interval: {refresh:?}\n")));
     }
-    text.extend(job.kinds.iter().map(|kind| format!("- {}\n", kind.prometheus_job(&job.sd_url, refresh))));
+    text.extend(job.kinds.iter().map(|kind| format!("- {}\n", prometheus_job(*kind, &job.sd_url, refresh))));
     text
 }

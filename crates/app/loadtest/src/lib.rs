@@ -16,6 +16,7 @@ pub mod local_cluster;
 pub mod logs;
 pub mod loss_model;
 pub mod otlp;
+pub mod pages;
 pub mod port;
 pub mod process;
 pub mod receiver;

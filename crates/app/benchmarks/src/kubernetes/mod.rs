@@ -1,10 +1,8 @@
 //! Serves the scrape targets of a Kubernetes cluster of 40 nodes and 1,600 pods, from recorded pages.
 
-mod kind;
-mod page;
-mod pod;
+mod churn;
+mod jobs;
 mod target;
-mod value;
 
 use std::io;
 use std::net::SocketAddr;
@@ -23,8 +21,9 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio_rustls::TlsAcceptor;
 
-pub use kind::Kind;
-pub(crate) use page::SeriesCounts;
+pub(crate) use jobs::{alloy_job, prometheus_job};
+pub use loadtest::pages::Kind;
+pub(crate) use loadtest::pages::SeriesCounts;
 use target::Target;
 
 /// How the pages change between scrapes.

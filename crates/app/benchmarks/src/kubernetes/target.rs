@@ -6,16 +6,14 @@ use std::time::Duration;
 
 use http::{HeaderValue, Request, StatusCode, header};
 use hyper::body::Incoming;
-use libdeflater::{CompressionLvl, Compressor};
+use libdeflater::CompressionLvl;
 use loadtest::clock::now_ms;
 use loadtest::http::{Handler, HttpResponse, with_content_type};
+use loadtest::pages::{Kind, LineOrder, Page, Pod, ScrapeTime, gzip, mix};
 use serde_json::{Value, json};
 
 use super::Behavior;
-use super::kind::Kind;
-use super::page::{LineOrder, Page};
-use super::pod::{NODES, PODS_PER_NODE, Pod, mix};
-use super::value::ScrapeTime;
+use super::churn::{NODES, PODS_PER_NODE, pod_at, pods_on};
 
 const API_SERVERS: u64 = 3;
 
@@ -56,7 +54,7 @@ impl Target {
             Kind::KubeStateMetrics => 0..NODES,
             _ => 0..0,
         };
-        let mut pods: Vec<Pod> = nodes.flat_map(|node| Pod::all_on(node, self.elapsed(now_ms))).collect();
+        let mut pods: Vec<Pod> = nodes.flat_map(|node| pods_on(node, self.elapsed(now_ms))).collect();
 
         if self.behavior == Behavior::AllNew {
             pods.iter_mut().for_each(|pod| pod.generation = now_ms as u64);
@@ -87,7 +85,7 @@ impl Target {
                 "service": format!("monitoring-{name}"),
             }),
             Kind::Application => {
-                let pod = Pod::at(self.number % NODES, self.number / NODES, self.elapsed(now_ms));
+                let pod = pod_at(self.number % NODES, self.number / NODES, self.elapsed(now_ms));
                 json!({
                     "container": "app",
                     "endpoint": "metrics",
@@ -114,7 +112,8 @@ impl Handler for Target {
     async fn handle(&self, _: Request<Incoming>) -> HttpResponse {
         self.scrapes.fetch_add(1, Relaxed);
         let page = self.render(now_ms()).into_bytes();
-        let body = if self.kind.uses_gzip() { gzip(&page) } else { page };
+        // client_golang compresses at the default level.
+        let body = if self.kind.uses_gzip() { gzip(&page, CompressionLvl::default()) } else { page };
 
         let content_type = HeaderValue::from_static("text/plain; version=0.0.4; charset=utf-8");
         let mut response = with_content_type(StatusCode::OK, content_type, vec![body.into()]);
@@ -125,21 +124,11 @@ impl Handler for Target {
     }
 }
 
-/// Compresses at the default level, as client_golang does.
-fn gzip(page: &[u8]) -> Vec<u8> {
-    let mut compressor = Compressor::new(CompressionLvl::default());
-    let mut body = vec![0; compressor.gzip_compress_bound(page.len())];
-
-    let len = compressor.gzip_compress(page, &mut body).unwrap_or(0);
-    body.truncate(len);
-    body
-}
-
 #[cfg(test)]
 mod tests {
     use std::collections::HashSet;
 
-    use super::super::page::SeriesCounts;
+    use super::super::SeriesCounts;
     use super::*;
 
     const START_MS: i64 = 1_800_000_000_000;

@@ -12,7 +12,7 @@ use super::value::{RecordedSample, ScrapeTime};
 
 /// The order of the lines within a metric family.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum LineOrder {
+pub enum LineOrder {
     /// The order of the pods, and then that of the recording.
     AsGiven,
     /// Sorted by labels, as client_golang writes them.
@@ -23,12 +23,14 @@ pub(super) enum LineOrder {
 
 /// The numbers of series in pages.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct SeriesCounts {
+pub struct SeriesCounts {
+    /// All series.
     pub exposed: u64,
     /// Those that relabeling keeps.
     pub kept: u64,
 }
 
+#[derive(Clone)]
 enum Part {
     Text(String),
     PodName,
@@ -36,6 +38,7 @@ enum Part {
     Identifier(usize),
 }
 
+#[derive(Clone)]
 struct Line {
     /// An index in [`Page::pods`].
     pod: Option<usize>,
@@ -50,6 +53,7 @@ struct Family {
     lines: Vec<Line>,
 }
 
+#[derive(Clone)]
 struct RecordedPod {
     name: String,
     /// Its UID and the IDs of its containers.
@@ -108,7 +112,7 @@ struct Subject {
 
 /// A recorded page.
 #[derive(Default)]
-pub(super) struct Page {
+pub struct Page {
     families: Vec<Family>,
     pods: Vec<RecordedPod>,
 }
@@ -118,19 +122,28 @@ impl Page {
     pub fn load(kind: Kind) -> Option<Self> {
         let text = String::from_utf8(zstd::decode_all(kind.recording()).ok()?).ok()?;
         let (first, second) = text.split_once("# EOF\n")?;
+        Self::with_rules(first, second, &Rules::new(kind.rules()).ok()?)
+    }
+
+    /// Combines two scrapes in the text format. Returns `None` if they are invalid.
+    pub fn parse(first: &str, second: &str) -> Option<Self> {
+        Self::with_rules(first, second, &Rules::new(Vec::new()).ok()?)
+    }
+
+    fn with_rules(first: &str, second: &str, rules: &Rules) -> Option<Self> {
         let later: HashMap<&str, &str> = second.lines().filter_map(split_line).collect();
-        let rules = Rules::new(kind.rules()).ok()?;
 
         let mut page = Self::default();
         for line in first.lines() {
-            if line.starts_with("# HELP") {
+            let starts_family = |last: &Family| line.starts_with('#') && !last.lines.is_empty();
+            if page.families.last().is_none_or(starts_family) {
                 page.families.push(Family::default());
             }
 
             match split_line(line) {
                 Some((series, sample)) => {
                     let sample = RecordedSample::new(sample, later.get(series).unwrap_or(&sample))?;
-                    page.add_line(series, sample, &rules)?;
+                    page.add_line(series, sample, rules)?;
                 }
                 None => page.families.last_mut()?.comments.extend([line, "\n"]),
             }
@@ -154,6 +167,54 @@ impl Page {
 
         self.families.last_mut()?.lines.push(Line { pod, series, sample, is_kept });
         Some(())
+    }
+
+    /// Returns the number of recorded series.
+    pub fn series(&self) -> usize {
+        self.families.iter().map(|family| family.lines.len()).sum()
+    }
+
+    /// Returns a page with this many series. Lines are omitted or repeated evenly, so that a filter keeps the
+    /// same share.
+    pub(crate) fn resized(&self, series: usize) -> Self {
+        let recorded = self.series();
+        let mut position = 0;
+        let mut families = Vec::new();
+
+        for family in &self.families {
+            let mut lines = Vec::new();
+            for line in &family.lines {
+                let copies = (position + 1) * series / recorded - position * series / recorded;
+                lines.extend((0..copies).map(|copy| line.copy(copy)));
+                position += 1;
+            }
+
+            if !lines.is_empty() {
+                families.push(Family { comments: family.comments.clone(), lines });
+            }
+        }
+        Self { families, pods: self.pods.clone() }
+    }
+
+    /// Renders the recorded lines for another target, whose pods have their own identifiers.
+    pub(crate) fn replay(&self, seed: u64, time: ScrapeTime) -> String {
+        let target = Subject { seed, ..Subject::default() };
+        let identity = Pod { node: seed, deployment: 0, generation: 0 };
+        let pods = Vec::from_iter(self.pods.iter().map(|pod| Subject {
+            template: None,
+            seed,
+            name: pod.name.clone(),
+            identifiers: pod.identifiers.iter().map(|id| identity.identifier(id)).collect(),
+        }));
+
+        let mut page = String::new();
+        for family in &self.families {
+            page.push_str(&family.comments);
+            for line in &family.lines {
+                line.write(&mut page, line.pod.map_or(&target, |pod| &pods[pod]), time);
+            }
+        }
+        page
     }
 
     fn template_of(&self, pod: Pod) -> Option<usize> {
@@ -199,6 +260,19 @@ impl Page {
 }
 
 impl Line {
+    /// Returns the line itself for 0, and otherwise a distinct series.
+    fn copy(&self, number: usize) -> Self {
+        let mut line = self.clone();
+
+        if let Some(Part::Text(end)) = line.series.last_mut().filter(|_| number > 0) {
+            *end = match end.trim_end_matches("{}").strip_suffix('}') {
+                Some(labels) => format!("{},copy=\"{number}\"}}", labels.trim_end_matches(',')),
+                None => format!("{}{{copy=\"{number}\"}}", end.trim_end_matches("{}")),
+            };
+        }
+        line
+    }
+
     fn write(&self, out: &mut String, subject: &Subject, time: ScrapeTime) {
         for part in &self.series {
             out.push_str(match part {
@@ -226,7 +300,7 @@ fn append_in_order(page: &mut String, text: &str, order: LineOrder, time: Scrape
 }
 
 /// Splits a line into the series and the sample. Returns `None` for a comment.
-fn split_line(line: &str) -> Option<(&str, &str)> {
+pub(crate) fn split_line(line: &str) -> Option<(&str, &str)> {
     if line.starts_with('#') {
         return None;
     }

@@ -11,12 +11,15 @@ const MIN_HOUSEKEEPING_MS: u64 = 10_000;
 
 /// The time of a scrape, in milliseconds since the epoch.
 #[derive(Clone, Copy)]
-pub(super) struct ScrapeTime {
+pub struct ScrapeTime {
+    /// When the target started.
     pub started_ms: i64,
+    /// When it is scraped.
     pub now_ms: i64,
 }
 
 /// The part of a recorded line after the series.
+#[derive(Clone)]
 pub(super) struct RecordedSample {
     text: String,
     value: f64,

@@ -1,7 +1,4 @@
-//! The kinds of targets, and their scrape jobs in both configuration formats.
-
-use std::fmt::Write as _;
-use std::time::Duration;
+//! The kinds of targets that have a recorded page.
 
 use model::relabel::{Action, Config};
 
@@ -52,6 +49,12 @@ impl Kind {
         Self::Application,
     ];
 
+    /// Returns the kind that a job name or a URL suggests.
+    pub fn guess(text: &str) -> Self {
+        let text = text.replace('_', "-").replace(":9100", "node-exporter").replace(":10250", "kubelet");
+        Self::ALL.into_iter().find(|kind| text.contains(kind.name())).unwrap_or(Self::Application)
+    }
+
     /// Returns the name of the job.
     #[must_use]
     pub const fn name(self) -> &'static str {
@@ -76,24 +79,18 @@ impl Kind {
         }
     }
 
-    pub(super) const fn uses_tls(self) -> bool {
+    /// Returns whether the real program serves HTTPS.
+    pub const fn uses_tls(self) -> bool {
         matches!(self, Self::Cadvisor | Self::Kubelet | Self::ApiServer)
     }
 
     /// kube-state-metrics does not compress by default.
-    pub(super) const fn uses_gzip(self) -> bool {
+    pub const fn uses_gzip(self) -> bool {
         !matches!(self, Self::KubeStateMetrics)
     }
 
-    const fn honors_labels(self) -> bool {
-        matches!(self, Self::Cadvisor | Self::Kubelet | Self::KubeStateMetrics)
-    }
-
-    const fn scheme(self) -> &'static str {
-        if self.uses_tls() { "https" } else { "http" }
-    }
-
-    pub(super) fn rules(self) -> Vec<Config> {
+    /// Returns the usual metric relabeling rules.
+    pub fn rules(self) -> Vec<Config> {
         let rules = match self {
             Self::Cadvisor => CADVISOR_RULES,
             Self::ApiServer => API_SERVER_RULES,
@@ -107,71 +104,5 @@ impl Kind {
             ..Config::default()
         };
         rules.iter().map(to_config).collect()
-    }
-
-    /// Returns the components of the job, which forward to `prometheus.remote_write.out`.
-    pub(crate) fn alloy_job(self, discovery_url: &str, interval: Duration, refresh: Duration) -> String {
-        let name = self.name();
-        let label = name.replace('-', "_");
-        let mut text = String::new();
-        let mut receiver = "prometheus.remote_write.out.receiver".to_owned();
-
-        if !self.rules().is_empty() {
-            let _ = writeln!(text, "prometheus.relabel \"{label}\" {{\nforward_to = [{receiver}]");
-            for Config { source_labels, regex, .. } in self.rules() {
-                let _ = writeln!(
-                    text,
-                    "rule {{\nsource_labels = {source_labels:?}\nregex = {regex:?}\naction = \"drop\"\n}}"
-                );
-            }
-            text.push_str("}\n");
-            receiver = format!("prometheus.relabel.{label}.receiver");
-        }
-
-        let scheme = self.scheme();
-        let honor_labels = self.honors_labels();
-        text + &format!(
-            r#"discovery.http "{label}" {{
-    url              = "{discovery_url}/{name}"
-    refresh_interval = "{refresh:?}"
-}}
-prometheus.scrape "{label}" {{
-    targets                    = discovery.http.{label}.targets
-    forward_to                 = [{receiver}]
-    job_name                   = "{name}"
-    scheme                     = "{scheme}"
-    scrape_interval            = "{interval:?}"
-    scrape_timeout             = "{interval:?}"
-    honor_labels               = {honor_labels}
-    track_timestamps_staleness = true
-    tls_config {{
-        insecure_skip_verify = true
-    }}
-}}
-"#
-        )
-    }
-
-    /// Returns the entry of `scrape_configs`. vmagent always tracks staleness and has a flag for the refresh
-    /// interval, so `refresh` is for Prometheus only.
-    pub(crate) fn prometheus_job(self, discovery_url: &str, refresh: Option<Duration>) -> serde_json::Value {
-        let rules = self.rules().into_iter().map(|rule| {
-            serde_json::json!({"source_labels": rule.source_labels, "regex": rule.regex, "action": "drop"})
-        });
-        let mut job = serde_json::json!({
-            "job_name": self.name(),
-            "scheme": self.scheme(),
-            "honor_labels": self.honors_labels(),
-            "honor_timestamps": true,
-            "tls_config": {"insecure_skip_verify": true},
-            "http_sd_configs": [{"url": format!("{discovery_url}/{}", self.name())}],
-            "metric_relabel_configs": Vec::from_iter(rules),
-        });
-
-        if let Some(refresh) = refresh {
-            job["track_timestamps_staleness"] = true.into();
-            job["http_sd_configs"][0]["refresh_interval"] = format!("{refresh:?}").into();
-        }
-        job
     }
 }
