@@ -21,6 +21,7 @@ use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::server::conn::auto;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
+use tokio::sync::mpsc;
 use tokio::task::{JoinHandle, JoinSet};
 
 /// The limits of a synthetic server. Agents keep one connection open per target.
@@ -94,7 +95,7 @@ impl Server {
         Self::serve(TcpListener::bind(address).await?, handler)
     }
 
-    fn serve<H: Handler>(listener: TcpListener, handler: Arc<H>) -> io::Result<Self> {
+    pub(crate) fn serve<H: Handler>(listener: TcpListener, handler: Arc<H>) -> io::Result<Self> {
         let address = listener.local_addr()?;
         let handler = boxed(handler);
         let accept_loop = accept(listener, ACCEPT_LIMITS, move |stream| serve(stream, Arc::clone(&handler)));
@@ -184,12 +185,21 @@ pub struct ChunkedBody {
     chunks: std::vec::IntoIter<Bytes>,
     remaining: u64,
     trailers: Option<Trailers>,
+    /// Replaces the prepared chunks.
+    stream: Option<mpsc::Receiver<Bytes>>,
+}
+
+impl ChunkedBody {
+    /// Returns a body of unknown length, which ends when the sender is dropped.
+    pub(crate) fn streaming(chunks: mpsc::Receiver<Bytes>) -> Self {
+        Self { stream: Some(chunks), ..Self::from(Vec::new()) }
+    }
 }
 
 impl From<Vec<Bytes>> for ChunkedBody {
     fn from(chunks: Vec<Bytes>) -> Self {
         let remaining = chunks.iter().map(|p| p.len() as u64).sum();
-        Self { chunks: chunks.into_iter(), remaining, trailers: None }
+        Self { chunks: chunks.into_iter(), remaining, trailers: None, stream: None }
     }
 }
 
@@ -199,8 +209,12 @@ impl Body for ChunkedBody {
 
     fn poll_frame(
         mut self: Pin<&mut Self>,
-        _: &mut Context<'_>,
+        context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
+        if let Some(stream) = &mut self.stream {
+            return stream.poll_recv(context).map(|chunk| chunk.map(Frame::data).map(Ok));
+        }
+
         let chunk = self.chunks.next();
         self.remaining -= chunk.as_ref().map_or(0, |p| p.len() as u64);
         let trailers = || self.trailers.take().map(|trailers| Frame::trailers(trailers.0));
@@ -208,11 +222,11 @@ impl Body for ChunkedBody {
     }
 
     fn is_end_stream(&self) -> bool {
-        self.chunks.len() == 0 && self.trailers.is_none()
+        self.chunks.len() == 0 && self.trailers.is_none() && self.stream.is_none()
     }
 
     fn size_hint(&self) -> SizeHint {
-        SizeHint::with_exact(self.remaining)
+        if self.stream.is_some() { SizeHint::new() } else { SizeHint::with_exact(self.remaining) }
     }
 }
 

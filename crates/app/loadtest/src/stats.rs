@@ -55,13 +55,22 @@ pub fn dir_size(dir: &Path) -> u64 {
 /// The ID of each thread and how long it has waited for a CPU: the second field of its `schedstat`
 /// (Documentation/scheduler/sched-stats.rst).
 pub fn thread_waits(pid: u32) -> impl Iterator<Item = (u32, Duration)> {
+    thread_times(pid, 1)
+}
+
+/// The ID of each thread and how long it has run.
+pub(crate) fn thread_run_times(pid: u32) -> impl Iterator<Item = (u32, Duration)> {
+    thread_times(pid, 0)
+}
+
+fn thread_times(pid: u32, field: usize) -> impl Iterator<Item = (u32, Duration)> {
     let threads = std::fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten();
-    let waited = |thread: std::fs::DirEntry| {
+    let time = move |thread: std::fs::DirEntry| {
         let text = std::fs::read_to_string(thread.path().join("schedstat")).ok()?;
-        let nanoseconds = text.split_ascii_whitespace().nth(1)?.parse().ok()?;
+        let nanoseconds = text.split_ascii_whitespace().nth(field)?.parse().ok()?;
         Some((thread.file_name().to_str()?.parse().ok()?, Duration::from_nanos(nanoseconds)))
     };
-    threads.filter_map(waited)
+    threads.filter_map(time)
 }
 
 /// Returns the unit of the CPU times in `/proc`.

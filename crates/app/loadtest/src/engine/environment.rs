@@ -102,7 +102,7 @@ impl TestEnvironment {
         if config.is_some() {
             verifier.follow(pipeline);
             scenario.batch_deadline = pipeline.batch_deadline;
-            options.arguments.extend(stability_flag(&scenario));
+            options.arguments.extend(stability_flag(&scenario.cluster.arguments));
         }
         let max_unsent_age =
             IN_FLIGHT_MARGIN + BATCH_DEADLINE.min(scenario.interval()).max(scenario.batch_deadline);
@@ -346,10 +346,10 @@ fn schedule(scenario: &Scenario) -> Vec<(Duration, CheckpointKind)> {
 }
 
 /// Returns the flag that permits all features, because the test does not know the flags used in production.
-fn stability_flag(scenario: &Scenario) -> Option<String> {
+pub(crate) fn stability_flag(arguments: &[String]) -> Option<String> {
     const FLAG: &str = "--stability.level";
 
-    let is_set = scenario.cluster.arguments.iter().any(|argument| argument.starts_with(FLAG));
+    let is_set = arguments.iter().any(|argument| argument.starts_with(FLAG));
     (!is_set).then(|| format!("{FLAG}=experimental"))
 }
 

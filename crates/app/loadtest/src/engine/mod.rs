@@ -23,6 +23,7 @@ use crate::scenario::{NodeSelector, Scenario, ScenarioError, check};
 use crate::targets::TargetsError;
 pub use config::{Endpoints, Isolated, Sandbox};
 use environment::TestEnvironment;
+pub(crate) use environment::stability_flag;
 use screen::Screen;
 pub use timeline::Event;
 pub(crate) use timeline::{Checkpoint, CheckpointKind, StepResult};

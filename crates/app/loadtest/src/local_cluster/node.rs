@@ -214,7 +214,8 @@ impl Node {
         }
     }
 
-    fn spawn(&self, peers: &[String]) -> Result<Arc<Process>, ClusterError> {
+    /// Starts it without waiting.
+    pub(crate) fn spawn(&self, peers: &[String]) -> Result<Arc<Process>, ClusterError> {
         let mut inner = self.inner.lock();
         inner.state = State::Starting;
         self.write_config(&self.shared.config.lock())?;

@@ -84,7 +84,7 @@ impl Endpoint {
 }
 
 /// Decompresses a Snappy block into `buffer`. The declared length is checked before allocating.
-fn decompress(body: &[u8], buffer: &mut Vec<u8>) -> Result<usize, String> {
+pub(crate) fn decompress(body: &[u8], buffer: &mut Vec<u8>) -> Result<usize, String> {
     let declared = snap::raw::decompress_len(body).map_err(|e| format!("not a snappy block: {e}"))?;
     if declared > MAX_REQUEST_BYTES {
         return Err(format!(
@@ -92,7 +92,7 @@ fn decompress(body: &[u8], buffer: &mut Vec<u8>) -> Result<usize, String> {
         ));
     }
     if buffer.len() < declared {
-        buffer.resize(declared, 0);
+        *buffer = vec![0; declared];
     }
     snap::raw::Decoder::new().decompress(body, buffer).map_err(|e| format!("corrupt snappy block: {e}"))
 }

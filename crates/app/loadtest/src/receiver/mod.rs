@@ -25,6 +25,7 @@ use crate::clock::now_ms;
 use crate::http::{Handler, HttpResponse, LOOPBACK, ReservedPort, Server, text, with_content_type};
 use crate::targets::NODE_HEADER;
 pub use endpoint::Endpoint;
+pub(crate) use endpoint::decompress;
 pub use faults::{FaultDuration, Faults, InjectedFailure, ReceiverFault};
 pub(crate) use labels::SeriesLabels;
 pub(crate) use order::SampleOrder;

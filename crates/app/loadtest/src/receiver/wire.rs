@@ -75,6 +75,30 @@ impl<'a> Series<'a> {
         self.messages(2).map(|message| sample(message?))
     }
 
+    /// Returns the encoded labels, which senders write first, and the series without them.
+    pub(crate) fn split_labels(&self) -> (&'a [u8], Self) {
+        let message = self.message.rest();
+        let mut end = 0;
+
+        // A label is field 1, and one of 16 KiB or more ends the search.
+        while end + 2 < message.len() && message[end] == 0x0a {
+            end += match (message[end + 1] as usize, message[end + 2] as usize) {
+                (length @ ..0x80, _) => 2 + length,
+                (low, high @ ..0x80) => 3 + (low & 0x7f) + (high << 7),
+                _ => break,
+            };
+        }
+
+        let (labels, rest) = message.split_at(end.min(message.len()));
+        (labels, Self { message: Reader::new(rest) })
+    }
+
+    /// Returns its size in a request, with the tag and the length.
+    pub(crate) fn encoded_len(&self) -> usize {
+        let length = self.message.rest().len();
+        1 + prost::length_delimiter_len(length) + length
+    }
+
     /// The embedded messages of one field.
     fn messages(&self, field_number: u32) -> impl Iterator<Item = Result<Reader<'a>, Malformed>> + use<'a> {
         Fields { rest: self.message }.filter_map(move |field| match field {
@@ -161,6 +185,7 @@ mod tests {
             ]
         );
         assert_eq!(count(REQUEST), Ok(RequestCounts { series: 1, samples: 2, histograms: 0 }));
+        assert_eq!((decoded[0].split_labels().0, decoded[0].encoded_len()), (&REQUEST[2..10], 43));
         assert_eq!(count(&[]), Ok(RequestCounts::default()));
     }
 
