@@ -4,6 +4,7 @@
 //! external imports. `collector compare` uses it to redirect writers, and [`LoadTestSandbox`] to also replace
 //! the inputs. The result is ordinary text, so Alloy and earlier releases can run it.
 
+mod arguments;
 pub mod edit;
 mod fetch;
 mod load_test;

@@ -6,6 +6,7 @@ use anyhow::{Context as _, Result, anyhow, bail};
 use syntax::ast::{Block, Body};
 use syntax::{FromValue, OptionalSecret, Scope, Stability, StdlibOptions, Value, quoted};
 
+use crate::arguments::{Caller, scope_of};
 use crate::edit::{Edits, blocks};
 use crate::fetch::Fetcher;
 
@@ -29,8 +30,10 @@ pub struct Location<'a> {
     pub(crate) parents: Vec<&'a Block>,
     /// The text of the file.
     pub(crate) text: &'a str,
-    /// The standard library and `module_path`.
+    /// The standard library, `module_path` and the known arguments.
     scope: Scope,
+    /// The blocks that can instantiate a definition here.
+    callers: Vec<Caller<'a>>,
     /// The value of `module_path`.
     directory: &'a str,
 }
@@ -120,10 +123,19 @@ impl<'a> Walker<'a> {
     /// # Errors
     /// Fails if a file cannot be read or parsed, or if the visitor rejects a block.
     pub fn path(&mut self, path: &Path) -> Result<String> {
-        self.module(&Module::read(path)?, &[])
+        self.module(&Module::read(path)?)
     }
 
-    pub(crate) fn module(&mut self, module: &Module, parents: &[&Block]) -> Result<String> {
+    pub(crate) fn module(&mut self, module: &Module) -> Result<String> {
+        self.nested_module(module, &[], &[])
+    }
+
+    fn nested_module(
+        &mut self,
+        module: &Module,
+        parents: &[&Block],
+        importers: &[Caller<'_>],
+    ) -> Result<String> {
         let mut files = Vec::new();
         for (name, text) in &module.files {
             let text = text.trim_start_matches('\u{feff}');
@@ -145,10 +157,19 @@ impl<'a> Walker<'a> {
         }
 
         let siblings: Vec<&Block> = files.iter().flat_map(|(_, body)| body.blocks()).collect();
+        let mut callers = Caller::all(&siblings, &scope);
+        callers.extend_from_slice(importers);
+
         let mut rewritten = String::new();
         for (text, body) in &files {
             let mut edits = Edits::default();
-            let location = Location { parents: parents.to_vec(), text, scope: scope.clone(), directory };
+            let location = Location {
+                parents: parents.to_vec(),
+                text,
+                scope: scope.clone(),
+                callers: callers.clone(),
+                directory,
+            };
             self.body(body, &siblings, &location, &mut edits)?;
 
             // The rewritten file is in another directory, and imported files become strings.
@@ -191,9 +212,16 @@ impl<'a> Walker<'a> {
 
         if is_import(block) {
             let module = self.imported(block, siblings, location.clone())?;
-            let content = quoted(&self.module(&module, &inside.parents)?);
+            let importers = Vec::from_iter(location.callers.iter().filter_map(|caller| caller.enter(block)));
+            let content = quoted(&self.nested_module(&module, &inside.parents, &importers)?);
             let label = quoted(block.label().unwrap_or_default());
             edits.replace(block.span().range(), format!("import.string {label} {{\ncontent = {content}\n}}"));
+        }
+
+        if block.full_name() == "declare" && self.fetcher.is_some() {
+            inside.scope = scope_of(block, &location.callers, &location.scope);
+            // Only the blocks of a definition can use its imports and nested definitions.
+            inside.callers = Caller::all(&Vec::from_iter(block.body.blocks()), &inside.scope);
         }
 
         let containers = match block.full_name().as_str() {
@@ -218,7 +246,8 @@ impl<'a> Walker<'a> {
         let constant = |name: &str| {
             location.constant::<OptionalSecret>(import, name).with_context(|| {
                 format!(
-                    "{name} is known only at run time, so the module's writers cannot be redirected; {REMEDY}"
+                    "{name} is known only at run time or differs between instances, so the module's \
+                     writers cannot be redirected; {REMEDY}"
                 )
             })
         };

@@ -3,7 +3,7 @@
 use syntax::ast::{Expr, ExprKind};
 
 use super::inventory::Inventory;
-use super::policy::{Treatment, derived_label};
+use super::policy::{TargetSource, Treatment, derived_label};
 use crate::edit::Edits;
 use crate::modules::Location;
 
@@ -40,7 +40,11 @@ impl Expressions<'_> {
 
     /// Returns the rewritten text of an expression.
     pub(super) fn render(&mut self, expr: &Expr) -> String {
-        if matches!(&expr.kind, ExprKind::Array(items) if items.iter().any(is_target)) {
+        // The built-in fleet responds for any address.
+        let keeps_static_targets = self.inventory.source == TargetSource::Kubernetes;
+        if !keeps_static_targets
+            && matches!(&expr.kind, ExprKind::Array(items) if items.iter().any(is_target))
+        {
             return self.synthetic_targets();
         }
         if let Some(replacement) = self.replace_reference(expr) {

@@ -5,7 +5,8 @@ use std::collections::{HashMap, HashSet};
 use anyhow::Result;
 use syntax::ast::Block;
 
-use super::policy::Treatment;
+use super::flow::TargetFlow;
+use super::policy::{TargetSource, Treatment};
 use crate::edit::{Edits, blocks};
 use crate::fetch::Fetcher;
 use crate::modules::{Location, Visitor, is_import};
@@ -42,6 +43,8 @@ struct Job {
 /// The blocks of a configuration and its modules.
 pub(super) struct Inventory<'a> {
     pub(super) fetcher: &'a Fetcher,
+    pub(super) source: TargetSource,
+    pub(super) flow: TargetFlow,
     /// The IDs of the imports that were downloaded.
     pub(super) downloads: Vec<String>,
     /// The name of each block by its module and ID, with the definition that it may instantiate.
@@ -81,6 +84,9 @@ impl Visitor for Inventory<'_> {
             _ => {}
         }
 
+        if location.parents.is_empty() {
+            self.flow.add(block, location);
+        }
         if block.label.is_some() {
             self.blocks.insert((location.namespaces(), block.id()), (name, Definition::of(block, location)));
         }
@@ -89,9 +95,11 @@ impl Visitor for Inventory<'_> {
 }
 
 impl<'a> Inventory<'a> {
-    pub(super) fn new(fetcher: &'a Fetcher) -> Self {
+    pub(super) fn new(fetcher: &'a Fetcher, source: TargetSource) -> Self {
         Self {
             fetcher,
+            source,
+            flow: TargetFlow::default(),
             downloads: Vec::new(),
             blocks: HashMap::new(),
             declared: HashSet::new(),
@@ -110,7 +118,11 @@ impl<'a> Inventory<'a> {
         let is_built_in = registration.is_some()
             || runtime::UNIMPLEMENTED_COMPONENTS.iter().any(|(other, _)| other == name);
         let is_custom = !is_built_in && self.declared.contains(definition);
-        Some(if is_custom { Treatment::Instance } else { Treatment::of(name, registration) })
+        Some(if is_custom {
+            Treatment::Instance
+        } else {
+            Treatment::of(name, registration).with_source(name, self.source)
+        })
     }
 
     /// Returns the definitions that run. A library has many others.

@@ -1,6 +1,8 @@
 //! Makes a configuration scrape the load test's targets, write to its receiver, and contact nothing else.
 
 mod expressions;
+mod fleet;
+mod flow;
 mod inventory;
 mod policy;
 mod rewrite;
@@ -8,16 +10,18 @@ mod rewrite;
 use std::path::Path;
 use std::time::Duration;
 
-use anyhow::{Result, anyhow, ensure};
+use anyhow::{Context as _, Result, anyhow, ensure};
 use convert::{Clustering, Report, SourceFiles};
 use loadtest::engine::{Endpoints, EngineError, Isolated, Sandbox};
+use loadtest::fleet::{ADDRESS_PLACEHOLDER, FleetConfig, FleetSource, HOSTS_PATH, WRITE_PATH};
 use loadtest::scenario::{Action, ConfigChange, Scenario};
 use runtime::Families;
 
 use crate::fetch::Fetcher;
 use crate::modules::{Module, Walker};
 use inventory::Inventory;
-use rewrite::Rewriter;
+use policy::TargetSource;
+use rewrite::{DEFAULT_SCRAPE_INTERVAL, JobSummary, Rewriter};
 
 const SD_URL: &str = "{{SD_URL}}";
 const WRITE_URL: &str = "{{WRITE_URL}}";
@@ -39,13 +43,16 @@ impl Sandbox for LoadTestSandbox {
             reason: format!("{error:#}"),
         };
         let name = Path::new(&scenario.name);
-        let fetcher = self.fetcher(scenario, endpoints).map_err(|error| in_file(name, error))?;
+        let fetcher = self
+            .fetcher(scenario.cluster.config.as_deref(), &scenario.cluster.environment, endpoints)
+            .map_err(|error| in_file(name, error))?;
 
         let mut session = Session {
-            inventory: Inventory::new(&fetcher),
+            inventory: Inventory::new(&fetcher, TargetSource::Synthetic),
             endpoints,
             interval: scenario.interval(),
             result: Isolated::default(),
+            summary: JobSummary::default(),
         };
         if let Some(file) = &scenario.cluster.config {
             let config = session.file(file, Purpose::Start).map_err(|error| in_file(file, error))?;
@@ -70,11 +77,60 @@ impl Sandbox for LoadTestSandbox {
 }
 
 impl LoadTestSandbox {
-    fn fetcher(&self, scenario: &Scenario, endpoints: &Endpoints<'_>) -> Result<Fetcher> {
+    /// Rewrites a configuration for a simulated fleet. The result can refer to files in `scratch`.
+    ///
+    /// # Errors
+    /// Fails if a file or a module cannot be read or parsed, or if nothing scrapes.
+    pub fn isolate_for_fleet(
+        &self,
+        config: &Path,
+        fleet: &FleetSource,
+        environment: &[(String, String)],
+        scratch: &Path,
+    ) -> Result<FleetConfig> {
+        let endpoints = Endpoints {
+            sd_url: format!("http://{ADDRESS_PLACEHOLDER}{HOSTS_PATH}"),
+            refresh: DEFAULT_SCRAPE_INTERVAL,
+            targets: ADDRESS_PLACEHOLDER,
+            write_url: format!("http://{ADDRESS_PLACEHOLDER}{WRITE_PATH}"),
+            discard: ADDRESS_PLACEHOLDER,
+            scratch,
+            dir: None,
+        };
+        let fetcher = self.fetcher(Some(config), environment, &endpoints)?;
+        let source = match fleet {
+            FleetSource::Kubernetes(_) => TargetSource::Kubernetes,
+            FleetSource::Recorded(_) => TargetSource::Recorded,
+        };
+
+        let mut session = Session {
+            inventory: Inventory::new(&fetcher, source),
+            endpoints: &endpoints,
+            interval: DEFAULT_SCRAPE_INTERVAL,
+            result: Isolated::default(),
+            summary: JobSummary::default(),
+        };
+        let text = session.file(config, Purpose::Start).with_context(|| config.display().to_string())?;
+
+        Ok(FleetConfig {
+            text,
+            notes: session.result.notes,
+            unclustered: session.summary.unclustered,
+            shortest_interval: session.summary.intervals.into_iter().min().unwrap_or(DEFAULT_SCRAPE_INTERVAL),
+            window: session.result.pipeline.window,
+        })
+    }
+
+    fn fetcher(
+        &self,
+        config: Option<&Path>,
+        environment: &[(String, String)],
+        endpoints: &Endpoints<'_>,
+    ) -> Result<Fetcher> {
         let current = std::env::current_dir()?;
         let mut directories = vec![current.clone()];
 
-        if let Some(config) = &scenario.cluster.config {
+        if let Some(config) = config {
             let config = current.join(config);
             directories.extend(config.ancestors().find(|path| path.is_dir()).map(Path::to_owned));
         }
@@ -85,7 +141,7 @@ impl LoadTestSandbox {
             directories.extend(std::fs::create_dir_all(&node).is_ok().then_some(node));
         }
 
-        let environment = scenario.cluster.environment.iter().cloned().collect();
+        let environment = environment.iter().cloned().collect();
         Ok(Fetcher { families: self.0, environment, directories, scratch: endpoints.scratch.to_owned() })
     }
 }
@@ -105,6 +161,7 @@ struct Session<'a> {
     endpoints: &'a Endpoints<'a>,
     interval: Duration,
     result: Isolated,
+    summary: JobSummary,
 }
 
 impl Session<'_> {
@@ -118,7 +175,7 @@ impl Session<'_> {
             }
         }
 
-        self.inventory = Inventory::new(self.inventory.fetcher);
+        self.inventory = Inventory::new(self.inventory.fetcher, self.inventory.source);
         self.rewrite(&module, purpose)
     }
 
@@ -146,12 +203,12 @@ impl Session<'_> {
 
     fn rewrite(&mut self, module: &Module, purpose: Purpose) -> Result<String> {
         let fetcher = self.inventory.fetcher;
-        let text = Walker::with_fetcher(&mut self.inventory, fetcher).module(module, &[])?;
+        let text = Walker::with_fetcher(&mut self.inventory, fetcher).module(module)?;
         self.result
             .notes
             .extend(self.inventory.downloads.drain(..).map(|id| format!("{id}: downloaded once")));
 
-        let is_template = text.contains(SD_URL);
+        let is_template = text.contains(SD_URL) && self.inventory.source == TargetSource::Synthetic;
         let mut shares = self.inventory.shares();
         let jobs = shares.iter().flatten().count();
         match purpose {
@@ -182,8 +239,9 @@ impl Session<'_> {
             is_template,
             has_unnamed_writer: purpose == Purpose::Append,
             result: &mut self.result,
+            summary: &mut self.summary,
         };
-        let text = Walker::with_fetcher(&mut rewriter, fetcher).module(&inlined, &[])?;
+        let text = Walker::with_fetcher(&mut rewriter, fetcher).module(&inlined)?;
         Ok(syntax::format("", &text).unwrap_or(text))
     }
 }

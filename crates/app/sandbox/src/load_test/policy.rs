@@ -26,6 +26,17 @@ const SELF_CONTAINED: [&str; 19] = [
     "prometheus.relabel",
 ];
 
+/// What replaces the real targets.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum TargetSource {
+    /// Uniform targets, whose samples are verified.
+    Synthetic,
+    /// The built-in Kubernetes cluster.
+    Kubernetes,
+    /// A recorded fleet.
+    Recorded,
+}
+
 /// What happens to a block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Treatment {
@@ -41,12 +52,16 @@ pub(super) enum Treatment {
     Logging,
     /// It reads a placeholder if its file is absent.
     File,
-    /// It runs without the rules that drop targets.
+    /// It runs without the rules that the replaced targets cannot pass.
     TargetRules,
-    /// It scrapes a share of the synthetic targets.
+    /// It scrapes only the targets of the test.
     Scrape,
     /// It becomes such a scrape.
     Monitors,
+    /// It watches the simulated API server.
+    KubernetesDiscovery,
+    /// Likewise. The monitors there scrape only the simulated targets.
+    KubernetesMonitors,
     /// It runs across the cluster.
     Aggregate,
     /// It sends to the verifier.
@@ -89,6 +104,19 @@ impl Treatment {
             _ if name.starts_with("otelcol.processor.") => Self::ForwardOtlp,
             _ if name.starts_with("otelcol.exporter.") || exports("input") => Self::DiscardOtlp,
             _ => Self::LeaveOut,
+        }
+    }
+
+    /// Lets the components run for which the source has an API server.
+    pub(super) fn with_source(self, name: &str, source: TargetSource) -> Self {
+        match name {
+            _ if source != TargetSource::Kubernetes => self,
+            "discovery.kubernetes" => Self::KubernetesDiscovery,
+            "prometheus.operator.podmonitors"
+            | "prometheus.operator.probes"
+            | "prometheus.operator.scrapeconfigs"
+            | "prometheus.operator.servicemonitors" => Self::KubernetesMonitors,
+            _ => self,
         }
     }
 

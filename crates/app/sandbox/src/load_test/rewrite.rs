@@ -12,7 +12,7 @@ use syntax::quoted;
 
 use super::expressions::{Expressions, PLACEHOLDER_DOCUMENT, substitute_label};
 use super::inventory::{Definition, Inventory};
-use super::policy::{Treatment, derived_label};
+use super::policy::{TargetSource, Treatment, derived_label};
 use crate::edit::{Edits, blocks};
 use crate::is_connection_setting;
 use crate::modules::{Location, Visitor};
@@ -39,10 +39,18 @@ const ENDPOINT_SETTINGS: [&str; 11] = [
     "write_relabel_config",
 ];
 const DEFAULT_BATCH_DEADLINE: Duration = Duration::from_secs(5);
-const DEFAULT_SCRAPE_INTERVAL: Duration = Duration::from_secs(60);
+pub(super) const DEFAULT_SCRAPE_INTERVAL: Duration = Duration::from_secs(60);
 const DEFAULT_SCRAPE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The aggregation window that is assumed if it depends on a component.
 const USUAL_WINDOW: Duration = Duration::from_secs(60);
+
+/// What a sizing needs to know about the jobs.
+#[derive(Default)]
+pub(super) struct JobSummary {
+    pub(super) intervals: Vec<Duration>,
+    /// The components that share their work only in the test.
+    pub(super) unclustered: Vec<String>,
+}
 
 /// Rewrites one configuration whose imports are strings.
 pub(super) struct Rewriter<'a> {
@@ -58,6 +66,7 @@ pub(super) struct Rewriter<'a> {
     /// Whether an endpoint already has the receiver's URL without a query.
     pub(super) has_unnamed_writer: bool,
     pub(super) result: &'a mut Isolated,
+    pub(super) summary: &'a mut JobSummary,
 }
 
 impl Visitor for Rewriter<'_> {
@@ -88,7 +97,7 @@ impl Visitor for Rewriter<'_> {
                 &format!(
                     "discovery.http {} {{\n{}\n}}",
                     quoted(&expressions.discovery),
-                    self.discovery_arguments()
+                    self.discovery_arguments(block, location)
                 ),
             );
         }
@@ -122,11 +131,21 @@ impl Rewriter<'_> {
                 self.note(block, location, "replaced by one job, without the rules of the monitors");
                 self.scrape(block, expressions, edits);
             }
+            Treatment::KubernetesDiscovery => self.kubernetes_discovery(block, location, edits),
+            Treatment::KubernetesMonitors => self.kubernetes_monitors(block, expressions, edits),
             Treatment::Aggregate => self.aggregate(block, location, edits),
             Treatment::Writer => self.writer(block, location, edits),
             Treatment::Discovery => {
-                edits.replace_body(block, &self.discovery_arguments());
-                self.note(block, location, "replaced by the synthetic targets");
+                edits.replace_body(block, &self.discovery_arguments(block, location));
+                let change = match self.inventory.source {
+                    TargetSource::Synthetic => "replaced by the synthetic targets",
+                    TargetSource::Recorded => "replaced by the recorded targets",
+                    TargetSource::Kubernetes if block.full_name().starts_with("prometheus.exporter.") => {
+                        "left out"
+                    }
+                    TargetSource::Kubernetes => "replaced by one node_exporter per node",
+                };
+                self.note(block, location, change);
             }
             Treatment::DiscardSamples => {
                 edits.replace_body(block, "forward_to = []");
@@ -151,7 +170,7 @@ impl Rewriter<'_> {
         Ok(())
     }
 
-    fn note(&mut self, block: &Block, location: &Location<'_>, change: &str) {
+    pub(super) fn note(&mut self, block: &Block, location: &Location<'_>, change: &str) {
         let parents: String =
             location.parents.iter().flat_map(|parent| [parent.label().unwrap_or_default(), "/"]).collect();
         let note = format!("{parents}{}: {change}", block.id());
@@ -161,11 +180,15 @@ impl Rewriter<'_> {
         }
     }
 
-    fn runs(&self, location: &Location<'_>) -> bool {
+    pub(super) fn runs(&self, location: &Location<'_>) -> bool {
         self.instantiated.contains(&Definition::at(location))
     }
 
-    fn discovery_arguments(&self) -> String {
+    fn discovery_arguments(&self, block: &Block, location: &Location<'_>) -> String {
+        if self.inventory.source != TargetSource::Synthetic {
+            return self.fleet_discovery_arguments(block, location);
+        }
+
         let Endpoints { sd_url, refresh, .. } = self.endpoints;
         format!(
             "url = \"{sd_url}?{JOBS_QUERY}{}\"\nrefresh_interval = {}",
@@ -192,11 +215,17 @@ impl Rewriter<'_> {
             edits.set(block, "targets", &expressions.targets(&targets.value));
         }
 
+        let (skipped, change): (&[&str], _) = match self.inventory.source {
+            TargetSource::Synthetic => (&FILTERS, "runs without the rules that keep or drop"),
+            // Such a rule would remove the labels that identify a recorded target.
+            TargetSource::Recorded => (&["labelkeep"], "runs without its labelkeep rules"),
+            TargetSource::Kubernetes => return,
+        };
         for rule in blocks(block, "rule") {
             let action: String = expressions.location.constant(rule, "action").unwrap_or_default();
-            if FILTERS.contains(&action.to_lowercase().as_str()) {
+            if skipped.contains(&action.to_lowercase().as_str()) {
                 edits.replace(rule.span().range(), "");
-                self.note(block, expressions.location, "runs without the rules that keep or drop");
+                self.note(block, expressions.location, change);
             }
         }
     }
@@ -205,6 +234,10 @@ impl Rewriter<'_> {
         let location = expressions.location;
         let label = derived_label(&block.id());
         edits.remove(block, |name| is_connection_setting(name) || SCRAPE_SETTINGS.contains(&name));
+
+        if self.inventory.source != TargetSource::Synthetic {
+            return self.fleet_scrape(block, expressions, edits);
+        }
 
         let Some(share) = self.shares.next().flatten() else {
             edits.set(block, "targets", "[]");
@@ -220,6 +253,17 @@ impl Rewriter<'_> {
 
         self.set_interval(block, location, edits);
         self.enable_clustering(block, location, edits);
+        self.ensure_writer(block, expressions, edits);
+    }
+
+    pub(super) fn ensure_writer(
+        &mut self,
+        block: &Block,
+        expressions: &mut Expressions<'_>,
+        edits: &mut Edits,
+    ) {
+        let location = expressions.location;
+        let label = derived_label(&block.id());
 
         if let Some(receivers) = block.body.attribute("forward_to")
             && !self.inventory.has_writer()
@@ -295,7 +339,7 @@ impl Rewriter<'_> {
     }
 
     /// All nodes discover all targets, even if each discovers only its own in production.
-    fn enable_clustering(&mut self, block: &Block, location: &Location<'_>, edits: &mut Edits) {
+    pub(super) fn enable_clustering(&mut self, block: &Block, location: &Location<'_>, edits: &mut Edits) {
         match blocks(block, "clustering").next() {
             _ if self.is_template => return,
             Some(clustering) if location.constant(clustering, "enabled") == Some(true) => return,
@@ -303,6 +347,10 @@ impl Rewriter<'_> {
             None => edits.insert(block, "clustering {\nenabled = true\n}"),
         }
         self.note(block, location, "runs with clustering enabled");
+
+        if self.runs(location) && !self.inventory.flow.is_local(&block.id()) {
+            self.summary.unclustered.push(block.id());
+        }
     }
 
     fn aggregate(&mut self, block: &Block, location: &Location<'_>, edits: &mut Edits) {
@@ -362,7 +410,7 @@ fn rewrite_attributes(block: &Block, expressions: &mut Expressions<'_>, edits: &
 }
 
 /// Returns an expression for a name, preceded by the path of the enclosing instance.
-fn in_instance(location: &Location<'_>, name: &str) -> String {
+pub(super) fn in_instance(location: &Location<'_>, name: &str) -> String {
     if Definition::at(location) == Definition::default() {
         return quoted(name);
     }

@@ -8,6 +8,8 @@ use std::time::Duration;
 
 use component::Registration;
 use loadtest::engine::{Endpoints, Isolated, Sandbox as _};
+use loadtest::fleet::recording::Recording;
+use loadtest::fleet::{ADDRESS_PLACEHOLDER, FleetSource, KubernetesSize};
 use loadtest::scenario::Scenario;
 use sandbox::LoadTestSandbox;
 use syntax::Stability;
@@ -61,16 +63,19 @@ fn entries(directory: PathBuf) -> impl Iterator<Item = PathBuf> {
     std::fs::read_dir(directory).into_iter().flatten().map(|entry| entry.unwrap().path())
 }
 
-#[test]
-fn every_example_stays_valid_and_keeps_no_url() {
+fn examples() -> Vec<PathBuf> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../..");
     let directories =
         entries(root.join("components")).filter(|family| !family.ends_with("import")).chain([root]);
     let files = directories.flat_map(|directory| entries(directory.join("examples")));
     let examples: Vec<_> = files.filter(|file| file.extension() == Some("alloy".as_ref())).collect();
     assert!(examples.len() > 150, "{examples:?}");
+    examples
+}
 
-    for example in examples {
+#[test]
+fn every_example_stays_valid_and_keeps_no_url() {
+    for example in examples() {
         let text = std::fs::read_to_string(&example).unwrap().replace("production", "prod") + JOB;
         let config = isolate(&[("config.alloy", &text)]).unwrap().config.unwrap();
 
@@ -127,5 +132,64 @@ fn errors_name_the_location_and_the_cause() {
     ] {
         let error = isolate(&[("config.alloy", config)]).unwrap_err();
         assert!(error.contains(expected), "{error}");
+    }
+}
+
+#[test]
+fn import_may_depend_on_an_argument_that_all_instances_share() {
+    let module = format!("declare \"used\" {{{JOB}}}");
+    let outer = r#"declare "outer" {
+        argument "path" {}
+        import.file "m" { filename = argument.path.value }
+        m.used "a" {}
+    }"#;
+    let jobs = |config: &str| {
+        isolate(&[("config.alloy", config), ("outer.alloy", outer), ("lib/m.alloy", &module)])
+            .map(|result| result.jobs)
+    };
+
+    let local = format!("{outer}\nouter \"a\" {{ path = \"lib\" }}");
+    assert_eq!(jobs(&local), Ok(1));
+    assert_eq!(
+        jobs("import.file \"o\" { filename = \"outer.alloy\" }\no.outer \"a\" { path = \"lib\" }"),
+        Ok(1)
+    );
+    assert!(
+        jobs(&(local + "\nouter \"b\" { path = \"other\" }"))
+            .unwrap_err()
+            .contains("differs between instances")
+    );
+}
+
+#[test]
+fn every_example_scrapes_a_fleet_only_through_its_proxy() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("config.alloy");
+    let fleets = [
+        FleetSource::Kubernetes(KubernetesSize { nodes: 1, pods: 1, pod_series: 1 }),
+        FleetSource::Recorded(Recording::new(Vec::new()).into()),
+    ];
+
+    for example in examples() {
+        std::fs::write(&path, std::fs::read_to_string(&example).unwrap() + JOB).unwrap();
+
+        for fleet in &fleets {
+            let text =
+                LoadTestSandbox(&FAMILIES).isolate_for_fleet(&path, fleet, &[], dir.path()).unwrap().text;
+            let findings = runtime::validate(
+                &runtime::Source::text("result", &text),
+                &FAMILIES,
+                Stability::Experimental,
+                "",
+            );
+            assert!(!findings.diagnostics.has_errors(), "{}\n{text}", findings.diagnostics);
+
+            let lines = |start: &str| {
+                Vec::from_iter(text.lines().filter(|line| line.trim_start().starts_with(start)))
+            };
+            let urls = ["url ", "api_server ", "proxy_url "].map(lines).concat();
+            assert!(urls.iter().all(|line| line.contains(&ADDRESS_PLACEHOLDER.to_string())), "{text}");
+            assert_eq!(lines("proxy_url ").len(), lines("prometheus.scrape \"").len(), "{text}");
+        }
     }
 }
