@@ -70,7 +70,6 @@ struct ApiError {
 
 impl ClientArgs {
     /// Returns the client for a command that has its own flags.
-    #[cfg(all(feature = "loki", feature = "otelcol", feature = "pyroscope"))]
     pub(in crate::cli) fn for_server(server: &str) -> Self {
         Self { server: server.to_owned(), output: Output::Json }
     }
@@ -101,7 +100,7 @@ impl ClientArgs {
     }
 
     /// Fetches the `data` of a Prometheus-style API response, and prints its warnings to standard error.
-    pub(super) async fn get_data<T: DeserializeOwned + Default>(&self, path: &str) -> Result<T> {
+    pub(in crate::cli) async fn get_data<T: DeserializeOwned + Default>(&self, path: &str) -> Result<T> {
         self.get(path).await.map(ApiResponse::into_data)
     }
 
@@ -112,7 +111,7 @@ impl ClientArgs {
     }
 
     /// Passes each active target of the cluster to `visit`, and returns the dropped ones.
-    pub(super) async fn visit_targets<T: DeserializeOwned + Default>(
+    pub(in crate::cli) async fn visit_targets<T: DeserializeOwned + Default>(
         &self,
         query: &str,
         mut visit: impl FnMut(T) -> Result<()>,

@@ -36,7 +36,7 @@ pub(super) struct Target {
 /// A target that cannot be scraped.
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub(super) struct DroppedTarget {
+pub(in crate::cli) struct DroppedTarget {
     pub(super) scrape_pool: String,
     pub(super) reason: String,
     /// Printed as JSON.

@@ -2,13 +2,16 @@
 //! the targets or only the verifying receiver, for an external cluster.
 
 mod chaos;
+mod record;
+mod size;
 
+use std::io::Write as _;
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Context as _, Result};
 use clap::{Args, Subcommand, ValueEnum};
 use loadtest::engine::EngineOptions;
 use loadtest::load::Load;
@@ -28,6 +31,7 @@ Examples:
   collector loadtest                                    60 targets of 500 series every 2 s; a node joins, one leaves, one is killed
   collector loadtest --targets 300 --mix 90%:500,9%:5000,1%:100000 --interval 15s --for 5m
   collector loadtest --config config.alloy              test your own pipeline with synthetic targets
+  collector loadtest size --config config.alloy --pods 5000   find out what to deploy for a fleet
   collector loadtest --alloy /usr/bin/alloy             the same with Grafana Alloy, side by side
   collector loadtest --scenario rolling-restart.yaml    run a scenario file; load flags override it
   collector loadtest chaos --seed 1-10                  ten random schedules of overlapping failures
@@ -95,6 +99,12 @@ enum Output {
 
 #[derive(Subcommand)]
 enum LoadtestCommand {
+    /// Measure your configuration with a realistic or recorded fleet, and report what to deploy
+    Size(size::Size),
+    /// Record the fleet of a running collector or Prometheus, for `size --fleet`
+    Record(record::Record),
+    /// Serve only the fleet of `size` and a receiver, to try a sizing on an external cluster
+    Fleet(size::ServeFleet),
     /// Serve only the targets, listed for HTTP service discovery at /sd
     Targets {
         /// Address to listen on
@@ -208,6 +218,9 @@ impl Loadtest {
     pub fn execute(self) -> Result<ExitCode> {
         match self.alone {
             None => self.options.execute(),
+            Some(LoadtestCommand::Size(size)) => size.execute(),
+            Some(LoadtestCommand::Record(record)) => record.execute(),
+            Some(LoadtestCommand::Fleet(fleet)) => fleet.execute(),
             Some(LoadtestCommand::Targets { listen, advertise, load }) => {
                 runtime()?.block_on(standalone::targets(load.targets(DEFAULT_LOAD), listen, advertise))?;
                 Ok(ExitCode::SUCCESS)
@@ -321,4 +334,21 @@ fn existing_binary(text: &str) -> Result<PathBuf, &'static str> {
         .ok()
         .filter(|path| path.is_file())
         .ok_or("no such file; pass the path of a collector binary")
+}
+
+/// Checks a path before a long run whose result it is to store.
+fn output_file(text: &str) -> Result<PathBuf, &'static str> {
+    let is_usable =
+        absolute_path(text).is_ok_and(|path| !path.is_dir() && path.parent().is_some_and(Path::is_dir));
+    if is_usable { Ok(text.into()) } else { Err("expected a file in an existing directory") }
+}
+
+/// Writes a file, or standard output for `-`.
+fn write_file(path: &Path, content: &[u8]) -> Result<()> {
+    let written = if path == Path::new("-") {
+        std::io::stdout().write_all(content)
+    } else {
+        std::fs::write(path, content)
+    };
+    written.with_context(|| format!("failed to write {}", path.display()))
 }
