@@ -4,7 +4,7 @@ use serde_json::Value;
 use testkit::server::{Server, build_response};
 
 use crate::support::deadlines::with_deadlines;
-use crate::support::scenario::{assert_passed, run_scenario_in};
+use crate::support::scenario::{assert_passed, loadtest, run_scenario_in};
 
 const MODULE: &str = r#"
 declare "backend" {
@@ -136,4 +136,50 @@ async fn filters_limits_aggregates_and_several_writers_are_no_loss() {
 async fn samples_that_expire_in_an_outage_are_a_loss() {
     let (code, report) = run("{at: 4s, receiver: {fault: error, status: 503, for: 14s}}").await;
     assert!(code == Some(1) && report["total"]["lost"].as_u64() > Some(0), "{report:#}");
+}
+
+/// Sizes a job that keeps the pods whose annotation matches, and asserts that it contacts nothing real.
+async fn size(annotation: &str) -> std::process::Output {
+    let production = Server::start(|_| build_response(204, "")).await;
+    let address = production.address();
+    let config = format!(
+        "remote_write: [{{url: 'http://{address}', queue_config: {{batch_send_deadline: 1s}}}}]
+scrape_configs:
+- job_name: pods
+  scrape_interval: 2s
+  kubernetes_sd_configs: [{{role: pod, api_server: 'http://{address}'}}]
+  relabel_configs:
+  - {{source_labels: [__meta_kubernetes_pod_annotation_prometheus_io_scrape], regex: '{annotation}', action: keep}}
+  - {{source_labels: [__meta_kubernetes_pod_name], target_label: instance}}
+  - {{target_label: __address__, replacement: '{address}'}}
+"
+    );
+
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("prometheus.yml");
+    std::fs::write(&path, config).unwrap();
+
+    let flags = "size --pods 150 --series 15 --sample 10% --for 6s --output json --config";
+    let output = loadtest(&Vec::from_iter(flags.split(' ').chain(path.to_str()))).await;
+    assert_eq!(production.take().len(), 0);
+    output
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn sizing_predicts_the_series_of_the_annotated_pods() {
+    let output = size("true").await;
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+
+    // Two fifths of the pods are annotated, and each scrape adds five series.
+    let report: Value = serde_json::from_slice(&output.stdout).unwrap();
+    assert_eq!(report["jobs"][0]["series"].as_f64().map(f64::round), Some(60.0 * 20.0));
+    assert!(report["predicted"] == true && report["deploy"]["replicas"] == 3, "{report:#}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn sizing_names_the_rule_that_keeps_no_target() {
+    let output = size("yes").await;
+
+    let error = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.code() == Some(2) && error.contains("matches \"yes\""), "{error}");
 }
