@@ -3,6 +3,7 @@
 
 #[allow(unsafe_code)]
 mod release;
+mod sizes;
 
 // Links the replacements for musl's comparison functions into every program that uses this allocator.
 use memcmp as _;

@@ -11,6 +11,8 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 use mimalloc::MiMalloc;
 
+use crate::sizes::{fits_smaller_block, without_natural_alignment};
+
 /// Smaller blocks do not count towards the allowance. They are frequent, and are mostly reused.
 const LARGE_BLOCK_BYTES: usize = 64 << 10;
 
@@ -91,19 +93,19 @@ fn consume_allowance(size: usize) {
 /// mimalloc, with the allowance and the requests of this module.
 pub(crate) struct ReleasingAllocator;
 
-// SAFETY: Every method passes its arguments to mimalloc and returns the result unchanged. `after_free` runs
-// outside of mimalloc's functions, does not allocate and does not panic.
+// SAFETY: Every block comes from mimalloc, which aligns it to a word at least, and finds its size by its
+// address. `after_free` runs outside of mimalloc's functions, does not allocate and does not panic.
 unsafe impl GlobalAlloc for ReleasingAllocator {
     #[inline]
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         // SAFETY: The caller upholds the same contract.
-        unsafe { MiMalloc.alloc(layout) }
+        unsafe { MiMalloc.alloc(without_natural_alignment(layout)) }
     }
 
     #[inline]
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
         // SAFETY: The caller upholds the same contract.
-        unsafe { MiMalloc.alloc_zeroed(layout) }
+        unsafe { MiMalloc.alloc_zeroed(without_natural_alignment(layout)) }
     }
 
     #[inline]
@@ -115,6 +117,19 @@ unsafe impl GlobalAlloc for ReleasingAllocator {
 
     #[inline]
     unsafe fn realloc(&self, block: *mut u8, layout: Layout, new_size: usize) -> *mut u8 {
+        if fits_smaller_block(layout.size(), new_size) {
+            // SAFETY: The caller guarantees that the new layout is valid. Both blocks have at least
+            // `new_size` bytes, and the old one is freed only if the new one exists.
+            unsafe {
+                let moved = self.alloc(Layout::from_size_align_unchecked(new_size, layout.align()));
+                if !moved.is_null() {
+                    moved.copy_from_nonoverlapping(block, new_size);
+                    self.dealloc(block, layout);
+                }
+                return moved;
+            }
+        }
+
         // SAFETY: The caller upholds the same contract, and mimalloc returned `block`.
         let resized = unsafe { MiMalloc.realloc(block, layout, new_size) };
         if resized != block {
