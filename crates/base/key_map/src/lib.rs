@@ -2,12 +2,16 @@
 //!
 //! Discovery, scraping and ownership pass each other complete sets, so that updates can be coalesced. Each
 //! compares a set with the last one that it saw, at a cost that is proportional to the difference.
+//!
+//! [`PackedMap`] and [`PackedSet`] are for the other indexes that every node has of all targets.
 
 mod node;
+mod packed;
 
 use std::fmt;
 
 use node::{Depth, Node};
+pub use packed::{PackedMap, PackedSet};
 
 /// An ordered map whose keys are hashes. Cloning takes constant time.
 #[derive(Clone)]
