@@ -14,6 +14,9 @@ use crate::error::RequestError;
 const INDEX_BYTES: usize = 320;
 /// The memory of a typical object that has yet to be read, including [`INDEX_BYTES`] and its targets.
 const OBJECT_BYTES: usize = 1536;
+/// During a shortage, a set may still grow by its size divided by this. A rollout creates pods before it deletes
+/// others, and a single omitted one would cost a whole list.
+const SURGE_DIVISOR: usize = 100;
 /// The minimum time between lists that a shortage of memory causes. Each can be a gigabyte.
 const RELIST_INTERVAL: Duration = Duration::from_secs(60);
 
@@ -32,7 +35,7 @@ pub(crate) struct Admission {
     budget: &'static Budget,
     /// The hashes of their keys.
     omitted: BTreeSet<u64>,
-    /// The size of the set when the current shortage began. Up to it, new objects replace deleted ones.
+    /// The size that the set may have during the current shortage, so that new objects replace deleted ones.
     ceiling: Option<usize>,
     /// The number of new objects in the list that is being read.
     unpublished: usize,
@@ -54,7 +57,6 @@ impl Admission {
     pub fn end_list(&mut self) {
         self.unpublished = 0;
         self.listed_at = Instant::now();
-        self.ceiling.take_if(|_| self.omitted.is_empty());
     }
 
     /// Checks that the first list may have `count` objects. It is accepted or rejected as a whole.
@@ -75,23 +77,23 @@ impl Admission {
     /// Returns whether a new object may join the `published` ones, and otherwise records it as omitted.
     pub fn admit(&mut self, key: &str, published: usize) -> bool {
         let count = published + self.unpublished + 1;
-        let fits = self.ceiling.is_some_and(|ceiling| count <= ceiling)
-            || self.budget.admit_growth(published * INDEX_BYTES, count * INDEX_BYTES).is_ok();
+        let has_memory = self.budget.admit_growth(published * INDEX_BYTES, count * INDEX_BYTES).is_ok();
+        if has_memory && self.omitted.is_empty() {
+            self.ceiling = None;
+        }
 
+        let fits = has_memory || count <= *self.ceiling.get_or_insert(published + published / SURGE_DIVISOR);
         if fits {
             self.forget(key);
         } else {
             self.omitted.insert(hash(key));
-            self.ceiling.get_or_insert(published);
         }
         fits
     }
 
     /// Records that an object is no longer missing.
     pub fn forget(&mut self, key: &str) {
-        if self.omitted.remove(&hash(key)) && self.omitted.is_empty() {
-            self.ceiling = None;
-        }
+        self.omitted.remove(&hash(key));
     }
 
     /// Returns the memory that the omitted objects need.
@@ -109,4 +111,24 @@ impl Admission {
 
 fn hash(key: &str) -> u64 {
     BuildHasherDefault::<DefaultHasher>::new().hash_one(key)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn shortage_admits_one_surge_and_no_further_growth() {
+        static BUDGET: Budget = Budget::new(64 << 10);
+        BUDGET.observe(BUDGET.limit());
+        let mut admission = Admission::new(&BUDGET);
+
+        assert!((1000..1010).all(|published| admission.admit("surge", published)));
+        assert_eq!(admission.missing_bytes(), 0);
+
+        for _ in 0..2 {
+            assert!(!admission.admit("growth", 1010));
+            admission.forget("growth");
+        }
+    }
 }
