@@ -1,7 +1,7 @@
 //! The leases of one component's keys. Leases of keys that it no longer discovers are closed, but retained
 //! until another node takes the keys over or they end.
 
-use std::collections::HashMap;
+use key_map::PackedMap;
 
 use crate::{
     claims::Lease,
@@ -13,8 +13,8 @@ use crate::{
 pub(super) struct LeaseSet {
     /// The keys that the component has discovered.
     discovered: KeySet,
-    open: HashMap<u64, Lease>,
-    retained: HashMap<u64, Lease>,
+    open: PackedMap<u64, Lease>,
+    retained: PackedMap<u64, Lease>,
 }
 
 impl LeaseSet {
@@ -69,9 +69,7 @@ impl LeaseSet {
 
     /// Returns the keys that may be scraped, in ascending order.
     pub(super) fn open_keys(&self) -> Vec<u64> {
-        let mut keys: Vec<u64> = self.open.keys().copied().collect();
-        keys.sort_unstable();
-        keys
+        self.open.keys().copied().collect()
     }
 
     /// How many keys may be scraped.

@@ -2,28 +2,17 @@
 //! Only this module erases and restores the types.
 
 use std::any::Any;
-use std::collections::BTreeMap;
 use std::marker::PhantomData;
 use std::sync::Arc;
+
+use key_map::PackedMap;
 
 use crate::object::{Object, Parser, Resource};
 
 /// An object of any kind.
 pub(crate) type ErasedObject = Arc<dyn Any + Send + Sync>;
 /// Objects by key.
-pub(crate) type ObjectMap = BTreeMap<Arc<str>, ErasedObject>;
-
-/// Inserts a value, and also replaces an equal key. The old key belongs to the old version of the object.
-pub(crate) fn replace_entry<V>(map: &mut BTreeMap<Arc<str>, V>, key: Arc<str>, value: V) -> Option<V> {
-    let previous = map.remove(&key);
-    map.insert(key, value);
-    previous
-}
-
-/// Rebuilds a map with full nodes. Insertions in key order leave them half empty.
-pub(crate) fn compact<V>(map: &mut BTreeMap<Arc<str>, V>) {
-    *map = std::mem::take(map).into_iter().collect();
-}
+pub(crate) type ObjectMap = PackedMap<Arc<str>, ErasedObject>;
 
 /// The operations that a watch needs for a kind of object.
 #[derive(Clone, Copy)]

@@ -14,7 +14,7 @@ use crate::backoff::WatchRetry;
 use crate::error::RequestError;
 use crate::event::Event;
 use crate::lines::{Lines, StreamEnd};
-use crate::objects::{ErasedObject, Kind, ObjectMap, ParsedObject, compact, replace_entry};
+use crate::objects::{ErasedObject, Kind, ObjectMap, ParsedObject};
 use crate::watches::{Query, WatchState};
 
 /// The range of watch durations in seconds. It is randomized, so that the nodes of a cluster do not reconnect
@@ -156,7 +156,7 @@ impl Reflector {
     /// Processes the events of a watch until it ends.
     async fn process_watch(&mut self, mut lines: Lines, duration: Duration) -> Result<(), RequestError> {
         // Collects the initial set until it is complete.
-        let mut initial_set = self.version.is_none().then(ObjectMap::new);
+        let mut initial_set = self.version.is_none().then(ObjectMap::default);
         let started = Instant::now();
         let mut has_events = false;
         let error = loop {
@@ -248,7 +248,7 @@ impl Reflector {
     async fn list(&mut self) -> Result<(), RequestError> {
         self.admission.begin_list();
 
-        let mut objects = ObjectMap::new();
+        let mut objects = ObjectMap::default();
         let mut next = String::new();
         loop {
             let page = self.query.page_with(&self.api, self.kind.resource, &next, self.kind.parse).await?;
@@ -320,13 +320,12 @@ impl Reflector {
     }
 
     /// Replaces the set.
-    fn publish(&mut self, mut objects: ObjectMap) {
+    fn publish(&mut self, objects: ObjectMap) {
         self.admission.end_list();
-        compact(&mut objects);
 
         self.published.send_modify(|published| {
             let previous = std::mem::take(&mut published.objects);
-            for (key, object) in &objects {
+            for (key, object) in objects.iter() {
                 match previous.get(key) {
                     None => published.events.added += 1,
                     Some(existing) if !Arc::ptr_eq(existing, object) => published.events.updated += 1,
@@ -356,7 +355,7 @@ impl Reflector {
                 }
             }
             published.changes.push(key.clone());
-            replace_entry(Arc::make_mut(&mut published.objects), key, object);
+            Arc::make_mut(&mut published.objects).insert(key, object);
             true
         });
     }
@@ -474,7 +473,7 @@ mod tests {
         let (mut reflector, state) = reflector(&server, memory::budget());
         let before = Instant::now();
 
-        reflector.add_listed(&mut ObjectMap::new(), "a/p".into(), Arc::new(Pod::default())).unwrap();
+        reflector.add_listed(&mut ObjectMap::default(), "a/p".into(), Arc::new(Pod::default())).unwrap();
 
         assert!(state.borrow().progressed_at >= Some(before));
         assert!(!state.has_changed().unwrap());

@@ -1,8 +1,9 @@
 //! Finds the objects whose targets depend on another object, such as the endpoints that list a pod.
 
-use std::collections::BTreeSet;
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
+
+use key_map::PackedSet;
 
 use crate::object::Object;
 
@@ -18,7 +19,7 @@ impl Dependency {
 
 /// The keys of the objects that have each dependency.
 #[derive(Default)]
-pub(super) struct Dependents(BTreeSet<(Dependency, Arc<str>)>);
+pub(super) struct Dependents(PackedSet<(Dependency, Arc<str>)>);
 
 impl Dependents {
     pub fn insert(&mut self, key: &Arc<str>, dependencies: Vec<Dependency>) {

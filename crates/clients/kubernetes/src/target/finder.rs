@@ -7,6 +7,7 @@ use std::ops::Bound;
 use std::sync::{Arc, Weak};
 
 use futures_util::future::select_all;
+use key_map::PackedMap;
 use model::LabelsList;
 use model::labels::LabelSource;
 
@@ -15,7 +16,7 @@ use super::workload::{Controllers, WorkloadLabels};
 use super::{ObjectLookup, Related, Source, Subset};
 use crate::access::Access;
 use crate::object::{JobMeta, Meta, Namespace, NodeMeta, Object, Pod, ReplicaSetMeta, Service};
-use crate::objects::{Objects, compact, replace_entry};
+use crate::objects::Objects;
 use crate::watches::{AnyView, Query, View, Watches};
 
 /// The maximum number of warnings to report.
@@ -89,7 +90,7 @@ pub struct Finder<S> {
     nodes: Option<View<NodeMeta>>,
     namespaces: Option<View<Namespace>>,
     workloads: WorkloadLabels,
-    cached: BTreeMap<Arc<str>, CachedTargets<S>>,
+    cached: PackedMap<Arc<str>, CachedTargets<S>>,
     /// The estimated number of targets of all objects.
     target_count: usize,
     /// The selection of all objects, once [`FindTargets::targets`] has been called.
@@ -169,7 +170,7 @@ impl<S: Source> Finder<S> {
             nodes: selection.nodes.then(|| selection.view(access, "")),
             namespaces: selection.namespace_labels.then(|| selection.view(access, "")),
             workloads: selection.workloads,
-            cached: BTreeMap::new(),
+            cached: PackedMap::default(),
             target_count: 0,
             all: None,
             dependents: Dependents::default(),
@@ -262,7 +263,7 @@ impl<S: Source> Finder<S> {
         let related = object.related(lookup);
         let cached = CachedTargets::new(object, related);
         self.target_count += cached.target_count();
-        replace_entry(&mut self.cached, key, cached);
+        self.cached.insert(key, cached);
     }
 }
 
@@ -331,15 +332,11 @@ impl<S: Source> FindTargets for Finder<S> {
         };
         let snapshots: Vec<_> = scopes.iter().map(|scope| scope.objects.objects()).collect();
 
-        let is_first_list = self.cached.is_empty();
         for key in changed_keys.unwrap_or_else(|| self.outdated_keys(&snapshots, &lookup)) {
             let object = snapshots.iter().find_map(|objects| objects.get(&key));
             self.update(key, object, &lookup);
         }
 
-        if is_first_list {
-            compact(&mut self.cached);
-        }
         true
     }
 
@@ -442,7 +439,7 @@ mod tests {
         let mut finder = Finder::<Service>::new(&access, &Selection::default());
         testkit::until("the first list", || finder.refresh()).await;
         let built =
-            || finder.cached.values().filter(|cached| Arc::strong_count(&cached.targets()) > 1).count();
+            || finder.cached.iter().filter(|(_, cached)| Arc::strong_count(&cached.targets()) > 1).count();
 
         let mut subset = Subset::new("");
         finder.select(&mut subset, &|meta| meta.is_some_and(|meta| meta.name().ends_with('1')));

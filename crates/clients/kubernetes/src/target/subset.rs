@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use key_map::PackedMap;
 use memory::Budget;
 use model::labels::LabelSource;
 use model::{LabelsList, LazyLabels};
 
 use super::segments::Segments;
-use crate::objects::{compact, replace_entry};
 
 /// The memory of a target in the subset and its list.
 const MEMBER_BYTES: usize = 64;
@@ -25,7 +25,7 @@ pub struct Subset {
     /// The number of the finder's refresh that the subset reflects.
     pub(super) refresh: Option<u64>,
     budget: &'static Budget,
-    members: BTreeMap<Arc<str>, Arc<dyn LabelSource>>,
+    members: PackedMap<Arc<str>, Arc<dyn LabelSource>>,
     /// The number of targets of all members.
     len: usize,
     /// The selected objects whose targets have not been built, each with their estimated number.
@@ -43,7 +43,7 @@ impl Subset {
             prefix: if namespace.is_empty() { String::new() } else { format!("{namespace}/") },
             refresh: None,
             budget: memory::budget(),
-            members: BTreeMap::new(),
+            members: PackedMap::default(),
             len: 0,
             waiting: BTreeMap::new(),
             ceiling: None,
@@ -92,7 +92,7 @@ impl Subset {
     fn insert(&mut self, key: Arc<str>, targets: Arc<dyn LabelSource>) {
         self.segments.record_update(&key);
         self.len += targets.count();
-        self.len -= replace_entry(&mut self.members, key, targets).map_or(0, |previous| previous.count());
+        self.len -= self.members.insert(key, targets).map_or(0, |previous| previous.count());
     }
 
     pub(super) fn remove(&mut self, key: &str) {
@@ -107,7 +107,6 @@ impl Subset {
     /// Builds the targets of the waiting objects, if they fit. `total` counts the targets of all the finder's
     /// objects: the budget exempts small lists, but hundreds of small monitors make a large one.
     pub(super) fn admit(&mut self, total: usize, build: impl Fn(&str) -> Arc<dyn LabelSource>) {
-        let is_first_list = self.members.is_empty();
         let admitted = total.saturating_sub(self.waiting_len());
         let fits = self.budget.admit_growth(admitted * ADMITTED_BYTES, total * ADMITTED_BYTES).is_ok();
 
@@ -121,9 +120,6 @@ impl Subset {
             }
         }
 
-        if is_first_list {
-            compact(&mut self.members);
-        }
         if fits {
             self.ceiling = Some(self.len);
         }
