@@ -37,7 +37,7 @@ pub struct Report {
     pub nodes: u64,
     /// The heaviest keys, and those listed in the table.
     pub keys: Vec<WeightedKey>,
-    /// The total weight of all other keys.
+    /// The estimated weight of all other keys, or 0 if none is measured.
     pub rest: u64,
     /// Whether the report includes key zones. Earlier releases omit them.
     pub includes_zones: bool,
@@ -70,7 +70,7 @@ impl Report {
             others.extend(misplaced.drain(limit.min(misplaced.len())..));
             listed.append(&mut misplaced);
 
-            unlisted_weight = others.drain(limit..).filter_map(|key| key.weight).sum();
+            unlisted_weight = estimated_weight(others.drain(limit..).as_slice());
         }
 
         listed.append(&mut others);
@@ -95,7 +95,7 @@ impl Report {
         others.clone().any(|key| key.weight.is_none()) && others.count() >= MAX_REPORTED_KEYS
     }
 
-    /// Returns the total measured weight of the node's keys.
+    /// Returns the weight of the measured keys that are listed, and of the rest.
     pub fn load(&self) -> u64 {
         self.keys.iter().filter_map(|key| key.weight).sum::<u64>() + self.rest
     }
@@ -180,6 +180,16 @@ impl Report {
     }
 }
 
+/// Counts each unmeasured key as an average one. During the first interval, a node that has scraped more of its
+/// keys would otherwise seem overloaded.
+fn estimated_weight(keys: &[WeightedKey]) -> u64 {
+    let measured = keys.iter().filter_map(|key| key.weight);
+    let count = measured.clone().count() as u64;
+    let total: u64 = measured.sum();
+
+    total + total.checked_div(count).unwrap_or(0) * (keys.len() as u64 - count)
+}
+
 /// Returns the sort key that orders keys by descending weight.
 fn heaviest_first(key: &WeightedKey) -> (std::cmp::Reverse<u64>, u64) {
     (std::cmp::Reverse(key.weight.unwrap_or(0)), key.key)
@@ -256,6 +266,15 @@ mod tests {
         };
         assert_eq!(Report::decode(&report.encode()), Some(report));
         assert_eq!(Report::decode(b"\x07"), None);
+    }
+
+    #[test]
+    fn load_does_not_depend_on_the_progress_of_the_first_interval() {
+        for scraped in [20, 50, 100] {
+            let keys = (0..100).map(|key| weighted_key("a", key, (key < scraped).then_some(7))).collect();
+
+            assert_eq!(Report::new(&Table::default(), 0, None, keys, 10).load(), 700);
+        }
     }
 
     #[test]
