@@ -109,8 +109,9 @@ impl Domain {
 
     /// Records that a peer had discovered the keys, and has dropped them.
     pub(super) fn on_forgot(&mut self, cx: &mut Context<'_>, from: PeerId, keys: &[u64]) {
-        // A lagging peer only leaves the keys to others.
-        let dropped = if cx.lagging.contains(&cx.name(from)) { &[] } else { keys };
+        // A lagging peer only leaves the keys to others, and one that exits drops all of them.
+        let is_witness = cx.placement.ids.contains(&Some(from)) && !cx.lagging.contains(&cx.name(from));
+        let dropped = if is_witness { keys } else { &[] };
         for key in dropped {
             if let Some(entry) = self.keys.get_mut(key).filter(|entry| entry.discovered()) {
                 entry.add_witness(from);
