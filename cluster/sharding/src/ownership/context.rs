@@ -122,6 +122,12 @@ impl Context<'_> {
         ids[index]
     }
 
+    /// Returns whether the node that the placement proposes for a key is lagging.
+    pub(super) fn is_proposed_owner_lagging(&self, entry: &Entry) -> bool {
+        let nodes = self.placement.proposal.ring().nodes();
+        entry.key_placement.owner.is_some_and(|index| self.lagging.contains(&nodes[index as usize]))
+    }
+
     /// Returns whether this node may claim this key and report it as discovered.
     pub(super) fn may_own_key(&self, domain: &str, key: u64, entry: &Entry) -> bool {
         let is_held = matches!(entry.token, TokenState::Held(_));

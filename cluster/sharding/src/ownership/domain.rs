@@ -138,7 +138,9 @@ impl Domain {
         if is_new && entry.awaits_surge(cx, key) {
             return;
         }
-        if delay_ms > 0 && cx.candidate(key, entry) != Candidate::Me {
+
+        // A lagging node leaves its new keys to others, so waiting for it would only miss the first slot.
+        if delay_ms > 0 && cx.candidate(key, entry) != Candidate::Me && !cx.is_proposed_owner_lagging(entry) {
             self.delayed.insert((cx.now.mono_ms.saturating_add(delay_ms), key));
         } else {
             self.process_key(cx, key);

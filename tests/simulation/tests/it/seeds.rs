@@ -5,7 +5,8 @@ use loadtest::chaos::{Event, Impairment, Schedule, Seeds, Step};
 use crate::case::{Case, INTERVALS};
 use crate::testbed::{Crash, Denial, Options};
 
-const DEFAULT_SEEDS: &str = "1-5";
+/// In seed 449, a target appears while its proposed owner lags.
+const DEFAULT_SEEDS: &str = "1-5,449";
 /// The events of an unstretched schedule start within this time.
 const LENGTH_MS: u64 = 20_000;
 /// Below the default scrape timeout of 10 s.
