@@ -9,6 +9,7 @@ mod inbox;
 mod kind;
 mod lease;
 
+use std::time::Duration;
 use std::{collections::HashMap, sync::Arc};
 
 use bytes::Bytes;
@@ -70,6 +71,8 @@ type Locator = Arc<dyn Fn() -> Vec<(ClaimKey, Name)> + Send + Sync>;
 pub(crate) struct DomainChannel {
     pub(crate) inbox: Inbox,
     kind: Mutex<KeyKind>,
+    /// See [`Claims::extend_handovers`].
+    pub(crate) handover_extension: Mutex<Duration>,
     weigher: Mutex<Option<Weigher>>,
     locator: Mutex<Option<Locator>>,
     /// The latest keys, until the node takes them.
@@ -169,6 +172,11 @@ impl Claims {
     /// [`Self::set_keys`].
     pub fn set_kind(&self, kind: KeyKind) {
         *self.channel.kind.lock() = kind;
+    }
+
+    /// Extends [`HANDOVER_TIMEOUT`] for every handover, until the component calls [`Handover::extend`].
+    pub fn extend_handovers(&self, duration: Duration) {
+        *self.channel.handover_extension.lock() = duration;
     }
 
     /// Replaces the full set of keys that the component has discovered. If a key occurs more than once, the

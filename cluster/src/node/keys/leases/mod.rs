@@ -379,6 +379,7 @@ impl KeyLeases {
 
         // Without a component the handover is dropped here, which completes it.
         if let Some(channel) = channel {
+            handover.iter().for_each(|handover| handover.extend(*channel.handover_extension.lock()));
             channel.inbox.stop(StopEvent { key, reason: reason.into(), handover });
         }
     }

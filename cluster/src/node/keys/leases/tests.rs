@@ -132,6 +132,21 @@ async fn extended_handover_waits_until_extended_timeout() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn busy_component_keeps_its_state_if_it_has_extended_all_handovers() {
+    let (mut node, _) = Fixture::holding();
+    node.claims.extend_handovers(Duration::from_secs(10));
+    let handover = node.handover();
+
+    for _ in 0..11 {
+        node.after(1_000);
+    }
+    handover.with_state("rows".into());
+    node.after(0);
+
+    assert_eq!(node.granted_state(), Some(Some("rows".into())));
+}
+
+#[tokio::test(start_paused = true)]
 async fn next_owner_repeats_interrupted_slot() {
     let last_ms = |is_interrupted: bool| {
         let (mut node, lease) = Fixture::holding();

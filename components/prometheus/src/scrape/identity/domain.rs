@@ -24,6 +24,10 @@ const LINGER: Duration = Duration::from_millis(200);
 /// The linger time without peers, where the cluster would end the series immediately afterwards.
 const LINGER_WITHOUT_PEERS: Duration = Duration::from_secs(2);
 
+/// How long a component may be busy before it sees a handover, as with a large list of targets under a CPU
+/// limit. A deleted target that moved without its series would get no staleness markers.
+const BUSY_TIME: Duration = Duration::from_secs(10);
+
 /// A message from a domain to one of its members.
 pub(super) enum DomainMessage {
     /// An event of the named domain.
@@ -80,6 +84,7 @@ impl Domain {
     pub(super) fn claim(cluster: &Cluster, name: Name) -> Self {
         let shared = Arc::new(DomainState::default());
         let claims = cluster.claims(&name);
+        claims.extend_handovers(BUSY_TIME);
         let (for_weights, for_zones) = (shared.clone(), shared.clone());
         claims.set_weigher(move || for_weights.report(|member| &member.weigher));
         claims.set_locator(move || for_zones.report(|member| &member.locator));
