@@ -11,7 +11,7 @@ const MAX_UNREAD_BYTES: usize = 512 << 10;
 const GUARANTEED_DIVISOR: usize = 32;
 
 /// Returns whether a job may start a scrape beside `running` others. Thousands pile up if targets are slow or
-/// the node lacks CPU time. The target keeps its series, because skipping a scrape frees this memory.
+/// the node lacks CPU time. The target keeps its series, because delaying a scrape saves this memory.
 pub(super) fn admits_concurrent_scrape(budget: &Budget, running: usize) -> bool {
     let unread = budget.charged(ChargeKind::SocketBuffers).min(running * MAX_UNREAD_BYTES);
     if running * RUNNING_SCRAPE_BYTES + unread < budget.share(GUARANTEED_DIVISOR) {

@@ -39,6 +39,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use key_map::KeyMap;
+use memory::Budget;
 use model::flow::{Capacity, Consume, Samples};
 use model::{Labels, LabelsList, LazyLabels};
 use net::ErrorKind;
@@ -188,6 +189,8 @@ pub struct JobOverview {
 struct Shared {
     deps: Dependencies,
     pool: &'static BufferPool,
+    /// Limits the concurrent scrapes.
+    budget: &'static Budget,
     inbox: Inbox,
     deferred: DeferredFailures,
     admissions: Arc<AdmissionStore>,
@@ -223,6 +226,14 @@ impl Engine {
     /// # Errors
     /// Returns [`ConfigError`] if the configuration is invalid.
     pub fn start(config: Config, deps: Dependencies) -> Result<Self, ConfigError> {
+        Self::start_within(memory::budget(), config, deps)
+    }
+
+    fn start_within(
+        budget: &'static Budget,
+        config: Config,
+        deps: Dependencies,
+    ) -> Result<Self, ConfigError> {
         let job = Arc::new(Job::new(config, deps.transport.clone(), None, &deps.metrics)?);
         deps.metrics.pools.inc();
         job.report_target_limit(&deps.metrics);
@@ -240,6 +251,7 @@ impl Engine {
         let shared = Arc::new(Shared {
             deps,
             pool: BufferPool::shared(),
+            budget,
             inbox: Inbox::default(),
             admissions: Arc::default(),
             deferred: DeferredFailures::default(),

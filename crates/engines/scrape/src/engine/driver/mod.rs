@@ -70,6 +70,8 @@ pub(super) struct Driver {
     latest_ms: Cell<Option<i64>>,
     /// Whether the clock has gone back since the targets were last rescheduled.
     has_jumped_back: Cell<bool>,
+    /// Whether a due scrape waits for the memory of a running one.
+    is_waiting_for_memory: bool,
     next_resolve: Instant,
 }
 
@@ -93,6 +95,7 @@ impl Driver {
             stopping: None,
             latest_ms: Cell::new(None),
             has_jumped_back: Cell::new(false),
+            is_waiting_for_memory: false,
             next_resolve: Instant::now(),
         }
     }
@@ -154,8 +157,8 @@ impl Driver {
     }
 
     fn next_wakeup(&self) -> Instant {
-        let wait =
-            self.schedule.next_due().map_or(MAX_SLEEP_MS, |due| (due - self.now()).clamp(0, MAX_SLEEP_MS));
+        let due = self.schedule.next_due().filter(|_| !self.is_waiting_for_memory);
+        let wait = due.map_or(MAX_SLEEP_MS, |due| (due - self.now()).clamp(0, MAX_SLEEP_MS));
         let next_wakeup = Instant::now() + Duration::from_millis(wait.unsigned_abs());
         if self.shared.deferred.is_empty() { next_wakeup } else { next_wakeup.min(self.next_resolve) }
     }
@@ -432,6 +435,8 @@ impl Driver {
     }
 
     fn start_due_scrapes(&mut self) {
+        self.is_waiting_for_memory = false;
+
         loop {
             let now = self.now();
             if self.has_jumped_back.take() && self.stopping.is_none() {
@@ -446,10 +451,15 @@ impl Driver {
             };
             if entry.leaving.is_some() {
                 self.end_series(id);
-            } else if entry.owned {
+            } else if !entry.owned {
+                self.forget(id);
+            } else if self.admits_scrape() {
                 self.on_slot(id, generation, now);
             } else {
-                self.forget(id);
+                // The burst after a takeover passes in a moment, and a late scrape is better than none.
+                self.schedule.add(entry.timetable.slot_start_ms(entry.next_slot), id, generation);
+                self.is_waiting_for_memory = true;
+                return;
             }
         }
     }

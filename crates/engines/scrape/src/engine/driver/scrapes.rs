@@ -38,15 +38,16 @@ impl Driver {
         }
     }
 
+    /// Returns whether there is memory for another scrape. If not, at least one is running.
+    pub(super) fn admits_scrape(&self) -> bool {
+        admits_concurrent_scrape(self.shared.budget, self.running.len())
+    }
+
     fn scrape(&mut self, id: TargetId, slot: SlotNumber, now: i64) {
         let Some(entry) = self.entries.get_mut(&id) else { return };
         let key = entry.target.claim_key();
         if !self.shared.deps.slots.begin(key, slot) {
             self.shared.deps.metrics.slots_denied.inc();
-            return;
-        }
-        if !admits_concurrent_scrape(memory::budget(), self.running.len()) {
-            self.shared.deps.metrics.slots_skipped.inc();
             return;
         }
 
@@ -140,7 +141,7 @@ impl Driver {
     fn scrape_delayed(&mut self, id: TargetId, slot: SlotNumber, now: i64) {
         let is_current =
             self.entries.get(&id).is_some_and(|entry| now < entry.timetable.slot_start_ms(slot.next()));
-        if is_current && self.stopping.is_none() {
+        if is_current && self.stopping.is_none() && self.admits_scrape() {
             self.scrape(id, slot, now);
         } else {
             self.shared.deps.metrics.slots_skipped.inc();

@@ -39,6 +39,21 @@ async fn slow_responses_keep_slot_timestamps() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn burst_without_memory_is_delayed_instead_of_skipped() {
+    // Two scrapes fit at any usage.
+    static BUDGET: Budget = Budget::new(4 << 20);
+    BUDGET.observe(BUDGET.limit());
+
+    let mut harness =
+        Harness::new(config(), |_| MockResponse::Delayed(Duration::from_secs(1), String::new()));
+    harness.engine = Engine::start_within(&BUDGET, config(), harness.deps.clone()).unwrap();
+    harness.engine.set_targets(["a", "b", "c", "d", "e"].map(target).to_vec());
+    harness.advance_to(10.0).await;
+
+    assert_eq!(harness.take_samples(), ["up @2.5 1", "up @2.5 1", "up @3.5 1", "up @3.5 1", "up @4.5 1"]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn hanging_target_is_scraped_in_every_slot() {
     let harness =
         Harness::new(Config { scrape_timeout: Duration::from_secs(10), ..config() }, |_| MockResponse::Hang);
