@@ -333,6 +333,11 @@ impl Cluster {
         self.shared.node.status.peers()
     }
 
+    /// Waits until [`Self::peers`] returns a newer list than `known`.
+    pub async fn peers_changed(&self, known: &Arc<Vec<Peer>>) {
+        self.shared.node.status.peers_changed(known).await;
+    }
+
     /// Returns the nodes that this node saw being lost within the last hour and that have not returned or
     /// left since.
     #[must_use]

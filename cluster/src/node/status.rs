@@ -7,10 +7,13 @@ use std::sync::{
 };
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use arc_swap::{ArcSwap, ArcSwapOption};
+use arc_swap::ArcSwapOption;
 use net::ClassifiedError;
 use parking_lot::Mutex;
-use tokio::{sync::broadcast, time::Instant};
+use tokio::{
+    sync::{broadcast, watch},
+    time::Instant,
+};
 
 use super::{
     effect::StatusUpdate,
@@ -39,7 +42,7 @@ const NO_QUORUM: &str = "this node cannot reach a majority of the cluster and is
 
 /// The status that the node last published. Reading it does not wait for the node.
 pub(super) struct Status {
-    peers: ArcSwap<Vec<Peer>>,
+    peers: watch::Sender<Arc<Vec<Peer>>>,
     problem: ArcSwapOption<ClassifiedError>,
     lost: LostNodes,
     merged_at: Mutex<Option<SystemTime>>,
@@ -52,7 +55,7 @@ impl Status {
     pub(super) fn new(me: &Record) -> Self {
         let (join_events, first_reader) = broadcast::channel(JOIN_EVENTS);
         Self {
-            peers: ArcSwap::from_pointee(vec![Peer::local(me)]),
+            peers: watch::Sender::new(Arc::new(vec![Peer::local(me)])),
             problem: ArcSwapOption::empty(),
             lost: LostNodes::default(),
             merged_at: Mutex::default(),
@@ -67,7 +70,7 @@ impl Status {
             // There may be no subscriber.
             StatusUpdate::Join(event) => drop(self.join_events.send(event)),
             StatusUpdate::Problem(problem) => self.problem.store(problem.map(Arc::new)),
-            StatusUpdate::Peers(peers) => self.peers.store(Arc::new(peers)),
+            StatusUpdate::Peers(peers) => drop(self.peers.send_replace(Arc::new(peers))),
             StatusUpdate::Member(change) => {
                 self.record_merge(&change);
                 self.lost.record(&change, Instant::now());
@@ -92,7 +95,12 @@ impl Status {
     }
 
     pub(super) fn peers(&self) -> Arc<Vec<Peer>> {
-        self.peers.load_full()
+        self.peers.borrow().clone()
+    }
+
+    pub(super) async fn peers_changed(&self, known: &Arc<Vec<Peer>>) {
+        // This fails only without a sender, and `self` has one.
+        let _ = self.peers.subscribe().wait_for(|peers| !Arc::ptr_eq(peers, known)).await;
     }
 
     pub(super) fn problem(&self) -> Option<Arc<ClassifiedError>> {

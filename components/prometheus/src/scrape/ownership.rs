@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use cluster::slots::SlotNumber;
 use cluster::{ClaimKey, Clock, Cluster, Handover, Lease};
-use key_map::KeyMap;
+use key_map::{KeyMap, PackedMap};
 use model::Labels;
 use model::flow::{Consume, Downstream as _, Samples};
 use model::source_state::SourceId;
@@ -37,7 +37,7 @@ pub(super) struct TargetShare {
     /// `None` outside a cluster.
     pub(super) fetcher: Option<Fetcher>,
     clock: Clock,
-    leases: RwLock<HashMap<u64, Lease>>,
+    leases: RwLock<PackedMap<u64, Lease>>,
     /// Whether this node scrapes only targets with a lease, rather than all.
     assigned: AtomicBool,
 }

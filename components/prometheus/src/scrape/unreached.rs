@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use cluster::Cluster;
 use cluster::ownership::StartReason;
+use key_map::PackedMap;
 use model::flow::{Consume, CopyCost, Downstream as _, QueueControl, Samples};
 use model::source_state::{SourceId, SourceState, visit_with_state};
 use model::stale::is_stale;
@@ -101,7 +102,7 @@ pub(super) struct UnreachedTargets {
     /// These two are by key, and have only keys that this node holds.
     failures: Arc<Mutex<HashMap<u64, Failure>>>,
     /// The time of the last batch, or of the acquisition.
-    last_batches: Arc<Mutex<HashMap<u64, Instant>>>,
+    last_batches: Arc<Mutex<PackedMap<u64, Instant>>>,
 }
 
 impl UnreachedTargets {

@@ -56,7 +56,8 @@ struct Latest {
 /// The input of one component.
 #[derive(Default)]
 pub struct SentSeries {
-    scheduled: Mutex<HashMap<Origin, Latest>>,
+    /// The values are boxed, because up to half of a hash table is empty.
+    scheduled: Mutex<HashMap<Origin, Box<Latest>>>,
     pushed: Mutex<PushedSeries>,
     endpoints: Mutex<Arc<Endpoints>>,
 }
@@ -138,11 +139,8 @@ impl SentSeries {
         let received_at = Instant::now();
         let origin = Origin { source: batch.source, target: slot.target, interval: slot.interval };
         let mut scheduled = self.scheduled.lock();
-        let latest = scheduled.entry(origin).or_insert(Latest {
-            slot,
-            received_at,
-            has_timestamps: false,
-            layouts: Vec::new(),
+        let latest = scheduled.entry(origin).or_insert_with(|| {
+            Box::new(Latest { slot, received_at, has_timestamps: false, layouts: Vec::new() })
         });
 
         if std::mem::replace(&mut latest.slot, slot).start != slot.start {
@@ -168,7 +166,9 @@ impl SentSeries {
     /// Returns the current series. Pushed series are recorded only for some minutes after a call.
     pub fn snapshot(&self) -> SentSnapshot {
         let mut layouts = Vec::new();
-        for &Latest { slot, has_timestamps, layouts: ref latest, .. } in self.scheduled.lock().values() {
+        for &Latest { slot, has_timestamps, layouts: ref latest, .. } in
+            self.scheduled.lock().values().map(Box::as_ref)
+        {
             let alive = latest.iter().filter_map(Weak::upgrade);
             layouts.extend(alive.map(|layout| SentLayout { layout, slot: Some(slot), has_timestamps }));
         }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use cluster::ownership::{KeySet, MAX_STATE_BYTES, Name};
 use cluster::{ClaimEvent, domain_of_rank};
-use key_map::KeyMap;
+use key_map::{KeyMap, PackedMap};
 use scrape::Engine;
 use tokio::sync::{mpsc, watch};
 
@@ -31,7 +31,7 @@ pub(in crate::scrape) struct ReplicaClaims {
     /// Every domain that the replica has used, by its name without the rank.
     domains: HashMap<Name, Arc<Domain>>,
     /// The domain that started each key that the engine holds.
-    key_domains: HashMap<u64, Name>,
+    key_domains: PackedMap<u64, Name>,
     /// Each release to another component holds a clone until its running scrape has finished.
     releases: Arc<()>,
 }

@@ -1,11 +1,11 @@
 //! Binds natural claims to the claims that the cluster uses. Every node has a registry, and the results of
 //! the coordinator's registry are authoritative.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
-use key_map::KeyMap;
+use key_map::{KeyMap, PackedSet};
 use tokio::time::Instant;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -131,7 +131,7 @@ pub(super) struct ClaimRegistry {
     /// When the bindings expire that no component of this node uses.
     expiries: BTreeMap<Claim, Instant>,
     /// Natural claims by series hash.
-    by_series: BTreeSet<(u64, Claim)>,
+    by_series: PackedSet<(u64, Claim)>,
     sequence: u64,
 }
 
@@ -333,6 +333,6 @@ pub(super) mod tests {
         registry.prune(now + RETENTION);
         assert_eq!(registry.get(&claim("a", 1)), Some(claim("a", 1)));
         assert_eq!((registry.bindings.len, registry.bindings.by_domain.len()), (1, 1));
-        assert_eq!(registry.by_series.len(), 1);
+        assert_eq!(registry.by_series.iter().count(), 1);
     }
 }

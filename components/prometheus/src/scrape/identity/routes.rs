@@ -1,11 +1,12 @@
 //! Tracks which member of a domain wants each key and which member holds it. Performs no I/O.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, HashSet};
 use std::time::Duration;
 
 use cluster::ownership::{KeySet, KeySpec, StartReason};
 use cluster::slots::SlotNumber;
 use cluster::{Lease, StartEvent};
+use key_map::PackedMap;
 use tokio::time::Instant;
 
 /// How long the last user of a stopped key is remembered: a declined handover returns the key.
@@ -47,7 +48,7 @@ pub(super) struct Recipient {
 pub(super) struct Routes {
     /// The keys that each member wants, by member ID.
     wanted: BTreeMap<u64, KeySet>,
-    holders: HashMap<u64, KeyHolder>,
+    holders: PackedMap<u64, KeyHolder>,
     /// The keys that [`Self::reconcile`] must visit, a subset of `holders`. Every other holder has a lease,
     /// is not idle, and is the member that the key is routed to.
     unsettled: HashSet<u64>,

@@ -16,7 +16,7 @@ use super::registry::{Claim, ClaimQuery};
 use super::table::{ClaimStatus, ClaimTable, QueryScope};
 use super::wire;
 
-/// How often the node checks for new targets and peers. New targets of one interval share a request.
+/// How often the node sends queries while it has any. New targets of one interval share a request.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// How often the node compares its claims with the coordinator's.
 const COMPARE_INTERVAL: Duration = Duration::from_secs(10);
@@ -87,6 +87,7 @@ pub(super) async fn follow_coordinator(cluster: Cluster, table: Arc<Mutex<ClaimT
         }
         let Err(error) = result else {
             failing_since = None;
+            wait_for_work(&cluster, &peers, &table).await;
             continue;
         };
         tracing::debug!(coordinator = coordinator.name, %error, "claim request failed");
@@ -94,6 +95,20 @@ pub(super) async fn follow_coordinator(cluster: Cluster, table: Arc<Mutex<ClaimT
             resolve_with_deputies(&cluster, &peers, &table).await;
             resolve_provisionally(&mut table.lock());
         }
+    }
+}
+
+/// Returns when there may be claims to resolve or to compare, so that an idle node does not poll.
+async fn wait_for_work(cluster: &Cluster, peers: &Arc<Vec<Peer>>, table: &Mutex<ClaimTable>) {
+    if !table.lock().is_confirmed() {
+        return;
+    }
+
+    let added = table.lock().unconfirmed_added.clone();
+    tokio::select! {
+        () = added.notified() => {}
+        () = cluster.peers_changed(peers) => {}
+        () = sleep(COMPARE_INTERVAL) => {}
     }
 }
 
@@ -210,13 +225,9 @@ fn resolve_provisionally(table: &mut ClaimTable) {
 /// peer would scrape a target under its natural claim as well. Runs until it is aborted.
 pub(super) async fn detect_older_peers(cluster: Cluster, table: Arc<Mutex<ClaimTable>>) {
     let mut supported: HashMap<ProcessId, bool> = HashMap::new();
-    let mut checked_peers: Option<Arc<Vec<Peer>>> = None;
+
     loop {
-        sleep(POLL_INTERVAL).await;
         let peers = cluster.peers();
-        if checked_peers.as_ref().is_some_and(|checked_peers| Arc::ptr_eq(checked_peers, &peers)) {
-            continue;
-        }
         // A viewer owns nothing, and may not have registered its handlers yet.
         let owners: Vec<&Peer> =
             peers.iter().filter(|peer| !peer.is_self && peer.state != State::Viewer).collect();
@@ -237,7 +248,7 @@ pub(super) async fn detect_older_peers(cluster: Cluster, table: Arc<Mutex<ClaimT
             );
         }
         if supported.len() == owners.len() {
-            checked_peers = Some(peers.clone());
+            cluster.peers_changed(&peers).await;
         } else {
             sleep(RETRY_DELAY).await;
         }

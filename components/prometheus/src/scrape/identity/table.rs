@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use key_map::KeyMap;
+use key_map::{KeyMap, PackedSet};
 use scrape::{KeyAlias, KeyHint};
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -95,10 +95,12 @@ pub(super) struct ClaimTable {
     pub(super) registry: ClaimRegistry,
     pools: HashMap<u64, Pool>,
     next_pool: u64,
-    by_series: BTreeSet<(u64, EntryId)>,
-    by_claim_key: BTreeSet<(u64, EntryId)>,
+    by_series: PackedSet<(u64, EntryId)>,
+    by_claim_key: PackedSet<(u64, EntryId)>,
     /// Entries that the coordinator has not confirmed.
     unconfirmed: BTreeSet<EntryId>,
+    /// Signals that a component or a peer has added such entries.
+    pub(super) unconfirmed_added: Arc<Notify>,
     digest: Digest,
     /// Where in `by_claim_key` the next comparison continues.
     last_compared: (u64, EntryId),
@@ -112,9 +114,10 @@ impl Default for ClaimTable {
             registry: ClaimRegistry::default(),
             pools: HashMap::new(),
             next_pool: 0,
-            by_series: BTreeSet::new(),
-            by_claim_key: BTreeSet::new(),
+            by_series: PackedSet::default(),
+            by_claim_key: PackedSet::default(),
             unconfirmed: BTreeSet::new(),
+            unconfirmed_added: Arc::default(),
             digest: vec![0; BUCKETS],
             last_compared: (0, (0, 0)),
             natural_only: false,
@@ -173,6 +176,7 @@ impl ClaimTable {
         for (key, KeyHint { series, .. }) in added.clone() {
             self.by_series.insert((series, (pool, key)));
             self.unconfirmed.insert((pool, key));
+            self.unconfirmed_added.notify_one();
             self.invalidate(pool, [key]);
         }
 
@@ -270,10 +274,15 @@ impl ClaimTable {
             let claim = self.registry.resolve(query, now);
             if let Some(before) = before.filter(|before| *before != claim) {
                 self.unconfirmed.extend(entries_with_hash(&self.by_claim_key, before.key));
+                self.unconfirmed_added.notify_one();
             }
             claim
         };
         queries.iter().map(resolve).collect()
+    }
+
+    pub(super) fn is_confirmed(&self) -> bool {
+        self.unconfirmed.is_empty()
     }
 
     pub(super) fn digest(&self) -> Digest {
@@ -418,7 +427,7 @@ fn bucket(key: u64) -> usize {
     (key % BUCKETS as u64) as usize
 }
 
-fn entries_with_hash(index: &BTreeSet<(u64, EntryId)>, hash: u64) -> impl Iterator<Item = EntryId> {
+fn entries_with_hash(index: &PackedSet<(u64, EntryId)>, hash: u64) -> impl Iterator<Item = EntryId> {
     index.range((hash, (0, 0))..=(hash, (u64::MAX, u64::MAX))).map(|(_, id)| *id)
 }
 
@@ -566,7 +575,7 @@ mod tests {
         assert_eq!(table.unconfirmed.len(), MAX_COMPARED_CLAIMS);
 
         table.compare(&[1; BUCKETS]);
-        assert_eq!(table.unconfirmed.len(), table.by_claim_key.len());
+        assert_eq!(table.unconfirmed.len(), table.by_claim_key.iter().count());
     }
 
     #[test]

@@ -1,9 +1,9 @@
 //! The valid label sets of a job as targets, before aliases and deduplication.
 
 use std::cmp::Ordering;
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use key_map::PackedSet;
 use model::Labels;
 
 use crate::engine::ids::ClaimKey;
@@ -30,7 +30,7 @@ pub(super) struct CandidateIndex {
 }
 
 /// A multimap. `None` occurs only as the bound of a search.
-type Index<K> = BTreeSet<(K, Option<ByAddress>)>;
+type Index<K> = PackedSet<(K, Option<ByAddress>)>;
 
 impl CandidateIndex {
     pub(super) fn insert(&mut self, candidate: &Candidate) {
@@ -53,7 +53,6 @@ impl CandidateIndex {
     }
 }
 
-#[allow(clippy::mutable_key_type, reason = "the order depends only on addresses")]
 fn find<K: Copy + Ord>(index: &Index<K>, key: K) -> impl Iterator<Item = &Candidate> {
     let entries = index.range((key, None)..).take_while(move |(other, _)| *other == key);
     entries.filter_map(|(_, candidate)| Some(&candidate.as_ref()?.0))

@@ -4,10 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hashbrown::HashMap;
-use http::Uri;
 use memory::{CachePolicy, Claim, JobId};
 use model::{Batch, Layout, Slot, SlotPart};
-use prometheus::Histogram;
 use tokio::task::Id;
 use tokio::time::Instant;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
@@ -18,7 +16,7 @@ use crate::engine::ids::{ClaimKey, Generation, TargetId};
 use crate::engine::job::Job;
 use crate::engine::reporter::ReportRole;
 use crate::failure_reason::FailureSeries;
-use crate::fetch::{RequestParts, Transport};
+use crate::fetch::Transport;
 use crate::handover::Handover;
 use crate::series::{LimitState, ReportOptions, ReportSeries, Rules, ScrapeTime, TargetSeries, claim_size};
 use crate::slots::{SlotNumber, Slots, Timetable};
@@ -279,7 +277,6 @@ pub(super) struct ScrapeState {
     pub(super) report_role: ReportRole,
     /// Set while the target is down, if the job reports the reason.
     pub(super) failure: Option<FailureSeries>,
-    pub(super) request: RequestParts,
     /// The transport for the target's Unix socket, from its first scrape on.
     pub(super) socket_transport: Option<Arc<dyn Transport>>,
     /// The timestamp of the last scrape's samples.
@@ -295,8 +292,6 @@ pub(super) struct ScrapeState {
     pub(super) without_siblings_at: Option<Instant>,
     /// Whether all series of the next successful scrape count as churn.
     pub(super) is_new: bool,
-    /// The formatted interval and the histogram of its actual length. Set from the second scrape on.
-    pub(super) interval_length: Option<(Box<str>, Histogram)>,
 }
 
 impl ScrapeState {
@@ -316,7 +311,6 @@ impl ScrapeState {
             report: report(&target, &job),
             report_role: ReportRole::default(),
             failure: None,
-            request: request(&target, &job),
             socket_transport: None,
             last_timestamp,
             last_start: None,
@@ -326,7 +320,6 @@ impl ScrapeState {
             has_deferred: true,
             without_siblings_at: None,
             is_new: false,
-            interval_length: None,
             target,
             job,
         }
@@ -350,9 +343,7 @@ impl ScrapeState {
         }
 
         self.failure = None;
-        self.request = request(target, job);
         self.socket_transport = None;
-        self.interval_length = None;
         self.target = target.clone();
         self.job = job.clone();
     }
@@ -528,10 +519,4 @@ fn report(target: &Target, job: &Job) -> ReportSeries {
         metadata: job.rules.honor_metadata,
     };
     ReportSeries::new(target.key, &target.labels, options)
-}
-
-fn request(target: &Target, job: &Job) -> RequestParts {
-    // No request is sent for an invalid URL.
-    let uri = Uri::try_from(target.request_url()).unwrap_or_default();
-    RequestParts::new(uri, job.headers.clone(), target.timeout)
 }

@@ -1,10 +1,10 @@
 //! A compact copy of the status of each target that this node scrapes or has scraped, so that periodic checks
 //! lock only the targets that have changed or that have a problem.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use hashbrown::HashSet;
+use key_map::PackedMap;
 use parking_lot::{Mutex, MutexGuard};
 
 use crate::engine::ids::{ClaimKey, SortKey};
@@ -50,7 +50,7 @@ impl StatusSummary {
 #[derive(Default)]
 pub(super) struct SummarizedTargets {
     targets: TargetList,
-    summaries: BTreeMap<SortKey, (Arc<Target>, StatusSummary)>,
+    summaries: PackedMap<SortKey, (Arc<Target>, StatusSummary)>,
 }
 
 impl SummarizedTargets {

@@ -4,6 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use http::Uri;
 use model::Batch;
 use model::flow::{Capacity, Downstream as _};
 use tokio::time::Instant;
@@ -14,7 +15,7 @@ use crate::engine::deferred::DeferredFailure;
 use crate::engine::entry::{ScrapeState, attach_slot, describe_scrape};
 use crate::engine::markers::{omit_continued, with_equal_labels};
 use crate::failure_reason::{FailureReason, FailureSeries};
-use crate::fetch::{self, FailureKind, FetchOutcome, ScrapeError};
+use crate::fetch::{self, FailureKind, FetchOutcome, RequestParts, ScrapeError};
 use crate::metrics::Metrics;
 use crate::series::{ReportValues, SampleCounts, ScrapeTime, SeriesError};
 use crate::target::{Health, Target};
@@ -99,10 +100,11 @@ impl ScrapeTask {
         if let Some(error) = self.forced_error.take() {
             return FetchOutcome::failed(error);
         }
-        let ScrapeState { target, job, series, request, socket_transport, .. } = &mut *self.scrape_state;
-        if !target.has_valid_url {
+        let ScrapeState { target, job, series, socket_transport, .. } = &mut *self.scrape_state;
+        let Some(uri) = Uri::try_from(target.request_url()).ok().filter(|_| target.has_valid_url) else {
             return FetchOutcome::failed(ScrapeError::Url(target.url.clone()));
-        }
+        };
+        let request = RequestParts::new(uri, job.headers.clone(), target.timeout);
         if !series.claim.renew() {
             return FetchOutcome::failed(SeriesError::Yielded.into());
         }
@@ -122,7 +124,7 @@ impl ScrapeTask {
 
         fetch::scrape(
             &**transport,
-            request,
+            &request,
             job.fetch_options(target),
             (series, self.timestamp),
             self.shared.pool,
@@ -140,17 +142,13 @@ impl ScrapeTask {
     }
 
     fn record_interval(&mut self, start: Instant) {
-        let ScrapeState { target, last_start, interval_length, .. } = &mut *self.scrape_state;
+        let ScrapeState { target, last_start, .. } = &mut *self.scrape_state;
         if let Some(last) = last_start.replace(start) {
             let metrics = &self.shared.deps.metrics;
-            let (interval, histogram) = interval_length.get_or_insert_with(|| {
-                let interval = duration::format(target.interval);
-                let histogram = metrics.interval_length_histogram.with_label_values(&[&interval]);
-                (interval.into(), histogram)
-            });
+            let interval = duration::format(target.interval);
             let elapsed = (start - last).as_secs_f64();
-            metrics.interval_length.observe(interval, elapsed);
-            histogram.observe(elapsed);
+            metrics.interval_length.observe(&interval, elapsed);
+            metrics.interval_length_histogram.with_label_values(&[&interval]).observe(elapsed);
         }
     }
 

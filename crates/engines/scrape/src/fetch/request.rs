@@ -25,7 +25,7 @@ pub(crate) fn shared_headers(config: &Config) -> HeaderMap {
     headers
 }
 
-/// The reusable parts of a target's requests.
+/// The parts of a target's request.
 #[derive(Debug, Clone)]
 pub(crate) struct RequestParts {
     uri: Uri,

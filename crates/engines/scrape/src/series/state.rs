@@ -66,7 +66,7 @@ pub struct TargetSeries {
     pub(super) rejection_reason: Option<Box<str>>,
     /// Caches the layout without the last omitted rows, because a persistently invalid series omits the same
     /// rows each time.
-    pub(super) filtered_layout: Option<FilteredLayout>,
+    pub(super) filtered_layout: Option<Box<FilteredLayout>>,
     pub(super) comment_runs: CommentCache,
     pub(crate) types: DeclaredTypes,
     /// The conversion state of classic histograms, if their parser does not convert them itself.
@@ -320,11 +320,11 @@ impl TargetSeries {
         }
 
         let filtered = self.layout.without_rows(rows);
-        self.filtered_layout = Some(FilteredLayout {
+        self.filtered_layout = Some(Box::new(FilteredLayout {
             source: self.layout.clone(),
             rows: rows.into(),
             filtered: filtered.clone(),
-        });
+        }));
         filtered
     }
 
