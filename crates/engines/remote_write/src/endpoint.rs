@@ -207,7 +207,8 @@ fn new_encoders(config: &Config, external: &Labels, relabel: Option<Relabel>) ->
     let max_samples = config.queue.max_samples_per_send;
 
     Encoders {
-        v1: Encoder::new(external.clone(), relabel.clone(), config.content, Message::V1, max_samples),
+        v1: Encoder::new(external.clone(), relabel.clone(), config.content, Message::V1, max_samples)
+            .joining_small_batches(),
         v2: Encoder::new(external.clone(), relabel, config.content, Message::V2, max_samples),
     }
 }

@@ -1,8 +1,8 @@
 //! Encodes batches into request bodies: `snappy(WriteRequest)` for remote write 1.0 and `snappy(Request)` for
 //! 2.0.
 //!
-//! Recurring series are filled into templates (see `template`). Series that occur once, or whose timestamps
-//! templates cannot represent, are encoded and compressed row by row. Both paths produce snappy fragments,
+//! Recurring series are filled into templates (see `template`). Small batches, series that occur once, and
+//! timestamps that templates cannot represent are encoded row by row. Both paths produce snappy fragments,
 //! which are concatenated under one length prefix. `shards` sends the requests.
 
 mod cache;
@@ -47,6 +47,10 @@ const REBUILD_DIVISOR: usize = 8;
 /// A review replaces a template if the new one has at most this many eighths of its open bytes.
 const REPLACE_THRESHOLD_EIGHTHS: usize = 7;
 
+/// A template cannot refer to the series of another target. For a batch with fewer rows, that costs many bytes,
+/// and encoding it takes little time beside its scrape.
+const MIN_TEMPLATE_ROWS: usize = 256;
+
 /// The protobuf message of a request.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Message {
@@ -90,6 +94,8 @@ pub struct Encoder {
     content: Content,
     message: Message,
     templates: TemplateCache,
+    /// Smaller batches get no templates.
+    min_template_rows: usize,
     max_samples: usize,
     /// Equal to [`MAX_UNCOMPRESSED_BYTES`], except in tests.
     max_uncompressed: usize,
@@ -105,6 +111,8 @@ struct ChunkView<'a> {
     oldest: i64,
     /// See [`Batch::is_exemplars_only`].
     exemplars_only: bool,
+    /// The rows of the whole batch.
+    batch_len: usize,
 }
 
 /// The template selected for a part.
@@ -131,9 +139,18 @@ impl Encoder {
             content,
             message,
             templates: TemplateCache::default(),
+            min_template_rows: 0,
             max_samples: max_samples.max(1),
             max_uncompressed: MAX_UNCOMPRESSED_BYTES,
         }
+    }
+
+    /// Compresses consecutive small batches together instead of using templates. Version 2 needs no such
+    /// step, because a request has each string once. With relabeling, the rules would run for every sample.
+    #[must_use]
+    pub fn joining_small_batches(self) -> Self {
+        let is_worthwhile = self.message == Message::V1 && !self.outgoing.has_rules();
+        Self { min_template_rows: if is_worthwhile { MIN_TEMPLATE_ROWS } else { 0 }, ..self }
     }
 
     /// Creates an empty request with `capacity` compressed bytes preallocated.
@@ -172,6 +189,7 @@ impl Encoder {
                     extras,
                     oldest,
                     exemplars_only,
+                    batch_len: batch.len(),
                 };
 
                 let next_row = self.add_part(request, &part, from.saturating_sub(first), scratch);
@@ -242,6 +260,10 @@ impl Encoder {
 
     /// Selects a template for the part, if one is suitable.
     fn select_template(&self, part: &ChunkView<'_>) -> Option<SelectedTemplate> {
+        if part.batch_len < self.min_template_rows {
+            return None;
+        }
+
         // Series that end would not use a template again.
         if part.exemplars_only || part.values.iter().all(|value| stale::is_stale(*value)) {
             return None;
@@ -351,6 +373,7 @@ impl Encoder {
             timestamp: part.timestamp,
             timestamps: part.timestamps.map(|timestamps| &timestamps[piece.clone()]),
         };
+        request.flush(scratch);
         while !fragment.put(
             &mut request.bytes,
             &fill_data,
@@ -364,7 +387,7 @@ impl Encoder {
         }
 
         request.add_uncompressed_len(fragment.uncompressed_len());
-        request.compress_and_append(scratch);
+        request.append(scratch);
         if fragment.samples() > 0 {
             counts.latest = counts.latest.max(fill_data.latest());
         }
@@ -422,7 +445,7 @@ impl Encoder {
             return piece.start;
         }
 
-        request.compress_and_append(scratch);
+        request.append(scratch);
         request.counts += counts;
         scratch.shrink();
         next_row

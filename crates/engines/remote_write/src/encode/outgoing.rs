@@ -21,6 +21,11 @@ impl OutgoingLabels {
         Self { external, relabel }
     }
 
+    /// Returns whether the endpoint has write relabeling.
+    pub fn has_rules(&self) -> bool {
+        self.relabel.is_some()
+    }
+
     /// Calls `visit` for each outgoing label of a series, in name order. Returns false without calling it if
     /// the series is dropped.
     pub fn labels(&self, series: SeriesRef<'_>, mut visit: impl FnMut(&str, &str)) -> bool {

@@ -14,10 +14,16 @@ use super::{MAX_UNCOMPRESSED_BYTES, Message};
 /// The bytes reserved at the start of a request for the uncompressed length, which is far below 2³².
 const PREFIX_LEN: usize = 5;
 
+/// `snap` finds repetitions only within blocks of this size.
+const SNAPPY_BLOCK_BYTES: usize = 64 << 10;
+
 /// A request under construction.
 pub struct Request {
     /// [`PREFIX_LEN`] free bytes, then snappy elements of series.
     pub(super) bytes: Vec<u8>,
+    /// The uncompressed series that follow. Those of several targets are compressed together, because the
+    /// replicas of an application have the same metrics.
+    pending: Vec<u8>,
     /// The uncompressed size of the series.
     series_len: usize,
     /// The symbol table, or `None` in version 1.
@@ -61,6 +67,8 @@ pub struct Scratch {
     pub(super) exemplar: Vec<u8>,
     pub(super) uncompressed: Vec<u8>,
     compressed: Vec<u8>,
+    /// The empty [`Request::pending`] of the last request, kept for reuse.
+    pending: Vec<u8>,
     /// The symbol table of the last version 2 request, kept for reuse.
     symbols: Option<SymbolTable>,
     snappy: snap::raw::Encoder,
@@ -80,6 +88,7 @@ impl Request {
         let symbols = (message == Message::V2).then(|| scratch.symbols.take().unwrap_or_default());
         Self {
             bytes,
+            pending: std::mem::take(&mut scratch.pending),
             series_len: 0,
             symbols,
             max_uncompressed: MAX_UNCOMPRESSED_BYTES,
@@ -117,6 +126,10 @@ impl Request {
     /// Returns the request body. Symbols precede the series that reference them, for single-pass receivers.
     #[must_use]
     pub fn finish(mut self, scratch: &mut Scratch) -> Bytes {
+        self.flush(scratch);
+        scratch.pending = std::mem::take(&mut self.pending);
+        scratch.shrink();
+
         let mut prefix = Vec::with_capacity(PREFIX_LEN);
         put_varint(&mut prefix, self.uncompressed_len() as u64);
         if let Some(symbols) = self.symbols.take() {
@@ -133,12 +146,22 @@ impl Request {
         Bytes::from(self.bytes).slice(start..)
     }
 
-    /// Compresses and appends `scratch.uncompressed`.
-    pub(super) fn compress_and_append(&mut self, scratch: &mut Scratch) {
-        let uncompressed = std::mem::take(&mut scratch.uncompressed);
-        self.bytes.extend_from_slice(scratch.compress(&uncompressed));
-        self.series_len += uncompressed.len();
-        scratch.uncompressed = uncompressed;
+    /// Appends `scratch.uncompressed`.
+    pub(super) fn append(&mut self, scratch: &mut Scratch) {
+        self.pending.extend_from_slice(&scratch.uncompressed);
+        self.series_len += scratch.uncompressed.len();
+
+        let whole_blocks = self.pending.len() / SNAPPY_BLOCK_BYTES;
+        self.compress_pending(whole_blocks * SNAPPY_BLOCK_BYTES, scratch);
+    }
+
+    /// Compresses all series so far, so that a template can append its elements.
+    pub(super) fn flush(&mut self, scratch: &mut Scratch) {
+        self.compress_pending(self.pending.len(), scratch);
+    }
+
+    fn compress_pending(&mut self, len: usize, scratch: &mut Scratch) {
+        self.bytes.extend_from_slice(scratch.compress(self.pending.drain(..len).as_slice()));
     }
 }
 
@@ -147,18 +170,19 @@ pub(crate) fn metadata_request(families: &[Arc<Metadata>], scratch: &mut Scratch
     scratch.uncompressed.clear();
     families.iter().for_each(|family| wire::put_metadata(&mut scratch.uncompressed, family));
     let mut request = Request::new(Message::V1, 0, scratch);
-    request.compress_and_append(scratch);
+    request.append(scratch);
     request.finish(scratch)
 }
 
 impl Default for Scratch {
     fn default() -> Self {
-        let [labels, exemplar, uncompressed, compressed] = [(); 4].map(|()| Vec::new());
+        let [labels, exemplar, uncompressed, compressed, pending] = [(); 5].map(|()| Vec::new());
         Self {
             labels,
             exemplar,
             uncompressed,
             compressed,
+            pending,
             symbols: None,
             snappy: snap::raw::Encoder::new(),
             zstd: None,
@@ -202,7 +226,7 @@ impl Scratch {
     /// Frees buffers that grew for an unusually large piece.
     pub(super) fn shrink(&mut self) {
         const MAX_RETAINED_BYTES: usize = 1 << 20;
-        for buffer in [&mut self.uncompressed, &mut self.compressed] {
+        for buffer in [&mut self.uncompressed, &mut self.compressed, &mut self.pending] {
             if buffer.capacity() > MAX_RETAINED_BYTES {
                 *buffer = Vec::new();
             }

@@ -146,6 +146,38 @@ fn repeated_scrape_encodes_identically_with_template() {
 }
 
 #[test]
+fn small_targets_need_no_more_bytes_than_compressing_the_whole_request() {
+    let encoder = plain(2000).joining_small_batches();
+    let scrape = |source| {
+        let layout = node_exporter_layout(50);
+        Batch::new(source, layout.clone(), NOW, values(&layout, 1.0))
+    };
+    let batches = Vec::from_iter((0..40).map(scrape));
+
+    for _ in 0..3 {
+        let [body] = &finish(encode(&encoder, &batches, i64::MIN))[..] else { panic!("several requests") };
+        let text = snap::raw::Decoder::new().decompress_vec(body).unwrap();
+
+        assert_eq!(decode(body).len(), 2000);
+        assert!(body.len() <= snap::raw::Encoder::new().compress_vec(&text).unwrap().len());
+    }
+    assert_eq!(encoder.template_usage().bytes, 0);
+}
+
+#[test]
+fn small_and_large_batches_keep_their_order() {
+    let encoder = plain(2000).joining_small_batches();
+    let layouts = [5, 600, 7, 200, 300, 1].map(node_exporter_layout);
+    let batches = layouts.map(|layout| Batch::new(1, layout.clone(), NOW, values(&layout, 1.0)));
+    let samples = batches.each_ref().map(|batch| expected(batch, &Labels::empty(), None, i64::MIN)).concat();
+
+    for _ in 0..3 {
+        assert_eq!(decode(&finish(encode(&encoder, &batches, i64::MIN))[0]), samples);
+    }
+    assert_eq!(encoder.template_usage().built, 3);
+}
+
+#[test]
 fn out_of_range_timestamps_are_encoded_without_template() {
     let layout = node_exporter_layout(20);
     let encoder = plain(2000);
