@@ -1,6 +1,7 @@
 //! The memory monitor: measures the process, updates [`memory::budget`], and reports its state.
 
 mod limit;
+mod measurement;
 mod release;
 
 use std::time::{Duration, Instant};
@@ -11,13 +12,10 @@ use prometheus::{IntCounter, IntGauge, Registry};
 use crate::cgroup::Cgroup;
 pub use limit::MIN_LIMIT;
 use limit::{CGROUP_SOURCE, Limit};
+use measurement::Meter;
 pub use release::Heap;
-use release::{Releaser, is_busy};
+use release::Releaser;
 
-/// The measurement interval while less than half of the limit is in use.
-const RELAXED_INTERVAL: Duration = Duration::from_millis(100);
-/// The measurement interval otherwise.
-const BUSY_INTERVAL: Duration = Duration::from_millis(20);
 /// How often the cgroup's limit is read. Resizing a container changes it.
 const LIMIT_INTERVAL: Duration = Duration::from_secs(2);
 /// Recovery is logged after this long without pressure, so that fluctuating usage does not flood the log.
@@ -132,13 +130,14 @@ impl Monitor {
         );
 
         let mut releaser = Releaser::new(heap, Instant::now());
+        let mut meter = Meter::open();
         let run = move || {
             loop {
                 let now = Instant::now();
-                self.record(anonymous_memory_bytes(), now);
+                self.record(meter.anonymous_bytes(), now);
                 releaser.run(self.budget, now);
 
-                std::thread::sleep(if is_busy(self.budget) { BUSY_INTERVAL } else { RELAXED_INTERVAL });
+                std::thread::sleep(measurement::interval(self.budget));
             }
         };
         std::thread::Builder::new().name("memory".to_owned()).spawn(run).map(drop)
@@ -171,8 +170,14 @@ impl Monitor {
         }
     }
 
-    fn rebalance(&self) {
-        self.budget.rebalance();
+    fn rebalance(&mut self, now: Instant) {
+        // The budget counts time in rounds, so those between rare measurements are made up for. Near the
+        // limit, one late measurement must not count as lasting usage.
+        let delay = (now - self.next_rebalance).min(measurement::interval(self.budget));
+        for _ in 0..=delay.div_duration_f32(REBALANCE_INTERVAL) as u32 {
+            self.budget.rebalance();
+        }
+        self.next_rebalance = now + REBALANCE_INTERVAL;
 
         let claims = self.budget.claim_totals();
         self.cached.set(to_i64(self.budget.charged(ChargeKind::Cache)));
@@ -207,8 +212,7 @@ impl Monitor {
 
         self.budget.observe(measured);
         if is_rebalance_due {
-            self.next_rebalance = now + REBALANCE_INTERVAL;
-            self.rebalance();
+            self.rebalance(now);
         }
 
         let used = self.budget.used();
@@ -239,7 +243,7 @@ impl Monitor {
 /// Logs an error if the limit leaves too little for data. Call this when the configuration has been loaded.
 pub fn check_limit() {
     let limit = memory::budget().limit();
-    let needed = (STARTUP_FACTOR * anonymous_memory_bytes()).max(MIN_LIMIT as usize);
+    let needed = (STARTUP_FACTOR * Meter::open().anonymous_bytes()).max(MIN_LIMIT as usize);
 
     if limit < needed {
         tracing::error!(
@@ -253,17 +257,6 @@ pub fn check_limit() {
 
 fn to_i64(bytes: usize) -> i64 {
     i64::try_from(bytes).unwrap_or(i64::MAX)
-}
-
-/// Returns the resident memory that the kernel cannot reclaim. Without `/proc`, the result also
-/// includes file-backed memory.
-fn anonymous_memory_bytes() -> usize {
-    let Ok(statm) = std::fs::read_to_string("/proc/self/statm") else {
-        return platform::process::resident_bytes().unwrap_or(0) as usize;
-    };
-    let mut pages = statm.split(' ').skip(1).map(|field| field.parse::<usize>().unwrap_or(0));
-    let (resident, file_backed) = (pages.next().unwrap_or(0), pages.next().unwrap_or(0));
-    resident.saturating_sub(file_backed) * platform::process::page_size() as usize
 }
 
 #[cfg(test)]
@@ -335,6 +328,6 @@ mod tests {
     #[cfg(target_os = "linux")]
     fn measures_anonymous_memory() {
         let buffer = std::hint::black_box(vec![1_u8; 4 << 20]);
-        assert!(anonymous_memory_bytes() >= buffer.len());
+        assert!(Meter::open().anonymous_bytes() >= buffer.len());
     }
 }
