@@ -13,22 +13,22 @@ const MAX_BUFFERED_BYTES: usize = 1 << 20;
 
 /// The part of a command's output that has not been printed.
 #[derive(Default)]
-pub(super) struct Printout {
+pub(super) struct Printout<'a> {
     text: String,
-    /// Whether `--watch` needs the whole text.
-    is_redrawn: bool,
+    watch: Option<&'a Watch>,
 }
 
-impl Printout {
-    pub(super) fn new(watch: &Watch) -> Self {
-        Self { text: String::new(), is_redrawn: watch.is_enabled() }
+impl<'a> Printout<'a> {
+    pub(super) fn new(watch: &'a Watch) -> Self {
+        Self { text: String::new(), watch: Some(watch) }
     }
 
     pub(super) fn push(&mut self, text: &str) -> Result<()> {
         self.text.push_str(text);
 
-        if self.text.len() > MAX_BUFFERED_BYTES && !self.is_redrawn {
-            std::io::stdout().write_all(std::mem::take(&mut self.text).as_bytes())?;
+        if self.text.len() > MAX_BUFFERED_BYTES {
+            let prefix = self.watch.map_or("", Watch::take_prefix);
+            write!(std::io::stdout(), "{prefix}{}", std::mem::take(&mut self.text))?;
         }
         Ok(())
     }

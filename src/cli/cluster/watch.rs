@@ -1,5 +1,6 @@
 //! `--watch`: repeats a query and redraws the terminal.
 
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use anyhow::{Result, bail};
@@ -14,12 +15,15 @@ pub(super) struct Watch {
     /// Refresh the output every 2s, or at the given interval, until Ctrl-C
     #[arg(long, value_name = "DURATION", value_parser = go_duration, num_args = 0..=1, default_missing_value = "2s", require_equals = true)]
     watch: Option<Duration>,
+    #[arg(skip)]
+    is_redraw_due: AtomicBool,
 }
 
 impl Watch {
-    /// Returns whether the output is redrawn, so that a query must not print anything itself.
-    pub(super) fn is_enabled(&self) -> bool {
-        self.watch.is_some()
+    /// Returns what must precede the next output.
+    pub(super) fn take_prefix(&self) -> &'static str {
+        // Clears the terminal, as watch(1) does.
+        if self.is_redraw_due.swap(false, Relaxed) { "\x1b[H\x1b[2J" } else { "" }
     }
 
     /// Returns the output of one query. With `--watch`, prints it repeatedly and does not return.
@@ -29,9 +33,9 @@ impl Watch {
             bail!("--watch={interval:?} is too short; the interval must be at least {MIN_INTERVAL:?}");
         }
         loop {
+            self.is_redraw_due.store(true, Relaxed);
             let text = query().await.unwrap_or_else(|error| format!("Error: {error:#}\n"));
-            // Clears the terminal, as watch(1) does.
-            print!("\x1b[H\x1b[2J{text}");
+            print!("{}{text}", self.take_prefix());
             tokio::time::sleep(interval).await;
         }
     }

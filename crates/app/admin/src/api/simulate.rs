@@ -17,6 +17,9 @@ use crate::{Api, bad_request, error_response, respond_on_data_runtime, response_
 /// The maximum number of added nodes.
 const MAX_ADDED: usize = 1_000;
 
+/// A forecast runs the real planner, which needs the key and the load of every target.
+const BYTES_PER_TARGET: usize = 200;
+
 /// The query of a request.
 #[derive(serde::Deserialize, Default)]
 #[serde(default)]
@@ -50,9 +53,17 @@ async fn build_response(api: &Api, query: &SimulateQuery) -> Response {
             "specify a change: ?add= takes a node count or node names, ?remove= takes node names",
         );
     }
+    let pools = api.targets.pools();
+    let targets: usize = pools.iter().map(|pool| pool.known.len()).sum();
+    let _reservation = match memory::budget().reserve(targets * BYTES_PER_TARGET) {
+        Ok(reservation) => reservation,
+        Err(error) => {
+            return error_response(StatusCode::SERVICE_UNAVAILABLE, "unavailable", &error.to_string());
+        }
+    };
+
     match cluster.forecast(&add, &remove).await {
         Ok(forecast) => {
-            let pools = api.targets.pools();
             response_stream::json(&api.data_runtime, move |out| write_forecast(out, &pools, &forecast)).await
         }
         Err(error @ ForecastError::Nodes(_)) => bad_request(&error.to_string()),
