@@ -8,6 +8,9 @@ use parking_lot::Mutex;
 
 use super::{Accepted, Faults, InjectedFailure, MAX_REQUEST_BYTES, Origin, ReceiverTotals, WriteHandler};
 
+/// No Snappy block starts with these bytes, because its first element cannot be a copy.
+const ZSTD_MAGIC: [u8; 4] = [0x28, 0xb5, 0x2f, 0xfd];
+
 /// Responds to request bodies. A [`super::Receiver`] serves one over HTTP, and a simulation calls it.
 pub struct Endpoint {
     pub(super) handler: Arc<dyn WriteHandler>,
@@ -83,8 +86,18 @@ impl Endpoint {
     }
 }
 
-/// Decompresses a Snappy block into `buffer`. The declared length is checked before allocating.
+/// Decompresses a Snappy block or a zstd frame into the start of `buffer`, and returns its length.
 pub(crate) fn decompress(body: &[u8], buffer: &mut Vec<u8>) -> Result<usize, String> {
+    if body.starts_with(&ZSTD_MAGIC) {
+        // Only the part that is written becomes resident.
+        buffer.clear();
+        buffer.reserve_exact(MAX_REQUEST_BYTES);
+
+        let len =
+            zstd::bulk::Decompressor::new().and_then(|mut zstd| zstd.decompress_to_buffer(body, buffer));
+        return len.map_err(|error| format!("corrupt or oversized zstd frame: {error}"));
+    }
+
     let declared = snap::raw::decompress_len(body).map_err(|e| format!("not a snappy block: {e}"))?;
     if declared > MAX_REQUEST_BYTES {
         return Err(format!(

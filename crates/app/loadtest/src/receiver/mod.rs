@@ -367,8 +367,8 @@ fn validate_headers(request: &Request<Incoming>, path: &str, is_otlp: bool) -> O
     if request.method() != Method::POST {
         return Some(text(StatusCode::METHOD_NOT_ALLOWED, "only POST is allowed"));
     }
-    if !is_otlp && !header_is(headers, header::CONTENT_ENCODING, |v| v == "snappy") {
-        return Some(text(StatusCode::UNSUPPORTED_MEDIA_TYPE, "the content encoding must be snappy"));
+    if !is_otlp && !header_is(headers, header::CONTENT_ENCODING, |v| matches!(v, "snappy" | "zstd")) {
+        return Some(text(StatusCode::UNSUPPORTED_MEDIA_TYPE, "the content encoding must be snappy or zstd"));
     }
     let is_v1 = |v: &str| {
         v.split(';').next().is_some_and(|t| t.trim() == "application/x-protobuf")

@@ -117,6 +117,21 @@ async fn malformed_request_is_rejected_with_the_reason() {
 }
 
 #[tokio::test]
+async fn zstd_is_accepted_up_to_the_size_limit() {
+    let receiver = Receiver::start(Arc::new(Sink)).await.unwrap();
+    let headers = [("content-encoding", "zstd"), HEADERS[1]];
+
+    for (text, status) in [
+        (request(1, 1).encode_to_vec(), StatusCode::NO_CONTENT),
+        (vec![0; 33 << 20], StatusCode::BAD_REQUEST),
+    ] {
+        let body = zstd::bulk::compress(&text, 1).unwrap();
+        assert_eq!(post(&receiver, body, &headers).await.0, status);
+    }
+    assert_eq!(receiver.received().samples, 1);
+}
+
+#[tokio::test]
 async fn wrong_headers_and_paths_are_rejected() {
     let receiver = Receiver::start(Arc::new(Sink)).await.unwrap();
     let body = || compress(&request(1, 1).encode_to_vec());

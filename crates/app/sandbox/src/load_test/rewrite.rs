@@ -25,8 +25,9 @@ const FILTERS: [&str; 5] = ["drop", "dropequal", "keep", "keepequal", "labelkeep
 const SCRAPE_SETTINGS: [&str; 5] =
     ["http_header_files", "http_headers", "params", "scheme", "scrape_failure_log_file"];
 /// The settings that an endpoint keeps. The others concern the connection or the protocol.
-const ENDPOINT_SETTINGS: [&str; 11] = [
+const ENDPOINT_SETTINGS: [&str; 12] = [
     "accepts_out_of_order",
+    "compression",
     "disk_queue",
     "metadata_config",
     "name",
@@ -366,9 +367,8 @@ impl Rewriter<'_> {
     fn writer(&mut self, block: &Block, location: &Location<'_>, edits: &mut Edits) {
         for (index, endpoint) in blocks(block, "endpoint").enumerate() {
             edits.remove(endpoint, |name| !ENDPOINT_SETTINGS.contains(&name));
-            if ["compression", "protobuf_message"].iter().any(|name| endpoint.body.attribute(name).is_some())
-            {
-                self.note(block, location, "sends remote write 1.0 with Snappy");
+            if endpoint.body.attribute("protobuf_message").is_some() {
+                self.note(block, location, "sends remote write 1.0");
             }
 
             if self.runs(location) {
