@@ -4,12 +4,23 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use clap::ValueEnum;
 use loadtest::alloy::Pipeline;
 
 use crate::kubernetes::{Kind, alloy_job, prometheus_job};
 
 /// The discovery refresh interval of all agents.
 const DISCOVERY_REFRESH: Duration = Duration::from_secs(5);
+
+/// The compression of remote write 1.0.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
+pub enum Compression {
+    /// The standard, which all agents support.
+    #[default]
+    Snappy,
+    /// The smallest requests of the collector and vmagent. Other agents still use snappy.
+    Zstd,
+}
 
 /// The parameters of a benchmark job.
 #[derive(Clone, Debug)]
@@ -26,6 +37,8 @@ pub struct Job {
     pub kinds: Vec<Kind>,
     /// The remote write URL.
     pub write_url: String,
+    /// The compression of its requests.
+    pub compression: Compression,
     /// How often each target is scraped.
     pub interval: Duration,
     /// The number of remote write endpoints. Applies only to agents with an Alloy configuration.
@@ -61,7 +74,7 @@ impl Agent {
             name: "collector".to_owned(),
             binary: binary.to_owned(),
             config_file: "config.alloy",
-            config: alloy_config,
+            config: collector_config,
             arguments: |job| {
                 vec![
                     "run".to_owned(),
@@ -75,12 +88,19 @@ impl Agent {
         }
     }
 
+    /// Runs the collector as a cluster of one node, which has to claim its targets.
+    #[must_use]
+    pub fn clustered(mut self) -> Self {
+        self.extra_arguments.push("--cluster.enabled".to_owned());
+        self
+    }
+
     /// Grafana Alloy, with the same configuration and flags as the collector.
     #[must_use]
     pub fn alloy(binary: &Path) -> Self {
         // Alloy sends usage reports unless this flag is set.
         let extra_arguments = vec!["--disable-reporting".to_owned()];
-        Self { name: "Alloy".to_owned(), extra_arguments, ..Self::collector(binary) }
+        Self { name: "Alloy".to_owned(), config: alloy_config, extra_arguments, ..Self::collector(binary) }
     }
 
     /// VictoriaMetrics' vmagent.
@@ -97,8 +117,10 @@ impl Agent {
                     format!("-promscrape.httpSDCheckInterval={}s", DISCOVERY_REFRESH.as_secs()),
                     "-promscrape.maxScrapeSize=64MB".to_owned(),
                     format!("-remoteWrite.url={}", job.write_url),
-                    // The default is VictoriaMetrics' own protocol, which uses zstd.
-                    "-remoteWrite.forcePromProto".to_owned(),
+                    match job.compression {
+                        Compression::Snappy => "-remoteWrite.forcePromProto".to_owned(),
+                        Compression::Zstd => "-remoteWrite.forceVMProto".to_owned(),
+                    },
                     format!("-remoteWrite.tmpDataPath={}", job.dir.join("data").display()),
                     format!("-httpListenAddr=127.0.0.1:{}", job.port),
                 ]
@@ -133,6 +155,13 @@ impl Agent {
     }
 }
 
+fn collector_config(job: &Job) -> String {
+    match job.compression {
+        Compression::Snappy => alloy_config(job),
+        Compression::Zstd => alloy_config(job).replace("endpoint {", "endpoint {\ncompression = \"zstd\""),
+    }
+}
+
 /// Returns the configuration in Alloy's format.
 fn alloy_config(job: &Job) -> String {
     if !job.kinds.is_empty() {
@@ -148,7 +177,6 @@ fn alloy_config(job: &Job) -> String {
     }
 
     let pipeline = Pipeline {
-        clustering: false,
         refresh: DISCOVERY_REFRESH,
         endpoints: job.endpoints,
         relabel_rules: job.relabel_rules,

@@ -175,6 +175,7 @@ mod tests {
             cpu_seconds: 0.03,
             cpu_us_per_sample: 0.1,
             rss_bytes: 1,
+            anonymous_bytes: 1,
             rss_bytes_per_series: 1.0,
             peak_rss_bytes: 1,
             wire_bytes_per_sample: 16.0,

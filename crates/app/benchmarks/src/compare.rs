@@ -12,7 +12,7 @@ use loadtest::targets::{TargetOptions, TargetsError};
 use serde::Serialize;
 use tokio::process::Command;
 
-use super::agent::{Agent, Job};
+use super::agent::{Agent, Compression, Job};
 use super::kubernetes::{Behavior, Kind, SeriesCounts};
 use super::scrape_targets::ScrapeTargets;
 
@@ -40,6 +40,8 @@ pub struct CompareOptions {
     pub measure: Duration,
     /// The fraction of the targets that is replaced per minute.
     pub target_churn: f64,
+    /// See [`Job::compression`].
+    pub compression: Compression,
     /// See [`Job::endpoints`].
     pub endpoints: usize,
     /// See [`Job::relabel_rules`].
@@ -58,6 +60,7 @@ impl CompareOptions {
             warmup,
             measure,
             target_churn: 0.0,
+            compression: Compression::default(),
             endpoints: 1,
             relabel_rules: 0,
         }
@@ -118,6 +121,8 @@ pub struct Measurement {
     pub cpu_us_per_sample: f64,
     /// Resident memory in bytes, mean over the measurement.
     pub rss_bytes: u64,
+    /// The part of it that no file backs. The kernel can reclaim the rest.
+    pub anonymous_bytes: u64,
     /// Resident memory per series of the targets.
     pub rss_bytes_per_series: f64,
     /// The peak resident memory in bytes.
@@ -152,9 +157,9 @@ pub async fn measure_scraping(
     observe(&process, options.warmup, &replace_targets).await?;
     progress(&format!("{}: measuring for {:?}", agent.name, options.measure));
     let before = Counters::take(&process, &receiver, &targets)?;
-    let rss_bytes = observe(&process, options.measure, &replace_targets).await?;
+    let memory = observe(&process, options.measure, &replace_targets).await?;
     let after = Counters::take(&process, &receiver, &targets)?;
-    Ok(after.since(&before, &agent.name, options, rss_bytes))
+    Ok(after.since(&before, &agent.name, options, memory))
 }
 
 pub(super) fn system_error(operation: &str, source: std::io::Error) -> CompareError {
@@ -180,6 +185,7 @@ pub(super) async fn start(
         kinds: options.kinds.clone(),
         write_url: receiver.url(),
         interval: options.interval,
+        compression: options.compression,
         endpoints: options.endpoints,
         relabel_rules: options.relabel_rules,
     };
@@ -195,17 +201,34 @@ pub(super) async fn start(
     Ok(process)
 }
 
+/// The mean memory of a process.
+#[derive(Clone, Copy)]
+struct MeanMemory {
+    rss_bytes: u64,
+    anonymous_bytes: u64,
+}
+
 /// Calls `tick` and samples the resident memory every second for `duration`. Returns the mean.
-async fn observe(process: &Process, duration: Duration, tick: &impl Fn()) -> Result<u64, CompareError> {
+async fn observe(
+    process: &Process,
+    duration: Duration,
+    tick: &impl Fn(),
+) -> Result<MeanMemory, CompareError> {
     let end = Instant::now() + duration;
-    let (mut sum, mut readings) = (0, 0);
+    let mut readings = Vec::new();
     while Instant::now() < end {
         tokio::time::sleep(Duration::from_secs(1).min(end.saturating_duration_since(Instant::now()))).await;
         tick();
-        sum += stats(process)?.rss_bytes;
-        readings += 1;
+        readings.push(stats(process)?);
     }
-    Ok(sum.checked_div(readings).unwrap_or(0))
+
+    let mean = |bytes: fn(&ProcessStats) -> u64| {
+        readings.iter().map(bytes).sum::<u64>() / readings.len().max(1) as u64
+    };
+    Ok(MeanMemory {
+        rss_bytes: mean(|stats| stats.rss_bytes),
+        anonymous_bytes: mean(|stats| stats.anonymous_bytes),
+    })
 }
 
 /// Reads the resource usage of a process. If it has exited, the error includes the end of its log.
@@ -243,7 +266,8 @@ impl Counters {
         })
     }
 
-    fn since(&self, before: &Self, agent: &str, options: &CompareOptions, rss_bytes: u64) -> Measurement {
+    fn since(&self, before: &Self, agent: &str, options: &CompareOptions, memory: MeanMemory) -> Measurement {
+        let MeanMemory { rss_bytes, anonymous_bytes } = memory;
         let seconds = (self.at - before.at).as_secs_f64();
         let samples = self.received.samples - before.received.samples;
         let scrapes = self.served - before.served;
@@ -266,6 +290,7 @@ impl Counters {
             cpu_seconds,
             cpu_us_per_sample: ratio(cpu_seconds * 1e6, samples),
             rss_bytes,
+            anonymous_bytes,
             rss_bytes_per_series: ratio(rss_bytes as f64, self.series.exposed),
             peak_rss_bytes: self.stats.peak_rss_bytes,
             wire_bytes_per_sample: ratio(

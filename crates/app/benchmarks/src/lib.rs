@@ -15,7 +15,7 @@ mod report;
 mod scrape_targets;
 mod workload;
 
-pub use agent::{Agent, Job};
+pub use agent::{Agent, Compression, Job};
 pub use aggregation::{AggregationLoad, AggregationMeasurement, measure_aggregation};
 pub use cases::{CASES, Case, CaseResult, cases_table};
 pub use compare::{CompareError, CompareOptions, Measurement, measure_scraping};

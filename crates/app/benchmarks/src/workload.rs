@@ -112,6 +112,10 @@ impl ScrapeRun {
             result.cpu_seconds * 1e6 / scraped(result)
         });
         report.cost("Mean RSS (MiB)", results, |result| result.rss_bytes as f64 / MIB);
+        report.cost("Of that, anonymous (MiB)", results, |result| result.anonymous_bytes as f64 / MIB);
+        report.cost("Of that, mapped files (MiB)", results, |result| {
+            result.rss_bytes.saturating_sub(result.anonymous_bytes) as f64 / MIB
+        });
         report.cost("Peak RSS (MiB)", results, |result| result.peak_rss_bytes as f64 / MIB);
         report.cost("Wire bytes per scraped sample", results, |result| {
             result.wire_bytes as f64 / scraped(result)

@@ -49,6 +49,9 @@ prometheus.scrape "{label}" {{
     scrape_timeout             = "{interval:?}"
     honor_labels               = {honor_labels}
     track_timestamps_staleness = true
+    clustering {{
+        enabled = true
+    }}
     tls_config {{
         insecure_skip_verify = true
     }}

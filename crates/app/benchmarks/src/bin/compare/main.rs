@@ -8,7 +8,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use benchmarks::{
-    Agent, CompareOptions, Measurement, ReportOptions, ScrapeRun, Workload, measure_scraping,
+    Agent, CompareOptions, Compression, Measurement, ReportOptions, ScrapeRun, Workload, measure_scraping,
     until_interrupted,
 };
 use clap::Parser;
@@ -25,6 +25,9 @@ struct Options {
     /// An additional argument for the collector; may be repeated.
     #[arg(long, allow_hyphen_values = true)]
     collector_arg: Vec<String>,
+    /// Another build of the collector, to measure the effect of a change.
+    #[arg(long)]
+    baseline: Option<PathBuf>,
     /// The binary of vmagent.
     #[arg(long)]
     vmagent: Option<PathBuf>,
@@ -43,6 +46,9 @@ struct Options {
     workload: Vec<Workload>,
     #[command(flatten)]
     load: Load,
+    /// The compression of the requests.
+    #[arg(long, value_enum, default_value_t)]
+    compression: Compression,
     /// The time from an agent's start to its measurement [default: depends on the workload].
     #[arg(long, value_parser = parse_duration)]
     warmup: Option<Duration>,
@@ -86,6 +92,7 @@ async fn run(options: &Options) -> Result<(), String> {
 
 async fn compare(options: &Options, agents: &[Agent], mut run: ScrapeRun) -> Result<(), String> {
     let labels = agents.iter().map(|agent| options.report.label(&agent.name, &agent.binary)).collect();
+    run.options.compression = options.compression;
     run.options.warmup = options.warmup.unwrap_or(run.options.warmup);
     run.options.measure = options.measure.unwrap_or(run.options.measure);
 
@@ -106,7 +113,11 @@ async fn measure_agent(agent: &Agent, load: &CompareOptions) -> Result<Measureme
 /// Returns the agents to measure. The collector is the first.
 fn agents(options: &Options, workload: Workload) -> Result<Vec<Agent>, String> {
     let extra_arguments = options.collector_arg.clone();
-    let mut agents = vec![Agent { extra_arguments, ..Agent::collector(&options.collector) }];
+    let collector = Agent { extra_arguments, ..Agent::collector(&options.collector) }.clustered();
+    let baseline = |binary| Agent { name: "baseline".to_owned(), binary, ..collector.clone() };
+
+    let mut agents = vec![collector.clone()];
+    agents.extend(options.baseline.clone().map(baseline));
     agents.extend(options.vmagent.as_deref().map(Agent::vmagent));
     if workload != Workload::Large || options.sequential {
         agents.extend(options.prometheus.as_deref().map(Agent::prometheus));
