@@ -87,7 +87,9 @@ up() {
 	mkdir -p "$dir/share/.jobs"
 	mkfifo "$dir"/{jobs,monitor}.{in,out}
 
-	TMPDIR=$dir qemu-system-x86_64 -accel tcg -cpu Nehalem -smp 1 -m 3G -nodefaults -nic none -display none \
+	# The guest's clock advances by 4 ns per instruction. In real time, emulated task switches are so slow that five
+	# idle nodes would saturate the guest, and results would depend on the load of the host.
+	TMPDIR=$dir qemu-system-x86_64 -accel tcg -icount shift=2 -cpu Nehalem -smp 1 -m 3G -nodefaults -nic none -display none \
 		-kernel "$dir/kernel" -initrd "$dir/initrd" \
 		-append 'root=/dev/vda rw console=ttyS0 quiet systemd.show_status=error mitigations=off no_timer_check cryptomgr.notests' \
 		-drive "file=$dir/disk,format=raw,if=virtio,snapshot=on" -device virtio-rng-pci \
