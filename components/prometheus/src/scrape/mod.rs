@@ -119,7 +119,7 @@ impl Component for Scrape {
                         break stop;
                     }
                 },
-                (rank, event) = replica::next_claim_event(&mut self.replicas) => self.replicas[rank].handle_event(event),
+                (rank, event) = replica::next_claim_event(&mut self.replicas) => self.replicas[rank].handle_events(event),
                 _ = ticks.tick() => self.tick(context.setup()),
             }
         };

@@ -8,6 +8,7 @@ use std::time::Duration;
 use cluster::ownership::StartReason;
 use cluster::{ClaimEvent, Cluster, StopCause, domain_of_rank};
 use component::{BuildError, ClassifiedError, Setup, Targets};
+use futures_util::FutureExt as _;
 use futures_util::future::select_all;
 use model::flow::{Consume, Samples};
 use model::source_state::{self, SourceId};
@@ -18,6 +19,7 @@ use scrape::{
     TargetEvent, TargetJournal, TargetKeys, TargetRegistry, TargetSource,
 };
 use tokio::task::JoinSet;
+use tokio::task::coop::unconstrained;
 use tokio::time::{Instant, timeout};
 
 use super::admissions::{self, ReplicaLimits, TargetAdmissions};
@@ -207,6 +209,18 @@ impl Replica {
         match &mut self.claims {
             Some(claims) => claims.next_event().await,
             None => std::future::pending().await,
+        }
+    }
+
+    /// Applies a claim event, and all that are waiting behind it.
+    ///
+    /// A rollout moves all keys at once. If they took turns with the updates of a long target list, a node
+    /// that is short of CPU time would miss its deadline for leaving.
+    pub(super) fn handle_events(&mut self, first: Option<ClaimEvent>) {
+        self.handle_event(first);
+
+        while let Some(event) = unconstrained(self.next_claim_event()).now_or_never() {
+            self.handle_event(event);
         }
     }
 

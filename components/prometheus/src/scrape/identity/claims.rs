@@ -15,7 +15,8 @@ use super::domain::{Domain, DomainMessage, Member};
 use super::table::ClaimException;
 
 /// Messages that can wait for a replica. When the channel is full, events wait in the cluster's inbox.
-const CHANNEL_CAPACITY: usize = 256;
+/// Each refill waits for two tasks to be scheduled, so all keys of a node must take only a few.
+const CHANNEL_CAPACITY: usize = 4096;
 
 /// The claims of one replica. Dropping it releases the keys.
 pub(in crate::scrape) struct ReplicaClaims {

@@ -14,6 +14,7 @@ use parking_lot::Mutex;
 use scrape::ReleasedState;
 use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::task::AbortHandle;
+use tokio::task::coop::unconstrained;
 use tokio::time::{Instant, sleep_until};
 
 use super::routes::{Recipient, Routes};
@@ -257,7 +258,8 @@ impl Router {
         let messages = self.shared.members.lock().get(&member).map(|recipient| recipient.messages.clone());
         async move {
             if let Some(messages) = messages {
-                drop(messages.send(message).await);
+                // The capacity bounds the work. Tokio's budget would end it after 128 events.
+                drop(unconstrained(messages.send(message)).await);
             }
         }
     }

@@ -42,7 +42,7 @@ impl Node {
         let running = tokio::spawn(async move {
             loop {
                 tokio::select! {
-                    (rank, event) = replica::next_claim_event(&mut scrape.replicas) => scrape.replicas[rank].handle_event(event),
+                    (rank, event) = replica::next_claim_event(&mut scrape.replicas) => scrape.replicas[rank].handle_events(event),
                     update = update_rx.recv() => match update {
                         Some(arguments) => scrape.update(arguments, &setup).await,
                         None => break,

@@ -142,7 +142,7 @@ fn run(label: &str, arguments: Arguments, services: &Services) -> mpsc::Unbounde
         loop {
             tokio::select! {
                 (rank, event) = replica::next_claim_event(&mut scrape.replicas) => {
-                    scrape.replicas[rank].handle_event(event);
+                    scrape.replicas[rank].handle_events(event);
                 }
                 update = updates.recv() => match update {
                     Some(arguments) => scrape.update(arguments, &setup).await,
