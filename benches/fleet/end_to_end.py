@@ -207,8 +207,12 @@ def main():
         pods = Pods(directory)
         fleet = Fleet(options.pods, pods.port)
 
+        # Indexing the other series would take half a core from the nodes.
+        rules = directory / "relabel.yaml"
+        rules.write_text(json.dumps([{"action": "keep", "source_labels": ["__name__"], "regex": "up"}]))
+
         address = free_address()
-        command = [options.victoria_metrics, f"-httpListenAddr={address}", f"-storageDataPath={directory / 'receiver'}"]
+        command = [options.victoria_metrics, f"-httpListenAddr={address}", f"-storageDataPath={directory / 'receiver'}", f"-relabelConfig={rules}"]
         config = collector_config(ApiServer(fleet).url, f"http://{address}/api/v1/write", options.interval)
         cluster = Cluster(options.collector, directory / "nodes", config, options.nodes, options.limit)
 
