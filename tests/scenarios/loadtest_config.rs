@@ -143,7 +143,7 @@ async fn size(annotation: &str) -> std::process::Output {
     let production = Server::start(|_| build_response(204, "")).await;
     let address = production.address();
     let config = format!(
-        "remote_write: [{{url: 'http://{address}', queue_config: {{batch_send_deadline: 1s}}}}]
+        "remote_write: [{{url: 'http://{address}', queue_config: {{batch_send_deadline: 1s, sample_age_limit: 10m}}}}]
 scrape_configs:
 - job_name: pods
   scrape_interval: 2s
@@ -152,6 +152,15 @@ scrape_configs:
   - {{source_labels: [__meta_kubernetes_pod_annotation_prometheus_io_scrape], regex: '{annotation}', action: keep}}
   - {{source_labels: [__meta_kubernetes_pod_name], target_label: instance}}
   - {{target_label: __address__, replacement: '{address}'}}
+- job_name: allowlist
+  scrape_interval: 2s
+  kubernetes_sd_configs:
+  - role: pod
+    api_server: 'http://{address}'
+    namespaces: {{names: [mine]}}
+    selectors: [{{role: pod, label: 'release=mine,app=node-exporter'}}]
+  relabel_configs: [{{source_labels: [__meta_kubernetes_pod_ready], regex: '{annotation}', action: keep}}]
+  metric_relabel_configs: [{{source_labels: [__name__], regex: 'mine_.*', action: keep}}]
 "
     );
 
@@ -174,6 +183,12 @@ async fn sizing_predicts_the_series_of_the_annotated_pods() {
     let report: Value = serde_json::from_slice(&output.stdout).unwrap();
     assert_eq!(report["jobs"][0]["series"].as_f64().map(f64::round), Some(60.0 * 20.0));
     assert!(report["predicted"] == true && report["deploy"]["replicas"] == 3, "{report:#}");
+
+    let warnings = report["warnings"].to_string();
+    assert!(
+        warnings.contains("sends only `up`") && warnings.contains("after 10m of the outage"),
+        "{warnings}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -14,6 +14,7 @@ use loadtest::load::Share;
 use loadtest::process::interrupted;
 use loadtest::sizing::{self, Machine, SizingError, SizingOptions};
 use sandbox::LoadTestSandbox;
+use syntax::Stability;
 
 use super::{Output, existing_binary, output_file, parse_env_var, write_file};
 use crate::cli::flags::go_duration;
@@ -46,7 +47,7 @@ struct Subject {
     #[arg(long, value_name = "NUMBER", default_value_t = 1.0)]
     factor: f64,
     /// Mean time until a pod or a recorded target is replaced
-    #[arg(long, value_name = "DURATION", value_parser = go_duration, default_value = "2h")]
+    #[arg(long, value_name = "DURATION", value_parser = long_duration, default_value = "2h")]
     lifetime: Duration,
     /// Environment variable that the configuration reads; may be repeated
     #[arg(long = "node-env", value_name = "NAME=VALUE", value_parser = parse_env_var)]
@@ -86,7 +87,7 @@ pub(super) struct Size {
     #[command(flatten)]
     subject: Subject,
     /// Receiver outage that the volumes must cover
-    #[arg(long, value_name = "DURATION", value_parser = go_duration, default_value = "2h")]
+    #[arg(long, value_name = "DURATION", value_parser = long_duration, default_value = "2h")]
     outage: Duration,
     /// Share of the fleet to run, such as 10%; the rest is predicted [default: what fits this machine]
     #[arg(long, value_name = "SHARE")]
@@ -134,6 +135,12 @@ impl Size {
         let report = match result {
             None => return Ok(exit_code(true, false)),
             Some(Err(error @ SizingError::NoTargets(_))) => return Ok(usage_error(&error)),
+            Some(Err(error @ SizingError::Cluster(_))) => {
+                // The node reports a position in the rewritten file.
+                return config_errors(&self.subject.config)
+                    .map(|errors| usage_error(&errors))
+                    .ok_or(error.into());
+            }
             Some(result) => result?,
         };
 
@@ -166,7 +173,7 @@ impl Size {
         let (fleet, config) = self.subject.prepare(scratch)?;
         let share = machine()?.share(&fleet, config.shortest_interval, sample);
         let share = share.map_err(|error| {
-            anyhow::anyhow!("{error}; set --sample to at most that, or use a larger machine")
+            anyhow::anyhow!("{error}; lower --sample or the size of the fleet, or use a larger machine")
         })?;
 
         let defaults = engine_options()?;
@@ -234,6 +241,26 @@ impl ServeFleet {
         machine()?.share(&fleet, config.shortest_interval, Some(1.0))?;
         Ok((fleet, config))
     }
+}
+
+/// Also accepts days and weeks.
+fn long_duration(text: &str) -> Result<Duration, String> {
+    model::duration::parse(text).map_or_else(|| go_duration(text), Ok)
+}
+
+/// Returns the errors of a configuration in Alloy's syntax, if it has any.
+fn config_errors(path: &Path) -> Option<String> {
+    if path.extension().is_some_and(|extension| extension == "yml" || extension == "yaml") {
+        return None;
+    }
+
+    let source = runtime::Source::read(path).ok()?;
+    let findings =
+        runtime::validate(&source, crate::registry::families(), Stability::Experimental, crate::cli::VERSION);
+    findings
+        .diagnostics
+        .has_errors()
+        .then(|| format!("the configuration is invalid\n{}", findings.render(false)))
 }
 
 /// Detects the resources as a node does, so that the limits of a container apply.

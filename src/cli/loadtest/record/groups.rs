@@ -130,8 +130,7 @@ fn example(target: ActiveTarget, read_labels: &HashSet<String>) -> ExampleTarget
         if secrets.contains(value) { filler(value) } else { mask_label(name, value) }
     };
 
-    // A replay has its own instances, and the intervals of the tested configuration.
-    labels.remove("instance");
+    // A replay has the intervals of the tested configuration.
     discovered.retain(|name, _| !name.starts_with("__scrape_"));
 
     for (name, value) in &mut discovered {

@@ -7,7 +7,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
 use clap::Args;
 use loadtest::fleet::recording::{LabelSet, Recording};
 use serde::Deserialize;
@@ -80,7 +80,10 @@ impl Record {
         let (config, sizes) = match client.get_data::<ServerConfig>("/api/v1/status/config").await {
             Ok(prometheus) => (prometheus.yaml, query_sizes(&client).await),
             Err(_) => {
-                let collector: ServerConfig = client.get_data("/api/v1/config").await?;
+                let collector: ServerConfig = client
+                    .get_data("/api/v1/config")
+                    .await
+                    .context("--server must be a collector or a Prometheus")?;
                 (collector.files.into_iter().map(|file| file.text).collect(), HashMap::new())
             }
         };

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use bytes::Bytes;
-use loadtest::fleet::recording::SamplePage;
+use loadtest::fleet::recording::{Excerpt, SamplePage};
 use net::{Client, ClientOptions, HttpClientConfig, read_body};
 use tokio::sync::Semaphore;
 
@@ -46,12 +46,12 @@ pub(super) async fn read_all(drafts: Vec<Draft>) -> Result<Vec<Draft>> {
 
 async fn complete(client: &Client, mut draft: Draft) -> Draft {
     match read_page(client, &draft.url).await {
-        Ok((page, series)) => {
-            draft.group.page = page;
+        Ok(excerpt) => {
             if !draft.is_sized {
-                draft.group.series = series;
+                draft.group.series = excerpt.series();
                 draft.is_sized = true;
             }
+            draft.group.page = SamplePage::Excerpt(excerpt);
         }
         Err(error) => eprintln!(
             "Warning: job {:?} gets a built-in page, which your metric filters may treat differently: {}",
@@ -62,12 +62,12 @@ async fn complete(client: &Client, mut draft: Draft) -> Draft {
     draft
 }
 
-async fn read_page(client: &Client, url: &str) -> Result<(SamplePage, usize)> {
+async fn read_page(client: &Client, url: &str) -> Result<Excerpt> {
     let first = scrape(client, url).await?;
     tokio::time::sleep(SCRAPE_GAP).await;
     let second = scrape(client, url).await?;
 
-    SamplePage::from_scrapes(&String::from_utf8_lossy(&first), &String::from_utf8_lossy(&second))
+    Excerpt::from_scrapes(&String::from_utf8_lossy(&first), &String::from_utf8_lossy(&second))
         .context("the response has no series in the Prometheus text format")
 }
 

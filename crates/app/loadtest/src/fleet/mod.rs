@@ -3,6 +3,7 @@
 //! Scrapes arrive as proxy requests, so a user's rules can build any address without reaching it. The series
 //! of every job are proportional to the size of the fleet, so that a sample predicts the whole.
 
+mod excerpt;
 mod kubernetes;
 pub mod recording;
 mod replay;
@@ -69,9 +70,11 @@ impl std::fmt::Display for Fleet {
         match &self.source {
             FleetSource::Kubernetes(size) => {
                 let [nodes, pods] = [size.nodes, size.pods].map(|count| count as f64 * self.factor);
-                write!(f, "{pods:.0} pods on {nodes:.0} Kubernetes nodes")
+                let plural = if nodes < 1.5 { "" } else { "s" };
+                write!(f, "{pods:.0} pods on {nodes:.0} Kubernetes node{plural}")
             }
-            FleetSource::Recorded(_) => write!(f, "{:.0} targets from a recording", self.targets()),
+            FleetSource::Recorded(_) if self.factor == 1.0 => f.write_str("the recorded fleet"),
+            FleetSource::Recorded(_) => write!(f, "{} times the recorded fleet", self.factor),
         }
     }
 }
@@ -83,8 +86,12 @@ pub struct FleetConfig {
     pub text: String,
     /// What was replaced or left out.
     pub notes: Vec<String>,
-    /// The components for which the test enables clustering.
-    pub unclustered: Vec<String>,
+    /// The differences from the real configuration that affect the result.
+    pub warnings: Vec<String>,
+    /// The scrapes of the collector's own metrics, which have no target and cost little.
+    pub self_scrapes: Vec<String>,
+    /// The settings that drop queued samples, each with its age.
+    pub age_limits: Vec<(String, Duration)>,
     /// The shortest scrape interval that is known before the start.
     pub shortest_interval: Duration,
     /// The longest aggregation window, or zero.

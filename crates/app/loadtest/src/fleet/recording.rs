@@ -1,27 +1,25 @@
-//! The file of a recorded fleet (docs/development/formats.md), and the masking of its content.
+//! The file of a recorded fleet (docs/development/formats.md).
 
-use std::collections::{BTreeMap, HashMap};
-use std::io::{self, Read as _};
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, BufRead as _, BufReader, Read as _};
 use std::path::{Path, PathBuf};
 
-use exposition::LabelBuffer;
 use flate2::Compression;
 use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
-use model::MetricType;
 use serde::{Deserialize, Serialize};
 
-use crate::pages::{Kind, Page, split_line};
+pub use super::excerpt::{Excerpt, filler, mask_label};
+use crate::pages::Kind;
 
 const VERSION: u64 = 1;
+const BOM: &[u8] = "\u{feff}".as_bytes();
 /// The size limit after decompression, which allows for about a thousand jobs.
 const MAX_BYTES: u64 = 256 << 20;
 /// The limit on a group's targets and on a target's series. It keeps their products from overflowing.
 const MAX_COUNT: usize = 100_000_000;
 /// The limit on the series of a whole recording, far above any real fleet.
 const MAX_SERIES: f64 = 1e12;
-/// The series that are kept of a page. A replay repeats them to reach the real size.
-const MAX_PAGE_SERIES: usize = 1000;
 
 /// Label values by name.
 pub type LabelSet = BTreeMap<String, String>;
@@ -63,8 +61,8 @@ pub struct ExampleTarget {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum SamplePage {
-    /// Two scrapes, which show the values that change. The second has only those.
-    Scrapes([String; 2]),
+    /// A part of one target's page.
+    Excerpt(Excerpt),
     /// The name of a built-in page, because no target was read.
     BuiltIn(String),
 }
@@ -97,6 +95,12 @@ impl Recording {
     /// Returns the number of series.
     pub fn series(&self) -> usize {
         self.groups.iter().map(|group| group.targets * group.series).sum()
+    }
+
+    /// Returns the jobs that have a built-in page instead of their own.
+    pub(crate) fn jobs_without_page(&self) -> BTreeSet<&str> {
+        let groups = self.groups.iter().filter(|group| matches!(group.page, SamplePage::BuiltIn(_)));
+        groups.map(|group| group.job.as_str()).collect()
     }
 
     /// Returns the content of the file.
@@ -132,20 +136,27 @@ impl Recording {
         }
         let damaged = |error: &dyn std::fmt::Display| format!("not a fleet recording, or damaged: {error}");
 
+        // The user may have decompressed the file to redact it.
+        let mut file = BufReader::new(file);
+        let is_json =
+            file.fill_buf().is_ok_and(|start| start.strip_prefix(BOM).unwrap_or(start).starts_with(b"{"));
+        let content: &mut dyn io::Read = if is_json { &mut file } else { &mut GzDecoder::new(&mut file) };
+
         let mut json = Vec::new();
-        GzDecoder::new(file).take(limit + 1).read_to_end(&mut json).map_err(|error| damaged(&error))?;
+        content.take(limit + 1).read_to_end(&mut json).map_err(|error| damaged(&error))?;
         if json.len() as u64 > limit {
             return Err(format!("the recording exceeds {} MiB after decompression", limit >> 20));
         }
 
-        let Header { version } = serde_json::from_slice(&json).map_err(|error| damaged(&error))?;
+        let json = json.strip_prefix(BOM).unwrap_or(&json);
+        let Header { version } = serde_json::from_slice(json).map_err(|error| damaged(&error))?;
         if version != VERSION {
             return Err(format!(
                 "the recording has version {version}, but this collector reads version {VERSION}"
             ));
         }
 
-        let recording: Self = serde_json::from_slice(&json).map_err(|error| damaged(&error))?;
+        let recording: Self = serde_json::from_slice(json).map_err(|error| damaged(&error))?;
         recording.check().map(|()| recording)
     }
 
@@ -156,8 +167,10 @@ impl Recording {
                     "job {job:?} needs an example, 1 to {MAX_COUNT} targets and at most as many series per target"
                 ));
             }
-            if matches!(page, SamplePage::Scrapes([first, second]) if Page::parse(first, second).is_none()) {
-                return Err(format!("the page of job {job:?} is not in the Prometheus text format"));
+            if matches!(page, SamplePage::Excerpt(excerpt) if excerpt.to_page().is_none()) {
+                return Err(format!(
+                    "the page of job {job:?} is not in the Prometheus text format, or lacks a weight for each series"
+                ));
             }
         }
 
@@ -167,73 +180,4 @@ impl Recording {
         }
         Ok(())
     }
-}
-
-impl SamplePage {
-    /// Thins out and masks two scrapes. Returns the page and its real series, or `None` if they are invalid.
-    pub fn from_scrapes(first: &str, second: &str) -> Option<(Self, usize)> {
-        let later: HashMap<&str, &str> = second.lines().filter_map(split_line).collect();
-        let total = first.lines().filter_map(split_line).count();
-        let kept = total.min(MAX_PAGE_SERIES);
-
-        let mut page = String::new();
-        let mut changes = String::new();
-        let mut pending_type = None;
-        let mut position = 0;
-        for line in first.lines() {
-            // Other comments are free text, which could contain anything.
-            if line.starts_with("# TYPE") {
-                pending_type = Some(line);
-            }
-            let Some((series, sample)) = split_line(line) else { continue };
-
-            position += 1;
-            if position * kept / total == (position - 1) * kept / total {
-                continue;
-            }
-
-            let masked = mask_series(series, position)?;
-            page.extend(pending_type.take().into_iter().flat_map(|line| [line, "\n"]));
-            page.extend([masked.as_str(), " ", sample, "\n"]);
-            if let Some(changed) = later.get(series).filter(|later| **later != sample) {
-                changes.extend([masked.as_str(), " ", changed, "\n"]);
-            }
-        }
-
-        Page::parse(&page, &changes).filter(|_| total > 0)?;
-        Some((Self::Scrapes([page, changes]), total))
-    }
-}
-
-/// Returns text of the same size as a value.
-pub fn filler(value: &str) -> String {
-    "x".repeat(value.len())
-}
-
-/// Masks the value of a label with the name of a secret, and the credentials in any other.
-pub fn mask_label(name: &str, value: &str) -> String {
-    if syntax::is_secret_name(name) || name.ends_with("apikey") {
-        filler(value)
-    } else {
-        syntax::mask_passwords(value).into_owned()
-    }
-}
-
-/// `position` keeps series distinct that differ only in a secret.
-fn mask_series(series: &str, position: usize) -> Option<String> {
-    let mut labels = LabelBuffer::default();
-    exposition::parse_series(series.as_bytes(), MetricType::Unknown, &mut labels).ok()?.ok()?;
-    if labels.iter().all(|(name, value)| mask_label(name, value) == value) {
-        return Some(series.to_owned());
-    }
-
-    let pairs = labels.iter().filter(|(name, _)| *name != "__name__").map(|(name, value)| {
-        let masked = mask_label(name, value);
-        if masked == value {
-            format!("{name}={value:?}")
-        } else {
-            format!("{name}={:?}", format!("{masked}{position}"))
-        }
-    });
-    Some(format!("{}{{{}}}", labels.get("__name__")?, Vec::from_iter(pairs).join(",")))
 }

@@ -52,9 +52,7 @@ impl Replay {
             };
             let series = portion.series(group.series);
             let page = match &group.page {
-                SamplePage::Scrapes([first, second]) => {
-                    Page::parse(first, second).unwrap_or_default().resized(series)
-                }
+                SamplePage::Excerpt(excerpt) => excerpt.to_page().unwrap_or_default().resized(series),
                 SamplePage::BuiltIn(name) => PAGES[Kind::guess(name) as usize].resized(series),
             };
             ReplayedGroup { targets: portion.targets, page, is_requested: false.into() }
@@ -95,7 +93,14 @@ impl Replay {
         let address = format!("g{index}.t{number}-{generation}.invalid:80");
 
         let mut recorded = example.labels.clone();
-        recorded.extend(["__address__", "instance"].map(|name| (name.to_owned(), address.clone())));
+        recorded.insert("__address__".to_owned(), address.clone());
+
+        // Rules usually match the start of an instance, or its port.
+        let instance = recorded.entry("instance".to_owned()).or_default();
+        instance.insert_str(
+            instance.rfind(':').unwrap_or(instance.len()),
+            &format!("-{index}-{number}-{generation}"),
+        );
         if let Some(pod) = recorded.get_mut("pod") {
             *pod += &format!("-{number}-{generation}");
         }

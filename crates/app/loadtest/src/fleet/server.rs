@@ -5,6 +5,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
+use std::time::Instant;
 
 use http::{HeaderValue, Method, Request, Response, StatusCode, header};
 use http_body_util::{BodyExt as _, Limited};
@@ -41,7 +42,7 @@ struct FleetHandler {
     received_bytes: AtomicU64,
     is_receiver_down: AtomicBool,
     /// Set only during a measurement, because decoding takes more CPU time than the nodes do.
-    tally: Mutex<Option<Tally>>,
+    tally: Mutex<Option<(Tally, Instant)>>,
 }
 
 /// A running fleet. It never forwards a request. Dropping it closes the listener.
@@ -101,11 +102,12 @@ impl FleetServer {
     }
 
     pub(crate) fn start_counting(&self) {
-        *self.handler.tally.lock() = Some(Tally::default());
+        *self.handler.tally.lock() = Some((Tally::default(), Instant::now()));
     }
 
-    pub(crate) fn finish_counting(&self, seconds: f64) -> BTreeMap<JobId, Traffic> {
-        self.handler.tally.lock().take().unwrap_or_default().into_traffic(seconds)
+    pub(crate) fn finish_counting(&self) -> BTreeMap<JobId, Traffic> {
+        let tally = self.handler.tally.lock().take();
+        tally.map(|(tally, since)| tally.into_traffic(since.elapsed().as_secs_f64())).unwrap_or_default()
     }
 
     pub(crate) fn start_outage(&self) {
@@ -175,7 +177,7 @@ impl FleetHandler {
         }
 
         self.received_bytes.fetch_add(body.len() as u64, Relaxed);
-        if let Some(tally) = &mut *self.tally.lock() {
+        if let Some((tally, _)) = &mut *self.tally.lock() {
             let writer = head.uri.query().unwrap_or_default().trim_start_matches(WRITER_QUERY);
             let mut request = Vec::new();
             decompress(&body, &mut request)?;

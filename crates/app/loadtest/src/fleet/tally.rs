@@ -24,6 +24,9 @@ pub(crate) struct Traffic {
     pub(crate) samples_per_second: f64,
     /// After compression.
     pub(crate) bytes_per_second: f64,
+    /// Whether all series are `up` and the others that a scrape adds.
+    #[serde(skip)]
+    pub(crate) has_only_reports: bool,
 }
 
 #[derive(Default)]
@@ -31,6 +34,34 @@ struct JobTotals {
     series: u64,
     samples: u64,
     bytes: f64,
+    /// The number and the total length of the gaps between the samples of a series.
+    gaps: u64,
+    gap_ms: i64,
+    has_exposed_series: bool,
+}
+
+impl JobTotals {
+    fn traffic(&self, seconds: f64) -> Traffic {
+        // A count would depend on where the measurement cuts the scrapes of a large target.
+        let samples_per_second = match self.gap_ms {
+            1.. => 1000.0 * self.series as f64 * self.gaps as f64 / self.gap_ms as f64,
+            _ => self.samples as f64 / seconds,
+        };
+
+        Traffic {
+            series: self.series as f64,
+            samples_per_second,
+            bytes_per_second: samples_per_second * self.bytes / self.samples.max(1) as f64,
+            has_only_reports: !self.has_exposed_series,
+        }
+    }
+}
+
+#[derive(Clone, Copy)]
+struct LatestSample {
+    /// The index in [`Tally::totals`].
+    job: usize,
+    timestamp: i64,
 }
 
 /// Uses a key that is already a hash.
@@ -54,9 +85,9 @@ impl Hasher for Prehashed {
 /// The totals of one measurement. Its size is bounded by the series of the fleet during that time.
 #[derive(Default)]
 pub(super) struct Tally {
-    /// The index in `totals` of each job and of each series.
+    /// The index in `totals` of each job.
     jobs: BTreeMap<JobId, usize>,
-    series: HashMap<u64, usize, BuildHasherDefault<Prehashed>>,
+    series: HashMap<u64, LatestSample, BuildHasherDefault<Prehashed>>,
     totals: Vec<JobTotals>,
 }
 
@@ -70,40 +101,47 @@ impl Tally {
             let series = series?;
             let (labels, values) = series.split_labels();
             let identity = xxh3_64_with_seed(labels, seed);
-            let index = match self.series.get(&identity) {
-                Some(index) => *index,
-                None => self.add_series(identity, writer, series),
+            let job = match self.series.get(&identity) {
+                Some(latest) => latest.job,
+                None => self.job_of(writer, series),
             };
 
-            let totals = &mut self.totals[index];
+            let totals = &mut self.totals[job];
             totals.bytes += series.encoded_len() as f64 * compression;
+
             for sample in values.samples() {
+                let sample = sample?;
+                let timestamp = sample.ts_ms;
                 totals.samples += 1;
-                if sample?.bits == STALE_NAN_BITS && self.series.remove(&identity).is_some() {
-                    totals.series -= 1;
+
+                if sample.bits == STALE_NAN_BITS {
+                    totals.series -= u64::from(self.series.remove(&identity).is_some());
+                } else if let Some(previous) = self.series.insert(identity, LatestSample { job, timestamp }) {
+                    totals.gaps += 1;
+                    totals.gap_ms += timestamp - previous.timestamp;
+                } else {
+                    totals.series += 1;
                 }
             }
         }
         Ok(())
     }
 
-    fn add_series(&mut self, identity: u64, writer: &str, series: Series<'_>) -> usize {
-        let (_, job) = series.labels().flatten().find(|(name, _)| *name == "job").unwrap_or_default();
-        let id = JobId { writer: writer.to_owned(), job: job.to_owned() };
-        let index = *self.jobs.entry(id).or_insert(self.totals.len());
+    /// Registers the job of a new series, and returns its index.
+    fn job_of(&mut self, writer: &str, series: Series<'_>) -> usize {
+        let label =
+            |wanted| series.labels().flatten().find(|(name, _)| *name == wanted).unwrap_or_default().1;
+        let id = JobId { writer: writer.to_owned(), job: label("job").to_owned() };
 
+        let index = *self.jobs.entry(id).or_insert(self.totals.len());
         self.totals.resize_with(self.jobs.len(), JobTotals::default);
-        self.totals[index].series += 1;
-        self.series.insert(identity, index);
+
+        let metric = label("__name__");
+        self.totals[index].has_exposed_series |= metric != "up" && !metric.starts_with("scrape_");
         index
     }
 
     pub(super) fn into_traffic(self, seconds: f64) -> BTreeMap<JobId, Traffic> {
-        let traffic = |totals: &JobTotals| Traffic {
-            series: totals.series as f64,
-            samples_per_second: totals.samples as f64 / seconds,
-            bytes_per_second: totals.bytes / seconds,
-        };
-        self.jobs.into_iter().map(|(id, index)| (id, traffic(&self.totals[index]))).collect()
+        self.jobs.into_iter().map(|(id, index)| (id, self.totals[index].traffic(seconds))).collect()
     }
 }

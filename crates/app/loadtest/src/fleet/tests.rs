@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 
 use super::kubernetes::KubernetesFleet;
-use super::recording::{ExampleTarget, SamplePage, TargetGroup};
+use super::recording::{ExampleTarget, Excerpt, SamplePage, TargetGroup, mask_label};
 use super::replay::Replay;
 use super::*;
 use crate::pages::{ScrapeTime, split_line};
@@ -18,7 +18,7 @@ fn recording(targets: usize) -> Recording {
         targets,
         series: 100,
         examples: vec![ExampleTarget::default()],
-        page: SamplePage::from_scrapes(PAGE, "a 2\n").unwrap().0,
+        page: SamplePage::Excerpt(Excerpt::from_scrapes(PAGE, "a 2\n").unwrap()),
         ..TargetGroup::default()
     }])
 }
@@ -90,13 +90,44 @@ fn oversized_and_later_recordings_are_rejected() {
 #[test]
 fn sample_page_is_small_and_has_no_known_secrets() {
     let line = |number| format!("a{{token=\"hunter{number}\",url=\"http://me:hunter@db/\"}} 1\n");
-    let text = "# HELP a hunter\n".to_owned() + &String::from_iter((0..2500).map(line));
+    let text = "# HELP a hunter\n".to_owned() + &String::from_iter((0..3000).map(line));
 
-    let (SamplePage::Scrapes([page, _]), 2500) = SamplePage::from_scrapes(&text, &text).unwrap() else {
-        panic!()
-    };
+    let page = Excerpt::from_scrapes(&text, &text).unwrap().text;
 
     assert_eq!(page.lines().collect::<HashSet<_>>().len(), 1000);
     assert!(!page.contains("hunter"), "{page}");
-    assert_eq!(SamplePage::from_scrapes("<html lang=en>", ""), None);
+    assert_eq!(Excerpt::from_scrapes("<html lang=en>", ""), None);
+}
+
+#[test]
+fn credentials_within_a_value_are_masked() {
+    for value in ["Bearer hunter", r#"{"password":"hunter"}"#, "--db.password hunter", "token: hunter"] {
+        assert!(!mask_label("note", value).contains("hunter"), "{value}");
+    }
+    for value in ["external-secrets", "token-service", "auth-token:8080"] {
+        assert_eq!(mask_label("app", value), value);
+    }
+}
+
+#[test]
+fn replay_has_the_series_of_each_metric_and_bucket() {
+    let bucket = |number: usize| format!("h_bucket{{id=\"{}\",le=\"{}\"}} 1\n", number / 10, number % 10);
+    let small = |number| format!("small_{number} 1\n");
+    let text = String::from_iter((0..19_950).map(bucket).chain((0..50).map(small)));
+    let page = Excerpt::from_scrapes(&text, "").unwrap().to_page().unwrap();
+
+    let whole = page.resized(20_000).replay(0, TIME);
+    assert_eq!(["small_", "small_7 ", "le=\"3\""].map(|text| whole.matches(text).count()), [50, 1, 1995]);
+
+    let tenth = crate::pages::Page::parse(&text, "").unwrap().resized(2_000).replay(0, TIME);
+    assert!((160..240).contains(&tenth.matches("le=\"3\"").count()));
+}
+
+#[test]
+fn decompressed_recording_is_accepted() {
+    let json = serde_json::to_string_pretty(&recording(3)).unwrap();
+
+    for text in [format!("\u{feff}{}", json.replace('\n', "\r\n")), json] {
+        assert_eq!(Recording::decode(text.as_bytes(), LIMIT), Ok(recording(3)));
+    }
 }

@@ -45,6 +45,8 @@ struct Line {
     series: Vec<Part>,
     sample: RecordedSample,
     is_kept: bool,
+    /// The number of series that it stands for when the page is resized.
+    weight: usize,
 }
 
 #[derive(Default)]
@@ -165,7 +167,7 @@ impl Page {
             None => vec![Part::Text(series.to_owned())],
         };
 
-        self.families.last_mut()?.lines.push(Line { pod, series, sample, is_kept });
+        self.families.last_mut()?.lines.push(Line { pod, series, sample, is_kept, weight: 1 });
         Some(())
     }
 
@@ -174,19 +176,34 @@ impl Page {
         self.families.iter().map(|family| family.lines.len()).sum()
     }
 
+    /// Sets the weight of each line. Returns `None` if their numbers differ.
+    pub(crate) fn with_weights(mut self, weights: &[u32]) -> Option<Self> {
+        for (line, weight) in self.families.iter_mut().flat_map(|family| &mut family.lines).zip(weights) {
+            line.weight = *weight as usize;
+        }
+        (self.series() == weights.len()).then_some(self)
+    }
+
     /// Returns a page with this many series. Lines are omitted or repeated evenly, so that a filter keeps the
     /// same share.
     pub(crate) fn resized(&self, series: usize) -> Self {
-        let recorded = self.series();
+        let recorded: usize =
+            self.families.iter().flat_map(|family| &family.lines).map(|line| line.weight).sum();
+
+        // With a fixed stride, a smaller page would have the same bucket of every histogram.
+        let offset =
+            |number: usize| if series < recorded { mix(0, number as u64) as usize % recorded } else { 0 };
+        let mut chosen = (0..series).map(|number| (number * recorded + offset(number)) / series).peekable();
+
         let mut position = 0;
         let mut families = Vec::new();
 
         for family in &self.families {
             let mut lines = Vec::new();
             for line in &family.lines {
-                let copies = (position + 1) * series / recorded - position * series / recorded;
+                position += line.weight;
+                let copies = std::iter::from_fn(|| chosen.next_if(|chosen| *chosen < position)).count();
                 lines.extend((0..copies).map(|copy| line.copy(copy)));
-                position += 1;
             }
 
             if !lines.is_empty() {
@@ -262,7 +279,7 @@ impl Page {
 impl Line {
     /// Returns the line itself for 0, and otherwise a distinct series.
     fn copy(&self, number: usize) -> Self {
-        let mut line = self.clone();
+        let mut line = Self { weight: 1, ..self.clone() };
 
         if let Some(Part::Text(end)) = line.series.last_mut().filter(|_| number > 0) {
             *end = match end.trim_end_matches("{}").strip_suffix('}') {

@@ -84,7 +84,12 @@ pub(super) async fn run(options: &SizingOptions, interval: Duration) -> Result<R
     }
 
     let mut experiment = Experiment::start(options, warm_up + length + outage).await?;
-    experiment.observe(Phase::WarmUp, warm_up).await?;
+    experiment.observe(Phase::WarmUp, warm_up - period).await?;
+
+    // A rate needs two samples of each series, even if the measurement has only one interval.
+    experiment.cluster.server.start_counting();
+    experiment.references[0].server.start_counting();
+    experiment.observe(Phase::WarmUp, period).await?;
     let workload = experiment.measure(length, &mut warnings).await?;
 
     let observe = |trial: &Trial| Observation { share: trial.share, usage: trial.usage(length) };
@@ -175,14 +180,12 @@ impl Experiment {
     async fn measure(&mut self, seconds: usize, warnings: &mut Vec<String>) -> Result<Workload, SizingError> {
         let skipped = self.skipped_scrapes().await?;
         let waits = self.cpu_waits();
-        self.cluster.server.start_counting();
-        self.references[0].server.start_counting();
 
         self.observe(Phase::Measurement, seconds).await?;
 
         let counted = [&self.references[0], &self.cluster];
         let [mut small, mut large] = counted.map(|trial| Workload {
-            jobs: trial.server.finish_counting(seconds as f64),
+            jobs: trial.server.finish_counting(),
             largest_target: trial.server.largest_target() as f64,
             ..Workload::default()
         });

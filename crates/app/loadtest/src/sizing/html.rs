@@ -32,10 +32,10 @@ impl SizingReport {
         page.extend(self.sections().iter().rev().map(|(heading, lines)| section(heading, &lines.join("\n"))));
 
         page += &format!("<h2>The run with {} of the fleet</h2>\n", percent(self.sample));
-        page += &self.plot("Memory of each node (MiB)", CLUSTER_NODES, |moment, node| {
+        page += &self.plot("Memory in MiB, one line per collector", CLUSTER_NODES, |moment, node| {
             moment.nodes[node].memory_bytes / MIB
         });
-        page += &self.plot("CPU of each node (millicores)", CLUSTER_NODES, |moment, node| {
+        page += &self.plot("CPU in millicores, one line per collector", CLUSTER_NODES, |moment, node| {
             moment.nodes[node].cores * 1e3
         });
         page += &self.plot("At the receiver (kB/s)", 1, |moment, _| moment.received_bytes as f64 / 1e3);

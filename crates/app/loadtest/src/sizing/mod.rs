@@ -1,5 +1,6 @@
 //! Measures a configuration with a sample of a fleet, and derives what to deploy for the whole fleet.
 
+mod caveats;
 mod experiment;
 mod html;
 mod machine;

@@ -90,6 +90,7 @@ impl Workload {
                 series,
                 samples_per_second: traffic.samples_per_second * growth,
                 bytes_per_second: traffic.bytes_per_second * growth,
+                ..*traffic
             };
             (id.clone(), traffic)
         });
@@ -108,6 +109,7 @@ impl Workload {
             series: self.jobs.values().map(|job| job.series).sum(),
             samples_per_second: self.jobs.values().map(|job| job.samples_per_second).sum(),
             bytes_per_second: self.jobs.values().map(|job| job.bytes_per_second).sum(),
+            ..Traffic::default()
         }
     }
 }

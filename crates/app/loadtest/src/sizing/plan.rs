@@ -117,8 +117,10 @@ alloy:
 controller:
   autoscaling:
     horizontal:
+      enabled: true
       minReplicas: {replicas}
       maxReplicas: {max_replicas}
+  # Helm replaces your list with this one, so add your storageClassName here.
   volumeClaimTemplates:
     - metadata:
         name: storage

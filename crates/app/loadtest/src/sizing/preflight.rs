@@ -32,7 +32,8 @@ pub(super) async fn run(options: &SizingOptions) -> Result<Preflight, SizingErro
     let mut warnings = component_warnings(&node).await?;
     let active: HashSet<&String> = targets.active_targets.iter().map(|target| &target.scrape_pool).collect();
     let empty = targets.dropped_target_counts.keys().filter(|pool| !active.contains(pool));
-    warnings.extend(empty.map(|pool| format!("{pool} has no targets in this fleet")));
+    let empty = empty.filter(|pool| !options.config.self_scrapes.iter().any(|id| pool.ends_with(id)));
+    warnings.extend(empty.map(|pool| format!("{pool} has no targets in this fleet, so its cost is missing")));
 
     let unused = trial.server.unused_jobs();
     warnings.extend(unused.iter().map(|job| format!("the recorded job {job:?} is not in the configuration")));
@@ -43,7 +44,7 @@ pub(super) async fn run(options: &SizingOptions) -> Result<Preflight, SizingErro
                 "If rules, selectors or namespaces depend on your own names, use `collector loadtest record` and --fleet."
             }
             FleetSource::Recorded(_) => {
-                "Record a server that has the same jobs, and whose rules read the same labels."
+                "Record a server that has the same jobs, and whose rules read the same labels. Other labels have filler values."
             }
         };
         let causes = String::from_iter(warnings.iter().flat_map(|warning| ["  ", warning, "\n"]));

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 
+use super::caveats::caveats;
 use super::experiment::{Moment, Results};
 use super::model::{CostModel, Usage};
 use super::plan::Plan;
@@ -12,12 +13,8 @@ use super::{CLUSTER_NODES, MIB, SizingOptions};
 use crate::fleet::{JobId, Traffic};
 use crate::report::{columns, short_rate};
 
-/// The default `max_bytes` of an endpoint's disk queue.
-const DEFAULT_QUEUE_GIB: u64 = 8;
 /// The rows of the table of jobs. JSON has all.
 const MAX_JOB_ROWS: usize = 30;
-/// Below this share, a prediction multiplies the noise of a measurement by more than ten.
-const MIN_RELIABLE_SHARE: f64 = 0.1;
 
 #[derive(Clone, Debug, Serialize)]
 struct JobTraffic {
@@ -59,20 +56,7 @@ impl SizingReport {
         let deploy = Plan::new(&model, &workload, backlog_bytes);
 
         warnings.extend(results.warnings);
-        warnings.extend(options.config.unclustered.iter().map(|id| {
-            format!("{id} needs `clustering {{ enabled = true }}`, or every replica does all of its work")
-        }));
-        if deploy.queue_gib > DEFAULT_QUEUE_GIB {
-            warnings.push(format!(
-                "the outage needs `disk_queue {{ max_bytes = \"{}GiB\" }}`, divided among the endpoints",
-                deploy.queue_gib
-            ));
-        }
-        if options.share < MIN_RELIABLE_SHARE {
-            warnings.push(
-                "a prediction from less than 10% of the fleet is rough; raise --sample if you can".to_owned(),
-            );
-        }
+        warnings.extend(caveats(options, &workload, &deploy));
 
         let mut jobs =
             Vec::from_iter(workload.jobs.into_iter().map(|(id, traffic)| JobTraffic { id, traffic }));
@@ -98,7 +82,16 @@ impl SizingReport {
 
     /// Returns values for the Helm chart.
     pub fn helm_values(&self) -> String {
-        format!("# For {}, {}.\n{}", self.fleet, self.basis(), self.deploy.helm_values())
+        // A warning can quote a user's text, which must stay within its comment.
+        let comment = |warning: &String| {
+            format!(
+                "# Warning: {}\n",
+                warning.replace(|character: char| character.is_whitespace() || character.is_control(), " ")
+            )
+        };
+        let warnings = String::from_iter(self.warnings.iter().map(comment));
+
+        format!("# For {}, {}.\n{warnings}{}", self.fleet, self.basis(), self.deploy.helm_values())
     }
 
     fn basis(&self) -> String {
@@ -111,8 +104,7 @@ impl SizingReport {
 
     pub(super) fn sections(&self) -> Vec<Section> {
         let basis = self.basis();
-        let work =
-            format!("{} targets with {} series", short_rate(self.targets), short_rate(self.scraped_series));
+        let work = format!("{} scraped series", short_rate(self.scraped_series));
 
         let mut sections = vec![
             (
@@ -164,7 +156,7 @@ impl SizingReport {
     fn plan_lines(&self) -> Vec<String> {
         let Plan { replicas, max_replicas, memory_mib, cpu_millicores, volume_gib, usual, busiest, .. } =
             self.deploy;
-        let outage = syntax::format_duration(Duration::from_secs(self.outage_seconds));
+        let outage = model::duration::format(Duration::from_secs(self.outage_seconds));
         let [usual_mib, peak_mib] = [usual, busiest].map(|usage| (usage.memory_bytes / MIB).ceil());
         let [usual_cpu, peak_cpu] = [usual, busiest].map(|usage| (usage.cores * 1000.0).ceil());
 

@@ -1,6 +1,8 @@
 //! Rewrites discovery and scrapes for a simulated fleet. Rules and intervals stay as written, because every
 //! scrape uses the fleet as its proxy.
 
+use std::time::Duration;
+
 use loadtest::fleet::{
     ADDRESS_PLACEHOLDER, HOSTS_PATH, JOB_LABEL, OWN_NAMESPACE, RECORDED_PATH, RECORDED_PREFIX, job_key,
 };
@@ -89,6 +91,19 @@ impl Rewriter<'_> {
         format!("url = {}", quoted(&(url + &keys.join("&"))))
     }
 
+    /// Records the settings of a writer that limit the outage that it survives.
+    pub(super) fn record_age_limits(&mut self, writer: &Block, location: &Location<'_>) {
+        let queues = blocks(writer, "endpoint").flat_map(|endpoint| blocks(endpoint, "queue_config"));
+        let settings = queues.map(|queue| (queue, "sample_age_limit"));
+
+        for (block, name) in settings.chain(blocks(writer, "wal").map(|wal| (wal, "max_keepalive_time"))) {
+            let age = location
+                .constant::<Duration>(block, name)
+                .filter(|age| !age.is_zero() && self.runs(location));
+            self.summary.age_limits.extend(age.map(|age| (format!("{name} of {}", writer.id()), age)));
+        }
+    }
+
     pub(super) fn fleet_scrape(
         &mut self,
         block: &Block,
@@ -101,6 +116,7 @@ impl Rewriter<'_> {
         let is_recorded = self.inventory.source == TargetSource::Recorded;
         let is_traced = location.parents.is_empty() && flow.is_traced(&id);
 
+        self.summary.self_scrapes.extend(flow.is_self_scrape(&id).then(|| id.clone()));
         if self.runs(location) && !flow.is_local(&id) {
             let interval = location.constant(block, "scrape_interval");
             self.summary.intervals.push(interval.unwrap_or(DEFAULT_SCRAPE_INTERVAL));

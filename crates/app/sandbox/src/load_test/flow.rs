@@ -55,6 +55,11 @@ impl TargetFlow {
         self.upstream(scrape).iter().any(|id| id.starts_with("prometheus.exporter."))
     }
 
+    /// Returns whether a scrape reads the collector's own metrics.
+    pub(super) fn is_self_scrape(&self, scrape: &str) -> bool {
+        self.upstream(scrape).iter().any(|id| id.starts_with("prometheus.exporter.self."))
+    }
+
     /// Returns the keys of the recorded jobs that get their targets from a block.
     pub(super) fn jobs_of(&self, source: &str) -> Vec<&str> {
         let scrapes =

@@ -115,7 +115,9 @@ impl LoadTestSandbox {
         Ok(FleetConfig {
             text,
             notes: session.result.notes,
-            unclustered: session.summary.unclustered,
+            warnings: session.summary.warnings.into_iter().collect(),
+            self_scrapes: session.summary.self_scrapes,
+            age_limits: session.summary.age_limits,
             shortest_interval: session.summary.intervals.into_iter().min().unwrap_or(DEFAULT_SCRAPE_INTERVAL),
             window: session.result.pipeline.window,
         })

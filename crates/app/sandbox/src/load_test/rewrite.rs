@@ -1,6 +1,6 @@
 //! The second pass: applies its [`Treatment`] to each block.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 use std::time::Duration;
 
 use anyhow::Result;
@@ -49,8 +49,10 @@ const USUAL_WINDOW: Duration = Duration::from_secs(60);
 #[derive(Default)]
 pub(super) struct JobSummary {
     pub(super) intervals: Vec<Duration>,
-    /// The components that share their work only in the test.
-    pub(super) unclustered: Vec<String>,
+    /// These three are as in [`loadtest::fleet::FleetConfig`].
+    pub(super) warnings: BTreeSet<String>,
+    pub(super) self_scrapes: Vec<String>,
+    pub(super) age_limits: Vec<(String, Duration)>,
 }
 
 /// Rewrites one configuration whose imports are strings.
@@ -158,6 +160,10 @@ impl Rewriter<'_> {
                     &format!("client {{\nendpoint = \"http://{}\"\n}}", self.endpoints.discard),
                 );
                 self.note(block, location, "replaced by an OTLP exporter whose data is not verified");
+                self.summary.warnings.extend(
+                    self.runs(location)
+                        .then(|| format!("the traffic and the queue of {} are not included", block.id())),
+                );
             }
             Treatment::ForwardOtlp => {
                 edits.remove(block, |name| name != "output");
@@ -283,6 +289,11 @@ impl Rewriter<'_> {
             );
             self.result.pipeline.batch_deadline = DEFAULT_BATCH_DEADLINE;
             self.note(block, location, "gets a writer, because the configuration has no remote write");
+            self.summary.warnings.insert(
+                "the configuration has no remote write, so the receiver and the volume are sized for sending \
+                 all scraped samples that way, before any filter"
+                    .to_owned(),
+            );
         }
     }
 
@@ -350,7 +361,10 @@ impl Rewriter<'_> {
         self.note(block, location, "runs with clustering enabled");
 
         if self.runs(location) && !self.inventory.flow.is_local(&block.id()) {
-            self.summary.unclustered.push(block.id());
+            self.summary.warnings.insert(format!(
+                "{} needs `clustering {{ enabled = true }}`, or every replica does all of its work",
+                block.id()
+            ));
         }
     }
 
@@ -365,6 +379,8 @@ impl Rewriter<'_> {
     }
 
     fn writer(&mut self, block: &Block, location: &Location<'_>, edits: &mut Edits) {
+        self.record_age_limits(block, location);
+
         for (index, endpoint) in blocks(block, "endpoint").enumerate() {
             edits.remove(endpoint, |name| !ENDPOINT_SETTINGS.contains(&name));
             if endpoint.body.attribute("protobuf_message").is_some() {

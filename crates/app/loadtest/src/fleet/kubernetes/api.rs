@@ -11,6 +11,7 @@ use tokio::sync::mpsc::{self, Sender, error::SendError};
 
 use super::{KubernetesFleet, Revision, Workload, selector};
 use crate::http::ChunkedBody;
+use crate::pages::Kind;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const BOOKMARK_INTERVAL: Duration = Duration::from_secs(60);
@@ -62,6 +63,14 @@ impl Exchange {
     }
 
     fn selects(&self, workload: &Workload) -> bool {
+        // Charts select the exporter that they have installed by its name, their release and their namespace.
+        let is_exporter = matches!(workload.kind, Kind::KubeStateMetrics | Kind::NodeExporter);
+        let is_named =
+            |requirement: &str| requirement.ends_with(&workload.name) && !requirement.contains('!');
+        if is_exporter && self.parameter("labelSelector").split(',').any(is_named) {
+            return true;
+        }
+
         if self.namespace.as_ref().is_some_and(|namespace| *namespace != workload.namespace) {
             return false;
         }
