@@ -4,7 +4,7 @@ import gzip
 import time
 
 import keda
-from cluster import MINUTE, REPOSITORY, STATE, sh
+from cluster import MINUTE, REPOSITORY, sh
 from release import Release
 
 HORIZONTAL = "controller.autoscaling.horizontal"
@@ -101,13 +101,7 @@ def node_loss(release: Release) -> str:
     recommendation = release.api("cluster/scale")
     assert recommendation["desired_replicas"] == 3, recommendation
 
-    pod = release.pod(2)
-    container = pod["status"]["containerStatuses"][0]["containerID"].split("//")[1]
-    node = (STATE / pod["spec"]["nodeName"] / "pid").read_text().strip()
-    tasks = f"nsenter --target {node} --mount ctr --namespace k8s.io tasks"
-
-    sh(f"{tasks} pause {container}")
-    try:
+    with release.frozen_pod(2):
         time.sleep(2 * MINUTE)
         scrapes = release.job("wide").scrapes
         scrapes.clear()
@@ -116,8 +110,6 @@ def node_loss(release: Release) -> str:
         expect_no_shedding(release)
         assert len(scrapes) == TARGETS, f"only {len(scrapes)} targets are scraped"
         assert "CollectorMemberLost" in release.alerts(), release.alerts()
-    finally:
-        sh(f"{tasks} resume {container}")
     return f"two of three pods carry a load of {load:.2f}; no target was shed"
 
 

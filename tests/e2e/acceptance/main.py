@@ -15,6 +15,7 @@ import keda
 import kube_prometheus
 import losses
 import mocks
+import sizing
 import store
 from release import Release
 
@@ -44,6 +45,7 @@ def run_check(name: str, check: Check, position: int) -> bool:
 
 def main() -> int:
     parser = argparse.ArgumentParser(prog="run DIR COLLECTOR")
+    parser.add_argument("--collector", type=Path, required=True, help=argparse.SUPPRESS)
     parser.add_argument("--prometheus", type=Path, required=True, help="the binary of Prometheus 3")
     parser.add_argument("--operator", type=Path, help="the binary of the Prometheus Operator")
     parser.add_argument("--kube-prometheus", type=Path, help="a checkout of kube-prometheus")
@@ -63,6 +65,7 @@ def main() -> int:
         "broken-monitor": losses.broken_monitor,
         "node-loss": autoscaling.node_loss,
         "cpu-request": autoscaling.cpu_request,
+        "sizing": partial(sizing.recommended_deployment, options.collector),
     }
     names = options.checks or list(checks)
     if unknown := set(names) - set(checks):

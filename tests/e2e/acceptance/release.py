@@ -1,12 +1,13 @@
 """The Helm release of one check, installed with the commands and values of the guides."""
 
+import contextlib
 import json
 import re
 
 import yaml
 
 import mocks
-from cluster import REPOSITORY, WORK, fetch, get, sh, wait_for
+from cluster import REPOSITORY, STATE, WORK, fetch, get, sh, wait_for
 from store import STORE
 
 GUIDE = "docs/get-started/kubernetes.md"
@@ -45,14 +46,17 @@ class Release:
 
     def install(self, *settings: str, config: str | None = None) -> None:
         """Follows the installation guide. `settings` are further values, as for `--set`."""
+        self.install_chart(" ".join(f"--set '{setting}'" for setting in settings), config)
+        wait_for("the collectors' own metrics", lambda: STORE.query(f"alloy_build_info{{{self.selector}}}"))
+
+    def install_chart(self, flags: str, config: str | None = None) -> None:
         values = yaml.safe_load(self.documented(GUIDE, "# values.yaml"))
         if config:
             values["alloy"]["configMap"] = {"content": config}
         (self.directory / "values.yaml").write_text(yaml.safe_dump(values))
 
-        flags = "".join(f" --set '{setting}'" for setting in (f"fullnameOverride={self.name}", *settings))
-        sh(self.documented(GUIDE, "helm install").strip() + flags, self.directory)
-        wait_for("the collectors' own metrics", lambda: STORE.query(f"alloy_build_info{{{self.selector}}}"))
+        command = self.documented(GUIDE, "helm install").strip()
+        sh(f"{command} --set fullnameOverride={self.name} {flags}", self.directory)
 
     def base_config(self, endpoint_settings: str = "") -> str:
         """Returns the documented self-scrape, and a writer to the store."""
@@ -117,6 +121,20 @@ class Release:
 
     def pod(self, ordinal: int) -> dict:
         return get(f"/api/v1/namespaces/{self.namespace}/pods/{self.name}-{ordinal}")
+
+    @contextlib.contextmanager
+    def frozen_pod(self, ordinal: int):
+        """Pauses a pod, which Kubernetes then does not replace, as when its machine is lost."""
+        pod = self.pod(ordinal)
+        container = pod["status"]["containerStatuses"][0]["containerID"].split("//")[1]
+        node = (STATE / pod["spec"]["nodeName"] / "pid").read_text().strip()
+        tasks = f"nsenter --target {node} --mount ctr --namespace k8s.io tasks"
+
+        sh(f"{tasks} pause {container}")
+        try:
+            yield
+        finally:
+            sh(f"{tasks} resume {container}")
 
     def api(self, route: str) -> dict:
         """Requests a route of the first pod."""
