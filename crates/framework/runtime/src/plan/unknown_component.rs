@@ -31,11 +31,13 @@ pub(super) fn explain(block: &Block, catalog: &Catalog, custom: &[String]) -> Un
     }
 
     if catalog.is_incomplete_for(&name) {
-        let help = format!(
+        // The remedy is part of the message, because a failed reload reports no help.
+        let message = format!(
             "this partial build lacks `{name}`; to get all components, run `cargo install --locked --path .` \
              in the repository, or build the image without the argument FEATURES"
         );
-        return UnknownComponent { error: error.with_help(Some(help)), intended_id: None };
+        let error = Diagnostic::error(block.file(), block.header_span(), message);
+        return UnknownComponent { error, intended_id: None };
     }
 
     let mut known: Vec<&str> = catalog.names().chain(setting::names()).collect();
