@@ -50,6 +50,16 @@ impl Rewriter<'_> {
             }
             edits.remove(namespaces, |name| name == "own_namespace");
         }
+
+        let mut fields = blocks(block, "selectors")
+            .filter_map(|selectors| location.constant::<String>(selectors, "field"));
+        if fields.any(|field| field.contains("spec.nodeName=")) {
+            self.summary.warnings.insert(format!(
+                "{} selects one node, but the result is for a cluster that scrapes all; for a DaemonSet, use --nodes 1",
+                block.id()
+            ));
+        }
+
         self.note(block, location, "watches the simulated cluster");
     }
 

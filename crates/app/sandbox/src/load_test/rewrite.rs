@@ -172,6 +172,13 @@ impl Rewriter<'_> {
             Treatment::LeaveOut => {
                 edits.replace(block.span().range(), "");
                 self.note(block, location, "left out");
+
+                let is_source = ["prometheus.receive_http", "otelcol.receiver.", "loki.source."]
+                    .iter()
+                    .any(|kind| block.full_name().starts_with(kind));
+                if is_source && self.runs(location) {
+                    self.summary.warnings.insert(format!("the data of {} is not included", block.id()));
+                }
             }
         }
         Ok(())

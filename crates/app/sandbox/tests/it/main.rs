@@ -193,3 +193,27 @@ fn every_example_scrapes_a_fleet_only_through_its_proxy() {
         }
     }
 }
+
+#[test]
+fn sizing_warns_about_pushed_data_and_node_selectors() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("config.alloy");
+    let text = r#"
+        prometheus.receive_http "pushed" { forward_to = [] }
+        discovery.kubernetes "local" {
+            role = "pod"
+            selectors {
+                role = "pod"
+                field = "spec.nodeName=" + sys.env("HOSTNAME")
+            }
+        }
+    "#;
+    std::fs::write(&path, format!("{text}{JOB}")).unwrap();
+    let fleet = FleetSource::Kubernetes(KubernetesSize { nodes: 1, pods: 1, pod_series: 1 });
+
+    let config = LoadTestSandbox(&FAMILIES).isolate_for_fleet(&path, &fleet, &[], dir.path()).unwrap();
+
+    let warnings = config.warnings.join("\n");
+    assert!(warnings.contains("prometheus.receive_http.pushed is not included"), "{warnings}");
+    assert!(warnings.contains("discovery.kubernetes.local selects one node"), "{warnings}");
+}
