@@ -18,6 +18,7 @@ from limits import memory_limit
 
 # Six times the share of another thread.
 CONTROL_NICENESS = -8
+CHART_GRACE_PERIOD = "60s"
 
 
 def rule(*sources, **arguments):
@@ -221,7 +222,7 @@ class Cluster(contextlib.ExitStack):
         address = self.addresses[len(self.nodes)]
         command = [
             self.program, "run", "--disable-reporting", f"--storage.path={self.directory / name}", f"--server.http.listen-addr={address}",
-            "--cluster.enabled", f"--cluster.node-name={name}", f"--cluster.advertise-address={address}",
+            f"--shutdown.grace-period={CHART_GRACE_PERIOD}", "--cluster.enabled", f"--cluster.node-name={name}", f"--cluster.advertise-address={address}",
             f"--cluster.join-addresses={','.join(self.addresses[:2])}", self.directory / "config.alloy",
         ]
 

@@ -6,8 +6,9 @@ use cluster::Cluster;
 use runtime::Controller;
 use tokio::time::Instant;
 
-/// How long a leaving node waits for its keys to be handed over.
-const HANDOVER_DEADLINE: Duration = Duration::from_secs(10);
+/// A leaving node waits for the grace period divided by this for its keys to be handed over. The time that
+/// it needs grows with its targets and with a CPU limit, so operators must be able to extend it.
+const HANDOVER_DIVISOR: u32 = 3;
 /// How long components may flush at exit, unless `--feature.component-shutdown-deadline` is lower. Together
 /// with the handover, it stays below the 25 s budget for leaving and Kubernetes' 30 s grace period.
 const FLUSH_DEADLINE: Duration = Duration::from_secs(13);
@@ -38,11 +39,11 @@ impl Shutdown {
 
         if let Some(cluster) = cluster {
             tracing::info!("leaving the cluster");
-            let report = cluster.drain(HANDOVER_DEADLINE.min(self.grace_period / 3)).await;
+            let report = cluster.drain(self.grace_period / HANDOVER_DIVISOR).await;
             if !report.drained {
                 tracing::warn!(
                     targets = report.keys_left,
-                    "some targets were not handed over before the deadline"
+                    "some targets were not handed over before the deadline; extend the grace period"
                 );
             }
         }
