@@ -49,6 +49,9 @@ pub(super) struct ScheduleEntry {
     /// The state from the previous owner, or what remains while the target yields. It is kept until the next
     /// scrape, and boxed because it is large and rare.
     pub(super) handover: Option<Box<Handover>>,
+    /// The states of which `handover` consists, if some have labels that are unknown here. This node's
+    /// discovery may only lag, so they remain separable until the first scrape.
+    merged_handovers: Box<[Handover]>,
     /// The claim to memory, while there is no scrape state to hold it.
     claim: Claim,
     /// The last sync that added or changed the target.
@@ -80,6 +83,7 @@ impl ScheduleEntry {
             running_task: None,
             delayed_slot: None,
             handover: None,
+            merged_handovers: Box::default(),
             claim: Claim::default(),
             last_sync: 0,
         }
@@ -105,7 +109,21 @@ impl ScheduleEntry {
 
     /// Removes and returns the state from the previous owner.
     pub(super) fn take_handover(&mut self) -> Option<Handover> {
+        self.merged_handovers = Box::default();
         self.handover.take().map(|handover| *handover)
+    }
+
+    /// Removes and returns the states from the previous owner, as they have arrived.
+    pub(super) fn take_original_handovers(&mut self) -> Vec<Handover> {
+        let parts = std::mem::take(&mut self.merged_handovers);
+        let merged = self.take_handover();
+
+        if parts.is_empty() { Vec::from_iter(merged) } else { parts.into_vec() }
+    }
+
+    /// Returns whether this target has inherited the series of another one, with this ID.
+    pub(super) fn has_inherited_from(&self, id: TargetId) -> bool {
+        self.merged_handovers.iter().any(|handover| handover.id == id)
     }
 
     /// Removes the state for a scrape, or creates it.
@@ -148,6 +166,8 @@ impl ScheduleEntry {
         if self.claim.request(bytes) {
             return Vec::new();
         }
+
+        self.merged_handovers = Box::default();
 
         // The series stay admitted while the target yields.
         if let Some(limit) = &mut handover.limit {
@@ -213,7 +233,7 @@ impl ScheduleEntry {
         self.owned = false;
         self.delayed_slot = None;
         self.scrape_state = None;
-        self.handover = None;
+        self.take_handover();
     }
 }
 
@@ -437,6 +457,7 @@ pub(super) fn apply_handovers(
                 // The target counts towards this node's load before its first scrape here.
                 entry.target.status.lock().samples = handover.samples.unwrap_or(handover.live.len());
                 entry.handover = Some(Box::new(handover));
+                entry.merged_handovers = Box::default();
             }
             Some(_) => {}
             None => orphans.push(handover),
@@ -450,9 +471,12 @@ pub(super) fn apply_handovers(
     let fresh = targets.iter().find(|target| entries.get(&target.id).is_some_and(|entry| entry.is_fresh()));
     let Some(successor) = fresh.and_then(|target| entries.get_mut(&target.id)) else { return };
 
-    let own = successor.take_handover().unwrap_or_else(|| empty_handover(&successor.target));
+    let own = successor.handover.as_deref().cloned().unwrap_or_else(|| empty_handover(&successor.target));
     let merged = orphans.iter().fold(own, |own, orphan| own.with_orphan(orphan, extra_metrics));
+
+    orphans.extend(successor.take_original_handovers());
     successor.handover = Some(Box::new(merged));
+    successor.merged_handovers = orphans.into();
 }
 
 /// Returns the state of a target that has never been scraped.

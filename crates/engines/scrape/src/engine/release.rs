@@ -36,13 +36,10 @@ impl PendingRelease {
                 entry.target.status.lock().is_releasing = true;
                 self.running.push(task);
             }
-            None => self.handovers.extend(
-                entry
-                    .scrape_state
-                    .as_ref()
-                    .map(|scrape_state| scrape_state.handover())
-                    .or_else(|| entry.take_handover()),
-            ),
+            None => match &entry.scrape_state {
+                Some(scrape_state) => self.handovers.push(scrape_state.handover()),
+                None => self.handovers.extend(entry.take_original_handovers()),
+            },
         }
     }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::{Driver, MAX_LEAVING_MS};
 use crate::continuation::EndedTarget;
-use crate::engine::entry::{PendingStale, ScheduleEntry};
+use crate::engine::entry::{PendingStale, ScheduleEntry, apply_handovers};
 use crate::engine::ids::{ClaimKey, TargetId};
 use crate::engine::job::Job;
 use crate::engine::markers::forward_markers;
@@ -15,6 +15,8 @@ use crate::engine::{Ownership, Shared};
 impl Driver {
     /// Removes a target that has left the set.
     pub(super) fn remove_target(&mut self, id: TargetId) {
+        self.return_inherited_series(id);
+
         let now = self.now();
         let Some(entry) = self.entries.get_mut(&id) else { return };
         if entry.leaving.is_some() {
@@ -50,6 +52,19 @@ impl Driver {
         }
         let due = if awaits_takeover { latest } else { timestamp };
         self.schedule_stale_markers(id, PendingStale { timestamp, due, is_listed: false });
+    }
+
+    /// Passes the series that a removed target has inherited to their own target, if that is known by now.
+    fn return_inherited_series(&mut self, id: TargetId) {
+        let Some(entry) = self.entries.get_mut(&id) else { return };
+        let stubs = self.targets.of_key(entry.target.claim_key());
+        if !stubs.iter().any(|stub| entry.has_inherited_from(stub.id())) {
+            return;
+        }
+
+        let handovers = entry.take_original_handovers();
+        let targets = Vec::from_iter(stubs.iter().map(|stub| stub.target()));
+        apply_handovers(handovers, &targets, &mut self.entries, self.job.config.extra_metrics);
     }
 
     pub(super) fn schedule_stale_markers(&mut self, id: TargetId, pending_stale: PendingStale) {

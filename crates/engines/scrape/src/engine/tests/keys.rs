@@ -300,3 +300,30 @@ async fn series_that_remaining_targets_share_continue_through_renumbering() {
         assert_eq!(markers, [""; 0], "{before} to {after}");
     }
 }
+
+/// A node that has just started can know an endpoint before its pod, and so with other labels.
+#[tokio::test(start_paused = true)]
+async fn series_continue_if_the_new_owner_briefly_has_other_labels() {
+    for moves_again in [false, true] {
+        let old_owner = assigned_harness(&["1"], |_| respond("a 1\nb 1\n"));
+        old_owner.engine.own(key("t"), SLOT, None);
+        old_owner.advance_to(5.0).await;
+        let state = old_owner.engine.release(key("t"), 1 << 20).await.state;
+
+        let mut owner = assigned_harness(&["2"], |_| respond("a 1\n"));
+        owner.engine.own(key("t"), SLOT + 1, state);
+        owner.advance_to(6.0).await;
+
+        if moves_again {
+            let state = owner.engine.release(key("t"), 1 << 20).await.state;
+            owner = assigned_harness(&["1"], |_| respond("a 1\n"));
+            owner.engine.own(key("t"), SLOT + 1, state);
+        } else {
+            owner.engine.set_targets(vec![variant("1")]);
+        }
+        owner.advance_to(13.0).await;
+
+        let expected = ["a shard=1 @12.5 1", "b shard=1 @12.5 stale", "up shard=1 @12.5 1"];
+        assert_eq!(sorted(owner.take_samples()), expected, "moves again: {moves_again}");
+    }
+}
