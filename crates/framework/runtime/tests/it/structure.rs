@@ -197,7 +197,9 @@ async fn rendered_error_includes_the_location() {
 #[test]
 fn omitted_component_is_named_with_the_command_that_installs_it() {
     for name in ["prometheus.exporter.redis", "loki.write", "import.git"] {
-        let actual = validate_source(&Source::text("test.alloy", format!("{name} \"a\" {{ }}"))).to_string();
+        let source = Source::text("test.alloy", format!("{name} \"a\" {{ }}"));
+        // A reload reports the findings in this form.
+        let actual = validate(&source, FAMILIES, Stability::GenerallyAvailable, "1.2.3").to_string();
         let help = format!("lacks `{name}`; to get all components, run `cargo install --locked --path .`");
 
         assert!(actual.contains(&help), "{actual}");
