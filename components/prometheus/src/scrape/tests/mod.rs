@@ -331,6 +331,8 @@ async fn node_specific_labels_keep_one_owner_and_end_old_series() {
         } else {
             (&a, (&samples_a, "a"), "b", &samples_b)
         };
+    // An owner that has not scraped yet has no series to end.
+    wait_until(|| departed.0.value("m").is_some()).await;
     assert!(leaving_node.leave(Duration::from_secs(10)).await.drained);
     wait_until(|| scraped(staying_samples, staying_host, false).iter().any(|(name, _)| name == "m")).await;
     wait_until(|| scraped(staying_samples, departed.1, true).len() == 6).await;
