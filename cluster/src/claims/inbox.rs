@@ -6,13 +6,13 @@ use std::collections::{HashMap, HashSet, VecDeque};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use super::{ClaimEvent, StartEvent, StopEvent};
+use super::{ClaimEvent, StartEvent, StopCause, StopEvent};
 use crate::ownership::StartReason;
 
 /// The number of events for which an empty inbox keeps its allocations.
 const IDLE_CAPACITY: usize = 64;
 
-/// The pending events of one domain: at most one stop and one start per key.
+/// The pending events of one domain: at most one stop and one start per key, and those of ended keys.
 #[derive(Default)]
 pub(crate) struct Inbox {
     pub(super) state: Mutex<InboxState>,
@@ -25,6 +25,8 @@ pub(super) struct InboxState {
     pub(super) starts: HashMap<u64, StartEvent>,
     /// Keys in event order. May contain keys whose events cancelled each other out.
     pub(super) order: VecDeque<u64>,
+    /// The events of keys that ended before the component got their state. They are delivered first.
+    ended: VecDeque<ClaimEvent>,
     queued: HashSet<u64>,
     closed: bool,
 }
@@ -47,11 +49,19 @@ impl Inbox {
     }
 
     /// Queues a stop. If the start is still pending, both are discarded and the start's state is handed over.
+    /// A key that ends is the exception, because its staleness markers need that state.
     pub(crate) fn stop(&self, mut stop: StopEvent) {
         let mut state = self.state.lock();
         if let Some(undelivered) = state.starts.remove(&stop.key)
             && undelivered.reason != StartReason::Rescheduled
         {
+            if stop.reason == StopCause::Undiscovered && undelivered.state.is_some() {
+                let earlier = state.stops.remove(&stop.key);
+                state.ended.extend(earlier.map(ClaimEvent::Stop));
+                state.ended.extend([ClaimEvent::Start(undelivered), ClaimEvent::Stop(stop)]);
+                return;
+            }
+
             drop(state);
             if let Some(handover) = &mut stop.handover {
                 handover.state = undelivered.state;
@@ -97,6 +107,10 @@ impl InboxState {
     }
 
     fn pop(&mut self) -> Option<ClaimEvent> {
+        if let Some(event) = self.ended.pop_front() {
+            return Some(event);
+        }
+
         while let Some(key) = self.order.pop_front() {
             if let Some(stop) = self.stops.remove(&key) {
                 // The key keeps its position, so that its start directly follows its stop.
@@ -117,6 +131,7 @@ impl InboxState {
         // A domain starts all of its keys at once, and later changes are much smaller.
         self.stops.shrink_to(IDLE_CAPACITY);
         self.starts.shrink_to(IDLE_CAPACITY);
+        self.ended.shrink_to(IDLE_CAPACITY);
         self.order.shrink_to(IDLE_CAPACITY);
         self.queued.shrink_to(IDLE_CAPACITY);
         None

@@ -237,3 +237,18 @@ async fn lease_follows_backward_clock_jump() {
     assert!(lease.begin(slot));
     assert!(!lease.begin(slot), "a slot still begins only once");
 }
+
+/// A leaving node ends a deleted key as soon as its handover is declined.
+#[tokio::test(start_paused = true)]
+async fn state_of_a_key_that_ends_at_once_is_delivered() {
+    let inbox = Inbox::default();
+    inbox.start(start_event(1, StartReason::Returned { by: "b".into() }, Some(b"series")));
+    inbox.stop(StopEvent { key: 1, reason: StopCause::Undiscovered, handover: None });
+    inbox.start(start_event(1, free(), None));
+    inbox.close();
+
+    assert!(matches!(inbox.next().await, Some(ClaimEvent::Start(StartEvent { state: Some(_), .. }))));
+    assert!(matches!(inbox.next().await, Some(ClaimEvent::Stop(_))));
+    assert!(matches!(inbox.next().await, Some(ClaimEvent::Start(StartEvent { state: None, .. }))));
+    assert!(inbox.next().await.is_none());
+}

@@ -271,7 +271,8 @@ impl Entry {
         let next_slot = clock.slot_at(granted.last_ms).next();
         let first_slot = next_slot.max(clock.slot_at(cx.now.wall_ms));
         let reason = StartReason::Returned { by: by.clone() };
-        let gap = Some(first_slot.since(next_slot));
+        // A deleted target misses no scrapes.
+        let gap = Some(if self.discovered() { first_slot.since(next_slot) } else { 0 });
         let start = Start { domain: domain.clone(), key, first_slot, reason, state: granted.state, gap };
 
         if self.discovered() {

@@ -218,7 +218,10 @@ impl Replica {
     /// that is short of CPU time would miss its deadline for leaving.
     pub(super) fn handle_events(&mut self, first: Option<ClaimEvent>) {
         self.handle_event(first);
+        self.handle_waiting_events();
+    }
 
+    fn handle_waiting_events(&mut self) {
         while let Some(event) = unconstrained(self.next_claim_event()).now_or_never() {
             self.handle_event(event);
         }
@@ -362,6 +365,11 @@ impl Replica {
 
     /// Stops scraping and ends scrapes in progress.
     pub(super) async fn stop(mut self, reason: StopReason) {
+        // The end of a deleted key is often the last thing that a leaving node has waited for.
+        if reason == StopReason::Continued {
+            self.handle_waiting_events();
+        }
+
         self.engine.stop(reason).await;
         // No scrapes are in progress, so the handovers finish without waiting.
         while self.handovers.join_next().await.is_some() {}

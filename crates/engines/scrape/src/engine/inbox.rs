@@ -38,7 +38,7 @@ pub(super) struct TargetUpdate {
 #[derive(Default)]
 pub(super) struct PendingCommands {
     pub(super) target_update: Option<TargetUpdate>,
-    /// Applied before [`PendingCommands::commands`].
+    /// Applied before [`PendingCommands::commands`], to the keys that those do not retire.
     pub(super) disown_all: bool,
     /// Replaced commands that carry a previous owner's state, which is the only record of the key's series.
     /// They are applied before [`PendingCommands::releases_before`].
@@ -83,8 +83,9 @@ impl Inbox {
 
     pub(super) fn disown_all(&self) {
         self.update(|pending| {
-            pending.superseded.clear();
-            pending.commands.clear();
+            // No other node would send the staleness markers of a retired key.
+            pending.commands.retain(|_, command| matches!(command, Command::Retire));
+            pending.superseded.retain(|key, _| pending.commands.contains_key(key));
             pending.disown_all = true;
         });
     }

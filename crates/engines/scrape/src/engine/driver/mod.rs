@@ -185,7 +185,7 @@ impl Driver {
 
         if disown_all {
             let keys: Vec<ClaimKey> = self.first_unscraped_slot.keys().copied().collect();
-            for key in keys {
+            for key in keys.into_iter().filter(|key| !matches!(commands.get(key), Some(Command::Retire))) {
                 self.disown(key);
             }
         }

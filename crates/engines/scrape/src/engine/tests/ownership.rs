@@ -234,6 +234,25 @@ async fn shutdown_sends_the_markers_of_retired_targets_only() {
     }
 }
 
+/// The end of its last key lets a node leave, so both can happen before the driver runs.
+#[tokio::test(start_paused = true)]
+async fn target_that_is_retired_just_before_the_node_leaves_goes_stale() {
+    let state = released_state().await;
+    let returned = assigned_harness(|_| respond("a 1\n"));
+    returned.engine.set_targets(vec![]);
+    let removed = harness_with_removed_target().await;
+    returned.engine.own(key("t"), slot(10), state);
+
+    for harness in [returned, removed] {
+        harness.engine.retire(key("t"));
+        harness.engine.disown_all();
+        harness.engine.stop(StopReason::Continued).await;
+
+        let samples = harness.take_samples();
+        assert_eq!(samples.iter().filter(|line| line.ends_with("stale")).count(), 2, "{samples:?}");
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn removed_target_continues_on_node_that_has_it() {
     let old_owner = assigned_harness(|_| respond("a 1\nb 2\n"));
