@@ -124,7 +124,9 @@ where
 fn to_connect_error(error: &hyper::Error, tls_error: Option<&TlsErrorSlot>) -> ConnectError {
     match tls_error {
         Some(tls_error) => tls::error_after_handshake(tls_error),
-        None => ConnectError::WrongProtocol(format!("the port does not support HTTP/2: {error}")),
+        None => ConnectError::WrongProtocol(format!(
+            "the peer has exited, or the port does not support HTTP/2: {error}"
+        )),
     }
 }
 
