@@ -2,7 +2,7 @@
 
 use cluster::Cluster;
 use component::{HealthCause, Setup, Targets};
-use memory::{Budget, Charge, ChargeKind, Restriction};
+use memory::{Budget, Charge, ChargeKind, Pressure, Restriction};
 
 use super::admitted::AdmittedTargets;
 use super::{Arguments, replica};
@@ -20,11 +20,15 @@ const LIMIT_DIVISOR: usize = 2;
 pub(super) struct Allowance {
     budget: &'static Budget,
     charge: Charge,
+    unscraped: Charge,
     admitted: AdmittedTargets,
     /// The number of label sets.
     kept: usize,
     /// How many targets they are. Annotation rules give all ports of a pod the same address.
     distinct: usize,
+    /// How many targets of all replicas this node has scraped.
+    scraped: usize,
+    has_warned: bool,
 }
 
 /// The memory on this node, for all replicas.
@@ -33,6 +37,8 @@ struct Cost {
     per_label_set: usize,
     /// The mean over the targets of all nodes.
     per_target: usize,
+    /// The part of `per_target` that only the owner needs.
+    owned_per_target: usize,
 }
 
 impl Allowance {
@@ -44,9 +50,12 @@ impl Allowance {
         Self {
             budget,
             charge: budget.charge(ChargeKind::Targets, 0),
+            unscraped: budget.charge(ChargeKind::UnscrapedTargets, 0),
             admitted: AdmittedTargets::default(),
             kept: 0,
             distinct: 0,
+            scraped: 0,
+            has_warned: false,
         }
     }
 
@@ -59,15 +68,22 @@ impl Allowance {
         // Other jobs must not be granted the same memory while the targets are built.
         self.distinct = kept.min(self.distinct + kept.saturating_sub(self.kept));
         self.kept = kept;
-        self.charge.resize(self.bytes(cost));
+        self.update_charges(cost);
 
         Targets(self.admitted.select(list, kept))
     }
 
-    /// Records that the admitted label sets have become `distinct` targets.
-    pub(super) fn charge(&mut self, distinct: usize, arguments: &Arguments, setup: &Setup) {
+    /// Records that the admitted label sets have become `distinct` targets, and how many this node has scraped.
+    pub(super) fn charge(&mut self, distinct: usize, scraped: usize, arguments: &Arguments, setup: &Setup) {
         self.distinct = distinct;
-        self.charge.resize(self.bytes(Cost::of(arguments, setup)));
+        self.scraped = scraped;
+        self.update_charges(Cost::of(arguments, setup));
+    }
+
+    fn update_charges(&mut self, cost: Cost) {
+        self.charge.resize(self.bytes(cost));
+        self.unscraped
+            .resize((self.distinct * cost.owned_per_target).saturating_sub(self.scraped * OWNED_BYTES));
     }
 
     /// Returns whether the targets should be admitted again, because all or notably more or fewer of them
@@ -80,8 +96,10 @@ impl Allowance {
     }
 
     /// Describes the omitted targets, if there are any, and reports the restriction.
-    pub(super) fn report(&self, arguments: &Arguments, setup: &Setup) -> Option<(HealthCause, String)> {
+    pub(super) fn report(&mut self, arguments: &Arguments, setup: &Setup) -> Option<(HealthCause, String)> {
         let wanted = arguments.targets.0.len();
+        self.has_warned &= self.kept < wanted;
+
         (self.kept < wanted).then(|| {
             self.budget.restrict(Restriction::Yielding);
 
@@ -92,11 +110,14 @@ impl Allowance {
             let bytes = (wanted - self.kept) * mean;
 
             let message = format!(
-                "only {} of {wanted} targets fit into memory, and the others need about {} MiB; raise \
-                 --memory.limit, add nodes, or discover fewer targets with selectors",
+                "only {} of {wanted} targets fit into memory, and the others need about {} MiB plus their \
+                 series; raise --memory.limit, add nodes, or discover fewer targets with selectors",
                 self.kept,
                 bytes.div_ceil(1 << 20)
             );
+            if !std::mem::replace(&mut self.has_warned, true) {
+                tracing::warn!(component_id = setup.id(), detail = message, "omitting targets");
+            }
             (HealthCause::OmittedTargets { bytes }, message)
         })
     }
@@ -114,10 +135,12 @@ impl Allowance {
         let by_share = budget.share(LIMIT_DIVISOR).saturating_sub(of_other_jobs);
         let by_usage = used + budget.capacity_for_growth();
 
+        // Small targets free little when they yield, so new ones must fit beside the series of the known ones.
+        let projected = budget.used_without_caches() + budget.charged(ChargeKind::UnscrapedTargets);
+        let headroom = budget.percent(Pressure::RejectState.threshold()).saturating_sub(projected);
+
         // A large job cannot displace a small one, but hundreds of small ones must not exceed the limit.
-        let small = budget.small_reservation();
-        let guaranteed = if budget.admits_state() { small } else { small.min(used) };
-        let available = by_share.min(by_usage).max(guaranteed);
+        let available = by_share.min(by_usage).max(budget.small_reservation()).min(used + headroom);
 
         match available.checked_sub(used) {
             Some(spare) => self.kept + spare / (cost.per_label_set + cost.per_target),
@@ -136,6 +159,7 @@ impl Cost {
         Self {
             per_label_set: LABEL_SET_BYTES * replicas,
             per_target: (KNOWN_BYTES + OWNED_BYTES / nodes) * replicas,
+            owned_per_target: OWNED_BYTES / nodes * replicas,
         }
     }
 }
@@ -151,8 +175,8 @@ mod tests {
 
     const LIMIT: usize = 8 << 20;
 
-    /// Returns how many label sets are finally kept, if each target has `ports` of them.
-    fn kept(budget: &'static Budget, label_sets: usize, ports: usize) -> usize {
+    /// Returns the allowance of a job that has admitted all it can, if each target has `ports` label sets.
+    fn job(budget: &'static Budget, label_sets: usize, ports: usize) -> Allowance {
         let setup = Setup::detached("scrape", Path::new("/nowhere"), Services::default());
         let mut arguments: Arguments =
             syntax::decode_str("targets = []\nforward_to = []", &syntax::Scope::new()).unwrap();
@@ -162,10 +186,27 @@ mod tests {
         let mut allowance = Allowance::within(budget);
         while allowance.is_outdated(&arguments, &setup) {
             let admitted = allowance.admit(&arguments, &setup);
-            allowance.charge(admitted.0.len().div_ceil(ports), &arguments, &setup);
+            allowance.charge(admitted.0.len().div_ceil(ports), 0, &arguments, &setup);
             assert!(allowance.charge.bytes() <= LIMIT / LIMIT_DIVISOR);
         }
-        allowance.kept
+        allowance
+    }
+
+    fn kept(budget: &'static Budget, label_sets: usize, ports: usize) -> usize {
+        job(budget, label_sets, ports).kept
+    }
+
+    #[test]
+    fn memory_for_first_scrapes_is_not_granted_twice() {
+        static BUDGET: Budget = Budget::new(LIMIT);
+        BUDGET.observe(BUDGET.percent(60));
+
+        for (count, label_sets) in [(1, 2000), (200, 10)] {
+            let jobs = Vec::from_iter((0..count).map(|_| job(&BUDGET, label_sets, 1)));
+            let bytes = jobs.iter().map(|job| job.kept * OWNED_BYTES).sum();
+
+            assert!((BUDGET.percent(20)..BUDGET.percent(25)).contains(&bytes), "{count} jobs: {bytes}");
+        }
     }
 
     #[test]

@@ -145,9 +145,18 @@ impl Scrape {
         self.local_exporters.check(&self.arguments, is_clustered && self.pool.is_some(), setup);
         let targets = &self.allowance.admit(&self.arguments, setup);
         self.replicas.iter_mut().for_each(|replica| replica.apply_targets(targets));
+        self.charge_targets(&self.overviews(), setup);
+    }
 
-        let distinct = self.replicas.first().map_or(0, |replica| replica.engine.overview().targets);
-        self.allowance.charge(distinct, &self.arguments, setup);
+    fn overviews(&self) -> Vec<JobOverview> {
+        self.replicas.iter().map(|replica| replica.engine.overview()).collect()
+    }
+
+    fn charge_targets(&mut self, overviews: &[JobOverview], setup: &Setup) {
+        let distinct = overviews.first().map_or(0, |overview| overview.targets);
+        let scraped = overviews.iter().map(|overview| overview.up + overview.down).sum();
+
+        self.allowance.charge(distinct, scraped, &self.arguments, setup);
     }
 
     async fn update(&mut self, arguments: Arguments, setup: &Setup) {
@@ -194,7 +203,10 @@ impl Scrape {
             self.apply_targets(setup);
         }
         self.replicas.iter_mut().for_each(|replica| replica.checkpoints.tick());
-        self.report_health(setup);
+
+        let overviews = self.overviews();
+        self.charge_targets(&overviews, setup);
+        self.report_health(&overviews, setup);
     }
 
     fn debug_info(&self, setup: &Setup) -> debug::DebugInfo {
@@ -203,13 +215,11 @@ impl Scrape {
 
     /// Updates health. The component is unhealthy if all scrapes fail or receivers reject samples. Problems
     /// with single targets appear in the message, and are logged when they are new.
-    fn report_health(&mut self, setup: &Setup) {
+    fn report_health(&mut self, overviews: &[JobOverview], setup: &Setup) {
         if self.replicas.iter().any(|replica| replica.engine.has_crashed()) {
             setup.supervisor().fail("the scrape scheduler panicked");
         }
         self.replicas.iter_mut().for_each(|replica| replica.log_events(setup.id()));
-        let overviews: Vec<JobOverview> =
-            self.replicas.iter().map(|replica| replica.engine.overview()).collect();
         let local = || self.local_exporters.warning().map(|problem| format!("scraping, but {problem}"));
         let omitted = self.allowance.report(&self.arguments, setup);
         let other =

@@ -18,6 +18,8 @@ pub enum ChargeKind {
     NewSeries,
     /// The targets of scrape jobs, without their series.
     Targets,
+    /// The part of [`Self::Targets`] that the usage will include only after their first scrape.
+    UnscrapedTargets,
     /// The state that components accumulate from their input.
     State,
 }

@@ -113,7 +113,7 @@ async fn empty_forward_to_appears_in_the_health_message() {
     let setup = Setup::detached("prometheus.scrape.x", Path::new("/nowhere"), Services::default());
     let arguments: Arguments = syntax::decode_str("targets = []\nforward_to = []", &Scope::new()).unwrap();
     let (mut scrape, _) = Scrape::build(arguments, &setup).unwrap();
-    scrape.report_health(&setup);
+    scrape.report_health(&scrape.overviews(), &setup);
     let health = setup.health().get();
     assert_eq!(health.state, component::HealthState::Healthy);
     assert!(health.message.contains("forward_to is empty"), "{}", health.message);
@@ -135,7 +135,7 @@ async fn removed_target_goes_stale_and_down_target_sets_health() {
     wait_until(|| queue.value("m").is_some_and(model::stale::is_stale)).await;
     wait_until(|| queue.value("up") == Some(0.0)).await;
     wait_until(|| {
-        scrape.report_health(&setup);
+        scrape.report_health(&scrape.overviews(), &setup);
         setup.health().get().state == component::HealthState::Unhealthy
     })
     .await;
@@ -162,7 +162,7 @@ async fn target_problems_appear_in_health_while_scraping() {
     let (mut scrape, _) =
         Scrape::build(Arguments { targets: all.into(), ..arguments("127.0.0.1:1", &to) }, &setup).unwrap();
     wait_until(|| {
-        scrape.report_health(&setup);
+        scrape.report_health(&scrape.overviews(), &setup);
         setup.health().get().message.contains("exposed more than once by the target")
     })
     .await;

@@ -279,7 +279,7 @@ async fn clustered_scrape_of_host_exporter_is_reported() {
         let setup = Setup::detached("prometheus.scrape.x", Path::new("/nowhere"), services.clone());
         let arguments = Arguments { targets: vec![exporter].into(), ..arguments_with("unused", &to, extra) };
         let (mut scrape, _) = Scrape::build(arguments, &setup).unwrap();
-        scrape.report_health(&setup);
+        scrape.report_health(&scrape.overviews(), &setup);
         let message = setup.health().get().message;
         assert_eq!(message.contains("prometheus.exporter.unix.x is host-specific"), is_reported, "{message}");
     }

@@ -117,18 +117,18 @@ impl Ledger {
     }
 
     fn capacity(&self, budget: &Budget) -> Capacity {
-        let capacity = |rounds: usize, margin: u8| {
+        let capacity = |rounds: usize, margin: u8, ceiling: u8| {
             let unclaimed = self.unclaimed[..rounds].iter().copied().min().unwrap_or(0);
-            let left_of = |percent: u8| budget.percent(percent - margin).saturating_sub(unclaimed);
+            let left_of = |percent: u8| budget.percent(percent).saturating_sub(unclaimed);
 
-            let floor = budget.percent(FLOOR_PERCENT - margin).min(left_of(CEILING_PERCENT));
-            left_of(MAX_STATE_PERCENT).max(floor).max(budget.share(GUARANTEED_DIVISOR))
+            let floor = budget.percent(FLOOR_PERCENT - margin).min(left_of(ceiling));
+            left_of(MAX_STATE_PERCENT - margin).max(floor).max(budget.share(GUARANTEED_DIVISOR))
         };
 
         let is_urgent = budget.pressure() == Pressure::ShedScrapes;
         Capacity {
-            for_new: capacity(RECENT_ROUNDS, HYSTERESIS_PERCENT),
-            for_held: capacity(if is_urgent { RECENT_ROUNDS } else { SUSTAINED_ROUNDS }, 0),
+            for_new: capacity(RECENT_ROUNDS, HYSTERESIS_PERCENT, Pressure::RejectState.threshold()),
+            for_held: capacity(if is_urgent { RECENT_ROUNDS } else { SUSTAINED_ROUNDS }, 0, CEILING_PERCENT),
         }
     }
 

@@ -148,3 +148,16 @@ fn largest_job_yields_if_none_has_grown_much() {
 
     assert!(up[0] && up[46] && up.contains(&false), "{up:?}");
 }
+
+/// In a large Kubernetes cluster, discovery takes most of the memory, and a rollout adds targets to each node.
+#[test]
+fn series_below_their_floor_grow_until_all_state_stops_growing() {
+    let mut process = Process::new(1);
+    process.other_mib = 640;
+    process.run(1);
+
+    process.add(300, 1);
+    process.run(3);
+
+    assert_eq!(process.budget.used(), process.budget.percent(Pressure::RejectState.threshold()));
+}
