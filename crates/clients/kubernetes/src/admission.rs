@@ -14,20 +14,20 @@ use crate::error::RequestError;
 const INDEX_BYTES: usize = 320;
 /// The memory of a typical object that has yet to be read, including [`INDEX_BYTES`] and its targets.
 const OBJECT_BYTES: usize = 1536;
+/// The memory limit that a pod takes with its endpoints and targets (docs/operate/sizing.md).
+const LIMIT_BYTES_PER_POD: usize = 3072;
 /// During a shortage, a set may still grow by its size divided by this. A rollout creates pods before it deletes
 /// others, and a single omitted one would cost a whole list.
 const SURGE_DIVISOR: usize = 100;
 /// The minimum time between lists that a shortage of memory causes. Each can be a gigabyte.
 const RELIST_INTERVAL: Duration = Duration::from_secs(60);
+const REMEDY: &str =
+    "raise --memory.limit, or select fewer objects by namespace or with label and field selectors";
 
 /// Describes that `bytes` are missing for `subject`, with the remedies.
 #[must_use]
 pub fn shortage_message(subject: &str, bytes: usize) -> String {
-    format!(
-        "not enough memory for {subject}: about {} MiB is needed; raise --memory.limit, or select fewer objects \
-         by namespace or with label and field selectors",
-        bytes.div_ceil(1 << 20)
-    )
+    format!("not enough memory for {subject}: about {} MiB is needed; {REMEDY}", bytes.div_ceil(1 << 20))
 }
 
 /// Tracks the objects that one watch omits.
@@ -61,9 +61,13 @@ impl Admission {
 
     /// Checks that the first list may have `count` objects. It is accepted or rejected as a whole.
     pub fn admit_first_list(&self, count: usize) -> Result<(), RequestError> {
-        self.budget.admit_growth(0, count * INDEX_BYTES).map_err(|_| RequestError {
-            retry_after: Some(RELIST_INTERVAL),
-            ..RequestError::new(shortage_message(&format!("the first {count} objects"), count * OBJECT_BYTES))
+        self.budget.admit_growth(0, count * INDEX_BYTES).map_err(|_| {
+            // The length of the list is unknown, and reading all of it would burden the API server.
+            let mib = (10_000 * LIMIT_BYTES_PER_POD).div_ceil(1 << 20);
+            let message = format!(
+                "not enough memory for {count} or more objects: about {mib} MiB is needed per 10,000; {REMEDY}"
+            );
+            RequestError { retry_after: Some(RELIST_INTERVAL), ..RequestError::new(message) }
         })
     }
 
