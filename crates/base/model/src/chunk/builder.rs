@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 
 use hashbrown::{DefaultHashBuilder, HashTable};
 
-use super::{Chunk, MAX_CHUNK_SERIES, Origin, Row, RowSet, symbol_range};
+use super::{Chunk, MAX_CHUNK_SERIES, Origin, Row, RowSet, Shape, symbol_range};
 use crate::metadata::Metadata;
 
 /// The maximum number of symbols in a chunk, because symbols are 16-bit indexes.
@@ -151,15 +151,18 @@ impl ChunkBuilder {
         }
         // The buffers are copied instead of boxed, because an allocator need not release a vector's spare
         // capacity, and the next chunk can reuse the buffers.
+        let shape = Shape {
+            names: self.names.as_slice().into(),
+            values: self.values.as_slice().into(),
+            rows: self.rows.as_slice().into(),
+            row_families: self.row_families.as_slice().into(),
+        };
         let chunk = Chunk {
             id: NEXT_ID.fetch_add(1, Ordering::Relaxed),
             text: self.text.as_str().into(),
             symbol_ends: self.symbol_ends.as_slice().into(),
-            names: self.names.as_slice().into(),
-            values: self.values.as_slice().into(),
-            rows: self.rows.as_slice().into(),
+            shape: crate::intern(shape),
             families: self.families.drain(..).collect(),
-            row_families: self.row_families.as_slice().into(),
             hashes: OnceLock::new(),
             origin: None,
         };
@@ -250,7 +253,7 @@ impl Chunk {
     pub fn select(&self, rows: RowSet) -> Self {
         let mut builder = ChunkBuilder::default();
         builder.text.reserve(self.text.len());
-        builder.values.reserve(self.values.len());
+        builder.values.reserve(self.shape.values.len());
         let mut copies: Vec<Option<u16>> = vec![None; self.symbol_count()];
 
         for series in rows.iter().map(|row| self.series(row)) {

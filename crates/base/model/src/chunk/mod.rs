@@ -27,21 +27,28 @@ pub struct Chunk {
     /// The concatenated symbols. Symbol `s` is `text[ends[s-1]..ends[s]]`.
     text: Box<str>,
     symbol_ends: Box<[u32]>,
+    shape: Arc<Shape>,
+    /// The metadata of the series' families.
+    families: Box<[Arc<Metadata>]>,
+    hashes: OnceLock<Box<[u32]>>,
+    origin: Option<Box<Origin>>,
+}
+
+/// Which symbols each series has. Symbols are numbered in their order of appearance, so the replicas of an
+/// application share this part, although their strings differ.
+#[derive(PartialEq, Hash)]
+struct Shape {
     /// The distinct lists of label names, concatenated. Most series share theirs.
     names: Box<[u16]>,
     /// The label values of all series, concatenated.
     values: Box<[u16]>,
     rows: Box<[Row]>,
-    /// The metadata of the series' families.
-    families: Box<[Arc<Metadata>]>,
     /// For each row, the index in `families` plus one, or 0 without metadata. Empty if no row has metadata.
     row_families: Box<[u16]>,
-    hashes: OnceLock<Box<[u32]>>,
-    origin: Option<Box<Origin>>,
 }
 
 /// The location of a series' labels.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Hash)]
 struct Row {
     names_start: u32,
     /// The values start at the end of those of the previous row.
@@ -72,31 +79,31 @@ impl Chunk {
     /// Returns the number of series.
     #[must_use]
     pub fn len(&self) -> usize {
-        self.rows.len()
+        self.shape.rows.len()
     }
 
     /// Returns whether there are no series.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.rows.is_empty()
+        self.shape.rows.is_empty()
     }
 
     /// Returns the series in `row`. Panics if the row is out of bounds.
     #[must_use]
     #[inline]
     pub fn series(&self, row: usize) -> SeriesRef<'_> {
-        let values_start = if row == 0 { 0 } else { self.rows[row - 1].values_end };
-        let Row { names_start, values_end } = self.rows[row];
+        let values_start = if row == 0 { 0 } else { self.shape.rows[row - 1].values_end };
+        let Row { names_start, values_end } = self.shape.rows[row];
 
-        let values = &self.values[values_start as usize..values_end as usize];
-        let names = &self.names[names_start as usize..][..values.len()];
+        let values = &self.shape.values[values_start as usize..values_end as usize];
+        let names = &self.shape.names[names_start as usize..][..values.len()];
         SeriesRef { chunk: self, row: row as u16, names, values }
     }
 
     /// Returns the family metadata of the series in `row`, if the target exposed any.
     #[must_use]
     pub fn metadata(&self, row: usize) -> Option<&Arc<Metadata>> {
-        let number = usize::from(*self.row_families.get(row)?);
+        let number = usize::from(*self.shape.row_families.get(row)?);
         self.families.get(number.checked_sub(1)?)
     }
 
@@ -145,18 +152,19 @@ impl Chunk {
         &self.text[symbol_range(&self.symbol_ends, symbol)]
     }
 
-    /// Returns the heap usage in bytes, excluding the shared metadata.
+    /// Returns the heap usage in bytes, excluding the shared metadata. The shape counts in full, because
+    /// any change can end its sharing.
     #[must_use]
     pub fn heap_bytes(&self) -> usize {
         let indexes = size_of_val(&*self.symbol_ends)
-            + size_of_val(&*self.names)
-            + size_of_val(&*self.values)
-            + size_of_val(&*self.rows);
+            + size_of_val(&*self.shape.names)
+            + size_of_val(&*self.shape.values)
+            + size_of_val(&*self.shape.rows);
         let hashes = 4 * self.hashes.get().map_or(0, |hashes| hashes.len());
         self.text.len()
             + indexes
             + size_of::<Arc<Metadata>>() * self.families.len()
-            + 2 * self.row_families.len()
+            + 2 * self.shape.row_families.len()
             + hashes
     }
 }
@@ -187,6 +195,20 @@ impl<'a> SeriesRef<'a> {
     #[inline]
     pub fn symbols(&self) -> impl ExactSizeIterator<Item = (u16, u16)> + Clone + use<'a> {
         self.names.iter().copied().zip(self.values.iter().copied())
+    }
+
+    /// Returns the chunk to which the symbols refer.
+    #[must_use]
+    pub fn chunk(&self) -> &'a Chunk {
+        self.chunk
+    }
+
+    /// Returns whether another series of the same chunk has the same label names. A chunk stores each list of
+    /// names once, so this compares no strings.
+    #[must_use]
+    #[inline]
+    pub fn shares_names_with(&self, other: SeriesRef<'_>) -> bool {
+        std::ptr::eq(self.names, other.names)
     }
 
     /// Returns the family metadata, if the target exposed any.
@@ -244,6 +266,20 @@ mod tests {
         );
         assert_eq!(chunk.series(0).stable_hash(), chunk.series(0).to_labels().stable_hash());
         assert!(builder.is_empty());
+    }
+
+    #[test]
+    fn replicas_share_their_shape_and_keep_their_labels() {
+        let labels = |pod| [("job", "app"), ("pod", pod)];
+        let [a, b, named_like_job] = ["a", "b", "app"].map(|pod| {
+            let mut builder = ChunkBuilder::default();
+            builder.push(labels(pod).into_iter()).unwrap();
+            builder.finish()
+        });
+
+        assert!(Arc::ptr_eq(&a.shape, &b.shape));
+        assert!(b.series(0).iter().eq(labels("b")));
+        assert!(named_like_job.series(0).iter().eq(labels("app")));
     }
 
     #[test]

@@ -63,7 +63,7 @@ impl<'a> Appender<'a> {
         columns.reset(rows, target.rules.honor_metadata, target.format);
 
         Self {
-            next: target.rows.body_order.first(),
+            next: target.body_order.first(),
             admission: Admission::new(target.claim.budget(), target.copy_cost),
             target,
             columns,
@@ -270,7 +270,7 @@ impl Appender<'_> {
         self.counts.accepted += 1;
         if position < self.rows {
             self.seen += 1;
-            self.next = self.target.rows.body_order.after(position);
+            self.next = self.target.body_order.after(position);
             self.columns.families.record_sample(&self.target.layout, position);
         }
 
@@ -291,7 +291,7 @@ impl Appender<'_> {
             if *rows.texts.get(row)? == text {
                 return Some(row as u32);
             }
-            row = rows.body_order.after(row);
+            row = self.target.body_order.after(row);
         }
         None
     }

@@ -1,12 +1,14 @@
 //! Caches the hashes of the comment runs (HELP, TYPE and others) between a target's series, so that an
 //! unchanged run is skipped without parsing. Exporters write about as many comment lines as samples.
 
+use std::sync::Arc;
+
 use exposition::Comments;
 use model::MetricType;
 use xxhash_rust::xxh3::xxh3_64;
 
 /// One run; 16 bytes.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) struct CommentRun {
     hash: u64,
     /// The row that follows.
@@ -16,10 +18,10 @@ pub(super) struct CommentRun {
     kind: Option<MetricType>,
 }
 
-/// The runs of a target in row order, at most one before each row.
+/// The runs of a target in row order, at most one before each row. Targets with equal runs share them.
 #[derive(Debug, Default)]
 pub(super) struct CommentCache {
-    runs: Vec<CommentRun>,
+    runs: Arc<Vec<CommentRun>>,
 }
 
 impl CommentCache {
@@ -45,23 +47,26 @@ impl CommentCache {
         if learned.is_empty() {
             return;
         }
-        let cached = std::mem::take(&mut self.runs);
-        self.runs = learned.drain(..).chain(cached).collect();
+        self.replace(learned.drain(..).chain(self.runs.iter().copied()).collect());
+    }
+
+    fn replace(&mut self, mut runs: Vec<CommentRun>) {
         // The sort is stable, so a new run replaces a known run of the same row.
-        self.runs.sort_by_key(|run| run.row);
-        self.runs.dedup_by_key(|run| run.row);
-        // A clone has the exact size, whereas an allocator may not shrink a buffer.
-        self.runs = self.runs.clone();
+        runs.sort_by_key(|run| run.row);
+        runs.dedup_by_key(|run| run.row);
+
+        runs.shrink_to_fit();
+        self.runs = model::intern(runs);
     }
 
     /// Renumbers the runs for a new layout, and forgets those whose row has vanished.
     pub(super) fn renumber(&mut self, new_row: impl Fn(u32) -> Option<u32>) {
-        self.runs.retain_mut(|run| new_row(run.row).map(|row| run.row = row).is_some());
-        self.runs.sort_unstable_by_key(|run| run.row);
+        let renumbered = |run: &CommentRun| Some(CommentRun { row: new_row(run.row)?, ..*run });
+        self.replace(self.runs.iter().filter_map(renumbered).collect());
     }
 
     pub(super) fn clear(&mut self) {
-        self.runs = Vec::new();
+        self.runs = Arc::default();
     }
 
     pub(super) fn heap_bytes(&self) -> usize {

@@ -50,7 +50,7 @@ pub(super) fn commit(mut appender: Appender<'_>) -> ScrapeOutput {
         appender.columns.stamps.truncate(appender.rows);
         appender.target.index.end();
         if appender.target.index.has_jumps() {
-            appender.target.rows.body_order = BodyOrder::new(&appender.columns.body_rows, appender.rows);
+            appender.target.body_order = BodyOrder::new(&appender.columns.body_rows, appender.rows);
         }
         appender.target.comment_runs.learn(&mut appender.columns.comment_runs);
     } else {
@@ -189,11 +189,11 @@ impl Appender<'_> {
         self.renumber_rows(&order);
 
         let Self { target, columns, .. } = self;
-        target.rows = Rows {
+        target.rows = model::intern(Rows {
             texts: gather(&order, &target.rows.texts, |number| columns.new_series.texts[number]),
             lens: gather(&order, &target.rows.lens, |number| columns.new_series.lens[number]),
-            body_order: BodyOrder::new(&columns.body_rows, order.len()),
-        };
+        });
+        target.body_order = BodyOrder::new(&columns.body_rows, order.len());
         columns.values = gather(&order, &columns.values, |_| UNSEEN);
         if !columns.stamps.is_empty() {
             columns.stamps = gather(&order, &columns.stamps, |_| SampleStamp::NONE);

@@ -2,6 +2,8 @@
 
 use std::cell::OnceCell;
 
+use std::sync::Arc;
+
 use hashbrown::{HashMap, HashSet};
 use model::{Layout, RowFinder, duplicates};
 
@@ -107,8 +109,9 @@ impl Appender<'_> {
             columns.stamps.resize(columns.values.len(), SampleStamp::NONE);
             columns.stamps[at] = columns.stamps[new_row];
         }
-        self.target.rows.texts[at] = columns.new_series.texts[number as usize];
-        self.target.rows.lens[at] = columns.new_series.lens[number as usize];
+        let rows = Arc::make_mut(&mut self.target.rows);
+        rows.texts[at] = columns.new_series.texts[number as usize];
+        rows.lens[at] = columns.new_series.lens[number as usize];
         self.target.index = SeriesIndex::default();
         self.target.comment_runs.clear();
     }

@@ -23,14 +23,14 @@ use super::session::{Scratch, Session};
 use super::timestamps::SampleStamp;
 use crate::declared_types::DeclaredTypes;
 
-/// The columns that identify the rows of a layout, with one entry per series.
-#[derive(Debug, Default)]
+/// The columns that identify the rows of a layout, with one entry per series. The replicas of an application
+/// share them, which also keeps them in the CPU's cache.
+#[derive(Clone, Debug, Default, PartialEq, Hash)]
 pub(super) struct Rows {
     /// Hashes of the texts.
     pub(super) texts: Vec<u64>,
     /// Lengths of the texts; 0 if longer than 65 535 bytes or of several lines.
     pub(super) lens: Vec<u16>,
-    pub(super) body_order: BodyOrder,
 }
 
 /// A layout without some of its rows.
@@ -48,7 +48,8 @@ pub struct TargetSeries {
     pub(super) labels: Labels,
     pub(super) generated: GeneratedSeries,
     pub(super) layout: Arc<Layout>,
-    pub(super) rows: Rows,
+    pub(super) rows: Arc<Rows>,
+    pub(super) body_order: BodyOrder,
     /// The last explicit timestamp of each row, or [`SampleStamp::NONE`]. Present only if any series has one.
     pub(super) stamps: Option<Box<[SampleStamp]>>,
     /// Present only if `stamps` is not enough to repeat the last samples, or to end their series.
@@ -102,7 +103,8 @@ impl TargetSeries {
             labels,
             generated: GeneratedSeries::default(),
             layout: Arc::default(),
-            rows: Rows::default(),
+            rows: Arc::default(),
+            body_order: BodyOrder::default(),
             stamps: None,
             last_samples: None,
             keeps_all_samples: false,
@@ -206,7 +208,7 @@ impl TargetSeries {
     /// Forgets the series texts, because in another format the same text may be invalid or denote another
     /// series. The series remain known by their labels.
     fn clear_texts(&mut self) {
-        let rows = &mut self.rows;
+        let rows = Arc::make_mut(&mut self.rows);
         // Use distinct values, because they may be inserted into an index.
         (0..).zip(&mut rows.texts).for_each(|(row, text)| *text = row);
         rows.lens.fill(0);
@@ -283,7 +285,7 @@ impl TargetSeries {
         let rows = &self.rows;
         8 * rows.texts.capacity()
             + 2 * rows.lens.capacity()
-            + rows.body_order.heap_bytes()
+            + self.body_order.heap_bytes()
             + self.stamps.as_ref().map_or(0, |stamps| size_of_val(&**stamps))
             + self.last_samples.as_ref().map_or(0, |last| last.bytes())
             + self.index.heap_bytes()
