@@ -8,6 +8,7 @@
 mod cache;
 mod extras;
 mod fill;
+mod label_fields;
 mod outgoing;
 mod request;
 mod rows;

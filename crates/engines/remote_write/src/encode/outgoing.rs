@@ -26,6 +26,11 @@ impl OutgoingLabels {
         self.relabel.is_some()
     }
 
+    /// Returns whether the endpoint has external labels.
+    pub fn has_external(&self) -> bool {
+        !self.external.is_empty()
+    }
+
     /// Calls `visit` for each outgoing label of a series, in name order. Returns false without calling it if
     /// the series is dropped.
     pub fn labels(&self, series: SeriesRef<'_>, mut visit: impl FnMut(&str, &str)) -> bool {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use model::Metadata;
 
+use super::label_fields::LabelFields;
 use super::symbols::{Mark, SymbolTable};
 use super::tally::Tally;
 use super::wire::{self, put_varint};
@@ -61,7 +62,9 @@ impl AddAssign for RowCounts {
 
 /// Reusable encoding buffers.
 pub struct Scratch {
-    /// Labels of a series, encoded.
+    /// The labels of a series in version 1.
+    pub(super) fields: LabelFields,
+    /// The labels of a series in version 2.
     pub(super) labels: Vec<u8>,
     /// Labels of an exemplar, encoded.
     pub(super) exemplar: Vec<u8>,
@@ -178,6 +181,7 @@ impl Default for Scratch {
     fn default() -> Self {
         let [labels, exemplar, uncompressed, compressed, pending] = [(); 5].map(|()| Vec::new());
         Self {
+            fields: LabelFields::default(),
             labels,
             exemplar,
             uncompressed,

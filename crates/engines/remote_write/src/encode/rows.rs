@@ -51,6 +51,7 @@ impl Encoder {
         scratch.uncompressed.clear();
         let mut counts = RowCounts::default();
         let mut next_row = rows.start;
+        let mut previous = None;
         let initial_symbol_bytes = symbols.as_ref().map_or(0, |symbols| symbols.fields().len());
 
         for row in rows {
@@ -62,8 +63,10 @@ impl Encoder {
 
             next_row = row + 1;
             if scope == EncodeScope::All || part.extras.has_details(row) {
+                let row = part.row(row, self.content.exemplars);
                 self.encode_row(
-                    &part.row(row, self.content.exemplars),
+                    &row,
+                    previous.replace(row.series),
                     scope,
                     scratch,
                     symbols.as_deref_mut(),
@@ -77,18 +80,15 @@ impl Encoder {
     fn encode_row(
         &self,
         row: &Row<'_>,
+        previous: Option<SeriesRef<'_>>,
         scope: EncodeScope,
         scratch: &mut Scratch,
         symbols: Option<&mut SymbolTable>,
         counts: &mut RowCounts,
     ) {
-        scratch.labels.clear();
         match symbols {
             None => {
-                if !self
-                    .outgoing
-                    .labels(row.series, |name, value| wire::put_label(&mut scratch.labels, name, value))
-                {
+                if !scratch.fields.encode(&self.outgoing, row.series, previous) {
                     return self.count_dropped(row, scope, counts);
                 }
 
@@ -101,6 +101,7 @@ impl Encoder {
                 row.put_v1(point, scratch, counts);
             }
             Some(symbols) => {
+                scratch.labels.clear();
                 let mark = symbols.mark();
                 let put = |name: &str, value: &str| put_refs(&mut scratch.labels, symbols, [name, value]);
                 if !self.outgoing.labels(row.series, put) {
@@ -181,10 +182,12 @@ impl<'a> ChunkView<'a> {
 }
 
 impl Row<'_> {
-    /// Appends the series in `scratch.labels` with `point`. As in Prometheus, exemplars go into a separate
+    /// Appends the series in `scratch.fields` with `point`. As in Prometheus, exemplars go into a separate
     /// series entry, which allows the sample to come from a template.
     fn put_v1(&self, point: Option<Point<'_>>, scratch: &mut Scratch, counts: &mut RowCounts) {
-        let Scratch { uncompressed, labels, .. } = scratch;
+        let Scratch { uncompressed, fields, .. } = scratch;
+        let labels = fields.bytes();
+
         match point {
             None => {}
             Some(Point::Sample) => wire::put_series(uncompressed, labels, self.value, self.timestamp),
