@@ -13,6 +13,8 @@ const LABEL_SET_BYTES: usize = 192;
 const KNOWN_BYTES: usize = 384;
 /// The additional memory of a target on its owner, while it yields or is down.
 const OWNED_BYTES: usize = 2688;
+/// The buffers of scrapes and requests grow with the first targets, up to about this size.
+const MAX_BUFFER_BYTES: usize = 8 << 20;
 /// All targets together may use the memory limit divided by this.
 const LIMIT_DIVISOR: usize = 2;
 
@@ -136,7 +138,8 @@ impl Allowance {
         let by_usage = used + budget.capacity_for_growth();
 
         // Small targets free little when they yield, so new ones must fit beside the series of the known ones.
-        let projected = budget.used_without_caches() + budget.charged(ChargeKind::UnscrapedTargets);
+        let unscraped = budget.charged(ChargeKind::UnscrapedTargets);
+        let projected = budget.used_without_caches() + unscraped + unscraped.min(MAX_BUFFER_BYTES);
         let headroom = budget.percent(Pressure::RejectState.threshold()).saturating_sub(projected);
 
         // A large job cannot displace a small one, but hundreds of small ones must not exceed the limit.
@@ -205,7 +208,7 @@ mod tests {
             let jobs = Vec::from_iter((0..count).map(|_| job(&BUDGET, label_sets, 1)));
             let bytes = jobs.iter().map(|job| job.kept * OWNED_BYTES).sum();
 
-            assert!((BUDGET.percent(20)..BUDGET.percent(25)).contains(&bytes), "{count} jobs: {bytes}");
+            assert!((BUDGET.percent(12)..BUDGET.percent(15)).contains(&bytes), "{count} jobs: {bytes}");
         }
     }
 
