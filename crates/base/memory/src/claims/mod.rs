@@ -37,6 +37,9 @@ const FLOOR_PERCENT: u8 = 40;
 const CEILING_PERCENT: u8 = 88;
 /// Claims may have the limit divided by this at any usage.
 const GUARANTEED_DIVISOR: usize = 64;
+/// A claim up to this size is always granted. It is mostly the target itself, which stays in memory to report
+/// `up`, so all such targets would yield without ending the shortage. Scrape jobs bound their number instead.
+const MAX_EXEMPT_BYTES: usize = 5 << 10;
 
 /// Among jobs of equal rank, the claim with the highest rank yields first: the largest, and among those of
 /// similar size the newest.
@@ -184,7 +187,8 @@ impl Ledger {
             let mut granted = 0;
             self.denied = 0;
             for (_, entry) in claims {
-                entry.is_granted = granted + entry.demand <= capacity.for_claim_of(entry.held);
+                entry.is_granted = entry.demand <= MAX_EXEMPT_BYTES
+                    || granted + entry.demand <= capacity.for_claim_of(entry.held);
                 if entry.is_granted {
                     granted += entry.demand;
                 } else {
@@ -321,7 +325,8 @@ impl Claim {
         let is_safe = budget.used_without_caches() < budget.percent(CEILING_PERCENT)
             || total <= budget.share(GUARANTEED_DIVISOR);
 
-        let is_granted = is_safe && (fits || self.displaces_another(&ledger, bytes));
+        let is_granted =
+            bytes <= MAX_EXEMPT_BYTES || is_safe && (fits || self.displaces_another(&ledger, bytes));
         let grant = if is_granted { Grant::Granted } else { Grant::Denied };
         self.update(&mut ledger, bytes, grant);
         is_granted

@@ -161,3 +161,16 @@ fn series_below_their_floor_grow_until_all_state_stops_growing() {
 
     assert_eq!(process.budget.used(), process.budget.percent(Pressure::RejectState.threshold()));
 }
+
+#[test]
+fn target_with_a_few_series_does_not_yield() {
+    let mut process = Process::new(1);
+    process.other_mib = 900;
+    process.targets.extend((0..5000).map(|_| (4500, process.budget.claim())));
+    process.add(1, 20);
+
+    let up = process.run(3);
+
+    assert_eq!(up.iter().position(|is_up| !is_up), Some(5000));
+    assert_eq!(process.budget.claim_totals().yielding, 1);
+}
