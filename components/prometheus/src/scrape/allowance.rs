@@ -1,8 +1,11 @@
 //! Limits the targets of all jobs to what the memory budget can hold even without any series.
 
+use std::time::{Duration, Instant};
+
 use cluster::Cluster;
 use component::{HealthCause, Setup, Targets};
 use memory::{Budget, Charge, ChargeKind, Pressure, Restriction};
+use parking_lot::Mutex;
 
 use super::admitted::AdmittedTargets;
 use super::{Arguments, replica};
@@ -17,6 +20,8 @@ const OWNED_BYTES: usize = 2688;
 const MAX_BUFFER_BYTES: usize = 8 << 20;
 /// All targets together may use the memory limit divided by this.
 const LIMIT_DIVISOR: usize = 2;
+/// The time between the warnings of all jobs together. A shortage affects hundreds of monitors at once.
+const WARNING_INTERVAL: Duration = Duration::from_secs(300);
 
 /// The part of a job's targets that the node keeps.
 pub(super) struct Allowance {
@@ -30,7 +35,6 @@ pub(super) struct Allowance {
     distinct: usize,
     /// How many targets of all replicas this node has scraped.
     scraped: usize,
-    has_warned: bool,
 }
 
 /// The memory on this node, for all replicas.
@@ -57,7 +61,6 @@ impl Allowance {
             kept: 0,
             distinct: 0,
             scraped: 0,
-            has_warned: false,
         }
     }
 
@@ -98,10 +101,8 @@ impl Allowance {
     }
 
     /// Describes the omitted targets, if there are any, and reports the restriction.
-    pub(super) fn report(&mut self, arguments: &Arguments, setup: &Setup) -> Option<(HealthCause, String)> {
+    pub(super) fn report(&self, arguments: &Arguments, setup: &Setup) -> Option<(HealthCause, String)> {
         let wanted = arguments.targets.0.len();
-        self.has_warned &= self.kept < wanted;
-
         (self.kept < wanted).then(|| {
             self.budget.restrict(Restriction::Yielding);
 
@@ -112,12 +113,13 @@ impl Allowance {
             let bytes = (wanted - self.kept) * mean;
 
             let message = format!(
-                "only {} of {wanted} targets fit into memory, and the others need about {} MiB plus their \
-                 series; raise --memory.limit, add nodes, or discover fewer targets with selectors",
+                "only {} of {wanted} targets fit into memory, counting duplicates, and the others need about \
+                 {} MiB plus their series; raise --memory.limit, add nodes, or \
+                 discover fewer targets with selectors",
                 self.kept,
                 bytes.div_ceil(1 << 20)
             );
-            if !std::mem::replace(&mut self.has_warned, true) {
+            if is_warning_due() {
                 tracing::warn!(component_id = setup.id(), detail = message, "omitting targets");
             }
             (HealthCause::OmittedTargets { bytes }, message)
@@ -150,6 +152,17 @@ impl Allowance {
             None => available / used.div_ceil(self.kept.max(1)),
         }
     }
+}
+
+fn is_warning_due() -> bool {
+    static WARNED_AT: Mutex<Option<Instant>> = Mutex::new(None);
+
+    let mut warned_at = WARNED_AT.lock();
+    let is_due = warned_at.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL);
+    if is_due {
+        *warned_at = Some(Instant::now());
+    }
+    is_due
 }
 
 impl Cost {
