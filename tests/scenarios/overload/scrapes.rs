@@ -214,7 +214,7 @@ pub async fn backlog(limit_mib: usize) {
 /// The formula of docs/operate/sizing.md for replicas. `label_bytes` are those that differ between
 /// the series of a target.
 fn predicted_bytes(targets: usize, series: usize, label_bytes: usize) -> f64 {
-    ((16 << 20) + targets * (6 << 10) + series * (35 + 3 * label_bytes / 2)) as f64
+    ((16 << 20) + targets * (4 << 10) + series * (35 + 3 * label_bytes / 2)) as f64
 }
 
 async fn assert_prediction(targets: usize, series_per_target: usize, label_bytes: usize) {
