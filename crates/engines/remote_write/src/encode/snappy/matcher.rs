@@ -68,7 +68,7 @@ impl<'a> Matcher<'a> {
     /// Returns the match with the largest saving, if that saving is sufficient.
     pub fn find(&self, at: usize) -> Option<Match> {
         let mut next = self.heads[self.slot(at)?];
-        let mut best = Match { offset: WINDOW, len: 0 };
+        let mut best = Match::NONE;
         for _ in 0..MAX_STEPS {
             let Some(link) = next.checked_sub(1).map(|index| self.links[index as usize]) else { break };
             let position = link.position as usize;

@@ -88,21 +88,30 @@ pub(super) fn compress(text: &[Symbol]) -> Block {
     let mut matcher = Matcher::new(text);
     let mut at = 0;
     let mut literal = 0;
+    // The match that ends at `literal`. It is not written yet, because the next one may shorten it.
+    let mut previous = Match::NONE;
 
     while at < text.len() {
-        let Some(matched) = matcher.find(at) else {
+        let Some(mut matched) = matcher.find(at) else {
             matcher.insert(at);
             at += 1;
             continue;
         };
 
+        let end = at + matched.len;
+        matcher.insert_copy(at..end);
+        if literal == at {
+            matched.absorb_last_copy(&mut previous, &text[..at]);
+        }
+
+        block.put_copy(previous);
         block.put_literal(&text[literal..at]);
-        block.put_copy(matched);
-        matcher.insert_copy(at..at + matched.len);
-        at += matched.len;
-        literal = at;
+        previous = matched;
+        at = end;
+        literal = end;
     }
 
+    block.put_copy(previous);
     block.put_literal(&text[literal..]);
     block
 }
@@ -115,6 +124,25 @@ struct Match {
 }
 
 impl Match {
+    const NONE: Self = Self { offset: WINDOW, len: 0 };
+
+    /// Extends this match backwards over the last copy of the adjacent `previous` one, if both cover it.
+    /// Labels are longer than [`MAX_COPY`], so many matches end in a copy of a few symbols. `before` is the
+    /// text up to this match.
+    fn absorb_last_copy(&mut self, previous: &mut Self, before: &[Symbol]) {
+        let len = previous.len % MAX_COPY;
+        let shortened = Self { len: previous.len - len, ..*previous };
+        let extended = Self { len: self.len + len, ..*self };
+
+        // At equal cost, the next match may in turn absorb the last copy of this one.
+        let is_no_larger = shortened.gain() + extended.gain() >= previous.gain() + self.gain();
+        let last_copy = &before[before.len() - len..];
+        if is_no_larger && before[..before.len() - self.offset].ends_with(last_copy) {
+            *previous = shortened;
+            *self = extended;
+        }
+    }
+
     /// Returns the bytes saved compared with a literal.
     fn gain(self) -> isize {
         self.len as isize - copy_cost(self.offset, self.len) as isize

@@ -97,6 +97,18 @@ fn copies_of_every_length_and_distance_round_trip() {
 }
 
 #[test]
+fn adjacent_matches_need_no_copy_for_their_common_part() {
+    let name: Vec<Symbol> = (128..).take(MAX_COPY).map(Symbol::byte).collect();
+    let common = symbols("job=node,");
+    let rest = symbols("mode=softirq,zone=b");
+    let earlier = [&name[..], &common, &[Symbol::HOLE], &common, &rest, &[Symbol::HOLE]].concat();
+
+    let text = [&earlier[..], &name, &common, &rest].concat();
+
+    assert_eq!(check(&text) - check(&earlier), 6, "two copies of three bytes");
+}
+
+#[test]
 fn holes_are_never_copied() {
     let run = [Symbol::byte(1), Symbol::HOLE, Symbol::HOLE, Symbol::byte(2), Symbol::byte(3)];
     check(&run.repeat(50));
