@@ -278,8 +278,7 @@ impl Sender {
         }
         // Reserve the gRPC frame header: the compression flag and the message length.
         let header_len = if *wire_format == WireFormat::Grpc { grpc::HEADER_SIZE } else { 0 };
-        let mut body = Vec::with_capacity(header_len + uncompressed.len());
-        body.resize(header_len, 0);
+        let mut body = vec![0; header_len];
         encoding
             .compress(&uncompressed, *level, &mut body)
             .map_err(|error| format!("compression failed: {error}"))?;
@@ -291,6 +290,9 @@ impl Sender {
             let header = grpc::frame_header(payload, body.len() - header_len);
             body[..header_len].copy_from_slice(&header);
         }
+
+        // The compressor needed capacity for the worst case, and the body is kept until it is delivered.
+        body.shrink_to_fit();
         Ok(body.into())
     }
 
