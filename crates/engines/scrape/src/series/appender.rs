@@ -131,7 +131,7 @@ impl Visitor for Appender<'_> {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     fn sample(&mut self, row: u32, value: f64, timestamp: Option<i64>) -> Result<(), SeriesError> {
         self.put_sample(row, value, value.to_bits(), timestamp);
         Ok(())
@@ -242,7 +242,8 @@ impl Visitor for Appender<'_> {
 
 impl Appender<'_> {
     /// Stores a value in its row. `bits` distinguishes it from other values of the series.
-    #[inline]
+    // A call per sample costs as much as the body, and a plain hint is ignored with several parsers.
+    #[inline(always)]
     fn put_sample(&mut self, row: u32, value: f64, bits: u64, timestamp: Option<i64>) {
         self.counts.scraped += 1;
         let timestamp = timestamp.filter(|_| self.target.rules.honor_timestamps);

@@ -38,7 +38,7 @@ impl CommentCache {
         if xxh3_64(rest.get(..len)?) != run.hash {
             return None;
         }
-        *next = (*next + 1) % self.runs.len();
+        *next = if *next + 1 == self.runs.len() { 0 } else { *next + 1 };
         Some(Comments { len, lines: u64::from(run.lines), kind: run.kind })
     }
 
