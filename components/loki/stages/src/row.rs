@@ -257,6 +257,7 @@ impl<'a> RowLabels<'a> {
         }
     }
 
+    #[inline]
     pub fn set(&mut self, name: impl Into<Text<'a>>, value: impl Into<Text<'a>>) {
         let (name, value) = (name.into(), value.into());
         match self.changes.iter_mut().find(|(existing, _)| *existing == name) {
