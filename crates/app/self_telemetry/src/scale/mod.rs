@@ -20,9 +20,9 @@ use series_memory::SeriesMemory;
 
 /// The memory of a node without targets, with a margin for queues and discovery.
 const BASE_BYTES: f64 = 100.0 * 1_048_576.0;
-/// One and a half times the memory of a series in the `kubernetes` benchmark (docs/performance.md).
+/// About twice the anonymous memory of a series in the `kubernetes` benchmark (docs/performance.md).
 const SERIES_BYTES: f64 = 320.0;
-/// The CPU seconds budgeted per sample: more than twice its cost in that benchmark.
+/// The CPU seconds budgeted per sample: 1.7 times its cost in that benchmark, at an interval of 10 s.
 const SAMPLE_SECONDS: f64 = 1.0 / 350_000.0;
 /// Below this load, a node's targets are not the cause of its memory pressure. Every node keeps the list of
 /// all targets, for example, so more nodes would not relieve it.
