@@ -56,7 +56,7 @@ pub struct Endpoint {
     /// 1.0 and tries 2.0 again after an hour.
     #[syntax(default = MESSAGE_1_0.to_owned())]
     pub protobuf_message: String,
-    /// Request compression: `snappy`, or `zstd`, which needs less than half of the bytes. Falls back to
+    /// Request compression: `snappy`, or `zstd`, which needs about half of the bytes. Falls back to
     /// `snappy` if the server does not accept `zstd`. Not available in Alloy.
     #[syntax(default = "snappy".to_owned())]
     pub compression: String,
