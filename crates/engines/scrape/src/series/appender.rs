@@ -242,7 +242,7 @@ impl Visitor for Appender<'_> {
 
 impl Appender<'_> {
     /// Stores a value in its row. `bits` distinguishes it from other values of the series.
-    // A call per sample costs as much as the body, and a plain hint is ignored with several parsers.
+    // This runs for each sample, and the compiler ignores a plain hint because there are several parsers.
     #[inline(always)]
     fn put_sample(&mut self, row: u32, value: f64, bits: u64, timestamp: Option<i64>) {
         self.counts.scraped += 1;

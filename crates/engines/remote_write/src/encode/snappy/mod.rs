@@ -127,7 +127,7 @@ impl Match {
     const NONE: Self = Self { offset: WINDOW, len: 0 };
 
     /// Extends this match backwards over the last copy of the adjacent `previous` one, if both cover it.
-    /// Labels are longer than [`MAX_COPY`], so many matches end in a copy of a few symbols. `before` is the
+    /// Label sets often exceed [`MAX_COPY`], so many matches end in a short copy. `before` is the
     /// text up to this match.
     fn absorb_last_copy(&mut self, previous: &mut Self, before: &[Symbol]) {
         let len = previous.len % MAX_COPY;
