@@ -54,7 +54,7 @@ jobs:
         if: github.event_name == 'schedule'
         run: |
           apt-get install -y -qq --no-install-recommends default-jdk-headless maven wine wine64 gcc-mingw-w64-x86-64-win32 \
-            e2fsprogs mmdebstrap qemu-system-x86 qemu-user cmake python3-pip
+            g++-mingw-w64-x86-64-win32 e2fsprogs mmdebstrap qemu-system-x86 qemu-user cmake npm python3-pip
           cargo xtask test --full
       - uses: actions/upload-artifact@v4
         with:

@@ -22,6 +22,14 @@ pub const WINDOWS: &str = "x86_64-pc-windows-gnu";
 const MACOS: &str = "aarch64-apple-darwin";
 const TARGETS: [&str; 4] = [LINUX_AMD64, LINUX_ARM64, WINDOWS, MACOS];
 
+/// The compilers for Windows, each with its Debian package.
+pub const MINGW: [(&str, &str); 2] = [
+    ("x86_64-w64-mingw32-gcc", "gcc-mingw-w64-x86-64-win32"),
+    ("x86_64-w64-mingw32-g++", "g++-mingw-w64-x86-64-win32"),
+];
+/// The programs that build librdkafka and OpenSSL for another target, each with its Debian package.
+pub const BUILD_TOOLS: [(&str, &str); 3] = [("cmake", "cmake"), ("make", "make"), ("perl", "perl")];
+
 /// The location of the standard library's source in a sysroot.
 const SOURCE: &str = "lib/rustlib/src";
 
@@ -57,16 +65,16 @@ pub fn check(targets: &[String]) -> Result<()> {
 pub fn require(target: &str, prerequisites: &mut Prerequisites) -> Result<()> {
     ensure!(TARGETS.contains(&target), "unknown target `{target}`; the targets are {}", TARGETS.join(", "));
     if target == WINDOWS {
-        prerequisites.system("x86_64-w64-mingw32-gcc", "gcc-mingw-w64-x86-64-win32");
-        prerequisites.system("x86_64-w64-mingw32-g++", "g++-mingw-w64-x86-64-win32");
+        for (program, package) in MINGW {
+            prerequisites.system(program, package);
+        }
     } else {
         prerequisites.tool("cargo-zigbuild");
         prerequisites.tool("zig");
     }
     if target != MACOS {
-        // librdkafka is built with CMake for these targets, and OpenSSL with Perl and Make.
-        for program in ["cmake", "make", "perl"] {
-            prerequisites.system(program, program);
+        for (program, package) in BUILD_TOOLS {
+            prerequisites.system(program, package);
         }
     }
 

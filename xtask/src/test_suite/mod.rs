@@ -11,7 +11,6 @@ use std::process::Stdio;
 
 use anyhow::{Context as _, Result, ensure};
 
-use self::needs::Need;
 pub use self::selection::{Selection, Tier};
 use crate::summary::{Outcome, Summary, TestResult};
 use crate::{hosts, run, tools, windows, workspace};
@@ -78,8 +77,7 @@ pub fn run_selected(selection: &Selection) -> Result<Summary> {
 
     let mut needs = needs::of_tests(selection.tier, &tests);
     if selection.is_everything() {
-        let programs = windows::TOOLS.into_iter().chain(hosts::TOOLS);
-        needs.extend(programs.map(|(program, package)| Need::Program(program, package)));
+        needs.extend(needs::of_other_platforms());
     }
     let environment = needs::provide(&needs)?;
 

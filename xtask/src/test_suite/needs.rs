@@ -9,7 +9,7 @@ use anyhow::{Context as _, Result};
 
 use super::selection::Tier;
 use crate::tools::Prerequisites;
-use crate::{debian, run, tools, upgrade};
+use crate::{cross, debian, hosts, run, tools, upgrade, windows};
 
 /// Environment variables with the paths of installed programs.
 pub type Environment = Vec<(&'static str, PathBuf)>;
@@ -115,6 +115,12 @@ pub fn of_tests(tier: Tier, tests: &[String]) -> BTreeSet<Need> {
         Tier::Gate => needs.filter(|need| *need != Need::OptimizedCollector).collect(),
         Tier::Full => needs.collect(),
     }
+}
+
+/// Returns the needs of `cargo xtask windows` and `cargo xtask hosts`, which start hours into the full tier.
+pub fn of_other_platforms() -> impl Iterator<Item = Need> {
+    let programs = [&windows::TOOLS[..], &hosts::TOOLS, &cross::MINGW, &cross::BUILD_TOOLS].concat();
+    programs.into_iter().map(|(program, package)| Program(program, package))
 }
 
 /// Checks what the machine must provide, and then installs the rest under the target directory.
@@ -229,6 +235,25 @@ mod tests {
 
         assert!(needs(Tier::Full, test).contains(&Need::OptimizedCollector));
         assert!(!needs(Tier::Gate, test).contains(&Need::OptimizedCollector));
+    }
+
+    #[test]
+    fn weekly_workflow_installs_the_programs_of_the_full_tier() {
+        const IN_IMAGE: [&str; 2] = ["openssl", "python3"];
+
+        let read = |path| std::fs::read_to_string(run::root().join(path)).unwrap();
+        let scripts = read(".github/workflows/ci.yml") + &read(".ci/run");
+        let words: BTreeSet<&str> = scripts.split([' ', '\n', ':', ',']).chain(IN_IMAGE).collect();
+
+        let of_all_tests = NEEDS.iter().flat_map(|(_, needs)| needs.iter().copied());
+        let mut missing = BTreeSet::new();
+        for need in of_all_tests.chain(of_other_platforms()) {
+            if let Program(_, packages) = need {
+                missing.extend(packages.split(' ').filter(|package| !words.contains(package)));
+            }
+        }
+
+        assert_eq!(missing, BTreeSet::new());
     }
 
     #[test]
