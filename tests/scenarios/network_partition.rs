@@ -8,7 +8,7 @@ use std::process::Stdio;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use crate::support::{collector, debian_program, prometheus_program, sleep_secs, wait_until};
-use loadtest::process::Process;
+use loadtest::process::{Process, Signal};
 use serde_json::Value;
 use tokio::process::{Child, Command};
 
@@ -94,12 +94,18 @@ impl TestNetwork {
         );
     }
 
+    /// Runs nftables commands in a node's namespace.
+    async fn nft(&self, node: usize, commands: &str) {
+        let status = self.in_node(node).args(["/usr/sbin/nft", commands]).status().await.unwrap();
+        assert!(status.success());
+    }
+
     fn start(&self, node: usize, policy: &str, dir: &Path) -> Process {
         let mut command = self.in_node(node);
         let peers = (1..=NODES).map(|peer| format!("10.77.0.{peer}:12345")).collect::<Vec<_>>().join(",");
         command
             .arg(collector())
-            .args(["join", "--cluster.insecure"])
+            .args(["join", "--cluster.insecure", "--stability.level=experimental"])
             .arg(format!("--cluster.partition-policy={policy}"));
         command.arg(format!("--peers={peers}")).arg(format!("--cluster.wait-for-size={NODES}"));
         command
@@ -236,6 +242,9 @@ async fn isolated_node_stops_before_majority_takes_over_and_rejoins() {
 }
 
 /// Returns a configuration whose targets are all on the machine of node 1.
+///
+/// A majority without the site writes `up = 0`, so every scrape of the site has samples that are out of
+/// order. Prometheus stores the rest of such a request only with remote write 2.0 (ADR 67).
 fn site_config() -> String {
     let target = |number| {
         format!(r#"{{"__address__" = "10.77.0.1:9100", "__param_n" = "{number}", "instance" = "{number}"}}"#)
@@ -253,7 +262,10 @@ prometheus.scrape "site" {{
 }}
 
 prometheus.remote_write "default" {{
-    endpoint {{ url = "http://{PROMETHEUS}/api/v1/write" }}
+    endpoint {{
+        url              = "http://{PROMETHEUS}/api/v1/write"
+        protobuf_message = "io.prometheus.write.v2.Request"
+    }}
 }}
 "#
     )
@@ -261,6 +273,36 @@ prometheus.remote_write "default" {{
 
 #[tokio::test(flavor = "multi_thread")]
 async fn samples_of_a_site_that_was_cut_off_arrive_before_those_of_its_next_owners() {
+    assert_backlog_of_site_is_stored(1, async |network, _| network.set_link(1, "up").await).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn scrape_that_ends_after_the_merge_does_not_overtake_the_backlog_of_a_site() {
+    const BLOCK_RECEIVER: &str = "add table ip late; \
+        add chain ip late input { type filter hook input priority 0; }; \
+        add rule ip late input iifname eth0 tcp dport 9090 drop";
+
+    assert_backlog_of_site_is_stored(NODES, async |network, exporter| {
+        network.nft(NODES, BLOCK_RECEIVER).await;
+        exporter.signal(Signal::Pause);
+        network.set_link(NODES, "up").await;
+
+        wait_until("the node at the receiver drops its duplicates", Duration::from_secs(30), || async {
+            network.targets(NODES).await.is_some_and(|count| count < TARGETS / 2)
+        })
+        .await;
+        exporter.signal(Signal::Resume);
+
+        // Samples that are not held are sent within the batch deadline of 5 s.
+        sleep_secs(6).await;
+        network.nft(NODES, "delete table ip late").await;
+    })
+    .await;
+}
+
+/// Cuts off the machine of the targets or that of the receiver. `heal` gets the process of the targets, and
+/// ends the partition.
+async fn assert_backlog_of_site_is_stored(isolated: usize, heal: impl AsyncFnOnce(&TestNetwork, &Process)) {
     if !crate::support::has_network_namespaces().await {
         return;
     }
@@ -272,23 +314,24 @@ async fn samples_of_a_site_that_was_cut_off_arrive_before_those_of_its_next_owne
     let mut command = network.in_node(1);
     command.arg(debian_program("prometheus-node-exporter"));
     command.args(["--collector.disable-defaults", "--collector.loadavg", "--web.disable-exporter-metrics"]);
-    let _exporter = Process::spawn("exporter", command, &dir.path().join("exporter.log")).unwrap();
+    let exporter = Process::spawn("exporter", command, &dir.path().join("exporter.log")).unwrap();
 
     wait_until("all targets are stored", Duration::from_secs(60), || async {
         network.count_series("node_load1").await == Some(TARGETS)
     })
     .await;
 
-    network.set_link(1, "down").await;
+    network.set_link(isolated, "down").await;
     wait_until("each side has all targets", Duration::from_secs(30), || async {
-        network.targets(1).await == Some(TARGETS) && network.targets_of(2..=NODES).await == Some(TARGETS)
+        network.targets(isolated).await == Some(TARGETS)
+            && network.targets_of(1..=NODES).await == Some(2 * TARGETS)
     })
     .await;
     sleep_secs(12).await;
 
     // The backlog is sent oldest first, so its end is the part that newer samples overtake.
     let healed_at = UNIX_EPOCH.elapsed().unwrap().as_secs();
-    network.set_link(1, "up").await;
+    heal(&network, &exporter).await;
 
     // Eight seconds have four scrapes. A late timestamp can cross the edge of one range, but not of both.
     let is_complete = |end: u64| format!("count_over_time(node_load1[8s] @ {end}) == 4");

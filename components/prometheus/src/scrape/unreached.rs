@@ -66,7 +66,7 @@ struct Failure {
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Phase {
-    /// The previous owner has crashed, so the target may have been failing for any time.
+    /// The target may have been failing for any time, as after a crash of its previous owner.
     Unknown,
     FailingSince(Instant),
     /// The target works again, and its samples wait for the lost nodes.
@@ -99,7 +99,7 @@ struct HandoverState {
 pub(super) struct UnreachedTargets {
     sink: Arc<dyn Consume<Samples>>,
     membership: Arc<dyn Membership>,
-    /// These two are by key, and have only keys that this node holds.
+    /// These two are by key, and have only keys that this node holds or whose last scrape waits.
     failures: Arc<Mutex<HashMap<u64, Failure>>>,
     /// The time of the last batch, or of the acquisition.
     last_batches: Arc<Mutex<PackedMap<u64, Instant>>>,
@@ -153,7 +153,8 @@ impl UnreachedTargets {
         let now = Instant::now();
 
         let previous = self.last_batches.lock().get_mut(&batch.source).map(|at| std::mem::replace(at, now));
-        if let Some(previous) = previous.filter(|at| now - *at > 2 * interval + MAX_BATCH_DELAY) {
+        let Some(previous) = previous else { return self.observe_dropped(batch, interval) };
+        if now - previous > 2 * interval + MAX_BATCH_DELAY {
             self.record_failure(batch.source, interval, previous);
         }
 
@@ -162,7 +163,7 @@ impl UnreachedTargets {
             self.record_failure(batch.source, interval, now);
             return false;
         }
-        if batch.values.iter().all(|value| is_stale(*value)) {
+        if has_only_markers(batch) {
             return false;
         }
 
@@ -181,6 +182,22 @@ impl UnreachedTargets {
             failures.remove(&batch.source);
         }
         needs_hold
+    }
+
+    /// Returns whether the batch of a key that this node has dropped must wait.
+    ///
+    /// When a partition heals, one side drops each key at once. A scrape that was waiting for the network
+    /// then succeeds, and would overtake the whole backlog of the other side.
+    fn observe_dropped(&self, batch: &Batch, interval: Duration) -> bool {
+        let follows_merge = self.membership.has_merged_within(REJOIN_TIME + interval);
+        if !follows_merge || has_only_markers(batch) || self.tracks(batch.source) {
+            return false;
+        }
+
+        let mut failure = Failure::new(Phase::Unknown);
+        failure.add(self.membership.silent_nodes().into_iter().map(|(name, _)| name));
+        self.failures.lock().insert(batch.source, failure);
+        true
     }
 
     /// Records that the scrapes of `key` have failed since `start`.
@@ -240,6 +257,10 @@ impl UnreachedTargets {
             queue.resume(key);
         });
     }
+}
+
+fn has_only_markers(batch: &Batch) -> bool {
+    batch.values.iter().all(|value| is_stale(*value))
 }
 
 impl SourceState for UnreachedTargets {
@@ -379,7 +400,10 @@ mod tests {
             };
 
             let events = Arc::new(Events::default());
-            Self { targets: UnreachedTargets::new(events.clone(), Arc::new(site)), events }
+            let targets = UnreachedTargets::new(events.clone(), Arc::new(site));
+            targets.on_acquired(1, &StartReason::Free { left: None });
+
+            Self { targets, events }
         }
 
         /// Returns the events of batches that are six seconds apart.
@@ -453,12 +477,30 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
+    async fn scrape_that_ends_after_its_key_has_returned_to_the_site_waits() {
+        let owner = Owner::new(9, 5);
+        owner.events(&[FAILED]).await;
+        owner.targets.forget(1);
+
+        assert_eq!(owner.events(&[SCRAPED]).await, "batch pause batch pause resume");
+        assert!(!owner.targets.tracks(1));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn last_scrape_of_a_deleted_target_neither_waits_nor_leaves_state() {
+        let owner = Owner::new(9, 600);
+        owner.targets.forget(1);
+
+        assert_eq!(owner.events(&[FAILED]).await, "batch");
+        assert!(!owner.targets.tracks(1));
+    }
+
+    #[tokio::test(start_paused = true)]
     async fn discarded_scrapes_count_as_a_failure() {
         let cases = [(600, "batch pause batch"), (40, "batch pause batch pause resume")];
 
         for (rejoin_after, expected) in cases {
             let owner = Owner::new(0, rejoin_after);
-            owner.targets.on_acquired(1, &StartReason::Free { left: None });
             owner.events(&[SCRAPED]).await;
 
             sleep(Duration::from_secs(40)).await;
