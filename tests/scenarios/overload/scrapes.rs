@@ -211,15 +211,39 @@ pub async fn backlog(limit_mib: usize) {
     .await;
 }
 
-/// The formula of docs/operate/sizing.md for replicas. `label_bytes` are those that differ between
-/// the series of a target.
+/// How the pages of the targets relate.
+#[derive(Clone, Copy, Debug)]
+enum Pages {
+    /// All targets have the same series.
+    Equal,
+    /// Each target has its own label values.
+    Distinct,
+}
+
+impl Pages {
+    /// Serves the targets of [`discover`].
+    async fn serve(self, series: usize, label_bytes: usize) -> Server {
+        match self {
+            Self::Equal => text_target(page(series, label_bytes, 0)).await,
+            Self::Distinct => {
+                Server::start(move |request| {
+                    let number = request.uri().path()[1..].parse().unwrap();
+                    text_response(page(series, label_bytes, number))
+                })
+                .await
+            }
+        }
+    }
+}
+
+/// The formula of docs/operate/sizing.md. `label_bytes` are those that differ between the series of a target.
 fn predicted_bytes(targets: usize, series: usize, label_bytes: usize) -> f64 {
     ((16 << 20) + targets * (4 << 10) + series * (35 + 3 * label_bytes / 2)) as f64
 }
 
-async fn assert_prediction(targets: usize, series_per_target: usize, label_bytes: usize) {
+async fn assert_prediction(pages: Pages, targets: usize, series_per_target: usize, label_bytes: usize) {
     let rig = Rig::start(1024, CONFIG).await;
-    let target = text_target(page(series_per_target, label_bytes, 0)).await;
+    let target = pages.serve(series_per_target, label_bytes).await;
     let series = targets * series_per_target;
 
     rig.run(async {
@@ -244,13 +268,22 @@ async fn assert_prediction(targets: usize, series_per_target: usize, label_bytes
 
 #[tokio::test(flavor = "multi_thread")]
 async fn sizing_formula_predicts_the_usage() {
-    assert_prediction(200, 1000, 50).await;
+    assert_prediction(Pages::Equal, 200, 1000, 50).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "cargo xtask test --full overload"]
 async fn sizing_formula_predicts_the_usage_of_other_shapes() {
-    assert_prediction(1500, 1000, 20).await;
-    assert_prediction(10_000, 20, 20).await;
-    assert_prediction(10, 50_000, 150).await;
+    assert_prediction(Pages::Equal, 1500, 1000, 20).await;
+    assert_prediction(Pages::Equal, 10_000, 20, 20).await;
+    assert_prediction(Pages::Equal, 10, 50_000, 150).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "cargo xtask test --full overload"]
+async fn sizing_formula_predicts_the_usage_of_distinct_pages() {
+    assert_prediction(Pages::Distinct, 500, 1000, 50).await;
+    assert_prediction(Pages::Distinct, 1500, 1000, 20).await;
+    assert_prediction(Pages::Distinct, 10_000, 20, 20).await;
+    assert_prediction(Pages::Distinct, 10, 50_000, 150).await;
 }
