@@ -339,7 +339,7 @@ impl Cluster {
     }
 
     /// Returns the nodes that this node saw being lost within the last hour and that have not returned or
-    /// left since.
+    /// left since. A node that returns stays in this list until it is among the [`Self::peers`].
     #[must_use]
     pub fn lost_nodes(&self) -> Vec<LostNode> {
         self.shared.node.status.lost_nodes()

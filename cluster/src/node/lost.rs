@@ -5,6 +5,7 @@ use std::{collections::BTreeMap, net::SocketAddr, time::Duration};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
+use super::peer::Peer;
 use crate::{
     membership::{Backlogs, table::Change},
     ownership::Name,
@@ -57,16 +58,27 @@ impl LostNodes {
                 };
                 lost.insert(identity.name.clone(), loss);
             }
-            Change::Joined(identity) | Change::Left(identity) | Change::Replaced { new: identity, .. } => {
+            Change::Left(identity) => {
                 lost.remove(&identity.name);
             }
-            Change::Updated(_) | Change::Superseded(_) => {}
+            Change::Joined(_) | Change::Replaced { .. } | Change::Updated(_) | Change::Superseded(_) => {}
         }
 
         if lost.len() > MAX_LOST
             && let Some(oldest) = lost.iter().min_by_key(|(_, loss)| loss.at).map(|(name, _)| name.clone())
         {
             lost.remove(&oldest);
+        }
+    }
+
+    /// Removes the nodes that are among the published `peers`.
+    ///
+    /// The peers are published some time after a join. If the join itself removed a node, it would be in
+    /// neither list meanwhile, and newer samples would not wait for its backlog.
+    pub(super) fn remove_returned(&self, peers: &[Peer]) {
+        let mut lost = self.0.lock();
+        for peer in peers.iter().filter(|peer| !peer.is_self) {
+            lost.remove(peer.name.as_str());
         }
     }
 
@@ -100,10 +112,10 @@ mod tests {
     }
 
     #[test]
-    fn lost_node_is_listed_for_an_hour_or_until_it_returns() {
+    fn lost_node_is_listed_for_an_hour_or_until_it_leaves() {
         let lost = LostNodes::default();
         let start = Instant::now();
-        for name in ["a", "b", "c", "d"] {
+        for name in ["a", "b"] {
             lost.record(
                 &Change::Lost {
                     identity: identity(name),
@@ -115,8 +127,6 @@ mod tests {
             );
         }
         lost.record(&Change::Left(identity("b")), start);
-        lost.record(&Change::Joined(identity("c")), start);
-        lost.record(&Change::Replaced { old: identity("d"), new: identity("d") }, start);
         lost.record(&Change::Updated(identity("a")), start);
         assert_eq!(names(&lost, start + Duration::from_secs(40)), [("a".to_owned(), 40)]);
         assert_eq!(names(&lost, start + RETENTION), []);

@@ -70,7 +70,10 @@ impl Status {
             // There may be no subscriber.
             StatusUpdate::Join(event) => drop(self.join_events.send(event)),
             StatusUpdate::Problem(problem) => self.problem.store(problem.map(Arc::new)),
-            StatusUpdate::Peers(peers) => drop(self.peers.send_replace(Arc::new(peers))),
+            StatusUpdate::Peers(peers) => {
+                self.peers.send_replace(Arc::new(peers));
+                self.lost.remove_returned(&self.peers());
+            }
             StatusUpdate::Member(change) => {
                 self.record_merge(&change);
                 self.lost.record(&change, Instant::now());

@@ -150,6 +150,25 @@ async fn crashed_node_is_listed_as_lost_until_it_returns() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn returning_node_is_listed_as_lost_until_it_is_a_peer() {
+    let network = Network::new();
+    let nodes = cluster(&network, &clock(), 5).await;
+    let isolated = &nodes[0].cluster;
+
+    (2..=5).for_each(|other| network.cut(addr(1), addr(other)));
+    wait_until(Duration::from_secs(30), "the others are lost", || isolated.peers().len() == 1).await;
+
+    (2..=5).for_each(|other| network.heal(addr(1), addr(other)));
+    wait_until(Duration::from_secs(30), "the others have returned", || {
+        let lost = isolated.lost_nodes();
+        assert_eq!(lost.len() + isolated.peers().len(), nodes.len(), "lost: {lost:?}");
+
+        lost.is_empty()
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn node_with_stopped_peers_starts_cluster_after_grace() {
     let network = Network::new();
     let clock = clock();

@@ -121,7 +121,7 @@ impl AbsentNodes {
             self.expected.retain(|name, _| !previous.contains(name));
         }
 
-        // The cluster stops listing a node as lost when it joins, which is before the members include it.
+        // The cluster stops listing a node as lost once it is a member, which may not have opened its queues.
         for (name, absence) in std::mem::take(&mut self.lost) {
             if lost.iter().all(|node| node.name != name) && self.expected.len() < MAX_EXPECTED {
                 self.expected.insert(name, absence);
@@ -196,7 +196,7 @@ mod tests {
         assert_eq!(absent.list(now), [("a".to_owned(), silent_for)]);
 
         absent.update(&[], Vec::new(), now);
-        assert_eq!(absent.list(now), [("a".to_owned(), silent_for)], "it has joined, but is not listed yet");
+        assert_eq!(absent.list(now), [("a".to_owned(), silent_for)], "it is not a participant yet");
     }
 
     #[test]
