@@ -65,9 +65,8 @@ async fn statsd_metrics_match_reference() {
         std::net::UdpSocket::bind("127.0.0.1:0").unwrap().send_to(lines.as_bytes(), address).unwrap();
         wait_until("lines over UDP are counted", TIMEOUT, async || has_count(2.0).await).await;
     }
-    // Our exporter has no queues. Like Alloy, it does not expose the drops of the packet queue.
-    assert_equal(&reference_url, &our_url, 50, &["event_queue_flushed_total{", "udp_packet_drops_total"])
-        .await;
+    // Our exporter has no queue to flush.
+    assert_equal(&reference_url, &our_url, 50, &["event_queue_flushed_total{"]).await;
 }
 
 #[tokio::test]

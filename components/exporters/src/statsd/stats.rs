@@ -7,7 +7,7 @@ use component::exporter::{Families, Kind};
 use super::mapping::Mappings;
 
 /// Counters without labels. All are exposed from the start, except the relay counters.
-const UNLABELED: [(&str, &str); 14] = [
+const UNLABELED: [(&str, &str); 15] = [
     ("event_queue_flushed_total", "Always 0: there is no queue."),
     ("events_unmapped_total", "Number of events without a mapping."),
     ("lines_total", "Number of lines received."),
@@ -17,6 +17,7 @@ const UNLABELED: [(&str, &str); 14] = [
     ("tcp_connection_errors_total", "Number of TCP connection errors."),
     ("tcp_connections_total", "Number of TCP connections accepted."),
     ("tcp_too_long_lines_total", "Number of lines discarded because they were too long."),
+    ("udp_packet_drops_total", "Always 0: there is no queue. The kernel counts the packets that it drops."),
     ("udp_packets_total", "Number of UDP datagrams received."),
     ("unixgram_packets_total", "Number of datagrams received on the Unix socket."),
     ("relay_packets_total", "Number of datagrams relayed."),

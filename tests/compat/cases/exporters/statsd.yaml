@@ -352,3 +352,6 @@ differences:
   - summary: The deprecated `quantiles` key of a StatsD mapping also applies without `observer_type`. Alloy then uses the default quantiles.
     reason: The setting is not ignored silently.
     cases: [legacy-quantiles]
+  - summary: The StatsD exporter also exposes `statsd_exporter_udp_packet_drops_total`, which is always 0.
+    reason: The standalone statsd_exporter and an earlier release have it, so their queries keep working.
+    cases: ['.*']
