@@ -1,0 +1,139 @@
+"""Starts programs on loopback addresses, and reads their metrics and their resource usage on Linux."""
+
+import http.client
+import os
+import re
+import signal
+import socket
+import subprocess
+import time
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import ExitStack, closing
+from dataclasses import dataclass
+from pathlib import Path
+from typing import NamedTuple
+
+START_TIMEOUT_SECONDS = 120
+
+
+class Address(NamedTuple):
+    """An IP address and a TCP port."""
+
+    host: str
+    port: int
+
+    def __str__(self) -> str:
+        return f"{self.host}:{self.port}"
+
+
+def free_address(host: str = "127.0.0.2") -> Address:
+    """Returns an unused address. Outgoing connections use 127.0.0.1, so they cannot take it."""
+    with socket.create_server((host, 0)) as listener:
+        return Address(host, listener.getsockname()[1])
+
+
+def fetch(address: Address, path: str, method: str = "GET") -> str:
+    """Returns the body of a response, and raises `OSError` unless its status is 200."""
+    with closing(http.client.HTTPConnection(*address, timeout=30)) as connection:
+        connection.request(method, path)
+        response = connection.getresponse()
+        body = response.read().decode()
+
+    if response.status != http.HTTPStatus.OK:
+        raise OSError(f"{method} {address}{path} returned {response.status}: {body}")
+    return body
+
+
+def metric_sum(page: str, name: str, label: str = "") -> float | None:
+    """Adds up the series of a metric whose labels match a pattern. Returns `None` if there are none."""
+    values = re.findall(rf"^{name}(?=[{{ ]).*{label}.* (\S+)$", page, re.MULTILINE)
+    return sum(map(float, values)) if values else None
+
+
+def sleep_until(moment: float) -> None:
+    """Returns at a Unix time, or at once if it has passed."""
+    time.sleep(max(0, moment - time.time()))
+
+
+class Process:
+    """A child process. It stays a zombie until `close`, so its CPU time is readable after its exit."""
+
+    def __init__(self, command: Sequence[str | Path], log: Path, environment: Mapping[str, str]) -> None:
+        self.log = log
+        with log.open("a") as output:
+            self._child = subprocess.Popen(command, cwd=log.parent, env=environment, stdout=output, stderr=output)
+
+    def close(self) -> None:
+        """Kills and reaps the process."""
+        self._child.kill()
+        self._child.wait()
+
+    def send(self, number: signal.Signals) -> None:
+        """Sends a signal. `Popen.send_signal` would reap the process."""
+        os.kill(self._child.pid, number)
+
+    def exit_status(self) -> int | None:
+        """Returns the exit code or the number of the fatal signal, or `None` while the process runs."""
+        result = os.waitid(os.P_PID, self._child.pid, os.WEXITED | os.WNOHANG | os.WNOWAIT)
+        return result.si_status if result else None
+
+    def failure(self, reason: str) -> RuntimeError:
+        """Returns an error with the end of the log."""
+        return RuntimeError(f"{self.log.stem} {reason}:\n{self.log.read_text()[-3000:]}")
+
+    def wait_until_ready(self, probe: Callable[[], object]) -> None:
+        """Calls a probe until it raises no `OSError`."""
+        deadline = time.time() + START_TIMEOUT_SECONDS
+        while self.exit_status() is None and time.time() < deadline:
+            try:
+                probe()
+            except OSError:
+                time.sleep(0.5)
+            else:
+                return
+
+        raise self.failure("did not become ready")
+
+    def terminate(self, grace_seconds: float) -> None:
+        """Sends SIGTERM, and fails unless the process exits successfully within the grace period."""
+        self.send(signal.SIGTERM)
+        deadline = time.time() + grace_seconds
+        while self.exit_status() is None and time.time() < deadline:
+            time.sleep(0.1)
+
+        if self.exit_status() != 0:
+            raise self.failure(f"did not stop cleanly (status {self.exit_status()})")
+
+    def cpu_seconds(self) -> float:
+        """Returns the user and system time."""
+        fields = Path(f"/proc/{self._child.pid}/stat").read_text().rpartition(")")[2].split()
+        return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+
+    def memory_mib(self, field: str) -> float:
+        """Returns a field of the process's status, which is 0 after the exit."""
+        found = re.search(rf"{field}:\s+(\d+)", Path(f"/proc/{self._child.pid}/status").read_text())
+        return int(found[1]) / 1024 if found else 0
+
+
+@dataclass(frozen=True)
+class Workspace:
+    """A directory for configurations, storage and logs, and the cleanup of everything that runs in it."""
+
+    directory: Path
+    cleanup: ExitStack
+
+    def child(self, name: str) -> "Workspace":
+        """Creates a subdirectory."""
+        (self.directory / name).mkdir()
+        return Workspace(self.directory / name, self.cleanup)
+
+    def write(self, name: str, text: str) -> Path:
+        """Writes a file, and returns its path."""
+        (self.directory / name).write_text(text)
+        return self.directory / name
+
+    def spawn(self, name: str, command: Sequence[str | Path], **environment: str) -> Process:
+        """Starts a process. It inherits only `PATH`, so that no proxy or flag of the caller applies."""
+        process = Process(command, self.directory / f"{name}.log", {"PATH": os.environ["PATH"], **environment})
+        self.cleanup.callback(process.close)
+        return process
