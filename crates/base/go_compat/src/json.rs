@@ -31,27 +31,55 @@ impl Encoder {
 
     /// Appends a quoted string.
     pub fn write_string(self, text: &str, out: &mut String) {
+        out.reserve(text.len() + 2);
         out.push('"');
-        for character in text.chars() {
-            match character {
-                '"' => out.push_str("\\\""),
-                '\\' => out.push_str("\\\\"),
-                '\n' => out.push_str("\\n"),
-                '\r' => out.push_str("\\r"),
-                '\t' => out.push_str("\\t"),
-                '\u{8}' if self != Self::Iterator => out.push_str("\\b"),
-                '\u{c}' if self != Self::Iterator => out.push_str("\\f"),
-                '<' | '>' | '&' if self == Self::WithoutHtmlEscapes => out.push(character),
-                '\0'..' ' | '<' | '>' | '&' | '\u{2028}' | '\u{2029}' => {
-                    // Writing to a string cannot fail.
-                    let _ = write!(out, "\\u{:04x}", u32::from(character));
-                }
-                _ => out.push(character),
+
+        let mut rest = text;
+        while let Some(position) = rest.bytes().position(|byte| MAY_NEED_ESCAPE[usize::from(byte)]) {
+            let (unescaped, tail) = rest.split_at(position);
+            out.push_str(unescaped);
+
+            let mut characters = tail.chars();
+            if let Some(character) = characters.next() {
+                self.write_character(character, out);
             }
+            rest = characters.as_str();
         }
+
+        out.push_str(rest);
         out.push('"');
     }
+
+    fn write_character(self, character: char, out: &mut String) {
+        match character {
+            '"' => out.push_str("\\\""),
+            '\\' => out.push_str("\\\\"),
+            '\n' => out.push_str("\\n"),
+            '\r' => out.push_str("\\r"),
+            '\t' => out.push_str("\\t"),
+            '\u{8}' if self != Self::Iterator => out.push_str("\\b"),
+            '\u{c}' if self != Self::Iterator => out.push_str("\\f"),
+            '<' | '>' | '&' if self == Self::WithoutHtmlEscapes => out.push(character),
+            '\0'..' ' | '<' | '>' | '&' | '\u{2028}' | '\u{2029}' => {
+                // Writing to a string cannot fail.
+                let _ = write!(out, "\\u{:04x}", u32::from(character));
+            }
+            _ => out.push(character),
+        }
+    }
 }
+
+/// Whether a byte may start a character that an encoder escapes. U+2028 and U+2029 start with 0xE2, which
+/// never occurs inside a character.
+static MAY_NEED_ESCAPE: [bool; 256] = {
+    let mut table = [false; 256];
+    let mut byte = 0_u8;
+    while byte < u8::MAX {
+        table[byte as usize] = matches!(byte, 0..=0x1f | b'"' | b'\\' | b'<' | b'>' | b'&' | 0xe2);
+        byte += 1;
+    }
+    table
+};
 
 /// Escapes `<`, `>` and `&` in encoded JSON.
 #[must_use]
@@ -63,4 +91,26 @@ pub fn escape_html(json: &str) -> String {
 #[must_use]
 pub fn escape_separators(json: &str) -> String {
     json.replace('\u{2028}', "\\u2028").replace('\u{2029}', "\\u2029")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn copying_runs_equals_writing_each_character() {
+        let text: String = ('\0'..'\u{2100}').chain("a\u{1f600}\"\"b".chars()).collect();
+
+        for encoder in [Encoder::Standard, Encoder::WithoutHtmlEscapes, Encoder::Iterator] {
+            let mut expected = String::from('"');
+            for character in text.chars() {
+                encoder.write_character(character, &mut expected);
+            }
+            expected.push('"');
+
+            let mut written = String::new();
+            encoder.write_string(&text, &mut written);
+            assert_eq!(written, expected);
+        }
+    }
 }
